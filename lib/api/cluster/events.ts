@@ -159,6 +159,8 @@ export class ClusterEvents {
   /**
    * Calls `listener` for every event. To receive only one type of event, pass the type first.
    *
+   * The listener runs in the `AsyncLocalStorage` context of this call.
+   *
    * @returns A function that unsubscribes the listener.
    * @throws {RingletError} RINGLET_OPTION_INVALID
    * @example

@@ -132,6 +132,9 @@ export let indexesOfMap: <T>(map: ClusterMap<T>) => MapIndexes;
  * values, and `K` is the type of the keys, which the `keyType` option narrows. `I` is the type of
  * the index names, which `withIndexes()` narrows.
  *
+ * Callbacks, iterables and codecs run in the `AsyncLocalStorage` context of the call that needs
+ * them. A backfill uses the context of the call that started it, which is normally `map()`.
+ *
  * @example
  * const users = cluster.map<User>('users');
  * await users.set('ann', { name: 'Ann' });
@@ -221,6 +224,10 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
   /**
    * Declares secondary indexes like the `indexes` option, and lets TypeScript check their field paths
    * and the index names in queries.
+   *
+   * Add `as const` to definitions or queries that you keep in a variable. Paths into `unknown` or
+   * `any` are not checked. Use the `indexes` option if the stored fields differ from the value
+   * type.
    *
    * @returns A new map object with the options and indexes of this one, plus the given indexes.
    * @throws {RingletError} RINGLET_OPTION_INVALID
@@ -344,6 +351,10 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    * atomic: after an error, some items may have been written. If a key appears more than once, its
    * last entry wins.
    *
+   * If `entries` throws, the first `error.completedCount` entries are stored. In a client process,
+   * one timeout covers up to 1,024 items, so raise `timeoutMs` if each has hundreds of index
+   * entries.
+   *
    * @param entries An iterable or async iterable of `[key, value]` pairs, such as an array, a `Map`,
    * a generator or a stream. It is consumed lazily, with backpressure. Wrap a value in
    * `withExpiry()` to give it its own expiry.
@@ -399,6 +410,9 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
   /**
    * Atomically reads a value, passes it to a callback, and writes the result. No other write to the
    * item can happen in between.
+   *
+   * In a cluster, concurrent changes of one item can share a write. Each call still gets its own
+   * result, but all of them fail with `definite: false` if the outcome of that write is unknown.
    *
    * @param change A synchronous callback that receives the current value, or `undefined` if the key
    * does not exist, and returns the new value. Wrap the result in `withExpiry()` to set its expiry.
@@ -559,6 +573,9 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    * index query, an item whose indexed values change counts as deleted and added again. A query of an
    * index on an array field returns an item once for each matching element.
    *
+   * You can change `limit` and the range bounds between pages, but not the index, `group`, `equals`
+   * or the direction. A page holds all of its items in memory.
+   *
    * @throws {RingletError} The same errors as {@link get}, and RINGLET_CURSOR_INVALID.
    * @example
    * const first = await orders.page({ index: 'byStatus', equals: 'open', limit: 20 });
@@ -646,6 +663,16 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    * index query normally counts its entries in the same way, without reading the items. On an array
    * field, it counts an item once for each matching element.
    *
+   * The first count of an index range also reads the items after a crash, a restore, a membership
+   * change, a possible data loss or a write without the index's codec. To verify an entire index
+   * for later counts, call `count({ index })` while all nodes are healthy. A large one can need
+   * several calls.
+   *
+   * Every index count reads the items with `copy`, on a DynamoDB table, with a codec named `json`
+   * that has its own `decode` or `fieldAt`, and until a clock that was set back has caught up.
+   * After 10,000 failed entry writes or the repair of a corrupt entry, it does so until the cluster
+   * is reopened.
+   *
    * @throws {RingletError} The same errors as {@link entries}.
    * @example const waiting = await jobs.count({ group: 'open' });
    */
@@ -712,6 +739,8 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
   /**
    * Deletes the map's secondary indexes, their definitions and all items. It is not atomic, so stop
    * the map's writers first. Map objects that are already open then see an empty map without indexes.
+   *
+   * An index entry whose write had an unknown outcome can remain on disk, but no query reads it.
    *
    * @returns The number of deleted items.
    * @throws {RingletError} The same errors as {@link clear}. After an error or a crash, call it again

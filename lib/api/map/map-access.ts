@@ -99,6 +99,13 @@ export abstract class MapAccess {
    * Reads several map items as a consistent snapshot and updates them atomically. Either all writes
    * are applied or none is, even if the process crashes.
    *
+   * A transaction can write up to 1 GiB. With more than 256 items, its reads and its writes are
+   * each limited to 1/32 of `limits.memoryBytesMax`. The timeout covers the entire transaction, so
+   * raise `timeoutMs` for thousands of items. Index entries do not count as items.
+   *
+   * Shortly after a transaction, deleting one of its items or giving it a TTL also needs a majority
+   * of the replicas of the transaction's record.
+   *
    * @param items From 1 to 5,000 `[map, key]` pairs, or up to 100 in a DynamoDB table.
    * @param change A synchronous callback that receives the items' values in the same order, with
    * `undefined` for missing items, and returns an array of their new values. Return `undefined` to

@@ -343,6 +343,9 @@ export interface WatchOptions {
    * Whether to yield the existing items first, marked with `isInitial`. No change is missed between
    * those items and later changes.
    *
+   * Such a watch of up to 1,000,000 items also reports an item that appears when a node returns
+   * after a crash, because its unacknowledged write had reached only that node.
+   *
    * @default false
    */
   readonly initial?: boolean | undefined;

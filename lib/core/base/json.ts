@@ -44,6 +44,9 @@ const decodeJson = readOnlyDecode((encoded: Uint8Array): unknown => {
  * `ringlet/structured` supports most of these. As usual with JSON, `undefined` properties are
  * omitted, and -0 is read back as 0.
  *
+ * Other tools that parse the stored JSON see a date as an ISO 8601 string, and a buffer as a base64
+ * data URL.
+ *
  * @param options.depthMax The maximum nesting depth, from 1 to 1000. The default is 64.
  * @throws {RingletError} RINGLET_OPTION_INVALID
  * @example const carts = cluster.bucket('carts', { codec: json<Cart>() });

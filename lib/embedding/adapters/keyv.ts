@@ -41,6 +41,14 @@ export interface RingletStoreOptions {
  * Reads reject with the errors of `bucket.get()`, and writes with those of `bucket.put()`. Keyv
  * catches these errors and emits them as `error` events.
  *
+ * It works with Keyv 4, 5 and 6 and with `@keyvhq/core` 2. Keyv must serialize the values, as it
+ * does by default, and its namespace counts toward the key size limit. To read the bucket directly,
+ * open it with `lastWriterWins: true`.
+ *
+ * With Keyv 4 and 5, create one store for each Keyv instance. Their `iterator()` works only with
+ * Keyv's own stores, and their `delete` returns an array for an array of keys. Keyv 6 clears a
+ * namespace one key at a time, so a separate bucket is much faster to clear.
+ *
  * @example const sessions = new Keyv({ store: new RingletStore(cluster, 'sessions') });
  */
 export class RingletStore {

@@ -50,6 +50,10 @@ type StoredRange = { [Bound in 'gt' | 'gte' | 'lt' | 'lte']?: Uint8Array } & { r
  *
  * Batches are not atomic, and snapshots are not supported. `close()` does not close the cluster.
  *
+ * `getSync`, `createIfMissing` and `errorIfExists` are not supported, and an iterator checks its
+ * `AbortSignal` only between reads. A sublevel's name counts toward the key size limit. To read the
+ * bucket directly, open it with `lastWriterWins: true`.
+ *
  * @example
  * const users = new RingletLevel<string, User>(cluster, 'users', { valueEncoding: 'json' });
  */

@@ -8,6 +8,8 @@ import { boundedJson } from './bounded-json.ts';
  * The job moves to the dead-letter queue immediately, even if it has attempts left. Like any error,
  * it accepts a message and `{ cause }`.
  *
+ * It must be the thrown error itself, not the `cause` of another.
+ *
  * @example throw new NonRetryableError('The address does not exist', { cause: error });
  */
 export class NonRetryableError extends Error {

@@ -147,6 +147,9 @@ export class JobQueue<Task> {
    * Adds a job to the queue. Jobs that are added without an `await` between them keep their order
    * and are written in batches of up to 256 (33 in a DynamoDB table).
    *
+   * A batch is not atomic. If several dispatchers share the queue, as the processes that use a
+   * DynamoDB table do, a due job can be passed over for up to 200 ms.
+   *
    * @returns `false` if an unfinished job with this id already exists and was left unchanged. To get
    * a generated id, use {@link enqueue}.
    * @throws {RingletError} the same errors as `map.add`
@@ -218,6 +221,9 @@ export class JobQueue<Task> {
 
   /**
    * Starts a worker that processes current and future jobs. It keeps running through node outages.
+   *
+   * The handler runs in the `AsyncLocalStorage` context of this call. It inherits nothing from
+   * `add` or from an earlier job, so put what it needs in the task.
    *
    * @param handle Processes one job. If it throws, the job is retried with exponential backoff,
    * unless the error is a `NonRetryableError`.

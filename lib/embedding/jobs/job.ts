@@ -22,9 +22,9 @@ export interface Job<Task> {
   readonly dueMs: number;
   /** The number of attempts that have been started. */
   readonly attempts: number;
-  /** The error message of the last failed attempt. */
+  /** The error message of the last failed attempt, truncated to 10,000 characters. */
   readonly problem?: string;
-  /** The stack trace of the last failed attempt's error, including its causes. */
+  /** The stack trace of the last failed attempt's error and up to three causes, truncated to 4,000 characters. */
   readonly stack?: string;
   /**
    * The `code` of the last failed attempt's error, such as `ECONNREFUSED`. If the error has none, it

@@ -118,6 +118,9 @@ export interface AddOptions extends JobOptions {
    * The delay starts over, so this debounces a job when combined with `delayMs`. A running job is
    * not interrupted: the new task runs after it. A recurring job is never replaced.
    *
+   * A job that is already due keeps its position if you pass no delay. `cancel` and `remove` also
+   * discard a task that is waiting for the running job.
+   *
    * @default false
    */
   readonly replace?: boolean | undefined;

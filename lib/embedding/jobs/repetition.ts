@@ -12,6 +12,12 @@ export interface Repetition {
    * A cron expression with the fields minute, hour, day, month and weekday, such as
    * `30 2 * * MON-FRI`. An optional sixth field at the start gives the second. AWS
    * expressions, whose sixth field is the year, are rejected.
+   *
+   * Sunday is 0 or 7. Steps such as `0/15` and shortcuts such as `@daily` work too.
+   *
+   * When daylight saving time changes, a job with a fixed time such as 2:30 runs at 3:00 if that
+   * time is skipped, and once if it is repeated. If the second, minute or hour has a wildcard or a
+   * step, the job omits the skipped hour, and runs during both occurrences of the repeated hour.
    */
   readonly cron?: string | undefined;
   /**

@@ -55,6 +55,11 @@ export function nextId(id: number): number {
  * The secondary index definitions of a map. Each property maps an index name to a field path such
  * as `'owner.id'`, or to an array of up to 8 paths for a compound index. A map can have up to 32
  * indexes.
+ *
+ * An array field has one entry for each element. An item can have 5,000 entries in an index, or 100
+ * on a DynamoDB table. If it has more than 100, their values can total up to 1 MiB. Indexed strings
+ * and bytes have the size limit of keys. A path can select an array position, as in
+ * `'lines.0.sku'`.
  */
 export type IndexOptions = Readonly<Record<string, string | readonly string[]>>;
 
