@@ -1,6 +1,6 @@
 /**
  * Sessions for Express and Fastify that survive a node failure and a server restart. See
- * `docs/adapters.md`.
+ * `docs/recipes.md`.
  *
  * Run it with `npx node examples/sessions.ts`.
  * It creates the directory `./sessions` and requires `express`, `express-session`, `fastify`,

@@ -1,5 +1,5 @@
 /**
- * Schema migration: each round is one online step of `docs/changing-data.md`. Two processes share a
+ * Schema migration: each round is one online step of `docs/indexes.md`. Two processes share a
  * data directory and write to it. One is killed while it runs the step, and the other completes the
  * step. At the end, the data is copied into a directory with another N and partition count.
  */

@@ -1,4 +1,4 @@
-/** The data model of the application in `docs/changing-data.md`, and the steps of its migration. */
+/** The data model of the application in `docs/indexes.md`, and the steps of its migration. */
 import type { MapStore } from '../../../lib/index.ts';
 
 export interface User {

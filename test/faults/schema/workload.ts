@@ -1,5 +1,5 @@
 /**
- * One of the two processes of an application that follows `docs/changing-data.md`. It writes users
+ * One of the two processes of an application that follows `docs/indexes.md`. It writes users
  * and runs the steps of the migration. It sends SIGKILL to itself, because a signal from the
  * supervisor could arrive after the step has completed.
  */
