@@ -8,7 +8,7 @@
 import type { ActorAddress } from '../../core/base/address.ts';
 import { checkInteger, invalidOption, readOptions } from '../../core/base/check.ts';
 import { inspect } from '../../core/base/console.ts';
-import { warnIfMisspelled } from '../../core/base/ignored-arguments.ts';
+import { warnIfNotOptions } from '../../core/base/ignored-arguments.ts';
 import type { Key } from '../../core/base/key.ts';
 import { guardListener, type OnListenerError } from '../../core/base/listener-guard.ts';
 import type { ClusterConfig } from '../../core/config/cluster-config.ts';
@@ -526,9 +526,12 @@ export class RunningCluster<NodeStats> extends MapAccess {
    * @example await cluster.close();
    */
   close(): Promise<void>;
-  close(options?: CloseOptions): Promise<void> {
-    // Other arguments are ignored, because applications also use the bound method as a listener.
-    warnIfMisspelled(this.environment.time, 'close', options, ['flush', 'onProgress']);
+  close(...args: (CloseOptions | undefined)[]): Promise<void> {
+    // The bound method is also used as a listener, so other arguments must not prevent the shutdown.
+    // As a test hook, it must declare no parameter, which Jest and Mocha would take for `done`.
+    const advice = 'To close quickly, pass `{ flush: false }`.';
+    warnIfNotOptions(this.environment.time, 'close', args, ['flush', 'onProgress'], advice);
+    const [options] = args;
     const flush = options?.flush;
     // A listener may receive a stream or a logger, which has a method of this name.
     if (!['undefined', 'boolean', 'function'].includes(typeof flush))

@@ -11,6 +11,9 @@ import type { HostTime } from './time.ts';
 const RESTRICTING_NAME =
   /^((job|node|table)(Id|Name)?|id|name|state|key|group|prefix|map|bucket|partition|db)s?$|^(dryRun|only|except)$/i;
 
+/** The options with which other libraries hurry or delay a shutdown. */
+const SHUTDOWN_NAME = /^(force|drain|graceful|(timeout|wait|grace)(Ms)?)$/;
+
 /** Returns true for an object literal that is not an event. */
 function isOptionsObject(value: unknown): value is object {
   if (typeof value !== 'object' || value === null || 'type' in value) return false;
@@ -44,20 +47,29 @@ export function warnIfIgnored(
   host.warn?.('RINGLET_OPTION_SUSPICIOUS', `${method}() ignores an extra argument. ${advice}`);
 }
 
-/** Warns about unknown options that resemble known ones. Other properties may belong to an event. */
-export function warnIfMisspelled(
+/**
+ * Warns if a method that takes an options object gets a flag, a selection or a callback instead, or an
+ * option that is probably a mistake. Other arguments and properties may belong to an event.
+ */
+export function warnIfNotOptions(
   host: Pick<HostTime, 'warn'>,
   method: string,
-  options: unknown,
+  args: readonly unknown[],
   known: readonly string[],
+  advice: string,
 ): void {
-  if (!isOptionsObject(options)) return;
-  for (const name of Object.keys(options)) {
-    const intended = equivalentName(name, known) ?? nearestName(name, known);
-    if (intended === null || intended === name) continue;
-    const message = `${method}() ignores the option ${show(name)}. Did you mean \`${intended}\`?`;
-    host.warn?.('RINGLET_OPTION_SUSPICIOUS', message);
-  }
+  const warn = (ignored: string, remedy: string): void =>
+    host.warn?.('RINGLET_OPTION_SUSPICIOUS', `${method}() ignores ${ignored}. ${remedy}`);
+  const [first] = args;
+  if (isOptionsObject(first)) {
+    for (const name of Object.keys(first).filter((one) => !known.includes(one))) {
+      const intended = equivalentName(name, known) ?? nearestName(name, known);
+      if (intended !== null) warn(`the option ${show(name)}`, `Did you mean \`${intended}\`?`);
+      else if (SHUTDOWN_NAME.test(name)) warn(`the option ${show(name)}`, advice);
+    }
+  } else if (typeof first === 'function') warn('a callback', 'Await its Promise instead.');
+  else if (typeof first === 'boolean' || isRestricting(args))
+    warn(`the argument ${show(first)}`, advice);
 }
 
 /**

@@ -1,10 +1,12 @@
 /** The progress reports of `cluster.close()`, and what it saves if a store fails to close. */
 import fs from 'node:fs';
 import path from 'node:path';
+import { warnIfNotOptions } from '../../../lib/core/base/ignored-arguments.ts';
 import { type CloseProgress, Cluster } from '../../../lib/index.ts';
 import { findCluster } from '../../../workers/directory/cluster-file.ts';
 import { storeFilesIn } from '../../../workers/directory/directory-names.ts';
 import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
+import { within } from '../../helpers/runner/ask-until.ts';
 import { nextWarning } from '../../helpers/runner/next-warning.ts';
 import test from '../../helpers/runner/serial.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
@@ -65,6 +67,28 @@ test('close() warns about the option `flushOnClose`, which belongs to open()', a
   const warned = nextWarning(/ignores the option "flushOnClose". Did you mean `flush`/);
   await cluster.close({ flushOnClose: false } as never);
   t.like((await warned)[0], { code: 'RINGLET_OPTION_SUSPICIOUS' });
+});
+
+test('close() warns about an argument that it ignores, but not about that of a listener', async (t) => {
+  const cluster = await Cluster.open(options);
+  const warned = nextWarning(/SUSPICIOUS close.. ignores the argument false.*flush: false/);
+  await cluster.close(false as never);
+  await within(warned, () => 'close(false) did not warn');
+  await t.throwsAsync(cluster.stats(), { code: 'RINGLET_CLOSED' });
+
+  const warns = (args: unknown[]) => {
+    let count = 0;
+    warnIfNotOptions({ warn: () => void count++ }, 'close', args, ['flush'], '');
+    return count === 1;
+  };
+  for (const mistake of [true, 'quick', 5000, ['a'], () => {}, { force: true }, { timeoutMs: 5 }])
+    t.true(warns([mistake]), String(mistake));
+  const events = [['SIGTERM', 15], [0], [1, null], [new Event('abort')], [{ signal: 'SIGINT' }]];
+  t.deepEqual([[], [undefined], [null], [{ flush: false }], ...events].filter(warns), []);
+});
+
+test('close() declares no parameter, which test runners would take for a `done` callback', (t) => {
+  t.is(Cluster.prototype.close.length, 0);
 });
 
 test('if one store fails to close, the final commits of the others are saved', async (t) => {
