@@ -1,4 +1,4 @@
-/** Clusters with more nodes than their partitions, file descriptors or container allow. */
+/** Clusters with more nodes than their partitions, file descriptors or container allow, or with too few replicas. */
 import { execFile } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
@@ -38,6 +38,28 @@ test.serial('a preview warns of nodes that would have no partition', async (t) =
   t.regex(light.warnings[0]!, /^Node x would hold no data.* Make the weights/);
   t.deepEqual(light.problems, []);
   t.regex((await run('plan', 'join x,y', 'preview')).join('\n'), /would hold no data/);
+});
+
+test.serial('a preview warns if joining nodes add no replicas to a single node', async (t) => {
+  await using single = await Cluster.open({ nodes: 1, threads: 0, durability: 'memory' });
+  t.regex((await single.plan().join('b').preview()).warnings.join(), /still have one replica/);
+  t.deepEqual((await single.plan().replace('a', 'b').preview()).warnings, []);
+  await using prepared = await Cluster.open({
+    nodes: 1,
+    threads: 0,
+    durability: 'memory',
+    replication: { n: 3 },
+  });
+  t.deepEqual((await prepared.plan().join('b').preview()).warnings, []);
+});
+
+test.serial('a preview warns of the removal of a majority of the replicas', async (t) => {
+  await using cluster = await Cluster.open({ nodes: 3, threads: 0, durability: 'memory' });
+  const plan = () => cluster.plan().join('x').join('y').remove('a');
+  const { warnings, problems } = await plan().remove('b').preview();
+  t.regex(warnings.join(), /^Acknowledged writes can be lost.* on a, b\./);
+  t.deepEqual(problems, []);
+  t.deepEqual((await plan().leave('b').preview()).warnings, []);
 });
 
 test.serial('nodes that cannot fit in the container are rejected', async (t) => {

@@ -68,7 +68,10 @@ export interface RingPreview {
   readonly waitsFor: readonly string[];
   /** The reasons why the plan cannot be committed. Empty if it can be. */
   readonly problems: readonly string[];
-  /** Drawbacks that do not prevent the commit, such as nodes that would hold no data, with remedies. */
+  /**
+   * Drawbacks that do not prevent the commit, with remedies: nodes that would hold no data, a single
+   * node that grows without gaining replicas, or a removal that can lose writes.
+   */
   readonly warnings: readonly string[];
 }
 
@@ -122,7 +125,11 @@ export function previewOf(scope: PreviewScope): RingPreview {
     rackSpread: { before: spreadOf(before, old.lists), after: spreadOf(after, next.lists) },
     waitsFor: scope.waitsFor,
     problems: [...scope.problems, ...shortages(scope), ...zoneShortages(scope), ...losses(scope)],
-    warnings: [describeEmptyNodes(after, 'would')].filter((warning) => warning !== null),
+    warnings: [
+      describeEmptyNodes(after, 'would'),
+      describeSingleReplica(scope),
+      describeWritesAtRisk(scope),
+    ].filter((warning) => warning !== null),
   };
 }
 
@@ -229,4 +236,31 @@ function losses({ settled, gone, removed, nameOf, replication }: PreviewScope): 
   return [
     `${count} partitions would be lost, because all of their replicas are on ${who} (${advice})`,
   ];
+}
+
+/** Warns if a partition would keep only a minority of its replicas, which may lack acknowledged writes. */
+function describeWritesAtRisk({
+  settled,
+  gone,
+  removed,
+  nameOf,
+  replication,
+}: PreviewScope): string | null {
+  if (removed.length === 0) return null;
+  const lost = [...gone, ...removed];
+  const isAtRisk = (list: readonly ActorAddress[]): boolean => {
+    const count = list.filter((node) => lost.includes(node)).length;
+    return (
+      count > list.length / 2 && count < list.length && list.some((node) => removed.includes(node))
+    );
+  };
+  if (!replicaSetsOf(settled, replication.n).lists.some(isAtRisk)) return null;
+  return `Acknowledged writes can be lost, because some partitions have a majority of their replicas on ${lost.map(nameOf).join(', ')}. If a node can still run, use \`leave\` instead of \`remove\`.`;
+}
+
+/** Warns when a single node with N=1 gets its first peers, which usually are meant to add redundancy. */
+function describeSingleReplica({ before, after, replication }: PreviewScope): string | null {
+  if (replication.n > 1 || before.members.length > 1) return null;
+  if (after.members.filter(({ weight }) => weight > 0).length < 2) return null;
+  return 'Each key would still have one replica, because the cluster keeps its replication factor of 1. To raise it, see node_modules/ringlet/docs/backups.md#copy-a-data-directory.';
 }
