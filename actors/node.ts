@@ -56,7 +56,11 @@ export interface NamedPeerStats extends PeerStats {
   readonly hintCount: number;
 }
 
-/** A node's counters, which start at 0 when the node starts, and its current gauges. */
+/**
+ * A node's counters, which start at 0 when the node starts, and its current gauges. The API reference
+ * lists those that matter for monitoring. The type declarations and the help texts of
+ * `cluster.metrics()` describe the others, which mostly count the steps of background work.
+ */
 export interface NodeCounters
   extends CoordinatorCounters,
     ReplicaCounters,

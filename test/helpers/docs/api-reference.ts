@@ -16,6 +16,23 @@ interface Module extends EntryPoint {
 /** The configuration page describes the members of these interfaces. */
 const configurationTypes = ['ClusterOptions', 'ClusterConfig', 'Background', 'Limits'];
 
+/** The members of `NodeCounters` that an operator needs. The others diagnose Ringlet's own protocols. */
+const operationalCounters = [
+  'behindCount',
+  'gapCount',
+  'getCount',
+  'hintBytes',
+  'hintCount',
+  'lostGapCount',
+  'putCount',
+  'recordBytes',
+  'recordCount',
+  'refusedCount',
+  'scanCount',
+  'siblingCountMax',
+  'timeoutCount',
+];
+
 /** A page lists its re-exported types by name only if there are at most this many. */
 const REEXPORT_COUNT_MAX = 10;
 
@@ -108,7 +125,12 @@ class Reference {
   }
 
   private describeMembers(symbol: ts.Symbol, page: string): string {
-    const groups = Map.groupBy(this.declarations.membersOf(symbol), (one) => this.owners.get(one)!);
+    const listed = this.declarations
+      .membersOf(symbol)
+      .filter(
+        (node) => symbol.name !== 'NodeCounters' || operationalCounters.includes(nameOf(node)),
+      );
+    const groups = Map.groupBy(listed, (one) => this.owners.get(one)!);
     const own = (groups.get(symbol) ?? []).map((node) =>
       `- ${this.code(node)}  \n  ${commentOf(node)}`.trimEnd(),
     );
