@@ -305,7 +305,11 @@ export class Cluster extends RunningCluster<NodeStats> {
   /**
    * Returns latency statistics, such as p50 and p99, for the reads and writes of this object's
    * buckets and maps. In the process that runs the nodes, they include the map requests that it
-   * executes for other threads and processes.
+   * executes for other threads and processes, so a sum over all processes counts those twice.
+   *
+   * That process measures each read and write that a map call needs, without the wait for the key's
+   * lock, so an `update` can count as several requests. Failed requests are included, and so are cached
+   * reads, which a node's `getCount` omits.
    *
    * @example console.log(cluster.latencies().put.p99Ms);
    */
@@ -315,7 +319,7 @@ export class Cluster extends RunningCluster<NodeStats> {
 
   /**
    * Returns all metrics in the Prometheus text format, ready to serve from your application's
-   * metrics endpoint.
+   * metrics endpoint. It fails while a shared data directory has no host process.
    *
    * @throws {RingletError} RINGLET_CLOSED
    * @example

@@ -3,6 +3,7 @@
  *
  * Every system reports a device number, but partitions, LVM volumes and btrfs subvolumes of one disk
  * each have their own. Linux also reports the disks below them, in `/proc/self/mountinfo` and `/sys`.
+ * Volumes that span several disks count as one if they have any disk in common, even if they are mirrored.
  *
  * Invariant: nothing here fails. Information that the system does not provide is left out.
  */

@@ -1,6 +1,9 @@
 /**
  * Finds out whether the disk of a directory responds, without blocking the application's thread.
  *
+ * A disk that hangs just after its probe, or that serves `cluster.json` from the page cache, can still
+ * block the start. If no directory responds, opening waits until one does.
+ *
  * Invariant: a disk that hangs occupies at most one thread of Node.js's pool for each directory, no
  * matter how often it is probed.
  */

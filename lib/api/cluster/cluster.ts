@@ -257,6 +257,9 @@ export class RunningCluster<NodeStats> extends MapAccess {
    * background anti-entropy. Partitions with an unreachable replica node are skipped. The repair
    * checks its result as {@link verify} does, and reports the outcome as `isComplete`.
    *
+   * Unless the repair is limited to one `partition`, each node first checks its files, and restarts to
+   * salvage them if they are corrupt. In a file above 8 MiB, it can miss corrupt pages that hold no data.
+   *
    * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_DEADLINE,
    * RINGLET_ABORTED, RINGLET_CLOSED
    * @example
