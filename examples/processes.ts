@@ -1,7 +1,7 @@
 /**
  * A multi-process web server that shares one Ringlet cluster. `node:cluster` starts three worker
  * processes, and all of them open the same data directory. The primary process opens it first, so
- * it becomes the host process and runs the nodes. See `docs/multiple-processes.md`.
+ * it becomes the host process and runs the nodes. See `docs/operating.md`.
  *
  * Run it with `npx node examples/processes.ts`.
  * It creates the directory `./data`.

@@ -191,7 +191,7 @@ export class DiskFaults {
       await setTimeout(POLL_MS);
       if (isHealed()) return;
       if (this.workload.processCount > 1) {
-        // A client that connected through a socket on the disk keeps it busy (`docs/disks.md`).
+        // A client that connected through a socket on the disk keeps it busy (`docs/operating.md`).
         const host = await run.findHost(this.healthyFolder(plan));
         await this.stop(
           'close',
