@@ -361,7 +361,9 @@ export class Cluster extends RunningCluster<NodeStats> {
    * salvaged and repaired, and the backup is taken again.
    *
    * Open the backup with `Cluster.open({ dataDir })`, or examine it with `ringlet inspect`. A
-   * failed backup leaves no files behind.
+   * failed backup leaves no files behind. The target briefly needs twice the space for the records in
+   * a node's write-ahead log. If writes were in flight, map reads are slower after a restore until the
+   * replicas have been compared in the background.
    *
    * @param folder The local path of the target directory. Unless `keep` is set, it must be empty or
    * not exist.

@@ -236,6 +236,9 @@ Naming stale-reads or late-indexes with --only also makes that fault affect more
 reads than it does by default.
 See node_modules/ringlet/docs/try.md for details.
 
+With --json, "place" is a call site, "metCount" is the number of injected
+faults, and "story" is the path of a bug report.
+
 Examples:
   ringlet try -- npm test
   ringlet try -- npx vitest run src/cart.test.ts
@@ -302,12 +305,17 @@ ${exitStatuses({
 export const backupHelp: CommandHelp = {
   summary: 'Back up or restore a data directory, once or continuously',
   description:
-    'Copy a data directory, even while an application has it open. A backup is itself a data directory: an application can open it, and "ringlet inspect" can check it. To restore a backup, stop the application and replace its data directory with the backup.',
+    'Copy a data directory, even while an application has it open. A backup is itself a data directory: an application can open it, and "ringlet inspect" can check it. To restore a backup, stop the application, move its data directory aside, and run this command with the backup as the source.',
   details: `
 The backup is a consistent snapshot if the directory is not in use, or if the
 application opened it with shared: true. Otherwise, items may be copied at
 different times. To get a consistent snapshot in that case, use --follow, or
-call cluster.backup() in the application.
+call cluster.backup() in the application. With --json, "isExact" tells whether
+the backup is a consistent snapshot.
+
+A source that is locked, is read-only, is a timestamped or continuous backup, or
+was written by an earlier release is read from a temporary copy, which needs
+disk space. The new backup always has the format of this release.
 
 Every backup is verified. If the source is corrupt, it is repaired and copied
 again. If records remain lost, the command exits with 1, and --keep deletes no
@@ -322,13 +330,18 @@ Continuous backup (--follow):
   needs no configuration, and it can stop and restart while the backup runs.
 
   - With --keep, a restore point is saved at each --every interval in which the
-    data has changed.
+    data has changed. Only restore points detect a failing target disk.
   - Ctrl-C or SIGTERM copies the last changes, and exits with 0 if that works.
   - The target needs space for two copies of the data, plus the restore points.
   - <target>/latest is a link, so cp -r and tar do not copy its data. To restore
     it, or to copy it, run "ringlet backup <target>/latest NEW_DIR".
   - Do not open <target>/latest in an application, because that ends the backup.
   - After a restore, start --follow again. It continues in the same target.
+  - Each node retains up to 256 MiB of its log for at most a day. A backup that
+    falls further behind copies that node again in full.
+  - With --json, each event is one object. "moment" is the snapshot's time.
+  - On Windows, a killed command can leave latest at .copies\\old-link until the
+    command is started again.
 
   See node_modules/ringlet/docs/backups.md for the steps of a restore.
 
@@ -360,6 +373,9 @@ differently, is exported as "text", and binary data as "base64". The first line
 of a map also has its "indexes".
 Concurrent versions of a key are exported as an array named "siblings".
 
+An existing file is never overwritten. A killed export leaves only a file whose
+name ends in .partial, which you can delete.
+
 Examples:
   ringlet export ./data all.jsonl
   ringlet export ./data --map users | gzip > users.jsonl.gz
@@ -389,6 +405,9 @@ Each line replaces the stored value of its key, and other keys are not changed.
 An import is idempotent, so you can run it again after an interruption. Keys
 that already have the imported value are not rewritten. Indexes are created
 after the last line. A truncated file of "ringlet export --full" is an error.
+
+The input is UTF-8 or UTF-16, and is streamed. A line can have up to 256 MiB. A
+key can have up to 1024 bytes, unless it comes from a full export.
 
 A DynamoDB export must have the format DYNAMODB_JSON. It becomes a table that
 "ringlet serve --data <dir>" serves. The options --nodes, --threads,
@@ -421,6 +440,11 @@ Columns of the report:
 
 The state "not closed" means that the process ended without closing the cluster,
 for example in a crash. The node recovers when the directory is next opened.
+In a continuous backup, "not closed" and "OS rebooted" are normal.
+
+With --json, the verdict "sound" means intact, "setAside" lists quarantined
+files, "journal" is the write-ahead log, and "trouble" says why one of the
+directories in "folders" is unusable.
 
 Examples:
   ringlet inspect ./data
@@ -444,6 +468,10 @@ that case, pass the directory on any disk that still works.
 Nothing is changed until you confirm, and every intact item is kept. A lost key
 gets its newest surviving value, or is deleted if there is none. If the command
 is interrupted, run it again.
+
+With --json, "lostRecords" is the complete list of lost keys and ranges. Finding
+them needs space for all nodes in the temporary directory (TMPDIR, or TEMP on
+Windows).
 
 A missing directory is recreated at its old path, so mount the replacement disk
 first, or choose another path with --folder. The command fails if nothing is

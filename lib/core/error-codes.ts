@@ -108,6 +108,8 @@ export const errorCodes = {
   /**
    * The `context` refers to a write that the node no longer has, for example because its files were
    * restored from a backup.
+   * Writes also fail with this code if about 255 node incarnations have written a key while one node
+   * was down, until that node is back or removed.
    */
   RINGLET_CONTEXT_UNKNOWN_DOT: {
     definite: true,
@@ -178,7 +180,7 @@ export const errorCodes = {
   },
   /**
    * N, R or W is not a valid number of replicas, or the cluster's N differs from the N that its maps
-   * were written with.
+   * were written with. See [Copy a data directory](backups.md#copy-a-data-directory).
    */
   RINGLET_OPTION_N: {
     definite: true,
@@ -334,7 +336,8 @@ export const errorCodes = {
   // Files and disks
 
   /**
-   * A node's files are missing commits that [no other node is certain to have](troubleshooting.md).
+   * A node's files are missing commits that
+   * [no other node is certain to have](troubleshooting.md#the-cluster-does-not-open-after-files-were-lost).
    */
   RINGLET_STORE_ROLLED_BACK: {
     definite: true,
@@ -343,7 +346,8 @@ export const errorCodes = {
   },
   /**
    * `cluster.json` is corrupt or missing, or a node's file is corrupt and [no other node is certain
-   * to have its data](troubleshooting.md). Nothing was changed.
+   * to have its data](troubleshooting.md#the-cluster-does-not-open-after-files-were-lost).
+   * Nothing was changed.
    */
   RINGLET_STORE_CORRUPT: {
     definite: true,

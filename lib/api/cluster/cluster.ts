@@ -314,6 +314,13 @@ export class RunningCluster<NodeStats> extends MapAccess {
    * A concurrent write to the same key is kept as a sibling. In maps, and in buckets with
    * `lastWriterWins`, the later write wins.
    *
+   * The import builds the indexes that use the JSON codec. The application builds all others, and its
+   * first query waits for that. If its codec is named `json` but has its own `decode` or `fieldAt`, items
+   * that are imported into an existing index are indexed by their stored fields.
+   *
+   * A key can have up to ten times `limits.siblingCountMax` siblings. A line is rejected if it is nested
+   * deeper than 10,000 levels, or if parsing it would need more than a third of the heap limit.
+   *
    * @param lines The lines, as strings or UTF-8 bytes. Blank lines are skipped.
    * @throws {RingletError} RINGLET_LINE_INVALID with the line number, unless you pass `onBadLine`.
    * Also the same errors as `bucket.get` and `bucket.put`.

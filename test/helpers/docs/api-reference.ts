@@ -6,6 +6,7 @@
 import ts from 'typescript';
 import { descriptionOf, tagsOf } from './doc-comments.ts';
 import type { EntryPoint } from './entry-points.ts';
+import { commonLimits } from './generated-parts.ts';
 import { anchorOf, listOf } from './markdown.ts';
 import { isInternal, nameOf, PublicDeclarations } from './public-declarations.ts';
 
@@ -14,7 +15,7 @@ interface Module extends EntryPoint {
 }
 
 /** The configuration page describes the members of these interfaces. */
-const configurationTypes = ['ClusterOptions', 'ClusterConfig', 'Background', 'Limits'];
+const configurationTypes = ['ClusterOptions', 'ClusterConfig', 'Background'];
 
 /** The members of `NodeCounters` that an operator needs. The others diagnose Ringlet's own protocols. */
 const operationalCounters = [
@@ -131,9 +132,11 @@ class Reference {
         (node) => symbol.name !== 'NodeCounters' || operationalCounters.includes(nameOf(node)),
       );
     const groups = Map.groupBy(listed, (one) => this.owners.get(one)!);
-    const own = (groups.get(symbol) ?? []).map((node) =>
-      `- ${this.code(node)}  \n  ${commentOf(node)}`.trimEnd(),
-    );
+    const own = (groups.get(symbol) ?? []).map((node) => {
+      const isCommon = symbol.name === 'Limits' && commonLimits.includes(nameOf(node));
+      const text = isCommon ? 'See [Limits](configuration.md#limits).' : commentOf(node);
+      return `- ${this.code(node)}  \n  ${text}`.trimEnd();
+    });
     groups.delete(symbol);
     const inherited = [...groups].map(([owner, members]) => {
       const names = new Set(members.map((node) => `\`${nameOf(node)}\``));

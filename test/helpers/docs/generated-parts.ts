@@ -20,11 +20,23 @@ const commonOptions = [
   'shared',
 ];
 
+/** The limits that the configuration page describes. The API reference describes all others. */
+export const commonLimits = [
+  'memoryBytesMax',
+  'keyBytesMax',
+  'valueBytesMax',
+  'siblingCountMax',
+  'clientHeldCountMax',
+  'clientHeldBytesMax',
+  'watchBytesMax',
+  'sessionKeyCountMax',
+];
+
 const parts: Readonly<Record<string, () => string | Promise<string>>> = {
   background: () => memberTable('Option', 'Background'),
   common: () => memberTable('Option', 'ClusterOptions', (name) => commonOptions.includes(name)),
   errors: errorSections,
-  limits: () => memberTable('Limit', 'Limits'),
+  limits: () => memberTable('Limit', 'Limits', (name) => commonLimits.includes(name)),
   options: () => memberTable('Option', 'ClusterOptions', (name) => !commonOptions.includes(name)),
   repl: replCommandList,
 };

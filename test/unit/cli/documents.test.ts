@@ -110,7 +110,7 @@ test('commands that the docs show for a checkout are run by CI', (t) => {
 
 test('the CLI reference lists every command and exit status', async (t) => {
   const screens = await helpScreens();
-  const page = readText('docs/cli.md');
+  const page = readText('docs/configuration.md');
   const commands = [...screens.keys()].filter((command) => /^\w+$/.test(command));
   t.deepEqual(page.match(/(?<=^\| `ringlet )\w+/gm), commands);
   const statuses = [...screens.values()].flatMap(
@@ -166,6 +166,22 @@ test('every error code has a section in docs/errors.md with its description and 
     t.is(file, 'node_modules/ringlet/docs/errors.md');
     t.true(anchorsOf(readText('docs/errors.md')).includes(anchor!), code);
   }
+});
+
+test('docs/errors.md lists exactly the warning codes of the source', (t) => {
+  const source = readTexts()
+    .filter((file) => /^(?:lib|actors|workers)\//.test(file.path))
+    .map((file) => file.text)
+    .join('\n');
+  // Every such string is a code, except for the constants that name environment variables.
+  const codes = source.match(/(?<=(?<!const [A-Z_]+ = )')RINGLET_\w+(?=')/g)!;
+  // A warning can also share its code with an error.
+  const emitted = [...source.matchAll(/(?:emitWarning|warn\?\.)\([^;]*?'(RINGLET_\w+)'/g)];
+  const warnings = new Set([
+    ...codes.filter((code) => !Object.hasOwn(errorCodes, code)),
+    ...emitted.map(([, code]) => code!),
+  ]);
+  t.deepEqual(readText('docs/errors.md').match(/(?<=^\| `)RINGLET_\w+/gm), [...warnings].sort());
 });
 
 test('CONTRIBUTING.md explains every dependency', (t) => {
