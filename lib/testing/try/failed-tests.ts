@@ -3,6 +3,7 @@
  */
 import { stripVTControlCharacters } from 'node:util';
 import { shorten } from '../../core/base/check.ts';
+import { tapErrorIn } from './tap-error.ts';
 
 const DURATION = /\s+\(?[\d.]+\s?m?s\)?$/;
 
@@ -48,7 +49,7 @@ const PATH = /^(?:file:\/\/)?[^\s:>]*[\\/][^\s:>]*\.\w+$/;
 export function failedTests(output: string): string[] {
   const names = new Set<string>();
   let lastIndent = 0;
-  const add = (name: string) => names.add(name.replace(DURATION, '').trim());
+  const add = (name: string) => names.add(plainName(name));
   for (const line of stripVTControlCharacters(output).split(/\r?\n/)) {
     const found = firstMatch(patterns, line);
     if (found !== undefined) add(found);
@@ -65,6 +66,11 @@ export function failedTests(output: string): string[] {
   return (tests.length > 0 ? tests : all).filter(
     (name) => !all.some((other) => other.startsWith(`${name}/`)),
   );
+}
+
+/** Removes the duration that reporters append to a test's name, and TAP's escaping of `#`. */
+function plainName(printed: string): string {
+  return printed.replace(DURATION, '').replaceAll('\\#', '#').trim();
 }
 
 const PASSED = /\b[1-9]\d* (?:passed|passing)\b|^(?:#|ℹ) pass [1-9]|^ok\s/m;
@@ -104,10 +110,10 @@ const SUMMED_UP = /^(?:FAILED|ERROR) \S+::.+? - (.+)$/;
  */
 export function reasonOf(output: string, name: string): { error: string; text: string } {
   const lines = stripVTControlCharacters(output).split(/\r?\n/);
-  const isHead = (line: string) =>
-    firstMatch([...patterns, ...grouped], line)
-      ?.replace(DURATION, '')
-      .trim() === name || line.trim() === `${name}:`;
+  const isHead = (line: string) => {
+    const printed = firstMatch([...patterns, ...grouped], line);
+    return (printed !== undefined && plainName(printed) === name) || line.trim() === `${name}:`;
+  };
   let found = { error: '', text: '' };
   for (const [index, line] of lines.entries()) {
     if (!isHead(line)) continue;
@@ -116,7 +122,7 @@ export function reasonOf(output: string, name: string): { error: string; text: s
       (one) => firstMatch([...patterns, ...grouped, NUMBERED], one) || SUMMARY.test(one),
     );
     const length = Math.min(end === -1 ? rest.length : end, REASON_LINE_COUNT_MAX);
-    const own = rest.slice(0, length);
+    const own = tapErrorIn(rest)?.slice(0, REASON_LINE_COUNT_MAX) ?? rest.slice(0, length);
     const error = SUMMED_UP.exec(line)?.[1] ?? errorIn(own);
     // Runners print a test's name several times, but its error only once.
     if (error !== '') found = { error: shorten(error, LINE_LENGTH_MAX), text: dedented(own) };

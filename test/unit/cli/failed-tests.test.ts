@@ -143,3 +143,38 @@ test('the differing values are extracted from a Jest diff', (t) => {
       at Object.toEqual (a.test.js:4:5)`;
   t.is(reasonOf(jest, 'saves all').error, 'Different: - "Emma",');
 });
+
+test('errors are read from the TAP output that node:test prints on Node.js 22', (t) => {
+  const tap = `
+not ok 1 - cart\\#add
+  ---
+  failureType: 'testCodeFailure'
+  error: |-
+    Expected values to be strictly equal:
+
+    2 !== 1
+
+  code: 'ERR_ASSERTION'
+  name: 'AssertionError'
+  stack: |-
+    TestContext.<anonymous> (file:///shop/a.test.mjs:2:23)
+  ...
+not ok 2 - plain
+  ---
+  error: 'sold out'
+  ...
+    not ok 1 - nested
+      ---
+      error: "it's canceled"
+      name: 'TransactionCanceledException'
+      ...
+`;
+  t.deepEqual(
+    failedTests(tap).map((name) => [name, reasonOf(tap, name).error]),
+    [
+      ['cart#add', 'AssertionError: 2 !== 1'],
+      ['plain', 'Error: sold out'],
+      ['nested', "TransactionCanceledException: it's canceled"],
+    ],
+  );
+});
