@@ -1,5 +1,6 @@
 /** Combined modes of `ringlet bench`, and its checks of stale reads, errors, capacity and baselines. */
 import fs from 'node:fs';
+import os from 'node:os';
 import path from 'node:path';
 import test from 'ava';
 import { runCommand } from '../helpers/command/command.ts';
@@ -29,6 +30,23 @@ test.serial(
     t.is(bucket.status, 1);
     const map = await bench(`${DELAYED} -p operationcount=200 --api map --max-stale 0%`);
     t.like(map, { status: 0, consistency: { staleReads: 0, siblingReads: 0 } });
+  },
+);
+
+test.serial(
+  'bench records the file system, and warns if it measures fsync on a RAM disk',
+  async (t) => {
+    const fileSystem = `0x${fs.statfsSync(os.tmpdir()).type.toString(16)}`;
+    for (const durability of ['full', 'normal']) {
+      const { environment, notices } = await bench(
+        `-p operationcount=10 --durability ${durability}`,
+      );
+      t.is(environment.fileSystem, fileSystem);
+      t.is(
+        notices.some(({ code }: { code: string }) => code === 'ram-disk'),
+        durability === 'full' && fileSystem === '0x1021994',
+      );
+    }
   },
 );
 

@@ -2,6 +2,7 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import { packageVersion } from '../../../../workers/system/version.ts';
+import type { ClusterConfig } from '../../../index.ts';
 import type { Target } from '../targets/target.ts';
 
 export interface Environment {
@@ -27,7 +28,7 @@ export interface Environment {
 
 export function environmentOf(targets: readonly Target[] = []): Environment {
   const limitBytes = process.constrainedMemory();
-  const dataDir = targets[0]?.ringlet?.config.dataDir;
+  const config = targets[0]?.ringlet?.config;
   const { NODE_OPTIONS, RINGLET_NODE_OPTIONS } = process.env;
   const flags = [...process.execArgv, NODE_OPTIONS, RINGLET_NODE_OPTIONS].join(' ');
   return {
@@ -40,11 +41,17 @@ export function environmentOf(targets: readonly Target[] = []): Environment {
     memoryLimitMiB:
       limitBytes > 0 && limitBytes < os.totalmem() ? Math.round(limitBytes / 2 ** 20) : null,
     nodeFlags: flags.match(/(?<!\S)--[\w-]+(=\d+(?!\S))?/g)?.join(' ') ?? '',
-    fileSystem: dataDir ? `0x${fs.statfsSync(dataDir).type.toString(16)}` : null,
+    fileSystem: config ? fileSystemOf(config) : null,
     noLoad: targets.some(({ isLoaded }) => isLoaded),
     servers: targets
       .filter(({ isInProcess }) => !isInProcess)
       .map(({ durability, replicas }) => `${durability}, replicas: ${replicas}`),
     date: new Date().toISOString(),
   };
+}
+
+/** Returns the type of the file system that holds a cluster's files, or `null` if it has no files. */
+export function fileSystemOf({ dataDir, durability }: ClusterConfig): string | null {
+  if (dataDir === null && durability === 'memory') return null;
+  return `0x${fs.statfsSync(dataDir ?? os.tmpdir()).type.toString(16)}`;
 }

@@ -1,5 +1,7 @@
 /** Warnings about a benchmark run whose figures could be misread. */
+import type { ClusterConfig } from '../../../index.ts';
 import { formatCount, plural, round } from '../../../terminal/output.ts';
+import { fileSystemOf } from '../baseline/environment.ts';
 import { type BenchPlan, hasCapacity } from '../plan.ts';
 import type { PhaseReport } from '../run/measurement.ts';
 import type { Side, Target } from '../targets/target.ts';
@@ -15,6 +17,7 @@ export interface Notice {
     | 'no-work'
     | 'not-found'
     | 'no-location'
+    | 'ram-disk'
     | 'update-reads'
     | 'map-quorums';
   readonly message: string;
@@ -107,6 +110,17 @@ export function locationNoticesOf({ module }: BenchPlan, sides: readonly Target[
       : "Pass a zone to --location, or give the module's maps and buckets a `location`.";
   const message = `Clients without a location send each request directly to a zone that has its key, so they see lower latencies and fewer stale reads than clients in the zones would. ${advice}`;
   return [{ code: 'no-location', message }];
+}
+
+/** The type that `statfs` reports for tmpfs on Linux. */
+const TMPFS = '0x1021994';
+
+/** Returns a notice if a cluster waits for fsync on a file system where that costs nothing. */
+export function storageNoticesOf(configs: readonly ClusterConfig[]): Notice[] {
+  if (!configs.some((one) => one.durability === 'full' && fileSystemOf(one) === TMPFS)) return [];
+  const message =
+    'The files of the cluster are on a RAM disk, where fsync costs nothing. To measure writes to a real disk, pass a new directory on that disk to --data.';
+  return [{ code: 'ram-disk', message }];
 }
 
 /** Returns the notices for results that reflect this machine's limits instead of the nodes' capacity. */

@@ -19,7 +19,12 @@ import { answerOf } from './answer.ts';
 import { reproducingCommand } from './command.ts';
 import { conditionsOf } from './descriptions.ts';
 import { writeReportFile } from './file.ts';
-import { capacityNoticesOf, locationNoticesOf, workloadNoticesOf } from './notices.ts';
+import {
+  capacityNoticesOf,
+  locationNoticesOf,
+  storageNoticesOf,
+  workloadNoticesOf,
+} from './notices.ts';
 import { observationsOf } from './observations.ts';
 import { drawPage, drawTable, drawTables, type TableSection } from './page.ts';
 import { resultTableOf } from './side-result.ts';
@@ -53,6 +58,7 @@ export async function publish(
     ...results.notices,
     ...workloadNoticesOf(plan),
     ...locationNoticesOf(plan, sides),
+    ...storageNoticesOf(sides.flatMap(({ ringlet }) => ringlet?.config ?? [])),
     ...capacityNoticesOf(plan, sides, runs),
   ];
   const isComplete = failureOf(sessions) === null && !signal.aborted;
