@@ -2,7 +2,7 @@
  * Tests for the rate limiter and lock in `limits.ts`. They pass normally and fail when faults are
  * injected.
  *
- * Run them with `npx ringlet try -- node --test limits/limits.test.ts` (see `docs/try.md`). Set
+ * Run them with `npx ringlet try -- node --test limits/limits.test.ts` (see `docs/testing.md`). Set
  * `LIMITS=./fixed.ts` to test the fixed version.
  */
 import assert from 'node:assert/strict';

@@ -1,6 +1,6 @@
 /**
  * A Redis rate limiter and lock, each with a bug that its test misses. `fixed.ts` fixes both.
- * To find them, run `npx ringlet try -- node --test limits/limits.test.ts` (see `docs/try.md`).
+ * To find them, run `npx ringlet try -- node --test limits/limits.test.ts` (see `docs/testing.md`).
  */
 import { randomUUID } from 'node:crypto';
 import { Redis } from 'ioredis';

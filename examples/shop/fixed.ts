@@ -1,5 +1,5 @@
 /**
- * The bookshop from `shop.ts` with its five bugs fixed. `docs/try.md` explains each fix.
+ * The bookshop from `shop.ts` with its five bugs fixed. `docs/testing.md` explains each fix.
  *
  * To check it, run `SHOP=./fixed.ts npx ringlet try -- node --test shop/shop.test.ts`.
  */

@@ -1,7 +1,7 @@
 /**
  * Tests for the bookshop in `shop.ts`. They pass normally and fail when faults are injected.
  *
- * Run them with `npx ringlet try -- node --test shop/shop.test.ts` (see `docs/try.md`). Set
+ * Run them with `npx ringlet try -- node --test shop/shop.test.ts` (see `docs/testing.md`). Set
  * `SHOP=./fixed.ts` to test the fixed version.
  */
 import assert from 'node:assert/strict';

@@ -1,6 +1,6 @@
 /**
  * A DynamoDB bookshop with five bugs that pass its tests but fail in production. To find them, run
- * `npx ringlet try -- node --test shop/shop.test.ts` (see `docs/try.md`). `fixed.ts` fixes them.
+ * `npx ringlet try -- node --test shop/shop.test.ts` (see `docs/testing.md`). `fixed.ts` fixes them.
  */
 import { CreateTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import {

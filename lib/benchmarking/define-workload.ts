@@ -1,7 +1,10 @@
 /** The `ringlet/bench` entry point, which defines a workload for `ringlet bench --workload FILE`. */
 import type { Cluster } from '../index.ts';
 
-/** A source of random numbers that is seeded by `--seed`. */
+/**
+ * A source of random numbers that is seeded by `--seed`. Draw from it before an operation's first
+ * `await`, because the order of later draws depends on timing.
+ */
 export interface WorkloadRandom {
   /** Returns an integer from 0 to `limit - 1`. The limit must be between 1 and 2^32. */
   int(limit: number): number;
@@ -40,12 +43,17 @@ export interface WorkloadOperation<State> {
   /**
    * Performs the operation once. A `RingletError`, or an error that was caused by one, counts as a
    * failed operation, and so does a failed write in `bucket.batch()`. Any other error ends the
-   * benchmark. If it returns an iterator such as a scan, the benchmark reads it to its end.
+   * benchmark. If it returns an iterator such as a scan, the benchmark reads it to its end, so do not
+   * return a watch. Each operation also runs once before the warm-up, to detect a broken one.
    */
   readonly run: (context: WorkloadContext<State>) => unknown;
 }
 
-/** The default export of a workload module. All of its functions may be asynchronous. */
+/**
+ * The default export of a workload module. All of its functions may be asynchronous. The module must
+ * load within 30 seconds, so put slow work into `setup`. Its imports of `ringlet` resolve to the
+ * installation that runs the benchmark, and `console.log` writes to stderr.
+ */
 export interface Workload<State> {
   /** Loads the data and returns the state. It runs once for each cluster. */
   readonly setup?: ((context: SetupContext) => State | Promise<State>) | undefined;

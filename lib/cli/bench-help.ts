@@ -62,6 +62,9 @@ A target of --against is one of:
   redis://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]
                          a Redis server; use rediss:// for TLS
   http://HOST:PORT       a DynamoDB endpoint, also with https://
+Percent-encode special characters in a password. To trust a private CA, set
+NODE_EXTRA_CA_CERTS.
+
 On a server, the benchmark uses a key prefix or table of its own and removes it
 afterward. The duration and the warm-up apply to each side of a comparison.
 

@@ -234,7 +234,7 @@ Faults that are injected only if you select them with --only:
 
 Naming stale-reads or late-indexes with --only also makes that fault affect more
 reads than it does by default.
-See node_modules/ringlet/docs/try.md for details.
+See node_modules/ringlet/docs/testing.md for details.
 
 With --json, "place" is a call site, "metCount" is the number of injected
 faults, and "story" is the path of a bug report.
@@ -264,6 +264,10 @@ Migrating tables:
      to while it is migrated.
   2. Run the command, and stop your applications when it asks you to.
   3. When source and target are equal, restart them with the new endpoint.
+
+The target gets each table's stream setting, tags, TTL, table class, on-demand
+limits, point-in-time recovery and deletion protection. Its stream starts after
+the copy, so consumers do not receive the copied items as new ones.
 
 If the command is interrupted or killed, run it again to resume. If the source's
 streams lag, as those of ScyllaDB do, increase --quiet.
@@ -413,6 +417,11 @@ A DynamoDB export must have the format DYNAMODB_JSON. It becomes a table that
 "ringlet serve --data <dir>" serves. The options --nodes, --threads,
 --replication, --partitions, --zones, --max-value-size and --seed cannot be used
 with it.
+
+An incremental export updates an existing table. AWS puts its data files in
+AWSDynamoDB/data, so download that directory too. From a directory with several
+exports, the command imports the latest full one and the incremental ones after
+it, and reports any gaps between them.
 
 Examples:
   ringlet import ./data all.jsonl

@@ -232,12 +232,11 @@ test.serial(
   },
 );
 
-test.serial("the tutorial's CI recipe fails if a run is too short to judge", async (t) => {
-  const page = fs.readFileSync(path.join(projectFolder, 'docs/tutorial-benchmark.md'), 'utf8');
-  const recipe = /file=bench-ci\.sh\nnpx ringlet bench([^`]*)/.exec(page)![1]!;
+test.serial("the manual's CI gate fails if a run is too short to judge", async (t) => {
+  const page = fs.readFileSync(path.join(projectFolder, 'docs/benchmarking.md'), 'utf8');
+  const recipe = /^flags=\(--workload workload\.ts (.*) "\$@"\)$/m.exec(page)![1]!;
   const file = path.join(folder, 'recipe.json');
-  const paths: Record<string, string> = { 'bank.ts': example, 'baseline.json': file };
-  const flags = recipe.match(/[^\s\\]+/g)!.map((word) => paths[word] ?? word);
+  const flags = [...recipe.split(' '), `--baseline=${file}`];
   const short = ['--warmup=0', BRIEF, '--target=10'];
   await bench(example, ...short, `--save-baseline=${file}`);
   const { status, stdout } = await bench(example, ...flags, ...short);

@@ -4,19 +4,25 @@
 export interface FaultOptions {
   /**
    * The fraction of eventually consistent reads that return a stale value. Strongly consistent
-   * reads are not affected.
+   * reads are not affected. A stale Redis read needs `redisReads: 'any'` and at least three
+   * replicas. With more than three nodes, fewer Redis reads are stale than this fraction.
    */
   readonly staleReads?: number | undefined;
-  /** The fraction of requests that are rejected with a throttling error. */
+  /**
+   * The fraction of requests that fail with `ProvisionedThroughputExceededException`, also on
+   * on-demand tables. The SDK retries them for several seconds unless its `maxAttempts` is 1.
+   */
   readonly throttled?: number | undefined;
   /**
    * Enforces each table's `ProvisionedThroughput` or `OnDemandThroughput`, with this many seconds
-   * of burst capacity, from 0 to 300. DynamoDB itself allows 300. By default, throughput is not
-   * limited.
+   * of burst capacity, from 0 to 300. DynamoDB itself allows 300. A value of 0 allows one second.
+   * By default, throughput is not limited.
    */
   readonly burstSeconds?: number | undefined;
   /**
    * The fraction of writes that are applied but return an error, as if the response had been lost.
+   * The Redis server closes the connection instead, also after a `PUBLISH`. ioredis then resends a
+   * single command, but reports a `MULTI` as failed.
    */
   readonly lostAnswers?: number | undefined;
   /**
@@ -37,7 +43,8 @@ export interface FaultOptions {
   /**
    * The fraction of write transactions that are only partly visible for 50 ms before they complete.
    * During that time, reads other than `TransactGetItems` see the new versions of some items and
-   * the old versions of the others, even with `ConsistentRead`.
+   * the old versions of the others, even with `ConsistentRead`. Writes and `TransactGetItems`
+   * requests for those items fail with a conflict.
    */
   readonly partialTransactions?: number | undefined;
   /**

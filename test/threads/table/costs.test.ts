@@ -1,6 +1,5 @@
 /**
- * Tests that each call consumes the capacity units that the manual lists, and which items it leaves
- * in the table.
+ * Tests that each call consumes the expected capacity units, and that the manual agrees.
  */
 import type { ExecutionContext } from 'ava';
 import { JobQueue, jobMetrics } from '../../../lib/embedding/adapters/jobs.ts';
@@ -17,7 +16,42 @@ type Pair = [JobQueue<number>, JobQueue<number>];
 
 const upTo = (length: number) => Array.from({ length }, (_, at) => at);
 
-const guide = readText('docs/migrate-to-dynamodb.md');
+/** The read and write units of each call, as rows of the table in the manual, which shows only some. */
+const expectedRows = [
+  '| `get`, `has`, `entry` | 1 | 0 |',
+  "| `get` with `copy: 'any'` | 0.5 | 0 |",
+  '| A write of a new item, or of one that only other processes have written | 1 | 1 |',
+  '| A write of an item that several processes write in turn | 0 | 2 |',
+  '| A write of an item that this store wrote last | 0 | 1 |',
+  '| `setMany` with 100 new items | 0 | 100 |',
+  '| `getMany` with 100 keys | 100 | 0 |',
+  '| A scan or `count` of a group with 100 items | 1 | 0 |',
+  '| A scan of the first 10 items of a map | 4 | 0 |',
+  '| `clear` of a group with 100 items that this store wrote last | 1 | 100 |',
+  '| A `transaction` that reads 2 items | 4 | 0 |',
+  '| A `transaction` that writes 2 items | 4 | 4 |',
+  '| A write that changes an indexed field | 1 | 6 |',
+  '| An index query with `equals` that finds 1 item | 2 | 0 |',
+  '| Adding a job | 2 | 4 |',
+  '| `add` with an `id`, a delay or a priority, or the first `repeat` | 2 | 6 |',
+  '| 10 `add` calls in one batch | 30 | 40 |',
+  '| Running a job that another process added | 2 | 4 |',
+  '| The same, with an `id`, a delay or a priority | 5 | 7 |',
+  '| The same, with an `id` and `keepMs` | 10 | 11 |',
+  '| Running a job with a new concurrency `key` | 10 | 14 |',
+  '| `get` | 6 | 0 |',
+  '| `cancel` of a job with an `id` | 8 | 14 |',
+  '| `retry` of that job | 8 | 10 |',
+  '| `remove` of a job with an `id` | 11 | 18 |',
+  '| `pause` | 2 | 4 |',
+  '| `isPaused` | 1 | 0 |',
+  '| `resume` by the same store | 0 | 3 |',
+  '| `stats`, `counts` or `jobMetrics` of an empty queue | 13 | 0 |',
+  '| `list` of an empty queue | 12 | 0 |',
+  '| Each poll of an idle worker for jobs | 8 | 0 |',
+  '| Each poll of a worker for the other workers | 1 | 0 |',
+  '| Each poll of `drain` or `result` while a job is unfinished | 1 | 0 |',
+];
 
 /** No poll is due, and no record of a map is read again, while a test measures. */
 const quiet = { indexDelayMs: 600_000, jobPollMs: 60_000 };
@@ -26,10 +60,10 @@ function rowOf(name: string, { readUnits, writeUnits }: Usage): string {
   return `| ${name} | ${readUnits} | ${writeUnits} |`;
 }
 
-/** Fails with all the measured rows that the manual does not contain. */
+/** Fails with all the rows that are not expected. */
 function checkRows(t: ExecutionContext, rows: readonly string[]): void {
   t.deepEqual(
-    rows.filter((row) => !guide.includes(row)),
+    rows.filter((row) => !expectedRows.includes(row)),
     [],
   );
 }
@@ -45,7 +79,12 @@ async function measureRows(
   return rows;
 }
 
-test('each map operation consumes the capacity units that the manual states [slow]', async (t) => {
+test('the manual states the expected capacity units', (t) => {
+  const table = /Write units \|\n[|-]+\n(.+?)\n\n/s.exec(readText('docs/migrate-to-dynamodb.md'));
+  checkRows(t, table![1]!.split('\n'));
+});
+
+test('each map operation consumes the expected capacity units [slow]', async (t) => {
   const meter = new MeteredClient(server.url);
   await using store = await storeOn(server, 'costs', { ...quiet, client: meter.client });
   await using other = await storeOn(server, 'costs', quiet);
@@ -63,16 +102,16 @@ test('each map operation consumes the capacity units that the manual states [slo
   const rows = await measureRows(meter, {
     '`get`, `has`, `entry`': [() => map.get('a'), () => map.has('a'), () => map.entry('a')],
     "`get` with `copy: 'any'`": [() => map.get('a', { copy: 'any' })],
-    '`set`, `add`, `update` or `delete` of a new item, or of one that another process wrote last': [
+    'A write of a new item, or of one that only other processes have written': [
       () => map.set('a', 1),
       () => map.add('new', 1),
       () => map.update('b', () => 1),
       () => map.delete('c'),
     ],
-    'The same, if this store wrote the item earlier and still has it cached': [
+    'A write of an item that several processes write in turn': [
       () => map.update('shared', () => 1),
     ],
-    'The same, if this store wrote the item last': [() => map.update('own', () => 1)],
+    'A write of an item that this store wrote last': [() => map.update('own', () => 1)],
     '`setMany` with 100 new items': [() => map.setMany(keys.map((key) => [key, 1]))],
     '`getMany` with 100 keys': [() => map.getMany(keys)],
     'A scan or `count` of a group with 100 items': [
@@ -93,7 +132,7 @@ test('each map operation consumes the capacity units that the manual states [slo
   checkRows(t, rows);
 });
 
-test('each job queue operation consumes the capacity units that the manual states [slow]', async (t) => {
+test('each job queue operation consumes the expected capacity units [slow]', async (t) => {
   const meter = new MeteredClient(server.url);
   meter.ignored = /"maps"|"ringlet"/;
   await using store = await storeOn(server, 'calls', { ...quiet, client: meter.client });
@@ -108,7 +147,7 @@ test('each job queue operation consumes the capacity units that the manual state
       () => jobMetrics([queue]),
     ],
     '`list` of an empty queue': [() => listOf(queue.list())],
-    '`add`': [() => queue.add(1)],
+    'Adding a job': [() => queue.add(1)],
     '`add` with an `id`, a delay or a priority, or the first `repeat`': [
       () => queue.add(1, { id: 'own' }),
       () => queue.add(1, { delayMs: 1000 }),
@@ -130,7 +169,7 @@ test('each job queue operation consumes the capacity units that the manual state
   checkRows(t, [...additions, ...controls]);
 });
 
-test('running a job consumes the capacity units that the manual states [slow]', async (t) => {
+test('running a job consumes the expected capacity units [slow]', async (t) => {
   const meter = new MeteredClient(server.url);
   await using store = await storeOn(server, 'runs', { ...quiet, client: meter.client });
   await using other = await storeOn(server, 'runs', quiet);
@@ -153,7 +192,7 @@ test('running a job consumes the capacity units that the manual states [slow]', 
   checkRows(t, rows);
 });
 
-test('polling for jobs consumes the capacity units that the manual states [slow]', async (t) => {
+test('polling for jobs consumes the expected capacity units [slow]', async (t) => {
   const meter = new MeteredClient(server.url);
   const options = { ...quiet, jobPollMs: 20, client: meter.client };
   await using store = await storeOn(server, 'polls', options);
