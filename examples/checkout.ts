@@ -1,6 +1,6 @@
 /**
  * A checkout that uses a transaction, so that concurrent customers can never buy more than is in
- * stock. See `docs/recipes.md` and `docs/maps.md#transactions`.
+ * stock. See `docs/recipes.md` and `docs/maps.md`.
  *
  * Run it with `npx node examples/checkout.ts`.
  */

@@ -1,6 +1,6 @@
 /**
  * A cluster of 1,000 nodes in ten zones loses a zone under load, and then recovers. The replicas of
- * each item are in three different zones, so writes continue and none is lost. See `docs/zones.md`.
+ * each item are in three different zones, so writes continue and none is lost. See `docs/local-clusters.md`.
  *
  * Run it with `npx node examples/thousand-nodes.ts`. It needs about 1 GiB of memory.
  */

@@ -391,7 +391,7 @@ export const errorCodes = {
   // Requests
 
   /**
-   * Fewer nodes are up than the request's [quorum](replication.md) requires, or the ring is
+   * Fewer nodes are up than the request's [quorum](buckets.md#choose-a-quorum) requires, or the ring is
    * changing.
    */
   RINGLET_UNAVAILABLE: {

@@ -56,7 +56,7 @@ export function directoryError(
 const troubleAdvice: Readonly<Record<DirectoryProblem['status'], string>> = {
   missing: 'Mount its disk or put the directory back.',
   foreign:
-    "Put the cluster's own directory back, or see node_modules/ringlet/docs/disks.md for how to replace it.",
+    "Put the cluster's own directory back, or see node_modules/ringlet/docs/operating.md#multiple-disks for how to replace it.",
   failing: 'Check its disk for errors.',
   hanging: 'Check its disk, and retry when it responds again.',
   full: DISK_FULL_ADVICE,

@@ -91,7 +91,7 @@ export interface ClusterEnvironment extends BucketEnvironment {
 /** Options for `cluster.close`. */
 export interface CloseOptions {
   /**
-   * Whether to flush the write buffers. With `false`, the cluster [closes quickly](sizing.md#close-quickly),
+   * Whether to flush the write buffers. With `false`, the cluster [closes quickly](operating.md#close-quickly),
    * and the next open replays its logs. It has no effect if the cluster is already closing, or if
    * another process runs the nodes.
    *
@@ -341,7 +341,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
 
   /**
    * Returns a handle for one node, which you can use to kill, restart, pause or monitor it. With the
-   * name of a [zone](zones.md#inject-faults-into-a-zone), each fault applies to all of its nodes.
+   * name of a [zone](local-clusters.md#fail-a-zone-from-code), each fault applies to all of its nodes.
    *
    * @throws {RingletError} RINGLET_NODE_UNKNOWN
    * @example await cluster.node('b').kill();

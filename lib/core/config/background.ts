@@ -51,7 +51,7 @@ export interface Background {
   /**
    * The interval in milliseconds between attempts at tombstone garbage collection for a partition,
    * which permanently removes deleted keys. Clusters of more than 64 nodes
-   * [wait longer](sizing.md#many-nodes) if a partition has few of them.
+   * [wait longer](operating.md#many-nodes) if a partition has few of them.
    *
    * @default 5000
    */

@@ -39,13 +39,13 @@ export interface ClusterOptions {
    * The number of nodes, from 1 to 1024, or an array of node options such as
    * `[{ id: 'x' }, { id: 'y', weight: 2 }]`. With a number, the nodes are named `a` to `z`, then
    * `n26`, `n27` and so on. An existing data directory keeps its nodes: use `cluster.plan()` to
-   * [add or remove nodes](membership.md).
+   * [add or remove nodes](operating.md#add-and-remove-nodes).
    *
    * @default 5
    */
   readonly nodes?: number | readonly NodeOptions[] | undefined;
   /**
-   * The [zones](zones.md) to spread the nodes across, at most one per node: an array of names such as
+   * The [zones](local-clusters.md#zones) to spread the nodes across, at most one per node: an array of names such as
    * `['us', 'eu']`, or a number for `zone-1`, `zone-2` and so on. The replicas of a key are placed in
    * different zones. An existing data directory keeps its zones.
    *
@@ -63,7 +63,7 @@ export interface ClusterOptions {
    */
   readonly zoneLatencyMs?: number | Readonly<Record<string, number>> | undefined;
   /**
-   * The zone or node at which this client is [located](zones.md#give-a-client-a-location). Its buckets
+   * The zone or node at which this client is [located](local-clusters.md#give-a-client-a-location). Its buckets
    * and maps reach only what that location reaches, and pay its latency. Each process that shares a
    * data directory has its own location.
    *
@@ -84,20 +84,20 @@ export interface ClusterOptions {
    * The number of ring partitions (Q): a power of two from 8 to 65536, and at least the replication
    * factor. More partitions spread data more evenly. Fewer partitions make counts cheaper, and also
    * scans that need a coordinator. An existing data directory keeps its partition count, so allow
-   * [about four for each node](sizing.md#many-nodes) that the cluster will ever have.
+   * [about four for each node](operating.md#many-nodes) that the cluster will ever have.
    *
    * @default 32 for up to 8 nodes, otherwise 4 per node rounded up to a power of two
    */
   readonly partitions?: number | undefined;
   /**
-   * The [replication factor and quorums](replication.md). Buckets use them unless they are opened
+   * The [replication factor and quorums](buckets.md#choose-a-quorum). Buckets use them unless they are opened
    * with their own. Maps use the replication factor `n`, and always read and write a majority.
    *
    * @default { n: 3, r: 2, w: 2 }
    */
   readonly replication?: Given<Replication> | undefined;
   /**
-   * The [durability level](replication.md). `'full'` fsyncs writes before acknowledging them, so
+   * The [durability level](guarantees.md#durability). `'full'` fsyncs writes before acknowledging them, so
    * they survive a power loss. `'normal'` survives a process crash, but a power loss can lose the
    * latest writes. `'memory'` writes nothing to disk.
    *
@@ -144,7 +144,7 @@ export interface ClusterOptions {
   readonly warmUpMs?: number | undefined;
   /**
    * Whether closing the cluster flushes the write buffers, so that the `.db` files have all records.
-   * With `false`, it [closes quickly](sizing.md#close-quickly): it only fsyncs the write-ahead logs, and
+   * With `false`, it [closes quickly](operating.md#close-quickly): it only fsyncs the write-ahead logs, and
    * the next open replays them. No write is lost in either case. In a shared data directory, the setting
    * of the host applies.
    *
@@ -168,7 +168,7 @@ export interface ClusterOptions {
    */
   readonly create?: boolean | undefined;
   /**
-   * Whether [multiple processes](multiple-processes.md) of the same operating system user can open
+   * Whether [multiple processes](operating.md#multiple-processes) of the same operating system user can open
    * the data directory at the same time. Every process must set it.
    *
    * @default false

@@ -29,7 +29,7 @@ export interface NodeOptions {
    */
   readonly rack?: string | null | undefined;
   /**
-   * The directory for this node's files, for example on [a separate disk](disks.md). If you set it,
+   * The directory for this node's files, for example on [a separate disk](operating.md#multiple-disks). If you set it,
    * the directory's disk becomes the node's rack.
    *
    * @default `dataDir`

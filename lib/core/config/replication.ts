@@ -74,7 +74,7 @@ export interface Replication {
    */
   readonly strict: boolean;
   /**
-   * Whether buckets use [local quorums](zones.md#quorums-across-zones), like Cassandra's
+   * Whether buckets use [local quorums](local-clusters.md#local-quorums), like Cassandra's
    * `LOCAL_QUORUM`. R and W then count only the replica nodes in one zone, and default to a majority
    * of them. That zone is the client's, or the coordinator's if the client has no location. Writes
    * still replicate to all zones. A local quorum is always strict, and does not apply to maps.

@@ -94,6 +94,14 @@ test('the README links to every page of the manual', (t) => {
   );
 });
 
+test('every written page links to the guarantees', (t) => {
+  const pages = documents.filter((name) => /^docs\/(?!api|guarantees)/.test(name));
+  t.deepEqual(
+    pages.filter((name) => !readText(name).includes('](guarantees.md')),
+    [],
+  );
+});
+
 test('commands that the docs show for a checkout are run by CI', (t) => {
   const ci = ['.ci/run', '.ci/released'].map(readText).join('\n');
   const commands = documents
