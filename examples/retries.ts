@@ -1,7 +1,7 @@
 /**
  * Uses fault injection to expose a counter that is not idempotent. DynamoDB can apply a write and
  * still respond with an error. The AWS SDK then retries automatically, so some visits are counted
- * twice. Tests against a fault-free server never reveal this bug. See `docs/local-clusters.md`.
+ * twice. Tests against a fault-free server never reveal this bug. See `docs/testing.md`.
  *
  * Run it with `npx node examples/retries.ts`.
  * It requires `@aws-sdk/client-dynamodb`.

@@ -1,5 +1,5 @@
 /**
- * The rate limiter and lock from `limits.ts` with their bugs fixed, as `docs/testing.md` explains.
+ * The rate limiter and lock from `limits.ts` with their bugs fixed (see `docs/tutorial-testing.md`).
  *
  * To check them, run `LIMITS=./fixed.ts npx ringlet try -- node --test limits/limits.test.ts`.
  */

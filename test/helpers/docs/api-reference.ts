@@ -15,7 +15,7 @@ interface Module extends EntryPoint {
 }
 
 /** The configuration page describes the members of these interfaces. */
-const configurationTypes = ['ClusterOptions', 'ClusterConfig', 'Background'];
+const configurationTypes = ['ClusterOptions', 'ClusterConfig'];
 
 /** The members of `NodeCounters` that an operator needs. The others diagnose Ringlet's own protocols. */
 const operationalCounters = [

@@ -33,7 +33,6 @@ export const commonLimits = [
 ];
 
 const parts: Readonly<Record<string, () => string | Promise<string>>> = {
-  background: () => memberTable('Option', 'Background'),
   common: () => memberTable('Option', 'ClusterOptions', (name) => commonOptions.includes(name)),
   errors: errorSections,
   limits: () => memberTable('Limit', 'Limits', (name) => commonLimits.includes(name)),
