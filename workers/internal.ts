@@ -23,6 +23,7 @@ export {
   checkName,
   isWritable,
   prepareDirectory,
+  RESTORE_POINT_FILE,
   storeFiles,
   storePathIn,
   UNFINISHED_FILE,
@@ -43,6 +44,7 @@ export {
   newTimedName,
   nextBackupPath,
   removeIfEmpty,
+  retainedCount,
   timedNames,
   timeOfName,
 } from './host/backup-retention.ts';

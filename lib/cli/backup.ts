@@ -16,6 +16,7 @@ import {
   prepareDirectory,
   readUnrepairedNodes,
   removeIfEmpty,
+  retainedCount,
   unrepairedLossError,
 } from '../../workers/internal.ts';
 import { surveyDataDirectory } from '../terminal/data-directory-survey.ts';
@@ -108,7 +109,9 @@ export async function backup(
     output.remark(errorLine(unrepairedLossError(result.path, unrepairedNodes)));
   }
   const retention =
-    keep === undefined ? null : await deleteOldBackups(result.path, keep, survey.path);
+    keep === undefined
+      ? null
+      : await deleteOldBackups(result.path, retainedCount(result.path, keep), survey.path);
   const { removed = [], foreign = [], modified = [], error = null } = retention ?? {};
   if (removed.length > 0) output.say(`Deleted old backups: ${removed.join(', ')}`);
   if (foreign.length > 0) {

@@ -35,6 +35,21 @@ test('restore points are saved after changes, a signal triggers a final pass, an
   t.deepEqual(await followed.read(), { black: 2 });
 });
 
+test('another backup with `keep` does not delete the restore points in its target', async (t) => {
+  const followed = new FollowedCluster(t);
+  const { dataDir, target } = followed;
+  await followed.write({ green: 1 });
+  const follower = new FollowerProcess(dataDir, target, '--keep', '24');
+  t.teardown(() => follower.end('SIGKILL'));
+  const saved = await follower.next('saved');
+  await follower.end('SIGTERM');
+
+  t.like(await runBriefly(['backup', dataDir, target, '--keep', '1']), { status: 0 });
+  t.true(fs.existsSync(saved.path!));
+  await using cluster = await followed.open();
+  t.deepEqual((await cluster.backup(target, { keep: 1 })).removed, []);
+});
+
 test('retention keeps a restore point that was written to, and deletes the others [slow]', async (t) => {
   const followed = new FollowedCluster(t);
   const { dataDir, target } = followed;

@@ -23,6 +23,12 @@ export const CLUSTER_FILE = 'cluster.json';
  */
 export const UNFINISHED_FILE = '_unfinished.db';
 
+/** The subdirectory of a continuous backup's target that holds its copies and working files. */
+export const COPIES_DIRECTORY = '.copies';
+
+/** The file in {@link COPIES_DIRECTORY} that identifies the last restore point. */
+export const RESTORE_POINT_FILE = 'last-state';
+
 /** The file in each data directory that is locked while the directory is open. */
 export const LOCK_FILE = 'ringlet.lock';
 

@@ -15,7 +15,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { isRingletError, quote } from '../../lib/core/errors.ts';
 import { findOwner, type HeldDirectory } from '../directory/directory-lock.ts';
-import { CLUSTER_FILE, checkName } from '../directory/directory-names.ts';
+import { CLUSTER_FILE, COPIES_DIRECTORY, checkName } from '../directory/directory-names.ts';
 import { holdDirectory } from '../directory/held-directory.ts';
 import { awaitOwnerExit } from '../directory/owner-exit.ts';
 import { realPathOf } from '../directory/real-paths.ts';
@@ -28,7 +28,6 @@ import type { FollowedSource } from './followed-source.ts';
 import { LatestLink } from './latest-link.ts';
 
 const LATEST = 'latest';
-const COPIES = '.copies';
 
 /**
  * The file that marks a directory as a backup target. Its name looks like a store, so no cluster is
@@ -86,7 +85,7 @@ export class FollowTarget {
     this.held = held;
     this.path = held.path;
     this.latestPath = path.join(held.path, LATEST);
-    this.copiesPath = path.join(held.path, COPIES);
+    this.copiesPath = path.join(held.path, COPIES_DIRECTORY);
     const label = path.join(held.path, LABEL_FILE);
     fs.closeSync(openPrivateFile(label));
     ({ ino: this.labelInode, dev: this.device } = fs.statSync(label));
@@ -279,7 +278,7 @@ function checkTarget(directory: string, source: FollowedSource): void {
   if (names.some((name) => name === CLUSTER_FILE || name.endsWith('.db'))) {
     throw refuse('it is a data directory', OWN_TARGET);
   }
-  const taken = names.find((name) => name === LATEST || name === COPIES);
+  const taken = names.find((name) => name === LATEST || name === COPIES_DIRECTORY);
   if (taken !== undefined) {
     throw refuse(
       `it contains ${quote(taken)}, which was not created by a continuous backup`,

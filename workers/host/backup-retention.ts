@@ -27,8 +27,10 @@ import { readUnrepairedNodes } from '../directory/backup-loss.ts';
 import type { ClusterFile } from '../directory/cluster-file.ts';
 import {
   CLUSTER_FILE,
+  COPIES_DIRECTORY,
   MARKS_DIRECTORY,
   prepareDirectory,
+  RESTORE_POINT_FILE,
   storePathIn,
   UNFINISHED_FILE,
 } from '../directory/directory-names.ts';
@@ -36,6 +38,7 @@ import { listWithoutSystemEntries } from '../directory/system-entries.ts';
 import { dateAt, hostTime } from '../system/host-time.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { syncDirectory } from '../system/sync-files.ts';
+import { warnOnce } from '../system/warn-once.ts';
 
 /**
  * Matches the name of a backup: an ISO timestamp without colons, which Windows does not allow in
@@ -154,6 +157,20 @@ export function isExpiringBackup(directory: string): boolean {
 /** Returns the warning for a backup that {@link Retention.modified} lists. */
 export function describeModified(name: string): string {
   return `The backup ${name} has been opened as a cluster or contains other files, so --keep never deletes it. Move or delete it yourself.`;
+}
+
+/**
+ * Returns how many backups to retain after a backup that is not a restore point. If its target has
+ * restore points, all backups are retained with a warning, because the two kinds look the same.
+ */
+export function retainedCount(newest: string, keep: number): number {
+  const target = path.dirname(newest);
+  if (!fs.existsSync(path.join(target, COPIES_DIRECTORY, RESTORE_POINT_FILE))) return keep;
+  warnOnce(
+    'RINGLET_OPTION_SUSPICIOUS',
+    `The backup option \`keep\` is ignored, because ${quote(target)} holds the restore points of a continuous backup. Choose a separate target.`,
+  );
+  return Number.POSITIVE_INFINITY;
 }
 
 export interface Retention {

@@ -4,7 +4,12 @@
  */
 import { adviceOf, isRingletError } from '../../lib/core/errors.ts';
 import { readUnrepairedNodes, unrepairedLossError } from '../directory/backup-loss.ts';
-import { deleteOldBackups, nextBackupPath, removeIfEmpty } from './backup-retention.ts';
+import {
+  deleteOldBackups,
+  nextBackupPath,
+  removeIfEmpty,
+  retainedCount,
+} from './backup-retention.ts';
 import {
   type BackupOptions,
   type BackupResult,
@@ -33,7 +38,9 @@ export async function backUpAndRetain(
     throw error;
   });
   const unrepaired = readUnrepairedNodes(result.path);
-  const retention = isRetained ? await deleteOldBackups(result.path, keep) : null;
+  const retention = isRetained
+    ? await deleteOldBackups(result.path, retainedCount(result.path, keep))
+    : null;
   if (unrepaired.length > 0) throw unrepairedLossError(result.path, unrepaired);
   if (retention === null) return result;
   const { removed, modified, error } = retention;

@@ -14,6 +14,7 @@ import {
   describeModified,
   type Follower,
   newTimedName,
+  RESTORE_POINT_FILE,
   readUnrepairedNodes,
   timedNames,
   timeOfName,
@@ -66,7 +67,7 @@ export class RestorePoints {
     this.options = options;
     this.emit = emit;
     this.unfinished = path.join(follower.paths.copiesPath, 'new-state');
-    this.lastFile = path.join(follower.paths.copiesPath, 'last-state');
+    this.lastFile = path.join(follower.paths.copiesPath, RESTORE_POINT_FILE);
   }
 
   /**
