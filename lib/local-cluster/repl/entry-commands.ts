@@ -141,6 +141,11 @@ export function entryCommands(
       usage: 'NAME',
       about: 'permanently delete a map with all its items and indexes',
       async run(name = '') {
+        if (name.startsWith('dynamodb ')) {
+          throw new InputError(
+            'Maps whose names start with "dynamodb " belong to the DynamoDB server. To delete a table, send it a DeleteTable request.',
+          );
+        }
         const map: CollectionRef = { kind: 'map', name };
         const result = await target.open(map, selection.settings).drop!();
         const { collection } = selection;

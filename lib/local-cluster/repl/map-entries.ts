@@ -1,13 +1,14 @@
 /** Adapts a map to the bucket-like interface through which the REPL reads and writes. */
 
+import { warnOnce } from '../../../workers/system/warn-once.ts';
 import { formatItemKey, parseIndexValue, parseItemKey } from '../../core/base/json-form.ts';
 import { checkJsonLimits } from '../../core/base/json-limits.ts';
 import type { ItemKey } from '../../core/base/key.ts';
-import { isRingletError } from '../../core/errors.ts';
+import { isRingletError, quote } from '../../core/errors.ts';
 import type { ClusterMap } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import type { Entries } from './command.ts';
-import { bytesOfTyped, isJsonValue, shownValue } from './map-values.ts';
+import { bytesOfTyped, isJson, isJsonValue, shownValue } from './map-values.ts';
 
 /** The number of items that are sampled to detect whether the map stores JSON or plain text. */
 const SAMPLE_COUNT = 8;
@@ -27,13 +28,20 @@ export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
     return sample;
   };
   /** If the map cannot be sampled, this write assumes JSON, and the next one samples it again. */
-  const encode = async (text: string) => {
+  const write = async (key: ItemKey, text: string, options?: Parameters<typeof map.set>[2]) => {
     const isPlain = await detectPlainText();
     if (isPlain === null) {
       sample = null;
       timeoutMs = RESAMPLE_TIMEOUT_MS;
     }
-    return bytesOfTyped(text, isPlain ?? false);
+    const context = await map.set(key, bytesOfTyped(text, isPlain ?? false), options);
+    if (isPlain === null && !isJson(text)) {
+      warnOnce(
+        'RINGLET_CODEC_UNKNOWN',
+        `The map ${quote(map.name)} could not be scanned to detect its codec, so the value of ${nameOfItem(key)} was stored as a JSON string, with quotes. If the map uses another codec, set the value again after the outage.`,
+      );
+    }
+    return { context };
   };
   return {
     normalize: (text) => shownValue(bytesOfTyped(text, false)),
@@ -43,8 +51,7 @@ export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
       return { siblings: value === undefined ? [] : [shownValue(value)], context: version };
     },
     async set(name, text) {
-      const key = itemOfName(name);
-      return { context: await map.set(key, await encode(text)) };
+      return write(itemOfName(name), text);
     },
     /**
      * Writes with compare-and-set. A map has no siblings, so the write is rejected if it would
@@ -58,8 +65,7 @@ export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
           'The key has a value that this session has not read. Read it with `get` before you `put`, or overwrite it with `set`.',
         );
       }
-      const value = await encode(text);
-      return { context: await map.set(key, value, { ifVersion: context ?? version }) };
+      return write(key, text, { ifVersion: context ?? version });
     },
     async delete(name) {
       await map.delete(itemOfName(name));

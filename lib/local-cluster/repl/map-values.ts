@@ -44,7 +44,7 @@ export function isJsonValue(bytes: Uint8Array): boolean {
   return text !== null && isJson(text);
 }
 
-function isJson(text: string): boolean {
+export function isJson(text: string): boolean {
   if (findExceededLimit(text) !== null) return false;
   try {
     JSON.parse(text);

@@ -7,11 +7,13 @@ import { openItems } from '../../../lib/api/map/open-items.ts';
 import type { Codec } from '../../../lib/core/base/codec.ts';
 import { bytes, string } from '../../../lib/core/base/codecs.ts';
 import { json } from '../../../lib/core/base/json.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
 import type { Screen } from '../../../lib/local-cluster/repl/command.ts';
 import { mapEntries } from '../../../lib/local-cluster/repl/map-entries.ts';
 import { createRepl } from '../../../lib/local-cluster/repl/repl.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 import { createTarget, openEntries, openRepl } from '../../helpers/command/repl-target.ts';
+import { nextWarning } from '../../helpers/runner/next-warning.ts';
 
 test('REPL: `trace` prints the requests that a command sends', async (t) => {
   const run = openRepl();
@@ -209,6 +211,27 @@ test('REPL: a write during an outage does not make later writes use the wrong co
   await cluster.runUntilQuiet();
   await cluster.settle(entries.set('k', 'more text'));
   t.is(await cluster.settle(notes.get('k')), 'more text');
+});
+
+test('REPL: a write warns if it adds quotes without knowing the codec', async (t) => {
+  const cluster = SimulatedCluster.open({ seed: 3, nodes: 1 });
+  const warned = nextWarning(/RINGLET_CODEC_UNKNOWN.*unscanned/);
+  for (const text of ['5', 'tea']) {
+    const map = cluster.map(`unscanned ${text}`, { codec: bytes });
+    map.values = () => {
+      throw new RingletError('RINGLET_UNAVAILABLE', 'A partition is unavailable');
+    };
+    await cluster.settle(mapEntries(map).set('k', text));
+  }
+  const first = await Promise.race([warned, new Promise<void>((resolve) => setImmediate(resolve))]);
+  t.regex(first?.[0].message ?? '', /"unscanned tea"/);
+});
+
+test('REPL: `drop` rejects the maps of the DynamoDB server', async (t) => {
+  const cluster = SimulatedCluster.open({ seed: 3, nodes: 1 });
+  const map = cluster.map('dynamodb tables', { codec: bytes });
+  const run = openRepl({ open: () => mapEntries(map) });
+  await t.throwsAsync(cluster.settle(run('drop "dynamodb tables"')), { message: /DeleteTable/ });
 });
 
 test('REPL: `drop` deletes the named map, can be repeated, and rejects a bucket', async (t) => {
