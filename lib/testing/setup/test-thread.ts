@@ -49,7 +49,9 @@ function report(server: ServedCluster): void {
   } catch (error) {
     // A failure to write the report is only a warning. Throwing would skip the server's reset after
     // a test, and `ringlet try` would blame the test.
-    process.emitWarning(`The report for \`ringlet try\` is incomplete: ${messageOf(error)}`);
+    process.emitWarning(`The report for \`ringlet try\` is incomplete: ${messageOf(error)}`, {
+      code: 'RINGLET_REPORT_INCOMPLETE',
+    });
   }
 }
 

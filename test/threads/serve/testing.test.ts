@@ -75,5 +75,5 @@ test('the server is reset even if its report for ringlet try cannot be written [
     timeout: END_MS_MAX,
     env: { ...process.env, ...variables },
   });
-  t.regex(stderr, /report for `ringlet try` is incomplete: ENOENT/);
+  t.regex(stderr, /\[RINGLET_REPORT_INCOMPLETE\].*report for `ringlet try` is incomplete: ENOENT/);
 });
