@@ -1,6 +1,5 @@
 /** Adapts a map to the bucket-like interface through which the REPL reads and writes. */
 
-import { warnOnce } from '../../../workers/system/warn-once.ts';
 import { formatItemKey, parseIndexValue, parseItemKey } from '../../core/base/json-form.ts';
 import { checkJsonLimits } from '../../core/base/json-limits.ts';
 import type { ItemKey } from '../../core/base/key.ts';
@@ -36,9 +35,9 @@ export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
     }
     const context = await map.set(key, bytesOfTyped(text, isPlain ?? false), options);
     if (isPlain === null && !isJson(text)) {
-      warnOnce(
-        'RINGLET_CODEC_UNKNOWN',
+      process.emitWarning(
         `The map ${quote(map.name)} could not be scanned to detect its codec, so the value of ${nameOfItem(key)} was stored as a JSON string, with quotes. If the map uses another codec, set the value again after the outage.`,
+        { code: 'RINGLET_CODEC_UNKNOWN' },
       );
     }
     return { context };
