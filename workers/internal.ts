@@ -14,6 +14,12 @@ export { type Linked, RequestList } from '../lib/core/runtime/request-list.ts';
 export { spaceNames } from '../lib/core/store/keyspace-id.ts';
 export { acceptLosses } from './directory/accept-losses.ts';
 export { readUnrepairedNodes, unrepairedLossError } from './directory/backup-loss.ts';
+export {
+  checkNotBackupTarget,
+  completeBackups,
+  timedNames,
+  timeOfName,
+} from './directory/backup-target.ts';
 export { probeCluster, searchCluster } from './directory/cluster-search.ts';
 export { checkMounted } from './directory/directory-layout.ts';
 export { watchForOwner } from './directory/directory-lock.ts';
@@ -45,8 +51,6 @@ export {
   nextBackupPath,
   removeIfEmpty,
   retainedCount,
-  timedNames,
-  timeOfName,
 } from './host/backup-retention.ts';
 export { type HostHandle, type OpenedHost, openHost } from './host/open-host.ts';
 export { ThreadHost } from './host/thread-host.ts';

@@ -87,7 +87,9 @@ export async function backup(
       throw error;
     },
   );
-  output.say(`Backed up to ${result.path} (${plural(result.bytes, 'byte')}).`);
+  // Without --keep, the command also restores backups, so the message must suit both directions.
+  const action = keep === undefined ? `Copied the cluster from ${survey.path}` : 'Backed up';
+  output.say(`${action} to ${result.path} (${plural(result.bytes, 'byte')}).`);
   if (!result.isExact) {
     output.remark(
       'The nodes were copied one after another, so the backup may not be a consistent snapshot. See node_modules/ringlet/docs/backups.md.',

@@ -84,6 +84,6 @@ Examples:
 
 ${exitStatuses({
   0: 'the benchmark finished, possibly with warnings, or with an\ninconclusive baseline check unless --fail-on-inconclusive is given',
-  1: 'a record failed to load, an operation always failed, most reads found\nno record, a target of --against stopped, filled up or could not be\ncleaned up, no side meets the SLO, a timeline had a lost write, a\nfailed event or replicas that did not converge, or the check of\n--baseline, --max-errors, --max-stale or a workload module failed',
+  1: 'a record failed to load, an operation always failed, most reads found\nno record (only a warning for a workload module), a target of\n--against stopped, filled up or could not be cleaned up, no side meets\nthe SLO, a timeline had a lost write, a failed event or replicas that\ndid not converge, or the check of --baseline, --max-errors,\n--max-stale or a workload module failed',
 })}`,
 };

@@ -141,26 +141,34 @@ function contentLines({ nodes, cluster }: DirectoryReport): string[] {
   const buckets = contents.flatMap((content) => content.buckets);
   const maps = contents.flatMap((content) => content.maps);
   const openCount = contents.reduce((sum, { transactionCount }) => sum + transactionCount, 0);
+  // Without `cluster.json`, the replication factor is unknown, and so is the number of keys.
+  const sizeOf = (replicas: number, keys: string) =>
+    cluster === null ? plural(replicas, 'replica') : `${keys} (${plural(replicas, 'replica')})`;
+  const open =
+    cluster === null ? plural(openCount, 'replica') : `about ${Math.ceil(openCount / n)}`;
   return [
     ...nameLines(
       'bucket',
       buckets.map(({ bucket, count }) => [bucket, count]),
       // The key count is only an estimate, because a bucket can have its own replication factor.
-      (replicas) => `about ${plural(Math.ceil(replicas / n), 'key')}`,
+      (replicas) => sizeOf(replicas, `about ${plural(Math.ceil(replicas / n), 'key')}`),
     ),
     ...nameLines(
       'map',
       maps.map(({ map, count }) => [map, count]),
       (replicas) =>
-        `${replicas % n === 0 ? '' : 'about '}${plural(Math.ceil(replicas / n), 'item')}`,
+        sizeOf(
+          replicas,
+          `${replicas % n === 0 ? '' : 'about '}${plural(Math.ceil(replicas / n), 'item')}`,
+        ),
     ),
-    ...(openCount === 0 ? [] : [`transactions in flight: about ${Math.ceil(openCount / n)}`]),
+    ...(openCount === 0 ? [] : [`transactions in flight: ${open}`]),
   ];
 }
 
 /**
  * Sums the replica counts by name, and returns one line for each name.
- * @param describe Converts a number of replicas to a phrase with the number of keys.
+ * @param describe Converts a number of replicas to the size that the line reports.
  */
 function nameLines(
   kind: string,
@@ -170,8 +178,7 @@ function nameLines(
   const replicas = new Map<string, number>();
   for (const [name, count] of counts) replicas.set(name, (replicas.get(name) ?? 0) + count);
   const lines = [...replicas].map(
-    ([name, count]) =>
-      `${kind.padEnd(9)}${quote(name)}, ${describe(count)} (${plural(count, 'replica')})`,
+    ([name, count]) => `${kind.padEnd(9)}${quote(name)}, ${describe(count)}`,
   );
   const moreCount = lines.length - NAMES_LISTED;
   return moreCount <= 0

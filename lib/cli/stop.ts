@@ -15,7 +15,7 @@ export async function stop(
   { data }: { readonly data: string },
   { output, signal }: Terminal,
 ): Promise<ExitStatus> {
-  const host = await connectToHost(data);
+  const host = await connectToHost(data, 'Nothing was stopped.');
   try {
     const { pid, isStopping } = await untilAborted(host.stop().catch(withStopAdvice), signal);
     if (!isStopping) {

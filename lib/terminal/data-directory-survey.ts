@@ -5,11 +5,11 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import {
+  completeBackups,
   type DirectorySurvey,
   inspectNode,
   type NodeReport,
   surveyDirectory,
-  timedNames,
 } from '../../workers/internal.ts';
 import { quote } from '../core/errors.ts';
 import { InputError } from './exit.ts';
@@ -30,10 +30,7 @@ export function surveyDataDirectory(directory: string): DirectorySurvey {
       `${quote(directory)} is the target of a continuous backup, not a data directory. Use ${quote(latest)} instead.`,
     );
   }
-  // Interrupted backups have no cluster.json, and are not counted.
-  const backups = timedNames(directory)
-    .map((name) => path.join(directory, name))
-    .filter((backup) => fs.existsSync(path.join(backup, 'cluster.json')));
+  const backups = completeBackups(directory);
   if (backups.length > 0) {
     throw new InputError(
       `${quote(directory)} holds ${plural(backups.length, 'backup')} and is not itself a data directory. Pass the path of a backup. The latest is ${quote(backups.at(-1)!)}.`,

@@ -9,13 +9,19 @@ import { quote } from '../core/errors.ts';
 import { InputError } from './exit.ts';
 
 const RESPONSE_TIMEOUT_MS = 20_000;
+const START_ADVICE =
+  'Start one with `ringlet start --background`, or open the directory with `shared: true` in your application.';
 
 /**
  * Connects to the host process. The connection keeps this process alive until it is closed.
+ * @param advice The end of the error message if no cluster is running in an existing directory.
  * @throws {InputError} if no process shares a cluster in the directory
  * @throws {RingletError} RINGLET_DATADIR if the directory is not accessible
  */
-export async function connectToHost(dataDir: string): Promise<ProcessClient> {
+export async function connectToHost(
+  dataDir: string,
+  advice: string = START_ADVICE,
+): Promise<ProcessClient> {
   checkName(dataDir);
   const problem = `No cluster is running in ${quote(dataDir)}`;
   if (!fs.existsSync(dataDir)) {
@@ -26,7 +32,5 @@ export async function connectToHost(dataDir: string): Promise<ProcessClient> {
   const directory = checkDirectory(dataDir, fs.constants.X_OK);
   const host = await ProcessClient.connect(directory, RESPONSE_TIMEOUT_MS);
   if (host !== null) return host;
-  throw new InputError(
-    `${problem}, or this user cannot connect to it. Start one with \`ringlet start --background\`, or open the directory with \`shared: true\` in your application.`,
-  );
+  throw new InputError(`${problem}, or this user cannot connect to it. ${advice}`);
 }

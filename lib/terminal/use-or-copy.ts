@@ -55,12 +55,12 @@ export async function useOrCopy<T>(
   const hasBeenOpen = isOld ? watchForOwner(directory) : null;
   const copy = await copyDirectory(directory, terminal.signal, parent).finally(() => held?.close());
   let reason = 'is in use or read-only';
-  if (isBackup) reason = 'is a backup';
-  else if (held !== null) reason = 'belongs to a continuous backup';
-  else if (isOld) reason = 'was written by an earlier release';
+  if (isOld) reason = 'was written by an earlier release';
   else if (isTooFull) reason = 'has no space for its migration';
   terminal.output.remark(
-    `The data directory ${reason}, so the data is read from a temporary copy.`,
+    isBackup || held !== null
+      ? 'The backup is read from a temporary copy, so that it stays unchanged.'
+      : `The data directory ${reason}, so the data is read from a temporary copy.`,
   );
   try {
     // Retention removes this file first, so its presence proves that the copy is complete.

@@ -78,6 +78,12 @@ async function assertNotRunning(t: ExecutionContext, data: string): Promise<void
   t.deepEqual(listing(data), before);
 }
 
+test('`stop` does not advise starting a cluster', async (t) => {
+  const data = newPath(t);
+  fs.mkdirSync(data, { recursive: true });
+  t.regex((await stop(data)).stderr, /Nothing was stopped\.\n$/);
+});
+
 test('the servers are ready when `start --background` returns, and closed when `stop` returns', async (t) => {
   const data = newPath(t);
   const { pid, url, redisUrl, pageUrl, logFile } = await start(t, data, '--port', '0', '--page');

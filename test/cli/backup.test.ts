@@ -9,6 +9,7 @@ import { ExitStatus } from '../../lib/terminal/exit.ts';
 import { parseReplication } from '../../lib/terminal/options.ts';
 import { createOutput } from '../../lib/terminal/output.ts';
 import { lockDirectory, watchForOwner } from '../../workers/directory/directory-lock.ts';
+import { runBriefly } from '../helpers/command/command.ts';
 import { FollowedCluster } from '../helpers/follow/followed-cluster.ts';
 import { archivedItems, unpackCluster } from '../helpers/migration/archived-cluster.ts';
 import { snapshotOf } from '../helpers/store/data-folder.ts';
@@ -153,6 +154,48 @@ test('restoring a backup does not exempt it from retention', async (t) => {
   t.is(await backup(first.path, restored, {}, session), ExitStatus.Ok);
   t.deepEqual(await teasIn(restored), { green: 2 });
   t.deepEqual((await cluster.backup(target, { keep: 1 })).removed, [path.basename(first.path)]);
+});
+
+test.serial('no cluster is created in a directory that holds backups', async (t) => {
+  const [dataDir, target, other] = [quickFolder(t), quickFolder(t), quickFolder(t)];
+  await (await Cluster.open({ dataDir, nodes: 1, threads: 0 })).close();
+  await backup(dataDir, target, { keep: 3 }, session);
+  const names = fs.readdirSync(target);
+  const message = new RegExp(`holds 1 backup and .* The latest is ".*${names[0]}"`);
+  for (const options of [
+    { dataDir: target },
+    { dataDir: target, shared: true },
+    { dataDir: other, nodes: [{ id: 'a', folder: target }] },
+  ]) {
+    const open = async () => (await Cluster.open({ ...options, threads: 0 })).close();
+    await t.throwsAsync(open, { code: 'RINGLET_DATADIR', message });
+  }
+  t.regex((await runBriefly(['start', '--background', '--data', target])).stderr, message);
+  t.deepEqual([fs.readdirSync(target), fs.readdirSync(other)], [names, []]);
+
+  // An existing cluster still opens if backups are stored inside its directory.
+  fs.cpSync(target, dataDir, { recursive: true });
+  t.deepEqual(await teasIn(dataDir), {});
+  fs.rmSync(path.join(dataDir, 'cluster.json'));
+  await t.throwsAsync(teasIn(dataDir), { code: 'RINGLET_STORE_CORRUPT' });
+});
+
+test.serial('no cluster is created in the target of a continuous backup', async (t) => {
+  const followed = new FollowedCluster(t, { threads: 0, requestTimeoutMs: 60_000 });
+  await followed.write({ green: 1 });
+  await followed.follow();
+  await t.throwsAsync(teasIn(path.dirname(followed.latest)), {
+    message: /is the target of a continuous backup.*latest"/,
+  });
+});
+
+test.serial('the messages of a restore name its source and its target', async (t) => {
+  await using cluster = await Cluster.open({ dataDir: quickFolder(t), nodes: 1, threads: 0 });
+  const { path: source } = await cluster.backup(quickFolder(t), { keep: 1 });
+  const restored = fs.realpathSync(quickFolder(t));
+  await backup(source, restored, {}, session);
+  t.regex(lines.at(-2)!, /^The backup is read from a temporary copy/);
+  t.true(lines.at(-1)!.startsWith(`Copied the cluster from ${source} to ${restored} (`));
 });
 
 /** Runs `ringlet backup`, and returns whether it reported a consistent snapshot. */

@@ -102,6 +102,12 @@ test.serial('inspect reports an intact data directory without modifying it [slow
   t.deepEqual(snapshotOf(clean), before);
 });
 
+test.serial('inspect counts only replicas if the replication factor is unknown', async (t) => {
+  const copy = copyOfClean('unknown-factor');
+  fs.rmSync(path.join(copy, 'cluster.json'));
+  t.regex((await runBriefly(['inspect', copy])).stdout, /^bucket +"carts", 33 replicas$/m);
+});
+
 test.serial('inspect reports the item count of a map and the transactions in flight', async (t) => {
   const copy = copyOfClean('map');
   await fillMap(copy);

@@ -10,6 +10,7 @@
 import path from 'node:path';
 import { isRingletError } from '../../lib/core/errors.ts';
 import type { DirectoryProblem } from '../../lib/core/runtime/host.ts';
+import { checkNotBackupTarget } from './backup-target.ts';
 import type { HeldCluster } from './cluster-directories.ts';
 import { type ClusterShape, checkUnused, newCluster, writeCluster } from './cluster-file.ts';
 import {
@@ -98,6 +99,9 @@ export function holdCluster(
     const isExpected = options.create === false || (options.clusterId ?? null) !== null;
     const seen =
       name !== null && (isSeveral || isExpected) ? findMatchingCluster(name, options) : null;
+    for (const directory of seen === null ? given : []) {
+      if (!hangsOnReads(path.resolve(directory))) checkNotBackupTarget(directory);
+    }
     if (name !== null && seen === null && hasNodeDirectories) {
       options.checkNewCluster?.();
       return createSeveral(name, options, locks);

@@ -14,6 +14,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { isRingletError, quote } from '../../lib/core/errors.ts';
+import { LABEL_FILE, LATEST } from '../directory/backup-target.ts';
 import { findOwner, type HeldDirectory } from '../directory/directory-lock.ts';
 import { CLUSTER_FILE, COPIES_DIRECTORY, checkName } from '../directory/directory-names.ts';
 import { holdDirectory } from '../directory/held-directory.ts';
@@ -26,14 +27,6 @@ import { BackupCopy } from './backup-copy.ts';
 import { explainUnlessFatal, FatalBackupError } from './fatal-backup-error.ts';
 import type { FollowedSource } from './followed-source.ts';
 import { LatestLink } from './latest-link.ts';
-
-const LATEST = 'latest';
-
-/**
- * The file that marks a directory as a backup target. Its name looks like a store, so no cluster is
- * created there.
- */
-const LABEL_FILE = '_open-latest.db';
 
 const MOVE_AWAY = 'Move that directory elsewhere, then start the backup again.';
 const ONE_PER_TARGET = 'Stop that process, or choose another target directory.';

@@ -24,6 +24,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { problemOf, quote, RingletError } from '../../lib/core/errors.ts';
 import { readUnrepairedNodes } from '../directory/backup-loss.ts';
+import { TIMED_NAME, timedNames, timeOfName } from '../directory/backup-target.ts';
 import type { ClusterFile } from '../directory/cluster-file.ts';
 import {
   CLUSTER_FILE,
@@ -41,12 +42,6 @@ import { syncDirectory } from '../system/sync-files.ts';
 import { warnOnce } from '../system/warn-once.ts';
 
 /**
- * Matches the name of a backup: an ISO timestamp without colons, which Windows does not allow in
- * names.
- */
-const TIMED_NAME = /^(\d{4}-\d\d-\d\dT\d\d)-(\d\d)-(\d\d(?:\.\d{3})?Z)$/;
-
-/**
  * The age at which an incomplete backup counts as abandoned. A younger one may still be in
  * progress.
  */
@@ -55,19 +50,6 @@ const UNFINISHED_MS_MAX = 86_400_000;
 /** Formats a time, to the second, as the name of a backup. */
 export function timedName(timeMs: number): string {
   return `${dateAt(timeMs).toISOString().slice(0, 19).replaceAll(':', '-')}Z`;
-}
-
-/** Returns the time in the name of a backup, or `NaN` for any other name. */
-export function timeOfName(name: string): number {
-  return Date.parse(TIMED_NAME.exec(name)?.slice(1).join(':') ?? '');
-}
-
-/** Lists the timestamped entries of a directory, oldest first. */
-export function timedNames(target: string): string[] {
-  return fs
-    .readdirSync(target)
-    .filter((name) => !Number.isNaN(timeOfName(name)))
-    .sort((one, other) => timeOfName(one) - timeOfName(other));
 }
 
 /** Returns an unused name for a backup. It includes milliseconds if this second already has a backup. */

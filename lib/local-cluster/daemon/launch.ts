@@ -9,7 +9,12 @@
 import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
-import { inheritOwner, isServed, prepareDirectory } from '../../../workers/internal.ts';
+import {
+  checkNotBackupTarget,
+  inheritOwner,
+  isServed,
+  prepareDirectory,
+} from '../../../workers/internal.ts';
 import { childProcessOptions } from '../../../workers/system/node-options.ts';
 import { untilAborted } from '../../core/base/until-aborted.ts';
 import { resolveConfig } from '../../core/config/resolve-config.ts';
@@ -41,6 +46,7 @@ export async function startInBackground(
   if (inherited !== undefined) return runBackgroundProcess(JSON.parse(inherited), terminal);
   const { output, signal } = terminal;
   const dataDir = prepareDirectory(await checkArguments(given));
+  checkNotBackupTarget(dataDir);
   const logFile = path.join(dataDir, LOG_FILE);
   const child = spawnProcess(main, given, dataDir, logFile);
   const exited = new Promise((resolve) => child.once('exit', resolve).once('error', resolve));

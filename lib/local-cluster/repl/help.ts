@@ -2,6 +2,7 @@
 import { Help } from 'commander';
 import { HELP_COLUMNS } from '../../terminal/help-format.ts';
 import type { CommandOutput, ReplCommands } from './command.ts';
+import { unknownCommandError } from './parse.ts';
 
 /**
  * The column in which descriptions begin. A usage that extends past it is printed on its own line.
@@ -27,6 +28,16 @@ export function formatHelp(sections: Readonly<Record<string, ReplCommands>>): Co
     '',
   ]);
   return { text: [...text, ...NOTES], result: Object.values(sections).flatMap(rowsOf) };
+}
+
+/**
+ * Describes one command, or all of its subcommands.
+ * @throws {InputError} if the command is unknown
+ */
+export function formatCommandHelp(name: string, commands: ReplCommands): CommandOutput {
+  const rows = rowsOf(commands).filter(({ usage }) => `${usage} `.startsWith(`${name} `));
+  if (rows.length === 0) throw unknownCommandError(name, commands);
+  return { text: rows.flatMap(({ usage, about }) => formatRow(usage, about)), result: rows };
 }
 
 function rowsOf(commands: ReplCommands): { usage: string; about: string }[] {

@@ -66,7 +66,7 @@ export function subcommandsOf(first: string, commands: ReplCommands): string[] {
     .map((name) => name.slice(first.length + 1));
 }
 
-function unknownCommandError(name: string, commands: ReplCommands): InputError {
+export function unknownCommandError(name: string, commands: ReplCommands): InputError {
   const subcommands = subcommandsOf(name, commands);
   if (subcommands.length > 0) return usageError(name, `${subcommands.join('|')} …`);
   const advice = suggestion(name, topLevelNames(commands)) || 'Type `help` to list the commands.';

@@ -20,7 +20,7 @@ import { ConvergenceCheck } from './convergence.ts';
 import { entryCommands } from './entry-commands.ts';
 import { corruptCommand, eventsCommand } from './event-commands.ts';
 import { faultCommands, freezeCommands } from './fault-commands.ts';
-import { formatHelp } from './help.ts';
+import { formatCommandHelp, formatHelp } from './help.ts';
 import { jobCommands } from './job-commands.ts';
 import { topologyOf } from './node-selection.ts';
 import { type ParsedCommand, parseLine } from './parse.ts';
@@ -104,8 +104,10 @@ export function createRepl(
     },
   };
   const help: ReplCommand = {
-    about: 'show this list',
-    run: async () => formatHelp(sections),
+    usage: '[COMMAND_NAME]',
+    about: 'list all commands, or describe one',
+    run: async (name) =>
+      name === undefined ? formatHelp(sections) : formatCommandHelp(name, commands),
   };
   // A plain `quit` never reaches the interpreter. This entry exists for `help`, tab completion and
   // `trace quit`.

@@ -159,6 +159,7 @@ export function testTransactions(test: Suite): void {
     const spare = await stores.openSpare();
     t.teardown(() => spare.close());
     const cases: [RegExp, unknown, (() => unknown)?][] = [
+      [/Pass an array of \[map, key\] pairs and a synchronous callback/, async () => {}],
       [/items\[0\]: Invalid transaction item: got "a", expected a \[map, key\]/, ['a']],
       [
         /items\[1\]: Invalid transaction item: got \["counts", "b"\], expected a \[map, key\]/,

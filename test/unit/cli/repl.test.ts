@@ -351,6 +351,18 @@ test('REPL: an invalid command prints a suggestion or its usage', async (t) => {
   t.true((await run('help')).some((text) => text.startsWith('  partition a,b|c,d ')));
 });
 
+test('REPL: help describes a single command with its subcommands', async (t) => {
+  const shell = createRepl(createTarget());
+  const usagesOf = async (line: string) =>
+    ((await shell.execute(line)).result as { usage: string }[]).map(({ usage }) => usage);
+  const assertions = (await usagesOf('help')).filter((usage) => usage.startsWith('assert '));
+  t.deepEqual(await usagesOf('help assert'), assertions);
+  t.deepEqual(await usagesOf('help assert value'), ['assert value KEY VALUE']);
+  t.is((await usagesOf('help job')).length, 1);
+  t.deepEqual(await usagesOf('help # a comment'), await usagesOf('help'));
+  await t.throwsAsync(usagesOf('help asert'), { message: /^Unknown command `asert`.*assert/ });
+});
+
 test('REPL: help lists every command within 80 columns', async (t) => {
   const shell = createRepl(createTarget());
   const { text, result } = await shell.execute('help');

@@ -3,11 +3,11 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import { Cluster } from '../../../lib/index.ts';
+import { timedNames } from '../../../workers/directory/backup-target.ts';
 import {
   deleteOldBackups,
   newTimedName,
   timedName,
-  timedNames,
 } from '../../../workers/host/backup-retention.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
