@@ -47,7 +47,7 @@ export function checkIsolatedNode(options: FinalPhase): void {
   world.tellClients();
   const isolated = random.pick(world.nodes);
   const others = world.nodes.filter((node) => node !== isolated);
-  const served = keys.filter((located) => isServable(world, located, isolated));
+  const served = keys.filter((located) => isServableWithout(world, located, isolated));
   if (served.length === 0) return;
   const drawn = random.pick([['from', 'to'], ['from', 'to'], ['from'], ['to']] as const);
   // A one-way partition can stall writes on multiple disks, because a coordinator waits for a replica
@@ -75,10 +75,21 @@ export function checkIsolatedNode(options: FinalPhase): void {
 
 /**
  * Returns true if the key's other replica nodes form both a read and a write quorum. A corrupt
- * replica does not count, because the isolated node may be the only one that can repair it.
+ * replica does not count, because the isolated node may be the only one that can repair it. If no
+ * intact replica is left, a read that finds a corrupt one must fail, even if a quorum has no record.
  */
-function isServable(world: World, located: LocatedKey, isolated: ActorAddress): boolean {
-  const { partition, key } = located;
+export function isServableWithout(
+  world: World,
+  located: LocatedKey,
+  isolated: ActorAddress,
+): boolean {
+  const { partition, key, bucket } = located;
+  const records = world.preferenceLists
+    .of(partition, bucket.replication.n)
+    .filter((node) => node !== isolated)
+    .map((node) => world.store(node).get(partition, key));
+  if (records.includes(CORRUPT) && !records.some((record) => record instanceof Uint8Array))
+    return false;
   const owners = votersOf(world.preferenceLists, located).filter(
     (node) => node !== isolated && world.store(node).get(partition, key) !== CORRUPT,
   );
