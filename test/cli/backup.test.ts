@@ -183,8 +183,10 @@ test.serial('no cluster is created in a directory that holds backups', async (t)
 test.serial('no cluster is created in the target of a continuous backup', async (t) => {
   const followed = new FollowedCluster(t, { threads: 0, requestTimeoutMs: 60_000 });
   await followed.write({ green: 1 });
-  await followed.follow();
-  await t.throwsAsync(teasIn(path.dirname(followed.latest)), {
+  const follower = await followed.follow();
+  await t.throwsAsync(teasIn(followed.target), { code: 'RINGLET_DATADIR_LOCKED' });
+  follower.close();
+  await t.throwsAsync(teasIn(followed.target), {
     message: /is the target of a continuous backup.*latest"/,
   });
 });

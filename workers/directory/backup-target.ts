@@ -3,6 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { quote } from '../../lib/core/errors.ts';
 import { attempt, directoryError } from './directory-error.ts';
+import { findOwner } from './directory-lock.ts';
 import { CLUSTER_FILE, MARKS_DIRECTORY } from './directory-names.ts';
 
 /** The link to the current copy in the target of a continuous backup. */
@@ -52,6 +53,8 @@ export function checkNotBackupTarget(directory: string): void {
   const adviceFor = (latest: string) =>
     `Choose another directory, or restore a backup with \`ringlet backup BACKUP NEW_DIR\`. The latest is ${quote(latest)}.`;
   if (has(LABEL_FILE) && has(LATEST)) {
+    // While the backup runs, the caller fails to take the lock, and reports the owner.
+    if (findOwner(directory) !== null) return;
     const problem = 'it is the target of a continuous backup, not a data directory';
     const advice = adviceFor(path.join(directory, LATEST));
     throw directoryError('RINGLET_STORE_CORRUPT', directory, problem, advice);
