@@ -4,6 +4,7 @@
  */
 import test from 'ava';
 import { SimulatedCluster } from '../../lib/sim/simulated-cluster.ts';
+import { listOf } from '../helpers/runner/list-of.ts';
 
 async function openGroup() {
   const cluster = SimulatedCluster.open({ partitions: 8 });
@@ -22,6 +23,22 @@ test('an item that expires after its page was fetched is skipped and does not co
   await cluster.run(6000);
   t.deepEqual([await next(), await next()], ['c', undefined]);
 });
+
+for (const state of ['healthy', 'with slow links'] as const) {
+  test(`a scan returns the items whose TTL is extended after their page was fetched, ${state}`, async (t) => {
+    const cluster = SimulatedCluster.open({ partitions: 8 });
+    const map = cluster.map<number>('m');
+    const items = Array.from({ length: 300 }, (_, id) => [`k${1000 + id}`, id] as const);
+    await cluster.settle(map.setMany(items, { ttlMs: 5000 }));
+    // Scans through coordinators keep fetched records for later rounds.
+    if (state === 'with slow links') await cluster.network.setDefault({ latencyMs: 1 });
+    const entries = map.entries();
+    t.deepEqual((await cluster.settle(entries.next())).value, items[0]);
+    await cluster.settle(map.setMany(items, { ttlMs: 600_000 }));
+    await cluster.run(6000);
+    t.deepEqual(await cluster.settle(listOf(entries)), items.slice(1));
+  });
+}
 
 test('an abort ends a listing in the middle of a page', async (t) => {
   const { cluster, map } = await openGroup();

@@ -52,6 +52,7 @@ import {
 } from './batch.ts';
 import { Entry, nothingReturned, type PutResult, rejectPromise, tokenOf } from './entry.ts';
 import { BucketFormat, type Located } from './format.ts';
+import type { ScannedRecord } from './live-records.ts';
 import {
   type BucketOptions,
   bucketOptionNames,
@@ -83,7 +84,6 @@ import {
 import {
   readScanOptions,
   type Scan,
-  type ScannedRecord,
   type ScanOptions,
   scanOptionNames,
   scanRecordBatches,
@@ -434,7 +434,7 @@ export class Bucket<T> {
    * {@link get} would return. Deleted keys are skipped.
    *
    * A scan is not a snapshot. A key that exists throughout the scan appears exactly once, but a key
-   * that is written or deleted concurrently may or may not appear. R replica nodes of each
+   * that is added or deleted concurrently may or may not appear. R replica nodes of each
    * partition must respond. Writes that are held as hints appear only after hinted handoff. To
    * resume after an error, set `gt` to the last key that you received. To paginate, use
    * {@link page}.

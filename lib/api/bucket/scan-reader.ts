@@ -114,6 +114,11 @@ export class ScanReader {
     return this.cursors.length === 0 && !hasKeys(this.rest);
   }
 
+  /** True if the next read can return records that an earlier one has fetched. */
+  get mayHoldRecords(): boolean {
+    return this.cursors.length > 0;
+  }
+
   /** Returns the next records in order, up to the first key that might not have been fetched. */
   async read(): Promise<FoundRecord[]> {
     let { settings } = this;

@@ -4,14 +4,13 @@
  * the large or corrupt records that those pages have omitted.
  *
  * Invariants:
- * 1. A key that exists throughout the scan is yielded exactly once, in order. A key that is written
+ * 1. A key that exists throughout the scan is yielded exactly once, in order. A key that is added
  *    or deleted concurrently may or may not be yielded.
  * 2. Memory use does not grow with the bucket, because a scan holds only a few bounded pages for
  *    each partition.
  */
 
 import {
-  type ActorAddress,
   INTENT_PREFIX,
   type KeyOrder,
   keyAfter,
@@ -26,7 +25,6 @@ import { binaryKey, type Key } from '../../core/base/key.ts';
 import { ALL_REPLICAS, type Quorum } from '../../core/base/quorum-size.ts';
 import type { HostTime } from '../../core/base/time.ts';
 import { hasNoValue } from '../../core/clock/item-tag.ts';
-import { expiryOfRecord, mayExpire } from '../../core/clock/sibling-cursor.ts';
 import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { checkTimeout } from '../../core/config/durations.ts';
 import type { Given } from '../../core/config/option-group.ts';
@@ -34,8 +32,8 @@ import { type Replication, resolveReplication } from '../../core/config/replicat
 import { checkAborted, isRingletError } from '../../core/errors.ts';
 import type { PageRequest } from '../../core/protocol/messages.ts';
 import { partitionOf, type Ring } from '../../core/ring/ring.ts';
-import type { FoundRecord } from '../../core/scan/compare-rows.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
+import { LiveRecords, type ScannedRecord } from './live-records.ts';
 import { PAGE_BYTES_MAX, type PageClient, ScanReader } from './scan-reader.ts';
 
 /**
@@ -107,15 +105,6 @@ export function skipLost(error: unknown, key: RecordKey, onLost: Scan['onLost'])
   if (onLost === undefined || !isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
   onLost(key);
   return null;
-}
-
-/** A live key that a scan has found, with its record. */
-export interface ScannedRecord {
-  readonly key: RecordKey;
-  readonly partition: PartitionId;
-  readonly record: Uint8Array;
-  /** The coordinator that returned this key. */
-  readonly coordinator: ActorAddress;
 }
 
 export interface ScanEnvironment {
@@ -224,8 +213,7 @@ export function keyAfterPrefix(start: string): string {
 }
 
 /**
- * Yields the live keys of a range in order. The signal and each key's expiry are checked when the
- * consumer reaches the key, which may be long after its page was fetched.
+ * Yields the live keys of a range in order.
  *
  * @throws {RingletError} the errors of `Client.scan`, and RINGLET_RECORD_CORRUPT for a key whose
  * replicas are all corrupt
@@ -238,25 +226,18 @@ export async function* scanRecordBatches(
   if (scan.from >= scan.to || scan.limit === 0) return;
   const home = scan.isHomeOnly ? (scan.home ?? partitionOf(environment.ring, scan.from)) : null;
   const reader = new ScanReader(environment, home, scan, settings);
-  const progress = { leftCount: scan.limit };
-  const time = scan.includesExpired ? { wallMs: 0 } : environment.time;
-  while (!reader.isComplete) {
-    const found = await reader.read();
+  const { client, time } = environment;
+  const live = new LiveRecords(scan, time, settings.signal, (found) =>
+    readListedRecord(client, found, settings).catch((error: unknown) =>
+      skipLost(error, found.key, scan.onLost),
+    ),
+  );
+  let fetchedMs = 0;
+  while (!reader.isComplete && !live.isAtLimit) {
+    if (!reader.mayHoldRecords) fetchedMs = time.wallMs;
+    const page = await reader.read();
     checkAborted('Scan', settings.signal);
-    for (let start = 0, end = 1; start < found.length; start = end++) {
-      // An omitted record can be large, so it is read only when the consumer reaches it.
-      while (end < found.length && found[end]!.record !== null) end++;
-      const first = found[start]!;
-      const record =
-        first.record ??
-        (await readListedRecord(environment.client, first, settings).catch((error: unknown) =>
-          skipLost(error, first.key, scan.onLost),
-        ));
-      const batch = found.slice(start, end);
-      if (record !== first.record) batch[0] = { ...first, record };
-      yield liveRecords(batch, progress, time, settings.signal);
-      if (progress.leftCount === 0) return;
-    }
+    yield* live.of(page, fetchedMs);
   }
 }
 
@@ -281,22 +262,6 @@ export async function readListedRecord(
     : { ...given, replication: { ...given.replication, strict: true } };
   const { record } = await client.get(partition, key, 'quorum', settings);
   return record === null || hasNoValue(key, record, 0) ? null : record;
-}
-
-/** Yields the entries that have a live value, and counts them toward the scan's limit. */
-function* liveRecords(
-  batch: readonly FoundRecord[],
-  progress: { leftCount: number },
-  time: Pick<HostTime, 'wallMs'>,
-  signal: AbortSignal | null,
-): Iterable<ScannedRecord> {
-  for (const found of batch) {
-    checkAborted('Scan', signal);
-    if (found.record === null) continue;
-    if (mayExpire(found.record) && expiryOfRecord(found.record) <= time.wallMs) continue;
-    yield found as ScannedRecord;
-    if (--progress.leftCount === 0) return;
-  }
 }
 
 /** Returns the request that counts a slice of a map's items, without those expired at `wallMs`. */

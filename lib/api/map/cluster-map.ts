@@ -524,7 +524,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    * Scans one group in key order, and yields `[[group, key], value]` pairs. It queries only the
    * nodes that store this group.
    *
-   * A scan is not a snapshot: an item that is written or deleted concurrently may or may not
+   * A scan is not a snapshot: an item that is added or deleted concurrently may or may not
    * appear.
    *
    * @throws {RingletError} The iterator throws the same errors as {@link get}.

@@ -12,16 +12,11 @@
 import { type Batches, flatten, regroup } from '../../core/base/batches.ts';
 import { ALL_REPLICAS } from '../../core/base/quorum-size.ts';
 import { isTransient } from '../../core/base/transient.ts';
-import { decodeVersionSet, expiryOf } from '../../core/clock/version-set.ts';
 import type { Limits } from '../../core/config/limits.ts';
 import { isRingletError } from '../../core/errors.ts';
-import {
-  type Scan,
-  type ScanEnvironment,
-  type ScannedRecord,
-  scanRecordBatches,
-  skipLost,
-} from '../bucket/scan.ts';
+import type { FoundRecord } from '../../core/scan/compare-rows.ts';
+import { LiveRecords, type ScannedRecord } from '../bucket/live-records.ts';
+import { type Scan, type ScanEnvironment, scanRecordBatches, skipLost } from '../bucket/scan.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
 import { findItem, type Item, itemAt } from './item.ts';
 import type { ItemAccess } from './item-access.ts';
@@ -55,8 +50,7 @@ export async function* scanItemByItem(
   scan: Scan,
   settings: RequestSettings,
 ): Batches<ScannedRecord> {
-  const { limit } = scan;
-  if (limit === 0) return;
+  if (scan.limit === 0) return;
   const unapplied = new UnappliedWrites(await environment.items.unappliedWrites(settings));
   const client = {
     ring: environment.client.ring,
@@ -64,20 +58,20 @@ export async function* scanItemByItem(
     scan: scanAllReplicas(environment.client),
   };
   const all = { ...scan, limit: Number.POSITIVE_INFINITY, keysOnly: true };
-  const readOne = (found: ScannedRecord) =>
+  const readOne = (found: FoundRecord) =>
     readItem(environment, unapplied, found, scan, settings).catch((error: unknown) =>
       skipLost(error, found.key, scan.onLost),
     );
   const keys = scanRecordBatches({ ...environment, client }, all, settings);
-  let leftCount = limit;
+  const live = new LiveRecords(scan, environment.time, settings.signal, readOne);
   const window = new ReadWindow(environment.limits);
   for await (const part of regroup(unapplied.addKeys(keys, scan), window)) {
+    const fetchedMs = environment.time.wallMs;
     const records = await Promise.all(part.map(readOne));
-    for (const found of records) window.onValue(found?.record ?? null);
-    const existing = records.filter((found) => found !== null);
-    yield existing.slice(0, leftCount);
-    leftCount -= existing.length;
-    if (leftCount <= 0) return;
+    for (const record of records) window.onValue(record);
+    const page = records.flatMap((record, at) => (record ? { ...part[at]!, record } : []));
+    yield* live.of(page, fetchedMs);
+    if (live.isAtLimit) return;
   }
 }
 
@@ -95,20 +89,16 @@ export function scanItems(
  * a majority. Returns `null` if the item does not exist.
  */
 async function readItem(
-  { client, items, time }: ItemScanEnvironment,
+  { client, items }: ItemScanEnvironment,
   unapplied: UnappliedWrites,
-  found: ScannedRecord,
+  found: FoundRecord,
   { includesExpired = false }: Scan,
   settings: RequestSettings,
-): Promise<ScannedRecord | null> {
+): Promise<Uint8Array | null> {
   const { key, partition } = found;
   const item = await items.read({ partition, recordKey: key }, settings).catch(ignoreFullDisk);
   if (item?.value === null && !includesExpired) return null;
-  const record = await unapplied.read(client, found, settings);
-  // The item may have been deleted between the two reads.
-  if (record === null) return null;
-  if (!includesExpired && expiryOf(decodeVersionSet(record)) <= time.wallMs) return null;
-  return { ...found, record };
+  return unapplied.read(client, found, settings);
 }
 
 /** Reads an item for a listing, which also includes the items that a full disk leaves in doubt. */

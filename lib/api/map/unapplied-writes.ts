@@ -5,12 +5,8 @@
 import { type ActorAddress, isBefore, type RecordKey } from '../../core/base/address.ts';
 import type { Batches } from '../../core/base/batches.ts';
 import { encodeSequencedRecord, newestSequenceNumber } from '../../core/clock/sequenced-record.ts';
-import {
-  readListedRecord,
-  type Scan,
-  type ScanEnvironment,
-  type ScannedRecord,
-} from '../bucket/scan.ts';
+import type { ScannedRecord } from '../bucket/live-records.ts';
+import { readListedRecord, type Scan, type ScanEnvironment } from '../bucket/scan.ts';
 import type { RequestSettings } from '../client/client.ts';
 import type { LocatedWrite } from './transaction.ts';
 

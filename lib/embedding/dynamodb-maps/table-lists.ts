@@ -48,6 +48,8 @@ export interface ListedTableRecord {
   readonly key: RecordKey;
   readonly partition: PartitionId;
   readonly record: TableRecord;
+  /** The wall-clock time at which the record's page was requested. */
+  readonly fetchedMs: number;
 }
 
 export class TableLists {
@@ -101,6 +103,7 @@ export class TableLists {
     let count = Math.min(limit + 1, PAGE_COUNT_FIRST);
     do {
       const command = new QueryCommand({ ...query, Limit: count, ExclusiveStartKey: after });
+      const fetchedMs = hostTime.wallMs;
       const page = await this.requests.read<QueryCommandOutput>(command, callOf('scan', settings));
       for (const item of page.Items ?? []) {
         const key = (start + binaryStringOf(item.s!.B!)) as RecordKey;
@@ -108,7 +111,7 @@ export class TableLists {
         const record = recordOf(item);
         if (record.expiresMs <= hostTime.wallMs)
           this.sweeper.enqueue({ partition, recordKey: key }, record);
-        yield { key, partition, record };
+        yield { key, partition, record, fetchedMs };
       }
       after = page.LastEvaluatedKey;
       count = Math.min(Math.max(2 * count, PAGE_COUNT_FIRST), PAGE_COUNT_MAX);

@@ -26,9 +26,19 @@ export function openTableReads(
       await watches.awaitStart(scan.from, scan.to, callOf('scan', settings));
       let count = 0;
       for await (const found of lists.list({ ...scan, keysOnly, isConsistent }, settings)) {
-        const item = recordAt(found.record, scan.includesExpired ? 0 : hostTime.wallMs);
+        const { key, partition, record, fetchedMs } = found;
+        let item = recordAt(record, scan.includesExpired ? 0 : hostTime.wallMs);
+        // If the item has expired since it was fetched, a write may have extended its TTL in time.
+        if (item.value === null && recordAt(record, fetchedMs).value !== null) {
+          const current = await records.get(
+            { partition, recordKey: key },
+            nextCall(),
+            isConsistent,
+          );
+          item = recordAt(current, hostTime.wallMs);
+        }
         if (item.value === null) continue;
-        yield [{ key: found.key, partition: found.partition, item, isKnownToExist: true }];
+        yield [{ key, partition, item, isKnownToExist: true }];
         if (++count === scan.limit) return;
       }
     }

@@ -288,4 +288,17 @@ export const directReadMutants: readonly Mutant[] = [
     ],
     test: { file: faults, title: 'instead of omitting a large value' },
   },
+  {
+    id: 'scan-trusts-outdated-expiry',
+    bug: 'a scan omits an item whose TTL was extended after its page was fetched',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/api/bucket/scan.ts',
+        replace: 'if (!reader.mayHoldRecords) fetchedMs',
+        by: 'fetchedMs',
+      },
+    ],
+    test: { file: 'test/sim/slow-listings.test.ts', title: 'with slow links' },
+  },
 ];

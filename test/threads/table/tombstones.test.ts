@@ -191,6 +191,21 @@ test('a scan archives expired items, and tombstones that their writer could not 
   t.is((await itemsUnder('swept', /~$/)).length, 2);
 });
 
+test('a scan returns an item whose TTL is extended after its page was fetched', async (t) => {
+  const { own, mine, theirs } = await openBoth('extended');
+  await mine.set(['group', 'a'], 1);
+  own.once('Query', async (send) => {
+    await theirs.set(['group', 'b'], 2, { ttlMs: 50 });
+    return send();
+  });
+  const values = mine.values({ group: 'group' });
+  t.is((await values.next()).value, 1);
+  const expiredMs = Date.now() + 50;
+  await theirs.set(['group', 'b'], 3);
+  await askUntil(() => Date.now() > expiredMs);
+  t.deepEqual(await listOf(values), [3]);
+});
+
 test('a queue in a table of format 1 keeps its jobs, and locks out earlier releases [slow]', async (t) => {
   const TableName = 'upgraded';
   await using earlier = await storeOn(server, TableName);
