@@ -117,9 +117,10 @@ export class ReplicaServer {
 
   private read(
     context: Context,
-    { partition, key, epoch, digest }: ReplicaRead,
+    { partition, key, epoch, digest, repair }: ReplicaRead,
   ): ReplicaReadResult {
     const { replica, metadata } = this.options;
+    if (repair !== undefined) this.repair(context, [repair]);
     replica.observeEpoch(context, partition, epoch);
     const isMatch = digest !== null && replica.confirmDigest(partition, key, digest);
     context.probe.sometimes('node: a read confirms a digest', isMatch);
@@ -159,7 +160,7 @@ export class ReplicaServer {
   // --------------------------------------------------------------------- storing replicated writes
 
   onReplicaPut(context: Context, source: ActorAddress, message: ReplicaPut): void {
-    const { ownLoad, progress, replica, gossip } = this.options;
+    const { ownLoad, progress, replica } = this.options;
     const { requestId, copies } = message;
     ownLoad.add(context.nowMs, copies.length * REPLICA_WORK);
 
@@ -168,7 +169,7 @@ export class ReplicaServer {
 
     // 2. Repairs expect no reply. Their request ID is 0, or negative if they are traced.
     if (requestId <= 0) {
-      if (!gossip.isDeparting) this.repair(context, copies);
+      this.repair(context, copies);
       return;
     }
 
@@ -204,6 +205,7 @@ export class ReplicaServer {
   }
 
   private repair(context: Context, copies: readonly ReplicaWrite[]): void {
+    if (this.options.gossip.isDeparting) return;
     for (const copy of copies) {
       const { partition, key, record, epoch } = copy;
       const hintFor = this.hintTarget(context, copy);

@@ -1,7 +1,11 @@
 /** The state of one get on its coordinator, and the decisions that depend only on that state. */
 import type { ActorAddress, PartitionId, RequestId } from '../../../lib/core/base/address.ts';
 import { mergeRecords } from '../../../lib/core/clock/version-set.ts';
-import type { ClientGet, CollectionEpoch } from '../../../lib/core/protocol/messages.ts';
+import type {
+  ClientGet,
+  CollectionEpoch,
+  ReplicaWrite,
+} from '../../../lib/core/protocol/messages.ts';
 import { ReplyState } from '../../../lib/core/protocol/quorum.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import { primaryQuorumOf } from '../ring-quorums.ts';
@@ -22,8 +26,8 @@ export class CoordinatedGet extends CoordinatedRead<ClientGet, GetCore> {
   firstRound: { readonly record: Uint8Array | null } | null = null;
   /** True if a node that replied has lost data in the partition and has not been repaired yet. */
   hasLoss = false;
-  /** True if the get has restarted after it sent a repair to the corrupt replicas. */
-  hasRepaired = false;
+  /** The repair that each node was sent, or `null` unless the get has restarted after corruption. */
+  repairs: Map<ActorAddress, ReplicaWrite> | null = null;
   /** The time until which the get waits for late replies after its response. */
   endMs = 0;
 

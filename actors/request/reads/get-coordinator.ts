@@ -142,9 +142,12 @@ export class GetCoordinator extends ReadCoordinator<CoordinatedGet> {
     const { replica, ring } = this.shared;
     const { partition, key } = read.message;
     const digest = read.core.expected?.digest ?? null;
-    const item = { partition, key, epoch: replica.epochOf(partition), digest };
+    const repair = read.repairs?.get(node);
+    let item: ReplicaRead = { partition, key, epoch: replica.epochOf(partition), digest };
+    if (repair !== undefined) item = { ...item, repair };
+    const bytes = key.length + (repair?.record.length ?? 0);
     // The request carries the ring epoch, so that the node can report that it has a newer ring.
-    this.batches.add(context, node, read, slot, ring.ring.epoch, item, key.length);
+    this.batches.add(context, node, read, slot, ring.ring.epoch, item, bytes);
   }
 
   onReplicaGetReply(context: Context, source: ActorAddress, reply: ReplicaGetReply): void {
@@ -217,14 +220,17 @@ export class GetCoordinator extends ReadCoordinator<CoordinatedGet> {
   /**
    * Sends the surviving record to the corrupt replicas, and restarts the read once. Only those nodes
    * can tell whether the record is at least as new as the one that they have lost.
+   *
+   * The new requests carry the repair too, because a separate message can be lost, and reads overtake
+   * writes in a node's mailbox. The node would then report the same corruption again.
    * @returns `false` if the read must fail
    */
   private repairFirst(context: Context, read: CoordinatedGet): boolean {
-    if (read.hasRepaired) return false;
+    if (read.repairs !== null) return false;
     if (this.awaitsOwners(context, read)) return true;
     if (mergedRecord(read.core) === null) return false;
-    read.hasRepaired = true;
-    this.shared.readRepair.repair(context, read);
+    read.repairs = new Map();
+    this.shared.readRepair.repair(context, read, read.repairs);
     this.restart(context, read);
     return true;
   }

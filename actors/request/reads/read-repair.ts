@@ -13,7 +13,7 @@
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { copyBytes } from '../../../lib/core/base/bytes.ts';
 import { withReplicationFactor } from '../../../lib/core/clock/version-set.ts';
-import { replicaPut } from '../../../lib/core/protocol/messages.ts';
+import { type ReplicaWrite, replicaPut } from '../../../lib/core/protocol/messages.ts';
 import { ReplyState } from '../../../lib/core/protocol/quorum.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import type { Replica } from '../../replica/replica.ts';
@@ -30,7 +30,8 @@ export class ReadRepair {
     this.replica = replica;
   }
 
-  repair(context: Context, read: CoordinatedGet): void {
+  /** @param sent Collects the repairs that are sent to other nodes. */
+  repair(context: Context, read: CoordinatedGet, sent?: Map<ActorAddress, ReplicaWrite>): void {
     const { id, message, owners, fallbacks, core } = read;
     const { partition, key, replicationFactor } = message;
     if (core.tally.succeeded + core.corruptCount < 2) return;
@@ -60,13 +61,15 @@ export class ReadRepair {
       if (node === context.self) {
         this.replica.repair(context, partition, key, record, epoch, hintFor);
       } else {
+        const write = { partition, key, epoch, hintFor, record };
+        sent?.set(node, write);
         context.send(
           node,
           replicaPut({
             requestId: noReplyIdOf(id),
             progress: null,
             answer: 'synced',
-            copies: [{ partition, key, epoch, hintFor, record }],
+            copies: [write],
           }),
         );
       }

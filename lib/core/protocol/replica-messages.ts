@@ -38,42 +38,52 @@ export interface ReplicaRead {
    * whose record has this digest only confirms the match.
    */
   readonly digest: KeyHash | null;
+  /** A read repair of this key, which the node applies before it reads the record. */
+  readonly repair?: ReplicaWrite;
 }
 
 /** The estimated size of one read without its key. */
 const READ_HEAD_BYTES = 4;
 const READ_DIGEST_BYTES = 8;
 
+const DIGEST_BIT = 1;
+const REPAIR_BIT = 2;
+
 const replicaReads: FieldType<readonly ReplicaRead[]> = {
   read: (from) => {
     const questions: ReplicaRead[] = [];
     for (let left = from.varint(); left > 0; left--) {
-      questions.push({
-        partition: from.uint16() as PartitionId,
-        key: from.binaryString() as RecordKey,
-        epoch: from.varint(),
-        digest: flag.read(from) ? { high: from.uint32(), low: from.uint32() } : null,
-      });
+      const partition = from.uint16() as PartitionId;
+      const key = from.binaryString() as RecordKey;
+      const epoch = from.varint();
+      const bits = from.uint8();
+      if (bits > (DIGEST_BIT | REPAIR_BIT)) throw new MalformedError('bits of a read');
+      const digest = bits & DIGEST_BIT ? { high: from.uint32(), low: from.uint32() } : null;
+      const read = { partition, key, epoch, digest };
+      questions.push(bits & REPAIR_BIT ? { ...read, repair: replicaWrite.read(from) } : read);
     }
     return questions;
   },
   write: (to, questions) => {
     to.varint(questions.length);
-    for (const { partition, key, epoch, digest } of questions) {
+    for (const { partition, key, epoch, digest, repair } of questions) {
       to.uint16(partition);
       to.binaryString(key);
       to.varint(epoch);
-      flag.write(to, digest !== null);
-      if (digest === null) continue;
-      to.uint32(digest.high);
-      to.uint32(digest.low);
+      to.uint8((digest === null ? 0 : DIGEST_BIT) | (repair === undefined ? 0 : REPAIR_BIT));
+      if (digest !== null) {
+        to.uint32(digest.high);
+        to.uint32(digest.low);
+      }
+      if (repair !== undefined) replicaWrite.write(to, repair);
     }
   },
   size: (questions) => {
     // The fixed message size already covers the overhead of the first read.
     let size = READ_HEAD_BYTES * (questions.length - 1);
-    for (const { key, digest } of questions) {
+    for (const { key, digest, repair } of questions) {
       size += key.length + (digest === null ? 0 : READ_DIGEST_BYTES);
+      if (repair !== undefined) size += WRITE_HEAD_BYTES + repair.key.length + repair.record.length;
     }
     return size;
   },
@@ -253,29 +263,32 @@ export interface ReplicaWrite {
 /** The estimated size of one replica write without its key and record. */
 const WRITE_HEAD_BYTES = 10;
 
+const replicaWrite: FieldType<ReplicaWrite> = {
+  read: (from) => ({
+    partition: from.uint16() as PartitionId,
+    key: from.binaryString() as RecordKey,
+    epoch: from.varint(),
+    hintFor: optionalAddress.read(from),
+    record: from.blob(),
+  }),
+  write: (to, { partition, key, epoch, hintFor, record }) => {
+    to.uint16(partition);
+    to.binaryString(key);
+    to.varint(epoch);
+    optionalAddress.write(to, hintFor);
+    to.blob(record);
+  },
+};
+
 export const replicaWrites: FieldType<readonly ReplicaWrite[]> = {
   read: (from) => {
     const copies: ReplicaWrite[] = [];
-    for (let left = from.varint(); left > 0; left--) {
-      copies.push({
-        partition: from.uint16() as PartitionId,
-        key: from.binaryString() as RecordKey,
-        epoch: from.varint(),
-        hintFor: optionalAddress.read(from),
-        record: from.blob(),
-      });
-    }
+    for (let left = from.varint(); left > 0; left--) copies.push(replicaWrite.read(from));
     return copies;
   },
   write: (to, copies) => {
     to.varint(copies.length);
-    for (const { partition, key, epoch, hintFor, record } of copies) {
-      to.uint16(partition);
-      to.binaryString(key);
-      to.varint(epoch);
-      optionalAddress.write(to, hintFor);
-      to.blob(record);
-    }
+    for (const copy of copies) replicaWrite.write(to, copy);
   },
   size: (copies) => {
     // The fixed message size already covers the overhead of the first write.

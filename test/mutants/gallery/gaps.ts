@@ -34,6 +34,19 @@ export const gapMutants: readonly Mutant[] = [
     test: { file: FILE, title: 'overwritten (known: fingerprints)' },
   },
   {
+    id: 'get-overtakes-its-repair',
+    bug: 'a get reads a corrupt replica again before its repair is applied, and reports the key as lost',
+    checkers: ['scenario'],
+    changes: [
+      {
+        file: 'actors/request/reads/get-coordinator.ts',
+        replace: 'read.repairs?.get(node)',
+        by: 'undefined',
+      },
+    ],
+    scenario: 'files/read-overtakes-repair',
+  },
+  {
     id: 'scan-ignores-gaps',
     bug: 'a scan passes keys that a majority has lost',
     checkers: ['test'],

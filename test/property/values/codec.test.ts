@@ -220,12 +220,22 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       requestId,
       ringEpoch: fewer,
       questions: fc.array(
-        fc.record({
-          partition,
-          key,
-          epoch: fewer,
-          digest: fc.option(fc.record({ high: fc.nat(2 ** 32 - 1), low: fc.nat(2 ** 32 - 1) })),
-        }),
+        fc.record(
+          {
+            partition,
+            key,
+            epoch: fewer,
+            digest: fc.option(fc.record({ high: fc.nat(2 ** 32 - 1), low: fc.nat(2 ** 32 - 1) })),
+            repair: fc.record({
+              partition,
+              key,
+              epoch: fewer,
+              hintFor: fc.option(address),
+              record: blob,
+            }),
+          },
+          { requiredKeys: ['partition', 'key', 'epoch', 'digest'] },
+        ),
         { minLength: 1 },
       ),
     })
