@@ -42,7 +42,7 @@ function openPage() {
 
 test('web UI: each tab receives each injected fault exactly once', async (t) => {
   const server = new Server();
-  const calls = createFaultCalls(server, hostTime);
+  const calls = createFaultCalls(server, { nowMs: 0, wallMs: 1000 });
   const [first, second] = [openPage(), openPage()];
   t.deepEqual(await first(calls), { listed: '', addedCount: 0 });
   server.meet('a', 'b');
@@ -60,10 +60,11 @@ test('web UI: each tab receives each injected fault exactly once', async (t) => 
   server.meet(...many);
   t.deepEqual(await first(calls), { listed: many.slice(-1000).join(' '), addedCount: 1000 });
 
-  // The server was started again, and the page stayed open.
+  // The server was started again a second later, and the page stayed open.
   const next = new Server();
   next.meet('f', 'g');
-  t.deepEqual(await first(createFaultCalls(next, hostTime)), { listed: 'f g', addedCount: 2 });
+  const restarted = createFaultCalls(next, { nowMs: 0, wallMs: 2000 });
+  t.deepEqual(await first(restarted), { listed: 'f g', addedCount: 2 });
 });
 
 test('web UI: fault calls are rejected for an invalid cursor or without a server', async (t) => {
