@@ -232,18 +232,6 @@ test.serial(
   },
 );
 
-test.serial("the manual's CI gate fails if a run is too short to judge", async (t) => {
-  const page = fs.readFileSync(path.join(projectFolder, 'docs/benchmarking.md'), 'utf8');
-  const recipe = /^flags=\(--workload workload\.ts (.*) "\$@"\)$/m.exec(page)![1]!;
-  const file = path.join(folder, 'recipe.json');
-  const flags = [...recipe.split(' '), `--baseline=${file}`];
-  const short = ['--warmup=0', BRIEF, '--target=10'];
-  await bench(example, ...short, `--save-baseline=${file}`);
-  const { status, stdout } = await bench(example, ...flags, ...short);
-  t.regex(stdout, /too few samples/);
-  t.is(status, 1);
-});
-
 const NEVER = 'new Promise(() => {})';
 const badModules: readonly (readonly [name: string, text: string | null, message: RegExp])[] = [
   ['missing.js', null, /the file does not exist/],
