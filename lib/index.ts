@@ -24,6 +24,7 @@ import { peerFiller } from './api/cluster/peer-stats.ts';
 import { bindContext, enableAsyncContext } from './core/base/async-context.ts';
 import { checkInteger, readOptions } from './core/base/check.ts';
 import { formatMetrics, type MetricFamily } from './core/base/metric-text.ts';
+import { reportSuspicious, withStrictMode } from './core/base/suspicious-call.ts';
 import type { ClusterOptions } from './core/config/cluster-options.ts';
 import { resolveConfig } from './core/config/resolve-config.ts';
 import { RingletError } from './core/errors.ts';
@@ -216,9 +217,12 @@ export class Cluster extends RunningCluster<NodeStats> {
       config.durability !== 'memory' &&
       Object.hasOwn(options, 'dataDir')
     ) {
-      const message =
-        'Cluster.open(): `dataDir` is undefined, so the data is deleted when the cluster closes. Pass a path, or omit `dataDir` if that is intended.';
-      hostTime.warn?.('RINGLET_OPTION_UNDEFINED', message);
+      reportSuspicious(
+        withStrictMode(hostTime, config.strictMode),
+        'RINGLET_OPTION_UNDEFINED',
+        'Cluster.open(): `dataDir` is undefined, so the data is deleted when the cluster closes',
+        'Pass a path, or omit `dataDir` if that is intended.',
+      );
     }
     if (config.shared) {
       const { openShared } = await import('../workers/shared/open-shared.ts').catch(failImport);

@@ -179,6 +179,14 @@ export const errorCodes = {
     advice: 'Correct the name. The message suggests the closest match or lists the valid names.',
   },
   /**
+   * The client was opened with `strictMode`, and the call is probably a mistake. See
+   * [Strict mode](configuration.md#strict-mode).
+   */
+  RINGLET_SUSPICIOUS_CALL: {
+    definite: true,
+    advice: 'Correct the call. If it is intended, use the explicit form that the message shows.',
+  },
+  /**
    * N, R or W is not a valid number of replicas, or the cluster's N differs from the N that its maps
    * were written with. See [Copy a data directory](backups.md#copy-a-data-directory).
    */

@@ -35,7 +35,8 @@ import { checkInteger, checkNumber } from '../core/base/check.ts';
 import { inspect } from '../core/base/console.ts';
 import type { Key } from '../core/base/key.ts';
 import { Prng } from '../core/base/prng.ts';
-import { queueMicrotask } from '../core/base/time.ts';
+import { withStrictMode } from '../core/base/suspicious-call.ts';
+import { type HostTime, queueMicrotask } from '../core/base/time.ts';
 import type { ClusterConfig } from '../core/config/cluster-config.ts';
 import type { ClusterOptions } from '../core/config/cluster-options.ts';
 import { resolveLocation } from '../core/config/location.ts';
@@ -179,6 +180,7 @@ export class SimulatedCluster extends MapAccess implements MapStore {
   private readonly items: OwnItems;
   private readonly closed = new AbortController();
   private readonly time: VirtualTime;
+  private readonly clientTime: HostTime;
   private readonly onUnderReplicated = underReplicationListener(this.events, (node) =>
     this.names.idOf(node),
   );
@@ -249,7 +251,8 @@ export class SimulatedCluster extends MapAccess implements MapStore {
     const { isEndless } = company;
     this.recorded = new RecordedWorld(this.world, faults, () => this.onActed(), isEndless);
     const host = this.createNetworkHost();
-    this.network = new ClusterNetwork(this.names, host);
+    this.clientTime = withStrictMode<HostTime>(this, this.config.strictMode);
+    this.network = new ClusterNetwork(this.names, host, undefined, this.clientTime);
     const nameOf = (node: ActorAddress) => this.names.idOf(node);
     this.tracing = new SimulatedTracing({ recorded: this.recorded, host, time: this, nameOf });
     if (origin !== null) origin.replayInto(this.recorded);
@@ -275,7 +278,7 @@ export class SimulatedCluster extends MapAccess implements MapStore {
       replication: clusterQuorums(this.config),
       requestTimeoutMs,
       random: this.random,
-      time: this,
+      time: this.clientTime,
     };
   }
 

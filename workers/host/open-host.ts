@@ -15,6 +15,7 @@ import type { TraceRecorder } from '../../lib/api/cluster/tracing.ts';
 import { warmUp } from '../../lib/api/cluster/warm-up.ts';
 import type { OwnItems } from '../../lib/api/map/item-access.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
+import { withStrictMode } from '../../lib/core/base/suspicious-call.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
 import { clusterQuorums } from '../../lib/core/config/replication.ts';
@@ -168,7 +169,7 @@ export function environmentOf(
     replication: clusterQuorums(config),
     requestTimeoutMs,
     location,
-    time: hostTime,
+    time: withStrictMode(hostTime, config.strictMode),
     queue: new WriteQueue(hostTime, limits.clientHeldBytesMax),
     traceScope: new AsyncLocalStorage<TraceRecorder>(),
     onListenerError: warnOfListenerError,

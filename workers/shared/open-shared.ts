@@ -161,7 +161,10 @@ const AWAIT_FAILOVER = 'Retry when another process has taken over as the host.';
  * @throws {RingletError} as `Cluster.open`; RINGLET_OTHER_RELEASE
  */
 export async function openShared(options: ClusterOptions): Promise<OpenedHost> {
-  const { dataDir, durability, location } = resolveConfig(options, { coreCount: 1, randomSeed: 0 });
+  const { dataDir, durability, location, strictMode } = resolveConfig(options, {
+    coreCount: 1,
+    randomSeed: 0,
+  });
   if (dataDir === null) {
     const problem = 'Cluster.open(): `shared: true` cannot be used with a temporary directory';
     const advice = 'Pass the same `dataDir` in every process.';
@@ -182,7 +185,7 @@ export async function openShared(options: ClusterOptions): Promise<OpenedHost> {
   const shared = new SharedDirectory(prepareDirectory(home), options);
   const { config, endpoint, openEvents } = await shared.open();
   const { requestTimeoutMs = config.requestTimeoutMs } = options;
-  const own = { ...config, requestTimeoutMs, dataDir, location };
+  const own = { ...config, requestTimeoutMs, dataDir, location, strictMode };
   return {
     config: own,
     host: new SharedHost(shared),

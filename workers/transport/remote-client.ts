@@ -18,6 +18,7 @@ import { isBytes } from '../../lib/core/base/bytes.ts';
 import { show } from '../../lib/core/base/check.ts';
 import { inspect } from '../../lib/core/base/console.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
+import { withStrictMode } from '../../lib/core/base/suspicious-call.ts';
 import { clusterQuorums } from '../../lib/core/config/replication.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 import {
@@ -158,7 +159,7 @@ export class RemoteClient extends MapAccess {
       replication: clusterQuorums(config),
       requestTimeoutMs: config.requestTimeoutMs,
       location: config.location,
-      time: hostTime,
+      time: withStrictMode(hostTime, config.strictMode),
       queue: new WriteQueue(hostTime, config.limits.clientHeldBytesMax),
       random: new Prng(notice.randomSeed).split('bucket'),
     };

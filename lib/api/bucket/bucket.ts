@@ -88,7 +88,7 @@ import {
   scanOptionNames,
   scanRecordBatches,
 } from './scan.ts';
-import { warnIfUndefined } from './undefined-options.ts';
+import { reportIfUndefined } from './undefined-options.ts';
 import { ValueFormat } from './value-format.ts';
 
 /** Describes a key that was written with a lower replication factor than its bucket now has. */
@@ -300,7 +300,7 @@ export class Bucket<T> {
   put(key: Key, value: T, options: PutOptions = noOptions): Promise<PutResult> {
     try {
       const given = readOptions('put option', options, putOptionNames);
-      this.warnIfUnconditional('bucket.put()', given);
+      this.reportIfUnconditional('bucket.put()', given);
       const write = this.writeOf(key, this.valueFormat.encode(value), given);
       return this.requests.put(write, this.settingsOf(given));
     } catch (error) {
@@ -320,7 +320,7 @@ export class Bucket<T> {
    */
   async delete(key: Key, options: DeleteOptions = noOptions): Promise<void> {
     const given = readOptions('delete option', options, deleteOptionNames);
-    this.warnIfUnconditional('bucket.delete()', given);
+    this.reportIfUnconditional('bucket.delete()', given);
     await this.requests.delete(this.writeOf(key, null, given), this.settingsOf(given));
   }
 
@@ -348,7 +348,7 @@ export class Bucket<T> {
     const settings = this.settingsOf(readOptions('batch option', options, requestOptionNames));
     const writes = checkEach('operations', operations, (operation) => {
       const { type, key, value, ...given } = readOperation(operation);
-      this.warnIfUnconditional('bucket.batch()', operation as WriteBasis);
+      this.reportIfUnconditional('bucket.batch()', operation as WriteBasis);
       const encoded = value === null ? null : this.valueFormat.encode(value.value);
       return { type, write: this.writeOf(key, encoded, given), bytes: encoded?.length ?? 0 };
     });
@@ -599,9 +599,9 @@ export class Bucket<T> {
   }
 
   /** Decodes a context token, and throws if it belongs to another key. */
-  private warnIfUnconditional(call: string, basis: WriteBasis): void {
+  private reportIfUnconditional(call: string, basis: WriteBasis): void {
     if (basis !== noOptions && basis.context === undefined)
-      warnIfUndefined(this.environment.time, call, basis, 'ifContext');
+      reportIfUndefined(this.environment.time, call, basis, 'ifContext');
   }
 
   private seenOf({ hash }: Located, token: string): SeenContext {
@@ -622,7 +622,7 @@ export class Bucket<T> {
   private planScan(options: ScanOptions): { scan: Scan; settings: Settings } {
     const { keyBytesMax } = this.environment.limits;
     const { scan, request } = readScanOptions(this.format.prefix, options, keyBytesMax);
-    warnIfUndefined(this.environment.time, 'Bucket scan', options, 'prefix');
+    reportIfUndefined(this.environment.time, 'Bucket scan', options, 'prefix');
     return { scan, settings: this.settingsOf({ ...request, pr: 0, strict: true }) };
   }
 

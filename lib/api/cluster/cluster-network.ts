@@ -5,10 +5,10 @@
 import type { ActorAddress } from '../../core/base/address.ts';
 import { checkFunction, invalidOption, readOptions, show } from '../../core/base/check.ts';
 import { inspect } from '../../core/base/console.ts';
-import { warnIfIgnored } from '../../core/base/ignored-arguments.ts';
+import { reportIfIgnored } from '../../core/base/ignored-arguments.ts';
 import { guardListener, type OnListenerError } from '../../core/base/listener-guard.ts';
 import { suggestion } from '../../core/base/suggestion.ts';
-import type { HostTime } from '../../core/base/time.ts';
+import type { CallPolicy } from '../../core/base/suspicious-call.ts';
 import { RingletError } from '../../core/errors.ts';
 import type { LinkCounters } from '../../core/network/link.ts';
 import type { Verdict } from '../../core/network/observers.ts';
@@ -121,7 +121,7 @@ export type NetworkHost = Pick<
 export class ClusterNetwork {
   private readonly names: NodeNames;
   private readonly host: NetworkHost;
-  private readonly time: Pick<HostTime, 'warn'>;
+  private readonly time: CallPolicy;
   private readonly onListenerError: OnListenerError | undefined;
 
   /** For internal use. Get the instance from `cluster.network`. */
@@ -129,7 +129,7 @@ export class ClusterNetwork {
     names: NodeNames,
     host: NetworkHost,
     onListenerError?: OnListenerError,
-    time: Pick<HostTime, 'warn'> = {},
+    time: CallPolicy = {},
   ) {
     this.time = time;
     this.onListenerError = onListenerError;
@@ -143,7 +143,7 @@ export class ClusterNetwork {
    */
   partition(groups: readonly (readonly string[])[]): Promise<void>;
   async partition(groups: readonly (readonly string[])[], ...extra: unknown[]): Promise<void> {
-    warnIfIgnored(this.time, 'partition', extra, 'Pass all groups in one array.');
+    reportIfIgnored(this.time, 'partition', extra, 'Pass all groups in one array.');
     const lists = checkList('groups', groups, 'arrays of node ids');
     await this.apply({ type: 'partition', groups: lists.map((ids) => this.addresses(ids)) });
   }
@@ -172,7 +172,7 @@ export class ClusterNetwork {
    */
   link(from: string, to: string): LinkControl;
   link(from: string, to: string, ...extra: unknown[]): LinkControl {
-    warnIfIgnored(this.time, 'link', extra, 'Pass the settings to link(from, to).set().');
+    reportIfIgnored(this.time, 'link', extra, 'Pass the settings to link(from, to).set().');
     const [sources, targets] = [this.addresses([from]), this.addresses([to])];
     const all = sources.flatMap((source) => targets.map((target) => ({ source, target })));
     // A single link from a node to itself is kept, so that it is rejected as invalid.
@@ -184,7 +184,7 @@ export class ClusterNetwork {
         awaitAll(links.map((link) => this.apply({ type: 'set-link', ...link, settings }))),
       reset: () => applyToAll('reset-link'),
       hold: async (...args: unknown[]) => {
-        warnIfIgnored(this.time, 'hold', args, 'It holds all messages until release().');
+        reportIfIgnored(this.time, 'hold', args, 'It holds all messages until release().');
         return applyToAll('hold');
       },
       release: () => applyToAll('release'),
@@ -222,7 +222,7 @@ export class ClusterNetwork {
   /** Removes all network faults and rules, and delivers any held messages. */
   heal(): Promise<void>;
   async heal(...args: unknown[]): Promise<void> {
-    warnIfIgnored(this.time, 'heal', args, 'It removes all network faults.');
+    reportIfIgnored(this.time, 'heal', args, 'It removes all network faults.');
     await this.apply({ type: 'heal' });
   }
 

@@ -3,8 +3,8 @@
 import type { ActorAddress } from '../../core/base/address.ts';
 import { invalidOption } from '../../core/base/check.ts';
 import { inspect } from '../../core/base/console.ts';
-import { rejectRestriction, warnIfIgnored } from '../../core/base/ignored-arguments.ts';
-import type { HostTime } from '../../core/base/time.ts';
+import { rejectRestriction, reportIfIgnored } from '../../core/base/ignored-arguments.ts';
+import type { CallPolicy } from '../../core/base/suspicious-call.ts';
 import { checkDiskDelay } from '../../core/config/disk-delay.ts';
 import type { Durability } from '../../core/config/durability.ts';
 import type { ClusterHost } from '../../core/runtime/host.ts';
@@ -26,7 +26,7 @@ export class ClusterNode<NodeStats> {
   readonly id: string;
   private readonly address: ActorAddress;
   private readonly durability: Durability;
-  private readonly time: Pick<HostTime, 'warn'>;
+  private readonly time: CallPolicy;
   private readonly host: ClusterHost<readonly HostThreadStats<NodeStats>[]>;
 
   /** For internal use. Get an instance from `cluster.node(id)`. */
@@ -35,7 +35,7 @@ export class ClusterNode<NodeStats> {
     address: ActorAddress,
     host: ClusterHost<readonly HostThreadStats<NodeStats>[]>,
     durability: Durability,
-    time: Pick<HostTime, 'warn'> = {},
+    time: CallPolicy = {},
   ) {
     this.id = id;
     this.address = address;
@@ -58,7 +58,7 @@ export class ClusterNode<NodeStats> {
    */
   kill(): Promise<void>;
   async kill(...args: unknown[]): Promise<void> {
-    warnIfIgnored(this.time, 'kill', args, 'It stops the node until restart().');
+    reportIfIgnored(this.time, 'kill', args, 'It stops the node until restart().');
     await this.host.killNode(this.address);
   }
 
@@ -72,7 +72,7 @@ export class ClusterNode<NodeStats> {
    */
   restart(): Promise<void>;
   async restart(...args: unknown[]): Promise<void> {
-    warnIfIgnored(this.time, 'restart', args, 'It restarts the node immediately with its files.');
+    reportIfIgnored(this.time, 'restart', args, 'It restarts the node immediately with its files.');
     await this.host.restartNode(this.address);
   }
 
@@ -114,7 +114,7 @@ export class ClusterNode<NodeStats> {
    */
   pause(): Promise<void>;
   async pause(...args: unknown[]): Promise<void> {
-    warnIfIgnored(this.time, 'pause', args, 'It suspends the node until resume().');
+    reportIfIgnored(this.time, 'pause', args, 'It suspends the node until resume().');
     await this.host.pauseNode(this.address);
   }
 

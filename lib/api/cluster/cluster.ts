@@ -8,7 +8,7 @@
 import type { ActorAddress } from '../../core/base/address.ts';
 import { checkInteger, invalidOption, readOptions } from '../../core/base/check.ts';
 import { inspect } from '../../core/base/console.ts';
-import { warnIfNotOptions } from '../../core/base/ignored-arguments.ts';
+import { reportIfNotOptions } from '../../core/base/ignored-arguments.ts';
 import type { Key } from '../../core/base/key.ts';
 import { guardListener, type OnListenerError } from '../../core/base/listener-guard.ts';
 import type { ClusterConfig } from '../../core/config/cluster-config.ts';
@@ -540,7 +540,11 @@ export class RunningCluster<NodeStats> extends MapAccess {
     // The bound method is also used as a listener, so other arguments must not prevent the shutdown.
     // As a test hook, it must declare no parameter, which Jest and Mocha would take for `done`.
     const advice = 'To close quickly, pass `{ flush: false }`.';
-    warnIfNotOptions(this.environment.time, 'close', args, ['flush', 'onProgress'], advice);
+    try {
+      reportIfNotOptions(this.environment.time, 'close', args, ['flush', 'onProgress'], advice);
+    } catch (error) {
+      return Promise.reject(error);
+    }
     const [options] = args;
     const flush = options?.flush;
     // A listener may receive a stream or a logger, which has a method of this name.

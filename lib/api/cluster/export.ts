@@ -10,7 +10,8 @@ import { publicKey, publicNames } from '../../core/base/key.ts';
 import { checkEach } from '../../core/base/lists.ts';
 import { quorumSize } from '../../core/base/quorum-size.ts';
 import { nearestName } from '../../core/base/suggestion.ts';
-import type { HostTime, Timing } from '../../core/base/time.ts';
+import type { CallPolicy } from '../../core/base/suspicious-call.ts';
+import type { Timing } from '../../core/base/time.ts';
 import { decodeVersionSet, withoutExpired } from '../../core/clock/version-set.ts';
 import { checkAborted, quote, RingletError } from '../../core/errors.ts';
 import { bucketKeyPrefix, mapKeyPrefix } from '../bucket/format.ts';
@@ -99,7 +100,7 @@ export interface HintStats {
 
 interface ExportEnvironment extends AllBucketsEnvironment {
   readonly items: Pick<OwnItems, 'ready' | 'read' | 'unappliedWrites'>;
-  readonly time: AllBucketsEnvironment['time'] & Timing & Pick<HostTime, 'warn'>;
+  readonly time: AllBucketsEnvironment['time'] & Timing & CallPolicy;
   /** Returns the number of undelivered hints on each node that is up, by node ID. */
   countHints(): Promise<ReadonlyMap<string, number>>;
 }

@@ -35,7 +35,7 @@ import {
 } from '../../core/errors.ts';
 import { nothingReturned, rejectPromise } from '../bucket/entry.ts';
 import { type Page, readPage } from '../bucket/page.ts';
-import { warnIfUndefined, warnIfUnrestricted } from '../bucket/undefined-options.ts';
+import { reportIfUndefined, reportIfUnrestricted } from '../bucket/undefined-options.ts';
 import { ValueFormat } from '../bucket/value-format.ts';
 import type { RequestSettings } from '../client/client.ts';
 import type { BulkTarget } from './bulk/bulk-target.ts';
@@ -335,7 +335,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
     const { items } = this.environment;
     const [location, settings] = [this.format.locate(key), this.reads.settingsOf(given)];
     const { ifVersion } = given;
-    warnIfUndefined(this.environment.time, 'map.set()', given, 'ifVersion');
+    reportIfUndefined(this.environment.time, 'map.set()', given, 'ifVersion');
     if (this.ownIndexes?.isMissing) await this.ownIndexes.ensureDefined(settings);
     if (ifVersion === undefined) return versionOf(await items.set('set', location, next, settings));
     const decide = ([item]: readonly Item[]) => {
@@ -492,7 +492,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    */
   async delete(key: K, options: RemoveOptions = noOptions): Promise<boolean> {
     const given = readOptions('delete option', options, removeOptionNames);
-    warnIfUndefined(this.environment.time, 'map.delete()', given, 'ifVersion');
+    reportIfUndefined(this.environment.time, 'map.delete()', given, 'ifVersion');
     return this.remove(this.format.locate(key), this.reads.settingsOf(given), given.ifVersion);
   }
 
@@ -599,7 +599,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
       return readPage((await this.prepareQuery(query)).listing(), { cursor, limit });
     }
     const { cursor, limit, ...scan } = readOptions('page option', options, listPageOptionNames);
-    warnIfUnrestricted(this.environment.time, 'map.page()', scan);
+    reportIfUnrestricted(this.environment.time, 'map.page()', scan);
     return readPage(this.reads.listing(scan), { cursor, limit });
   }
 
@@ -636,7 +636,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
       yield* this.list('map.keys()', options, (key) => key);
       return;
     }
-    warnIfUnrestricted(this.environment.time, 'map.keys()', options);
+    reportIfUnrestricted(this.environment.time, 'map.keys()', options);
     for await (const batch of this.reads.scan(options, listKeys)) {
       for (const { key, isKnownToExist } of batch) {
         const itemKey = this.format.keyOf(key) as K;
@@ -678,7 +678,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    */
   async count(options: WithIndexName<ClearOptions | IndexQuery, I> = noOptions): Promise<number> {
     if (!isQuery(options)) {
-      warnIfUnrestricted(this.environment.time, 'map.count()', options);
+      reportIfUnrestricted(this.environment.time, 'map.count()', options);
       return await this.reads.count(options);
     }
     const { given, limit } = readQuery(options);
@@ -774,7 +774,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    */
   watch(options: WatchOptions = noOptions): ItemChanges<T, K> {
     const given = readOptions('watch option', options, watchOptionNames);
-    warnIfUnrestricted(this.environment.time, 'map.watch()', given);
+    reportIfUnrestricted(this.environment.time, 'map.watch()', given);
     const { key, group, prefix, initial = false, latestOnly = false, signal } = given;
     const isInitial = checkBoolean('initial', initial);
     const isLatestOnly = checkBoolean('latestOnly', latestOnly);
@@ -810,7 +810,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
     options: ItemListOptions | IndexQuery,
     view: ItemView<T, K, Listed>,
   ): AsyncGenerator<Listed, void, void> {
-    if (!isQuery(options)) warnIfUnrestricted(this.environment.time, call, options);
+    if (!isQuery(options)) reportIfUnrestricted(this.environment.time, call, options);
     const batches = isQuery(options)
       ? this.queried(options, (query, limit) => query.batches(null, limit))
       : this.reads.scan(options, listItems);

@@ -3,6 +3,7 @@
  * promises, whose errors have the caller's stack trace.
  */
 
+import { withStrictMode } from '../../core/base/suspicious-call.ts';
 import type { HostTime } from '../../core/base/time.ts';
 import type { ClusterConfig } from '../../core/config/cluster-config.ts';
 import { hasSmallBudget, type Limits } from '../../core/config/limits.ts';
@@ -43,9 +44,15 @@ export function openItems(environment: AccessEnvironment): OwnItems {
     run(steps, resolve, (error) => resolve(rejected(error)), traceScope && resumeIn(traceScope));
     return promise;
   };
-  // A service works for all clients, so it does not have the location of the host's client.
+  // A service works for all clients, so it has neither the location nor the mode of the host's client.
   const callService = hostServices(
-    (): MapEnvironment => ({ ...environment, items, changes: sequencer.changes, location: null }),
+    (): MapEnvironment => ({
+      ...environment,
+      items,
+      changes: sequencer.changes,
+      location: null,
+      time: withStrictMode(time, false),
+    }),
   );
   const items: ItemAccess = {
     read: (location, settings) =>

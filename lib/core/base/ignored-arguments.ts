@@ -6,7 +6,7 @@
 import { RingletError } from '../errors.ts';
 import { show } from './check.ts';
 import { equivalentName, nearestName } from './suggestion.ts';
-import type { HostTime } from './time.ts';
+import { type CallPolicy, reportSuspicious } from './suspicious-call.ts';
 
 const RESTRICTING_NAME =
   /^((job|node|table)(Id|Name)?|id|name|state|key|group|prefix|map|bucket|partition|db)s?$|^(dryRun|only|except)$/i;
@@ -34,42 +34,47 @@ function isRestricting(args: readonly unknown[]): boolean {
 }
 
 /**
- * Warns if the arguments after a method's last parameter look like a selection or like options. It
- * does not throw, because a method that is used as a callback can receive any argument.
+ * Reports arguments after a method's last parameter that look like a selection or like options. They
+ * are not invalid, because a method that is used as a callback can receive any argument.
  */
-export function warnIfIgnored(
-  host: Pick<HostTime, 'warn'>,
+export function reportIfIgnored(
+  host: CallPolicy,
   method: string,
   extra: readonly unknown[],
   advice: string,
 ): void {
   if (!isRestricting(extra) && !isOptionsObject(extra[0])) return;
-  host.warn?.('RINGLET_OPTION_SUSPICIOUS', `${method}() ignores an extra argument. ${advice}`);
+  reportSuspicious(
+    host,
+    'RINGLET_OPTION_SUSPICIOUS',
+    `${method}() ignores an extra argument`,
+    advice,
+  );
 }
 
 /**
- * Warns if a method that takes an options object gets a flag, a selection or a callback instead, or an
+ * Reports a call of a method that takes an options object, but gets a flag, a selection or a callback instead, or an
  * option that is probably a mistake. Other arguments and properties may belong to an event.
  */
-export function warnIfNotOptions(
-  host: Pick<HostTime, 'warn'>,
+export function reportIfNotOptions(
+  host: CallPolicy,
   method: string,
   args: readonly unknown[],
   known: readonly string[],
   advice: string,
 ): void {
-  const warn = (ignored: string, remedy: string): void =>
-    host.warn?.('RINGLET_OPTION_SUSPICIOUS', `${method}() ignores ${ignored}. ${remedy}`);
+  const report = (ignored: string, remedy: string): void =>
+    reportSuspicious(host, 'RINGLET_OPTION_SUSPICIOUS', `${method}() ignores ${ignored}`, remedy);
   const [first] = args;
   if (isOptionsObject(first)) {
     for (const name of Object.keys(first).filter((one) => !known.includes(one))) {
       const intended = equivalentName(name, known) ?? nearestName(name, known);
-      if (intended !== null) warn(`the option ${show(name)}`, `Did you mean \`${intended}\`?`);
-      else if (SHUTDOWN_NAME.test(name)) warn(`the option ${show(name)}`, advice);
+      if (intended !== null) report(`the option ${show(name)}`, `Did you mean \`${intended}\`?`);
+      else if (SHUTDOWN_NAME.test(name)) report(`the option ${show(name)}`, advice);
     }
-  } else if (typeof first === 'function') warn('a callback', 'Await its Promise instead.');
+  } else if (typeof first === 'function') report('a callback', 'Await its Promise instead.');
   else if (typeof first === 'boolean' || isRestricting(args))
-    warn(`the argument ${show(first)}`, advice);
+    report(`the argument ${show(first)}`, advice);
 }
 
 /**

@@ -20,10 +20,12 @@ export interface HostTime {
    */
   onKeepsFailing?(activity: string, durationMs: number, error: unknown): void;
   /**
-   * Warns the application of a call that is accepted, but is probably a mistake. Each message is
-   * emitted once. The simulator omits it.
+   * Emits a process warning, once for each message. For a call that is probably a mistake, use
+   * `reportSuspicious` instead.
    */
   warn?(code: string, message: string): void;
+  /** True if the client rejects suspicious calls (see `suspicious-call.ts`). @default false */
+  readonly strictMode?: boolean;
 }
 
 /**

@@ -36,6 +36,14 @@ export interface ClusterOptions {
    */
   readonly dataDir?: string | undefined;
   /**
+   * Rejects [suspicious calls](configuration.md#strict-mode) with RINGLET_SUSPICIOUS_CALL instead of
+   * emitting a warning. It is recommended for new applications. It applies only to this client, and
+   * is not stored.
+   *
+   * @default false
+   */
+  readonly strictMode?: boolean | undefined;
+  /**
    * The number of nodes, from 1 to 1024, or an array of node options such as
    * `[{ id: 'x' }, { id: 'y', weight: 2 }]`. With a number, the nodes are named `a` to `z`, then
    * `n26`, `n27` and so on. An existing data directory keeps its nodes: use `cluster.plan()` to
@@ -249,6 +257,7 @@ export const clusterOptionNames: Record<keyof ClusterOptions, true> = {
   lockTimeoutMs: true,
   warmUpMs: true,
   flushOnClose: true,
+  strictMode: true,
   onMigrationProgress: true,
   create: true,
   shared: true,

@@ -58,6 +58,7 @@ import { TombstoneSweeper } from './tombstone-sweeper.ts';
 // and the rest, and every application would load more files.
 import '../../index.ts';
 import { runDetached } from '../../core/base/async-context.ts';
+import { withStrictMode } from '../../core/base/suspicious-call.ts';
 
 /** Options for {@link openTable}. */
 export interface TableOptions {
@@ -75,6 +76,14 @@ export interface TableOptions {
    * @default false
    */
   readonly create?: boolean | undefined;
+  /**
+   * Rejects [suspicious calls](configuration.md#strict-mode) with RINGLET_SUSPICIOUS_CALL instead of
+   * emitting a warning. It is recommended for new applications. It applies only to this client, and
+   * is not stored.
+   *
+   * @default false
+   */
+  readonly strictMode?: boolean | undefined;
   /**
    * The number of partition keys that each map's items are spread over: a power of two from 2 to
    * 256. DynamoDB supports 1,000 writes/s per partition key, and a scan of a whole map queries all
@@ -119,6 +128,7 @@ const optionNames: Record<keyof TableOptions, true> = {
   client: true,
   table: true,
   create: true,
+  strictMode: true,
   partitions: true,
   indexDelayMs: true,
   requestTimeoutMs: true,
@@ -146,7 +156,7 @@ const MAP_COUNT_MAX = 8;
 function readTableOptions(options: TableOptions) {
   const given = readOptions('table option', options, optionNames);
   const { client, table, streams, create = false, partitions = 4, indexDelayMs = 10_000 } = given;
-  const { requestTimeoutMs = 5000, pollMs = 250, jobPollMs = 1000 } = given;
+  const { requestTimeoutMs = 5000, pollMs = 250, jobPollMs = 1000, strictMode = false } = given;
   if (typeof client?.send !== 'function') throw invalidOption('client', client, 'a DynamoDBClient');
   if (streams !== undefined && typeof streams?.send !== 'function') {
     throw invalidOption('streams', streams, 'a DynamoDBStreamsClient');
@@ -166,6 +176,7 @@ function readTableOptions(options: TableOptions) {
     table,
     streams,
     create: checkBoolean('create', create),
+    strictMode: checkBoolean('strictMode', strictMode),
     wanted: { partitions, indexDelayMs: checkNumber('indexDelayMs', indexDelayMs, 10, 600_000) },
     requestTimeoutMs: checkTimeout('requestTimeoutMs', requestTimeoutMs),
     pollMs: checkNumber('pollMs', pollMs, 1, 60_000),
@@ -267,7 +278,7 @@ export class TableStore extends MapAccess implements MapStore {
       awaitWatches: (key, call) => watches.awaitStart(key, keyAfter(key), call),
     });
     const reads = openTableReads(records, lists, watches, settings);
-    const callService = hostServices(() => this.mapEnvironment);
+    const callService = hostServices(() => ({ ...this.mapEnvironment, time: hostTime }));
     const items: ItemAccess = {
       read: (location, own) => fromCaller(reads.readerOf(undefined, own).read(location)),
       set: (...request) => fromCaller(changes.set(...request)),
@@ -296,7 +307,7 @@ export class TableStore extends MapAccess implements MapStore {
       register: (name) => void catalog.queueMaps.add(name),
       watch: (...request) => polled.open(...request),
     };
-    const time = hostTime;
+    const time = withStrictMode(hostTime, config.strictMode);
     this.mapEnvironment = {
       ring,
       items,

@@ -1,7 +1,7 @@
 /** The progress reports of `cluster.close()`, and what it saves if a store fails to close. */
 import fs from 'node:fs';
 import path from 'node:path';
-import { warnIfNotOptions } from '../../../lib/core/base/ignored-arguments.ts';
+import { reportIfNotOptions } from '../../../lib/core/base/ignored-arguments.ts';
 import { type CloseProgress, Cluster } from '../../../lib/index.ts';
 import { findCluster } from '../../../workers/directory/cluster-file.ts';
 import { storeFilesIn } from '../../../workers/directory/directory-names.ts';
@@ -78,7 +78,7 @@ test('close() warns about an argument that it ignores, but not about that of a l
 
   const warns = (args: unknown[]) => {
     let count = 0;
-    warnIfNotOptions({ warn: () => void count++ }, 'close', args, ['flush'], '');
+    reportIfNotOptions({ warn: () => void count++ }, 'close', args, ['flush'], '');
     return count === 1;
   };
   for (const mistake of [true, 'quick', 5000, ['a'], () => {}, { force: true }, { timeoutMs: 5 }])

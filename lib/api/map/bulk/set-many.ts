@@ -14,6 +14,7 @@ import {
   startInWindow,
   type TaskSource,
 } from '../../../core/base/sliding-window.ts';
+import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
 import { indefinite, isRingletError } from '../../../core/errors.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import type { ExpiryOptions, ValueWithExpiry } from '../expiry.ts';
@@ -49,9 +50,11 @@ function planWrite<T>(target: BulkTarget<T>, entry: Entry<T>, expiry: ExpiryOpti
   // A string can be destructured too: 'ab' would become the key `a` with the value `b`.
   if (!Array.isArray(entry)) throw invalidOption('entry', entry, 'a [key, value] pair');
   if (entry.length > 2) {
-    target.environment.time.warn?.(
+    reportSuspicious(
+      target.environment.time,
       'RINGLET_OPTION_SUSPICIOUS',
-      'setMany() ignores the third element of an entry. Write a grouped key as [[group, key], value], and use withExpiry() to set the expiry of one entry.',
+      'setMany() ignores the third element of an entry',
+      'Write a grouped key as [[group, key], value], and use withExpiry() to set the expiry of one entry.',
     );
   }
   return { location: target.format.locate(entry[0]), next: target.encode(entry[1], expiry) };

@@ -8,6 +8,7 @@
  */
 import type { RecordKey } from '../../../core/base/address.ts';
 import { decodeCursor, encodeCursor } from '../../../core/base/cursor.ts';
+import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
 import type { Listing } from '../../bucket/page.ts';
 import type { ListedRecord } from '../item-reads.ts';
 import type { ClearOptions } from '../options.ts';
@@ -39,9 +40,11 @@ export class UpdateCursor {
       (this.prefix + decodeCursor(this.listing.scope, part)) as RecordKey;
     const [last = null, ...unfinished] = cursor === null ? [] : parts.map(keyOf);
     if (last !== null && last >= to) {
-      map.environment.time.warn?.(
+      reportSuspicious(
+        map.environment.time,
         'RINGLET_OPTION_SUSPICIOUS',
-        'updateMany(): the cursor is past the end of the range, so the call skips the items before it. Keep a separate cursor for each range.',
+        'updateMany(): the cursor is past the end of the range, so the call skips the items before it',
+        'Keep a separate cursor for each range.',
       );
     }
     this.last = last;

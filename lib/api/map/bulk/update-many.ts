@@ -17,6 +17,7 @@ import { checkFunction, noOptions, readOptions, show } from '../../../core/base/
 import { boundedEncodeOf, hasCustomDecode } from '../../../core/base/codec.ts';
 import type { ItemKey } from '../../../core/base/key.ts';
 import { startInWindow } from '../../../core/base/sliding-window.ts';
+import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { isRingletError, type RingletError, type UpdateProgress } from '../../../core/errors.ts';
 import { rejectPromise } from '../../bucket/entry.ts';
@@ -197,7 +198,7 @@ export class BulkUpdate<T, K extends ItemKey> {
     rejectPromise('updateMany', result);
     if (isDeleted) return { ...target.removal, indexer };
     if (result === undefined) {
-      if (this.counts.skipped < CHECKED_COUNT_MAX) this.warnIfModified(old, item.value!);
+      if (this.counts.skipped < CHECKED_COUNT_MAX) this.reportIfModified(old, item.value!);
       return null;
     }
     const { value, expiry } = splitExpiry<T>(result, noOptions);
@@ -206,7 +207,7 @@ export class BulkUpdate<T, K extends ItemKey> {
   });
 
   /** Detects a callback that modifies its argument but lacks a `return`, which skips every item. */
-  private warnIfModified(value: T, stored: Uint8Array): void {
+  private reportIfModified(value: T, stored: Uint8Array): void {
     const { environment, format, valueFormat } = this.target;
     const { codec } = valueFormat;
     // Other codecs can have side effects, or encode equal values differently.
@@ -221,7 +222,12 @@ export class BulkUpdate<T, K extends ItemKey> {
       return;
     }
     const problem = `updateMany(): the callback modified a value of the map ${show(format.publicName)} but returned undefined, so the item was skipped`;
-    environment.time.warn?.('RINGLET_OPTION_SUSPICIOUS', `${problem}. Return the new value.`);
+    reportSuspicious(
+      environment.time,
+      'RINGLET_OPTION_SUSPICIOUS',
+      problem,
+      'Return the new value.',
+    );
   }
 
   private errorOf(error: unknown): RingletError {

@@ -20,12 +20,13 @@ import { type Codec, decodeShared } from '../../../core/base/codec.ts';
 import type { CursorScope } from '../../../core/base/cursor.ts';
 import { binaryKey } from '../../../core/base/key.ts';
 import { suggestion } from '../../../core/base/suggestion.ts';
+import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
 import type { HostTime } from '../../../core/base/time.ts';
 import { untilAborted } from '../../../core/base/until-aborted.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { checkAborted, indefinite, RingletError } from '../../../core/errors.ts';
 import { type Listing, rangeAfter } from '../../bucket/page.ts';
-import { warnIfUndefined } from '../../bucket/undefined-options.ts';
+import { reportIfUndefined } from '../../bucket/undefined-options.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import type { ItemAccess } from '../item-access.ts';
 import type { ItemReader, ItemScan } from '../item-reads.ts';
@@ -262,15 +263,20 @@ export class MapIndexes {
     const order = checkBoolean('reverse', reverse) ? 'descending' : 'ascending';
     // The conditions are encoded first, because the caller may modify a Date or an array meanwhile.
     const conditions = encodeConditions(query, limits.keyBytesMax);
-    if (query.equals === undefined) warnIfUndefined(time, 'Index query', query, 'prefix');
+    if (query.equals === undefined) reportIfUndefined(time, 'Index query', query, 'prefix');
     else if (conditions.equals.length === 0) {
       const problem = `A query of the index ${show(name)} has an empty array for \`equals\`, which matches every item`;
       const advice = 'Pass the values of the leading fields, or omit `equals`.';
-      time.warn?.('RINGLET_INDEX_EMPTY_EQUALS', `${problem}. ${advice}`);
+      reportSuspicious(time, 'RINGLET_INDEX_EMPTY_EQUALS', problem, advice);
     }
     if (mixesTypes(conditions)) {
       const problem = `The bounds of a query of the index ${show(name)} have different types, so at least one of them does not limit the values`;
-      time.warn?.('RINGLET_OPTION_SUSPICIOUS', `${problem}. Give both the type of the field.`);
+      reportSuspicious(
+        time,
+        'RINGLET_OPTION_SUSPICIOUS',
+        problem,
+        'Give both the type of the field.',
+      );
     }
     const index = await this.awaitComplete(name, waitMs, settings);
     const { start, ranges, isHomeOnly } = selectEntries(this.map.name, index, conditions);
