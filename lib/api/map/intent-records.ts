@@ -14,13 +14,14 @@ import {
   SEQUENCE_KEY,
 } from '../../core/base/address.ts';
 import { copyBytes } from '../../core/base/bytes.ts';
+import { decodeWrites } from '../../core/clock/intent-writes.ts';
 import type { PageRequest } from '../../core/protocol/messages.ts';
 import { keyAfterPrefix } from '../bucket/scan.ts';
 import type { Client, ScanResult } from '../client/client.ts';
 import { findItem } from './item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
 import { type Steps, wait } from './steps.ts';
-import { decodeWrites, type Intent } from './transaction.ts';
+import type { Intent } from './transaction.ts';
 
 interface RemainingRecords {
   readonly intents: readonly ItemLocation[];

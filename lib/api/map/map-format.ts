@@ -28,6 +28,7 @@ import {
 } from '../../core/base/key.ts';
 import type { Limits } from '../../core/config/limits.ts';
 import { RingletError } from '../../core/errors.ts';
+import { partitionOfItem } from '../../core/ring/item-locations.ts';
 import { partitionOf, type Ring } from '../../core/ring/ring.ts';
 import { mapKeyPrefix } from '../bucket/format.ts';
 import type { ScanOptions } from '../bucket/scan.ts';
@@ -42,12 +43,6 @@ interface FormatEnvironment {
 
 /** The options that select which keys a scan returns. */
 export type Bounds = Omit<ItemListOptions, 'group' | 'timeoutMs' | 'signal' | 'copy'>;
-
-/** Returns the partition of an item, given the key prefix of its map. */
-export function partitionOfItem(ring: Ring, prefix: string, key: RecordKey): PartitionId {
-  const end = key.indexOf(GROUP_SEPARATOR, prefix.length);
-  return partitionOf(ring, end < 0 ? key : key.slice(0, end));
-}
 
 export class MapFormat {
   /** The name that the application gave the map. */

@@ -13,10 +13,8 @@
  *    resolves each item separately, so a commit that reached only one node could apply in part.
  * 2. An intent is removed or replaced only once all of its items are written.
  */
-import type { PartitionId, RecordKey } from '../../core/base/address.ts';
-import { ByteReader, ByteWriter } from '../../core/base/bytes.ts';
 import { splitBySize } from '../../core/base/lists.ts';
-import { allocatePadded, LARGE_VALUE_BYTES } from '../../core/base/padded-bytes.ts';
+import { encodeWrites } from '../../core/clock/intent-writes.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { isRingletError } from '../../core/errors.ts';
 import type { ItemWrite } from './item.ts';
@@ -118,56 +116,4 @@ export class Transaction {
     }
     this.state = 'yes';
   }
-}
-
-const writer = new ByteWriter();
-
-export function encodeWrites(writes: readonly LocatedWrite[]): Uint8Array {
-  // Large values bypass the writer, which would copy them each time that it grows.
-  const large: { readonly offset: number; readonly value: Uint8Array }[] = [];
-  writer.reset();
-  writer.varint(writes.length);
-  for (const { location, write } of writes) {
-    const { sequenceNumber, value, expiresMs } = write;
-    writer.uint16(location.partition);
-    writer.binaryString(location.recordKey);
-    writer.varint(sequenceNumber);
-    writer.varint(expiresMs === NO_EXPIRY ? 0 : expiresMs);
-    writer.varint(value === null ? 0 : value.length + 1);
-    if (value === null) continue;
-    if (value.length < LARGE_VALUE_BYTES) writer.raw(value);
-    else large.push({ offset: writer.length, value });
-  }
-  const rest = writer.take();
-  if (large.length === 0) return rest;
-  const bytes = allocatePadded(large.reduce((sum, { value }) => sum + value.length, rest.length));
-  let start = 0;
-  let shift = 0;
-  for (const { offset, value } of large) {
-    bytes.set(rest.subarray(start, offset), start + shift);
-    bytes.set(value, offset + shift);
-    start = offset;
-    shift += value.length;
-  }
-  bytes.set(rest.subarray(start), start + shift);
-  return bytes;
-}
-
-/**
- * Decodes the writes of a stored intent.
- *
- * @throws {MalformedError}
- */
-export function decodeWrites(bytes: Uint8Array): LocatedWrite[] {
-  const reader = new ByteReader(bytes);
-  return Array.from({ length: reader.varint() }, () => {
-    const partition = reader.uint16() as PartitionId;
-    const recordKey = reader.binaryString() as RecordKey;
-    const sequenceNumber = reader.varint();
-    const expiresMs = reader.varint() || NO_EXPIRY;
-    const size = reader.varint();
-    const value = size === 0 ? null : reader.raw(size - 1);
-    const location = { partition, recordKey };
-    return { location, write: { sequenceNumber, value, expiresMs } };
-  });
 }

@@ -1,10 +1,10 @@
 /** Large values are encoded without extra copies, freed early, and read a few at a time. */
 import test from 'ava';
 import { SendWindow } from '../../../lib/api/client/send-window.ts';
-import { decodeWrites, encodeWrites } from '../../../lib/api/map/transaction.ts';
 import type { PartitionId } from '../../../lib/core/base/address.ts';
 import { equalBytes } from '../../../lib/core/base/bytes.ts';
 import { copyPadded, LARGE_VALUE_BYTES } from '../../../lib/core/base/padded-bytes.ts';
+import { decodeWrites, encodeWrites } from '../../../lib/core/clock/intent-writes.ts';
 import { encodeSequencedRecord } from '../../../lib/core/clock/sequenced-record.ts';
 import type { KeyspaceId } from '../../../lib/core/store/keyspace-id.ts';
 import { FrozenBuffer, SLICE_BYTES_MAX } from '../../../workers/wal/frozen-buffer.ts';

@@ -7,10 +7,10 @@
  * equal. Later writes are tracked, so an entry that matches its item needs no lock.
  */
 import { allPartitions, mapPrefix, recordKey } from '../../../core/base/address.ts';
+import { partitionOfItem } from '../../../core/ring/item-locations.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import type { ItemWrite } from '../item.ts';
 import type { ItemLocation } from '../item-requests.ts';
-import { partitionOfItem } from '../map-format.ts';
 import { ReadWindow } from '../read-window.ts';
 import type { Sequencer } from '../sequencer.ts';
 import type { SequencerEnvironment } from '../sequencer-parts.ts';
