@@ -347,7 +347,7 @@ export class Follower {
    */
   private async copyPowerLosses(copy: BackupCopy, ids: readonly string[]): Promise<void> {
     const nodes = this.target.copies.flatMap((one) => one.nodes);
-    // A single node has no replica to catch up from, and would reject a marked store.
+    // A single node has no replica to catch up from.
     const hasPeers = this.source.cluster.members.length > 1;
     for (const id of ids) {
       const known = nodes.filter((node) => node.id === id);

@@ -225,8 +225,14 @@ export class NodeSupervisor {
   saveProgress(nodes: readonly HostedNode[] = this.nodesWithState): void {
     const { config, directory, phase } = this.options;
     if (config.durability === 'memory') return;
+    // A killed node has not fsynced its last commits. If they were recorded, a power loss would look like
+    // a rollback, which the only node of a cluster rejects.
+    const skipsKilled = config.durability === 'normal' && this.options.nodes.count === 1;
     directory.progressTracker.update(
-      nodes.map(({ id, lastState }) => ({ id, progress: lastState!.progress })),
+      nodes.map(({ id, state, lastState }) => ({
+        id,
+        progress: skipsKilled && state === 'killed' ? null : lastState!.progress,
+      })),
       phase.current !== 'open',
     );
   }

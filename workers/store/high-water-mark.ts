@@ -147,14 +147,15 @@ export class HighWaterMarkFile {
    * this intermediate state.
    *
    * @param present The store file's current incarnation.
+   * @param commitNumber The mark of the new incarnation. By default, the number does not change.
    */
-  *announce(incarnation: number, present: number): DiskSteps {
+  *announce(incarnation: number, present: number, commitNumber?: number): DiskSteps {
     if (incarnation === present || this.written === null) return;
     if (this.written.incarnation === incarnation) return;
     // An earlier change of incarnation may have been interrupted. In that case its mark is the one
     // to overwrite, because only the other slot still matches the store file.
     if (this.isRenewalPending(present) && this.written === this.stored) this.writeCount++;
-    this.write({ commitNumber: this.written.commitNumber, incarnation });
+    this.write({ commitNumber: commitNumber ?? this.written.commitNumber, incarnation });
     yield* this.syncSteps();
   }
 

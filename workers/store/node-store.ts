@@ -53,8 +53,8 @@ export interface NodeStoreOptions {
    */
   readonly hasPeers?: boolean;
   /**
-   * True if the store may open, even without peers, after it has lost commits in a power loss that
-   * its durability setting permits.
+   * True if every rollback is accepted after a power loss with a durability below `full`, even one that
+   * the power loss does not explain. On several disks, `cluster.json` records commits that are not fsynced.
    *
    * @default false
    */

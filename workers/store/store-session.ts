@@ -77,6 +77,8 @@ export class StoreSession {
    * it is one ahead of the store, so that the loss stays detectable until the node has recorded it.
    */
   private leastMark = 0;
+  /** True if a power loss may have discarded commits, as the previous session's durability permits. */
+  private hasPermittedLoss = false;
   /** Saves the report of a loss. It is `null` if there is none, or once the report is durable. */
   private saveReport: (() => DiskSteps) | null = null;
   /** True if the file was created for this session, and is therefore already marked as in use. */
@@ -115,6 +117,7 @@ export class StoreSession {
     const { meta } = this;
     const { bootId, durability, createIncarnation, note = null } = this.options;
     this.isNew = isNew;
+    this.hasPermittedLoss = report.durability !== undefined;
     const found = {
       highWaterMark: null,
       note,
@@ -195,7 +198,9 @@ export class StoreSession {
       return;
     }
     const { meta } = this;
-    yield* this.markFile.announce(meta.incarnation, this.incarnationInFile);
+    // Once the file has the current boot ID, the power loss no longer explains a mark that is ahead.
+    const markNumber = this.hasPermittedLoss ? commitNumber : undefined;
+    yield* this.markFile.announce(meta.incarnation, this.incarnationInFile, markNumber);
     if (this.hasWritten) yield* this.commitMeta({});
     else yield* this.database.firstTransaction(() => this.metaWriter.write(meta));
     this.incarnationInFile = meta.incarnation;

@@ -128,8 +128,11 @@ export function classifyFoundStore(found: FoundStore): OpenReport {
   const isNew = found.highWaterMark === null && found.lastNumber === 0 && found.damagedCount === 0;
   if (isNew) return { status: 'created', detail: '' };
   const problem = rollbackProblem(found);
-  if (problem !== null) return { status: 'rolled-back', detail: problem };
   const { meta, bootId } = found;
+  if (problem !== null) {
+    const report = { status: 'rolled-back', detail: problem } as const;
+    return lacksOnlyUnsyncedCommits(found) ? { ...report, durability: meta.durability } : report;
+  }
   if (mayLackLastCommits(meta, bootId)) {
     const detail = 'the machine crashed or lost power before the last commits were synced to disk';
     return { status: 'rolled-back', detail, durability: meta.durability };
@@ -189,6 +192,23 @@ function rollbackProblem({
     return 'the file and its high-water mark belong to different incarnations of the node';
   }
   return null;
+}
+
+/**
+ * Returns true if a power loss explains why a store ends before its high-water mark. With durability
+ * `normal`, the mark can reach the disk before the end of the log does. A power loss cannot corrupt the
+ * store, remove a log file or an fsynced row, or bring back another incarnation.
+ */
+function lacksOnlyUnsyncedCommits(found: FoundStore): boolean {
+  const { highWaterMark, meta, bootId, damagedCount, hasLogs = true, isCorrupt = false } = found;
+  return (
+    !isCorrupt &&
+    meta.durability === 'normal' &&
+    hasLostPower(meta, bootId) &&
+    hasLogs &&
+    damagedCount === 0 &&
+    highWaterMark?.incarnation === meta.incarnation
+  );
 }
 
 /**
@@ -308,7 +328,7 @@ export function minHighWaterMark(
  * Throws if a store has lost commits and no other node can supply them. Call it before any file is
  * written or moved aside, so that the user can still restore the missing file. The user can accept
  * the loss with `ringlet recover`, which removes the high-water mark and the entry in
- * `cluster.json`.
+ * `cluster.json`. A loss that the store's durability level permits needs no such step.
  *
  * @param evidence The mark or `cluster.json` entry that shows the loss.
  * @param name The name of the store in error messages.
@@ -320,7 +340,7 @@ export function checkLossIsRecoverable(
   hasPeers: boolean,
   name: string,
 ): void {
-  if (hasPeers || evidence === null) return;
+  if (hasPeers || evidence === null || report.durability !== undefined) return;
   const { status, detail } = report;
   if (status === 'rolled-back') {
     const problem = `The store ${name} has lost commits that no other node can supply: ${detail}`;

@@ -2,8 +2,8 @@
  * Simulates power loss at any moment: between two fsyncs, or while a store opens or closes,
  * including after its process was killed. The disk then holds what was fsynced, and possibly more.
  *
- * A recovered store must contain every commit that it reported as durable, and must start a new
- * incarnation if it may have lost a write.
+ * A store must then open without peers, contain every commit that it reported as durable, and start
+ * a new incarnation if it may have lost a write.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -225,7 +225,7 @@ class World {
     const folder = path.join(temporaryFolder(this.t), 'image');
     for (const [number, loss] of this.losses.entries()) {
       writeImage(loss.image, folder);
-      const store = openNodeStore(this.optionsOf(folder, 'boot-2'));
+      const store = openNodeStore({ ...this.optionsOf(folder, 'boot-2'), hasPeers: false });
       const problem = this.problemWith(store, loss);
       const { status, detail } = store.openReport;
       store.discard();

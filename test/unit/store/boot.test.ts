@@ -36,7 +36,7 @@ test('boot IDs from the operating system are compared exactly', (t) => {
   t.false(isSameBoot('8a1f', nameBoot(0, 0)));
 });
 
-test('with `acceptsPowerLoss`, a store without peers opens after a reboot under durability normal', (t) => {
+test('a store without peers opens after a reboot, and reports a possible loss', (t) => {
   const folder = temporaryFolder(t);
   for (const durability of ['normal', 'full'] as const) {
     const file = `${folder}/${durability}.db`;
@@ -46,10 +46,7 @@ test('with `acceptsPowerLoss`, a store without peers opens after a reboot under 
     store.put(partitionId(0), keyOf('k'), bytesOf('v'));
     store.commit();
     store.discard();
-    if (durability === 'normal') {
-      t.throws(() => open({ bootId: 'two' }), { code: 'RINGLET_STORE_ROLLED_BACK' });
-    }
-    const again = open({ bootId: 'two', acceptsPowerLoss: true });
+    const again = open({ bootId: 'two' });
     t.is(again.openReport.status, durability === 'normal' ? 'rolled-back' : 'recovered');
     again.discard();
   }

@@ -45,7 +45,7 @@ for (const durability of ['full', 'normal'] as const) {
   test(`a truncated or corrupt log is a rollback after a quick close with durability '${durability}'`, (t) => {
     for (const fault of ['truncate', 'corrupt']) {
       const file = path.join(temporaryFolder(t), 'a.db');
-      const options = storeOptions(file, { durability, hasPeers: false, acceptsPowerLoss: true });
+      const options = storeOptions(file, { durability, hasPeers: false });
       const store = openNodeStore(options);
       fill(store, 3);
       store.close(false);
