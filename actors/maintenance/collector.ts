@@ -56,7 +56,8 @@
  * Safety does not depend on clocks. Timeouts only abort a round, and an aborted round leaves its
  * tombstones for a later attempt. Each member uses its own clock to decide whether a value has
  * expired, and the leader waits long enough for the members to agree. With a wrong clock, a value
- * is removed early or late, but the values that it replaced are not resurrected.
+ * is removed early or late, but the values that it replaced are not resurrected. An expired index
+ * entry is removed only after its item (`actors/replica/entry-retention.ts`).
  *
  * Any member may hold a hint, so the cost of a round grows with the cluster. A large cluster therefore
  * postpones the rounds that would remove few keys (see {@link Collector.postponeMsMax}).
@@ -80,6 +81,7 @@ import {
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { DIGEST_BYTES } from '../../lib/core/store/digest.ts';
+import { findRetained } from '../replica/entry-retention.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { LossDetector } from '../replica/loss-detector.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
@@ -141,7 +143,7 @@ export interface CollectorCounters {
 }
 
 /** A round of tombstone garbage collection that this node leads. */
-interface GcRound extends Tombstones {
+interface GcRound extends Tombstones, Pick<CollectCheck, 'entryExpiriesMs'> {
   readonly requestId: RequestId;
   readonly partition: PartitionId;
   readonly epoch: CollectionEpoch;
@@ -158,6 +160,8 @@ interface GcRound extends Tombstones {
   readonly beganMs: number;
   /** A bitmap in which bit i is set while every member that has replied confirms key i. */
   readonly confirmed: Uint8Array;
+  /** A bitmap of the expired index entries whose items some member still stores. */
+  readonly retained: Uint8Array;
 }
 
 /** A GC round is aborted if a member has not replied within this time, or longer if it is slow. */
@@ -276,19 +280,25 @@ export class Collector {
       waiting: new Map(),
       beganMs: context.nowMs,
       confirmed: NO_BYTES,
+      retained: NO_BYTES,
+      entryExpiriesMs: [],
     };
     this.broadcast(context, this.round);
     if (this.others.length === 0) this.beginRound(context, this.round);
   }
 
   private beginRound(context: Context, found: FoundKeys): void {
-    const { metadata, ids } = this.options;
+    const { metadata, ids, store, ring } = this.options;
     const { partition } = found;
     this.round = null;
     // Like every other member, the leader reads its tombstones again in the same turn in which it
     // raises the GC epoch.
     const expiredMs = this.search.expiredByAllMs(context);
-    const { keys, digests } = this.participant.listTombstones(partition, found.keys, expiredMs);
+    const { keys, digests, entryExpiriesMs } = this.participant.listTombstones(
+      partition,
+      found.keys,
+      expiredMs,
+    );
     if (keys.length === 0) return;
     const epoch = metadata.epochOf(partition) + 1;
     if (!this.participant.isClear(partition) || !metadata.raiseEpoch(partition, epoch)) {
@@ -307,7 +317,10 @@ export class Collector {
       waiting: new Map(),
       beganMs: context.nowMs,
       confirmed: new Uint8Array(Math.ceil(keys.length / 8)).fill(0xff),
+      retained: new Uint8Array(Math.ceil(keys.length / 8)),
+      entryExpiriesMs,
     };
+    this.round.retained.set(findRetained(store, ring.ring, this.round));
     this.broadcast(context, this.round);
     const { waiting } = this.round;
     if (waiting.size === 0) this.removeConfirmed(context, this.round);
@@ -315,10 +328,11 @@ export class Collector {
 
   /** Sends the current phase's request to these members, and waits for their replies. */
   private broadcast(context: Context, round: GcRound, members = this.others): void {
-    const { phase, requestId, partition, epoch, digests, waiting } = round;
-    const create = phase === 'removing' ? collect : collectCheck;
+    const { phase, requestId, partition, epoch, digests, entryExpiriesMs, waiting } = round;
     const keys = phase === 'clearing' ? [] : round.keys;
-    const message = create({ requestId, partition, epoch, keys, digests });
+    const named = { requestId, partition, epoch, keys, digests };
+    const message =
+      phase === 'removing' ? collect(named) : collectCheck({ ...named, entryExpiriesMs });
     for (const member of members) {
       context.send(member, message);
       waiting.set(member, context.nowMs);
@@ -346,6 +360,7 @@ export class Collector {
     }
     for (let index = 0; index < confirmed.length; index++) {
       confirmed[index]! &= message.confirmed[index] ?? 0;
+      round.retained[index]! |= message.retained[index] ?? 0;
     }
     if (waiting.size === 0) this.removeConfirmed(context, round);
   }
@@ -371,7 +386,10 @@ export class Collector {
    */
   private removeConfirmed(context: Context, round: GcRound): void {
     const { keys, digests } = confirmedOf(round);
-    const unconfirmedCount = round.keys.length - keys.length;
+    const unconfirmedCount = round.keys.filter(
+      (_, index) => !hasBit(round.confirmed, index),
+    ).length;
+    if (round.retained.some(Boolean)) this.search.deferEntries(context);
     context.probe.sometimes('tombstone GC: a member has a different record', unconfirmedCount > 0);
     if (unconfirmedCount > 0) {
       this.counts.collectUnconfirmedCount += unconfirmedCount;
@@ -440,10 +458,10 @@ export class Collector {
   }
 }
 
-/** Returns the keys that all members confirmed, with their digests. */
-function confirmedOf({ keys, digests, confirmed }: GcRound): Tombstones {
+/** Returns the keys that all members confirmed and none retained, with their digests. */
+function confirmedOf({ keys, digests, confirmed, retained }: GcRound): Tombstones {
   const kept = [...keys.keys()].filter(
-    (index) => (confirmed[index >> 3]! & (1 << (index & 7))) !== 0,
+    (index) => hasBit(confirmed, index) && !hasBit(retained, index),
   );
   const keptDigests = new Uint8Array(kept.length * DIGEST_BYTES);
   for (const [keptIndex, index] of kept.entries()) {
@@ -451,4 +469,8 @@ function confirmedOf({ keys, digests, confirmed }: GcRound): Tombstones {
     keptDigests.set(digest, keptIndex * DIGEST_BYTES);
   }
   return { keys: kept.map((index) => keys[index]!), digests: keptDigests };
+}
+
+function hasBit(bitmap: Uint8Array, index: number): boolean {
+  return (bitmap[index >> 3]! & (1 << (index & 7))) !== 0;
 }

@@ -34,6 +34,11 @@ import {
   type OutlineEntry,
   type OutlineSource,
 } from '../../lib/core/store/partition-store.ts';
+import {
+  expiryOfExpiredEntry,
+  findRetained,
+  type RetentionStore,
+} from '../replica/entry-retention.ts';
 import type { HintTable } from '../replica/hint-table.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
@@ -45,6 +50,7 @@ export interface GcParticipantOptions {
   readonly membership: Pick<Membership, 'isSettled'>;
   readonly trees: Pick<RangeTrees, 'hasStrays'>;
   readonly outlines: Pick<OutlineSource, 'get'>;
+  readonly store: RetentionStore;
   readonly removal: Pick<RecordRemoval, 'collect' | 'pruneVector'>;
   readonly hints: Pick<HintTable, 'hasAny'>;
   readonly metadata: Pick<PartitionMetadata, 'epochOf' | 'raiseEpoch' | 'isBehind' | 'gaps'>;
@@ -87,17 +93,24 @@ export class GcParticipant {
   }
 
   /** Returns those of the keys that can be garbage-collected, with the digests of their records. */
-  listTombstones(partition: PartitionId, found: readonly RecordKey[], wallMs: number): Tombstones {
+  listTombstones(
+    partition: PartitionId,
+    found: readonly RecordKey[],
+    wallMs: number,
+  ): Tombstones & Pick<CollectCheck, 'entryExpiriesMs'> {
     const { outlines } = this.options;
     const keys: RecordKey[] = [];
+    const expiriesMs: number[] = [];
     const digests = new Uint8Array(found.length * DIGEST_BYTES);
     for (const key of found) {
       const entry = outlines.get(partition, key);
       if (entry === null || !this.canCollect(entry, wallMs)) continue;
       writeDigest(digests, keys.length * DIGEST_BYTES, digestOfEntry(entry));
       keys.push(key);
+      expiriesMs.push(expiryOfExpiredEntry(key, entry.record as Uint8Array, wallMs));
     }
-    return { keys, digests: digests.subarray(0, keys.length * DIGEST_BYTES) };
+    const entryExpiriesMs = expiriesMs.some(Boolean) ? expiriesMs : [];
+    return { keys, digests: digests.subarray(0, keys.length * DIGEST_BYTES), entryExpiriesMs };
   }
 
   onCollectCheck(context: Context, source: ActorAddress, message: CollectCheck): void {
@@ -113,14 +126,21 @@ export class GcParticipant {
   }
 
   private createReply(context: Context, message: CollectCheck): CollectCheckReply {
-    const { metadata } = this.options;
+    const { metadata, store, ring } = this.options;
     const { requestId, partition, epoch } = message;
     // Epoch 0 marks a precheck, which starts no GC round and only asks whether this member may have
     // stale data of the partition.
     const isSaved = epoch === 0 || this.saveEpoch(context, partition, epoch);
     const isClear = isSaved && this.isClear(partition);
     const confirmed = isClear ? this.confirm(context, message) : NO_BYTES;
-    return collectCheckReply({ requestId, epoch: metadata.epochOf(partition), isClear, confirmed });
+    const retained = isClear ? findRetained(store, ring.ring, message) : NO_BYTES;
+    return collectCheckReply({
+      requestId,
+      epoch: metadata.epochOf(partition),
+      isClear,
+      confirmed,
+      retained,
+    });
   }
 
   /**

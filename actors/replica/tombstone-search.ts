@@ -35,6 +35,7 @@ import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { sizeOfEntry } from '../../lib/core/store/outline.ts';
 import type { PartitionEntry } from '../../lib/core/store/partition-store.ts';
+import { expiryOfExpiredEntry } from './entry-retention.ts';
 import { RecordWalk, type WalkSource } from './record-walk.ts';
 
 interface TombstoneSearchOptions {
@@ -76,6 +77,8 @@ interface ExpiringPartition {
 interface PartitionScan {
   readonly partition: PartitionId;
   readonly failureCount: number;
+  /** True if expired index entries are left for a later scan. */
+  readonly skipsEntries: boolean;
   readCount: number;
   foundCount: number;
   /** The collectable keys that the collector has not taken yet, and their total length. */
@@ -117,6 +120,8 @@ export class TombstoneSearch {
   private readonly expiring = new Map<PartitionId, ExpiringPartition>();
   /** The partitions whose last keys did not fill a GC round, and when that round is due. */
   private readonly postponed = new Map<PartitionId, number>();
+  /** The time until which the scans of each partition skip expired index entries. */
+  private readonly entriesDeferred = new Map<PartitionId, number>();
   private readonly walk: RecordWalk;
   /** The partitions that are being scanned, or whose keys are being collected. */
   private readonly scans = new Map<PartitionId, PartitionScan>();
@@ -269,6 +274,16 @@ export class TombstoneSearch {
     this.currentScan.hasRemainder = true;
   }
 
+  /**
+   * Records that expired index entries wait for the collection of their items. That is normal, so
+   * the next scan for expired values retries them, and the frequent scans after deletes do not.
+   */
+  deferEntries(context: Context): void {
+    const { partition } = this.currentScan;
+    this.entriesDeferred.set(partition, context.nowMs + (1 - EARLY_FRACTION) * RESCAN_MS_MIN);
+    this.trackExpiry(partition, Math.floor(this.expiredByAllMs(context)));
+  }
+
   /** Removes the partition of a failed GC round from the scan. It is retried after a backoff. */
   abortScan(context: Context): void {
     this.markRemainder();
@@ -297,6 +312,7 @@ export class TombstoneSearch {
       this.scans.set(partition, {
         partition,
         failureCount,
+        skipsEntries: context.nowMs < (this.entriesDeferred.get(partition) ?? 0),
         readCount: 0,
         foundCount: 0,
         keys: [],
@@ -346,6 +362,10 @@ export class TombstoneSearch {
       return;
     }
     scan.foundCount++;
+    if (scan.skipsEntries && expiryOfExpiredEntry(key, record, expiredMs) > 0) {
+      this.trackExpiry(partition, expiryOf(set));
+      return;
+    }
     scan.keys.push(key);
     scan.keysLength += key.length;
     scan.recordBytes += sizeOfEntry(entry);

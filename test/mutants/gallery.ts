@@ -19,6 +19,7 @@ import { gapMutants } from './gallery/gaps.ts';
 import { gossipMutants } from './gallery/gossip.ts';
 import { hintMutants } from './gallery/hints.ts';
 import { indexCountMutants } from './gallery/index-counts.ts';
+import { indexExpiryMutants } from './gallery/index-expiry.ts';
 import { jobMutants } from './gallery/jobs.ts';
 import { listingMutants } from './gallery/listings.ts';
 import { locationMutants } from './gallery/locations.ts';
@@ -51,6 +52,7 @@ export const gallery: readonly Mutant[] = [
   ...gossipMutants,
   ...mapMutants,
   ...indexCountMutants,
+  ...indexExpiryMutants,
   ...passMutants,
   ...bulkMutants,
   ...cacheMutants,

@@ -1,4 +1,4 @@
-/** Tests that an index recovers after nodes with skewed clocks have garbage-collected its entries. */
+/** Tests that an index stays complete when only some nodes have clocks that are ahead. */
 import test from 'ava';
 import { SimulatedCluster } from '../../lib/sim/simulated-cluster.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
@@ -24,7 +24,7 @@ async function openSkewed(seed: number) {
   return { cluster, items, count, skew };
 }
 
-test('an index regains entries that were collected again after a backfill', async (t) => {
+test('an index keeps the surviving items through repeated garbage collection', async (t) => {
   const { cluster, count, skew } = await openSkewed(1);
   await count({ index: 'rank' });
   await cluster.run(130_000);
@@ -34,7 +34,7 @@ test('an index regains entries that were collected again after a backfill', asyn
   t.is(await count({ index: 'rank' }), survivorCount);
 });
 
-test('an index regains its entries if the process restarts before the next query', async (t) => {
+test('an index keeps the surviving items if the process restarts before the next query', async (t) => {
   const { cluster, items, count, skew } = await openSkewed(1);
   skew(0);
   await cluster.settle(Promise.resolve(items.close()));

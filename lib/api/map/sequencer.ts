@@ -529,10 +529,12 @@ export class Sequencer {
 
   /**
    * Keeps the next process from trusting index entries after a data loss in a process that has not
-   * used its maps. Returns `null` if that is not needed.
+   * used its maps. Garbage collection counts as one, because the clock may be ahead.
+   * Returns `null` if that is not needed.
    */
   recordLoss(): Steps<void> | null {
-    if (this.isRecovered || !this.indexes.tracker.checkLosses()) return null;
+    const hasCollected = (this.environment.client.collectedExpiryMs ?? 0) > 0;
+    if (this.isRecovered || !(hasCollected || this.indexes.tracker.checkLosses())) return null;
     return this.parts.sequenceNumbers.revokeShutdownState(
       this.backgroundSettings(CLOSE_TIMEOUT_MS),
     );

@@ -175,6 +175,8 @@ export const syncKeysReply = message('replica', 'replica', 'data', (from) => ({
 
 // ------------------------------------------------------------------- tombstone garbage collection
 
+const expiryTimes = listOf(varint, 1, 6);
+
 const namedRecords = (from: FieldSource) =>
   checkDigestCount({
     requestId: from.read(idOfRequest),
@@ -194,6 +196,11 @@ export type CollectCheck = MessageOf<typeof collectCheck>;
 export const collectCheck = message('replica', 'node', 'data', (from) => ({
   kind: MessageKind.CollectCheck,
   ...namedRecords(from),
+  /**
+   * The expiry time of each key that is an expired index entry, and 0 for each other key. The list
+   * is empty if there are no such entries.
+   */
+  entryExpiriesMs: from.read(expiryTimes),
 }));
 
 export type CollectCheckReply = MessageOf<typeof collectCheckReply>;
@@ -212,6 +219,8 @@ export const collectCheckReply = message('node', 'replica', 'data', (from) => ({
    * of key i matches the request, or if the node has no such record.
    */
   confirmed: from.read(bytes),
+  /** A bitmap of the expired index entries whose items this node still stores. It may be empty. */
+  retained: from.read(bytes),
 }));
 
 /**

@@ -251,7 +251,7 @@ export class TableStore extends MapAccess implements MapStore {
     );
     const archive = new TombstoneArchive(records, catalog);
     const { hasSafeTtl } = kept;
-    const sweeper = new TombstoneSweeper({ records, catalog, archive, settings, hasSafeTtl });
+    const sweeper = new TombstoneSweeper({ ring, records, catalog, archive, settings, hasSafeTtl });
     const lists = new TableLists(requests, kept.partitions, sweeper);
     const { jobPollMs: pollMs } = config;
     const polled = new PolledWatches({ requests, lists, pollMs, bytesMax: limits.watchBytesMax });

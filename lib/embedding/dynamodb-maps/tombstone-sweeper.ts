@@ -8,17 +8,20 @@
 import { hostTime } from '../../../workers/system/host-time.ts';
 import type { RequestSettings } from '../../api/client/client.ts';
 import type { ItemLocation } from '../../api/map/item-requests.ts';
-import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
+import { isIndexKey, type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { runDetached } from '../../core/base/async-context.ts';
 import { FailureStreak } from '../../core/base/failure-streak.ts';
 import { isRingletError } from '../../core/errors.ts';
+import { possibleItemsOf } from '../../core/ring/item-locations.ts';
+import type { Ring } from '../../core/ring/ring.ts';
 import type { MapCatalog } from './map-catalog.ts';
 import { REQUEST_MS_MAX, type TableRecord } from './table-format.ts';
 import type { TableRecords } from './table-records.ts';
-import { callOf } from './table-requests.ts';
+import { type Call, callOf } from './table-requests.ts';
 import { mayArchive, type TombstoneArchive } from './tombstone-archive.ts';
 
 interface SweeperOptions {
+  readonly ring: Ring;
   readonly records: TableRecords;
   readonly catalog: MapCatalog;
   readonly archive: TombstoneArchive;
@@ -91,6 +94,8 @@ export class TombstoneSweeper {
     const { records, archive, settings } = this.options;
     const call = callOf('scan', settings);
     if (listed.removableMs! <= hostTime.wallMs) {
+      const isExpiredEntry = isIndexKey(location.recordKey) && listed.value !== null;
+      if (isExpiredEntry && !(await this.removeItemOf(location, listed, call))) return;
       return records.delete({ location, before: listed }, call);
     }
     if (!mayArchive(await archive.mapOf(location, call))) return;
@@ -98,5 +103,26 @@ export class TombstoneSweeper {
     // the archived tombstone must keep.
     const record = await records.get(location, call);
     if (record.etag === listed.etag) await archive.move(location, record, call);
+  }
+
+  /**
+   * Removes the expired item of an index entry, which would otherwise reappear without the entry if
+   * the clock were set back. Returns `false` if the item, and thus the entry, must be kept for now.
+   */
+  private async removeItemOf(
+    entry: ItemLocation,
+    { expiresMs }: TableRecord,
+    call: Call,
+  ): Promise<boolean> {
+    const { ring, records } = this.options;
+    for (const location of possibleItemsOf(ring, entry.recordKey)) {
+      const before = await records.get(location, call);
+      if (before.value === null || before.expiresMs > expiresMs) continue;
+      if ((before.removableMs ?? Number.POSITIVE_INFINITY) > hostTime.wallMs) return false;
+      await records.delete({ location, before }, call);
+      // The delete has no effect if another process has just written the item.
+      if ((await records.get(location, call)).value !== null) return false;
+    }
+    return true;
   }
 }

@@ -393,9 +393,11 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       ),
     })
     .map(messages.syncKeysReply),
-  CollectCheck: digestedRecords.map(messages.collectCheck),
+  CollectCheck: fc
+    .tuple(digestedRecords, fc.array(fc.maxSafeNat()))
+    .map(([named, entryExpiriesMs]) => messages.collectCheck({ ...named, entryExpiriesMs })),
   CollectCheckReply: fc
-    .record({ requestId, epoch, isClear: fc.boolean(), confirmed: blob })
+    .record({ requestId, epoch, isClear: fc.boolean(), confirmed: blob, retained: blob })
     .map(messages.collectCheckReply),
   Collect: digestedRecords.map(messages.collect),
   CollectReply: fc.record({ requestId, removedCount: fc.nat(1000) }).map(messages.collectReply),

@@ -1,4 +1,5 @@
 /** Tests large hashes, which are split into chunks but must behave like small ones. */
+import { mock } from 'node:test';
 import test from 'ava';
 import fc from 'fast-check';
 import { Redis } from 'ioredis';
@@ -6,6 +7,7 @@ import { bytes, Cluster } from '../../../lib/index.ts';
 import { Keyspace } from '../../../lib/testing/serve/redis/keyspace.ts';
 import { RedisServer } from '../../../lib/testing/serve/redis/server.ts';
 import { encodeFields } from '../../../lib/testing/serve/redis/stored-value.ts';
+import { hostTime } from '../../../workers/system/host-time.ts';
 import '../../helpers/runner/same-cases.ts';
 import { askUntil, limitPages } from '../../helpers/runner/ask-until.ts';
 import { openRedis } from '../../helpers/serve/redis-fixture.ts';
@@ -140,6 +142,17 @@ test.serial('the chunks of an overwritten or expired hash are garbage-collected'
   t.is(await countOthers(), keptCount);
   t.deepEqual(await redis.hgetall('kept'), all);
 });
+
+test.serial(
+  'a swept hash does not reappear without its fields if the clock is set back',
+  async (t) => {
+    await redis.hset('early', all);
+    await redis.expire('early', 3600);
+    const clock = mock.getter(hostTime, 'wallMs', () => Date.now() + 7_200_000);
+    await new Keyspace(cluster, 'redis').sweep.sweep().finally(() => clock.mock.restore());
+    t.is(await redis.exists('early'), 0);
+  },
+);
 
 test.serial('HSCAN returns every existing field while the hash grows', async (t) => {
   await redis.hset('h', all);

@@ -66,3 +66,25 @@ test('opening a global table warns that only one region may write', async (t) =>
   await (await storeOn(server, 'global', { client: global })).close();
   t.like((await warned)[0], { code: 'RINGLET_GLOBAL_TABLE' });
 });
+
+test('on ScyllaDB, a query removes an expired index entry only after its item', async (t) => {
+  const TableName = 'scylla-entries';
+  await using store = await storeOn(server, TableName, { client });
+  const map = store.map('m', { indexes: { kind: 'kind' } });
+  await map.count({ index: 'kind' });
+  await map.set('k', { kind: 'item' }, { ttlMs: 3_600_000 });
+  const expiring = async () => {
+    const { Items = [] } = await client.send(new ScanCommand({ TableName }));
+    return Items.filter(({ e }) => e);
+  };
+  const records = await expiring();
+  t.is(records.length, 2);
+  for (const record of records) {
+    const Item = { ...record, x: { N: '1000' }, e: { N: '1' } };
+    await client.send(new PutItemCommand({ TableName, Item }));
+  }
+  t.is(await map.count({ index: 'kind' }), 0);
+  // Unlike its item, an index entry has no value.
+  await askUntil(async () => (await expiring()).every(({ v }) => v !== undefined));
+  t.deepEqual(await expiring(), []);
+});

@@ -233,6 +233,7 @@ test('tombstone GC: a late check from a finished round is rejected', (t) => {
     epoch: 1,
     keys: [k],
     digests: digest,
+    entryExpiriesMs: [],
   });
   members.deliver({ source: nodeAddress(0), target: nodeAddress(1), message });
   t.like(members.mail.pop()?.message, { isClear: false, epoch: 1 });

@@ -1,6 +1,7 @@
 /**
  * Decides when the indexes of a map need a backfill because nodes whose clocks were ahead have
- * garbage-collected values before their expiry. They may have collected an entry but not its item.
+ * garbage-collected values before their expiry. The nodes retain the entries of all items that they
+ * store (`actors/replica/entry-retention.ts`), but cannot know of an item whose write is in flight.
  */
 
 /** The nodes round the expiry times of collected values up to a minute. */

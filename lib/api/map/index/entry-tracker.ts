@@ -19,7 +19,7 @@
  * A backfill writes only the entries of current values. Everything else discards exact ranges: a
  * write whose old or new entries are unknown, and any event in which the nodes may have lost writes.
  *
- * An expired item is deleted independently of its entries. The invariant therefore holds only while
+ * An expired item is deleted before its entries. The invariant therefore holds only while
  * the clock is not behind any time at which that may have happened.
  */
 import { allPartitions, type RecordKey, splitRecordKey } from '../../../core/base/address.ts';

@@ -495,10 +495,31 @@ export class ItemIndexes {
     this.tracker.begin(map.name, [pending]);
     // If the indexer has failed, the entry may still be valid.
     if (entries === null) return;
+    if (found.sequenceNumber === 0 && (yield* this.mayReappear(location, entry, settings))) return;
     // The entry can have a higher number than this process's if the record of reserved numbers was lost.
     const stored = isForced ? yield* this.options.requests.read(entry, settings) : found;
     const above = Math.max(found.sequenceNumber, stored.sequenceNumber);
     yield* this.rewrite([pending], nextSequenceNumber(above, settings), settings);
+  }
+
+  /**
+   * True if repair may restore an item that a majority lacks. An interrupted garbage collection can
+   * leave an expired item on one replica, where it is live again after the clock is set back.
+   */
+  private *mayReappear(
+    item: ItemLocation,
+    entry: ItemLocation,
+    settings: TimedSettings,
+  ): Steps<boolean> {
+    const { requests } = this.options;
+    const { value, expiresMs } = yield* requests.read(entry, settings);
+    if (value === null || expiresMs === NO_EXPIRY) return false;
+    try {
+      return (yield* requests.readAllReplicas(item, settings)).value !== null;
+    } catch (error) {
+      if (!isRingletError(error)) throw error;
+      return true;
+    }
   }
 
   // ---------------------------------------------------- Loading and storing index definitions
@@ -692,7 +713,7 @@ export class ItemIndexes {
 
   /**
    * Requires a backfill if the nodes have garbage-collected values that have not expired yet, because
-   * their clocks were ahead. They may have collected an entry but not its item.
+   * their clocks were ahead. They may have collected an entry whose item was still in flight.
    */
   *invalidateIfCollectedEarly(map: string, settingsOf: () => TimedSettings): Steps<void> {
     const epoch = this.earlyCollections.pendingEpoch(map);

@@ -7,6 +7,7 @@
  */
 import { invalidOption, show } from '../../../core/base/check.ts';
 import { type ErrorCode, RingletError } from '../../../core/errors.ts';
+import { FIELD_COUNT_MAX } from '../../../core/ring/item-locations.ts';
 import { isInternalIndex } from './internal-indexes.ts';
 
 /** The definition of an index. It is stored as JSON, so the property names must not change. */
@@ -45,7 +46,6 @@ export type FailedIndex = MapIndex & { readonly failure: IndexFailure };
 const INDEX_COUNT_MAX = 32;
 /** The largest index ID. An ID takes two bytes in an entry's key (see `indexPrefix`). */
 const ID_MAX = 0xffff;
-const FIELD_COUNT_MAX = 8;
 
 export function nextId(id: number): number {
   return (id % ID_MAX) + 1;

@@ -8,6 +8,7 @@ import type { Databases } from './databases.ts';
 import { layoutOf, PART_COUNT_MAX } from './hash-fields.ts';
 import type { Snapshot } from './items.ts';
 import { backReferenceName, partName } from './key-names.ts';
+import type { StoredValue } from './stored-value.ts';
 
 const PAUSE_MS = 30_000;
 /**
@@ -18,6 +19,9 @@ const PAUSE_FACTOR = 20;
 
 /** The maximum number of hashes queued for removal. Any others are left to the next sweep. */
 const DROPPED_COUNT_MAX = 1000;
+
+/** A value that expired in 2001. Unlike a delete, it is written even if the key is absent. */
+const LONG_EXPIRED: StoredValue = { bytes: new Uint8Array(0), endMs: 1e12 };
 
 interface SweptKeys {
   change<T>(names: readonly string[], decide: (snapshot: Snapshot) => T): Promise<T>;
@@ -60,7 +64,7 @@ export class HashSweep {
   private async removeDropped(): Promise<void> {
     this.isRemoving = true;
     for (const id of this.dropped) {
-      await tryOnce(() => this.remove(id));
+      await tryOnce(() => this.remove(id, false));
       this.dropped.delete(id);
     }
     this.isRemoving = false;
@@ -68,11 +72,11 @@ export class HashSweep {
 
   /** Checks all large hashes, and deletes the stored fields of those that no key refers to. */
   async sweep(): Promise<void> {
-    for await (const id of this.databases.hashIds()) await this.remove(id);
+    for await (const id of this.databases.hashIds()) await this.remove(id, true);
   }
 
-  private async remove(id: string): Promise<void> {
-    if (!(await this.isOrphaned(id))) return;
+  private async remove(id: string, mayHaveExpired: boolean): Promise<void> {
+    if (!(await this.isOrphaned(id, mayHaveExpired))) return;
     const { databases } = this;
     const indexes = Array.from({ length: PART_COUNT_MAX }, (_, index) => index);
     await Promise.all(indexes.map((index) => databases.delete(partName(id, index))));
@@ -83,14 +87,18 @@ export class HashSweep {
 
   /**
    * True if a large hash still has a back reference to a key, but that key no longer holds the
-   * hash.
+   * hash. A key that may have expired is overwritten, because it would otherwise reappear without
+   * its fields if the clock were set back.
    */
-  private isOrphaned(id: string): Promise<boolean> {
+  private isOrphaned(id: string, mayHaveExpired: boolean): Promise<boolean> {
     const reference = backReferenceName(id);
     return this.keys.change([reference], (snapshot) => {
       const name = snapshot.read(reference)?.bytes;
       if (name === undefined) return false;
-      return layoutOf(snapshot.read(Buffer.from(name).toString('latin1')))?.id !== id;
+      const key = Buffer.from(name).toString('latin1');
+      const value = snapshot.read(key);
+      if (value === undefined && mayHaveExpired) snapshot.write(key, LONG_EXPIRED);
+      return layoutOf(value)?.id !== id;
     });
   }
 }

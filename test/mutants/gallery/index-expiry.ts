@@ -1,0 +1,62 @@
+/** Mutants of the rules that keep indexes correct when the clock jumps forward and back. */
+import type { Mutant } from '../mutant.ts';
+
+const file = 'test/sim/index-clock-steps.test.ts';
+
+export const indexExpiryMutants: readonly Mutant[] = [
+  {
+    id: 'entry-collected-before-item',
+    bug: 'an expired index entry is collected while a member stores its item',
+    checkers: ['test'],
+    changes: [
+      { file: 'actors/maintenance/collector.ts', replace: ' && !hasBit(retained, index)', by: '' },
+    ],
+    test: { file, title: 'after a close during' },
+  },
+  {
+    id: 'entry-collected-before-replay',
+    bug: 'an intent does not retain the index entries of its items',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/replica/entry-retention.ts',
+        replace: 'of readIntents(store, ring)',
+        by: 'of []',
+      },
+    ],
+    test: { file, title: 'replayed transaction' },
+  },
+  {
+    id: 'entry-retained-forever',
+    bug: 'a retained index entry is not collected later',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/maintenance/collector.ts',
+        replace: 'round.retained.some(Boolean)',
+        by: 'false',
+      },
+    ],
+    test: { file, title: 'by the next scan' },
+  },
+  {
+    id: 'entry-of-minority-item-deleted',
+    bug: 'a query deletes the entry of an item that repair then restores',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/api/map/index/item-indexes.ts',
+        replace: 'found.sequenceNumber === 0 &&',
+        by: 'false &&',
+      },
+    ],
+    test: { file, title: 'only one replica' },
+  },
+  {
+    id: 'count-trusts-collected-items',
+    bug: 'exact ranges survive a process that has only collected garbage',
+    checkers: ['test'],
+    changes: [{ file: 'lib/api/map/sequencer.ts', replace: 'hasCollected || ', by: '' }],
+    test: { file, title: 'did not use its maps' },
+  },
+];
