@@ -70,7 +70,8 @@ afterward. The duration and the warm-up apply to each side of a comparison.
 
 With --data, the benchmark writes its records to the bucket or map "usertable"
 in that directory (with --compare, to one bucket or subdirectory per setting)
-and leaves them there. Do not use the data directory of an application.
+and leaves them there. If it could change an application's data, it runs on a
+temporary copy, and rejects --load-only and the events wipe, remove and replace.
 
 Examples:
   ringlet bench

@@ -57,25 +57,6 @@ test.serial('with --no-load, the loss check covers the records of an earlier run
   t.true(wiped.timeline.loss!.missingRecords > 0);
 });
 
-for (const [kind, events] of [
-  ['map', ['0s wipe b']],
-  ['bucket', ['0s kill b', '0s remove b']],
-] as const) {
-  test.serial(`a timeline cannot destroy the ${kind} of an application`, async (t) => {
-    const dataDir = path.join(temporaryFolder(t), 'data');
-    {
-      await using cluster = await Cluster.open({ dataDir, threads: 0 });
-      if (kind === 'map') await cluster.map('orders').set('k', 'tea');
-      else await cluster.bucket('orders').put('k', Buffer.from('tea'));
-    }
-    await t.throwsAsync(bench(['--data', dataDir, '--duration', '0.2'], events), {
-      message: /could destroy "orders"/,
-    });
-    await using cluster = await Cluster.open({ dataDir, threads: 0 });
-    t.deepEqual([...(await cluster.maps()), ...(await cluster.buckets())], ['orders']);
-  });
-}
-
 test.serial('a pause of all nodes appears in the p99 of a rate-limited run', async (t) => {
   // With one client, only one of the 300 operations is in flight during the pause. The p99 therefore
   // shows the pause only if the latencies include the time that operations waited to start.

@@ -10,7 +10,7 @@ import type { Cluster, ClusterOptions, Durability } from '../../../index.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { clusterOptionsOf, replicationText } from '../../../terminal/options.ts';
 import { plural } from '../../../terminal/output.ts';
-import { type Terminal, withCluster } from '../../../terminal/with-cluster.ts';
+import type { Terminal } from '../../../terminal/with-cluster.ts';
 import type { BenchArguments, ComparedSetting } from '../arguments.ts';
 import {
   DEFAULT_SETTING,
@@ -18,6 +18,7 @@ import {
   settingText,
   sideArguments,
 } from '../comparison/compared-settings.ts';
+import { withProtectedCluster } from '../data/protected-cluster.ts';
 import { type BenchPlan, quorumsOf } from '../plan.ts';
 import { uncachedOptions } from '../probes/read-cache.ts';
 import { describeNodes, describeZones } from '../report/descriptions.ts';
@@ -103,6 +104,7 @@ export async function withRingletTargets<T>(
       `These settings need separate clusters, but ${quote(given.data)} is the data directory of one cluster. Pass a new directory to --data.`,
     );
   }
+  const tables = settings.map((setting, index) => collectionName(plan.sides[index]!, setting));
   const clusters = new Map<string, Cluster>();
   const targets: Target[] = [];
   const openRest = async (): Promise<T> => {
@@ -124,7 +126,8 @@ export async function withRingletTargets<T>(
     };
     if (!given.load) checkStoredCluster(flags.data!);
     const { memoryBudget = terminal.memoryBudget } = flags;
-    return withCluster(optionsOf(flags, side), { ...terminal, memoryBudget }, (opened) => {
+    const options = optionsOf(flags, side);
+    return withProtectedCluster(options, side, tables, { ...terminal, memoryBudget }, (opened) => {
       clusters.set(key, opened);
       return openRest();
     });

@@ -5,7 +5,6 @@ import type { ActorAddress } from '../../../core/base/address.ts';
 import { checkDiskDelay } from '../../../core/config/disk-delay.ts';
 import type { Durability } from '../../../core/config/durability.ts';
 import { zoneChangeProblems } from '../../../core/config/zones.ts';
-import { quote } from '../../../core/errors.ts';
 import type { Cluster } from '../../../index.ts';
 import { MAP_QUORUM_PROBLEM } from '../../../local-cluster/repl/client-commands.ts';
 import { replTargetOf } from '../../../local-cluster/repl/cluster-target.ts';
@@ -41,24 +40,6 @@ export async function checkTimeline(plan: BenchPlan, cluster: Cluster): Promise<
   }
   const target = replTargetOf(cluster, { kind: plan.api, name: plan.workload.table });
   await checkEvents(plan.events!, target, cluster.config.durability);
-  await checkOtherData(plan, cluster);
-}
-
-/** Rejects an event that discards a node's files if the data directory has an application's data. */
-async function checkOtherData(
-  { events, module, workload }: BenchPlan,
-  cluster: Cluster,
-): Promise<void> {
-  const event = events!.find(({ name }) => ['wipe', 'remove', 'replace'].includes(name));
-  // A module chooses its own names, so its earlier records look the same as an application's.
-  if (event === undefined || module !== null || cluster.config.dataDir === null) return;
-  const names = [...(await cluster.maps()), ...(await cluster.buckets())];
-  // A comparison appends each setting to the name of the table.
-  const other = names.find((name) => !`${name} `.startsWith(`${workload.table} `));
-  if (other === undefined) return;
-  throw new InputError(
-    `${event.origin}: \`${event.name}\` could destroy ${quote(other)}, which is in the data directory but does not belong to this benchmark. Pass a new directory to --data.`,
-  );
 }
 
 /** @throws {InputError} if an event names an unknown node, has invalid settings, or cannot succeed */

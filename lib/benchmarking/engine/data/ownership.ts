@@ -1,0 +1,90 @@
+/**
+ * Distinguishes the records that benchmarks have left in a data directory from an application's.
+ *
+ * Names cannot decide this, because a workload module often uses the application's own maps. YCSB
+ * records are recognized by their encoding. For all other values, a benchmark saves a hash in the
+ * directory after its run. The hashes are per value, so records may expire or be deleted later.
+ *
+ * Invariant: a value of unknown origin belongs to an application. A missing or corrupt file of
+ * hashes therefore never puts data at risk.
+ */
+import { createHash } from 'node:crypto';
+import fs from 'node:fs';
+import path from 'node:path';
+import { parseRecord } from '../../../../workers/internal.ts';
+import { quote } from '../../../core/errors.ts';
+import type { Cluster, ExportOptions } from '../../../index.ts';
+import { asInput } from '../../../terminal/exit.ts';
+import { writeOutputFile } from '../../../terminal/output-file.ts';
+import { isStandardRecord } from '../workload/records.ts';
+
+/** The file has a header with its format number, followed by sorted big-endian 64-bit hashes. */
+const HASHES_FILE = 'benchmark-hashes';
+const HEADER = Buffer.from('ringlet benchmark hashes 1\n');
+const HASH_BYTES = 8;
+
+/** Returns the name of a map or bucket with a value that no benchmark wrote, or `null`. */
+export async function findApplicationData(
+  cluster: Cluster,
+  scope: ExportOptions,
+): Promise<string | null> {
+  const hashes = readHashes(fileOf(cluster));
+  for await (const { name, hash } of hashValues(cluster, scope)) {
+    if (!hasHash(hashes, hash)) return name;
+  }
+  return null;
+}
+
+/** Records that benchmarks wrote all values in a cluster, which must have no application data. */
+export async function markAsBenchmarkData(cluster: Cluster): Promise<void> {
+  const hashes: bigint[] = [];
+  for await (const { hash } of hashValues(cluster, {})) hashes.push(hash);
+  const content = Buffer.alloc(HEADER.length + HASH_BYTES * hashes.length);
+  let offset = HEADER.copy(content);
+  for (const hash of BigUint64Array.from(hashes).sort()) {
+    offset = content.writeBigUInt64BE(hash, offset);
+  }
+  writeOutputFile(fileOf(cluster), content);
+}
+
+/** Yields a hash of each value and its key, except for standard YCSB records. */
+async function* hashValues(
+  cluster: Cluster,
+  scope: ExportOptions,
+): AsyncGenerator<{ name: string; hash: bigint }> {
+  // With an explicit `r`, the export also reads maps that have another replication factor.
+  const r = Math.min(cluster.config.replication.n, cluster.ring().members.length);
+  for await (const line of cluster.export({ ...scope, r, onWarning: () => {} })) {
+    const record = parseRecord(line);
+    if (!('values' in record)) continue;
+    const { kind, name, key, values } = record;
+    for (const { bytes, expiresMs } of values) {
+      if (isStandardRecord(key, bytes)) continue;
+      const hash = createHash('sha256').update(JSON.stringify([kind, name, key, expiresMs]));
+      yield { name, hash: hash.update(bytes).digest().readBigUInt64BE() };
+    }
+  }
+}
+
+function fileOf(cluster: Cluster): string {
+  return path.join(cluster.config.dataDir!, HASHES_FILE);
+}
+
+function readHashes(file: string): Buffer {
+  if (!fs.existsSync(file)) return Buffer.alloc(0);
+  const content = asInput(`Cannot read ${quote(file)}`, () => fs.readFileSync(file));
+  const isKnownFormat = HEADER.equals(content.subarray(0, HEADER.length));
+  return isKnownFormat ? content.subarray(HEADER.length) : Buffer.alloc(0);
+}
+
+function hasHash(sorted: Buffer, hash: bigint): boolean {
+  let [low, high] = [0, Math.floor(sorted.length / HASH_BYTES)];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    const found = sorted.readBigUInt64BE(middle * HASH_BYTES);
+    if (found === hash) return true;
+    if (found < hash) low = middle + 1;
+    else high = middle;
+  }
+  return false;
+}
