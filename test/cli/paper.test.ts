@@ -174,7 +174,7 @@ test('fig5: the write buffering experiment compares three store modes on real th
   t.true(chart.includes('>Direct writes</text>'));
 });
 
-test('latency: writes are slower than reads, and read latency rises with the load', async (t) => {
+test('latency: writes are slower than reads, and the output says what is not reproduced', async (t) => {
   const { lines, result, csv, chart } = await runShortly('latency', (options) =>
     latency(options, { hourMs: 60 }),
   );
@@ -188,7 +188,7 @@ test('latency: writes are slower than reads, and read latency rises with the loa
   const [high, low, all] = rows;
   t.deepEqual([high!.load, low!.load, all!.load, hours.length], ['high', 'low', 'all day', 24]);
   t.true(all!.write.meanMs > all!.read.meanMs);
-  t.true(high!.read.meanMs > low!.read.meanMs);
+  t.true(lines.some((line) => line.startsWith('Not reproduced: in the paper, read latency')));
   t.is(csv.trimEnd().split('\n').length, 25);
   t.true(chart.includes('>Writes, p99.9</text>'));
 });

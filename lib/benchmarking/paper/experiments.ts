@@ -68,13 +68,15 @@ load at night is 1/8 of the peak. An fsync takes 4 ms on average, and network
 links are occasionally very slow. In the table, "high" and "low" are the six
 busiest and the six quietest hours.
 
-Expected result: p99.9 is about 10 times the mean (3 to 32 times is accepted),
-writes are slower than reads, and the mean rises with the load. In hours with at
-least 500 requests/s, p99.9 stays within the paper's 300 ms target (§2.2).
+Expected result: p99.9 is about 10 times the mean (3 to 32 times is accepted).
+On average, writes are at least 10% slower than reads, and at least 10% slower
+at high load than at low load. In hours with at least 500 requests/s, p99.9
+stays within the paper's 300 ms target (§2.2).
 
-In the paper, p99.9 (about 200 ms) also rises with the load. Here it is
-determined by the slow links, so it does not.`,
-    expected: 'as in the paper',
+Not reproduced: in the paper, read latency and p99.9 (about 200 ms) also rise
+with the load. Here, reads use no CPU or disk time, and slow links determine
+p99.9, so their differences between high and low load are not checked.`,
+    expected: 'as expected',
     run: async (options) => (await import('./latency.ts')).latency(options),
   },
   {
@@ -86,9 +88,11 @@ versions (siblings), in a simulated 10-node cluster without failures. One update
 in 2,000 is made by several clients concurrently. Half of these updates have two
 writers, a quarter have three, and so on.
 
-Expected result: at least 99.9% of reads return one version, and each higher
-count is rarer than the one before. Exact rates are not checked, because the
-paper does not say how many concurrent writers it had.
+Expected result: at least 99.9% of reads return one version, and some return
+more. No number of versions is significantly more frequent than the one before
+(by 3 standard deviations). Few reads return three or more versions, so the
+order of those rows varies with the seed. Exact rates are not checked, because
+the paper does not say how many concurrent writers it had.
 
 The paper reports 0.00057%, 0.00047% and 0.00009% for two, three and four
 versions. These look 100 times too small beside its 99.94% for one version, so

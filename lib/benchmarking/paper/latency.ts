@@ -4,6 +4,9 @@
  *
  * The experiment runs in the simulator, where an fsync takes time and links are occasionally slow.
  * Each hour of the day is compressed into a few seconds.
+ *
+ * Writes queue for fsyncs, so their mean latency follows the load. Simulated reads take neither CPU
+ * nor disk time, and slow links determine p99.9, so the paper's other daily patterns do not appear.
  */
 import { Prng } from '../../core/base/prng.ts';
 import { drawExponential } from '../../sim/internal.ts';
@@ -31,6 +34,15 @@ const END_COUNT = 6;
  */
 const MAGNITUDE_MIN = Math.sqrt(10);
 const MAGNITUDE_MAX = 10 * Math.sqrt(10);
+
+/**
+ * The factor by which one mean must exceed another to count as slower. Means that should be equal
+ * differ by about 2% with the default number of requests.
+ */
+const SLOWDOWN_MIN = 1.1;
+
+const NOT_REPRODUCED =
+  'Not reproduced: in the paper, read latency and p99.9 also rise with the load. Here, reads use no CPU or disk time, and slow links determine p99.9.';
 
 /** The paper's limit for the p99.9 latency, and the request rate at which it must hold (§2.2). */
 const LIMIT_MS = 300;
@@ -122,8 +134,15 @@ export async function latency(
         },
       ],
     },
-    notes: limit.isKept ? [describeLimit(limit)] : [],
-    result: { nodes: NODE_COUNT, syncMs, rows, limit, hours: curve },
+    notes: [...(limit.isKept ? [describeLimit(limit)] : []), NOT_REPRODUCED],
+    result: {
+      nodes: NODE_COUNT,
+      syncMs,
+      rows,
+      limit,
+      hours: curve,
+      notReproduced: [NOT_REPRODUCED],
+    },
     deviations: [...deviationsOf(rows), ...(limit.isKept ? [] : [describeLimit(limit)])],
   };
 }
@@ -201,22 +220,20 @@ function tableOf(rows: readonly Row[]): string[][] {
 
 /**
  * Checks the shape of the curves but not their absolute values, because the paper's disks and
- * networks were different. The p99.9 latency need not follow the load, because it is dominated by
- * slow links, which are independent of the load.
+ * networks were different.
  */
-function deviationsOf([high, low, all]: readonly Row[]): string[] {
-  const deviations = loadOperations.flatMap((operation) => {
-    const ratio = ratioOf(all![operation]);
-    return [
-      ...(ratio < MAGNITUDE_MIN || ratio > MAGNITUDE_MAX
+export function deviationsOf([high, low, all]: readonly LatencyByOperation[]): string[] {
+  const isSlower = (one: Latency, other: Latency) => one.meanMs >= SLOWDOWN_MIN * other.meanMs;
+  return [
+    ...loadOperations.flatMap((operation) => {
+      const ratio = ratioOf(all![operation]);
+      return ratio < MAGNITUDE_MIN || ratio > MAGNITUDE_MAX
         ? [`The p99.9 ${operation} latency is ${ratio}× the mean; expected about 10×.`]
-        : []),
-      ...(high![operation].meanMs <= low![operation].meanMs
-        ? [`The mean ${operation} latency does not rise with the load.`]
-        : []),
-    ];
-  });
-  return all!.write.meanMs > all!.read.meanMs
-    ? deviations
-    : [...deviations, 'Writes are not slower than reads.'];
+        : [];
+    }),
+    ...(isSlower(high!.write, low!.write)
+      ? []
+      : ['The mean write latency does not rise with the load.']),
+    ...(isSlower(all!.write, all!.read) ? [] : ['Writes are not slower than reads.']),
+  ];
 }

@@ -35,6 +35,9 @@ const paper = [99.94, 0.057, 0.047, 0.009] as const;
 /** The expected minimum percentage of reads that return one version. */
 const GOAL_PERCENT = 99.9;
 
+/** The number of standard deviations by which two counts must differ to rule out chance. */
+const SIGMA_COUNT = 3;
+
 interface Row {
   readonly versions: number;
   readonly reads: number;
@@ -174,10 +177,18 @@ function rowsOf(counts: ReadonlyMap<number, number>): Row[] {
 }
 
 /**
+ * Compares two counts of rare events, such as 8 reads with 7. They follow Poisson distributions, so
+ * the variance of their difference is their sum.
+ */
+function isSignificantlyMore(count: number, other: number): boolean {
+  return count - other > SIGMA_COUNT * Math.sqrt(count + other);
+}
+
+/**
  * Checks only the shape of the distribution, because the paper does not say how many concurrent
  * writers it had.
  */
-function deviationsOf(rows: readonly Row[]): string[] {
+export function deviationsOf(rows: readonly Omit<Row, 'paperPercent'>[]): string[] {
   const [one, ...more] = rows;
   return [
     ...(one!.percent < GOAL_PERCENT
@@ -185,7 +196,7 @@ function deviationsOf(rows: readonly Row[]): string[] {
       : []),
     ...(more.length === 0 ? ['No read returned more than one version.'] : []),
     ...more
-      .filter(({ reads }, index) => reads > rows[index]!.reads)
+      .filter(({ reads }, index) => isSignificantlyMore(reads, rows[index]!.reads))
       .map(
         ({ versions }) =>
           `Reads returned ${versions} versions more often than the next lower number of versions.`,
