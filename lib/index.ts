@@ -259,7 +259,10 @@ export class Cluster extends RunningCluster<NodeStats> {
     super(opened);
     this.hostModule = hostModule;
     this.openClientPort = async () => {
-      const [port] = await Promise.all([opened.host.openClientPort(), preloadServices()]);
+      const [port] = await Promise.all([
+        opened.host.openClientPort(opened.config.strictMode),
+        preloadServices(),
+      ]);
       return port;
     };
     this.backUp = (name, options) => opened.host.backUp(name, options);
@@ -386,11 +389,34 @@ export class Cluster extends RunningCluster<NodeStats> {
     const { keep, signal, onProgress } = readOptions('backup option', options, names);
     const others = { signal, onProgress: onProgress && bindContext(onProgress) };
     if (keep !== undefined) checkInteger('keep', keep, 1, Number.MAX_SAFE_INTEGER);
-    const source = { backUp: this.backUp, repair: this.repair.bind(this) };
+    const source = {
+      backUp: this.backUp,
+      repair: this.repair.bind(this),
+      policy: this.mapEnvironment.time,
+    };
     return this.hostModule.backUpAndRetain(source, folder, { keep, ...others });
   }
 }
 
+/** Options for {@link connect}. */
+export interface ConnectOptions {
+  /**
+   * Whether this client rejects [suspicious calls](configuration.md#strict-mode).
+   *
+   * @default the `strictMode` of the cluster object that created the port
+   */
+  readonly strictMode?: boolean | undefined;
+}
+
+/**
+ * Connects to a cluster in another thread, with options that differ from the cluster's.
+ *
+ * @example const client = await connect(port, { strictMode: true });
+ */
+export function connect(
+  port: MessagePort,
+  options: ConnectOptions | undefined,
+): Promise<import('../workers/transport/remote-client.ts').RemoteClient>;
 /**
  * Connects to a cluster that was opened in another thread of this process, and returns a client
  * with its own maps, buckets and sessions.
@@ -405,12 +431,16 @@ export class Cluster extends RunningCluster<NodeStats> {
  * const client = await connect(port);
  * await client.bucket('carts').put('cart:42', value);
  */
+export function connect(
+  port: MessagePort,
+): Promise<import('../workers/transport/remote-client.ts').RemoteClient>;
 export async function connect(
   port: MessagePort,
+  options?: ConnectOptions,
 ): Promise<import('../workers/transport/remote-client.ts').RemoteClient> {
   assertNodeVersion();
   const { RemoteClient } = await import('../workers/transport/remote-client.ts').catch(failImport);
-  return RemoteClient.connect(port);
+  return RemoteClient.connect(port, undefined, options);
 }
 
 /** Rethrows the error of a dynamic import, with an explanation if files are missing. */

@@ -46,6 +46,7 @@ const featureFiles = filesOf([
   'threads/requests/full-export',
   'threads/requests/maps',
   'threads/requests/requests',
+  'threads/requests/strict-mode',
   'threads/serve/dynamo-faults',
   'threads/serve/dynamo-indexes',
   'threads/serve/dynamo-server',

@@ -102,7 +102,7 @@ async function writeLines(
 ): Promise<ExitStatus> {
   const { bucket, map = [], replication } = given;
   const { output, signal } = terminal;
-  const own = replication !== undefined && { replication };
+  const own = replication !== undefined && { replication, allowReplicationChange: true };
   const options = { dataDir: directory, shared: true, ...own };
   return withCluster(options, terminal, async (cluster) => {
     // An export that reads all replicas waits for hinted handoff itself, and fails if hints remain.

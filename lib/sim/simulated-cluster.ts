@@ -37,6 +37,7 @@ import type { Key } from '../core/base/key.ts';
 import { Prng } from '../core/base/prng.ts';
 import { withStrictMode } from '../core/base/suspicious-call.ts';
 import { type HostTime, queueMicrotask } from '../core/base/time.ts';
+import { warnOnce } from '../core/base/warn-once.ts';
 import type { ClusterConfig } from '../core/config/cluster-config.ts';
 import type { ClusterOptions } from '../core/config/cluster-options.ts';
 import { resolveLocation } from '../core/config/location.ts';
@@ -166,6 +167,8 @@ export class SimulatedCluster extends MapAccess implements MapStore {
    * to it are not recorded, so the cluster can no longer be forked after one.
    */
   readonly world: World;
+  /** For internal use. Emits the process warnings about suspicious calls. */
+  readonly warn: (code: string, message: string) => void = warnOnce;
   private readonly options: SimulatedClusterOptions;
   private readonly company: SimulatedClusterCompany;
   private readonly recorded: RecordedWorld;

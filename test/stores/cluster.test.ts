@@ -10,5 +10,5 @@ openSuite({
   traits: traitsOf.cluster,
   one: cluster,
   other: await connect(await cluster.client()),
-  openSpare: () => Cluster.open({ ...clusterOptions, nodes: 1 }),
+  openSpare: (own) => Cluster.open({ ...clusterOptions, ...own, nodes: 1 }),
 });

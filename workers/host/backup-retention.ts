@@ -22,6 +22,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
+import { type CallPolicy, reportSuspicious } from '../../lib/core/base/suspicious-call.ts';
 import { problemOf, quote, RingletError } from '../../lib/core/errors.ts';
 import { readUnrepairedNodes } from '../directory/backup-loss.ts';
 import { TIMED_NAME, timedNames, timeOfName } from '../directory/backup-target.ts';
@@ -39,7 +40,6 @@ import { listWithoutSystemEntries } from '../directory/system-entries.ts';
 import { dateAt, hostTime } from '../system/host-time.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { syncDirectory } from '../system/sync-files.ts';
-import { warnOnce } from '../system/warn-once.ts';
 
 /**
  * The age at which an incomplete backup counts as abandoned. A younger one may still be in
@@ -145,12 +145,14 @@ export function describeModified(name: string): string {
  * Returns how many backups to retain after a backup that is not a restore point. If its target has
  * restore points, all backups are retained with a warning, because the two kinds look the same.
  */
-export function retainedCount(newest: string, keep: number): number {
+export function retainedCount(newest: string, keep: number, policy: CallPolicy = hostTime): number {
   const target = path.dirname(newest);
   if (!fs.existsSync(path.join(target, COPIES_DIRECTORY, RESTORE_POINT_FILE))) return keep;
-  warnOnce(
+  reportSuspicious(
+    policy,
     'RINGLET_OPTION_SUSPICIOUS',
-    `The backup option \`keep\` is ignored, because ${quote(target)} holds the restore points of a continuous backup. Choose a separate target.`,
+    `The backup option \`keep\` is ignored, because ${quote(target)} holds the restore points of a continuous backup`,
+    'Choose a separate target.',
   );
   return Number.POSITIVE_INFINITY;
 }

@@ -211,6 +211,9 @@ export function shapeOptionsOf(options: ClusterOptions): ShapeOptions {
     zones: config.zoneLatencies === undefined ? options.zones : [...zonesOf(nodes).keys()],
     location: config.location,
     replication: options.replication,
+    replicationChangePolicy: options.allowReplicationChange
+      ? undefined
+      : withStrictMode(hostTime, config.strictMode),
     shape: { seed, partitions, nodes, replicationFactor: replication.n },
     asked: (['seed', 'partitions', 'nodes'] as const).filter((name) => options[name] !== undefined),
   };

@@ -623,10 +623,10 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   }
 
   /** Opens a port for a client in any thread. The port may be transferred before it is used. */
-  async openClientPort(): Promise<MessagePort> {
+  async openClientPort(strictMode = false): Promise<MessagePort> {
     this.phase.checkNotClosed();
     const { port1, port2 } = new MessageChannel();
-    this.clients.serve(port1);
+    this.clients.serve(port1, undefined, strictMode);
     return port2;
   }
 

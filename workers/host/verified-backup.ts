@@ -2,6 +2,8 @@
  * The steps of `cluster.backup()` that run in the caller's process: further attempts if one finds
  * corruption, and retention.
  */
+
+import type { CallPolicy } from '../../lib/core/base/suspicious-call.ts';
 import { adviceOf, isRingletError } from '../../lib/core/errors.ts';
 import { readUnrepairedNodes, unrepairedLossError } from '../directory/backup-loss.ts';
 import {
@@ -22,6 +24,7 @@ const ATTEMPT_COUNT_MAX = 3;
 
 export interface BackupSource {
   backUp(name: string, options: SnapshotOptions): Promise<BackupResult>;
+  readonly policy?: CallPolicy;
   repair(options: Pick<BackupOptions, 'signal'>): Promise<unknown>;
 }
 
@@ -33,6 +36,8 @@ export async function backUpAndRetain(
 ): Promise<BackupResult> {
   const isRetained = keep !== undefined && typeof target === 'string';
   const name = isRetained ? nextBackupPath(target) : target;
+  // Strict mode must reject an ignored `keep` before the backup is written.
+  if (isRetained) retainedCount(name, keep, source.policy);
   const result = await backUpOrRepair(source, name, options).catch((error: unknown) => {
     if (isRetained) removeIfEmpty(name);
     throw error;

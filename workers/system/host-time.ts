@@ -11,8 +11,8 @@ import { performance as nodePerformance } from 'node:perf_hooks';
 import timers from 'node:timers';
 import { runInNewContext } from 'node:vm';
 import type { HostTime } from '../../lib/core/base/time.ts';
+import { warnOnce } from '../../lib/core/base/warn-once.ts';
 import { backgroundWarnings } from './background-warnings.ts';
-import { warnOnce } from './warn-once.ts';
 
 /** The timer handle that this file's `setTimeout` returns. */
 export interface HostTimer {

@@ -15,8 +15,9 @@ import { WriteQueue } from '../../lib/api/client/write-queue.ts';
 import { MapAccess } from '../../lib/api/map/map-access.ts';
 import type { MapEnvironment } from '../../lib/api/map/map-environment.ts';
 import { isBytes } from '../../lib/core/base/bytes.ts';
-import { show } from '../../lib/core/base/check.ts';
+import { checkBoolean, show } from '../../lib/core/base/check.ts';
 import { inspect } from '../../lib/core/base/console.ts';
+import { reportIfNotOptions } from '../../lib/core/base/ignored-arguments.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
 import { withStrictMode } from '../../lib/core/base/suspicious-call.ts';
 import { clusterQuorums } from '../../lib/core/config/replication.ts';
@@ -93,8 +94,19 @@ export class RemoteClient extends MapAccess {
    * @throws {RingletError} RINGLET_OPTION_INVALID if `port` is not a MessagePort or was already
    * used, RINGLET_TIMEOUT if the cluster does not respond, RINGLET_CLOSED if the cluster is closed.
    */
-  static connect(port: MessagePort, timeoutMs = 20_000): Promise<RemoteClient> {
+  static connect(
+    port: MessagePort,
+    timeoutMs = 20_000,
+    options?: { readonly strictMode?: boolean | undefined },
+  ): Promise<RemoteClient> {
     return new Promise((resolve, reject) => {
+      // Other arguments are not invalid, because `ports.map(connect)` passes an index.
+      const strictMode = options?.strictMode;
+      if (strictMode !== undefined) checkBoolean('strictMode', strictMode);
+      if (typeof options === 'object') {
+        const policy = withStrictMode(hostTime, strictMode ?? false);
+        reportIfNotOptions(policy, 'connect', [options], ['strictMode'], 'Omit it.');
+      }
       if (!(port instanceof MessagePort) || usedPorts.has(port)) {
         const got =
           port instanceof MessagePort ? 'a MessagePort that was already used' : show(port);
@@ -122,7 +134,7 @@ export class RemoteClient extends MapAccess {
           const advice = 'Restart the process after you upgrade Ringlet.';
           return fail(new RingletError('RINGLET_OTHER_RELEASE', problem, { advice }));
         }
-        const client = new RemoteClient(port, notice);
+        const client = new RemoteClient(port, notice, strictMode ?? notice.config.strictMode);
         // Resolving is deferred, because if the cluster has already closed, its close notice
         // follows right after this one.
         setImmediate(() => {
@@ -143,7 +155,7 @@ export class RemoteClient extends MapAccess {
     });
   }
 
-  private constructor(port: MessagePort, notice: OpenNotice) {
+  private constructor(port: MessagePort, notice: OpenNotice, strictMode: boolean) {
     super();
     const { config, ring } = notice;
     this.port = port;
@@ -159,7 +171,7 @@ export class RemoteClient extends MapAccess {
       replication: clusterQuorums(config),
       requestTimeoutMs: config.requestTimeoutMs,
       location: config.location,
-      time: withStrictMode(hostTime, config.strictMode),
+      time: withStrictMode(hostTime, strictMode),
       queue: new WriteQueue(hostTime, config.limits.clientHeldBytesMax),
       random: new Prng(notice.randomSeed).split('bucket'),
     };

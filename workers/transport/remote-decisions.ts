@@ -10,6 +10,7 @@
  * 2. Only the result of a callback's last run is used, because the client reports that result.
  */
 import type { Item } from '../../lib/api/map/item.ts';
+import { isExpiring, willExpire } from '../../lib/api/map/kept-expiry.ts';
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import { equalBytes } from '../../lib/core/base/bytes.ts';
 import type { CallPort } from './call-port.ts';
@@ -28,6 +29,7 @@ import type { CallWait } from './pending-calls.ts';
 /** The result of running a callback on the value that its item is expected to have. */
 interface Prediction {
   readonly before: Uint8Array | null;
+  readonly hadExpiry: boolean;
   readonly next: SentValue | null;
 }
 
@@ -113,9 +115,12 @@ export class RemoteDecisions {
     const values = await this.calls.call('decideChain', { callbacks, item }, wait);
     checkValid(values.length > 0 && values.length <= chain.length, 'number of values');
     let before = item.value;
+    let hadExpiry = isExpiring(item);
     for (const [index, next] of values.entries()) {
-      if (index > 0) chain[index]!.precomputed = { before, next };
-      if (next !== null) before = next.value;
+      if (index > 0) chain[index]!.precomputed = { before, hadExpiry, next };
+      if (next === null) continue;
+      before = next.value;
+      hadExpiry = willExpire(next);
     }
     const { follower } = chain[values.length - 1]!;
     if (follower !== null) follower.windowCount = Math.min(WINDOW_COUNT_MAX, 8 * values.length);
@@ -123,9 +128,11 @@ export class RemoteDecisions {
   }
 }
 
-function isBasedOn(precomputed: Proposal | Prediction, { ticket, value }: Item): boolean {
+function isBasedOn(precomputed: Proposal | Prediction, item: Item): boolean {
+  const { ticket, value } = item;
   if ('ticket' in precomputed)
     return precomputed.ticket === ticket && precomputed.hadValue === (value !== null);
-  const { before } = precomputed;
+  const { before, hadExpiry } = precomputed;
+  if (hadExpiry !== isExpiring(item)) return false;
   return before === null || value === null ? before === value : equalBytes(before, value);
 }

@@ -6,6 +6,7 @@ import type { Indexer } from '../../lib/api/map/index/item-indexes.ts';
 import { isDefaultIndexer } from '../../lib/api/map/index/value-indexer.ts';
 import type { Item } from '../../lib/api/map/item.ts';
 import type { Decide, Decision, NewValue } from '../../lib/api/map/item-change.ts';
+import { isExpiring, willExpire } from '../../lib/api/map/kept-expiry.ts';
 import { copyBytes } from '../../lib/core/base/bytes.ts';
 import { hostTime } from '../system/host-time.ts';
 import type { Proposal, SentDecision, SentValue } from './item-messages.ts';
@@ -102,17 +103,21 @@ export function decideChain(
   const endMs = hostTime.nowMs + CHAIN_MS_MAX;
   const values: (SentValue | null)[] = [];
   let { value } = item;
+  let hasExpiry = isExpiring(item);
   let bytes = 0;
   for (const callbacks of [first, ...followers]) {
     if (callbacks === undefined) break;
     // A codec may pass the bytes to a callback that mutates them.
     const own = value && copyBytes(value);
     const next = callbacks.decideOne(
-      callbacks === first ? { ...item, value: own } : new PredictedItem(own),
+      callbacks === first ? { ...item, value: own } : new PredictedItem(own, hasExpiry),
     );
     if (callbacks.thrown?.error === NOT_PREDICTABLE) break;
     values.push(next);
-    if (next !== null) value = next.value;
+    if (next !== null) {
+      value = next.value;
+      hasExpiry = willExpire(next);
+    }
     bytes += value?.length ?? 0;
     if (bytes >= CHAIN_BYTES_MAX || hostTime.nowMs >= endMs) break;
   }
@@ -120,14 +125,16 @@ export function decideChain(
 }
 
 /**
- * An item of which only the value is known, because the sequencer assigns the rest. Changes with
- * `ifVersion`, `withEntry` or `keepExpiry` read the rest before any code of the application runs,
+ * An item whose version and expiry time are unknown, because the sequencer assigns them. Changes with
+ * `ifVersion`, `withEntry` or `keepExpiry` read them before any code of the application runs,
  * which ends the chain.
  */
 class PredictedItem implements Item {
   readonly value: Uint8Array | null;
+  readonly hasExpiry: boolean;
 
-  constructor(value: Uint8Array | null) {
+  constructor(value: Uint8Array | null, hasExpiry: boolean) {
+    this.hasExpiry = hasExpiry;
     this.value = value;
   }
 

@@ -14,12 +14,14 @@ import {
   conflictingOptions,
   noOptions,
   readOptions,
+  show,
 } from '../../core/base/check.ts';
 import { type Codec, hasCustomDecode } from '../../core/base/codec.ts';
 import { bytes as bytesCodec } from '../../core/base/codecs.ts';
 import { inspect } from '../../core/base/console.ts';
 import { type Key, publicKey } from '../../core/base/key.ts';
 import { checkEach, requestEach, splitBySize } from '../../core/base/lists.ts';
+import { reportSuspicious } from '../../core/base/suspicious-call.ts';
 import { decodeContextToken } from '../../core/clock/context-token.ts';
 import {
   contextOf,
@@ -50,9 +52,10 @@ import {
   checkDistinct,
   readOperation,
 } from './batch.ts';
-import { Entry, nothingReturned, type PutResult, rejectPromise, tokenOf } from './entry.ts';
+import { Entry, nothingReturned, type PutResult, tokenOf } from './entry.ts';
 import { BucketFormat, type Located } from './format.ts';
 import type { ScannedRecord } from './live-records.ts';
+import { guardWrites, runCallback } from './nested-writes.ts';
 import {
   type BucketOptions,
   bucketOptionNames,
@@ -161,6 +164,11 @@ export class Bucket<T> {
   private readonly ttlMs: number;
   /** The settings of a request that passes no options. */
   private readonly settings: Settings;
+
+  static {
+    const writes = ['set', 'put', 'update', 'delete', 'batch'] as const;
+    guardWrites(Bucket.prototype, 'bucket', writes, (bucket) => bucket.environment.time);
+  }
 
   /** For internal use. Applications open a bucket with `cluster.bucket(name, options)`. */
   constructor(name: string, options: BucketOptions<T>, environment: BucketEnvironment) {
@@ -300,7 +308,7 @@ export class Bucket<T> {
   put(key: Key, value: T, options: PutOptions = noOptions): Promise<PutResult> {
     try {
       const given = readOptions('put option', options, putOptionNames);
-      this.reportIfUnconditional('bucket.put()', given);
+      this.reportIfUnconditional('bucket.put()', options, false);
       const write = this.writeOf(key, this.valueFormat.encode(value), given);
       return this.requests.put(write, this.settingsOf(given));
     } catch (error) {
@@ -320,7 +328,7 @@ export class Bucket<T> {
    */
   async delete(key: Key, options: DeleteOptions = noOptions): Promise<void> {
     const given = readOptions('delete option', options, deleteOptionNames);
-    this.reportIfUnconditional('bucket.delete()', given);
+    this.reportIfUnconditional('bucket.delete()', options, true);
     await this.requests.delete(this.writeOf(key, null, given), this.settingsOf(given));
   }
 
@@ -348,7 +356,7 @@ export class Bucket<T> {
     const settings = this.settingsOf(readOptions('batch option', options, requestOptionNames));
     const writes = checkEach('operations', operations, (operation) => {
       const { type, key, value, ...given } = readOperation(operation);
-      this.reportIfUnconditional('bucket.batch()', operation as WriteBasis);
+      this.reportIfUnconditional('bucket.batch()', operation as WriteBasis, value === null);
       const encoded = value === null ? null : this.valueFormat.encode(value.value);
       return { type, write: this.writeOf(key, encoded, given), bytes: encoded?.length ?? 0 };
     });
@@ -394,14 +402,28 @@ export class Bucket<T> {
     const attempt = async (timeoutMs: number): Promise<T> => {
       const timed = { ...settings, timeoutMs };
       const reading = { ...timed, caller: 'update, while reading the key' };
-      const entry = await this.read(located, 'quorum', reading);
-      const changed = rejectPromise('update', change(entry.value));
+      let isExpiring = false;
+      const entry = await this.read(located, 'quorum', reading, () => {
+        isExpiring = true;
+      });
+      const changed = runCallback(this.environment.time, 'update', () => change(entry.value));
+      if (isExpiring && given.ttlMs === undefined && ttlMs === NO_EXPIRY)
+        this.reportDroppedExpiry();
       const write = { located, value: this.encodeChanged(changed), ttlMs };
       await this.requests.write(write, this.seenOf(located, entry.context), timed);
       return changed;
     };
     return this.requests.inOrder('update', { located, value: null }, settings, (settings) =>
       retry(this.environment, { ...settings, retries, idempotent }, attempt),
+    );
+  }
+
+  private reportDroppedExpiry(): void {
+    reportSuspicious(
+      this.environment.time,
+      'RINGLET_EXPIRY_DROPPED',
+      `bucket.update() makes an expiring key of the bucket ${show(this.name)} permanent`,
+      'Pass `ttlMs` to set a new expiry, or `{ ttlMs: Infinity }` to remove it.',
     );
   }
 
@@ -598,18 +620,26 @@ export class Bucket<T> {
     };
   }
 
-  /** Decodes a context token, and throws if it belongs to another key. */
-  private reportIfUnconditional(call: string, basis: WriteBasis): void {
-    if (basis !== noOptions && basis.context === undefined)
-      reportIfUndefined(this.environment.time, call, basis, 'ifContext');
+  private reportIfUnconditional(call: string, basis: WriteBasis, isDelete: boolean): void {
+    if (basis === noOptions || basis.context !== undefined) return;
+    const { time } = this.environment;
+    reportIfUndefined(time, call, basis, 'ifContext');
+    // A put without a context replaces nothing, and is the normal way to create a key.
+    if (isDelete && basis.ifContext === undefined) reportIfUndefined(time, call, basis, 'context');
   }
 
+  /** Decodes a context token, and throws if it belongs to another key. */
   private seenOf({ hash }: Located, token: string): SeenContext {
     return decodeContextToken(token, hash, this.environment.limits.contextBytesMax);
   }
 
-  private read(located: Located, fanout: 'quorum' | 'all', settings: Settings): Promise<Entry<T>> {
-    const view = (result: GetResult): Entry<T> => this.entryOf(located, result);
+  private read(
+    located: Located,
+    fanout: 'quorum' | 'all',
+    settings: Settings,
+    onExpiring?: () => void,
+  ): Promise<Entry<T>> {
+    const view = (result: GetResult): Entry<T> => this.entryOf(located, result, onExpiring);
     const bound = hasCustomDecode(this.codec) ? bindContext(view) : view;
     return this.requests.read(located, fanout, settings, bound);
   }
@@ -638,9 +668,11 @@ export class Bucket<T> {
     return this.environment.time.wallMs;
   }
 
+  /** @param onExpiring Called if the key has values, and all of them expire. */
   private entryOf(
     located: Located,
     { record, preferred }: Pick<GetResult, 'record' | 'preferred'>,
+    onExpiring?: () => void,
   ): Entry<T> {
     const { key } = located;
     if (record === null) {
@@ -648,8 +680,13 @@ export class Bucket<T> {
     }
     const set = withoutExpired(decodeVersionSet(record), this.wallMs);
     const siblings: T[] = [];
-    for (const { value } of siblingsOf(set))
-      if (value !== null) siblings.push(this.valueFormat.decode(value, key));
+    let isPermanent = false;
+    for (const { value, expiresMs } of siblingsOf(set)) {
+      if (value === null) continue;
+      siblings.push(this.valueFormat.decode(value, key));
+      isPermanent ||= expiresMs === NO_EXPIRY;
+    }
+    if (!isPermanent && siblings.length > 0) onExpiring?.();
     const { replicationFactor: written } = set;
     const { n: opened } = this.settings.replication;
     // Deleted keys are not reported, because they have no value that a read could miss.

@@ -23,6 +23,7 @@ import type { Given } from '../../core/config/option-group.ts';
 import type { Replication } from '../../core/config/replication.ts';
 import { isRingletError, RingletError, typeName } from '../../core/errors.ts';
 import type { Bucket } from './bucket.ts';
+import { guardWrites } from './nested-writes.ts';
 import type { BucketOptions } from './options.ts';
 
 /** The sums of one writer's increments and decrements. */
@@ -119,6 +120,11 @@ export class Counters {
   private readonly request: { readonly timeoutMs?: number };
   /** The writer of each counter by key, with the least recently used first. */
   private readonly writers = new Map<string, CounterWriter>();
+
+  static {
+    // The bucket's client is private, so the mode of the enclosing call applies.
+    guardWrites(Counters.prototype, 'counters', ['add'], () => ({}));
+  }
 
   /**
    * Opens the counters in the bucket called `name`.

@@ -13,6 +13,7 @@ const effects = {
   prefix: 'is not restricted to a prefix',
   ifVersion: 'writes unconditionally',
   ifContext: 'writes unconditionally',
+  context: 'also deletes values that you have not read',
 } as const;
 
 type Restriction = keyof typeof effects;
@@ -24,9 +25,13 @@ export function reportIfUndefined(
   options: { readonly [Name in Restriction]?: unknown },
   name: Restriction,
 ): void {
-  if (options[name] !== undefined || !Object.hasOwn(options, name)) return;
-  const problem = `${call}: \`${name}\` is undefined, so the call ${effects[name]}`;
-  const advice = `Pass a value, or omit \`${name}\` if that is intended.`;
+  if (!(name in options)) return;
+  // An inherited option, such as a getter of a class, is ignored too. A property of a polluted
+  // `Object.prototype` is not the caller's mistake.
+  const isOwn = Object.hasOwn(options, name);
+  if (isOwn ? options[name] !== undefined : name in {}) return;
+  const problem = `${call}: \`${name}\` is ${isOwn ? 'undefined' : 'an inherited property'}, so the call ${effects[name]}`;
+  const advice = `Pass a value${isOwn ? '' : ' in a plain object'}, or omit \`${name}\` if that is intended.`;
   reportSuspicious(host, 'RINGLET_OPTION_UNDEFINED', problem, advice);
 }
 
@@ -34,7 +39,8 @@ export function reportIfUndefined(
 export function reportIfUnrestricted(host: HostTime, call: string, options: object): void {
   // The options may not have been validated yet.
   const given: { readonly key?: unknown; readonly group?: unknown } = Object(options);
-  if (given.key !== undefined || given.group !== undefined) return;
+  if (given.key !== undefined && Object.hasOwn(given, 'key')) return;
+  if (given.group !== undefined && Object.hasOwn(given, 'group')) return;
   for (const name of ['key', 'group', 'prefix'] as const)
     reportIfUndefined(host, call, given, name);
 }

@@ -11,6 +11,7 @@ import { checkEach } from '../../core/base/lists.ts';
 import { quorumSize } from '../../core/base/quorum-size.ts';
 import { nearestName } from '../../core/base/suggestion.ts';
 import type { CallPolicy } from '../../core/base/suspicious-call.ts';
+import { reportSuspicious } from '../../core/base/suspicious-call.ts';
 import type { Timing } from '../../core/base/time.ts';
 import { decodeVersionSet, withoutExpired } from '../../core/clock/version-set.ts';
 import { checkAborted, quote, RingletError } from '../../core/errors.ts';
@@ -155,8 +156,9 @@ export async function* exportLines(
     }
   }
   for (const message of await describeEmpty(environment, empty, wanted)) {
-    if (onWarning === undefined) environment.time.warn?.('RINGLET_EXPORT_EMPTY', message);
-    else onWarning(message);
+    const advice = 'If it may be empty, pass `onWarning`.';
+    if (onWarning !== undefined) onWarning(message);
+    else reportSuspicious(environment.time, 'RINGLET_EXPORT_EMPTY', message, advice);
   }
   if (full) yield formatEndLine(lineCount);
 }

@@ -19,6 +19,7 @@ import {
   show,
 } from '../../core/base/check.ts';
 import { startInWindow } from '../../core/base/sliding-window.ts';
+import { reportSuspicious } from '../../core/base/suspicious-call.ts';
 import {
   decodeVersionSet,
   NO_EXPIRY,
@@ -167,6 +168,7 @@ class Importer {
     let parsed: ReturnType<typeof readLine>;
     try {
       parsed = readLine(text, this.environment);
+      if ('values' in parsed) this.reportIfDuration(parsed);
     } catch (error) {
       this.truncation.onLine();
       this.reject(line, error as RingletError);
@@ -182,6 +184,13 @@ class Importer {
     for (const index of parsed.indexes ?? [])
       this.indexes.set(JSON.stringify([map, index]), { map, index, line });
     return parsed.kind === 'indexes' ? null : parsed;
+  }
+
+  private reportIfDuration({ kind, name, values }: ImportedWrite): void {
+    if (!values.some(({ expiresMs }) => expiresMs < EXPIRES_MS_MIN)) return;
+    const problem = `An imported line of the ${kind} ${show(name)} has an \`expiresMs\` in 1970, so its key is deleted`;
+    const advice = 'The field is a Unix time, not a duration.';
+    reportSuspicious(this.environment.time, 'RINGLET_OPTION_SUSPICIOUS', problem, advice);
   }
 
   /** Reports an invalid line to `onBadLine`, or throws its error if there is no such callback. */
@@ -223,10 +232,6 @@ class Importer {
     const { time } = this.environment;
     const isLive = ({ expiresMs }: LineValue): boolean => expiresMs > time.wallMs;
     const live = write.values.filter(isLive);
-    if (write.values.some(({ expiresMs }) => expiresMs < EXPIRES_MS_MIN)) {
-      const message = `An imported line of the ${write.kind} ${show(write.name)} has an \`expiresMs\` in 1970, so its key is deleted. The field is a Unix time, not a duration.`;
-      time.warn?.('RINGLET_OPTION_SUSPICIOUS', message);
-    }
     // A retry can find the value that an earlier attempt wrote, so any attempt to write counts.
     let isWritten = false;
     const onWrite = (): void => {

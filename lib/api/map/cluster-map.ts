@@ -33,7 +33,8 @@ import {
   type UpdateProgress,
   withCaller,
 } from '../../core/errors.ts';
-import { nothingReturned, rejectPromise } from '../bucket/entry.ts';
+import { nothingReturned } from '../bucket/entry.ts';
+import { guardWrites, runCallback } from '../bucket/nested-writes.ts';
 import { type Page, readPage } from '../bucket/page.ts';
 import { reportIfUndefined, reportIfUnrestricted } from '../bucket/undefined-options.ts';
 import { ValueFormat } from '../bucket/value-format.ts';
@@ -65,6 +66,7 @@ import { expiringAt, type NewValue, REMOVAL } from './item-change.ts';
 import type { ItemReader, ItemScan, ListedRecord } from './item-reads.ts';
 import type { ItemLocation } from './item-requests.ts';
 import { checkVersion, versionOf } from './item-version.ts';
+import { checkKeepExpiry, dropsExpiry, keptExpiryOf, reportDroppedExpiry } from './kept-expiry.ts';
 import type { MapServices, StoreEnvironment } from './map-environment.ts';
 import { MapFormat } from './map-format.ts';
 import { MapReads } from './map-reads.ts';
@@ -109,6 +111,8 @@ export interface ItemHandle<T> {
   /** The store that holds the item. */
   readonly items: ItemAccess;
   readonly location: ItemLocation;
+  readonly mapName: string;
+  readonly codec: Codec<T>;
   settingsOf(options: ItemOptions): RequestSettings;
   /** Declares the indexes that the map was opened with. Returns `null` if they already exist. */
   ensureIndexes(settings: RequestSettings): Promise<void> | null;
@@ -154,6 +158,18 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
   private readonly reads: MapReads;
 
   static {
+    const writes = [
+      'set',
+      'setMany',
+      'add',
+      'update',
+      'updateMany',
+      'delete',
+      'clear',
+      'drop',
+      'removeIndex',
+    ] as const;
+    guardWrites(ClusterMap.prototype, 'map', writes, (map) => map.environment.time);
     environmentOfMap = (map) => map.environment;
     indexesOfMap = (map) => map.indexes;
     handleOf = (map, key) => {
@@ -162,6 +178,8 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
       return {
         items: map.environment.items,
         location,
+        mapName: map.name,
+        codec: map.valueFormat.codec,
         settingsOf: (options) => map.reads.settingsOf(options),
         ensureIndexes: (settings) =>
           map.ownIndexes?.isMissing ? map.ownIndexes.ensureDefined(settings) : null,
@@ -335,7 +353,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
     const { items } = this.environment;
     const [location, settings] = [this.format.locate(key), this.reads.settingsOf(given)];
     const { ifVersion } = given;
-    reportIfUndefined(this.environment.time, 'map.set()', given, 'ifVersion');
+    reportIfUndefined(this.environment.time, 'map.set()', options, 'ifVersion');
     if (this.ownIndexes?.isMissing) await this.ownIndexes.ensureDefined(settings);
     if (ifVersion === undefined) return versionOf(await items.set('set', location, next, settings));
     const decide = ([item]: readonly Item[]) => {
@@ -434,25 +452,28 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
     options: ItemUpdateOptions | EntryUpdateOptions = noOptions,
   ): Promise<T> {
     const given = readOptions('update option', options, updateOptionNames);
-    const { withEntry = false, keepExpiry = false } = given;
-    checkBoolean('keepExpiry', keepExpiry);
+    const { withEntry = false } = given;
+    const { time } = this.environment;
+    const keepExpiry = checkKeepExpiry(given.keepExpiry);
     checkBoolean('withEntry', withEntry);
     checkFunction('change', change);
     let changed!: T;
     const decide = bindContext(([item]: readonly Item[]) => {
-      // The expiry is read before the callback runs, because that ends a chain of remote updates.
-      const keptMs = keepExpiry && item!.value !== null ? item!.expiresMs : null;
+      const keptMs = keptExpiryOf(item!, keepExpiry);
       const entry = withEntry ? this.entryOf(key, item!) : null;
       const old = entry === null ? this.decode(key, item!) : entry.value;
       const indexer = this.indexerAfter(location.recordKey, item!, old);
       // Without `withEntry`, no second argument is passed, so a default parameter of the callback
       // applies.
-      const result = entry === null ? change(old) : change(old, entry);
-      const decided = rejectPromise('update', result);
+      const decided = runCallback(time, 'update', () =>
+        entry === null ? change(old) : change(old, entry),
+      );
       const { value, expiry } = splitExpiry(decided, given);
       if (value === undefined) throw nothingReturned();
       changed = value;
       const next = this.newValue(value, expiry, indexer);
+      if (keepExpiry === undefined && dropsExpiry(item!, next, expiry))
+        reportDroppedExpiry(time, 'map.update()', this.name);
       return [keptMs !== null && expiry === given ? expiringAt(next, keptMs) : next];
     });
     const [location, settings] = [this.format.locate(key), this.reads.settingsOf(given)];
@@ -492,7 +513,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    */
   async delete(key: K, options: RemoveOptions = noOptions): Promise<boolean> {
     const given = readOptions('delete option', options, removeOptionNames);
-    reportIfUndefined(this.environment.time, 'map.delete()', given, 'ifVersion');
+    reportIfUndefined(this.environment.time, 'map.delete()', options, 'ifVersion');
     return this.remove(this.format.locate(key), this.reads.settingsOf(given), given.ifVersion);
   }
 
@@ -599,7 +620,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
       return readPage((await this.prepareQuery(query)).listing(), { cursor, limit });
     }
     const { cursor, limit, ...scan } = readOptions('page option', options, listPageOptionNames);
-    reportIfUnrestricted(this.environment.time, 'map.page()', scan);
+    reportIfUnrestricted(this.environment.time, 'map.page()', options);
     return readPage(this.reads.listing(scan), { cursor, limit });
   }
 
@@ -774,7 +795,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    */
   watch(options: WatchOptions = noOptions): ItemChanges<T, K> {
     const given = readOptions('watch option', options, watchOptionNames);
-    reportIfUnrestricted(this.environment.time, 'map.watch()', given);
+    reportIfUnrestricted(this.environment.time, 'map.watch()', options);
     const { key, group, prefix, initial = false, latestOnly = false, signal } = given;
     const isInitial = checkBoolean('initial', initial);
     const isLatestOnly = checkBoolean('latestOnly', latestOnly);

@@ -3,6 +3,7 @@
  * have in common.
  */
 import type { ItemKey } from '../../core/base/key.ts';
+import { startWrite } from '../bucket/nested-writes.ts';
 import { ClusterMap } from './cluster-map.ts';
 import type { StoreEnvironment } from './map-environment.ts';
 import type {
@@ -111,7 +112,8 @@ export abstract class MapAccess {
    * `undefined` for missing items, and returns an array of their new values. Return `undefined` to
    * delete an item, or `withExpiry(value, { ttlMs })` to set its expiry. With `withEntries`, the
    * callback also receives the results of `map.entry()`. If it throws, nothing is written. Without
-   * a callback, the transaction is read-only.
+   * a callback, the transaction is read-only. An item whose value is returned unmodified is not
+   * written, unless it contains a class instance and its codec encodes it differently each time.
    * @returns The items' values after the transaction.
    * @throws {RingletError} The same errors as `map.update()`.
    * @example
@@ -130,6 +132,8 @@ export abstract class MapAccess {
     change?: ChangeEntries<Items>,
     options?: TransactionOptions | EntryTransactionOptions,
   ): Promise<ValuesOf<Items>> {
-    return transact(this.mapEnvironment.items, items, change, options);
+    const { items: access, time } = this.mapEnvironment;
+    const start = () => transact(access, items, change, options);
+    return change === undefined ? start() : startWrite(time, 'transaction()', start);
   }
 }

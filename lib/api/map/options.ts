@@ -157,7 +157,7 @@ export interface ItemUpdateOptions extends ChangeOptions {
    * Whether an existing item keeps its expiry time, or its lack of one. `ttlMs`, `expiresMs` and the
    * map's TTL then apply only to a new item. `withExpiry()` overrides this option.
    *
-   * @default false
+   * @default false, but making an expiring item permanent is then a [suspicious call](configuration.md#strict-mode)
    */
   readonly keepExpiry?: boolean | undefined;
 }
@@ -177,10 +177,17 @@ export interface TransactionOptions extends ItemOptions {
    * @default false
    */
   readonly withEntries?: false | undefined;
+  /**
+   * Whether the existing items that the callback changes keep their expiry times, or their lack of
+   * one. The TTL of a map then applies only to new items. `withExpiry()` overrides this option.
+   *
+   * @default false, but making an expiring item permanent is then a [suspicious call](configuration.md#strict-mode)
+   */
+  readonly keepExpiry?: boolean | undefined;
 }
 
 /** The options of `cluster.transaction()` for a callback that also receives the items' entries. */
-export interface EntryTransactionOptions extends ItemOptions {
+export interface EntryTransactionOptions extends Omit<TransactionOptions, 'withEntries'> {
   /** Passes each item's value, version and expiry time to the callback as a second argument. */
   readonly withEntries: true;
 }
@@ -272,6 +279,14 @@ export interface IndexQuery extends Pick<ListOptions, 'copy' | 'limit' | 'revers
    * @default no prefix
    */
   readonly prefix?: string | Uint8Array | undefined;
+  /**
+   * Confirms that the indexed fields can have several types. Otherwise, bounds of different types and
+   * a condition whose type is not in the index are [suspicious](configuration.md#strict-mode). The
+   * option does not change the result.
+   *
+   * @default false
+   */
+  readonly mixedTypes?: boolean | undefined;
   /**
    * The timeout in milliseconds for each page of items, and for waiting until a new index is built.
    *
@@ -402,6 +417,7 @@ export const mapOptionNames = {
 export const queryOptionNames = {
   index: true,
   equals: true,
+  mixedTypes: true,
   gt: true,
   gte: true,
   lt: true,
@@ -424,7 +440,11 @@ export const updateOptionNames = {
   withEntry: true,
   keepExpiry: true,
 } as const;
-export const transactionOptionNames = { ...itemOptionNames, withEntries: true } as const;
+export const transactionOptionNames = {
+  ...itemOptionNames,
+  withEntries: true,
+  keepExpiry: true,
+} as const;
 export const watchOptionNames = {
   key: true,
   group: true,

@@ -15,19 +15,23 @@ import {
 } from '../../core/base/check.ts';
 import type { ItemKey } from '../../core/base/key.ts';
 import { checkEach, withIndex } from '../../core/base/lists.ts';
+import type { CallPolicy } from '../../core/base/suspicious-call.ts';
+import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { RingletError } from '../../core/errors.ts';
-import { rejectPromise } from '../bucket/entry.ts';
+import { runCallback } from '../bucket/nested-writes.ts';
 import { ClusterMap, environmentOfMap, handleOf, type ItemHandle } from './cluster-map.ts';
 import { type ExpiryOptions, splitExpiry, type ValueWithExpiry } from './expiry.ts';
 import type { Item } from './item.ts';
 import type { ItemAccess } from './item-access.ts';
-import type { NewValue } from './item-change.ts';
+import { expiringAt, type NewValue } from './item-change.ts';
+import { checkKeepExpiry, dropsExpiry, keptExpiryOf, reportDroppedExpiry } from './kept-expiry.ts';
 import {
   type EntryTransactionOptions,
   type ItemEntry,
   type TransactionOptions,
   transactionOptionNames,
 } from './options.ts';
+import { ReceivedValue } from './received-value.ts';
 import { ITEM_COUNT_MAX, TransactionSize } from './transaction-limits.ts';
 
 /** A `[map, key]` pair that identifies one item of a transaction. */
@@ -85,6 +89,7 @@ export async function transact<Items extends readonly ItemOf[]>(
   const given = readOptions('transaction option', options, transactionOptionNames);
   const { withEntries = false } = given;
   checkBoolean('withEntries', withEntries);
+  const keepExpiry = checkKeepExpiry(given.keepExpiry);
   if (typeof items === 'function') {
     throw new RingletError(
       'RINGLET_OPTION_INVALID',
@@ -97,7 +102,7 @@ export async function transact<Items extends readonly ItemOf[]>(
   }
   const parts = checkEach('items', items, readItem);
   if (parts.length === 0) throw invalidCount(0, 'at least 1', 'Pass at least one item.');
-  const { limits, isTable } = environmentOfMap(items[0]![0]);
+  const { limits, isTable, time } = environmentOfMap(items[0]![0]);
   // A table reports its own, lower limit.
   if (parts.length > ITEM_COUNT_MAX && isTable !== true)
     throw invalidCount(
@@ -122,15 +127,31 @@ export async function transact<Items extends readonly ItemOf[]>(
     values =
       entries?.map(({ value }) => value) ?? parts.map((part, index) => part.decode(found[index]!));
     if (change === undefined) return found.map(() => null);
-    const decided = newValues(change as Change, values, entries);
+    const keptTimes = found.map((item) => keptExpiryOf(item, keepExpiry));
+    const received = found.map(
+      ({ value }, index) => value && new ReceivedValue(parts[index]!.codec, value, values[index]),
+    );
+    const decided = newValues(time, change as Change, values, entries);
     const size = new TransactionSize(parts.length, limits);
     return parts.map((part, index) => {
       const { value, expiry } = splitExpiry(decided[index], noOptions);
       values[index] = value;
+      const item = found[index]!;
+      const isSameExpiry = hasSameExpiry(item, expiry);
+      if (isSameExpiry && value !== undefined && received[index]?.isReturnedUnchanged(value))
+        return null;
       const next = encodeAt(index, part, value, expiry);
-      if (isSame(found[index]!, next, expiry)) return null;
+      if (
+        next.value === null
+          ? item.value === null
+          : isSameExpiry && equalBytes(item.value!, next.value)
+      )
+        return null;
       size.add(part.location, next.value, 'new');
-      return next;
+      if (keepExpiry === undefined && dropsExpiry(item, next, expiry))
+        reportDroppedExpiry(time, 'transaction()', part.mapName);
+      const keptMs = next.value !== null && expiry === noOptions ? keptTimes[index]! : null;
+      return keptMs === null ? next : expiringAt(next, keptMs);
     });
   };
   const locations = parts.map(({ location }) => location);
@@ -164,14 +185,10 @@ function encodeAt(
   }
 }
 
-/**
- * True if an item needs no write. It compares bytes, because the callback may have mutated an
- * object and returned it.
- */
-function isSame(item: Item, next: NewValue, { ttlMs, expiresMs }: ExpiryOptions): boolean {
-  if (item.value === null || next.value === null) return item.value === next.value;
-  const keepsExpiry = expiresMs === undefined || next.expiresMs === item.expiresMs;
-  return keepsExpiry && ttlMs === undefined && equalBytes(item.value, next.value);
+/** True if the item exists, and the callback has not given it another expiry. */
+function hasSameExpiry(item: Item, { ttlMs, expiresMs }: ExpiryOptions): boolean {
+  if (item.value === null || ttlMs !== undefined) return false;
+  return expiresMs === undefined || Math.ceil(expiresMs ?? NO_EXPIRY) === item.expiresMs;
 }
 
 function readItem(item: unknown): ItemHandle<unknown> {
@@ -212,13 +229,15 @@ type Change = (values: unknown[], entries?: readonly ItemEntry<unknown>[]) => re
  * @throws {RingletError} RINGLET_VALUE_TYPE
  */
 function newValues(
+  policy: CallPolicy,
   change: Change,
   before: readonly unknown[],
   entries: readonly ItemEntry<unknown>[] | null,
 ): readonly unknown[] {
   // The callback gets a copy of the array, so that a change of its length is detected.
-  const decided = entries === null ? change([...before]) : change([...before], entries);
-  const values = rejectPromise('transaction', decided);
+  const values = runCallback(policy, 'transaction', () =>
+    entries === null ? change([...before]) : change([...before], entries),
+  );
   if (Array.isArray(values) && values.length === before.length) return values;
   const got = Array.isArray(values) ? `an array of length ${values.length}` : show(values);
   const problem = `transaction(): the callback must return an array of length ${before.length}, but it returned ${got}`;

@@ -55,7 +55,7 @@ function adviseOnUnknown(
 }
 
 /** The maximum number of valid names that an error lists. A longer list would be hard to read. */
-const NAMES_LISTED_MAX = 26;
+const NAMES_LISTED_MAX = 28;
 
 function listValidNames(names: readonly string[]): string {
   return names.length > NAMES_LISTED_MAX

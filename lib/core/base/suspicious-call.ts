@@ -7,7 +7,7 @@
  * 2. A call that succeeds has the same effect in both modes.
  * 3. Every suspicious call has an explicit form that passes the check, and the advice shows it.
  */
-import { RingletError } from '../errors.ts';
+import { asSentence, RingletError } from '../errors.ts';
 import type { HostTime } from './time.ts';
 
 /** The members of a client's `time` that decide what happens to its suspicious calls. */
@@ -16,7 +16,7 @@ export type CallPolicy = Pick<HostTime, 'warn' | 'strictMode'>;
 /**
  * Emits a warning with the given code, or throws in strict mode.
  *
- * @param problem What is suspicious, without a final period. Each distinct message is emitted once,
+ * @param problem What is suspicious. Each distinct message is emitted once,
  * so it should name the map but not the key.
  * @param advice Complete sentences that show the explicit form of the call.
  * @throws {RingletError} RINGLET_SUSPICIOUS_CALL
@@ -28,10 +28,10 @@ export function reportSuspicious(
   advice: string,
 ): void {
   if (policy.strictMode === true) {
-    const message = `${problem}. \`strictMode\` rejects this call`;
+    const message = `${asSentence(problem)} \`strictMode\` rejects this call`;
     throw new RingletError('RINGLET_SUSPICIOUS_CALL', message, { advice });
   }
-  policy.warn?.(code, `${problem}. ${advice}`);
+  policy.warn?.(code, `${asSentence(problem)} ${advice}`);
 }
 
 /** Returns the same clocks and warnings for a client with the given mode. */

@@ -160,6 +160,14 @@ export interface ClusterOptions {
    */
   readonly flushOnClose?: boolean | undefined;
   /**
+   * Confirms that `replication.n` may differ from the N with which the data directory was created,
+   * which is otherwise a [suspicious call](configuration.md#strict-mode). Use it to
+   * [raise the N of buckets](buckets.md#raise-the-replication-factor). Maps cannot change their N.
+   *
+   * @default false
+   */
+  readonly allowReplicationChange?: boolean | undefined;
+  /**
    * Called repeatedly while this process migrates the stores of an earlier release, one node at a
    * time. `Cluster.open()` resolves after the migration. It is also called while a node salvages a corrupt
    * store, which can happen at any time.
@@ -258,6 +266,7 @@ export const clusterOptionNames: Record<keyof ClusterOptions, true> = {
   warmUpMs: true,
   flushOnClose: true,
   strictMode: true,
+  allowReplicationChange: true,
   onMigrationProgress: true,
   create: true,
   shared: true,

@@ -85,6 +85,7 @@ export function resolveConfig(
     warmUpMs = 1000,
     flushOnClose = true,
     strictMode = false,
+    allowReplicationChange = false,
     onMigrationProgress,
     create = true,
     shared = false,
@@ -98,6 +99,7 @@ export function resolveConfig(
     background = {},
     limits = {},
   } = given;
+  checkBoolean('allowReplicationChange', allowReplicationChange);
   if (onMigrationProgress !== undefined) checkFunction('onMigrationProgress', onMigrationProgress);
   if (dataDir !== undefined && typeof dataDir !== 'string') {
     throw invalidOption('dataDir', dataDir, 'a path');

@@ -3,6 +3,7 @@
 import { hostTime } from '../../../workers/system/host-time.ts';
 import { checkInteger, checkOneOf, invalidOption, readOptions } from '../../core/base/check.ts';
 import { rejectRestriction } from '../../core/base/ignored-arguments.ts';
+import { reportSuspicious, withStrictMode } from '../../core/base/suspicious-call.ts';
 import type { Cluster } from '../../index.ts';
 import { createControl } from './control.ts';
 import { checkAlternatorSupport } from './dynamo/alternator.ts';
@@ -90,9 +91,12 @@ export async function openServed(
   if (!Number.isFinite(seed)) throw invalidOption('seed', seed, 'a number');
   // Node.js would treat an empty or null host as all network interfaces.
   if (given.host === null) {
-    const message =
-      'The serve option `host` is null, so the servers accept only local connections. Omit it, or pass an address.';
-    hostTime.warn?.('RINGLET_OPTION_SUSPICIOUS', message);
+    reportSuspicious(
+      withStrictMode(hostTime, cluster.config.strictMode),
+      'RINGLET_OPTION_SUSPICIOUS',
+      'The serve option `host` is null, so the servers accept only local connections',
+      'Omit it, or pass an address.',
+    );
   }
   if (host !== undefined && (typeof host !== 'string' || host === ''))
     throw invalidOption('host', host, 'a host name or an IP address');

@@ -13,7 +13,13 @@ export async function openReplCluster(
   collection: CollectionRef = { kind: 'bucket', name: 'entries' },
 ) {
   const dataDir = path.join(quickFolder(t), 'data');
-  const cluster = await Cluster.open({ dataDir, threads: 1, seed: 1, ...options });
+  const cluster = await Cluster.open({
+    strictMode: true,
+    dataDir,
+    threads: 1,
+    seed: 1,
+    ...options,
+  });
   t.teardown(() => cluster.close());
   const repl = createRepl(replTargetOf(cluster, collection));
   /** Runs commands, and returns the lines of the last one with single spaces between the columns. */

@@ -13,6 +13,7 @@ import { descriptionOf, tagsOf } from './doc-comments.ts';
 /** The cluster options that most applications set, which the configuration page lists first. */
 const commonOptions = [
   'dataDir',
+  'strictMode',
   'nodes',
   'replication',
   'durability',

@@ -11,7 +11,11 @@ export type Call = <T = Record<string, unknown>>(operation: string, request: obj
  * unchanged.
  */
 export function openSimulatedService(): Call {
-  const cluster = SimulatedCluster.open({ nodes: 1, limits: { keyBytesMax: 8192 } });
+  const cluster = SimulatedCluster.open({
+    strictMode: true,
+    nodes: 1,
+    limits: { keyBytesMax: 8192 },
+  });
   const service = new DynamoService(cluster, noFaults);
   return async <T>(operation: string, request: object) =>
     (await cluster.settle(service.request(operation, request))) as T;

@@ -15,7 +15,7 @@ export interface Fixture {
   /** A second store with the same items as `one`, as another thread or process would have. */
   readonly other: MapStore;
   /** Opens a store of the same kind, for a test that closes it. */
-  openSpare(): Promise<MapStore>;
+  openSpare(options?: { readonly strictMode?: boolean }): Promise<MapStore>;
   /** Called after the last test, when both stores are closed. */
   end?(): PromiseLike<void>;
 }

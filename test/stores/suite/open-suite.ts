@@ -17,6 +17,7 @@ import { testLists } from './lists.ts';
 import { testManyItems } from './many-items.ts';
 import { testPages } from './pages.ts';
 import { testQueueNames } from './queue-names.ts';
+import { testStrictMode } from './strict-mode.ts';
 import { testTransactions } from './transactions.ts';
 import { testTypedIndexes } from './typed-indexes.ts';
 import { testWatches } from './watches.ts';
@@ -41,6 +42,7 @@ const topics = [
   testIndexChanges,
   testPages,
   testTransactions,
+  testStrictMode,
 ];
 
 export function openSuite(fixture: Fixture): void {

@@ -41,6 +41,9 @@ export async function setMany<T>(
   if (isAsyncSource(entries)) return await writeStream(target, entries, given, settings);
   if (!(Symbol.iterator in Object(entries)))
     throw invalidOption('entries', entries, 'an iterable or async iterable of [key, value] pairs');
+  // Unlike other iterables, an array can be checked before its first entry is written.
+  if (Array.isArray(entries) && target.environment.time.strictMode === true)
+    for (const entry of entries) reportIfTriple(target, entry);
   const declared = target.ensureIndexes(settings);
   if (declared !== null) await declared;
   await writeIterable(target, entries, given, settings);
@@ -49,15 +52,18 @@ export async function setMany<T>(
 function planWrite<T>(target: BulkTarget<T>, entry: Entry<T>, expiry: ExpiryOptions): PlannedWrite {
   // A string can be destructured too: 'ab' would become the key `a` with the value `b`.
   if (!Array.isArray(entry)) throw invalidOption('entry', entry, 'a [key, value] pair');
-  if (entry.length > 2) {
-    reportSuspicious(
-      target.environment.time,
-      'RINGLET_OPTION_SUSPICIOUS',
-      'setMany() ignores the third element of an entry',
-      'Write a grouped key as [[group, key], value], and use withExpiry() to set the expiry of one entry.',
-    );
-  }
+  reportIfTriple(target, entry);
   return { location: target.format.locate(entry[0]), next: target.encode(entry[1], expiry) };
+}
+
+function reportIfTriple<T>(target: BulkTarget<T>, entry: unknown): void {
+  if (!Array.isArray(entry) || entry.length <= 2) return;
+  reportSuspicious(
+    target.environment.time,
+    'RINGLET_OPTION_SUSPICIOUS',
+    'setMany() ignores the third element of an entry',
+    'Write a grouped key as [[group, key], value], and use withExpiry() to set the expiry of one entry.',
+  );
 }
 
 async function writeIterable<T>(

@@ -12,15 +12,14 @@
  */
 import type { RecordKey } from '../../../core/base/address.ts';
 import { bindContext } from '../../../core/base/async-context.ts';
-import { equalBytes } from '../../../core/base/bytes.ts';
 import { checkFunction, noOptions, readOptions, show } from '../../../core/base/check.ts';
-import { boundedEncodeOf, hasCustomDecode } from '../../../core/base/codec.ts';
+import { hasCustomDecode } from '../../../core/base/codec.ts';
 import type { ItemKey } from '../../../core/base/key.ts';
 import { startInWindow } from '../../../core/base/sliding-window.ts';
 import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { isRingletError, type RingletError, type UpdateProgress } from '../../../core/errors.ts';
-import { rejectPromise } from '../../bucket/entry.ts';
+import { runCallback } from '../../bucket/nested-writes.ts';
 import { showKey } from '../../bucket/value-format.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import { splitExpiry, type ValueWithExpiry } from '../expiry.ts';
@@ -30,6 +29,7 @@ import type { ListedRecord } from '../item-reads.ts';
 import { versionOf } from '../item-version.ts';
 import { bulkWindowOf } from '../many-writes.ts';
 import { type UpdateManyItem, type UpdateManyOptions, updateManyOptionNames } from '../options.ts';
+import { ReceivedValue } from '../received-value.ts';
 import { type BulkTarget, checkBoundsDefined } from './bulk-target.ts';
 import type { ScanTracker } from './scan-tracker.ts';
 import { stoppedError } from './stopped-error.ts';
@@ -46,7 +46,7 @@ const BATCH_COUNT_MAX = 1000;
 /** A batch ends after this fraction of the timeout, so that a slow callback cannot time out its writes. */
 const BATCH_TIMEOUT_FRACTION = 0.25;
 
-/** Only this many skipped items are checked for modifications, because each check encodes the value. */
+/** Without strict mode, only this many items are checked for modifications, to save CPU time. */
 const CHECKED_COUNT_MAX = 100;
 
 export class BulkUpdate<T, K extends ItemKey> {
@@ -187,18 +187,21 @@ export class BulkUpdate<T, K extends ItemKey> {
     let isDeleted = false;
     const old = target.valueFormat.decode(item.value!, key);
     const indexer = target.indexerAfter(recordKey, item, old);
-    const result = change(old, {
+    const received = this.shouldCheck()
+      ? new ReceivedValue(target.valueFormat.codec, item.value!, old)
+      : null;
+    const visited: UpdateManyItem<K> = {
       key,
       version: versionOf(item.ticket),
       expiresMs: item.expiresMs === NO_EXPIRY ? null : item.expiresMs,
       delete: () => {
         isDeleted = true;
       },
-    });
-    rejectPromise('updateMany', result);
+    };
+    const result = runCallback(target.environment.time, 'updateMany', () => change(old, visited));
     if (isDeleted) return { ...target.removal, indexer };
     if (result === undefined) {
-      if (this.counts.skipped < CHECKED_COUNT_MAX) this.reportIfModified(old, item.value!);
+      if (received?.isModified()) this.reportModified();
       return null;
     }
     const { value, expiry } = splitExpiry<T>(result, noOptions);
@@ -206,21 +209,17 @@ export class BulkUpdate<T, K extends ItemKey> {
     return expiry === noOptions ? expiringAt(next, item.expiresMs) : next;
   });
 
-  /** Detects a callback that modifies its argument but lacks a `return`, which skips every item. */
-  private reportIfModified(value: T, stored: Uint8Array): void {
-    const { environment, format, valueFormat } = this.target;
-    const { codec } = valueFormat;
-    // Other codecs can have side effects, or encode equal values differently.
-    if (codec.name !== 'json' || boundedEncodeOf(codec) === null || hasCustomDecode(codec)) return;
-    try {
-      const encoded = codec.encode(value);
-      // Another writer may have formatted the stored JSON differently.
-      if (equalBytes(encoded, stored) || equalBytes(encoded, codec.encode(codec.decode(stored))))
-        return;
-    } catch {
-      // A skipped item must not fail the call, even if its value cannot be encoded.
-      return;
-    }
+  private shouldCheck(): boolean {
+    const { environment, valueFormat } = this.target;
+    const { updated, deleted, skipped } = this.counts;
+    // With a custom decoder, a check takes a snapshot even of an item that is not skipped.
+    const count = hasCustomDecode(valueFormat.codec) ? updated + deleted + skipped : skipped;
+    return count < CHECKED_COUNT_MAX || environment.time.strictMode === true;
+  }
+
+  /** Reports a callback that modifies its argument but lacks a `return`. */
+  private reportModified(): void {
+    const { environment, format } = this.target;
     const problem = `updateMany(): the callback modified a value of the map ${show(format.publicName)} but returned undefined, so the item was skipped`;
     reportSuspicious(
       environment.time,

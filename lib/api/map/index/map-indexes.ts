@@ -38,9 +38,10 @@ import type { IndexQuery } from '../options.ts';
 import { readWindowOf } from '../read-window.ts';
 import { type BulkTarget, backfillIndexes, purgeIndex } from './backfill.ts';
 import { type BackfillListener, BackfillReporter } from './backfill-reporter.ts';
+import { CHECK_TIMEOUT_MS, ConditionTypes, type QueriedIndex } from './condition-types.ts';
 import type { EntrySelection } from './entry-counter.ts';
 import { entryBytesMax, entryPartition } from './entry-keys.ts';
-import { encodeConditions, mixesTypes, selectEntries } from './entry-ranges.ts';
+import { type Conditions, encodeConditions, mixesTypes, selectEntries } from './entry-ranges.ts';
 import type { IndexAccess } from './index-access.ts';
 import { failureError } from './index-failure.ts';
 import {
@@ -50,7 +51,7 @@ import {
   type ScannedMap,
   scanIndex,
 } from './index-scan.ts';
-import { isQueueIndex } from './internal-indexes.ts';
+import { isInternalIndex, isQueueIndex } from './internal-indexes.ts';
 import {
   type IndexFailure,
   isSameDefinition,
@@ -90,6 +91,9 @@ const HEAD_START_MS = 250;
 
 /** The backfills in progress, by map name. All map objects of a cluster or client share them. */
 const backfills = new WeakMap<IndexAccess, Map<string, Backfill>>();
+
+/** All map objects of a client share its checks, because applications may open a map for each request. */
+const typeChecks = new WeakMap<IndexAccess, ConditionTypes>();
 
 export class MapIndexes {
   private readonly environment: MapServices;
@@ -258,7 +262,8 @@ export class MapIndexes {
     reader: ItemReader,
     settings: RequestSettings,
   ): Promise<PreparedQuery> {
-    const { index: name, reverse = false } = query;
+    const { index: name, reverse = false, mixedTypes = false } = query;
+    checkBoolean('mixedTypes', mixedTypes);
     const { limits, time } = this.environment;
     const order = checkBoolean('reverse', reverse) ? 'descending' : 'ascending';
     // The conditions are encoded first, because the caller may modify a Date or an array meanwhile.
@@ -269,23 +274,33 @@ export class MapIndexes {
       const advice = 'Pass the values of the leading fields, or omit `equals`.';
       reportSuspicious(time, 'RINGLET_INDEX_EMPTY_EQUALS', problem, advice);
     }
-    if (mixesTypes(conditions)) {
+    const hasMixedBounds = mixesTypes(conditions);
+    if (hasMixedBounds && !mixedTypes) {
       const problem = `The bounds of a query of the index ${show(name)} have different types, so at least one of them does not limit the values`;
       reportSuspicious(
         time,
         'RINGLET_OPTION_SUSPICIOUS',
         problem,
-        'Give both the type of the field.',
+        'Give both the type of the field. If it can have several types, pass `mixedTypes: true`.',
       );
     }
     const index = await this.awaitComplete(name, waitMs, settings);
     const { start, ranges, isHomeOnly } = selectEntries(this.map.name, index, conditions);
     if (order === 'descending') ranges.reverse();
+    const isChecked = !mixedTypes && !hasMixedBounds && !isInternalIndex(index);
+    const onEmpty = isChecked ? () => this.checkTypes(index, conditions, settings) : undefined;
     const batches = (after: string | null, limit: number, keysOf?: EntrySelection) => {
       const scans = ranges.map(({ from, to }) =>
         rangeAfter<ItemScan>({ from, to, order, limit, isHomeOnly }, start, after),
       );
-      return this.scan(index, scans, reader, settings, keysOf);
+      return this.scan(
+        index,
+        scans,
+        reader,
+        settings,
+        keysOf,
+        after === null ? onEmpty : undefined,
+      );
     };
     const listing = (): Listing<IndexedRecord> => ({
       scope: this.scopeOf(index, start, order),
@@ -305,12 +320,46 @@ export class MapIndexes {
     const count = async (limit: number): Promise<number> => {
       const isListed = needsItems || limit !== Number.POSITIVE_INFINITY;
       const counted = isListed ? null : await this.countEntries(select(), settings);
+      if (counted === 0) await onEmpty?.();
       if (counted !== null) return counted;
       let total = 0;
       for await (const batch of keys(limit)) for (const _ of batch) total++;
       return total;
     };
     return { batches, keys, count, listing };
+  }
+
+  private checkTypes(
+    index: MapIndex,
+    conditions: Conditions,
+    query: RequestSettings,
+  ): Promise<void> {
+    const { map, environment } = this;
+    const settings = { ...query, timeoutMs: Math.min(query.timeoutMs, CHECK_TIMEOUT_MS) };
+    const reader = (): ItemReader => this.reads.readerOf(undefined, settings);
+    const scanOf = (from: string, to: string, limit: number): ItemScan => {
+      const home = map.partitionOfEntry(index, from as RecordKey);
+      return { from: from as RecordKey, to: to as RecordKey, order: 'ascending', limit, home };
+    };
+    const queried: QueriedIndex = {
+      map: map.name,
+      publicName: this.mapName,
+      index,
+      entries: async (from, to, limit) => {
+        const keys: RecordKey[] = [];
+        for await (const batch of reader().keys(scanOf(from, to, limit)))
+          for (const { key } of batch) keys.push(key);
+        return keys;
+      },
+      hasItem: async (from, to) => {
+        for await (const batch of this.scan(index, [scanOf(from, to, 1)], reader(), settings))
+          for (const _ of batch) return true;
+        return false;
+      },
+    };
+    const { indexes } = environment.items;
+    if (!typeChecks.has(indexes)) typeChecks.set(indexes, new ConditionTypes());
+    return typeChecks.get(indexes)!.check(environment.time, queried, conditions);
   }
 
   /** Returns `null` if the store cannot count the entries without their items. */
@@ -363,6 +412,7 @@ export class MapIndexes {
     reader: ItemReader,
     settings: RequestSettings,
     keysOf?: EntrySelection,
+    onEmpty?: () => Promise<void>,
   ): Batches<IndexedRecord> {
     const { environment, map } = this;
     const { indexes } = environment.items;
@@ -385,6 +435,7 @@ export class MapIndexes {
     }
     // The scan may have ended early because the index was removed after the last batch.
     await checkIndex();
+    if (foundCount === 0) await onEmpty?.();
   }
 
   /**
@@ -419,28 +470,36 @@ export class MapIndexes {
 
   /**
    * Detects that an index has been redefined. If this object has not declared the index, it cannot tell
-   * which definition its caller expects, and only warns.
+   * which definition its caller expects, so the query is only suspicious.
    */
   private checkDefinition(index: MapIndex): void {
     const declared = this.wanted.find(({ name }) => name === index.name);
     const known = declared ?? this.queried?.get(index.name);
     if (known !== undefined && isSameDefinition(known, index)) return;
-    if (declared === undefined) this.queried = (this.queried ?? new Map()).set(index.name, index);
-    if (known === undefined) return;
+    if (known !== undefined) this.reportRedefined(known, index, declared !== undefined);
+    this.queried = (this.queried ?? new Map()).set(index.name, index);
+  }
+
+  private reportRedefined(known: WantedIndex, index: MapIndex, isDeclared: boolean): void {
     const [was, is] = [known, index].map(
       ({ fields, codec }) =>
         JSON.stringify(fields) +
         (known.codec === index.codec ? '' : ` of the codec ${show(codec)}`),
     );
     const problem = `The index ${show(index.name)} of the map ${show(this.mapName)} was redefined from the fields ${was} to ${is}`;
-    if (declared !== undefined) {
+    if (isDeclared) {
       const advice =
         'Open the map again with the new definition. To change an index while older code is running, give the new index another name.';
       throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
     }
     const advice =
-      'Queries now use the new definition. To make them fail instead, declare the index in the `indexes` option.';
-    this.environment.time.warn?.('RINGLET_INDEX_REDEFINED', `${problem}. ${advice}`);
+      'Open the map again to confirm the new definition, or declare the expected one in the `indexes` option.';
+    reportSuspicious(
+      this.environment.time,
+      'RINGLET_INDEX_REDEFINED',
+      `${problem}, which queries now use`,
+      advice,
+    );
   }
 
   /** Throws if the item that made an index fail still cannot be indexed. */

@@ -58,6 +58,25 @@ export function typeRangeOf(ordered: string): readonly [from: string, to: string
   return tag === 2 || tag === 3 ? ['\x02', '\x04'] : [ordered[0]!, String.fromCharCode(tag + 1)];
 }
 
+/** The least encoded value other than `null`. */
+export const FIRST_NON_NULL = '\x02';
+
+const TYPE_NAMES = [
+  'null',
+  'a boolean',
+  'a boolean',
+  'a number',
+  'a bigint',
+  'a Date',
+  'a string',
+  'bytes',
+];
+
+/** Names the type of an encoded value for a message. */
+export function describeType(ordered: string): string {
+  return TYPE_NAMES[ordered.charCodeAt(0) - 1]!;
+}
+
 function numberBytes(value: number): string {
   // Adding 0 turns -0 into 0, so that both have the same encoding.
   view.setFloat64(0, value + 0);

@@ -1,0 +1,98 @@
+/**
+ * Detects writes that start inside the callback of an update or a transaction. Such a write is not
+ * part of the change: it survives an abort, and is repeated when the callback is retried. Callbacks
+ * are synchronous, so one variable per thread tracks the one that is running.
+ *
+ * Invariant: if strict mode rejects a nested write, the enclosing change fails too. The callback
+ * cannot await the rejection, so the change would otherwise succeed without that write.
+ */
+import { type CallPolicy, reportSuspicious } from '../../core/base/suspicious-call.ts';
+import { rejectPromise } from './entry.ts';
+
+interface RunningCallback {
+  readonly method: 'update' | 'updateMany' | 'transaction';
+  readonly policy: CallPolicy;
+  /** The error of the first nested write that was rejected, or `null`. */
+  error: unknown;
+}
+
+type Write<Target> = (this: Target, ...args: unknown[]) => Promise<unknown>;
+
+const ADVICE =
+  'Make the write after the call has resolved, or list all items in one transaction, as in `transaction([[map, key], [other, key]], ([a, b]) => [newA, newB])`. For a job, use `queue.prepare()`.';
+
+let running: RunningCallback | null = null;
+
+/**
+ * Runs the application's callback of a change.
+ *
+ * @throws {RingletError} if it returns a promise, or starts a write in strict mode.
+ */
+export function runCallback<Result>(
+  policy: CallPolicy,
+  method: RunningCallback['method'],
+  callback: () => Result,
+): Result {
+  const outer = running;
+  const own: RunningCallback = { method, policy, error: null };
+  running = own;
+  try {
+    const result = rejectPromise(method, callback());
+    if (own.error !== null) throw own.error;
+    return result;
+  } finally {
+    running = outer;
+  }
+}
+
+/** Starts a write, and reports it first if a callback is running. */
+export function startWrite<Result>(
+  policy: CallPolicy,
+  call: string,
+  start: () => Promise<Result>,
+): Promise<Result> {
+  const callback = running;
+  if (callback === null) return start();
+  const problem = `${call} was called inside the callback of ${callback.method}(), so an abort does not undo it and a retry repeats it`;
+  try {
+    const strictest = policy.strictMode === true ? policy : callback.policy;
+    reportSuspicious(strictest, 'RINGLET_NESTED_WRITE', problem, ADVICE);
+  } catch (error) {
+    callback.error ??= error;
+    const rejected = Promise.reject(error);
+    // The enclosing call fails, so an unhandled rejection need not end the process as well.
+    rejected.catch(() => {});
+    return rejected;
+  }
+  // A write that is built on other writes is reported only once.
+  running = null;
+  try {
+    return start();
+  } finally {
+    running = callback;
+  }
+}
+
+/**
+ * Passes the calls of a class's write methods through {@link startWrite}. The methods are wrapped,
+ * because an async function cannot mark its own rejection as handled.
+ *
+ * @param subject The name of an instance in messages, such as `map`.
+ */
+export function guardWrites<Target>(
+  prototype: Target,
+  subject: string,
+  methods: readonly (keyof Target & string)[],
+  policyOf: (target: Target) => CallPolicy,
+): void {
+  for (const method of methods) {
+    const write = prototype[method] as Write<Target>;
+    const start = (target: Target, args: unknown[]): Promise<unknown> =>
+      startWrite(policyOf(target), `${subject}.${method}()`, () => write.apply(target, args));
+    const guarded: Write<Target> = function (...args) {
+      return running === null ? write.apply(this, args) : start(this, args);
+    };
+    Object.defineProperties(guarded, { name: { value: method }, length: { value: write.length } });
+    Object.defineProperty(prototype, method, { value: guarded });
+  }
+}

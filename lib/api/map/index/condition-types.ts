@@ -1,0 +1,149 @@
+/**
+ * Detects a query whose condition has the wrong type, such as a number on an index of dates. A
+ * condition is suspicious if its field has values in the index, but none of the condition's type.
+ * `null` counts neither as a condition nor as a value, because any field can be nullable.
+ *
+ * The check scans the index, so it runs only after an empty result, and with exponential backoff for
+ * each combination of types. A check that fails is ignored: it needs all partitions, but its query
+ * may need only one.
+ */
+import { indexPrefix, keyAfter, type RecordKey } from '../../../core/base/address.ts';
+import { type Backoff, backoffMs } from '../../../core/base/backoff.ts';
+import { show } from '../../../core/base/check.ts';
+import { GROUP_SEPARATOR } from '../../../core/base/key.ts';
+import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
+import type { HostTime } from '../../../core/base/time.ts';
+import { keyAfterPrefix } from '../../bucket/scan.ts';
+import type { Conditions } from './entry-ranges.ts';
+import type { MapIndex } from './map-index.ts';
+import { describeType, FIRST_NON_NULL, typeRangeOf } from './ordered-value.ts';
+
+/** The number of checks before the backoff starts. An index is often empty only at first. */
+const IMMEDIATE_COUNT = 3;
+const BACKOFF: Backoff = { firstMs: 1000, maxMs: 60_000 };
+
+/** The timeout of a check's requests, which bounds the delay of its query during an outage. */
+export const CHECK_TIMEOUT_MS = 1000;
+
+/** The size of the first sample, which normally confirms all types. */
+const SAMPLE_COUNT = 8;
+
+/** The number of entries that are searched for a type in a later field, by which they are not sorted. */
+const SEARCH_COUNT_MAX = 10_000;
+
+/** Bounds the memory of an application that creates a map for each customer. */
+const SCHEDULE_COUNT_MAX = 10_000;
+
+/** The index of a query, and the reads that a check needs. */
+export interface QueriedIndex {
+  /** The map's name as it is encoded in record keys. */
+  readonly map: string;
+  readonly publicName: string;
+  readonly index: MapIndex;
+  /** Lists the first entries of a range, which may be stale. */
+  entries(from: string, to: string, limit: number): Promise<RecordKey[]>;
+  /** True if an entry in the range matches its item. */
+  hasItem(from: string, to: string): Promise<boolean>;
+}
+
+interface Schedule {
+  count: number;
+  nextMs: number;
+  /** The check in flight, which resolves to the problem that it has found. */
+  running: Promise<string | null> | null;
+}
+
+/** The type checks of one client. */
+export class ConditionTypes {
+  private readonly schedules = new Map<string, Schedule>();
+
+  /**
+   * Checks a query that has found nothing.
+   *
+   * @throws {RingletError} RINGLET_SUSPICIOUS_CALL
+   */
+  async check(time: HostTime, queried: QueriedIndex, conditions: Conditions): Promise<void> {
+    const { equals, bounds, prefix } = conditions;
+    const range = prefix ?? bounds.map(({ values }) => values[0]!).find(isValue);
+    const values = range === undefined ? equals : [...equals, range];
+    if (!values.some(isValue)) return;
+    const key = indexPrefix(queried.map, queried.index.id) + values.map(typeOf).join('');
+    const schedule = this.scheduleOf(key);
+    if (schedule.running === null) {
+      if (time.nowMs < schedule.nextMs) return;
+      schedule.running = run(schedule, time, findMismatch(queried, values));
+    } else if (time.strictMode !== true) return;
+    const problem = await schedule.running;
+    if (problem === null) return;
+    const advice =
+      'Pass a value of the indexed type. If the field can have several types, pass `mixedTypes: true`.';
+    reportSuspicious(time, 'RINGLET_INDEX_TYPE_MISMATCH', problem, advice);
+    schedule.nextMs = Number.POSITIVE_INFINITY;
+  }
+
+  private scheduleOf(key: string): Schedule {
+    const { schedules } = this;
+    if (!schedules.has(key)) {
+      if (schedules.size === SCHEDULE_COUNT_MAX) schedules.clear();
+      schedules.set(key, { count: 0, nextMs: 0, running: null });
+    }
+    return schedules.get(key)!;
+  }
+}
+
+/** Awaits a check, and schedules the next one. After a mismatch, the next query is checked again. */
+async function run(
+  schedule: Schedule,
+  time: HostTime,
+  check: Promise<string | null>,
+): Promise<string | null> {
+  try {
+    const problem = await check;
+    if (problem === null && ++schedule.count >= IMMEDIATE_COUNT)
+      schedule.nextMs = time.nowMs + backoffMs(BACKOFF, schedule.count - IMMEDIATE_COUNT);
+    return problem;
+  } catch {
+    schedule.nextMs = time.nowMs + backoffMs(BACKOFF, ++schedule.count);
+    return null;
+  } finally {
+    schedule.running = null;
+  }
+}
+
+/** @param values The encoded value of the condition on each leading field. */
+async function findMismatch(
+  { map, publicName, index, entries, hasItem }: QueriedIndex,
+  values: readonly string[],
+): Promise<string | null> {
+  const start = indexPrefix(map, index.id);
+  const end = keyAfterPrefix(start);
+  const sample = await entries(start, end, SAMPLE_COUNT);
+  for (const [at, value] of values.entries()) {
+    const fieldOf = (entry: string): string =>
+      entry.slice(start.length).split(GROUP_SEPARATOR)[at]!;
+    const hasType = (entry: string): boolean => typeOf(fieldOf(entry)) === typeOf(value);
+    if (!isValue(value) || sample.some(hasType)) continue;
+    let others = sample;
+    if (sample.length === SAMPLE_COUNT) {
+      const parent = start + values.slice(0, at).join('');
+      const [from, to] = typeRangeOf(value);
+      if ((await entries(parent + from, parent + to, 1)).length > 0) continue;
+      others = await entries(parent + FIRST_NON_NULL, keyAfterPrefix(parent), 1);
+      if (others.length === 0) continue;
+      if (at > 0) others = others.concat(await entries(start, end, SEARCH_COUNT_MAX));
+      if (others.some(hasType)) continue;
+    }
+    const other = others.find((entry) => isValue(fieldOf(entry)));
+    if (other === undefined || !(await hasItem(other, keyAfter(other)))) continue;
+    return `A query of the index ${show(index.name)} of the map ${show(publicName)} cannot match, because it compares the field ${show(index.fields[at])} with ${describeType(value)}, but the field holds ${describeType(fieldOf(other))}`;
+  }
+  return null;
+}
+
+function isValue(encoded: string): boolean {
+  return encoded >= FIRST_NON_NULL;
+}
+
+function typeOf(encoded: string): string {
+  return typeRangeOf(encoded)[0];
+}

@@ -1,0 +1,146 @@
+/**
+ * Determines whether a callback has modified the value that it received. The encoded bytes cannot
+ * tell, because a codec may drop or add fields, or encrypt each write with a new nonce. The value is
+ * therefore compared with its original structure.
+ *
+ * Invariant: a value whose state is not entirely visible, such as a class instance with private
+ * fields, is unchanged only if its encoding confirms that. A wrong answer would lose a write.
+ */
+import { copyBytes, equalBytes } from '../../core/base/bytes.ts';
+import { type Codec, decodeShared, hasCustomDecode } from '../../core/base/codec.ts';
+import { typeName } from '../../core/errors.ts';
+
+type Verdict = 'equal' | 'different' | 'unknown';
+
+export class ReceivedValue<T> {
+  private readonly codec: Codec<T>;
+  private readonly stored: Uint8Array;
+  private readonly value: T;
+  /** An application's decoder may generate defaults, so decoding again cannot replace a snapshot. */
+  private readonly snapshot: Map<object, Contents> | null;
+
+  /** Call it before the callback runs. */
+  constructor(codec: Codec<T>, stored: Uint8Array, value: T) {
+    this.codec = codec;
+    this.stored = stored;
+    this.value = value;
+    this.snapshot = isObject(value) && hasCustomDecode(codec) ? snapshotOf(value) : null;
+  }
+
+  /** True if `result` is the received value itself, and certainly has not been modified. */
+  isReturnedUnchanged(result: T): boolean {
+    if (!Object.is(result, this.value)) return false;
+    const verdict = this.compare();
+    return verdict === 'unknown' ? this.encodesAsBefore() : verdict === 'equal';
+  }
+
+  /** True if the value has certainly been modified. */
+  isModified(): boolean {
+    return this.compare() === 'different';
+  }
+
+  private compare(): Verdict {
+    const { codec, stored, value, snapshot } = this;
+    if (!isObject(value)) return 'equal';
+    if (snapshot === null) return compare(codec.decode(stored) as object, value, contentsOf);
+    return compare(value, value, (original) => snapshot.get(original)!);
+  }
+
+  private encodesAsBefore(): boolean {
+    const { codec, stored, value } = this;
+    try {
+      // The bytes are copied, because a codec may reuse its buffer.
+      const encoded = copyBytes(codec.encode(value));
+      return (
+        equalBytes(encoded, stored) ||
+        equalBytes(encoded, codec.encode(decodeShared(codec, stored)))
+      );
+    } catch {
+      // The write encodes the value again, and reports the error.
+      return false;
+    }
+  }
+}
+
+/** The state of one object: a list of its type, keys and values, or `null` if it may hide some. */
+type Contents = { readonly parts: readonly unknown[]; readonly bytes: Uint8Array | null } | null;
+
+function isObject(value: unknown): value is object {
+  return (typeof value === 'object' && value !== null) || typeof value === 'function';
+}
+
+function contentsOf(value: object): Contents {
+  if (ArrayBuffer.isView(value)) {
+    const { buffer, byteOffset, byteLength } = value;
+    const bytes =
+      byteLength === 0 ? new Uint8Array() : new Uint8Array(buffer, byteOffset, byteLength);
+    return { parts: [value.constructor.name], bytes };
+  }
+  const parts = builtInPartsOf(value);
+  if (parts === null) return null;
+  for (const key of Reflect.ownKeys(value)) {
+    const property = Object.getOwnPropertyDescriptor(value, key)!;
+    if (property.get !== undefined) return null;
+    parts.push(key, property.value, property.enumerable);
+  }
+  return { parts, bytes: null };
+}
+
+/** Returns the state of a built-in object apart from its properties, or `null` for any other class. */
+function builtInPartsOf(value: object): unknown[] | null {
+  // Prototypes are counted instead of compared, because Jest runs an application in another realm.
+  let depth = 0;
+  for (let at = Object.getPrototypeOf(value); at !== null; at = Object.getPrototypeOf(at)) depth++;
+  if (depth <= 1) return ['Object'];
+  if (depth > 2) return null;
+  if (Array.isArray(value)) return ['Array'];
+  const type = typeName(value);
+  // A class can imitate a built-in one with `Symbol.toStringTag`.
+  if (value.constructor?.name !== type) return null;
+  if (type === 'Date') return [type, (value as Date).getTime()];
+  if (type !== 'Map' && type !== 'Set') return null;
+  const collection = value as Map<unknown, unknown>;
+  return [type, collection.size, ...collection.keys(), ...collection.values()];
+}
+
+/** Records the contents of all objects that a value refers to. */
+function snapshotOf(value: object): Map<object, Contents> {
+  const snapshot = new Map<object, Contents>([[value, null]]);
+  for (const object of snapshot.keys()) {
+    const contents = contentsOf(object);
+    if (contents === null) continue;
+    const { parts, bytes } = contents;
+    snapshot.set(object, { parts, bytes: bytes && copyBytes(bytes) });
+    for (const part of parts) if (isObject(part) && !snapshot.has(part)) snapshot.set(part, null);
+  }
+  return snapshot;
+}
+
+/** Compares two object graphs breadth first, including their cycles and shared references. */
+function compare(
+  original: object,
+  current: object,
+  originalContentsOf: (original: object) => Contents,
+): Verdict {
+  const pairs = new Map<object, object>([[original, current]]);
+  let isKnown = true;
+  for (const [one, other] of pairs) {
+    const before = originalContentsOf(one);
+    const after = contentsOf(other);
+    if (before === null || after === null) {
+      isKnown = false;
+      continue;
+    }
+    if (before.parts.length !== after.parts.length) return 'different';
+    for (let at = 0; at < before.parts.length; at++) {
+      const was = before.parts[at];
+      const is = after.parts[at];
+      if (!isObject(was) || !isObject(is)) {
+        if (!Object.is(was, is)) return 'different';
+      } else if (!pairs.has(was)) pairs.set(was, is);
+      else if (pairs.get(was) !== is) return 'different';
+    }
+    if (before.bytes !== null && !equalBytes(before.bytes, after.bytes!)) return 'different';
+  }
+  return isKnown && new Set(pairs.values()).size === pairs.size ? 'equal' : 'unknown';
+}

@@ -1,0 +1,150 @@
+/** Tests that each suspicious call warns, or fails without any change in strict mode. */
+import test from 'ava';
+import { Counters, type IndexQuery, json, SimulatedCluster } from '../../../lib/simulator.ts';
+import { listOf } from '../../helpers/runner/list-of.ts';
+import { nextWarning } from '../../helpers/runner/next-warning.ts';
+
+const suspicious = { code: 'RINGLET_SUSPICIOUS_CALL' };
+
+async function open(strictMode: boolean) {
+  const codes: string[] = [];
+  const cluster = Object.assign(SimulatedCluster.open({ nodes: 3, partitions: 8, strictMode }), {
+    warn: (code: string) => void codes.push(code),
+  });
+  const map = cluster.map<{ n: number }>('m', { indexes: { n: 'n' } });
+  const bucket = cluster.bucket('b', { codec: json<number>() });
+  await cluster.settle(map.set('k', { n: 1 }, { ttlMs: 1e9 }));
+  await cluster.settle(bucket.set('k', 1, { ttlMs: 1e9 }));
+  const values = async () => [
+    await listOf(map.items()),
+    await listOf(bucket.values()),
+    await cluster.maps(),
+  ];
+  return { cluster, codes, map, bucket, state: () => cluster.settle(values()) };
+}
+
+type Call = (opened: Awaited<ReturnType<typeof open>>) => Promise<unknown>;
+
+const nested =
+  (write: Call): Call =>
+  (opened) =>
+    opened.map.update('outer', () => {
+      void write(opened);
+      return { n: 2 };
+    });
+
+class Tenant {
+  get group(): string {
+    return 'ann';
+  }
+}
+
+const calls: Record<string, Record<string, Call>> = {
+  RINGLET_OPTION_UNDEFINED: {
+    'an inherited group': ({ map }) => map.page(new Tenant()),
+    'an undefined ifContext': ({ bucket }) => bucket.put('k', 2, { ifContext: undefined }),
+    'a delete with an undefined context': ({ bucket }) =>
+      bucket.delete('k', { context: undefined }),
+  },
+  RINGLET_OPTION_SUSPICIOUS: {
+    'a third element': ({ map }) => map.setMany([['a', { n: 1 }], ['b', { n: 1 }, {}] as never]),
+    'a missing return': ({ map }) => map.updateMany((value) => void value.n++),
+    'a pair of bounds with two types': ({ map }) => map.count({ index: 'n', gt: 0, lt: 'z' }),
+    'an extra argument': ({ cluster }) => cluster.network.heal(...(['a'] as unknown as [])),
+  },
+  RINGLET_INDEX_EMPTY_EQUALS: {
+    'an empty equals': ({ map }) => map.count({ index: 'n', equals: [] }),
+  },
+  RINGLET_INDEX_TYPE_MISMATCH: {
+    'a string for a number': ({ map }) => listOf(map.keys({ index: 'n', equals: '1' })),
+  },
+  RINGLET_EXPIRY_DROPPED: {
+    'an update of an expiring item': ({ map }) => map.update('k', () => ({ n: 2 })),
+    'a transaction on an expiring item': ({ cluster, map }) =>
+      cluster.transaction([[map, 'k']], () => [{ n: 2 }]),
+    'an update of an expiring bucket key': ({ bucket }) => bucket.update('k', () => 2),
+  },
+  RINGLET_NESTED_WRITE: {
+    'a nested delete': nested(({ map }) => map.delete('k')),
+    'a nested put': nested(({ bucket }) => bucket.put('other', 1)),
+    'a nested transaction': nested(({ cluster, map }) =>
+      cluster.transaction([[map, 'k']], () => [undefined]),
+    ),
+    'a nested counter': nested(({ cluster }) => new Counters(cluster, 'c').add('k')),
+    'a write inside a bucket update': ({ bucket, map }) =>
+      bucket.update('other', () => {
+        void map.clear();
+        return 1;
+      }),
+  },
+};
+
+for (const [code, cases] of Object.entries(calls)) {
+  for (const [title, call] of Object.entries(cases)) {
+    test(`${title} warns, and fails in strict mode`, async (t) => {
+      const lenient = await open(false);
+      await lenient.cluster.settle(call(lenient));
+      t.deepEqual(lenient.codes, [code]);
+      const strict = await open(true);
+      const before = await strict.state();
+      t.like(await t.throwsAsync(strict.cluster.settle(call(strict))), {
+        ...suspicious,
+        definite: true,
+      });
+      await strict.cluster.run(100);
+      t.deepEqual([await strict.state(), strict.codes], [before, []]);
+    });
+  }
+}
+
+test('a simulated cluster emits process warnings', async (t) => {
+  const cluster = SimulatedCluster.open({ nodes: 1 });
+  const map = cluster.map('simulated codes');
+  const warned = nextWarning(/"simulated codes"/);
+  await cluster.settle(map.set('k', 1, { ttlMs: 1e9 }).then(() => map.update('k', () => 2)));
+  t.like((await warned)[0], { code: 'RINGLET_EXPIRY_DROPPED' });
+});
+
+test('a condition is suspicious only if its field has values, and none of its type', async (t) => {
+  const { cluster } = await open(true);
+  const many = (a: unknown, b: unknown): unknown[][] => Array.from({ length: 20 }, () => [a, b]);
+  const cases: [rows: unknown[][], Omit<IndexQuery, 'index'>, isSuspicious: boolean][] = [
+    [[], { lt: 1 }, false],
+    [many(null, 1), { lt: 1 }, false],
+    [[...many(null, 1), ['a', 1]], { lt: 1 }, true],
+    [many(1, 1), { equals: null }, false],
+    [many(1, 1), { lt: 1 }, false],
+    [many(1, 1), { prefix: '1' }, true],
+    [many(1, 1), { gt: ['1', 1] }, true],
+    [many(false, 1), { equals: true }, false],
+    [[...many(1, 1), ['a', 1]], { equals: 'b' }, false],
+    [many('a', new Date(0)), { equals: 'a', lt: 1 }, true],
+    [many('a', 1), { equals: ['a', '1'] }, true],
+    [many('a', null), { equals: 'a', lt: 1 }, false],
+    [[...many('a', 'text'), ['b', 5]], { equals: 'a', lt: 1 }, false],
+  ];
+  for (const [at, [rows, query, isSuspicious]] of cases.entries()) {
+    const map = cluster.map(`case ${at}`, { indexes: { ab: ['a', 'b'] } });
+    await cluster.settle(map.setMany(rows.map(([a, b], key) => [`${key}`, { a, b }] as const)));
+    const count = () => map.count({ index: 'ab', ...query }).catch(({ code }) => code);
+    const expected = isSuspicious ? suspicious.code : 0;
+    for (let round = 0; round < 5; round++)
+      t.deepEqual(
+        await cluster.settle(Promise.all([count(), count()])),
+        [expected, expected],
+        `case ${at}`,
+      );
+  }
+});
+
+test('a repeated query without results causes no extra requests', async (t) => {
+  const { cluster, map } = await open(true);
+  const spansOf = async (mixedTypes: boolean): Promise<number> => {
+    const traced = cluster.trace(() => map.page({ index: 'n', equals: 2, mixedTypes }));
+    return (await cluster.settle(traced)).spans.length;
+  };
+  const unchecked = await spansOf(true);
+  t.true((await spansOf(false)) > unchecked);
+  for (let round = 0; round < 10; round++) await spansOf(false);
+  t.is(await spansOf(false), unchecked);
+});
