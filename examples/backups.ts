@@ -40,7 +40,7 @@ export async function backUp(
   }
 }
 
-const cluster = await Cluster.open({ dataDir: './data', nodes: 3 });
+const cluster = await Cluster.open({ dataDir: './data', nodes: 3, strictMode: true });
 await cluster.map('teas').set('green', { minutes: 2 });
 const stop = new AbortController();
 const done = backUp(cluster, { folder: './backups', everyMs: 50, keep: 2 }, stop.signal);
@@ -51,6 +51,9 @@ await cluster.close();
 
 const backups = await fs.readdir('./backups');
 console.log(backups.length); // 2
-const restored = await Cluster.open({ dataDir: path.join('./backups', backups[0]!) });
+const restored = await Cluster.open({
+  dataDir: path.join('./backups', backups[0]!),
+  strictMode: true,
+});
 console.log(await restored.map('teas').get('green')); // { minutes: 2 }
 await restored.close();

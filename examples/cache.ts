@@ -36,7 +36,12 @@ export function cached<T>(
   };
 }
 
-const cluster = await Cluster.open({ dataDir: './cache', nodes: 3, durability: 'normal' });
+const cluster = await Cluster.open({
+  dataDir: './cache',
+  nodes: 3,
+  durability: 'normal',
+  strictMode: true,
+});
 let count = 0;
 const weather = cached(cluster.map<string>('weather', { ttlMs: 600_000 }), async (city) => {
   count++;

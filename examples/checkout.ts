@@ -33,7 +33,7 @@ export async function checkOut(store: MapStore, customer: string): Promise<void>
   );
 }
 
-const cluster = await Cluster.open({ nodes: 3 });
+const cluster = await Cluster.open({ nodes: 3, strictMode: true });
 const stock = cluster.map<number>('stock');
 const carts = cluster.map<Cart>('carts');
 await stock.setMany([
