@@ -6,6 +6,7 @@
  */
 
 import { invalidOption, show } from '../../core/base/check.ts';
+import { isDate } from '../../core/base/dates.ts';
 import { RingletError, typeName } from '../../core/errors.ts';
 import type { Resolver } from './options.ts';
 
@@ -162,7 +163,7 @@ function compareScalars(a: unknown, b: unknown): number {
 
 function rankOf(value: unknown): number {
   if (typeof value === 'string') return 4;
-  if (typeName(value) === 'Date') return Number.isNaN(Number(value)) ? 0 : 3;
+  if (isDate(value)) return Number.isNaN(Number(value)) ? 0 : 3;
   if (typeof value === 'bigint' || (typeof value === 'number' && !Number.isNaN(value))) return 2;
   return typeof value === 'boolean' ? 1 : 0;
 }

@@ -53,19 +53,6 @@ export function textOf(bytes: Uint8Array): string | null {
   }
 }
 
-/**
- * Parses the value that a user typed to query an index. Input that is not valid JSON is treated as
- * a string.
- */
-export function parseIndexValue(text: string): string | number | boolean | null {
-  if (findExceededLimit(text) !== null) return text;
-  try {
-    return JSON.parse(text) as string | number | boolean | null;
-  } catch {
-    return text;
-  }
-}
-
 /** True if the text can be parsed within the limits, and formatting it again gives the same text. */
 export function isPlainJson(text: string, limits?: JsonLimits): boolean {
   if (findExceededLimit(text, limits) !== null) return false;

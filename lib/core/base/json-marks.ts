@@ -8,8 +8,8 @@
  * `JSON.stringify` never escapes letters.
  */
 
-import { typeName } from '../errors.ts';
 import { binaryStringOf, bytesOfBinaryString, isBytes } from './bytes.ts';
+import { isDate, RealDate, readDate, timeOf } from './dates.ts';
 import { endOfString } from './json-loss.ts';
 
 type Members = Record<string, unknown>;
@@ -26,6 +26,7 @@ const { rawJSON } = JSON as { rawJSON?: (text: string) => unknown };
  */
 export const MARK = '\\u00';
 const MARKED_DATE = /^"[-+\d]+-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}\\u005a"$/;
+const ISO_LENGTH = '1970-01-01T00:00:00.000Z'.length;
 const DATE_END = '\\u005a"';
 const BUFFER_START = '"\\u0064ata:;base64,';
 
@@ -39,10 +40,13 @@ export function markedTypeOf(source: string): MarkedType | null {
 
 /** Returns a value that `JSON.stringify` writes as the tagged form of an ISO date or a data URL. */
 export function markedString(text: string, type: MarkedType): unknown {
+  return rawJSON!(markedSource(text, type));
+}
+
+/** Returns the tagged JSON of an ISO date or a data URL. */
+export function markedSource(text: string, type: MarkedType): string {
   const source = JSON.stringify(text);
-  return rawJSON!(
-    type === 'Date' ? `${source.slice(0, -2)}\\u005a"` : `"\\u0064${source.slice(2)}`,
-  );
+  return type === 'Date' ? `${source.slice(0, -2)}\\u005a"` : `"\\u0064${source.slice(2)}`;
 }
 
 interface BufferClass {
@@ -52,13 +56,6 @@ interface BufferClass {
 
 /** The `Buffer` class of Node.js, or `undefined` in browsers. */
 const nodeBuffer = (globalThis as { Buffer?: BufferClass }).Buffer;
-
-/** The original `Date` class, captured because fake timers in tests may replace the global one. */
-export const RealDate: DateConstructor = globalThis.Date;
-
-export function isDate(value: unknown): value is Date {
-  return typeof value === 'object' && typeName(value) === 'Date';
-}
 
 /**
  * Returns true for a Node.js Buffer, even under a test runner that has its own `Uint8Array` class.
@@ -83,15 +80,33 @@ function withMarks(value: unknown, key: string | number): unknown {
   if (isBuffer(value)) return rawJSON!(`${BUFFER_START}${btoa(binaryStringOf(value))}"`);
   const result: unknown = toJSON.call(value, String(key));
   if (typeof result === 'string') {
-    if (!result.endsWith('Z') || !isDate(value)) return result;
-    const source = `"${result.slice(0, -1)}${DATE_END}`;
-    return MARKED_DATE.test(source) ? rawJSON!(source) : result;
+    const source = isDate(value) ? markedDateOf(value, result) : null;
+    return source === null ? result : rawJSON!(source);
   }
   // `JSON.stringify` would write such a result as a plain object, without its contents.
   if ((isDate(result) || isBuffer(result)) && !isDate(value) && !Array.isArray(value))
     return withMarks(result, key);
   // The wrapper keeps `JSON.stringify` from calling a `toJSON` method of the result.
   return { toJSON: () => withMarkedMembers(result) };
+}
+
+/**
+ * Returns the marked JSON of a date, in UTC whatever format its class uses. Returns `null` if a custom
+ * `toJSON` method has converted it to something other than a timestamp, such as a calendar day.
+ *
+ * @param result The result of the date's `toJSON` method.
+ */
+export function markedDateOf(date: Date, result: unknown): string | null {
+  if (typeof result !== 'string') return null;
+  const isPlain =
+    date.toJSON === RealDate.prototype.toJSON &&
+    date.toISOString === RealDate.prototype.toISOString;
+  if (isPlain && result.length === ISO_LENGTH && result.endsWith('Z'))
+    return `"${result.slice(0, -1)}${DATE_END}`;
+  const timestamp =
+    result === date.toISOString() ? new RealDate(timeOf(date)).toISOString() : result;
+  const source = `"${readDate(timestamp)?.slice(0, -1)}${DATE_END}`;
+  return MARKED_DATE.test(source) ? source : null;
 }
 
 /** Returns true for the types that can have members or a `toJSON` method. */

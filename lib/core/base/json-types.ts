@@ -6,8 +6,9 @@
 
 import { typeName } from '../errors.ts';
 import { shorten, show } from './check.ts';
+import { readDate } from './dates.ts';
 import { findExceededLimit } from './json-limits.ts';
-import { MARK, type MarkedType, markedString, markedTypeOf, RealDate } from './json-marks.ts';
+import { MARK, type MarkedType, markedString, markedTypeOf } from './json-marks.ts';
 
 /** The type of a value, or the types of its members by property name or array index. */
 export type JsonTypes = MarkedType | { readonly [name: string]: JsonTypes };
@@ -37,11 +38,6 @@ export function splitTypes(text: string): { json: string; types: JsonTypes } | n
   } catch {
     return null;
   }
-}
-
-/** Returns a stored text for display, with its dates and Buffers as plain JSON strings. */
-export function withoutTypeTags(text: string): string {
-  return splitTypes(text)?.json ?? text;
 }
 
 function reviveType(_name: string, value: unknown, { source = '' }: { source?: string }): unknown {
@@ -89,24 +85,12 @@ export function applyTypes(value: unknown, types: unknown, path: string = ''): u
   return members;
 }
 
-const examples = { Date: '2026-01-31T12:00:00.000Z', Buffer: 'data:;base64,AQID' } as const;
+export const examples = { Date: '2026-01-31T12:00:00.000Z', Buffer: 'data:;base64,AQID' } as const;
 
 const BUFFER_PREFIX = 'data:;base64,';
 
-/** A timestamp with a UTC offset and at most millisecond precision. */
-const TIMESTAMP =
-  /^([-+]?\d{4,6}-\d\d-\d\d)[T ](\d\d:\d\d:\d\d(?:\.\d{1,3}0*)?(?:Z|[-+]\d\d:?\d\d))$/;
-
-/** Converts a timestamp to the form of `toISOString`, or returns `null` if it is invalid. */
-function readDate(text: string): string | null {
-  const [, day, time] = TIMESTAMP.exec(text) ?? [];
-  // The `Date` constructor would move a day such as February 30 into the next month.
-  const midnight = `${day}T00:00:00.000Z`;
-  if (new RealDate(midnight).toJSON() !== midnight) return null;
-  return new RealDate(`${day}T${time}`).toJSON();
-}
-
-function readDataUrl(text: string): string | null {
+/** Returns the text if it is the data URL of a Buffer, and otherwise `null`. */
+export function readDataUrl(text: string): string | null {
   try {
     atob(text.slice(BUFFER_PREFIX.length));
     return text.startsWith(BUFFER_PREFIX) ? text : null;

@@ -10,15 +10,10 @@ import { RingletError, typeName } from '../errors.ts';
 import { bytesOfText } from './bytes.ts';
 import { checkInteger, shorten } from './check.ts';
 import { builtInEncode, type Codec, readOnlyDecode, valueTooLarge } from './codec.ts';
+import { isDate, RealDate, timeOf } from './dates.ts';
 import { JSON_DEPTH_MAX } from './json-limits.ts';
-import {
-  hasOwnKey,
-  isBuffer,
-  isDate,
-  parseMarked,
-  RealDate,
-  stringifyMarked,
-} from './json-marks.ts';
+import { hasOwnKey, isBuffer, markedDateOf, parseMarked, stringifyMarked } from './json-marks.ts';
+import { type CallPolicy, reportSuspicious } from './suspicious-call.ts';
 
 /** The default nesting depth that {@link json} accepts. */
 const DEPTH_DEFAULT = 64;
@@ -37,7 +32,8 @@ const decodeJson = readOnlyDecode((encoded: Uint8Array): unknown => {
  *
  * `Date` and `Buffer` values are restored with their original types. An object with a `toJSON`
  * method is stored as that method's result. Any other class instance is stored as its properties
- * and read back as a plain object.
+ * and read back as a plain object. A subclass of `Date` is read back as a plain `Date`, unless its
+ * own `toJSON` method returns something other than a timestamp with a UTC offset.
  *
  * The codec rejects values that JSON would drop or change, and reports their path: functions,
  * symbols, bigints, NaN, Maps, Sets and circular references. The `structured()` codec from
@@ -56,9 +52,11 @@ export function json<T>(options: { readonly depthMax?: number } = {}): Codec<T> 
   checkInteger('depthMax', depthMax, 1, JSON_DEPTH_MAX);
   return Object.freeze({
     name: 'json',
-    encode: builtInEncode((value: T, bytesMax?: number): Uint8Array => {
+    encode: builtInEncode((value: T, bytesMax?: number, policy?: CallPolicy): Uint8Array => {
       const check = new JsonCheck(depthMax, bytesMax ?? Number.POSITIVE_INFINITY);
       check.value(value);
+      if (check.convertedDate !== null && policy !== undefined)
+        reportConvertedDate(policy, check.convertedDate);
       const text = check.hasMarks ? stringifyMarked(value) : JSON.stringify(value);
       // Only Ringlet passes `bytesMax`, and it accepts bytes in a pooled buffer. An application
       // that calls `encode` directly may transfer the buffer to another thread, so it gets an
@@ -69,7 +67,19 @@ export function json<T>(options: { readonly depthMax?: number } = {}): Codec<T> 
   });
 }
 
+function reportConvertedDate(policy: CallPolicy, date: Date): void {
+  reportSuspicious(
+    policy,
+    'RINGLET_DATE_CONVERTED',
+    `A date of the class ${classOf(date)} is not read back as a Date, because its \`toJSON\` method does not return a timestamp with a UTC offset`,
+    'Store `new Date(date)` to keep the type, or `date.toJSON()` to convert it.',
+  );
+}
+
 // ---------------------------------------------------- Validating values before they are encoded
+
+/** The method is captured, because applications may replace it. */
+const standardToJson = RealDate.prototype.toJSON;
 
 const DATE_BYTES_MIN = '"1970-01-01T00:00:00.000Z"'.length;
 const BUFFER_BYTES_MIN = '"data:;base64,"'.length;
@@ -83,6 +93,8 @@ class JsonCheck {
    * decoding restores their types.
    */
   hasMarks = false;
+  /** A date that its own `toJSON` method converts to another type. */
+  convertedDate: Date | null = null;
   private readonly depthMax: number;
   private readonly bytesMax: number;
   /** The total base64 size in bytes of the Buffers found so far. */
@@ -144,9 +156,7 @@ class JsonCheck {
       this.count(value.length + 1);
       for (let index = 0; index < value.length; index++) this.member(index, value[index]);
     } else if ('toJSON' in value && typeof value.toJSON === 'function') {
-      if (isDate(value) && Number.isNaN(value.getTime())) {
-        throw this.unsupported('an invalid Date', 'Use a valid Date or null.');
-      }
+      if (isDate(value)) this.date(value);
       if (isBuffer(value)) this.buffer(value);
       else if (value.toJSON === RealDate.prototype.toJSON) this.count(DATE_BYTES_MIN);
       if (isDate(value) || isBuffer(value)) this.hasMarks = true;
@@ -167,6 +177,13 @@ class JsonCheck {
         this.member(name, item);
       }
     }
+  }
+
+  private date(date: Date): void {
+    if (Number.isNaN(timeOf(date)))
+      throw this.unsupported('an invalid Date', 'Use a valid Date or null.');
+    if (date.toJSON === standardToJson) return;
+    if (markedDateOf(date, date.toJSON(this.name)) === null) this.convertedDate = date;
   }
 
   /** Enforces the size limit on Buffers before any memory is spent on encoding them. */

@@ -6,8 +6,9 @@
  * encoding, because V8's would include their entire underlying buffer.
  */
 
+import { types } from 'node:util';
 import { Deserializer, Serializer } from 'node:v8';
-import { copyBytes } from '../../core/base/bytes.ts';
+import { copyBytes, isBytes } from '../../core/base/bytes.ts';
 import {
   builtInEncode,
   type Codec,
@@ -55,7 +56,7 @@ class ValueSerializer extends Serializer {
   }
 
   _writeHostObject(view: ArrayBufferView): void {
-    const name = Buffer.isBuffer(view) ? 'Buffer' : typeName(view);
+    const name = Buffer.isBuffer(view) ? 'Buffer' : isBytes(view) ? 'Uint8Array' : typeName(view);
     const index = (viewNames as readonly string[]).indexOf(name);
     if (!ArrayBuffer.isView(view) || index === -1) throw new TypeError(`${name} cannot be stored`);
     this.writeUint32(index);
@@ -148,7 +149,7 @@ function checkContent(value: unknown, bytesMax: number): void {
     else if (type === 'Set' || Array.isArray(part)) for (const item of part as unknown[]) add(item);
     else if (type === 'String') add(part.valueOf());
     else if (type === 'Error') add(Object.getOwnPropertyDescriptor(part, 'message')?.value);
-    else if (!clonedTypes.has(type)) {
+    else if (!clonedTypes.has(type) && !types.isDate(part)) {
       rejectExpiryWrapper(part);
       if (hidesContent(part)) {
         const problem = `The \`structured\` codec cannot encode an instance of ${classOf(part)}, whose contents would be lost`;
@@ -169,6 +170,6 @@ const INTEGER_DIGITS_MAX = 10;
 
 /** Built-in types with internal state that V8 either serializes or rejects with an error. */
 const clonedTypes: ReadonlySet<string> = new Set([
-  ...['Date', 'RegExp', 'Error', 'Number', 'String', 'Boolean', 'BigInt', 'ArrayBuffer'],
+  ...['RegExp', 'Error', 'Number', 'String', 'Boolean', 'BigInt', 'ArrayBuffer'],
   ...['SharedArrayBuffer', 'Promise', 'WeakMap', 'WeakSet', 'WeakRef'],
 ]);

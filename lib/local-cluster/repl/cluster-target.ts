@@ -1,19 +1,12 @@
 /** Adapts a running cluster to the interface that the REPL commands use. */
 import { hostOf, inspectKey, isHandingOver, type KeyReport } from '../../../workers/internal.ts';
-import type { Codec } from '../../core/base/codec.ts';
-import { bytes, string } from '../../core/base/codecs.ts';
-import { withoutTypeTags } from '../../core/base/json-types.ts';
+import { bytes } from '../../core/base/codecs.ts';
 import { clusterQuorums, listingQuorum } from '../../core/config/replication.ts';
 import type { Cluster } from '../../index.ts';
+import { bucketEntries } from './bucket-entries.ts';
 import type { ClientSettings, CollectionRef, ReplTarget } from './command.ts';
 import { itemOfName, mapEntries } from './map-entries.ts';
 import { shownBytes, shownValue } from './map-values.ts';
-
-/** The codec for the values of buckets, which an application may have written as JSON. */
-const shownText: Codec<string> = {
-  ...string,
-  decode: (encoded) => withoutTypeTags(string.decode(encoded)),
-};
 
 /**
  * Returns the REPL's view of a cluster.
@@ -30,11 +23,7 @@ export function replTargetOf(
   const listing = () => ({ r: listingQuorum(cluster), location: null });
   const open = ({ kind, name }: CollectionRef, settings: ClientSettings) =>
     kind === 'bucket'
-      ? cluster.bucket(name, {
-          codec: shownText,
-          location: settings.location,
-          replication: settings.quorums,
-        })
+      ? bucketEntries(cluster, name, settings)
       : mapEntries(cluster.map(name, { codec: bytes, location: settings.location }));
   return {
     collection,

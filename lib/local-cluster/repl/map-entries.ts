@@ -1,13 +1,16 @@
 /** Adapts a map to the bucket-like interface through which the REPL reads and writes. */
 
-import { formatItemKey, parseIndexValue, parseItemKey } from '../../core/base/json-form.ts';
+import { environmentOf } from '../../api/map/internal.ts';
+import { indexConditionsOf } from '../../core/base/index-input.ts';
+import { isJson } from '../../core/base/json-editing.ts';
+import { formatItemKey, parseItemKey } from '../../core/base/json-form.ts';
 import { checkJsonLimits } from '../../core/base/json-limits.ts';
 import type { ItemKey } from '../../core/base/key.ts';
 import { isRingletError, quote } from '../../core/errors.ts';
 import type { ClusterMap } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import type { Entries } from './command.ts';
-import { bytesOfTyped, isJson, isJsonValue, shownValue } from './map-values.ts';
+import { isJsonValue, keepTypes, shownValue, storedTextOf } from './map-values.ts';
 
 /** The number of items that are sampled to detect whether the map stores JSON or plain text. */
 const SAMPLE_COUNT = 8;
@@ -33,7 +36,13 @@ export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
       sample = null;
       timeoutMs = RESAMPLE_TIMEOUT_MS;
     }
-    const context = await map.set(key, bytesOfTyped(text, isPlain ?? false), options);
+    const read = async () => [await map.get(key)];
+    const stored = await keepTypes(
+      storedTextOf(text, isPlain ?? false),
+      read,
+      environmentOf(map).time,
+    );
+    const context = await map.set(key, Buffer.from(stored), options);
     if (isPlain === null && !isJson(text)) {
       process.emitWarning(
         `The map ${quote(map.name)} could not be scanned to detect its codec, so the value of ${nameOfItem(key)} was stored as a JSON string, with quotes. If the map uses another codec, set the value again after the outage.`,
@@ -43,7 +52,7 @@ export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
     return { context };
   };
   return {
-    normalize: (text) => shownValue(bytesOfTyped(text, false)),
+    normalize: (text) => shownValue(Buffer.from(storedTextOf(text, false))),
     prepareWrites: detectPlainText,
     async get(name) {
       const { value, version } = await map.entry(itemOfName(name));
@@ -73,8 +82,8 @@ export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
       for await (const key of map.keys(options)) yield nameOfItem(key);
     },
     async *find(index, value, limit) {
-      const wanted = value === undefined ? {} : { equals: parseIndexValue(value) };
-      for await (const key of map.keys({ index, ...wanted, limit })) yield nameOfItem(key);
+      for (const wanted of value === undefined ? [{}] : indexConditionsOf(value))
+        for await (const key of map.keys({ index, ...wanted, limit })) yield nameOfItem(key);
     },
     async drop() {
       const indexes = (await map.indexNames()).length;

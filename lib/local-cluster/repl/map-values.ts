@@ -4,23 +4,56 @@
  *
  * Invariant: an application that opens the map with the default codec can read every typed value,
  * because text that is not JSON is stored as a JSON string. A displayed text value can be typed
- * again and gives the same value, except that dates and Buffers become strings.
+ * again and gives the same value. Dates and Buffers keep their types if the key is the same.
  */
 
+import {
+  isJson,
+  mayHaveTypes,
+  withoutTypeTags,
+  withTypesOf,
+} from '../../core/base/json-editing.ts';
 import { textOf } from '../../core/base/json-form.ts';
-import { checkJsonLimits, findExceededLimit } from '../../core/base/json-limits.ts';
-import { withoutTypeTags } from '../../core/base/json-types.ts';
-
-const encoder = new TextEncoder();
+import { checkJsonLimits } from '../../core/base/json-limits.ts';
+import { type CallPolicy, reportSuspicious } from '../../core/base/suspicious-call.ts';
+import { isRingletError } from '../../core/errors.ts';
 
 /**
- * Encodes a typed value as the bytes to store.
+ * Converts a typed value to the text to store.
  * @param isPlain True if the map's application uses a codec other than JSON, so the text is stored
  * verbatim.
  */
-export function bytesOfTyped(text: string, isPlain: boolean): Uint8Array {
+export function storedTextOf(text: string, isPlain: boolean): string {
   if (!isPlain && /^\s*[[{]/.test(text)) checkJsonLimits('The value', text);
-  return encoder.encode(isPlain || isJson(text) ? text : JSON.stringify(text));
+  return isPlain || isJson(text) ? text : JSON.stringify(text);
+}
+
+/**
+ * Restores the dates and Buffers of an edited value.
+ * @param read Returns the key's current values. It is called only if the text may have such types.
+ */
+export async function keepTypes(
+  text: string,
+  read: () => Promise<readonly (Uint8Array | undefined)[]>,
+  policy: CallPolicy,
+): Promise<string> {
+  if (!mayHaveTypes(text)) return text;
+  const report = (problem: string, advice: string): void =>
+    reportSuspicious(policy, 'RINGLET_DATE_CONVERTED', problem, advice);
+  // A write can succeed where a read fails, for example if the record is corrupt.
+  const values = await read().catch((error: unknown) => {
+    if (!isRingletError(error) || error.code.startsWith('RINGLET_KEY_')) throw error;
+    report(
+      `The key's current value could not be read (${error.code}), so any dates and Buffers in it become strings`,
+      'Set the value when the key is readable, or mark each date by writing its Z as \\u005a.',
+    );
+    return [];
+  });
+  return withTypesOf(
+    values.map((value) => (value && textOf(value)) ?? ''),
+    text,
+    report,
+  );
 }
 
 /** Formats bytes as text, or in hexadecimal if they are binary. */
@@ -42,14 +75,4 @@ export function shownValue(bytes: Uint8Array): string {
 export function isJsonValue(bytes: Uint8Array): boolean {
   const text = textOf(bytes);
   return text !== null && isJson(text);
-}
-
-export function isJson(text: string): boolean {
-  if (findExceededLimit(text) !== null) return false;
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
 }

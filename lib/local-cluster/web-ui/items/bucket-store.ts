@@ -79,8 +79,8 @@ export function openBucketStore(
     },
     async save(json, { version, value: text, ttlMs }) {
       const key = bucketKey(json);
-      const value = bytesOfValue(text);
       if (version === null) {
+        const value = bytesOfValue(text);
         const own = await openOwn();
         const { siblings, context } = await own.get(key);
         if (siblings.length > 0) throw stale('exists');
@@ -89,6 +89,10 @@ export function openBucketStore(
       }
       const found = await findOne(key);
       if (found === null) throw stale('deleted');
+      const value = bytesOfValue(
+        text,
+        found.siblings.map((sibling) => sibling.value),
+      );
       const options = { ifContext: version, ttlMs: ttlMs ?? ttlOf(expiryOf(found), wallMs()) };
       await unlessChanged(openAs(found).put(key, value, options));
     },

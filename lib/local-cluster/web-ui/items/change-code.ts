@@ -4,6 +4,7 @@
  *
  * Invariant: the code makes the same write as the web UI, except that long values are truncated.
  */
+import { withoutTypeTags, withTypesOf } from '../../../core/base/json-editing.ts';
 import { findExceededLimit } from '../../../core/base/json-limits.ts';
 import { quoted } from '../code-text.ts';
 import type { ItemKeyJson, StoreName, ValueText } from './item-view.ts';
@@ -57,6 +58,8 @@ await map.set(${keyCode(key)}, ${literal}, { ifVersion: version${ttl} });`;
 }
 
 function codecFor({ format, text }: ValueText): readonly [codec: string, literal: string] {
+  // An object literal would lose the tags of dates and Buffers.
+  if (format === 'json' && withoutTypeTags(text) !== text) return ['string', quoted(compact(text))];
   if (format === 'json') return ['json()', compact(text)];
   if (format === 'text') return ['string', quoted(shortened(text))];
   return ['bytes', bytesCode(shortened(text))];
@@ -144,7 +147,7 @@ function bytesCode(base64: string): string {
  */
 function compact(text: string): string {
   const value = parsed(text);
-  return shortened(value === undefined ? text : JSON.stringify(value));
+  return shortened(value === undefined ? text : withTypesOf([text], JSON.stringify(value)));
 }
 
 function parsed(text: string): unknown {

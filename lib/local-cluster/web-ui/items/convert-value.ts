@@ -1,5 +1,6 @@
 /** Converts the text of a value when the user selects another format in the item editor. */
 
+import { withTypesOf } from '../../../core/base/json-editing.ts';
 import { textOf } from '../../../core/base/json-form.ts';
 import { findExceededLimit } from '../../../core/base/json-limits.ts';
 import { parsePlainJson } from '../../../core/base/json-marks.ts';
@@ -34,5 +35,5 @@ function convert(value: ValueText, format: ValueFormat): string | null {
   const text = textOf(bytes);
   if (format === 'text' || text === null || findExceededLimit(text, INDENTED_LIMITS) !== null)
     return text;
-  return JSON.stringify(parsePlainJson(text), null, 2);
+  return withTypesOf([text], JSON.stringify(parsePlainJson(text), null, 2));
 }

@@ -1,9 +1,9 @@
 /** The Keys panel's adapter for a map, with both plain and grouped keys. */
 import { isBytes } from '../../../core/base/bytes.ts';
-import { parseIndexValue } from '../../../core/base/json-form.ts';
+import { indexConditionsOf } from '../../../core/base/index-input.ts';
 import type { GroupedKey, ItemKey } from '../../../core/base/key.ts';
 import type { ClusterMap, ListedItem } from '../../../simulator.ts';
-import type { WantedByIndex } from './item-view.ts';
+import type { ItemSummary, WantedByIndex } from './item-view.ts';
 import { PAGE_COUNT, type ReadMode, type Store, stale, takePage, unlessChanged } from './store.ts';
 import { bytesOfValue, keyOfJson, readOnlyReasonOf, summarize, valueTextOf } from './value-text.ts';
 
@@ -27,11 +27,21 @@ export function openMapStore(map: ClusterMap<Uint8Array>, copy?: ReadMode): Stor
   const summaryOf = ({ key, value, expiresMs }: ListedItem<Uint8Array>) =>
     summarize(key, value, expiresMs);
 
-  /** Lists the items that have a given value in an index. `after` is the previous page's cursor. */
+  /**
+   * Lists the items that have a given value in an index.
+   * @param after The position of a condition, followed by a colon and the cursor of its query.
+   */
   async function listByIndex({ name, value }: WantedByIndex, after: unknown) {
-    const query = { index: name, equals: parseIndexValue(value), limit: PAGE_COUNT, copy };
-    const { items, cursor } = await map.page({ ...query, cursor: after as string | null });
-    return { items: items.map(summaryOf), next: cursor, keyNames: KEY_NAMES };
+    const [, first = 0, from = after] = /^(\d+):(.*)$/.exec(String(after)) ?? [];
+    const items: ItemSummary[] = [];
+    for (const [at, condition] of indexConditionsOf(value).entries()) {
+      if (at < Number(first)) continue;
+      const cursor = at === Number(first) ? (from as string | null) : null;
+      const page = await map.page({ index: name, ...condition, limit: PAGE_COUNT, copy, cursor });
+      items.push(...page.items.map(summaryOf));
+      if (page.cursor !== null) return { items, next: `${at}:${page.cursor}`, keyNames: KEY_NAMES };
+    }
+    return { items, next: null, keyNames: KEY_NAMES };
   }
 
   return {
@@ -60,13 +70,13 @@ export function openMapStore(map: ClusterMap<Uint8Array>, copy?: ReadMode): Stor
     },
     async save(json, { version, value: text, ttlMs }) {
       const key = keyOfJson(json);
-      const value = bytesOfValue(text);
       if (version === null) {
-        if (!(await map.add(key, value, { ttlMs }))) throw stale('exists');
+        if (!(await map.add(key, bytesOfValue(text), { ttlMs }))) throw stale('exists');
         return;
       }
       const { value: old, expiresMs } = await map.entry(key);
       if (old === undefined) throw stale('deleted');
+      const value = bytesOfValue(text, [old]);
       const keptMs = ttlMs === undefined ? expiresMs : undefined;
       await unlessChanged(map.set(key, value, { ifVersion: version, ttlMs, expiresMs: keptMs }));
     },

@@ -5,6 +5,7 @@
  */
 
 import { binaryStringOf, isBytes } from '../../../core/base/bytes.ts';
+import { withoutTypeTags, withTypesOf } from '../../../core/base/json-editing.ts';
 import {
   formatItemKey,
   isPlainJson,
@@ -15,7 +16,6 @@ import {
 import { type JsonLimits, jsonLimitError } from '../../../core/base/json-limits.ts';
 import { findJsonLoss } from '../../../core/base/json-loss.ts';
 import { MARK, parsePlainJson } from '../../../core/base/json-marks.ts';
-import { withoutTypeTags } from '../../../core/base/json-types.ts';
 import type { ItemKey, Key } from '../../../core/base/key.ts';
 import { messageOf } from '../../../core/errors.ts';
 import type { ItemKeyJson, ItemSummary, ValueText } from './item-view.ts';
@@ -118,11 +118,21 @@ export function base64Of(bytes: Uint8Array): ValueText {
 /**
  * Converts the editor's text to the bytes to store.
  *
+ * @param replaced The item's current values, whose dates and Buffers keep their types.
  * @throws {RingletError} RINGLET_OPTION_INVALID
  */
-export function bytesOfValue({ format, text }: ValueText): Uint8Array {
+export function bytesOfValue(
+  { format, text }: ValueText,
+  replaced: readonly Uint8Array[] = [],
+): Uint8Array {
   try {
-    return parseBytes({ [format]: format === 'json' ? parseJson(text) : text });
+    if (format !== 'json' && format !== 'text') return parseBytes({ [format]: text });
+    const edited = format === 'json' ? withTypesOf([text], JSON.stringify(parseJson(text))) : text;
+    const originals = replaced.map((value) => textOf(value) ?? '');
+    const reject = (problem: string, advice: string): never => {
+      throw new Error(`${problem}. ${advice}`);
+    };
+    return parseBytes({ text: withTypesOf(originals, edited, reject) });
   } catch (error) {
     throw invalidInput(messageOf(error));
   }
