@@ -6,6 +6,7 @@
 import { quote, RingletError } from '../core/errors.ts';
 import { replTargetOf } from '../local-cluster/repl/cluster-target.ts';
 import type { CollectionRef } from '../local-cluster/repl/command.ts';
+import { DEFAULT_NAME, defaultBucketCheck } from '../local-cluster/repl/default-bucket.ts';
 import { parseCommand } from '../local-cluster/repl/repl.ts';
 import { runLiveCommand, runSession } from '../local-cluster/repl/session.ts';
 import { lineOfArguments } from '../local-cluster/repl/shell-arguments.ts';
@@ -21,6 +22,7 @@ interface CtlArguments {
   readonly map?: string;
   readonly bucket?: string;
   readonly location?: string;
+  readonly strictMode?: boolean;
 }
 
 /** The advice for each command whose setting ends with its session. */
@@ -35,22 +37,27 @@ export async function ctl(
   given: CtlArguments,
   { output, signal }: Terminal,
 ): Promise<ExitStatus> {
-  const { data, map, bucket = 'entries', location } = given;
+  const { data, map, bucket, location } = given;
   const line = args.length === 0 ? null : lineOfArguments(args);
   if (line !== null) checkCommand(line, output);
   // The default does not depend on the stored data, because a listing fails during many faults.
   const collection: CollectionRef =
-    map === undefined ? { kind: 'bucket', name: bucket } : { kind: 'map', name: map };
+    map === undefined
+      ? { kind: 'bucket', name: bucket ?? DEFAULT_NAME }
+      : { kind: 'map', name: map };
   const host = await connectToHost(data);
+  const strictMode = given.strictMode ?? host.open.config.strictMode;
   const hostExit = new AbortController();
   void host.closed.then(() => hostExit.abort(hostExitError(data)));
   const terminal = { output, signal: AbortSignal.any([signal, hostExit.signal]) };
   try {
     return await withCluster(
-      { dataDir: data, shared: true, host: false, create: false, location },
+      { dataDir: data, shared: true, host: false, create: false, location, strictMode },
       terminal,
       (cluster) => {
         const target = replTargetOf(cluster, collection);
+        if ((map ?? bucket) === undefined)
+          target.checkDefault = defaultBucketCheck(cluster, output);
         if (line !== null && isLive(line, output)) return runLiveCommand(target, line, terminal);
         return runSession(target, line === null ? null : scriptOf(line), terminal);
       },

@@ -8,6 +8,7 @@ import { listingQuorum } from '../core/config/replication.ts';
 import { messageOf } from '../core/errors.ts';
 import { replTargetOf } from '../local-cluster/repl/cluster-target.ts';
 import type { CollectionRef } from '../local-cluster/repl/command.ts';
+import { DEFAULT_NAME, defaultBucketCheck } from '../local-cluster/repl/default-bucket.ts';
 import { runSession } from '../local-cluster/repl/session.ts';
 import { openPage } from '../local-cluster/servers/open-page.ts';
 import {
@@ -69,6 +70,13 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
           });
     const collection = initialCollection(given, { maps, buckets }, isInteractive);
     const target = replTargetOf(cluster, collection);
+    if (
+      !isInteractive &&
+      collection.kind === 'bucket' &&
+      given.bucket === undefined &&
+      given.data !== undefined
+    )
+      target.checkDefault = defaultBucketCheck(cluster, output);
     await using server = await openServers(given, cluster, output);
     await using _page = await openPage(given.page, cluster, output, server);
     const files = given.data === undefined ? 'temporary data directory' : 'data directory';
@@ -108,7 +116,7 @@ function initialCollection(
 ): CollectionRef {
   if (map !== undefined) return { kind: 'map', name: map };
   if (bucket !== undefined) return { kind: 'bucket', name: bucket };
-  const name = 'entries';
+  const name = DEFAULT_NAME;
   if (isInteractive) {
     const isBucket = buckets.includes(name) && !maps.includes(name);
     return { kind: isBucket ? 'bucket' : 'map', name };

@@ -11,11 +11,12 @@ import { askUntil } from '../helpers/runner/ask-until.ts';
 import test from '../helpers/runner/serial.ts';
 import { quickFolder } from '../helpers/store/quick-folder.ts';
 
-async function start(t: ExecutionContext) {
+async function start(t: ExecutionContext, strictMode = false) {
   const dataDir = path.join(quickFolder(t), 'data');
   const cluster = await Cluster.open({
     dataDir,
     shared: true,
+    strictMode,
     nodes: 6,
     zones: 3,
     zoneLatencyMs: 1,
@@ -94,8 +95,8 @@ const STEPS: readonly (readonly [commands: string, output: RegExp])[] = [
   ['sleep 1ms\nhelp\nquit', /Fault injection/],
 ];
 
-test('every REPL command works from another process', async (t) => {
-  const { dataDir, cluster, run, ctl } = await start(t);
+test('every REPL command works from another process, in strict mode', async (t) => {
+  const { dataDir, cluster, run, ctl } = await start(t, true);
   await cluster.map('users', { indexes: { city: ['city'] } }).set('ann', { city: 'Ulm' });
   await cluster.bucket('carts', { codec: string }).put('ann', 'tea');
   await new JobQueue(cluster, 'mails').add('hello', { id: 'one' });
@@ -183,5 +184,58 @@ test('the exit status distinguishes failed commands from invalid ones', async (t
     const result = await run(args);
     t.is(result.status, status, args.join(' '));
     t.regex(result.stderr, message);
+  }
+});
+
+test('each command on the default bucket warns if the default map has its key', async (t) => {
+  const { dataDir, cluster, run } = await start(t);
+  await cluster.map('entries').setMany([
+    ['tea', 1],
+    ['gone', 1],
+  ]);
+  await cluster.map('entries').delete('gone');
+  await cluster.repair();
+  const warningsOf = ({ stderr }: { stderr: string }) =>
+    stderr.match(/^Warning: .*--map entries.*--bucket entries/gm)?.length;
+  const suspicious = [
+    'delete tea',
+    'delete tea',
+    'assert missing tea',
+    'assert siblings tea 0',
+    'get tea',
+    'keys t',
+    'set tea 2',
+    'put tea 3',
+    'assert value tea 3',
+  ];
+  const input = [
+    ...suspicious,
+    'get gone',
+    'get [x',
+    'keys x',
+    'use bucket entries',
+    'get tea',
+  ].join('\n');
+  const explicit = await run(['--bucket', 'entries', '--strict-mode'], input);
+  t.like(explicit, { status: 0, stderr: '' });
+  const implicit = await run([], input);
+  t.like(implicit, { status: 0, stdout: explicit.stdout });
+  t.is(warningsOf(implicit), suspicious.length);
+  t.is(warningsOf(await runCommand(['start', '--data', dataDir], { input })), suspicious.length);
+  t.is(warningsOf(await run([], 'kill zone-1\nfreeze zone-2\nreplicas tea\nthaw zone-2')), 1);
+});
+
+test('in strict mode, such a command fails before it changes the bucket', async (t) => {
+  for (const isHostStrict of [true, false]) {
+    const { dataDir, cluster, run } = await start(t, isHostStrict);
+    const bucket = cluster.bucket('entries', { codec: string });
+    await bucket.set('tea', 'green');
+    await cluster.map('entries').set('tea', 1);
+    const input = 'delete tea\ntrace delete tea\nassert fails delete tea';
+    const result = await run(isHostStrict ? [] : ['--strict-mode'], input);
+    t.like(result, { status: 1, stdout: '' });
+    t.is(result.stderr.match(/--map entries/g)?.length, 3);
+    t.is((await runCommand(['start', '--data', dataDir, '--strict-mode'], { input })).status, 1);
+    t.deepEqual((await bucket.get('tea')).siblings, ['green']);
   }
 });

@@ -131,6 +131,31 @@ export async function inspectKey(
   return { partition, preferenceList: owners, holders };
 }
 
+/**
+ * Returns true if a map item has a value on its running replica nodes. Like {@link inspectKey}, it
+ * sends no requests, so it works during faults and repairs nothing.
+ */
+export async function isItemStored(
+  cluster: RunningCluster<unknown>,
+  name: string,
+  key: ItemKey,
+  nowMs: number,
+): Promise<boolean> {
+  const host = hostOf(cluster);
+  const { ring } = host.membership;
+  const { partition, recordKey } = readerOf(cluster, { kind: 'map', name, key }, nowMs).location;
+  const n = Math.min(cluster.config.replication.n, ring.members.length);
+  const running = preferenceList(ring, partition, n).filter((address) => host.isUp(address));
+  const found = await Promise.all(
+    running.map((address) => host.readRecord(address, partition, recordKey)),
+  );
+  const records = found.filter((record) => record instanceof Uint8Array);
+  return (
+    records.length > 0 &&
+    itemAt(findItem(records.reduce(mergeRecords), false), nowMs).value !== null
+  );
+}
+
 function readerOf(
   cluster: RunningCluster<unknown>,
   wanted: InspectedKey,

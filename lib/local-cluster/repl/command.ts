@@ -91,6 +91,8 @@ export interface ReplTarget {
   readonly zoneLatencies?: LatencyTable | undefined;
   /** The map or bucket that is selected when the REPL starts. */
   readonly collection: CollectionRef;
+  /** Checks each command with its first argument, until `use` replaces {@link collection}. */
+  checkDefault?(command: string, word?: string): Promise<void>;
   /** The entries of {@link collection}. */
   readonly entries: Entries;
   /** The location at which the REPL starts, or `null` if it has none. */

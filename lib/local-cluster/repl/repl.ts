@@ -89,7 +89,7 @@ export function createRepl(
       // The scan that detects a map's codec is not part of the write, and would fill its trace.
       if (['set', 'put'].includes(repl.parse(line!).name))
         await selection.entries.prepareWrites?.();
-      const trace = await target.trace(() => repl.execute(line!));
+      const trace = await target.trace(await prepare(line!));
       // If the command sent no request, there is no trace to show, so its own output or error is
       // passed on.
       if (trace.spans.length === 0) return trace.result;
@@ -158,6 +158,13 @@ export function createRepl(
     Session: { help, quit },
   };
   const commands: ReplCommands = Object.assign({}, ...Object.values(sections));
+  /** Parses and checks a line, and returns the function that runs it. A trace covers only that. */
+  const prepare = async (line: string): Promise<() => Promise<CommandOutput>> => {
+    const { name, words } = parseLine(line, commands, selection.collection.kind === 'map');
+    lastName = name;
+    if (selection.collection === target.collection) await target.checkDefault?.(name, words[0]);
+    return async () => commands[name]!.run(...words);
+  };
   const repl: Repl = {
     get prompt() {
       const { kind, name } = selection.collection;
@@ -174,11 +181,7 @@ export function createRepl(
     },
     complete: (line) => completeLine(line, commands, topologyOf(target).names),
     parse: (line) => parseLine(line, commands),
-    async execute(line) {
-      const { name, words } = parseLine(line, commands, selection.collection.kind === 'map');
-      lastName = name;
-      return commands[name]!.run(...words);
-    },
+    execute: async (line) => (await prepare(line))(),
   };
   return repl;
 }
