@@ -17,10 +17,10 @@ interface JsonString {
   readonly end: number;
   readonly text: string;
   readonly type: MarkedType | null;
-  /** The property names and array indexes that lead to the string. */
-  readonly path: string;
+  /** Identifies the property names and array indexes that lead to the string. */
+  readonly path: number;
   /** The path without its array indexes, which stays the same if elements move. */
-  readonly field: string;
+  readonly field: number;
 }
 
 /** Matches the opening quote and the start of a string that resembles a date or a Buffer. */
@@ -39,12 +39,17 @@ export function isJson(text: string): boolean {
 /** Returns a stored text for display, with its dates and Buffers as plain JSON strings. */
 export function withoutTypeTags(json: string): string {
   if (!json.includes(MARK)) return json;
-  return replaceStrings(json, ({ text, type }) => (type === null ? null : JSON.stringify(text)));
+  return replaceStrings(json, stringsOf(json), ({ text, type }) =>
+    type === null ? null : JSON.stringify(text),
+  );
 }
 
 /** Returns false if {@link withTypesOf} would not change a text, whatever it replaces. */
 export function mayHaveTypes(json: string): boolean {
-  return TYPED_START.test(json) && isJson(json);
+  return (
+    TYPED_START.test(json) &&
+    stringsOf(json).some(({ type, text }) => type === null && TYPED_START.test(`"${text}`))
+  );
 }
 
 /**
@@ -58,12 +63,13 @@ export function withTypesOf(
   onInvalid: (problem: string, advice: string) => void = () => {},
 ): string {
   if (!originals.some((original) => original.includes(MARK))) return edited;
+  const ids = new Map<string, number>();
   const types = new Map<string, MarkedType | null | 'mixed'>();
-  for (const found of originals.flatMap(stringsOf)) {
+  for (const found of originals.flatMap((original) => stringsOf(original, ids))) {
     for (const key of matchKeysOf(found))
       types.set(key, types.has(key) && types.get(key) !== found.type ? 'mixed' : found.type);
   }
-  return replaceStrings(edited, (found) => {
+  return replaceStrings(edited, stringsOf(edited, ids), (found) => {
     if (found.type !== null) return null;
     const type = matchKeysOf(found)
       .map((key) => types.get(key))
@@ -99,10 +105,14 @@ function sourceOf(text: string, type: MarkedType): string | null {
 }
 
 /** @param replace Returns the new JSON of a string, or `null` to keep it. */
-function replaceStrings(json: string, replace: (found: JsonString) => string | null): string {
+function replaceStrings(
+  json: string,
+  strings: readonly JsonString[],
+  replace: (found: JsonString) => string | null,
+): string {
   let result = '';
   let copiedLength = 0;
-  for (const found of stringsOf(json)) {
+  for (const found of strings) {
     const source = replace(found);
     if (source === null) continue;
     result += json.slice(copiedLength, found.start) + source;
@@ -111,17 +121,21 @@ function replaceStrings(json: string, replace: (found: JsonString) => string | n
   return result + json.slice(copiedLength);
 }
 
-/** Lists the string values of a text. There are none if it is not JSON. */
-function stringsOf(json: string): JsonString[] {
+/**
+ * Lists the string values of a text. There are none if it is not JSON.
+ * @param ids Numbers the paths, which could otherwise take far more memory than the text.
+ */
+function stringsOf(json: string, ids = new Map<string, number>()): JsonString[] {
   if (!isJson(json)) return [];
   const strings: JsonString[] = [];
   /** The enclosing arrays and objects. The member of an object is `null` until its name is read. */
-  const stack: { path: string; field: string; member: number | string | null }[] = [];
-  const locate = (): { path: string; field: string } => {
+  const stack: { path: number; field: number; member: number | string | null }[] = [];
+  const idOf = (path: string): number => ids.get(path) ?? ids.set(path, ids.size).size - 1;
+  const locate = (): { path: number; field: number } => {
     const { path = '', field = '', member = '' } = stack.at(-1) ?? {};
     return {
-      path: `${path}/${member}`,
-      field: `${field}/${typeof member === 'number' ? '' : member}`,
+      path: idOf(`${path}/${member}`),
+      field: idOf(`${field}/${typeof member === 'number' ? '' : member}`),
     };
   };
   for (let start = 0; start < json.length; start++) {

@@ -26,7 +26,6 @@ const { rawJSON } = JSON as { rawJSON?: (text: string) => unknown };
  */
 export const MARK = '\\u00';
 const MARKED_DATE = /^"[-+\d]+-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}\\u005a"$/;
-const ISO_LENGTH = '1970-01-01T00:00:00.000Z'.length;
 const DATE_END = '\\u005a"';
 const BUFFER_START = '"\\u0064ata:;base64,';
 
@@ -98,15 +97,12 @@ function withMarks(value: unknown, key: string | number): unknown {
  */
 export function markedDateOf(date: Date, result: unknown): string | null {
   if (typeof result !== 'string') return null;
-  const isPlain =
-    date.toJSON === RealDate.prototype.toJSON &&
-    date.toISOString === RealDate.prototype.toISOString;
-  if (isPlain && result.length === ISO_LENGTH && result.endsWith('Z'))
-    return `"${result.slice(0, -1)}${DATE_END}`;
+  const isStandard = date.toISOString === RealDate.prototype.toISOString;
+  const source = `"${result.slice(0, -1)}${DATE_END}`;
+  if (isStandard && result.endsWith('Z') && MARKED_DATE.test(source)) return source;
   const timestamp =
-    result === date.toISOString() ? new RealDate(timeOf(date)).toISOString() : result;
-  const source = `"${readDate(timestamp)?.slice(0, -1)}${DATE_END}`;
-  return MARKED_DATE.test(source) ? source : null;
+    result === date.toISOString() ? new RealDate(timeOf(date)).toISOString() : readDate(result);
+  return timestamp === null ? null : markedSource(timestamp, 'Date');
 }
 
 /** Returns true for the types that can have members or a `toJSON` method. */

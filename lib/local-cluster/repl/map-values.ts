@@ -43,9 +43,9 @@ export async function keepTypes(
   // A write can succeed where a read fails, for example if the record is corrupt.
   const values = await read().catch((error: unknown) => {
     if (!isRingletError(error) || error.code.startsWith('RINGLET_KEY_')) throw error;
-    report(
-      `The key's current value could not be read (${error.code}), so any dates and Buffers in it become strings`,
-      'Set the value when the key is readable, or mark each date by writing its Z as \\u005a.',
+    policy.warn?.(
+      'RINGLET_DATE_CONVERTED',
+      `The key's current value could not be read (${error.code}), so this write stores its dates and Buffers as strings. To store a date, write its Z as \\u005a.`,
     );
     return [];
   });
