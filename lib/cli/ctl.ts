@@ -37,7 +37,7 @@ export async function ctl(
   given: CtlArguments,
   { output, signal }: Terminal,
 ): Promise<ExitStatus> {
-  const { data, map, bucket, location } = given;
+  const { data, map, bucket, location, strictMode } = given;
   const line = args.length === 0 ? null : lineOfArguments(args);
   if (line !== null) checkCommand(line, output);
   // The default does not depend on the stored data, because a listing fails during many faults.
@@ -46,7 +46,6 @@ export async function ctl(
       ? { kind: 'bucket', name: bucket ?? DEFAULT_NAME }
       : { kind: 'map', name: map };
   const host = await connectToHost(data);
-  const strictMode = given.strictMode ?? host.open.config.strictMode;
   const hostExit = new AbortController();
   void host.closed.then(() => hostExit.abort(hostExitError(data)));
   const terminal = { output, signal: AbortSignal.any([signal, hostExit.signal]) };

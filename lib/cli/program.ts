@@ -162,7 +162,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
   const start = addCommand(program, 'start', help.startHelp)
     .addOption(new Option('--map <name>', 'map that commands read and write').conflicts('bucket'))
     .option('--bucket <name>', 'bucket that commands read and write')
-    .option('--strict-mode', 'fail suspicious commands instead of warning, also in `ringlet ctl`')
+    .option('--strict-mode', 'fail suspicious commands instead of warning')
     .option(
       '--port [port]',
       `also serve the DynamoDB API on localhost; 0 picks a free port (default port: ${DYNAMO_PORT})`,
@@ -191,10 +191,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .addOption(new Option('--map <name>', 'map that commands read and write').conflicts('bucket'))
     .option('--bucket <name>', 'bucket that commands read and write (default: entries)')
     .option('--location <zone|node>', 'zone or node from which commands read and write')
-    .option(
-      '--strict-mode',
-      "fail suspicious commands instead of warning (default: the mode of the cluster's process)",
-    )
+    .option('--strict-mode', 'fail suspicious commands instead of warning')
     .option('--json', JSON_DESCRIPTION)
     .action(run(async () => (await import('./ctl.ts')).ctl));
 

@@ -56,7 +56,11 @@ const readOnlyMethods: ReadonlySet<AsyncMethod> = new Set([
 export class SharedHost implements HostHandle {
   private readonly source: HostSource;
 
-  constructor(source: HostSource) {
+  /** True if the process that was the host at open had `strictMode`. */
+  readonly hasStrictMode: boolean;
+
+  constructor(source: HostSource, hasStrictMode = false) {
+    this.hasStrictMode = hasStrictMode;
     this.source = source;
   }
 

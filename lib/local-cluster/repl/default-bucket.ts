@@ -4,7 +4,7 @@
  *
  * Invariant: outside strict mode, the check changes neither a command's result nor any stored data.
  */
-import { isItemStored } from '../../../workers/internal.ts';
+import { hostOf, isItemStored } from '../../../workers/internal.ts';
 import { show } from '../../core/base/check.ts';
 import { type CallPolicy, reportSuspicious } from '../../core/base/suspicious-call.ts';
 import { isRingletError } from '../../core/errors.ts';
@@ -38,8 +38,11 @@ export function defaultBucketCheck(
   cluster: Cluster,
   output: Output,
 ): NonNullable<ReplTarget['checkDefault']> {
+  const host = hostOf(cluster);
   const policy: CallPolicy = {
-    strictMode: cluster.config.strictMode,
+    // A background cluster has no REPL of its own, so its mode applies to the scripts that control it.
+    strictMode:
+      cluster.config.strictMode || ('hasStrictMode' in host && host.hasStrictMode === true),
     // A process warning would appear only once, and not next to the output of its command.
     warn: (_code, message) => output.remark(`Warning: ${message}`),
   };
