@@ -179,7 +179,7 @@ export class Bucket<T> {
     checkBoolean('lastWriterWins', lastWriterWins);
     this.name = name;
     this.environment = environment;
-    this.valueFormat = new ValueFormat('bucket', name, codec, environment.limits.valueBytesMax);
+    this.valueFormat = new ValueFormat('bucket', name, codec, environment);
     this.format = new BucketFormat(name, environment);
     this.resolve = resolve;
     this.requests = new BucketRequests(environment, lastWriterWins);

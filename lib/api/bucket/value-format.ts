@@ -13,27 +13,40 @@ import {
 } from '../../core/base/codec.ts';
 import type { ItemKey } from '../../core/base/key.ts';
 import { copyPadded } from '../../core/base/padded-bytes.ts';
+import type { CallPolicy } from '../../core/base/suspicious-call.ts';
 import { isRingletError, RingletError, typeName, withCaller } from '../../core/errors.ts';
+
+interface ValueEnvironment {
+  readonly limits: { readonly valueBytesMax: number };
+  readonly time: CallPolicy;
+}
 
 export class ValueFormat<T> {
   readonly codec: Codec<T>;
   private readonly kind: 'bucket' | 'map';
   private readonly name: string;
   private readonly valueBytesMax: number;
+  private readonly policy: CallPolicy;
   private readonly boundedEncode: BoundedEncode<unknown> | null;
 
   /**
    * @param kind Identifies the bucket or map in error messages, together with `name`.
    * @throws {RingletError} RINGLET_OPTION_INVALID
    */
-  constructor(kind: 'bucket' | 'map', name: string, codec: Codec<T>, valueBytesMax: number) {
+  constructor(
+    kind: 'bucket' | 'map',
+    name: string,
+    codec: Codec<T>,
+    { limits, time }: ValueEnvironment,
+  ) {
     if (typeof codec?.encode !== 'function' || typeof codec.decode !== 'function') {
       throw invalidOption('codec', codec, 'a codec, such as json()');
     }
     this.codec = codec;
     this.kind = kind;
     this.name = name;
-    this.valueBytesMax = valueBytesMax;
+    this.valueBytesMax = limits.valueBytesMax;
+    this.policy = time;
     this.boundedEncode = boundedEncodeOf<unknown>(codec);
   }
 
@@ -48,7 +61,10 @@ export class ValueFormat<T> {
     let encoded: unknown;
     try {
       rejectWrapper(value);
-      encoded = boundedEncode === null ? codec.encode(value) : boundedEncode(value, valueBytesMax);
+      encoded =
+        boundedEncode === null
+          ? codec.encode(value)
+          : boundedEncode(value, valueBytesMax, this.policy);
     } catch (cause) {
       // A custom codec or a getter in the value can throw anything.
       if (isRingletError(cause)) throw withCaller(cause);

@@ -212,7 +212,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
     this.options = { codec, ttlMs, keyType, location, onBackfillProgress };
     this.format = new MapFormat(name, environment, given.keyType);
     this.reads = new MapReads(environment, this.format, given.location);
-    this.valueFormat = new ValueFormat('map', name, codec, environment.limits.valueBytesMax);
+    this.valueFormat = new ValueFormat('map', name, codec, environment);
     this.expiry = { ttlMs: checkTtl(ttlMs), expiresMs: NO_EXPIRY };
     this.indexer = indexerOf(
       codec,

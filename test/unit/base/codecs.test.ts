@@ -304,7 +304,10 @@ test('the JSON codec never calls Buffer.toJSON, and rejects oversized Buffers ea
     const text = new TextDecoder().decode(json<unknown>().encode(value));
     t.true(text.includes('base64,YWJj'), text);
   }
-  const format = new ValueFormat('map', 'photos', json<unknown>(), 1000);
+  const format = new ValueFormat('map', 'photos', json<unknown>(), {
+    limits: { valueBytesMax: 1000 },
+    time: {},
+  });
   t.true(format.encode({ photo: Buffer.alloc(600) }).length > 800);
   const large = { photos: [Buffer.alloc(400), Buffer.alloc(400)] };
   const expected = { code: 'RINGLET_VALUE_TOO_LARGE', message: /at least 1072 bytes/ } as const;

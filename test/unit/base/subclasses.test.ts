@@ -29,7 +29,7 @@ const dates: Date[] = ['new', 'own'].flatMap((realm) =>
   ),
 );
 
-const open = () => SimulatedCluster.open({ nodes: 1, partitions: 2, strictMode: true });
+const open = () => SimulatedCluster.open({ nodes: 1, partitions: 8, strictMode: true });
 
 for (const codec of [json<unknown>(), structured<unknown>()]) {
   test(`${codec.name}: every kind of date is stored and queried as a Date`, async (t) => {

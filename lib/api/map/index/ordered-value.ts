@@ -13,8 +13,8 @@
  * | bytes | 8, then the bytes themselves |
  */
 import { binaryStringOf, isBytes } from '../../../core/base/bytes.ts';
+import { isDate, timeOf } from '../../../core/base/dates.ts';
 import { binaryKey } from '../../../core/base/key.ts';
-import { typeName } from '../../../core/errors.ts';
 
 /**
  * A field value that a secondary index can store and query. Values of different types sort in the
@@ -47,8 +47,8 @@ export function orderedValue(value: unknown, bytesMax: number): string | null {
   if (typeof value === 'bigint') return orderedBigint(value);
   if (typeof value === 'string') return value === '' ? '\x07' : `\x07${binaryKey(value, bytesMax)}`;
   if (isBytes(value)) return value.length === 0 ? '\x08' : `\x08${binaryKey(value, bytesMax)}`;
-  if (typeName(value) !== 'Date') return null;
-  const timeMs = (value as Date).getTime();
+  if (!isDate(value)) return null;
+  const timeMs = timeOf(value);
   return Number.isNaN(timeMs) ? null : `\x06${numberBytes(timeMs)}`;
 }
 
