@@ -73,6 +73,11 @@ export class GcParticipant {
    * request.
    */
   private readonly lastReplies = new Map<ActorAddress, CollectCheckReply>();
+  /**
+   * The time at which this node confirmed the records of each partition that await removal. If the
+   * clock is set back, they are removed anyway, or an expired item would survive on a minority.
+   */
+  private readonly confirmedMs = new Map<PartitionId, number>();
   collectedCount = 0;
   shortenedCount = 0;
 
@@ -109,6 +114,7 @@ export class GcParticipant {
       keys.push(key);
       expiriesMs.push(expiryOfExpiredEntry(key, entry.record as Uint8Array, wallMs));
     }
+    this.confirmedMs.set(partition, wallMs);
     const entryExpiriesMs = expiriesMs.some(Boolean) ? expiriesMs : [];
     return { keys, digests: digests.subarray(0, keys.length * DIGEST_BYTES), entryExpiriesMs };
   }
@@ -169,6 +175,7 @@ export class GcParticipant {
         entry !== null &&
         this.canCollect(entry, wallMs) &&
         this.matchesDigest(message, index, entry);
+      if (isSame) this.confirmedMs.set(message.partition, wallMs);
       if (entry === null || isSame) {
         confirmed[index >> 3]! |= 1 << (index & 7);
       }
@@ -193,7 +200,7 @@ export class GcParticipant {
    */
   remove(context: Context, partition: PartitionId, named: Tombstones) {
     const { outlines, removal } = this.options;
-    const { wallMs } = context;
+    const wallMs = Math.max(context.wallMs, this.confirmedMs.get(partition) ?? 0);
     let removedCount = 0;
     let isComplete = true;
     for (const [index, key] of named.keys.entries()) {
@@ -213,6 +220,7 @@ export class GcParticipant {
       } else if (removal.collect(context, partition, key)) removedCount++;
       else isComplete = false;
     }
+    if (isComplete) this.confirmedMs.delete(partition);
     this.collectedCount += removedCount;
     return { removedCount, isComplete };
   }

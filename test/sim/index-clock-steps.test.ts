@@ -124,14 +124,49 @@ test('a query keeps the entries of an item that only one replica still has', asy
   app.collectUntil(1);
   const { node: leader } = app.replicas(ITEMS)[0]!;
   world.crash(leader);
-  await app.close();
-  app.startCorrected();
+  app.setClock(0);
   t.deepEqual(await cluster.settle(listOf(app.map().values({ index: 'single' }))), []);
   t.is(await cluster.settle(app.map().count({ index: 'compound' })), 0);
   await cluster.run(10_000);
   world.restart(leader);
   await cluster.run(5000);
   t.is(await app.compare(t), 1);
+});
+
+for (const usesMaps of [true, false]) {
+  const subject = usesMaps ? 'a process' : 'a process without map requests';
+  test(`reads agree on the items that ${subject} leaves on one replica [slow]`, async (t) => {
+    // Each item is in another position relative to the replicas that reads prefer.
+    for (let rank = 0; rank < 4; rank++) {
+      const app = await open(0);
+      const { cluster, world } = app;
+      await cluster.settle(app.map().set(keyAt(rank), valueAt(rank)));
+      await cluster.run(1000);
+      if (!usesMaps) await app.close().then(app.start);
+      app.setClock(2 * HOUR_MS);
+      app.collectUntil(1);
+      const { node: leader } = app.replicas(ITEMS)[0]!;
+      world.shutDown(leader);
+      await app.close();
+      app.startCorrected();
+      world.restart(leader);
+      for (const node of world.nodes.filter((other) => other !== leader)) {
+        world.shutDown(node);
+        world.restart(node);
+      }
+      for (const query of [{}, { index: 'single' }])
+        t.is((await cluster.settle(listOf(app.map().keys(query)))).length, 1);
+    }
+  });
+}
+
+test('a confirmed removal finishes on all replicas although the clock is set back', async (t) => {
+  const app = await open(1);
+  app.setClock(2 * HOUR_MS);
+  app.collectUntil(2);
+  app.setClock(0);
+  await app.cluster.run(100);
+  t.deepEqual(app.replicas(ITEMS), []);
 });
 
 test('expired entries are collected by the next scan after their items', async (t) => {

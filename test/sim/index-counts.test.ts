@@ -9,6 +9,7 @@ import {
   indexPrefix,
   mapPrefix,
   type RequestId,
+  SEQUENCE_KEY,
 } from '../../lib/core/base/address.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 import { emptyPage } from '../../lib/core/protocol/messages.ts';
@@ -474,4 +475,20 @@ test('counts are exact if coordinators split their groups of partitions', async 
   t.is(await shop.cluster.settle(shop.map.count()), 3);
   for (const split of ['values of entries', 'count of entries', 'count of items'])
     t.true(splits.has(split), split);
+});
+
+test('a shutdown record that is rewritten under another number has no exact ranges', async (t) => {
+  const { world, restart, count } = await open();
+  await restart('close', () => {
+    const stores = new Map(world.nodes.map((node) => [world.nameOf(node), world.store(node)]));
+    const metadata = new MapMetadata(world.ring, stores);
+    const { sequenceNumber, value } = Reflect.get(metadata, 'read').call(metadata, SEQUENCE_KEY);
+    Reflect.get(metadata, 'write').call(metadata, SEQUENCE_KEY, sequenceNumber + 1, value);
+    for (const node of world.nodes) {
+      world.store(node).commit();
+      world.crash(node);
+      world.restart(node);
+    }
+  });
+  t.not((await count())[1], 0);
 });

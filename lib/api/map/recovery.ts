@@ -185,7 +185,9 @@ export class Recovery {
     yield* sequenceNumbers.markEarlierResolved(own);
     indexes.tracker.load(sequenceNumbers.shutdownState, (map) => indexes.indexesOf(map));
     if (this.options.hadEqualReplicas) return;
-    if (!sequenceNumbers.isClean) inDoubtWrites.begin(sequenceNumbers.earlierMax);
+    // The shutdown may have interrupted the removal of an item that is now live again on a minority.
+    const isSetBack = indexes.tracker.isClockSetBack(sequenceNumbers.shutdownState);
+    if (!sequenceNumbers.isClean || isSetBack) inDoubtWrites.begin(sequenceNumbers.earlierMax);
   }
 
   private *replayIntent(location: ItemLocation, settings: TimedSettings): Steps<void> {

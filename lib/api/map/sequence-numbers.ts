@@ -13,7 +13,7 @@ import { ByteReader, ByteWriter, copyBytes, NO_BYTES } from '../../core/base/byt
 import type { Clocks } from '../../core/base/time.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { isRingletError, RingletError } from '../../core/errors.ts';
-import type { FoundItem } from './item.ts';
+import type { FoundItem, ItemWrite } from './item.ts';
 import type { ItemRequests, TimedSettings } from './item-requests.ts';
 import { runInBackground, type Steps } from './steps.ts';
 
@@ -142,26 +142,18 @@ export class SequenceNumbers {
   *close(settings: TimedSettings, state: Uint8Array = NO_BYTES): Steps<void> {
     if (this.isReserving) return;
     const { requests, replicationFactor } = this.options;
-    const sequenceNumber = this.tried + 1;
-    const writer = new ByteWriter(32 + state.length);
-    writer.raw(encodeRecord(replicationFactor, this.resolvedUpTo, true));
-    if (state.length > 0) writer.varint(sequenceNumber);
-    writer.raw(state);
-    const write = { sequenceNumber, value: writer.take(), expiresMs: NO_EXPIRY };
+    const write = closingWrite(replicationFactor, this.resolvedUpTo, this.tried + 1, state);
     yield* requests.store(this.location, write, settings);
   }
 
-  /** Invalidates the previous process's shutdown state without reserving any numbers. */
-  *revokeShutdownState(settings: TimedSettings): Steps<void> {
+  /** Replaces the state of the previous process's clean shutdown without reserving any numbers. */
+  *replaceShutdownState(settings: TimedSettings, state: Uint8Array): Steps<void> {
     const { requests } = this.options;
     const found = yield* requests.read(this.location, settings);
-    if (shutdownStateOf(found).length === 0) return;
-    const value = copyBytes(found.value!);
-    yield* requests.store(
-      this.location,
-      { ...found, value, sequenceNumber: found.sequenceNumber + 1 },
-      settings,
-    );
+    const { replicationFactor, resolvedUpTo, isClosed } = decodeRecord(found.value);
+    if (!isClosed || shutdownStateOf(found).length + state.length === 0) return;
+    const write = closingWrite(replicationFactor!, resolvedUpTo, found.sequenceNumber + 1, state);
+    yield* requests.store(this.location, write, settings);
   }
 
   private get location() {
@@ -222,6 +214,20 @@ function encodeRecord(
   writer.varint(resolvedUpTo);
   if (isClosed) writer.uint8(CLOSED);
   return writer.take();
+}
+
+/** Returns the write that records a clean shutdown with its state. */
+function closingWrite(
+  replicationFactor: number,
+  resolvedUpTo: number,
+  sequenceNumber: number,
+  state: Uint8Array,
+): ItemWrite {
+  const writer = new ByteWriter(32 + state.length);
+  writer.raw(encodeRecord(replicationFactor, resolvedUpTo, true));
+  if (state.length > 0) writer.varint(sequenceNumber);
+  writer.raw(state);
+  return { sequenceNumber, value: writer.take(), expiresMs: NO_EXPIRY };
 }
 
 /**

@@ -535,8 +535,9 @@ export class Sequencer {
   recordLoss(): Steps<void> | null {
     const hasCollected = (this.environment.client.collectedExpiryMs ?? 0) > 0;
     if (this.isRecovered || !(hasCollected || this.indexes.tracker.checkLosses())) return null;
-    return this.parts.sequenceNumbers.revokeShutdownState(
+    return this.parts.sequenceNumbers.replaceShutdownState(
       this.backgroundSettings(CLOSE_TIMEOUT_MS),
+      this.indexes.tracker.save(),
     );
   }
 

@@ -183,12 +183,12 @@ export const indexCountMutants: readonly Mutant[] = [
   },
   {
     id: 'count-trusts-rewritten-shutdown',
-    bug: 'the state of a clean shutdown cannot be revoked',
+    bug: 'the state of a clean shutdown survives a rewrite of its record',
     checkers: ['test'],
     changes: [
       { file: numbers, replace: 'reader.varint() !== sequenceNumber', by: 'reader.varint() < 0' },
     ],
-    test: { file, title: 'wiped node' },
+    test: { file, title: 'rewritten under' },
   },
   {
     id: 'count-ignores-rollback',

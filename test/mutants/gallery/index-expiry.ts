@@ -59,4 +59,11 @@ export const indexExpiryMutants: readonly Mutant[] = [
     changes: [{ file: 'lib/api/map/sequencer.ts', replace: 'hasCollected || ', by: '' }],
     test: { file, title: 'did not use its maps' },
   },
+  {
+    id: 'set-back-clock-ignored',
+    bug: 'reads disagree on an item whose removal a clean shutdown has interrupted',
+    checkers: ['test'],
+    changes: [{ file: 'lib/api/map/recovery.ts', replace: ' || isSetBack', by: '' }],
+    test: { file, title: 'that a process leaves' },
+  },
 ];

@@ -330,7 +330,7 @@ export const mapMutants: readonly Mutant[] = [
       {
         file: recovery,
         replace:
-          '    if (!sequenceNumbers.isClean) inDoubtWrites.begin(sequenceNumbers.earlierMax);\n',
+          '    if (!sequenceNumbers.isClean || isSetBack) inDoubtWrites.begin(sequenceNumbers.earlierMax);\n',
         by: '',
       },
     ],

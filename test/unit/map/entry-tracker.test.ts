@@ -33,9 +33,9 @@ test('format 1 is loaded only with the same ring and a clock that is not behind'
     return Buffer.from(tracker.save()).toString();
   };
   t.is(reload(open()), saved);
-  t.is(reload(open(2)), '');
-  t.is(reload(open(1, 999)), '');
-  t.is(reload(open(), saved.replace('1', '2')), '');
+  t.deepEqual(JSON.parse(reload(open(2))).indexes, []);
+  t.deepEqual(JSON.parse(reload(open(1, 999))).indexes, []);
+  t.deepEqual(JSON.parse(reload(open(), saved.replace('1', '2'))).indexes, []);
 });
 
 test('a map with too many failed entries is no longer trusted', (t) => {

@@ -77,6 +77,8 @@ interface EntryTrackerOptions {
 }
 
 const FORMAT = 1;
+/** A smaller step is harmless, because the nodes collect an item only a minute after its expiry. */
+const SET_BACK_MS_MIN = 30_000;
 const SAVED_LENGTH_MAX = 32 * 1024;
 /** With more failed entries than this, their maps are no longer tracked. */
 const FAILED_COUNT_MAX = 10_000;
@@ -226,7 +228,7 @@ export class EntryTracker {
 
   // ----------------------------------------------------------------------------- Clean shutdown
 
-  /** Encodes the exact ranges that have no pending entries. No write may start afterward. */
+  /** Encodes the time, and the exact ranges that have no pending entries. No write may start afterward. */
   save(): Uint8Array {
     const indexes: SavedRanges['indexes'] = [];
     let leftLength = SAVED_LENGTH_MAX;
@@ -238,16 +240,23 @@ export class EntryTracker {
         leftLength -= length;
       }
     }
+    this.observeClock();
     const { ringEpoch, validFromMs } = this;
     const saved: SavedRanges = { format: FORMAT, ringEpoch, validFromMs, indexes };
-    return indexes.length === 0 ? NO_BYTES : bytesOfText(JSON.stringify(saved));
+    const isNeeded = this.maps.size > 0 || (this.options.client.collectedExpiryMs ?? 0) > 0;
+    return isNeeded ? bytesOfText(JSON.stringify(saved)) : NO_BYTES;
+  }
+
+  /** True if the clock has been set back so far since {@link save} that collected items may be live. */
+  isClockSetBack(bytes: Uint8Array): boolean {
+    return (decodeSaved(bytes)?.validFromMs ?? 0) - SET_BACK_MS_MIN > this.options.time.wallMs;
   }
 
   /** Adopts the result of the previous process's {@link save}. */
   load(bytes: Uint8Array, indexesOf: (map: string) => readonly MapIndex[]): void {
     if (bytes.length === 0 || this.checkLosses()) return;
-    const saved = JSON.parse(new TextDecoder().decode(bytes)) as SavedRanges;
-    if (saved.format !== FORMAT || saved.ringEpoch !== this.ringEpoch) return;
+    const saved = decodeSaved(bytes);
+    if (saved === null || saved.ringEpoch !== this.ringEpoch) return;
     if (saved.validFromMs > this.options.time.wallMs) return;
     this.observeClock();
     for (const [map, id, ranges] of saved.indexes) {
@@ -256,4 +265,10 @@ export class EntryTracker {
       if (isComplete) this.maps.get(map)?.ranges.set(id, ranges);
     }
   }
+}
+
+function decodeSaved(bytes: Uint8Array): SavedRanges | null {
+  if (bytes.length === 0) return null;
+  const saved = JSON.parse(new TextDecoder().decode(bytes)) as SavedRanges;
+  return saved.format === FORMAT ? saved : null;
 }
