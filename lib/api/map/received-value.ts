@@ -8,7 +8,13 @@
  */
 import { copyBytes, equalBytes } from '../../core/base/bytes.ts';
 import { type Codec, decodeShared, hasCustomDecode } from '../../core/base/codec.ts';
+import { json } from '../../core/base/json.ts';
 import { typeName } from '../../core/errors.ts';
+
+const decodeJson = json().decode;
+
+/** Deeper fields are left to the full comparison, which does not recurse. */
+const SHORTCUT_DEPTH_MAX = 32;
 
 type Verdict = 'equal' | 'different' | 'unknown';
 
@@ -42,8 +48,11 @@ export class ReceivedValue<T> {
   private compare(): Verdict {
     const { codec, stored, value, snapshot } = this;
     if (!isObject(value)) return 'equal';
-    if (snapshot === null) return compare(codec.decode(stored) as object, value, contentsOf);
-    return compare(value, value, (original) => snapshot.get(original)!);
+    if (snapshot !== null) return compare(value, value, (original) => snapshot.get(original)!);
+    const original = codec.decode(stored) as object;
+    // JSON has no cycles, and a callback that modifies a JSON value is common enough for a shortcut.
+    if (codec.decode === decodeJson && hasOtherField(original, value)) return 'different';
+    return compare(original, value, contentsOf);
   }
 
   private encodesAsBefore(): boolean {
@@ -67,6 +76,21 @@ type Contents = { readonly parts: readonly unknown[]; readonly bytes: Uint8Array
 
 function isObject(value: unknown): value is object {
   return (typeof value === 'object' && value !== null) || typeof value === 'function';
+}
+
+/** True if a field of a decoded JSON value has changed. `false` does not prove that it is unchanged. */
+function hasOtherField(original: unknown, current: unknown, depth = 0): boolean {
+  if (!isObject(original) || !isObject(current)) return original !== current;
+  if (depth === SHORTCUT_DEPTH_MAX || ArrayBuffer.isView(original)) return false;
+  const fields = current as Record<string, unknown>;
+  if (Array.isArray(original))
+    return (
+      original.length !== (current as unknown[]).length ||
+      original.some((element, at) => hasOtherField(element, fields[at], depth + 1))
+    );
+  for (const name in original)
+    if (hasOtherField((original as typeof fields)[name], fields[name], depth + 1)) return true;
+  return false;
 }
 
 function contentsOf(value: object): Contents {

@@ -137,16 +137,8 @@ export async function transact<Items extends readonly ItemOf[]>(
       const { value, expiry } = splitExpiry(decided[index], noOptions);
       values[index] = value;
       const item = found[index]!;
-      const isSameExpiry = hasSameExpiry(item, expiry);
-      if (isSameExpiry && value !== undefined && received[index]?.isReturnedUnchanged(value))
-        return null;
-      const next = encodeAt(index, part, value, expiry);
-      if (
-        next.value === null
-          ? item.value === null
-          : isSameExpiry && equalBytes(item.value!, next.value)
-      )
-        return null;
+      const next = writeAt(index, part, item, received[index]!, value, expiry);
+      if (next === null) return null;
       size.add(part.location, next.value, 'new');
       if (keepExpiry === undefined && dropsExpiry(item, next, expiry))
         reportDroppedExpiry(time, 'transaction()', part.mapName);
@@ -168,26 +160,36 @@ function invalidCount(count: number, expected: string, advice: string): RingletE
 }
 
 /**
- * Encodes the new value of one item.
+ * Encodes the new value of one item. Returns `null` if the item needs no write.
  *
  * @throws {RingletError} if the value is invalid. The message gives its index.
  */
-function encodeAt(
+function writeAt(
   index: number,
   part: ItemHandle<unknown>,
+  item: Item,
+  received: ReceivedValue<unknown> | null,
   value: unknown,
   expiry: ExpiryOptions,
-): NewValue {
+): NewValue | null {
+  const mayBeSame = received !== null && hasSameExpiry(item, expiry);
+  let next: NewValue;
   try {
-    return part.encode(value, expiry);
+    next = part.encode(value, expiry);
   } catch (error) {
+    // A validating codec may reject a stored value that the callback has only read.
+    if (mayBeSame && received.isReturnedUnchanged(value)) return null;
     throw withIndex(error, 'values', index);
   }
+  if (next.value === null) return item.value === null ? null : next;
+  if (!mayBeSame) return next;
+  // Equal bytes are the usual case, and are much faster to detect than an equal structure.
+  return equalBytes(item.value!, next.value) || received.isReturnedUnchanged(value) ? null : next;
 }
 
-/** True if the item exists, and the callback has not given it another expiry. */
+/** True if the callback has not given the item another expiry. */
 function hasSameExpiry(item: Item, { ttlMs, expiresMs }: ExpiryOptions): boolean {
-  if (item.value === null || ttlMs !== undefined) return false;
+  if (ttlMs !== undefined) return false;
   return expiresMs === undefined || Math.ceil(expiresMs ?? NO_EXPIRY) === item.expiresMs;
 }
 
