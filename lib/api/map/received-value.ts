@@ -102,17 +102,24 @@ function contentsOf(value: object): Contents {
   }
   const parts = builtInPartsOf(value);
   if (parts === null) return null;
-  for (const key of Reflect.ownKeys(value)) {
+  if (Object.getOwnPropertySymbols(value).length > 0) return null;
+  if (Array.isArray(value)) {
+    // An array with holes or named properties is not compared.
+    if (Object.values(value).length !== value.length) return null;
+    return { parts: parts.concat(value), bytes: null };
+  }
+  for (const key of Object.getOwnPropertyNames(value)) {
     const property = Object.getOwnPropertyDescriptor(value, key)!;
     if (property.get !== undefined) return null;
-    parts.push(key, property.value, property.enumerable);
+    parts.push(key, property.value);
   }
   return { parts, bytes: null };
 }
 
 /** Returns the state of a built-in object apart from its properties, or `null` for any other class. */
 function builtInPartsOf(value: object): unknown[] | null {
-  // Prototypes are counted instead of compared, because Jest runs an application in another realm.
+  if (Object.getPrototypeOf(value) === Object.prototype) return ['Object'];
+  // Other prototypes are counted instead of compared, because Jest runs an application in another realm.
   let depth = 0;
   for (let at = Object.getPrototypeOf(value); at !== null; at = Object.getPrototypeOf(at)) depth++;
   if (depth <= 1) return ['Object'];
@@ -134,7 +141,7 @@ function snapshotOf(value: object): Map<object, Contents> {
     const contents = contentsOf(object);
     if (contents === null) continue;
     const { parts, bytes } = contents;
-    snapshot.set(object, { parts, bytes: bytes && copyBytes(bytes) });
+    snapshot.set(object, bytes === null ? contents : { parts, bytes: copyBytes(bytes) });
     for (const part of parts) if (isObject(part) && !snapshot.has(part)) snapshot.set(part, null);
   }
   return snapshot;

@@ -60,18 +60,25 @@ export class ConditionTypes {
   /**
    * Checks a query that has found nothing.
    *
+   * @param start The prefix of the index's entries.
+   * @param open Called only if a check is due.
    * @throws {RingletError} RINGLET_SUSPICIOUS_CALL
    */
-  async check(time: HostTime, queried: QueriedIndex, conditions: Conditions): Promise<void> {
+  async check(
+    time: HostTime,
+    start: string,
+    conditions: Conditions,
+    open: () => QueriedIndex,
+  ): Promise<void> {
     const { equals, bounds, prefix } = conditions;
     const range = prefix ?? bounds.map(({ values }) => values[0]!).find(isValue);
     const values = range === undefined ? equals : [...equals, range];
     if (!values.some(isValue)) return;
-    const key = indexPrefix(queried.map, queried.index.id) + values.map(typeOf).join('');
+    const key = start + values.map(typeOf).join('');
     const schedule = this.scheduleOf(key);
     if (schedule.running === null) {
       if (time.nowMs < schedule.nextMs) return;
-      schedule.running = run(schedule, time, findMismatch(queried, values));
+      schedule.running = run(schedule, time, findMismatch(open(), values));
     } else if (time.strictMode !== true) return;
     const problem = await schedule.running;
     if (problem === null) return;

@@ -335,13 +335,24 @@ export class MapIndexes {
     query: RequestSettings,
   ): Promise<void> {
     const { map, environment } = this;
+    const { indexes } = environment.items;
+    if (!typeChecks.has(indexes)) typeChecks.set(indexes, new ConditionTypes());
+    return typeChecks
+      .get(indexes)!
+      .check(environment.time, indexPrefix(map.name, index.id), conditions, () =>
+        this.queriedIndex(index, query),
+      );
+  }
+
+  private queriedIndex(index: MapIndex, query: RequestSettings): QueriedIndex {
+    const { map } = this;
     const settings = { ...query, timeoutMs: Math.min(query.timeoutMs, CHECK_TIMEOUT_MS) };
     const reader = (): ItemReader => this.reads.readerOf(undefined, settings);
     const scanOf = (from: string, to: string, limit: number): ItemScan => {
       const home = map.partitionOfEntry(index, from as RecordKey);
       return { from: from as RecordKey, to: to as RecordKey, order: 'ascending', limit, home };
     };
-    const queried: QueriedIndex = {
+    return {
       map: map.name,
       publicName: this.mapName,
       index,
@@ -357,9 +368,6 @@ export class MapIndexes {
         return false;
       },
     };
-    const { indexes } = environment.items;
-    if (!typeChecks.has(indexes)) typeChecks.set(indexes, new ConditionTypes());
-    return typeChecks.get(indexes)!.check(environment.time, queried, conditions);
   }
 
   /** Returns `null` if the store cannot count the entries without their items. */
