@@ -8,7 +8,6 @@ import { JobQueue } from '../../lib/embedding/adapters/jobs.ts';
 import { structured } from '../../lib/embedding/adapters/structured.ts';
 import { bytes, Cluster, type MapStore } from '../../lib/index.ts';
 import { commandLine, runBriefly, runCommand } from '../helpers/command/command.ts';
-import { declareQueueIndex } from '../helpers/jobs/mixed-queue.ts';
 import { askUntil } from '../helpers/runner/ask-until.ts';
 import { SharedProcess } from '../helpers/shared/shared-process.ts';
 import { quickFolder } from '../helpers/store/quick-folder.ts';
@@ -195,7 +194,6 @@ test.serial(
     {
       await using home = await Cluster.open({ dataDir, ...small });
       for (const name of ['posts', 'posts: done']) await home.map(name).set('first', 'Hello');
-      await declareQueueIndex(home, 'posts');
       await new JobQueue(home, 'posts').add('publish', { id: 'job' });
     }
     t.like(await runBriefly(args), { status: 0 });

@@ -634,6 +634,7 @@ class SharedDirectory implements ItemSource {
     const { endpoint, items, receive } = attachClient(client.items, open, {
       onClose: () => client.close(),
       former,
+      strictMode: this.options.strictMode === true,
     });
     client.listen(receive);
     items.currentTrace = client.observers.currentTrace;

@@ -96,6 +96,7 @@ export function methodFormats(partitionCount: number): MethodFormats {
     decide: [itemsToDecide, list(optionalValue)],
     readIndexed: [packed(), packed(either(oneOf(null), listOf(listOf(text))))],
     decideChain: [chainToDecide, list(optionalValue)],
+    reportSharedName: [packed(), nothing],
   };
 }
 

@@ -6,6 +6,7 @@
 import type { IndexAccess } from '../../lib/api/map/index/index-access.ts';
 import type { ItemEntries } from '../../lib/api/map/index/item-indexes.ts';
 import type { MapIndex } from '../../lib/api/map/index/map-index.ts';
+import type { SharedName } from '../../lib/api/map/index/queue-maps.ts';
 import type { Item } from '../../lib/api/map/item.ts';
 import type { NewValue } from '../../lib/api/map/item-change.ts';
 import type { ItemLocation } from '../../lib/api/map/item-requests.ts';
@@ -167,6 +168,8 @@ export interface ClientMethods {
     readonly callbacks: readonly number[];
     readonly item: Item;
   }): Promise<SentDecision>;
+  /** Warns about a write to a job queue's map, or rejects it if the client is in strict mode. */
+  reportSharedName(shared: SharedName): Promise<void>;
   /** Extracts the index entries from a value, using one of the request's indexer functions. */
   readIndexed(request: {
     readonly callbacks: number;

@@ -91,7 +91,10 @@ export class ItemServer {
       watch: async (request) => {
         const { watch, wanted } = request.body;
         this.endWatch(watch);
-        this.watches.set(watch, items.watch(wanted, settingsOf(request, request.timeoutMs, null)));
+        this.watches.set(
+          watch,
+          items.watch(wanted, this.settingsOf(request, request.timeoutMs, null)),
+        );
       },
       takeChanges: async (watch) => (await this.watches.get(watch)?.take()) ?? null,
       endWatch: async (watch) => this.endWatch(watch),
@@ -152,7 +155,7 @@ export class ItemServer {
   ): (request: ItemRequest<Body>, signal: AbortSignal | null) => Promise<ItemResponse<Result>> {
     const respond = (result: Result) => ({ result, isSettled: this.items.isSettled });
     const run = (request: ItemRequest<Body>, signal: AbortSignal | null) =>
-      work(request, settingsOf(request, this.remainingMs(request), signal)).then(respond);
+      work(request, this.settingsOf(request, this.remainingMs(request), signal)).then(respond);
     return (request, signal) =>
       request.trace === 0
         ? run(request, signal)
@@ -291,6 +294,23 @@ export class ItemServer {
     return { value, ttlMs, expiresMs, indexer, isNew, ifConfirmed };
   }
 
+  private settingsOf(
+    { operation, replication, coordinator, clientLocation }: ItemRequest,
+    timeoutMs: number,
+    signal: AbortSignal | null,
+  ): RequestSettings {
+    return {
+      replication,
+      timeoutMs,
+      signal,
+      required: EMPTY_VECTOR,
+      coordinatorId: coordinator,
+      location: clientLocation,
+      onSharedName: (shared) =>
+        this.calls.call('reportSharedName', shared, callbackWait(operation, timeoutMs, signal)),
+    };
+  }
+
   /** Creates a proxy for one of the client's indexer functions, with the request's timeout. */
   private indexerOf(
     indexer: number,
@@ -315,19 +335,4 @@ function callbackWait(operation: string, timeoutMs: number, signal: AbortSignal 
     return new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice });
   };
   return { timeoutMs, signal, errorOf, isInBackground: true, isCancelable: false };
-}
-
-function settingsOf(
-  { replication, coordinator, clientLocation }: ItemRequest,
-  timeoutMs: number,
-  signal: AbortSignal | null,
-): RequestSettings {
-  return {
-    replication,
-    timeoutMs,
-    signal,
-    required: EMPTY_VECTOR,
-    coordinatorId: coordinator,
-    location: clientLocation,
-  };
 }

@@ -37,6 +37,8 @@ import type { LatencyReport } from './request-latencies.ts';
 import type { ClientNotice, OpenNotice } from './thread-messages.ts';
 
 interface AttachOptions {
+  /** The client's own mode. @default the mode in the cluster's notice */
+  readonly strictMode?: boolean;
   /** Called when the host announces that it is closing. */
   readonly onClose: () => void;
   /** The endpoint to reuse after a failover. See {@link ClientEndpoint.attach}. */
@@ -50,7 +52,7 @@ interface AttachOptions {
 export function attachClient(
   port: MessageLink,
   open: OpenNotice,
-  { onClose, former = null }: AttachOptions,
+  { onClose, former = null, strictMode = open.config.strictMode }: AttachOptions,
 ) {
   const { config, unfinishedKeys } = open;
   const endpoint = ClientEndpoint.attach(open, former);
@@ -61,6 +63,7 @@ export function attachClient(
     latencies: endpoint.latencies,
     limits: config.limits,
     unfinishedKeys,
+    strictMode,
     partitionCount: open.ring.partitionCount,
   });
   const receive = (notice: ClientNotice | Uint8Array): void => {

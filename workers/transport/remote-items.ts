@@ -15,6 +15,7 @@ import type { Client, RequestSettings } from '../../lib/api/client/client.ts';
 import { closedError } from '../../lib/api/client/request-errors.ts';
 import type { IndexAccess } from '../../lib/api/map/index/index-access.ts';
 import type { Indexer } from '../../lib/api/map/index/item-indexes.ts';
+import { reportSharedName } from '../../lib/api/map/index/queue-maps.ts';
 import { findItem, type Item, itemAt } from '../../lib/api/map/item.ts';
 import type { ItemAccess } from '../../lib/api/map/item-access.ts';
 import type { ItemLocation } from '../../lib/api/map/item-requests.ts';
@@ -23,6 +24,7 @@ import { serviceCodec } from '../../lib/api/map/services.ts';
 import { mayHaveKey } from '../../lib/api/map/shared-key-map.ts';
 import type { LocatedWrite } from '../../lib/api/map/transaction.ts';
 import { callName } from '../../lib/core/base/check.ts';
+import { withStrictMode } from '../../lib/core/base/suspicious-call.ts';
 import { decodeWrites } from '../../lib/core/clock/intent-writes.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import { abortError, isRingletError, RingletError, withCaller } from '../../lib/core/errors.ts';
@@ -50,6 +52,7 @@ interface RemoteItemsOptions {
   readonly client: Pick<Client, 'get'>;
   readonly latencies: RequestLatencies;
   readonly partitionCount: number;
+  readonly strictMode?: boolean;
   readonly limits: Pick<Limits, 'clientCountMax' | 'clientHeldBytesMax'>;
   /**
    * A shared-memory filter of the keys with unfinished writes. It is `null` in another process,
@@ -132,6 +135,8 @@ export class RemoteItems implements ItemAccess {
         const followers = others.map((id) => this.callbacks.get(id));
         return decideChain(this.callbacksOf(first!), followers, item);
       },
+      reportSharedName: async (shared) =>
+        reportSharedName(withStrictMode(hostTime, options.strictMode === true), shared),
       readIndexed: async ({ callbacks, indexer, value, indexes }) =>
         this.callbacksOf(callbacks).indexers[indexer]!(value, indexes),
     });

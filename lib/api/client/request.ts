@@ -256,6 +256,11 @@ export interface RequestSettings extends RequestTiming {
    * so its quorum is not lowered. @default false
    */
   readonly countsExcused?: boolean;
+  /**
+   * Reports a write to a job queue's map to the client in another thread or process that sent it. The
+   * write fails if the Promise rejects. @default the sequencer's own client is notified
+   */
+  readonly onSharedName?: ((names: { queue: string; map: string }) => Promise<void>) | undefined;
   /** True if a get is one of many, and may share its messages with the others. @default false */
   readonly isBatched?: boolean | undefined;
   /** True if a scan returns the surviving records of a lost range instead of failing. @default false */

@@ -26,7 +26,6 @@ import { checkEach } from '../../core/base/lists.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { checkTtl } from '../../core/config/durations.ts';
 import {
-  indefinite,
   isRingletError,
   RingletError,
   renameGet,
@@ -40,7 +39,8 @@ import { reportIfUndefined, reportIfUnrestricted } from '../bucket/undefined-opt
 import { ValueFormat } from '../bucket/value-format.ts';
 import type { RequestSettings } from '../client/client.ts';
 import type { BulkTarget } from './bulk/bulk-target.ts';
-import { clear } from './bulk/clear.ts';
+import { clear, drop } from './bulk/clear.ts';
+import { queueMapObjects } from './bulk/queue-guard.ts';
 import { setMany } from './bulk/set-many.ts';
 import { BulkUpdate } from './bulk/update-many.ts';
 import {
@@ -770,13 +770,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    */
   async drop(options: Pick<ItemOptions, 'timeoutMs' | 'signal'> = noOptions): Promise<number> {
     const given = readOptions('drop option', options, { timeoutMs: true, signal: true });
-    // The indexes are removed first, so that `maps()` still lists a map whose drop was interrupted.
-    const hadIndexes = await this.indexes.removeAll(this.reads.settingsOf(given));
-    try {
-      return await this.clear(given);
-    } catch (error) {
-      throw hadIndexes ? indefinite(error) : error;
-    }
+    return await drop(this.bulkTarget(), this.indexes, given);
   }
 
   /**
@@ -875,6 +869,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
       format,
       valueFormat,
       reads,
+      isOpenedByQueue: queueMapObjects.has(this),
       removal,
       encode: (value, expiry, own = indexer) => this.newValue(value, expiry, own),
       indexerAfter: (key, item, decoded) => this.indexerAfter(key, item, decoded) ?? indexer,

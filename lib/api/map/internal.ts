@@ -6,15 +6,14 @@
 import { keyAfter, type RecordKey } from '../../core/base/address.ts';
 import { noOptions } from '../../core/base/check.ts';
 import type { ItemKey } from '../../core/base/key.ts';
+import { queueMapObjects } from './bulk/queue-guard.ts';
 import { ClusterMap, environmentOfMap, handleOf, indexesOfMap } from './cluster-map.ts';
 import type { MapIndex, WantedIndex } from './index/map-index.ts';
-import { sampleQueue } from './index/queue-maps.ts';
 import type { SequencerEpoch } from './item-access.ts';
 import type { Decide } from './item-change.ts';
 import { MapAccess } from './map-access.ts';
 import type { MapEnvironment, MapServices, StoreEnvironment } from './map-environment.ts';
 import { MapFormat } from './map-format.ts';
-import { MapReads } from './map-reads.ts';
 import type { ItemOptions } from './options.ts';
 import type { Service } from './services.ts';
 import type { ChangeListener } from './watch/change-feed.ts';
@@ -22,7 +21,7 @@ import type { ChangeListener } from './watch/change-feed.ts';
 export { type Page, type PageOptions, pageOptionNames, readPage } from '../bucket/page.ts';
 export type { RequestSettings } from '../client/client.ts';
 export { withExpiry } from './expiry.ts';
-export { isQueueIndex, QUEUE_INDEX, TABLE_ITEM_CODEC } from './index/internal-indexes.ts';
+export { QUEUE_INDEX, TABLE_ITEM_CODEC } from './index/internal-indexes.ts';
 export {
   DEAD_SUFFIX,
   DONE_SUFFIX,
@@ -197,6 +196,7 @@ export function setEphemeral<T>(
 
 /** Declares that a map belongs to a job queue. Call it before the map is written or gets indexes. */
 export function registerQueueMap<T>(map: ClusterMap<T>): void {
+  queueMapObjects.add(map);
   environmentOfMap(map).queues?.register(formatOf(map).name);
 }
 
@@ -235,14 +235,6 @@ export function indexesOf<T>(map: ClusterMap<T>): Promise<readonly MapIndex[]> {
 export function ensureIndexes<T>(map: ClusterMap<T>): Promise<void> | null {
   const handle = handleOf(map, 'k');
   return handle.ensureIndexes(handle.settingsOf(noOptions));
-}
-
-/** Scans the maps of a job queue, and returns true if they also hold items of the application. */
-export async function hasForeignItems<T>(queue: ClusterMap<T>): Promise<boolean> {
-  const format = formatOf(queue);
-  const reads = new MapReads(environmentOfMap(queue) as StoreEnvironment, format, undefined);
-  const reader = reads.readerOf(undefined, reads.settingsOf(noOptions));
-  return (await sampleQueue(reader, format.name, Number.POSITIVE_INFINITY)).foreignKey !== null;
 }
 
 /** Declares indexes, and starts their backfill in case the map already has items. */

@@ -15,6 +15,7 @@ import { InDoubtReadQueue } from './in-doubt-read-queue.ts';
 import { InDoubtWrites } from './in-doubt-writes.ts';
 import { EntryTracker } from './index/entry-tracker.ts';
 import { type Indexer, ItemIndexes } from './index/item-indexes.ts';
+import { reportSharedName } from './index/queue-maps.ts';
 import { indexerOf } from './index/value-indexer.ts';
 import { IntentRecords } from './intent-records.ts';
 import type { Decide } from './item-change.ts';
@@ -201,6 +202,7 @@ export function createSequencerParts(
   });
   const indexes = new ItemIndexes({
     tracker,
+    onSharedName: (shared) => reportSharedName(time, shared),
     hasOlderItems: async (map, sequenceNumber, timed) =>
       environment.hasOlderItems?.(map, sequenceNumber, requests.remaining(timed)) ?? true,
     collectedExpiryMs: () => client.collectedExpiryMs ?? 0,

@@ -600,6 +600,7 @@ export class Sequencer {
       required,
       coordinatorId,
       location,
+      onSharedName: settings.onSharedName,
       mayRelocate: true,
       // Batched reads override this property in a copy, which is much cheaper than adding it.
       isBatched:

@@ -14,7 +14,7 @@ import { hostTime } from '../../../workers/system/host-time.ts';
 import type { RequestSettings } from '../../api/client/client.ts';
 import { isQueueIndex } from '../../api/map/index/internal-indexes.ts';
 import type { Indexer } from '../../api/map/index/item-indexes.ts';
-import { checkQueueWrite } from '../../api/map/index/queue-maps.ts';
+import { checkQueueWrite, reportSharedName } from '../../api/map/index/queue-maps.ts';
 import type { Item } from '../../api/map/item.ts';
 import type { Decide, Decision, NewValue } from '../../api/map/item-change.ts';
 import type { ItemLocation } from '../../api/map/item-requests.ts';
@@ -27,6 +27,7 @@ import {
 import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { withOwnBuffer } from '../../core/base/bytes.ts';
 import { KeyQueue } from '../../core/base/key-queue.ts';
+import type { CallPolicy } from '../../core/base/suspicious-call.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { indefinite, isRingletError, RingletError } from '../../core/errors.ts';
 import { type IndexEntries, NO_ENTRIES } from './index-entries.ts';
@@ -48,6 +49,7 @@ interface TableItemsOptions {
   readonly catalog: MapCatalog;
   readonly entries: IndexEntries;
   readonly archive: TombstoneArchive;
+  readonly policy: CallPolicy;
   /** Called for each write that was applied. */
   readonly onWrite: (write: RecordWrite) => void;
   /** The memory limit for values that are queued behind other changes of their key. */
@@ -331,7 +333,7 @@ export class TableItems {
   /**
    * Prepares the catalog record of a write's map. Returns `null` if the write does not need one.
    *
-   * @throws {RingletError} RINGLET_VALUE_TYPE if the map belongs to a job queue that rejects the value.
+   * @throws {RingletError} RINGLET_VALUE_TYPE or RINGLET_SUSPICIOUS_CALL if a job queue shares the map.
    */
   private async mapOf(
     { location, before, record, indexer }: IndexedWrite,
@@ -342,8 +344,16 @@ export class TableItems {
     const { name } = splitRecordKey(location.recordKey);
     const hasExpiry = record.value !== null && record.expiresMs !== NO_EXPIRY;
     const known = await catalog.prepare(name, hasExpiry, call);
-    const queue = known.map.indexes.some(isQueueIndex) ? name : await catalog.queueOf(name, call);
-    if (queue !== null) checkQueueWrite(queue, name, record.value, before.value);
+    const own = known.map.indexes.some(isQueueIndex) ? name : null;
+    const queues = [own, await catalog.queueOf(name, call)].filter((queue) => queue !== null);
+    const shared = checkQueueWrite(
+      queues,
+      location.recordKey,
+      record.value,
+      before,
+      hostTime.wallMs,
+    );
+    if (shared !== null) reportSharedName(this.options.policy, shared);
     return known;
   }
 

@@ -267,7 +267,9 @@ export class TableStore extends MapAccess implements MapStore {
       pollMs: config.pollMs,
       bytesMax: limits.watchBytesMax,
     });
+    const time = withStrictMode(hostTime, config.strictMode);
     const changes: TableItems = new TableItems({
+      policy: time,
       requests,
       records,
       catalog,
@@ -307,7 +309,6 @@ export class TableStore extends MapAccess implements MapStore {
       register: (name) => void catalog.queueMaps.add(name),
       watch: (...request) => polled.open(...request),
     };
-    const time = withStrictMode(hostTime, config.strictMode);
     this.mapEnvironment = {
       ring,
       items,

@@ -6,6 +6,7 @@
  */
 
 import { hasJobFields } from '../../api/map/internal.ts';
+import { isItemError } from './error-kinds.ts';
 import { isJob, type Job, type JobState, stateOf } from './job.ts';
 import { CANCELLED, type JobStore, movedTo } from './job-store.ts';
 import {
@@ -66,7 +67,12 @@ export class Controls<Task> {
   async remove(id: string, state: JobState | null): Promise<boolean> {
     if (state === 'dead' || state === 'done') {
       await this.store.reserveName();
-      return this.store[state].delete(id);
+      const map = this.store[state];
+      // An unreadable record counts as a job, so that it can be removed.
+      const found = await map.get(id).catch((error: unknown) => {
+        if (!isItemError(error)) throw error;
+      });
+      return (found === undefined || hasJobFields(found)) && map.delete(id);
     }
     const others =
       state === null ? [this.store.dead, this.store.done].map((map) => [map, id] as const) : [];

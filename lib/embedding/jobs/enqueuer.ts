@@ -288,7 +288,7 @@ export class Enqueuer<Task> {
   }
 }
 
-/** Rejects an id whose key holds an item that the application wrote with a release up to 0.6.0. */
+/** Rejects an id whose key holds an item of the application. */
 function checkIsJob<Task>(store: JobStore<Task>, id: string, present: unknown): void {
   if (isJob(present)) return;
   const problem = `Cannot add the job ${show(id)} ${store.label}, because the map of that name has an item with this key that is not a job`;

@@ -9,9 +9,9 @@ export function isClosed(error: unknown): boolean {
   return isRingletError(error, 'RINGLET_CLOSED');
 }
 
-/** Returns true for a bug or an unusable table, which a retry would only hide. */
+/** Returns true for a bug, an unusable table or a rejected queue name, which a retry would only hide. */
 export function isFatal(error: unknown): boolean {
-  return !isRingletError(error) || /^RINGLET_(TABLE|UNSUPPORTED)$/.test(error.code);
+  return !isRingletError(error) || /^RINGLET_(TABLE|UNSUPPORTED|SUSPICIOUS_CALL)$/.test(error.code);
 }
 
 /** Returns true for an error that concerns only one item, and that a retry would repeat. */

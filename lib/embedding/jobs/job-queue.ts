@@ -125,9 +125,8 @@ export class JobQueue<Task> {
    * the same jobs.
    *
    * @param name The name of the queue and of its main map, at most 58 bytes. The queue also uses
-   * the maps `NAME: dead`, `NAME: done` and `NAME: held`. The application can read these maps, but
-   * cannot store its own items in them. If one already holds such items, the queue's methods reject
-   * with RINGLET_OPTION_INVALID.
+   * the maps `NAME: dead`, `NAME: done` and `NAME: held`. Sharing one of them with the application's
+   * own items causes a warning, or an error with `strictMode`.
    * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN
    */
   constructor(source: JobSource, name: string, options: JobQueueOptions = noOptions) {

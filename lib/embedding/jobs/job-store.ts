@@ -156,13 +156,14 @@ export class JobStore<Task> {
     for (const map of [source.map(name), this.dead, this.done, this.held])
       registerQueueMap<unknown>(map);
     this.jobs = source.map(name, { indexes: { [ORDER_INDEX]: QUEUE_INDEX.fields } });
+    registerQueueMap(this.jobs);
     this.environment = environmentOf(this.jobs);
   }
 
   /**
    * Reserves the queue's name, or returns `null` if it is already reserved. Writes to `jobs` do so
    * themselves, so only other operations need to call it.
-   * @throws {RingletError} RINGLET_OPTION_INVALID if one of the queue's maps holds other data
+   * @throws {RingletError} RINGLET_SUSPICIOUS_CALL if one of the queue's maps holds other data
    */
   reserveName(): Promise<void> | null {
     return ensureIndexes(this.jobs);

@@ -139,8 +139,8 @@ function digits(number: number, length: number): string {
 }
 
 /**
- * True if the value is an unfinished job. A queue's map can contain other items that the application
- * wrote with a release up to 0.6.0.
+ * True if the value is an unfinished job. A queue's map can contain other items if the application
+ * has a map of the same name.
  */
 export function isJob(value: unknown): value is Job<unknown> {
   const { state, dueMs, attempts } = Object(value) as Partial<Job<unknown>>;

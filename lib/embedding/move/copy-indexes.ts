@@ -1,12 +1,6 @@
 /** Creates the secondary indexes of a source map on the target map. */
 
-import {
-  declareIndexes,
-  hasForeignItems,
-  indexesOf,
-  isQueueIndex,
-  type WantedIndex,
-} from '../../api/map/internal.ts';
+import { declareIndexes, indexesOf, type WantedIndex } from '../../api/map/internal.ts';
 import { json, type MapStore } from '../../index.ts';
 import type { Sides } from './comparison.ts';
 
@@ -20,15 +14,9 @@ const KNOWN_CODEC = json().name;
  * Creates the missing indexes, and returns descriptions of those that it could not create. Call it
  * before the first item is copied, so that the indexes need no backfill.
  *
- * @param isCopied True once the items of all maps are copied. The index of a job queue is postponed
- * until then if the queue's maps also hold other items, because it makes the target reject those.
  * @throws {RingletError} Any error of `map.indexNames`.
  */
-export async function copyIndexes(
-  stores: Sides<MapStore>,
-  map: string,
-  isCopied = true,
-): Promise<string[]> {
+export async function copyIndexes(stores: Sides<MapStore>, map: string): Promise<string[]> {
   const wanted = await indexesOf(stores.from.map(map));
   if (wanted.length === 0) return [];
   const present = await indexesOf(stores.to.map(map));
@@ -42,8 +30,6 @@ export async function copyIndexes(
     }
     const other = present.find((one) => one.name === name || one.codec !== codec);
     if (other === undefined && codec === KNOWN_CODEC) {
-      const isEarlyQueue = !isCopied && isQueueIndex({ name, fields, codec });
-      if (isEarlyQueue && (await hasForeignItems(stores.from.map(map)))) continue;
       added.push({ name, fields, codec, isImported: true });
     } else if (other === undefined) {
       const fix = 'it is built when the application opens the map with that codec and index';

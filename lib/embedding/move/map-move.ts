@@ -169,7 +169,7 @@ export class MapMove {
 
   private async copyAll(): Promise<void> {
     const { maps } = this;
-    await copyIndexes(this.context.stores(), this.name, false);
+    await copyIndexes(this.context.stores(), this.name);
     this.close();
     this.changed.clear();
     this.watch = maps.from.watch({ latestOnly: true });

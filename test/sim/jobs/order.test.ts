@@ -2,12 +2,10 @@
  * The order in which jobs run, with priorities, concurrency limits and rate limits. These tests use
  * virtual time.
  */
-
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { createDispatchService } from '../../../lib/embedding/jobs/dispatch/service.ts';
-import { declareQueueIndex } from '../../helpers/jobs/mixed-queue.ts';
 import { never, range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
 
 test('jobs that are added together run in order on an idle worker in another process [slow]', async (t) => {
@@ -257,11 +255,9 @@ test('a worker ignores items that are not jobs', async (t) => {
   const jobs = new SimulatedJobs<string>();
   const map = jobs.cluster.map('jobs');
   const others = [{ state: 'waiting', priority: 1, place: 'Bonn' }, { name: 'Ann' }, null];
-  await jobs.add('job');
-  await jobs.settle(map.removeIndex('line'));
-  await jobs.settle(map.setMany([...others, 4].map((value, index) => [`${index}`, value])));
-  await jobs.settle(declareQueueIndex(jobs.cluster, 'jobs'));
+  await jobs.settle(map.setMany(others.map((value, index) => [`${index}`, value])));
   jobs.work();
+  await jobs.add('job');
   await jobs.settle(map.set('3', 5));
   await jobs.drain();
   t.is(await jobs.settle(jobs.queue.remove({ state: 'waiting' })), 0);

@@ -4,7 +4,6 @@ import { Prng } from '../../../lib/core/base/prng.ts';
 import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
 import { json, string } from '../../../lib/index.ts';
 import { itemCodec } from '../../../lib/testing/serve/dynamo/tables/item-codec.ts';
-import { declareQueueIndex } from '../../helpers/jobs/mixed-queue.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { nextWarning } from '../../helpers/runner/next-warning.ts';
 import { seed } from '../../helpers/runner/seed.ts';
@@ -99,7 +98,6 @@ export function testIndexChanges(test: Suite): void {
     const foreign = { priority: {}, place: 'shelf' };
     await one.map(name).set('foreign', foreign);
     for (const each of [name, `${name}t`]) await one.map(each, { codec: string }).set('text', '{');
-    await declareQueueIndex(other, name);
     await new JobQueue(other, name).add('task', { id: 'job', priority: 1 });
     t.is(await found(one.map(name), { index: 'line' }), 'job');
     await t.throwsAsync(one.map(name).set('foreign', foreign), { code: 'RINGLET_VALUE_TYPE' });

@@ -1,86 +1,79 @@
-/** A job queue and the application cannot both write to one name, on every kind of store. */
+/** A job queue and a map can share a name on every kind of store, but cannot overwrite each other. */
 
 import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
-import { string } from '../../../lib/index.ts';
-import { declareQueueIndex } from '../../helpers/jobs/mixed-queue.ts';
+import { within } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
+import { nextWarning } from '../../helpers/runner/next-warning.ts';
 import { invalid, type Suite } from './fixture.ts';
 
 const suffixes = ['', ': dead', ': done', ': held'];
-const reserved = { code: 'RINGLET_VALUE_TYPE', message: /belongs to the job queue/ };
+const collision = { code: 'RINGLET_VALUE_TYPE', message: /the job queue/ };
 
 export function testQueueNames(suite: Suite): void {
   const test = suite.needing('transactions');
 
-  suite('a queue cannot take the name of a map that has items', async (t, { one, other, name }) => {
-    for (const [at, suffix] of suffixes.entries()) {
-      const posts = one.map(`${name}${at}${suffix}`);
-      await posts.set('first', { title: 'Hello' });
-      const queue = new JobQueue(other, `${name}${at}`);
-      const job = queue.prepare();
-      const calls = [
-        () => queue.add('task', { id: 'first' }),
-        () => Promise.all([queue.add('one'), queue.add('two')]),
-        () => other.transaction([job.item], () => [job.add('task')]),
-        () => queue.repeat('first', 'task', { everyMs: 1000 }),
-        () => queue.work(() => {}),
-        () => queue.pause(),
-        () => queue.drain(),
-        () => queue.remove({ state: 'dead', id: 'first' }),
-      ];
-      for (const call of at === 0 ? calls : calls.slice(0, 1))
-        await t.throwsAsync(call, { ...invalid, message: /such as the item "first"/ });
-      t.is(await queue.get('first'), undefined);
-      await posts.set('second', { title: 'World' });
-      t.deepEqual(await listOf(posts.keys()), ['first', 'second']);
+  test('a queue and a map share a name with a warning, whichever comes first', async (t, {
+    one,
+    other,
+  }) => {
+    for (const suffix of suffixes) {
+      for (const isMapFirst of [true, false]) {
+        // A warning is emitted only once, and all kinds of stores run this test in one process.
+        const name = crypto.randomUUID();
+        const warned = nextWarning(new RegExp(`^RINGLET_NAME_SHARED .*${name}`));
+        const map = one.map(name + suffix);
+        if (isMapFirst) await map.set('first', 'Hello');
+        const queue = new JobQueue(other, name);
+        await queue.add('task', { id: 'job' });
+        if (!isMapFirst) await map.set('first', 'Hello');
+        await within(warned, () => 'the warning is missing');
+        t.deepEqual([await queue.cancel('job'), await map.get('first')], [1, 'Hello']);
+      }
     }
   });
 
-  test("the application can read and drop a queue's maps, but cannot store items in them", async (t, {
+  test('the application cannot overwrite a job, but can drop its queue', async (t, {
     one,
     other,
     name,
   }) => {
-    await new JobQueue(one, name).add('task', { id: 'job', priority: 1 });
-    await new JobQueue(one, name).add('task', { id: 'canceled' });
-    await new JobQueue(one, name).cancel('canceled');
+    const queue = new JobQueue(one, name);
+    for (const id of ['job', 'canceled']) await queue.add('task', { id });
+    await queue.cancel('canceled');
     const [map, log] = [other.map(name), other.map(`${name}log`)];
     const writes = [
       () => map.set('job', { task: 'of the application' }),
-      () => map.add('new', 1),
-      () => map.update('new', () => 1),
-      () => map.setMany([['new', 1]]),
+      () => map.update('job', () => 1),
+      () => map.setMany([['job', 1]]),
       () => map.updateMany(() => 1),
       () =>
         other.transaction(
           [
             [log, 'new'],
-            [map, 'new'],
+            [map, 'job'],
           ],
           () => [1, 1],
         ),
-      () => other.map(name, { codec: string }).set('new', 'text'),
-      ...suffixes.map((suffix) => () => other.map(name + suffix).set('new', 1)),
+      () => other.map(`${name}: dead`).set('canceled', 1),
     ];
-    for (const write of writes) await t.throwsAsync(write, reserved);
+    for (const write of writes) await t.throwsAsync(write, collision);
     t.is(await log.count(), 0);
     t.like(await listOf(map.values()), [{ task: 'task', state: 'waiting' }]);
-    await t.throwsAsync(new JobQueue(other, `${name}: done`).add('task'), invalid);
-    t.is(await map.drop(), 1);
-    for (const suffix of suffixes) await other.map(name + suffix).set('new', 1);
+    t.deepEqual([await map.drop(), await map.indexNames()], [1, []]);
   });
 
-  test('a name that a queue and a map already share stays usable, and can be released', async (t, {
+  test("a queue cannot overwrite or remove the application's items", async (t, {
     one,
     other,
     name,
   }) => {
-    const [posts, archive] = [one.map(name), one.map(`${name}: done`)];
-    for (const map of [posts, archive]) await map.set('first', { title: 'Hello' });
-    await declareQueueIndex(one, name);
+    const [posts, archive] = [one.map(name), one.map(`${name}: dead`)];
+    await posts.set('first', 'Hello');
+    await archive.set('old', 'Bye');
     const queue = new JobQueue(other, name);
     await queue.add('task', { id: 'job' });
     await queue.cancel('job');
+    t.deepEqual([await queue.remove('first'), await queue.remove('job')], [0, 1]);
     const job = queue.prepare({ id: 'first' });
     const additions = [
       () => queue.add('task', { id: 'first' }),
@@ -89,13 +82,23 @@ export function testQueueNames(suite: Suite): void {
       () => other.transaction([job.item], ([present]) => [job.add('task', present)]),
     ];
     for (const add of additions) await t.throwsAsync(add, { ...invalid, message: /not a job/ });
-    t.deepEqual([await queue.remove('first'), await queue.remove({ state: 'done' })], [0, 0]);
     await t.throwsAsync(queue.result('first'), { code: 'RINGLET_JOB_UNKNOWN' });
-    for (const map of [posts, archive]) {
-      t.deepEqual(await map.update('first', (post) => [post]), [{ title: 'Hello' }]);
-      await t.throwsAsync(map.set('second', {}), { ...reserved, message: /removeIndex\("line"\)/ });
+    await queue.add('task', { id: 'old' });
+    await t.throwsAsync(queue.cancel('old'), collision);
+    t.is(await queue.remove({ state: 'dead', id: 'old' }), 0);
+    t.deepEqual([await queue.jobs.clear(), await queue.dead.clear()], [1, 0]);
+    t.deepEqual([await posts.get('first'), await archive.get('old')], ['Hello', 'Bye']);
+  });
+
+  test('clearing or dropping a shared map keeps the jobs', async (t, { one, other, name }) => {
+    const queue = new JobQueue(other, name);
+    await queue.add('task', { id: 'job' });
+    const posts = one.map(name, { indexes: { title: 'title' } });
+    for (const method of ['clear', 'drop'] as const) {
+      await posts.set('first', { title: 'Hello' });
+      t.deepEqual([await posts[method](), await listOf(posts.keys())], [1, ['job']]);
     }
-    await posts.removeIndex('line');
-    await posts.set('second', {});
+    t.deepEqual(await posts.indexNames(), ['line']);
+    t.is(await queue.cancel('job'), 1);
   });
 }

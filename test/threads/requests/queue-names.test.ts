@@ -1,19 +1,19 @@
-/** The name of a job queue stays reserved after a restart and after an import. */
-import test from 'ava';
+/** With `strictMode`, a job queue and a map cannot share a name. */
+import test, { type ExecutionContext } from 'ava';
 import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
-import { Cluster } from '../../../lib/index.ts';
-import { declareQueueIndex } from '../../helpers/jobs/mixed-queue.ts';
+import { Cluster, connect, type MapStore } from '../../../lib/index.ts';
+import { SharedProcess } from '../../helpers/shared/shared-process.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
+import { startOwnServer, storeOn } from '../../helpers/table/table-servers.ts';
 
-const small = { nodes: 1, threads: 1, partitions: 8 };
-const reserved = { code: 'RINGLET_VALUE_TYPE', message: /belongs to the job queue "posts"/ };
+const small = { nodes: 1, threads: 1, partitions: 8, strictMode: true };
+const reserved = { code: 'RINGLET_SUSPICIOUS_CALL', message: /records of the job queue "posts"/ };
 
 test("a queue's name stays reserved after a restart and an import, and older items survive both", async (t) => {
   const options = { ...small, dataDir: quickFolder(t) };
   {
-    await using first = await Cluster.open(options);
+    await using first = await Cluster.open({ ...options, strictMode: false });
     await first.map('posts').set('old', 'Hello');
-    await declareQueueIndex(first, 'posts');
     await new JobQueue(first, 'posts').add('publish', { id: 'job' });
     await new JobQueue(first, 'posts').pause();
   }
@@ -59,3 +59,70 @@ test('a queue and a map that start to write concurrently do not both succeed', a
   ]);
   t.deepEqual(outcomes.map(({ status }) => status).sort(), ['fulfilled', 'rejected']);
 });
+
+async function checkRejections(t: ExecutionContext, store: MapStore): Promise<void> {
+  const suspicious = { code: 'RINGLET_SUSPICIOUS_CALL' };
+  await store.map('users').set('ann', 1);
+  const late = new JobQueue(store, 'users');
+  const calls = [
+    () => late.add('task'),
+    () => Promise.all([late.add('one'), late.add('two')]),
+    () => late.repeat('daily', 'task', { everyMs: 1000 }),
+    () => late.work(() => {}),
+    () => late.pause(),
+    () => late.drain(),
+  ];
+  for (const call of calls) await t.throwsAsync(call, suspicious);
+  t.deepEqual([await store.maps(), await store.map('users').indexNames()], [['users'], []]);
+
+  const queue = new JobQueue(store, 'posts');
+  await queue.add('task');
+  const posts = store.map('posts');
+  const writes = [
+    () => posts.set('new', 1),
+    () => posts.add('new', 1),
+    () => posts.update('new', () => 1),
+    () => posts.setMany([['new', 1]]),
+    () =>
+      store.transaction(
+        [
+          [store.map('log'), 'new'],
+          [posts, 'new'],
+        ],
+        () => [1, 1],
+      ),
+    () => store.map('posts: dead').set('new', 1),
+    () => posts.clear(),
+    () => new JobQueue(store, 'posts: done').add('task'),
+  ];
+  // Concurrent writes to one key are combined, which must not hide an error.
+  await Promise.all(writes.map((write) => t.throwsAsync(write, suspicious)));
+  t.deepEqual([await store.maps(), await queue.jobs.clear()], [['posts', 'users'], 1]);
+}
+
+test('a cluster rejects a shared name in either order', async (t) => {
+  await using cluster = await Cluster.open(small);
+  await checkRejections(t, cluster);
+});
+
+test("another thread's client rejects a shared name in either order", async (t) => {
+  await using cluster = await Cluster.open(small);
+  await checkRejections(t, await connect(await cluster.client()));
+});
+
+test('a table rejects a shared name in either order [slow]', async (t) => {
+  await using server = await startOwnServer();
+  await using table = await storeOn(server, 'names', { strictMode: true });
+  await checkRejections(t, table);
+});
+
+for (const strictMode of [true, false]) {
+  test(`a process with strictMode: ${strictMode} ignores the mode of its host [slow]`, async (t) => {
+    const options = { ...small, shared: true, dataDir: quickFolder(t), requestTimeoutMs: 30_000 };
+    await SharedProcess.start(t, { ...options, strictMode: !strictMode });
+    await using client = await Cluster.open({ ...options, host: false, strictMode });
+    if (strictMode) return await checkRejections(t, client);
+    await new JobQueue(client, 'posts').add('task');
+    t.true(await client.map('posts').add('new', 1));
+  });
+}

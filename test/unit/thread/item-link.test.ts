@@ -77,6 +77,7 @@ const examples: Record<string, readonly [request: unknown, response: unknown]> =
   decide: [{ callbacks: 1, items: [item, { ...item, value: null }] }, [null, sent]],
   readIndexed: [{ callbacks: 1, indexer: 0, value, indexes: [] }, [['x']]],
   decideChain: [{ callbacks: [1, 2], item }, [null, sent]],
+  reportSharedName: [{ queue: 'mail', map: 'mail: done' }, undefined],
 };
 
 function callOf(method: string, request: unknown, id = 1): CallMessage {

@@ -19,6 +19,8 @@ export interface BulkTarget<T> {
   readonly format: MapFormat;
   readonly valueFormat: ValueFormat<T>;
   readonly reads: MapReads;
+  /** True for a job queue's own map object, such as `queue.jobs`. */
+  readonly isOpenedByQueue: boolean;
   /** The write that deletes an item together with its index entries. */
   readonly removal: NewValue;
   encode(value: T | ValueWithExpiry<T>, expiry: ExpiryOptions, indexer?: LocalIndexer): NewValue;

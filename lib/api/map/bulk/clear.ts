@@ -1,18 +1,56 @@
-/** Implements `map.clear()`, which scans the keys of a range and deletes their items. */
+/** Implements `map.clear()` and `map.drop()`, which scan the keys of a range and delete their items. */
 import { flatten } from '../../../core/base/batches.ts';
 import { readOptions } from '../../../core/base/check.ts';
 import { runInWindow } from '../../../core/base/sliding-window.ts';
-import { indefinite } from '../../../core/errors.ts';
+import { checkAborted, indefinite } from '../../../core/errors.ts';
+import type { RequestSettings } from '../../client/client.ts';
+import { QUEUE_INDEX } from '../index/internal-indexes.ts';
+import type { MapIndexes } from '../index/map-indexes.ts';
+import type { Decide } from '../item-change.ts';
+import type { ItemLocation } from '../item-requests.ts';
 import { bulkWindowOf } from '../many-writes.ts';
 import { type ClearOptions, clearOptionNames } from '../options.ts';
 import { readCountMax } from '../read-window.ts';
 import { type BulkTarget, checkBoundsDefined } from './bulk-target.ts';
+import { type DeleteFilter, deleteFilterOf } from './queue-guard.ts';
 
 export async function clear<T>(target: BulkTarget<T>, options: ClearOptions): Promise<number> {
-  const { environment, reads } = target;
   const given = readOptions('clear option', options, clearOptionNames);
-  const { timeoutMs, signal } = given;
   checkBoundsDefined('clear', options);
+  return deleteRange(target, given, await deleteFilterOf('clear', target, given));
+}
+
+export async function drop<T>(
+  target: BulkTarget<T>,
+  indexes: MapIndexes,
+  given: Pick<ClearOptions, 'timeoutMs' | 'signal'>,
+): Promise<number> {
+  const settings = target.reads.settingsOf(given);
+  checkAborted('drop()', settings.signal);
+  const filter = await deleteFilterOf('drop', target, given);
+  let hadIndexes = false;
+  try {
+    // The indexes are removed first, so that `maps()` still lists a map whose drop was interrupted.
+    if (filter === null) hadIndexes = await indexes.removeAll(settings);
+    else {
+      for (const name of await indexes.names(settings)) {
+        const isOwn = (name === QUEUE_INDEX.name) === target.isOpenedByQueue;
+        if (isOwn && (await indexes.remove(name, settings))) hadIndexes = true;
+      }
+    }
+    return await deleteRange(target, given, filter);
+  } catch (error) {
+    throw hadIndexes ? indefinite(error) : error;
+  }
+}
+
+async function deleteRange<T>(
+  target: BulkTarget<T>,
+  given: ClearOptions,
+  filter: DeleteFilter | null,
+): Promise<number> {
+  const { environment, reads } = target;
+  const { timeoutMs, signal } = given;
   const settings = reads.settingsOf({ timeoutMs, signal });
   const removal = { ...target.removal, ifConfirmed: true };
   const keys = flatten(reads.scan(given, (reader, scan) => reader.keys(scan)));
@@ -26,6 +64,10 @@ export async function clear<T>(target: BulkTarget<T>, options: ClearOptions): Pr
       startedCount++;
       const location = { recordKey, partition };
       try {
+        if (filter !== null) {
+          if (await deleteIf(target, location, filter, settings)) deletedCount++;
+          return;
+        }
         const version = await environment.items.set('delete', location, removal, settings);
         if (version !== 0 || (await target.remove(location, settings))) deletedCount++;
       } catch (error) {
@@ -38,4 +80,19 @@ export async function clear<T>(target: BulkTarget<T>, options: ClearOptions): Pr
     throw startedCount > (error === deleteError ? 1 : 0) ? indefinite(error) : error;
   }
   return deletedCount;
+}
+
+async function deleteIf<T>(
+  { environment, removal }: BulkTarget<T>,
+  location: ItemLocation,
+  filter: DeleteFilter,
+  settings: RequestSettings,
+): Promise<boolean> {
+  let isDeleted = false;
+  const decide: Decide = ([item]) => {
+    isDeleted = item!.value !== null && filter(item!.value);
+    return [isDeleted ? removal : null];
+  };
+  await environment.items.change('delete', [location], decide, settings);
+  return isDeleted;
 }

@@ -50,7 +50,12 @@ import {
   withoutIndex,
   withRebuiltIndex,
 } from './map-index.ts';
-import { checkQueueWrite, withoutQueueSuffix } from './queue-maps.ts';
+import {
+  checkQueueWrite,
+  possibleQueuesOf,
+  type SharedName,
+  withoutQueueSuffix,
+} from './queue-maps.ts';
 
 /** The encoded index values of an item, with one array for each index. See `entriesOf`. */
 export type ItemEntries = readonly (readonly string[])[];
@@ -109,6 +114,8 @@ interface ItemIndexesOptions extends CollectionSource {
     sequenceNumber: number,
     settings: TimedSettings,
   ) => Promise<boolean>;
+  /** Reports a write of this thread's client to a job queue's map. It may reject it by throwing. */
+  readonly onSharedName: (shared: SharedName) => void;
   /** Acquires the lock of a key. The caller must {@link unlock} it. */
   readonly lock: (key: RecordKey, settings: TimedSettings) => Steps<void>;
   readonly unlock: (key: RecordKey) => void;
@@ -148,13 +155,12 @@ export class ItemIndexes {
     const { kind, name } = splitRecordKey(key);
     if (kind !== 'map') return null;
     const map = this.maps.get(name);
-    if (map !== undefined || this.asQueue(withoutQueueSuffix(name)) === null) return map ?? null;
+    if (map !== undefined || !this.isQueue(withoutQueueSuffix(name))) return map ?? null;
     return { name, lastId: 0, indexes: [], dropped: [], unknownCount: 0 };
   }
 
-  /** Returns the name if it is that of a job queue, and otherwise `null`. */
-  private asQueue(name: string | null): string | null {
-    return name !== null && this.maps.get(name)?.indexes.some(isQueueIndex) ? name : null;
+  private isQueue(name: string | null): boolean {
+    return name !== null && this.maps.get(name)?.indexes.some(isQueueIndex) === true;
   }
 
   /** Returns the indexes of a map, given its name as it is encoded in record keys. */
@@ -207,8 +213,13 @@ export class ItemIndexes {
     indexer: Indexer,
     settings: TimedSettings,
   ): Steps<EntryChange> {
-    const queue = this.asQueue(map.name) ?? this.asQueue(withoutQueueSuffix(map.name));
-    if (queue !== null) checkQueueWrite(queue, map.name, write.value, before?.value ?? null);
+    const queues = possibleQueuesOf(map.name).filter((name) => this.isQueue(name));
+    const { wallMs } = this.options.time;
+    const shared = checkQueueWrite(queues, location.recordKey, write.value, before, wallMs);
+    if (shared !== null) {
+      if (settings.onSharedName === undefined) this.options.onSharedName(shared);
+      else yield* awaited(settings.onSharedName(shared));
+    }
     let entries: ItemEntries | null;
     try {
       entries = yield* this.read(map, write.value, indexer);

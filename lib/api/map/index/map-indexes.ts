@@ -196,6 +196,7 @@ export class MapIndexes {
     const declare = () => indexes.define(this.map.name, wanted, settings, asked);
     if (wanted.length !== 1 || !isQueueIndex(wanted[0]!)) return declare();
     return declareQueue(this.map.name, {
+      policy: this.environment.time,
       reader: this.reads.readerOf(undefined, settings),
       indexesOf: (map) => indexes.define(map, [], settings),
       declare,
@@ -530,7 +531,6 @@ export class MapIndexes {
 
   /** Removes all indexes like {@link remove}. This object does not declare its own again. */
   async removeAll(settings: RequestSettings): Promise<boolean> {
-    checkAborted('drop()', settings.signal);
     // A declaration that is still in flight would otherwise outlive the removal.
     await this.defining?.catch(() => {});
     const hadIndexes = await this.drop(null, settings);

@@ -1,20 +1,23 @@
 /**
- * Keeps job queues and the application's maps apart, although they share one namespace. The stored
- * definition of a queue's index reserves the names of its four maps, for every process.
+ * Keeps job queues and the application's maps from overwriting each other, since they share one
+ * namespace. The stored definition of a queue's index marks its four maps, for every process.
  *
- * - A queue cannot declare that index if one of its maps already holds the application's items.
- * - Once the index exists, the four maps accept only the queue's records. They are recognized by
- *   their fields, so that imports, migrations and `queue.jobs.set()` can write them too.
+ * - Creating a queue is a suspicious call if one of its maps already holds the application's items.
+ * - Once the index exists, so is a write of such an item to one of the four maps.
+ * - A write that would replace an item of the other side always fails.
  *
- * Reads and deletes are not restricted. Releases up to 0.6.0 let the application write to a queue's
- * maps, so an item that is not a record of the queue stays writable until it is deleted.
+ * A queue's records are recognized by their fields, so that imports, migrations and `queue.jobs.set()`
+ * can write them too. Reads and single deletes are not restricted. `bulk/queue-guard.ts` checks
+ * `clear()` and `drop()`.
  */
 import { mapPrefix, type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import { show } from '../../../core/base/check.ts';
 import { formatItemKey, textOf } from '../../../core/base/json-form.ts';
 import { publicItemKey, publicKey } from '../../../core/base/key.ts';
+import { type CallPolicy, reportSuspicious } from '../../../core/base/suspicious-call.ts';
 import { isRingletError, RingletError } from '../../../core/errors.ts';
 import { keyAfterPrefix } from '../../bucket/scan.ts';
+import type { Item } from '../item.ts';
 import type { ItemReader } from '../item-reads.ts';
 import { isQueueIndex, QUEUE_INDEX } from './internal-indexes.ts';
 import type { MapIndex } from './map-index.ts';
@@ -75,27 +78,65 @@ function isQueueRecord(queue: string, map: string, value: Uint8Array): boolean {
   return suffix === DONE_SUFFIX ? hasDoneFields(record) : hasPendingOrDeadFields(record);
 }
 
+/** Returns the names of the queues that would store records in a map. */
+export function possibleQueuesOf(map: string): string[] {
+  const queue = withoutQueueSuffix(map);
+  return queue === null ? [map] : [map, queue];
+}
+
+/** Returns the queue that a stored value belongs to, or `null` for an item of the application. */
+export function ownerOf(queues: readonly string[], map: string, value: Uint8Array): string | null {
+  return queues.find((queue) => isQueueRecord(queue, map, value)) ?? null;
+}
+
+/** A map to which both a job queue and the application write. Names are encoded as in record keys. */
+export interface SharedName {
+  readonly queue: string;
+  readonly map: string;
+}
+
 /**
- * Checks a write to one of a queue's maps. Names are given as they are encoded in record keys.
+ * Checks a write to a map in which `queues` store their records.
  *
- * @param old The value that the write replaces, or `null` if the item does not exist.
- * @throws {RingletError} RINGLET_VALUE_TYPE if the write would add an item of the application
+ * @returns What to pass to {@link reportSharedName} before the write, or `null` if it is not suspicious.
+ * @throws {RingletError} RINGLET_VALUE_TYPE if the write would replace an item of the other side
  */
 export function checkQueueWrite(
-  queue: string,
-  map: string,
+  queues: readonly string[],
+  key: RecordKey,
   value: Uint8Array | null,
-  old: Uint8Array | null,
-): void {
-  if (value === null || isQueueRecord(queue, map, value)) return;
-  if (old !== null && !isQueueRecord(queue, map, old)) return;
-  const problem = `Cannot write to the map ${quote(map)}, because it belongs to the job queue ${quote(queue)}`;
-  const advice = `Use another name for the map or the queue. If the queue is no longer used, release its name with map(${quote(queue)}).removeIndex("${QUEUE_INDEX.name}").`;
+  before: Pick<Item, 'value' | 'expiresMs'> | null,
+  wallMs: number,
+): SharedName | null {
+  if (queues.length === 0 || value === null) return null;
+  const { name: map } = splitRecordKey(key);
+  const writer = ownerOf(queues, map, value);
+  const old = before !== null && before.expiresMs > wallMs ? before.value : null;
+  const owner = old === null ? writer : ownerOf(queues, map, old);
+  if (owner === writer) return writer === null ? { queue: queues[0]!, map } : null;
+  const reason =
+    owner === null
+      ? `the job queue ${quote(writer!)} would overwrite an item that is not a job`
+      : `it belongs to the job queue ${quote(owner)}`;
+  const problem = `Cannot write the item ${showItem(key)} of the map ${quote(map)}, because ${reason}`;
+  const advice = 'Use another key, or give the map or the queue another name.';
   throw new RingletError('RINGLET_VALUE_TYPE', problem, { advice });
+}
+
+/**
+ * Reports a write of the application to a queue's map.
+ *
+ * @throws {RingletError} RINGLET_SUSPICIOUS_CALL
+ */
+export function reportSharedName(policy: CallPolicy, { queue, map }: SharedName): void {
+  const problem = `The map ${quote(map)} also holds the records of the job queue ${quote(queue)}, so scans return both, and their keys can collide`;
+  const advice = `Use another name for the map or the queue. If the queue is no longer used, release its name with map(${quote(queue)}).removeIndex("${QUEUE_INDEX.name}").`;
+  reportSuspicious(policy, 'RINGLET_NAME_SHARED', problem, advice);
 }
 
 /** The operations on index definitions with which a queue reserves its name. */
 export interface QueueDeclaration {
+  readonly policy: CallPolicy;
   readonly reader: ItemReader;
   indexesOf(map: string): Promise<readonly MapIndex[]>;
   /** Declares the queue's index, and returns all indexes of its map. */
@@ -107,29 +148,38 @@ export interface QueueDeclaration {
 /**
  * Declares the index of a queue unless it exists, and returns all indexes of the queue's map.
  *
- * @throws {RingletError} RINGLET_OPTION_INVALID if one of the queue's maps is already in use
+ * @throws {RingletError} RINGLET_SUSPICIOUS_CALL if one of the queue's maps is already in use
  */
 export async function declareQueue(
   queue: string,
-  { reader, indexesOf, declare, revoke }: QueueDeclaration,
+  { policy, reader, indexesOf, declare, revoke }: QueueDeclaration,
 ): Promise<readonly MapIndex[]> {
   const present = await indexesOf(queue);
   if (present.some(isQueueIndex)) return present;
+  const report = (reason: string): void => {
+    const problem = `The name of the job queue ${quote(queue)} is already in use, because ${reason}`;
+    const advice = 'Give the queue another name. Queues and maps share one namespace.';
+    reportSuspicious(policy, 'RINGLET_NAME_SHARED', problem, advice);
+  };
   const neighbors = [withoutQueueSuffix(queue) ?? [], mapsOfQueue(queue).slice(1)].flat();
   for (const other of neighbors) {
     if ((await indexesOf(other)).some(isQueueIndex))
-      throw nameInUse(queue, `it would share a map with the job queue ${quote(other)}`);
+      report(`the job queue ${quote(other)} uses one of its maps`);
   }
-  const before = await sampleQueue(reader, queue, SAMPLE_COUNT);
+  const before = await sampleQueue(reader, queue);
   // A queue with jobs exists already. It lacks its index after an upgrade or after corruption.
   if (before.hasRecords) return declare();
-  if (before.foreignKey !== null) throw mapInUse(queue, before.foreignKey);
+  if (before.foreignKey !== null) {
+    report(describeForeign(before.foreignKey));
+    return declare();
+  }
   const indexes = await declare();
   // The application may have written its first item concurrently.
-  const after = await sampleQueue(reader, queue, SAMPLE_COUNT);
+  const after = await sampleQueue(reader, queue);
   if (after.hasRecords || after.foreignKey === null) return indexes;
-  await revoke();
-  throw mapInUse(queue, after.foreignKey);
+  if (policy.strictMode === true) await revoke();
+  report(describeForeign(after.foreignKey));
+  return indexes;
 }
 
 interface QueueSample {
@@ -139,18 +189,19 @@ interface QueueSample {
   foreignKey: RecordKey | null;
 }
 
-/** Examines up to `limit` items in each map of a queue. It skips a map with corrupt items. */
-export async function sampleQueue(
-  reader: ItemReader,
-  queue: string,
-  limit: number,
-): Promise<QueueSample> {
+/** Examines the first items in each map of a queue. It skips a map with corrupt items. */
+async function sampleQueue(reader: ItemReader, queue: string): Promise<QueueSample> {
   const sample: QueueSample = { hasRecords: false, foreignKey: null };
   const examine = async (map: string) => {
     const from = mapPrefix(map) as RecordKey;
     const to = keyAfterPrefix(from) as RecordKey;
     try {
-      for await (const batch of reader.list({ from, to, order: 'ascending', limit })) {
+      for await (const batch of reader.list({
+        from,
+        to,
+        order: 'ascending',
+        limit: SAMPLE_COUNT,
+      })) {
         for (const { key, item } of batch) {
           if (item.value === null) continue;
           if (isQueueRecord(queue, map, item.value)) sample.hasRecords = true;
@@ -170,16 +221,12 @@ function mapsOfQueue(queue: string): string[] {
   return names.filter(({ length }) => length <= NAME_BYTES_MAX);
 }
 
-function mapInUse(queue: string, item: RecordKey): RingletError {
-  const { name, key } = splitRecordKey(item);
-  const shown = formatItemKey(publicItemKey(key));
-  return nameInUse(queue, `the map ${quote(name)} holds other data, such as the item ${shown}`);
+function describeForeign(item: RecordKey): string {
+  return `the map ${quote(splitRecordKey(item).name)} holds other data, such as the item ${showItem(item)}`;
 }
 
-function nameInUse(queue: string, reason: string): RingletError {
-  const problem = `Cannot create the job queue ${quote(queue)}, because ${reason}`;
-  const advice = 'Give the queue another name. Queues and maps share one namespace.';
-  return new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
+function showItem(item: RecordKey): string {
+  return formatItemKey(publicItemKey(splitRecordKey(item).key));
 }
 
 function quote(map: string): string {

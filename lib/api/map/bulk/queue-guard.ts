@@ -1,0 +1,75 @@
+/**
+ * Protects the other side's items when `clear()` or `drop()` runs on a map that the application shares
+ * with a job queue (see `index/queue-maps.ts`).
+ *
+ * If the range holds both kinds of items, the call deletes only those of its own side. A range with only
+ * jobs is deleted through any map object, because applications empty and delete queues that way.
+ */
+import { flatten } from '../../../core/base/batches.ts';
+import { show } from '../../../core/base/check.ts';
+import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
+import { isRingletError } from '../../../core/errors.ts';
+import { isQueueIndex } from '../index/internal-indexes.ts';
+import { ownerOf, possibleQueuesOf } from '../index/queue-maps.ts';
+import type { ClearOptions } from '../options.ts';
+import type { BulkTarget } from './bulk-target.ts';
+
+/** The map objects that job queues have opened, such as `queue.jobs`. */
+export const queueMapObjects: WeakSet<object> = new WeakSet();
+
+/** Returns true for a stored value that the call may delete. */
+export type DeleteFilter = (value: Uint8Array) => boolean;
+
+/**
+ * Checks the range of a call, and returns its filter, or `null` if it deletes every item.
+ *
+ * @throws {RingletError} RINGLET_SUSPICIOUS_CALL
+ */
+export async function deleteFilterOf<T>(
+  method: 'clear' | 'drop',
+  { environment, format, reads, isOpenedByQueue }: BulkTarget<T>,
+  range: ClearOptions,
+): Promise<DeleteFilter | null> {
+  const settings = reads.settingsOf(range);
+  const queues: string[] = [];
+  for (const name of possibleQueuesOf(format.name)) {
+    const indexes = await environment.items.indexes.define(name, [], settings);
+    if (indexes.some(isQueueIndex)) queues.push(name);
+  }
+  if (queues.length === 0) return null;
+
+  const isOwn: DeleteFilter = (value) =>
+    (ownerOf(queues, format.name, value) !== null) === isOpenedByQueue;
+  let [hasOwn, hasOthers] = [false, false];
+  try {
+    for await (const { item } of flatten(reads.scan(range, (reader, scan) => reader.list(scan)))) {
+      if (item.value === null) continue;
+      if (isOwn(item.value)) hasOwn = true;
+      else hasOthers = true;
+      if (hasOwn && hasOthers) break;
+    }
+  } catch (error) {
+    // Deleting is a way to get rid of corrupt items, so they must not prevent it.
+    if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
+  }
+
+  const report = (problem: string, advice: string): void => {
+    const subject = `${method}(): the map ${show(format.publicName)}`;
+    reportSuspicious(environment.time, 'RINGLET_NAME_SHARED', `${subject} ${problem}`, advice);
+  };
+  if (!hasOthers) return hasOwn && !isOpenedByQueue ? isOwn : null;
+  if (hasOwn || isOpenedByQueue) {
+    report(
+      `is shared by a job queue and the application, so the call keeps the ${isOpenedByQueue ? "application's items" : "queue's records"}`,
+      'Give the map or the queue another name. Delete jobs with `queue.remove()`, and items with `map.delete()`.',
+    );
+    return isOwn;
+  }
+  if (method === 'clear') {
+    report(
+      "belongs to a job queue, so the call deletes the queue's records",
+      'Give the map another name, or use `queue.remove()` if you want to delete jobs.',
+    );
+  }
+  return null;
+}
