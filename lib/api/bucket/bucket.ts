@@ -21,7 +21,7 @@ import { bytes as bytesCodec } from '../../core/base/codecs.ts';
 import { inspect } from '../../core/base/console.ts';
 import { type Key, publicKey } from '../../core/base/key.ts';
 import { checkEach, requestEach, splitBySize } from '../../core/base/lists.ts';
-import { reportSuspicious } from '../../core/base/suspicious-call.ts';
+import { type CallPolicy, reportSuspicious } from '../../core/base/suspicious-call.ts';
 import { decodeContextToken } from '../../core/clock/context-token.ts';
 import {
   contextOf,
@@ -145,6 +145,9 @@ export interface ListedKey<T> {
   readonly lastWriterWins: boolean;
 }
 
+/** For internal use. Returns how the client of a bucket treats suspicious calls. */
+export let policyOfBucket: <T>(bucket: Bucket<T>) => CallPolicy;
+
 /**
  * An eventually consistent collection of keys and values with tunable quorums, as in Amazon's
  * Dynamo. Open one with `cluster.bucket(name, options)`.
@@ -162,6 +165,11 @@ export class Bucket<T> {
   private readonly requests: BucketRequests;
   /** The default time to live of values, in milliseconds. */
   private readonly ttlMs: number;
+
+  static {
+    policyOfBucket = (bucket) => bucket.environment.time;
+  }
+
   /** The settings of a request that passes no options. */
   private readonly settings: Settings;
 

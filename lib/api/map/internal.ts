@@ -18,6 +18,7 @@ import type { ItemOptions } from './options.ts';
 import type { Service } from './services.ts';
 import type { ChangeListener } from './watch/change-feed.ts';
 
+export { policyOfBucket } from '../bucket/bucket.ts';
 export { type Page, type PageOptions, pageOptionNames, readPage } from '../bucket/page.ts';
 export type { RequestSettings } from '../client/client.ts';
 export { withExpiry } from './expiry.ts';

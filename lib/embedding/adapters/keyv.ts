@@ -3,12 +3,19 @@
  * imports neither package.
  */
 import { checkBoolean, invalidOption, noOptions, readOptions } from '../../core/base/check.ts';
-import { string } from '../../core/base/codecs.ts';
 import { requestEach } from '../../core/base/lists.ts';
 import { TTL_MS_MAX } from '../../core/config/durations.ts';
-import { indefinite, RingletError } from '../../core/errors.ts';
+import { indefinite, RingletError, typeName } from '../../core/errors.ts';
 import type { BucketSource, MapStore } from '../../index.ts';
-import { deleteRange, lastValues } from './last-values.ts';
+import { hasForeignValue, reportForeignValues } from './foreign-values.ts';
+import {
+  formOf,
+  type KeyvValues,
+  type StoredValue,
+  type ValueForm,
+  valuesInBucket,
+  valuesInMap,
+} from './keyv-values.ts';
 
 export type { BucketSource } from '../../index.ts';
 
@@ -32,6 +39,14 @@ export interface RingletStoreOptions {
    * @default false, or true for a `ringlet/dynamodb` table, which has no buckets
    */
   readonly inMap?: boolean | undefined;
+  /**
+   * Declares that only Keyv writes to the bucket or map. `clear()` and `iterator()` then do not check
+   * for the application's data. Pass it if you use a custom serializer, compression or encryption,
+   * whose values the store may not recognize.
+   *
+   * @default false
+   */
+  readonly exclusive?: boolean | undefined;
 }
 
 /**
@@ -53,6 +68,9 @@ export interface RingletStoreOptions {
  */
 export class RingletStore {
   private readonly values: KeyvValues;
+  private readonly isExclusive: boolean;
+  /** The forms of values that count as this store's own: Keyv's default, and those it has written. */
+  private readonly forms = new Set<ValueForm>(['envelope']);
   /** Every value that {@link namespace} has had. */
   private readonly namespaces = new Set<string | undefined>();
   private latestNamespace: string | undefined;
@@ -70,7 +88,8 @@ export class RingletStore {
     options: RingletStoreOptions = noOptions,
   ) {
     const source = cluster as BucketSource & Pick<MapStore, 'map'>;
-    const given = readOptions('store option', options, { inMap: true });
+    const given = readOptions('store option', options, { inMap: true, exclusive: true });
+    this.isExclusive = checkBoolean('exclusive', given.exclusive ?? false);
     const isInMap = checkBoolean('inMap', given.inMap ?? source?.bucket === undefined);
     if (typeof (isInMap ? source?.map : source?.bucket) !== 'function') {
       throw invalidOption(
@@ -133,10 +152,12 @@ export class RingletStore {
    * it is omitted, `null` or more than 20 years, the value never expires.
    */
   async set(key: string, value: string, ttl?: number | null): Promise<boolean> {
-    if (typeof ttl === 'object' && ttl !== null)
+    // The duration objects of date libraries convert to milliseconds, but a Date is not a duration.
+    if (typeName(ttl) === 'Date' || (typeof ttl === 'object' && Number.isNaN(Number(ttl))))
       throw invalidOption('ttl', ttl, 'a duration in milliseconds');
     const isLasting = ttl == null || ttl > TTL_MS_MAX;
     const ttlMs = isLasting ? Number.POSITIVE_INFINITY : Math.max(ttl, 1);
+    if (typeof value === 'string' && !value.startsWith('{"value":')) this.forms.add(formOf(value));
     await this.values.set(key, value, { ttlMs });
     return true;
   }
@@ -193,7 +214,8 @@ export class RingletStore {
   }
 
   /**
-   * Deletes all keys, or all keys in a namespace.
+   * Deletes all keys, or all keys in a namespace. If they include data of the application, it emits a
+   * warning, or fails without deleting anything in strict mode.
    *
    * @throws {RingletError} RINGLET_OPTION_INVALID if no namespace is given and several Keyv 4 or 5
    * instances share the store, because the store cannot tell which one is calling.
@@ -204,19 +226,35 @@ export class RingletStore {
       const problem = `clear(): several Keyv namespaces share this store (${names}), and the call does not say which one to clear`;
       throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice: ONE_STORE_EACH });
     }
-    await this.values.clear({ prefix: prefixOf(namespace ?? this.namespace) });
+    const prefix = prefixOf(namespace ?? this.namespace);
+    const isForeign = (stored: StoredValue): boolean => this.isForeign(stored, prefix);
+    if (!this.isExclusive && (await hasForeignValue(this.values.items({ prefix }), isForeign)))
+      reportForeignValues(this.values, 'RingletStore.clear()', DECLARE_EXCLUSIVE);
+    await this.values.clear({ prefix });
   }
 
   /** Iterates over all `[key, value]` pairs, or those in a namespace, in key order. */
   async *iterator(
     namespace?: string | null,
   ): AsyncGenerator<[key: string, value: string], void, void> {
-    for await (const [key, value] of this.values.entries({ prefix: prefixOf(namespace) })) {
-      yield [key as string, value];
+    const prefix = prefixOf(namespace);
+    for await (const stored of this.values.items({ prefix })) {
+      // Keyv 6 clears a namespace by listing all of its keys, and then deleting them.
+      if (!this.isExclusive && this.isForeign(stored, prefix))
+        reportForeignValues(this.values, 'RingletStore.iterator()', DECLARE_EXCLUSIVE);
+      yield [stored.key as string, stored.value];
     }
+  }
+
+  private isForeign({ key, value, lastWriterWins }: StoredValue, prefix: string): boolean {
+    if (typeof key !== 'string' || lastWriterWins === false) return true;
+    const form = formOf(value);
+    // Text under the prefix of a namespace is most likely a compressed or encrypted value.
+    return !this.forms.has(form) && (form !== 'text' || prefix === '');
   }
 }
 
+const DECLARE_EXCLUSIVE = 'pass `exclusive: true` to the RingletStore';
 const ONE_STORE_EACH = 'Create a separate RingletStore for each Keyv instance.';
 
 function prefixOf(namespace: string | null | undefined): string {
@@ -224,43 +262,4 @@ function prefixOf(namespace: string | null | undefined): string {
   if (typeof namespace === 'object' && `${namespace}` === '[object Object]')
     throw invalidOption('namespace', namespace, 'a string');
   return `${namespace}:`;
-}
-
-// The storage behind the adapter, which is either a bucket or a map.
-
-interface KeyvValues {
-  get(key: string): Promise<string | undefined>;
-  getMany(keys: readonly string[]): Promise<(string | undefined)[]>;
-  has(key: string): Promise<boolean>;
-  set(key: string, value: string, options: { readonly ttlMs: number }): Promise<unknown>;
-  /** Deletes a key, and returns whether it existed. */
-  delete(key: string): Promise<boolean>;
-  clear(range: { readonly prefix: string }): Promise<unknown>;
-  entries(range: {
-    readonly prefix: string;
-  }): AsyncIterable<readonly [key: unknown, value: string]>;
-}
-
-function valuesInMap(store: Pick<MapStore, 'map'>, name: string): KeyvValues {
-  return store.map(name, { codec: string });
-}
-
-function valuesInBucket(cluster: BucketSource, name: string): KeyvValues {
-  const bucket = lastValues(cluster, name, string);
-  return {
-    get: async (key) => (await bucket.get(key)).value,
-    getMany: async (keys) => (await bucket.getMany(keys)).map(({ value }) => value),
-    has: (key) => bucket.has(key),
-    set: (key, value, options) => bucket.put(key, value, options),
-    async delete(key) {
-      const { siblings, context } = await bucket.get(key);
-      if (siblings.length === 0) return false;
-      await bucket.delete(key, { context });
-      return true;
-    },
-    clear: (range) => deleteRange(bucket, range),
-    async *entries(range) {
-      for await (const [key, { value }] of bucket.entries(range)) yield [key, value as string];
-    },
-  };
 }

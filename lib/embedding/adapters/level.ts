@@ -13,11 +13,14 @@ import {
   type AbstractIteratorOptions,
   AbstractLevel,
 } from 'abstract-level';
+import { policyOfBucket } from '../../api/map/internal.ts';
 import { binaryStringOf } from '../../core/base/bytes.ts';
 import { invalidOption } from '../../core/base/check.ts';
 import { bytes } from '../../core/base/codecs.ts';
 import type { Key } from '../../core/base/key.ts';
-import type { Bucket, BucketSource, ScanOptions } from '../../index.ts';
+import { reportSuspicious } from '../../core/base/suspicious-call.ts';
+import type { Bucket, BucketSource, ListedKey, ScanOptions } from '../../index.ts';
+import { hasForeignValue, reportForeignValues } from './foreign-values.ts';
 import { deleteRange, lastValues, writeAll } from './last-values.ts';
 
 export type { BucketSource } from '../../index.ts';
@@ -73,17 +76,28 @@ export class RingletLevel<K = string, V = string> extends AbstractLevel<Uint8Arr
 
   /**
    * Deletes all entries, or those in a range. `abstract-level` ignores other selections, such as a
-   * key or a `prefix`, and would delete everything, so they are rejected.
+   * key or a `prefix`, and would delete everything, so they are rejected unless a bound repeats them.
    *
-   * @throws {RingletError} RINGLET_OPTION_INVALID
+   * If the range includes data of the application, the call emits a warning, or fails without deleting
+   * anything in strict mode.
+   *
+   * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_SUSPICIOUS_CALL
    */
   override async clear<Bound = K>(options?: AbstractClearOptions<Bound>): Promise<void> {
     const isKey =
       typeof options === 'string' || Array.isArray(options) || ArrayBuffer.isView(options);
-    const name = isKey ? 'range' : IGNORED_SELECTIONS.find((one) => one in Object(options));
-    if (name === undefined) return super.clear(options ?? {});
-    const value: unknown = isKey ? options : Reflect.get(options!, name);
-    throw invalidOption(name, value, 'a range with the options gt, gte, lt and lte');
+    const given: Record<string, unknown> = isKey ? { range: options } : Object(options);
+    for (const name of isKey ? ['range'] : IGNORED_SELECTIONS.filter((one) => one in given)) {
+      if (!isRedundant(given[name], given))
+        throw invalidOption(name, given[name], 'a range with the options gt, gte, lt and lte');
+      reportSuspicious(
+        policyOfBucket(this.bucket),
+        'RINGLET_OPTION_SUSPICIOUS',
+        `RingletLevel.clear() ignores \`${name}\``,
+        'Omit it, and select keys with gt, gte, lt and lte.',
+      );
+    }
+    return super.clear(options ?? {});
   }
 
   // abstract-level calls the underscore methods, and passes keys and values as bytes.
@@ -136,7 +150,13 @@ export class RingletLevel<K = string, V = string> extends AbstractLevel<Uint8Arr
   /** Implements `clear()` for `abstract-level`. */
   protected async _clear(options: LevelRange): Promise<void> {
     const { limit } = options;
-    await deleteRange(this.bucket, { ...storedRange(options), ...(limit >= 0 && { limit }) });
+    const { bucket } = this;
+    const range = { ...storedRange(options), ...(limit >= 0 && { limit }) };
+    if (await hasForeignValue(bucket.items(range), isForeign)) {
+      const policy = policyOfBucket(bucket);
+      reportForeignValues({ policy, kind: 'bucket', name: bucket.name }, 'RingletLevel.clear()');
+    }
+    await deleteRange(bucket, range);
   }
 
   /** Implements `iterator()` for `abstract-level`. */
@@ -145,6 +165,26 @@ export class RingletLevel<K = string, V = string> extends AbstractLevel<Uint8Arr
   ): AbstractIterator<this, K, V> {
     return new RingletIterator<this, K, V>(this, options, this.bucket);
   }
+}
+
+/** The adapter always writes in last-writer-wins mode, and never sets a TTL. */
+function isForeign({ lastWriterWins, siblings }: ListedKey<Uint8Array>): boolean {
+  return !lastWriterWins || siblings[0]!.expiresMs !== null;
+}
+
+/**
+ * True if an ignored selection is empty, or if a bound repeats it. The mere presence of bounds proves
+ * nothing, because a sublevel always passes them. It also prefixes them with its name.
+ */
+function isRedundant(selection: unknown, { gt, gte, lt, lte }: Record<string, unknown>): boolean {
+  if (selection == null || selection === '') return true;
+  const textOf = (key: unknown): string =>
+    binaryStringOf(key instanceof Uint8Array ? key : encoder.encode(String(key)));
+  const end = textOf(selection);
+  return [gt, gte, lt, lte].some((bound) => {
+    const text = bound === undefined ? null : textOf(bound);
+    return text === end || text?.endsWith(`!${end}`) === true;
+  });
 }
 
 type FoundEntry = [key: Key, entry: { readonly value: Uint8Array | undefined }];

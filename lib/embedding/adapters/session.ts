@@ -18,6 +18,7 @@ import { parsePlainJson } from '../../core/base/json-marks.ts';
 import { requestEach } from '../../core/base/lists.ts';
 import { isRingletError, messageOf, RingletError } from '../../core/errors.ts';
 import type { ClusterMap, MapStore } from '../../index.ts';
+import { reportForeignValues } from './foreign-values.ts';
 
 /** A session as the store holds it: the cookie's attributes, plus your application's fields. */
 export interface StoredSession {
@@ -59,6 +60,9 @@ const skipWrite = new Error('The session no longer exists');
  */
 export class SessionStore extends EventEmitter {
   private readonly sessions: ClusterMap<SessionItem>;
+  private readonly ttlMs: number;
+  /** True once this store has saved a session without a cookie, which neither framework does. */
+  private hasOmittedCookie = false;
   /** Added by `express-session`, to give a request a new session. */
   declare private readonly generate?: (request: object) => void;
   /** The methods that `express-session` expects its stores to inherit, once they are loaded. */
@@ -82,6 +86,7 @@ export class SessionStore extends EventEmitter {
     }
     const { ttlMs = DAY_MS } = readOptions('session store option', options, { ttlMs: true });
     this.sessions = store.map(name, { ttlMs });
+    this.ttlMs = ttlMs;
   }
 
   /** Reads a session. The result is `null` if it does not exist, has expired or was destroyed. */
@@ -104,6 +109,7 @@ export class SessionStore extends EventEmitter {
   set(id: string, session: StoredSession, callback?: (error?: unknown) => void): void {
     respond(callback, () => {
       const data = dataOf(session, this.sessions);
+      this.hasOmittedCookie ||= !hasCookie(data);
       return this.write(id, data, (current) => (current === DESTROYED ? undefined : data));
     });
   }
@@ -139,7 +145,7 @@ export class SessionStore extends EventEmitter {
   ): void {
     respond(callback, async () => {
       const sessions: (Session & { id: string })[] = [];
-      for await (const [id, session] of this.entries()) {
+      for await (const [id, session] of this.entries('all')) {
         sessions.push({ ...(session as Session), id });
       }
       return sessions;
@@ -150,17 +156,20 @@ export class SessionStore extends EventEmitter {
   length(callback: (error: unknown, count?: number) => void): void {
     respond(callback, async () => {
       let count = 0;
-      for await (const _ of this.entries()) count++;
+      for await (const _ of this.entries('length')) count++;
       return count;
     });
   }
 
-  /** Destroys all sessions. It is not atomic, so a session that is created concurrently may remain. */
+  /**
+   * Destroys all sessions. It is not atomic, so a session that is created concurrently may remain. If
+   * the map holds other items too, it emits a warning, or fails without destroying anything in strict mode.
+   */
   clear(callback?: (error?: unknown) => void): void {
     rejectRestriction('clear', 'destroys all sessions', [callback]);
     respond(callback, async () => {
       const ids: string[] = [];
-      for await (const [id] of this.entries()) ids.push(id);
+      for await (const [id] of this.entries('clear')) ids.push(id);
       await requestEach('sessions', ids, (id) => this.markDestroyed(id));
     });
   }
@@ -223,7 +232,7 @@ export class SessionStore extends EventEmitter {
     // A map rejects times before 2001, and `new Date(0)` is a common way to expire a cookie.
     const expiry = cookie?.expires
       ? { expiresMs: Math.max(hostTime.wallMs, Date.parse(cookie.expires as string)) }
-      : noOptions;
+      : { ttlMs: this.ttlMs };
     const changeOrSkip = (current: SessionItem | undefined) => {
       const next = change(current);
       if (next === undefined) throw skipWrite;
@@ -240,11 +249,26 @@ export class SessionStore extends EventEmitter {
     await this.sessions.set(id, DESTROYED, { ttlMs: DAY_MS });
   }
 
-  private async *entries(): AsyncGenerator<[id: string, session: StoredSession], void, void> {
-    for await (const [id, session] of this.sessions.entries()) {
-      if (session !== DESTROYED) yield [id as string, session];
+  private async *entries(
+    method: string,
+  ): AsyncGenerator<[id: string, session: StoredSession], void, void> {
+    const { sessions } = this;
+    const storage = {
+      policy: environmentOf(sessions).time,
+      kind: 'map',
+      name: sessions.name,
+    } as const;
+    for await (const { key, value, expiresMs } of sessions.items()) {
+      if (value === DESTROYED) continue;
+      const isOwn = hasCookie(value) || (this.hasOmittedCookie && expiresMs !== null);
+      if (!isOwn) reportForeignValues(storage, `SessionStore.${method}()`);
+      yield [key as string, value];
     }
   }
+}
+
+function hasCookie(session: StoredSession): boolean {
+  return typeof session?.cookie === 'object';
 }
 
 /**

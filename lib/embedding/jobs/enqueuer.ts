@@ -42,8 +42,8 @@ import {
   DELAY_MS_MAX,
   isSameRepetition,
   nextTime,
-  warnOfAbbreviation,
-  warnOfWeekdayNumber,
+  reportAbbreviation,
+  reportWeekdayNumber,
 } from './repetition.ts';
 
 /** The id and the stored fields of a new job, without its task. */
@@ -263,8 +263,8 @@ export class Enqueuer<Task> {
     const given = readMethodOptions('repeat option', options, repeatOptionNames);
     const sinceMs = store.wallMs;
     const repeat = checkRepetition(given, sinceMs);
-    warnOfAbbreviation(given.timeZone, repeat, store.environment.time);
-    warnOfWeekdayNumber(repeat, store.environment.time);
+    reportAbbreviation(given.timeZone, repeat, store.environment.time);
+    reportWeekdayNumber(repeat, store.environment.time);
     const dueMs = nextTime(repeat, sinceMs, sinceMs)!;
     const times = { dueMs, sinceMs, place: store.newSortKey(dueMs) };
     const wanted = { ...checkJobOptions(given), repeat };

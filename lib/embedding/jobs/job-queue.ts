@@ -7,6 +7,7 @@
  */
 
 import type { ClusterMap, ItemOf, MapStore, Page } from '../../api/map/internal.ts';
+import { environmentOf } from '../../api/map/internal.ts';
 import {
   checkFunction,
   checkInteger,
@@ -25,12 +26,13 @@ import { Controls } from './controls.ts';
 import { type Draft, Enqueuer } from './enqueuer.ts';
 import { type DoneJob, isJob, type Job, type JobState, jobStates } from './job.ts';
 import { currentJob, type JobPageOptions, readJobPage, readJobRecords } from './job-pages.ts';
-import { JobStore } from './job-store.ts';
+import { checkSourceAndName, JobStore } from './job-store.ts';
 import {
   type AddOptions,
   COUNT_MAX,
   checkId,
   checkQueueOptions,
+  checkRate,
   type JobQueueOptions,
   type RepeatOptions,
   readMethodOptions,
@@ -132,11 +134,10 @@ export class JobQueue<Task> {
   constructor(source: JobSource, name: string, options: JobQueueOptions = noOptions) {
     this.name = name;
     this.options = checkQueueOptions(options);
+    checkSourceAndName(source, name);
+    // This check comes first, because the store declares the queue's index.
+    checkRate(options, name, environmentOf(source.map(name)).time);
     this.store = new JobStore(source, name, this.options);
-    if (options.rateMs !== undefined && !Object.hasOwn(options, 'rateMax')) {
-      const message = `The option \`rateMs\` has no effect ${this.store.label}. Also pass \`rateMax\` to limit the rate.`;
-      this.store.environment.time.warn?.('RINGLET_OPTION_SUSPICIOUS', message);
-    }
     this.controls = new Controls(this.store);
     this.enqueuer = new Enqueuer(this.store);
     ({ jobs: this.jobs, dead: this.dead, done: this.done } = this.store);

@@ -125,6 +125,20 @@ export const WORKER_LOST = 'its worker died, or was silent for longer than lease
 
 const codec = json<unknown>();
 
+/** @throws {RingletError} RINGLET_OPTION_INVALID */
+export function checkSourceAndName(source: Maps, name: string): void {
+  if (typeof source?.map !== 'function' || typeof source.transaction !== 'function') {
+    throw invalidOption(
+      'source',
+      source,
+      'the result of `await Cluster.open(…)`, a cluster client or a table store',
+    );
+  }
+  if (typeof name !== 'string' || Buffer.byteLength(name) > NAME_BYTES_MAX || name === '') {
+    throw invalidOption('name', name, `a string of 1 to ${NAME_BYTES_MAX} bytes`);
+  }
+}
+
 export class JobStore<Task> {
   readonly source: Maps;
   readonly jobs: ClusterMap<Job<Task>>;
@@ -137,16 +151,7 @@ export class JobStore<Task> {
   readonly label: string;
 
   constructor(source: Maps, name: string, settings: QueueSettings) {
-    if (typeof source?.map !== 'function' || typeof source.transaction !== 'function') {
-      throw invalidOption(
-        'source',
-        source,
-        'the result of `await Cluster.open(…)`, a cluster client or a table store',
-      );
-    }
-    if (typeof name !== 'string' || Buffer.byteLength(name) > NAME_BYTES_MAX || name === '') {
-      throw invalidOption('name', name, `a string of 1 to ${NAME_BYTES_MAX} bytes`);
-    }
+    checkSourceAndName(source, name);
     this.source = source;
     this.label = `in the queue ${show(name)}`;
     this.settings = settings;

@@ -19,10 +19,16 @@ const tooLong = 'k'.repeat(2000);
 
 let cluster: Cluster;
 const server = await startDynalite();
-const table = await storeOn(server, 'keyv');
+const table = await storeOn(server, 'keyv', { strictMode: true });
 
 test.before(async () => {
-  cluster = await Cluster.open({ nodes: 3, threads: 1, partitions: 8, durability: 'memory' });
+  cluster = await Cluster.open({
+    nodes: 3,
+    threads: 1,
+    partitions: 8,
+    durability: 'memory',
+    strictMode: true,
+  });
 });
 
 test.after.always(() => Promise.all([cluster.close(), server[Symbol.asyncDispose]()]));

@@ -20,9 +20,14 @@ import { startOwnServer, storeOn } from '../../helpers/table/table-servers.ts';
 const DAY_MS = 86_400_000;
 const secret = 'a secret of at least thirty-two characters';
 
-const cluster = await Cluster.open({ nodes: 3, threads: 1, requestTimeoutMs: 30_000 });
+const cluster = await Cluster.open({
+  nodes: 3,
+  threads: 1,
+  requestTimeoutMs: 30_000,
+  strictMode: true,
+});
 const tableServer = await startOwnServer();
-const table = await storeOn(tableServer, 'sessions');
+const table = await storeOn(tableServer, 'sessions', { strictMode: true });
 test.after.always(async () => {
   await table.close();
   await Promise.all([cluster.close(), tableServer[Symbol.asyncDispose]()]);
