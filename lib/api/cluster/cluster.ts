@@ -546,11 +546,11 @@ export class RunningCluster<NodeStats> extends MapAccess {
       return Promise.reject(error);
     }
     const [options] = args;
-    const flush = options?.flush;
+    const flush = options?.flush ?? undefined;
     // A listener may receive a stream or a logger, which has a method of this name.
     if (!['undefined', 'boolean', 'function'].includes(typeof flush))
       return Promise.reject(invalidOption('flush', flush, 'true or false'));
-    const onProgress = options?.onProgress;
+    const onProgress = options?.onProgress ?? undefined;
     if (typeof onProgress === 'function')
       this.closeListeners.push(guardListener(onProgress, this.environment.onListenerError));
     else if (onProgress !== undefined)

@@ -343,6 +343,9 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    * RINGLET_TIMEOUT, and RINGLET_CONTEXT_STALE if `ifVersion` does not match.
    * @example await users.set('ann', { name: 'Ann' });
    */
+  set(key: K, value: T | ValueWithExpiry<T>, options?: StoreOptions): Promise<string>;
+  /** Writes a plain value. Generic code infers the map's value type from this signature. */
+  set(key: K, value: T, options?: StoreOptions): Promise<string>;
   async set(
     key: K,
     value: T | ValueWithExpiry<T>,
@@ -398,6 +401,9 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    * @throws {RingletError} The same errors as {@link set}.
    * @example if (!(await users.add('ann', { name: 'Ann' }))) throw new Error('taken');
    */
+  add(key: K, value: T | ValueWithExpiry<T>, options?: ChangeOptions): Promise<boolean>;
+  /** Adds a plain value. Generic code infers the map's value type from this signature. */
+  add(key: K, value: T, options?: ChangeOptions): Promise<boolean>;
   async add(
     key: K,
     value: T | ValueWithExpiry<T>,

@@ -39,6 +39,12 @@ export abstract class MapAccess {
 
   // All overloads have the type parameter `K`, so that an application's own function with a single
   // signature, such as a wrapper of `map`, is assignable to them.
+  // Options of type `any` select the first overload, which must therefore allow every key.
+  /** Opens a map with options, but without a `keyType`. */
+  map<T = unknown, K = unknown>(
+    name: string,
+    options: MapOptions<T> & { readonly keyType?: undefined },
+  ): ClusterMap<T, NoInfer<K> & ItemKey>;
   /** Opens a map whose keys are strings. */
   map<T = unknown, K = unknown>(
     name: string,

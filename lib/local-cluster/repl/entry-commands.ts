@@ -22,6 +22,10 @@ import type { Selection } from './selection.ts';
 /** The maximum number of keys that `keys` and `find` list. */
 const KEY_COUNT_MAX = 1000;
 
+/** The maps of the DynamoDB server: its catalogs, and those named after the ID of a table or backup. */
+const DYNAMODB_MAP =
+  /^dynamodb (?:(?:(?:dropped )?tables|backups|client tokens|index positions|sequence)$|[\da-f]{8,}-)/;
+
 /** The number of most recent changes that `watch` displays. */
 const CHANGE_COUNT = 10;
 
@@ -55,7 +59,7 @@ export function entryCommands(
         const { siblings, context } = await selection.entries.get(key!);
         selection.remember(key!, context);
         // A single value keeps its line breaks, because they cannot be mistaken for siblings.
-        const isText = siblings.length === 1 && isPrintable(siblings[0]!.replaceAll('\n', ''));
+        const isText = siblings.length === 1 && isPrintable(siblings[0]!.replace(/[\n\t]/g, ''));
         const text = isText ? siblings : siblings.map(quoteUnprintable);
         return { text: siblings.length === 0 ? ['(nothing)'] : text, result: siblings };
       },
@@ -141,9 +145,9 @@ export function entryCommands(
       usage: 'NAME',
       about: 'permanently delete a map with all its items and indexes',
       async run(name = '') {
-        if (name.startsWith('dynamodb ')) {
+        if (DYNAMODB_MAP.test(name)) {
           throw new InputError(
-            'Maps whose names start with "dynamodb " belong to the DynamoDB server. To delete a table, send it a DeleteTable request.',
+            'This map belongs to the DynamoDB server. To delete a table, send it a DeleteTable request.',
           );
         }
         const map: CollectionRef = { kind: 'map', name };

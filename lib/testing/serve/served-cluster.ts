@@ -209,6 +209,6 @@ export class ServedCluster {
 
 /** Accepts the digits of an environment variable too. Node.js would read another string as a path. */
 function checkPort(name: string, port: unknown): number {
-  const isDigits = typeof port === 'string' && /^\d+$/.test(port);
+  const isDigits = typeof port === 'string' && /^\s*\d+\s*$/.test(port);
   return checkInteger(name, isDigits ? Number(port) : port, 0, 65_535);
 }

@@ -482,7 +482,8 @@ export class MapIndexes {
    * which definition its caller expects, so the query is only suspicious.
    */
   private checkDefinition(index: MapIndex): void {
-    const declared = this.wanted.find(({ name }) => name === index.name);
+    const isReleased = this.queried?.has(index.name) === true;
+    const declared = isReleased ? undefined : this.wanted.find(({ name }) => name === index.name);
     const known = declared ?? this.queried?.get(index.name);
     if (known !== undefined && isSameDefinition(known, index)) return;
     if (known !== undefined) this.reportRedefined(known, index, declared !== undefined);
@@ -526,7 +527,9 @@ export class MapIndexes {
   /** Drops an index and deletes its entries. Returns `false` if there was no such index. */
   async remove(name: string, settings: RequestSettings): Promise<boolean> {
     if (typeof name !== 'string') throw invalidOption('name', name, 'the name of an index');
-    return this.drop(name, settings);
+    const isRemoved = await this.drop(name, settings);
+    this.release(this.wanted.filter((index) => index.name === name));
+    return isRemoved;
   }
 
   /** Removes all indexes like {@link remove}. This object does not declare its own again. */
@@ -535,7 +538,15 @@ export class MapIndexes {
     await this.defining?.catch(() => {});
     const hadIndexes = await this.drop(null, settings);
     this.isMissing = false;
+    this.release(this.wanted);
     return hadIndexes;
+  }
+
+  /** Treats the indexes that this object has removed as undeclared, so that they can be redefined. */
+  private release(indexes: readonly WantedIndex[]): void {
+    // In strict mode, a query through the old declaration remains an error.
+    if (this.environment.time.strictMode === true) return;
+    for (const index of indexes) this.queried = (this.queried ?? new Map()).set(index.name, index);
   }
 
   private async drop(name: string | null, settings: RequestSettings): Promise<boolean> {
