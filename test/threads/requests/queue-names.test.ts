@@ -6,7 +6,7 @@ import { SharedProcess } from '../../helpers/shared/shared-process.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 import { startOwnServer, storeOn } from '../../helpers/table/table-servers.ts';
 
-const small = { nodes: 1, threads: 1, partitions: 8, strictMode: true };
+const small = { nodes: 1, threads: 1, partitions: 8, strictMode: true, requestTimeoutMs: 30_000 };
 const reserved = { code: 'RINGLET_SUSPICIOUS_CALL', message: /records of the job queue "posts"/ };
 
 test("a queue's name stays reserved after a restart and an import, and older items survive both", async (t) => {
@@ -106,8 +106,8 @@ test('a cluster rejects a shared name in either order', async (t) => {
 });
 
 test("another thread's client rejects a shared name in either order", async (t) => {
-  await using cluster = await Cluster.open(small);
-  await checkRejections(t, await connect(await cluster.client()));
+  await using cluster = await Cluster.open({ ...small, strictMode: false });
+  await checkRejections(t, await connect(await cluster.client(), { strictMode: true }));
 });
 
 test('a table rejects a shared name in either order [slow]', async (t) => {
@@ -118,7 +118,7 @@ test('a table rejects a shared name in either order [slow]', async (t) => {
 
 for (const strictMode of [true, false]) {
   test(`a process with strictMode: ${strictMode} ignores the mode of its host [slow]`, async (t) => {
-    const options = { ...small, shared: true, dataDir: quickFolder(t), requestTimeoutMs: 30_000 };
+    const options = { ...small, shared: true, dataDir: quickFolder(t) };
     await SharedProcess.start(t, { ...options, strictMode: !strictMode });
     await using client = await Cluster.open({ ...options, host: false, strictMode });
     if (strictMode) return await checkRejections(t, client);

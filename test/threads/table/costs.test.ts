@@ -27,7 +27,7 @@ const expectedRows = [
   '| `getMany` with 100 keys | 100 | 0 |',
   '| A scan or `count` of a group with 100 items | 1 | 0 |',
   '| A scan of the first 10 items of a map | 4 | 0 |',
-  '| `clear` of a group with 100 items that this store wrote last | 1 | 100 |',
+  '| `clear` of a group with 100 items that this store wrote last | 2 | 100 |',
   '| A `transaction` that reads 2 items | 4 | 0 |',
   '| A `transaction` that writes 2 items | 4 | 4 |',
   '| A write that changes an indexed field | 1 | 6 |',

@@ -544,8 +544,6 @@ export class MapIndexes {
 
   /** Treats the indexes that this object has removed as undeclared, so that they can be redefined. */
   private release(indexes: readonly WantedIndex[]): void {
-    // In strict mode, a query through the old declaration remains an error.
-    if (this.environment.time.strictMode === true) return;
     for (const index of indexes) this.queried = (this.queried ?? new Map()).set(index.name, index);
   }
 
