@@ -163,6 +163,7 @@ export class RemoteClient extends MapAccess {
     const { config, ring } = notice;
     this.port = port;
     const { endpoint, items, receive } = attachClient(port, notice, {
+      strictMode,
       onClose: () => this.close(),
     });
     this.endpoint = endpoint;
