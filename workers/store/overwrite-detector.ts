@@ -148,6 +148,12 @@ export class OverwriteDetector {
     return null;
   }
 
+  /** Reads the first bytes of a page from the SQLite file. A missing or unreadable page reads as zeros. */
+  readPage(page: number, size: number = this.pageBytes): Buffer {
+    const sample = page > 0 ? this.sample(this.file, (page - 1) * this.pageBytes, size) : null;
+    return sample?.bytes ?? Buffer.alloc(size);
+  }
+
   private sampleMetaPage(): Sample | null {
     return this.sample(this.file, (this.metaPage - 1) * this.pageBytes, this.pageBytes);
   }

@@ -60,6 +60,7 @@ import { WriteBuffer } from '../wal/write-buffer.ts';
 import { BackgroundWriter } from './background-writer.ts';
 import type { BatchedReplay } from './batched-replay.ts';
 import type { BufferPolicy } from './buffer-policy.ts';
+import { removeUnerasedPages } from './free-pages.ts';
 import { IdleCleanup } from './idle-cleanup.ts';
 import { LayeredReader } from './layered-reader.ts';
 import { findCorruption } from './live-check.ts';
@@ -578,6 +579,8 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   *begin(): DiskSteps {
     yield* this.startWriting();
     if (this.isReadOnly) return;
+    const { database, writer, options } = this;
+    yield* tryWriteSteps(removeUnerasedPages(database, writer.walPagesMax), options.path);
     this.boundBuffers();
     if (this.damagedCount > 0) yield* this.flushRecovered();
   }

@@ -101,15 +101,23 @@ export class StoreDatabase {
 
   /** The size of the database, including the pages that are only in SQLite's WAL. */
   get bytes(): number {
-    return PAGE_SIZE * (this.connection.pragma('page_count', { simple: true }) as number);
+    return PAGE_SIZE * this.readPragma('page_count');
+  }
+
+  /** The number of free pages that {@link dropFreePages} can remove. */
+  get removablePageCount(): number {
+    const freeCount = this.readPragma('freelist_count');
+    // Somebody may have rebuilt the file without incremental vacuuming, so that it cannot shrink.
+    return freeCount === 0 || this.readPragma('auto_vacuum') === 0 ? 0 : freeCount;
   }
 
   get hasManyFreePages(): boolean {
-    const count = (name: string) => this.connection.pragma(name, { simple: true }) as number;
-    const freeCount = count('freelist_count');
-    // Somebody may have rebuilt the file without incremental vacuuming, so that it cannot shrink.
-    if (freeCount <= FREE_PAGES_MAX || count('auto_vacuum') === 0) return false;
-    return freeCount > FREE_FRACTION_MAX * count('page_count');
+    const count = this.removablePageCount;
+    return count > FREE_PAGES_MAX && count > FREE_FRACTION_MAX * this.readPragma('page_count');
+  }
+
+  private readPragma(name: string): number {
+    return this.connection.pragma(name, { simple: true }) as number;
   }
 
   /**

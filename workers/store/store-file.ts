@@ -188,8 +188,8 @@ export function openStoreFile(
     database.pragma('mmap_size = 0');
     database.pragma('trusted_schema = OFF');
     database.pragma('cell_size_check = ON');
-    // Deleted rows are zeroed, so that a corrupt cell pointer cannot bring one back.
-    database.pragma('secure_delete = FAST');
+    // Deleted rows and freed pages are zeroed, so that a corrupt pointer cannot bring a row back.
+    database.pragma('secure_delete = ON');
     database.pragma(`journal_size_limit = ${WAL_BYTES_KEPT}`);
     database.pragma(`cache_size = -${CACHE_KIB}`);
     checkTables(database, file);

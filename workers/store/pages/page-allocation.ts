@@ -52,7 +52,7 @@ export function pagesInTrunk(trunk: Buffer): number[] | null {
 }
 
 /** Yields each trunk page of the free list together with the pages that it lists. */
-export function* readFreeList(file: PageFile): Generator<number[]> {
+export function* readFreeList(file: Pick<PageFile, 'read'>): Generator<number[]> {
   const visited = new Set([0]);
   for (let next = file.read(1).readUInt32BE(FREE_LIST_OFFSET); !visited.has(next); ) {
     visited.add(next);

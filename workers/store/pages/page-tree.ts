@@ -4,7 +4,7 @@
  * other two outvote it.
  *
  * A page that no root leads to is an orphan. It has either lost its parent or been freed, and its
- * content does not show which: with `secure_delete = FAST`, SQLite does not erase the pages that it frees.
+ * content does not show which, because not all freed pages are erased (see `free-pages.ts`).
  *
  * Invariant: a page that is recorded as free is never returned. It may contain deleted rows with valid
  * checksums.

@@ -6,7 +6,7 @@
  * It reads format 6 and later, and always writes the current format. Formats 1 to 5 are quarantined
  * instead: they have no manifest, and an unreadable sorted run would uncover older versions.
  *
- * Hundreds of separate gaps are merged, and can then include intact keys. SQLite does not erase free pages,
+ * Hundreds of separate gaps are merged, and can then include intact keys. Older files have unerased free pages,
  * so if the pointer map and the free list are both lost, accepting a gap can bring back very old values.
  * The readable rows of tables that others have added are kept, but not their triggers or unique indexes.
  *

@@ -329,6 +329,11 @@ export class RecordTables {
    * and call {@link onRollback} if that transaction fails.
    */
   write(changes: readonly TableChange[]): void {
+    this.values.batch(() => this.writeSegments(changes));
+    for (const { keyspaceId, key } of changes) this.forgetCorrupt(keyspaceId, key);
+  }
+
+  private writeSegments(changes: readonly TableChange[]): void {
     for (let start = 0, end = 0; start < changes.length; start = end) {
       const run = this.runOf(changes[start]!.keyspaceId);
       const segment = run.at(changes[start]!.key);
@@ -340,7 +345,6 @@ export class RecordTables {
       }
       writeSegment(run, segment, changes.slice(start, end), this.values);
     }
-    for (const { keyspaceId, key } of changes) this.forgetCorrupt(keyspaceId, key);
   }
 
   /** Throws if corruption would prevent a stored key from being overwritten or removed. */

@@ -6,6 +6,9 @@
  * A record that is too large for one row is split. Its first part has the record's ID, and the other
  * parts have negative IDs that are derived from it.
  *
+ * The pages that this table frees are not erased, which would triple the bytes that deleting large
+ * values writes. An outdated value is harmless, because it fails the checksum in its key row.
+ *
  * Invariants:
  * 1. Exactly one key row refers to each record. Both change in one transaction.
  * 2. A row stores the hash of its key, so a corrupt reference cannot overwrite or delete the record
@@ -48,8 +51,14 @@ export class ValueTable {
   private readonly statements: ReturnType<typeof statementsOf>;
   /** Whether the file may have split records, or `null` until a write needs to know. */
   private mayHaveParts: boolean | null = null;
+  private readonly database: Database.Database;
+  private readonly erasesPages: boolean;
+  /** The updates and removals of the running {@link batch}. A removal has no record. */
+  private readonly deferred: { row: KeyRow; record: Uint8Array | null }[] = [];
 
   constructor(database: Database.Database) {
+    this.database = database;
+    this.erasesPages = database.pragma('secure_delete', { simple: true }) === 1;
     this.statements = statementsOf(database);
   }
 
@@ -125,14 +134,47 @@ export class ValueTable {
     }
   }
 
-  update({ valueId, keyHash }: KeyRow, record: Uint8Array): void {
+  /**
+   * Runs `write`, and then applies its calls of {@link update} and {@link remove} together, because
+   * erasing can be switched off only for the entire connection.
+   */
+  batch(write: () => void): void {
+    try {
+      write();
+      if (this.deferred.length > 0) this.applyDeferred();
+    } finally {
+      this.deferred.length = 0;
+    }
+  }
+
+  update(row: KeyRow, record: Uint8Array): void {
+    this.deferred.push({ row, record });
+  }
+
+  remove(row: KeyRow): void {
+    this.deferred.push({ row, record: null });
+  }
+
+  private applyDeferred(): void {
+    if (this.erasesPages) this.database.exec('PRAGMA secure_delete = FAST');
+    try {
+      for (const { row, record } of this.deferred) {
+        if (record === null) this.removeNow(row);
+        else this.updateNow(row, record);
+      }
+    } finally {
+      if (this.erasesPages) this.database.exec('PRAGMA secure_delete = ON');
+    }
+  }
+
+  private updateNow({ valueId, keyHash }: KeyRow, record: Uint8Array): void {
     if (this.statements.update().run(partOf(record, 0), valueId, keyHash).changes !== 1)
       throw new RowOrderError();
     this.removeOtherParts(valueId);
     this.insertOtherParts(valueId, keyHash, record);
   }
 
-  remove({ valueId, keyHash }: KeyRow): void {
+  private removeNow({ valueId, keyHash }: KeyRow): void {
     if (this.statements.remove().run(valueId, keyHash).changes !== 1) throw new RowOrderError();
     this.removeOtherParts(valueId);
   }
