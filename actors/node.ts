@@ -403,6 +403,17 @@ export class Node extends NodeParts implements Actor {
     };
   }
 
+  /** Starts to compare the records of one or all partitions with their Merkle trees. */
+  beginVerification(partition: PartitionId | null): void {
+    this.scrub.beginVerification(partition);
+  }
+
+  /** Returns true if that comparison needs another call. The caller must commit the store. */
+  continueVerification(context: Context): boolean {
+    // As in `close`, a commit must not hide a data loss that the node has not recorded yet.
+    return this.metadata.isSaved && this.scrub.continueVerification(context);
+  }
+
   /** Makes the next sweep of a partition close the gaps that no peer can fill. The simulator uses this. */
   acceptLoss(partition: PartitionId): void {
     this.antiEntropy.gaps.acceptLoss(partition);

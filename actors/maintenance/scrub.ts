@@ -12,6 +12,7 @@
  * The scrub also runs the builder of the Merkle trees (`tree-builder.ts`), which never waits for a
  * pause. The builder verifies all trees after the pass has read the records, and removes the corrupt
  * records from them. It does so earlier for the partitions in which the pass has found corruption.
+ * The verification also finds stale records, whose checksums are valid (`stale-keys.ts`).
  *
  * Invariants:
  * 1. A partition with corrupt records is marked for anti-entropy, which restores them from the
@@ -105,6 +106,8 @@ const READS_PER_WRITE = 4;
  * records would take much longer than others.
  */
 const BYTES_PER_READ = 4096;
+/** The number of outlines that a manual repair verifies at a time. Requests wait meanwhile. */
+const VERIFICATION_STEP_COUNT = 512;
 const HINT_PAGE_COUNT = 16;
 /** The delay between two scrub steps. */
 const STEP_MS = 1;
@@ -186,6 +189,26 @@ export class Scrub {
       count += Math.max(1, this.read(context, countMax - count));
     }
     return this.isIdle ? Math.max(1, this.dueMs - nowMs) : STEP_MS;
+  }
+
+  /** Starts to verify the trees of one partition, or of all if it is `null`, for a manual repair. */
+  beginVerification(partition: PartitionId | null): void {
+    // A running scan may have read cached pages, so it starts again.
+    this.options.trees.cancelScan();
+    if (partition === null) this.builder.verifyAll();
+    else this.builder.verify(partition);
+  }
+
+  /**
+   * Verifies the next batch of records without waiting for a tick.
+   * @returns `true` if more remain
+   */
+  continueVerification(context: Context): boolean {
+    const { builder } = this;
+    let leftCount = VERIFICATION_STEP_COUNT;
+    while (leftCount > 0 && !builder.isIdle)
+      leftCount -= Math.max(1, builder.advance(context, leftCount));
+    return !builder.isIdle;
   }
 
   /** Saves the position of the pass before the store is closed. */

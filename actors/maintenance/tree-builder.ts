@@ -3,7 +3,7 @@
  * have the digests of their records, and reads no values. One scan builds all missing and
  * invalidated trees. The trees that the scrub wants verified follow in another.
  *
- * Invariant: a partition with corrupt records or wrong trees is marked for anti-entropy, which
+ * Invariant: a partition with corrupt or stale records is marked for anti-entropy, which
  * restores it from the other replica nodes.
  */
 import { allPartitions, END_KEY, type PartitionId } from '../../lib/core/base/address.ts';
@@ -11,11 +11,13 @@ import type { Context } from '../../lib/core/runtime/actor.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
 import { RecordWalk, type WalkSource } from '../replica/record-walk.ts';
+import type { Replica } from '../replica/replica.ts';
 
 export interface TreeBuilderOptions {
   readonly partitionCount: number;
   readonly store: WalkSource;
   readonly metadata: Pick<PartitionMetadata, 'requireSync'>;
+  readonly replica: Pick<Replica, 'onStaleRecords'>;
   readonly trees: RangeTrees;
 }
 
@@ -108,8 +110,11 @@ export class TreeBuilder {
 
   private endScan(context: Context): void {
     const { counters } = this;
-    const { partition, corruptCount, strayCount, isBuilt, isMismatch } =
-      this.options.trees.endScan();
+    const { trees, replica } = this.options;
+    const { partition, corruptCount, strayCount, isBuilt, isMismatch, needsRescan } = trees.endScan(
+      (gaps) => replica.onStaleRecords(gaps),
+    );
+    if (needsRescan) return this.verify(partition);
     this.requested.delete(partition);
     context.probe.sometimes('scrub: a record is corrupt', corruptCount > 0);
     counters.scrubCorruptCount += corruptCount;

@@ -4,11 +4,11 @@
  *
  * Invariant: the trees, `count` and `bytes` cover exactly the intact records that were added.
  */
-import type { RecordKey } from '../../lib/core/base/address.ts';
+import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import type { ByteReader, ByteWriter } from '../../lib/core/base/bytes.ts';
 import { publicNames } from '../../lib/core/base/key.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
-import { HashTree } from '../../lib/core/store/hash-tree.ts';
+import { HashTree, hasLeaf, LEAF_COUNT, leafOf } from '../../lib/core/store/hash-tree.ts';
 import {
   CORRUPT,
   type RecordSummary,
@@ -19,9 +19,22 @@ import {
  * The maximum number of corrupt keys that are tracked per partition. With more, the partition is
  * rescanned after a repair.
  */
-export const CORRUPT_COUNT_MAX = 1024;
+const CORRUPT_COUNT_MAX = 1024;
 
 const emptyTree = new HashTree();
+
+/** A difference between a partition's trees and its records that corrupt records do not explain. */
+export interface TreeDifference {
+  /** The leaves that differ although they have no corrupt record. */
+  readonly provenLeaves: ReadonlySet<number>;
+  /** Those leaves, and the ones in which a corrupt record may hide a stale one. */
+  readonly leaves: ReadonlySet<number>;
+  /** True if the partition has fewer records than were written to it. */
+  readonly hasMissingKeys: boolean;
+}
+
+/** The {@link PartitionTrees.checksum} of each partition that has valid trees and no corrupt record. */
+export type TreeChecksums = ReadonlyMap<PartitionId, string>;
 
 /**
  * True for the key of a bucket value, map item or index entry. Recovery treats other records as
@@ -50,6 +63,10 @@ export class PartitionTrees {
   private firstFactor = -1;
   private firstTree = emptyTree;
   private corruptKeys: Set<RecordKey> | null = null;
+  /** True if a scan has found more corrupt keys than can be tracked. */
+  hasUntrackedKeys = false;
+  /** The leaves that may still include the original content of a corrupt record. */
+  private unreliableLeaves: Set<number> | null = null;
   /** True if a record with a new replication factor was added. */
   hasNewRange = false;
 
@@ -65,7 +82,12 @@ export class PartitionTrees {
     after: Uint8Array | null,
     complete?: RecordSummary,
   ): boolean {
-    if (before === CORRUPT) return this.removeCorruptKey(key) && this.change(key, null, after);
+    if (before === CORRUPT) {
+      if (this.removeCorruptKey(key)) return this.change(key, null, after);
+      this.unreliableLeaves ??= new Set();
+      this.unreliableLeaves.add(leafOf(key));
+      return false;
+    }
     if (before !== null && after !== null && this.treeFor(before) === this.treeFor(after)) {
       this.treeFor(after).replace(key, before, after, complete);
       this.bytes += after.length - (complete?.size ?? before.length);
@@ -108,9 +130,35 @@ export class PartitionTrees {
     return this.trees[this.factors.indexOf(replicationFactor)] ?? emptyTree;
   }
 
-  isEqual(other: PartitionTrees): boolean {
-    const factors = [...this.factors, ...other.factors];
-    return factors.every((factor) => this.treeOf(factor).isEqual(other.treeOf(factor)));
+  /**
+   * Compares these trees with those that a scan has built from the stored records. Leaves with corrupt
+   * records are ignored.
+   * @returns `null` if no other leaf differs, or if the corrupt keys are not all known
+   */
+  compare(scanned: PartitionTrees): TreeDifference | null {
+    if (this.hasUntrackedKeys || scanned.hasUntrackedKeys) return null;
+    const corruptKeys = [...(this.corruptKeys ?? []), ...(scanned.corruptKeys ?? [])];
+    const ignored = new Set([...(this.unreliableLeaves ?? []), ...corruptKeys.map(leafOf)]);
+    const leaves = new Set<number>();
+    for (const factor of new Set([...this.factors, ...scanned.factors])) {
+      const [own, other] = [this.treeOf(factor), scanned.treeOf(factor)];
+      if (own.isEqual(other)) continue;
+      const differing = own.differingLeaves(other.leaves());
+      for (let leaf = 0; leaf < LEAF_COUNT; leaf++)
+        if (hasLeaf(differing, leaf) && !ignored.has(leaf)) leaves.add(leaf);
+    }
+    if (leaves.size === 0) return null;
+    const hasMissingKeys = ignored.size === 0 && scanned.count < this.count;
+    return { provenLeaves: leaves, leaves: leaves.union(ignored), hasMissingKeys };
+  }
+
+  /** A string that is equal for trees over the same records. */
+  get checksum(): string {
+    const roots = this.trees.filter((tree) => !tree.isEmpty).map(({ root }) => root);
+    return roots
+      .map(({ high, low }) => `${high}-${low}`)
+      .sort()
+      .join();
   }
 
   /** Encodes the trees, the counts and the corrupt keys. */
@@ -166,7 +214,8 @@ export class PartitionTrees {
   }
 
   addCorruptKey(key: RecordKey): void {
-    if (this.corruptCount >= CORRUPT_COUNT_MAX) return;
+    this.hasUntrackedKeys ||= this.corruptCount >= CORRUPT_COUNT_MAX;
+    if (this.hasUntrackedKeys) return;
     this.corruptKeys ??= new Set();
     this.corruptKeys.add(key);
   }

@@ -11,6 +11,10 @@
  * scans verify them. If a record that the scan has added turns out to be corrupt, its partition
  * leaves the scan and needs another one.
  *
+ * If the new trees differ from the old ones, the store has stale records (`stale-keys.ts`). A second
+ * scan confirms that and collects the keys. The old trees are the only evidence, so they are replaced
+ * only once those keys are recorded as gaps.
+ *
  * A partition is called complete if it has valid trees. A node of a large cluster stores few of the
  * partitions, so it tracks a partition only once it has seen a record of it. The untracked
  * partitions are scanned as a group, and are complete once they are known to be empty.
@@ -30,6 +34,7 @@ import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/replication.ts';
 import type { RangeName } from '../../lib/core/protocol/messages.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Digest } from '../../lib/core/store/digest.ts';
+import type { Gap } from '../../lib/core/store/gaps.ts';
 import type { HashTree } from '../../lib/core/store/hash-tree.ts';
 import {
   CORRUPT,
@@ -37,7 +42,8 @@ import {
   type RecordSummary,
   type StoredRecord,
 } from '../../lib/core/store/partition-store.ts';
-import { CORRUPT_COUNT_MAX, PartitionTrees } from './partition-trees.ts';
+import { PartitionTrees, type TreeChecksums } from './partition-trees.ts';
+import { StaleKeys } from './stale-keys.ts';
 
 interface RangeTreesOptions {
   readonly self: ActorAddress;
@@ -61,11 +67,15 @@ interface TreeScanResult {
    * difference.
    */
   readonly isMismatch: boolean;
+  /** True if another scan must confirm the mismatch. */
+  readonly needsRescan: boolean;
 }
 
 /** The results of the running scan for one partition. */
 interface TreeScan {
   readonly trees: PartitionTrees;
+  /** The keys of the leaves that differed in the previous scan, or `null` if none did. */
+  readonly staleKeys: StaleKeys | null;
   corruptCount: number;
   strayCount: number;
 }
@@ -79,6 +89,10 @@ export class RangeTrees {
   private readonly partitions = new Map<PartitionId, PartitionTrees>();
   /** The partitions whose trees were invalidated and must be rebuilt. */
   private readonly invalid = new Set<PartitionId>();
+  /** The invalidated trees. They are still updated, so that the next scan can verify their other leaves. */
+  private readonly retained = new Map<PartitionId, PartitionTrees>();
+  /** The leaves that differed in each partition's last scan, until their keys are recorded as gaps. */
+  private readonly staleLeaves = new Map<PartitionId, ReadonlySet<number>>();
   /** True if the store is known to have no records outside the tracked partitions. */
   areUntrackedEmpty = false;
   /**
@@ -284,6 +298,7 @@ export class RangeTrees {
     const scanned = this.scannedTreesAt(partition, key);
     if (scanned?.change(key, before, after, complete) === false) this.leaveScan(partition);
     let trees = this.validTrees(partition);
+    if (trees === undefined) this.retained.get(partition)?.change(key, before, after, complete);
     if (trees === emptyTrees) {
       trees = new PartitionTrees();
       this.partitions.set(partition, trees);
@@ -310,9 +325,15 @@ export class RangeTrees {
     return true;
   }
 
-  /** Returns a partition's trees for saving, or `null` if it has no valid trees. */
+  /** Returns a partition's trees for saving, or `null` if the next start must rebuild them. */
   treesOf(partition: PartitionId): Pick<PartitionTrees, 'write'> | null {
-    return this.validTrees(partition) ?? null;
+    const trees = this.validTrees(partition);
+    return trees === undefined || trees.hasUntrackedKeys ? null : trees;
+  }
+
+  get checksums(): TreeChecksums {
+    const intact = [...this.partitions].filter(([, { corruptCount }]) => corruptCount === 0);
+    return new Map(intact.map(([partition, { checksum }]) => [partition, checksum]));
   }
 
   /** Adopts trees that are known to match the partition's records, instead of scanning it. */
@@ -322,8 +343,10 @@ export class RangeTrees {
     this.findUnowned(partition, trees);
   }
 
-  /** Discards a partition's trees until its next scan. */
+  /** Stops using a partition's trees until its next scan. */
   invalidate(partition: PartitionId): void {
+    const trees = this.partitions.get(partition);
+    if (trees !== undefined) this.retained.set(partition, trees);
     this.partitions.delete(partition);
     this.mixed.delete(partition);
     this.invalid.add(partition);
@@ -352,8 +375,17 @@ export class RangeTrees {
     for (const partition of partitions) this.joinScan(partition);
   }
 
+  /** Abandons the running scan, if there is one. */
+  cancelScan(): void {
+    this.scans.clear();
+    this.scanExclusions = null;
+  }
+
   private joinScan(partition: PartitionId): void {
-    this.scans.set(partition, { trees: new PartitionTrees(), corruptCount: 0, strayCount: 0 });
+    const leaves = this.staleLeaves.get(partition);
+    const staleKeys = leaves === undefined ? null : new StaleKeys(leaves);
+    const trees = new PartitionTrees();
+    this.scans.set(partition, { trees, staleKeys, corruptCount: 0, strayCount: 0 });
     this.scanExclusions?.add(partition);
   }
 
@@ -386,24 +418,40 @@ export class RangeTrees {
       return;
     }
     scan.trees.add(key, record, complete);
+    scan.staleKeys?.visit(key);
     const replicationFactor = replicationFactorOf(record);
     this.factorMax = Math.max(this.factorMax, replicationFactor);
     const range = { partition, replicationFactor };
     if (!this.isOwner(range)) scan.strayCount++;
   }
 
-  /** Replaces the trees of the scan's next partition, after the scan has read all records. */
-  endScan(): TreeScanResult {
+  /**
+   * Ends the scan of its next partition, after it has read all records.
+   * @param recordGaps Stores the gaps of a confirmed mismatch, and returns `false` if the disk is full.
+   */
+  endScan(recordGaps: (gaps: readonly Gap[]) => boolean = () => true): TreeScanResult {
     assert(this.hasScanResults, 'a scan is in progress');
-    const [partition, { trees, corruptCount, strayCount }] = this.scans.entries().next().value!;
-    const before = this.validTrees(partition);
+    const [partition, { trees, staleKeys, ...counts }] = this.scans.entries().next().value!;
     this.scans.delete(partition);
+    const before = this.validTrees(partition);
+    const difference = (before ?? this.retained.get(partition))?.compare(trees) ?? null;
+    const isBuilt = before === undefined;
+    const isMismatch = difference !== null;
+    const result = { ...counts, partition, isBuilt, isMismatch, needsRescan: false };
+    if (difference !== null) {
+      if (staleKeys === null || !difference.leaves.isSubsetOf(staleKeys.leaves)) {
+        this.staleLeaves.set(partition, difference.leaves.union(staleKeys?.leaves ?? new Set()));
+        return { ...result, needsRescan: true };
+      }
+      // On a full disk, a later scan retries, unless the partition has no other trees to use until then.
+      if (!recordGaps(staleKeys.gapsOf(partition, difference)) && !isBuilt) return result;
+    }
+    this.staleLeaves.delete(partition);
+    this.retained.delete(partition);
     this.invalid.delete(partition);
     this.partitions.set(partition, trees);
     this.findUnowned(partition, trees);
-    const isBuilt = before === undefined;
-    const isMismatch = !isBuilt && hasSameCorruption(before, trees) && !before.isEqual(trees);
-    return { partition, corruptCount, strayCount, isBuilt, isMismatch };
+    return result;
   }
 
   /**
@@ -417,12 +465,4 @@ export class RangeTrees {
     this.areUntrackedEmpty = true;
     return this.completeCount - completeCount;
   }
-}
-
-/**
- * True if a scan found as many corrupt records as were known before. The result is false once the
- * number reaches the tracking limit.
- */
-function hasSameCorruption(before: PartitionTrees, after: PartitionTrees): boolean {
-  return before.corruptCount === after.corruptCount && after.corruptCount < CORRUPT_COUNT_MAX;
 }

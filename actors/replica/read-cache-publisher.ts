@@ -13,6 +13,7 @@
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import type { CacheEntry, ReadCache } from '../../lib/core/runtime/read-cache.ts';
 import { hintGroupOf, type ReadGate } from '../../lib/core/runtime/read-gate.ts';
+import { type Gap, isSingleKey } from '../../lib/core/store/gaps.ts';
 import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
 
 /** The memory that a node shares with all threads: the read gate and its read cache, if any. */
@@ -57,6 +58,13 @@ export class ReadCachePublisher {
     gate.close(self);
     if (this.isOpen) copies.clear();
     this.isOpen = false;
+  }
+
+  /** Withdraws the cached records of a new gap. */
+  onGap(gap: Gap): void {
+    const { copies, store } = this.options;
+    if (isSingleKey(gap)) copies.invalidate(gap.partition, gap.from, store.commitNumber);
+    else copies.clear();
   }
 
   /** Records that a partition has received its first hint, or has lost its last one. */

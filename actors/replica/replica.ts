@@ -81,7 +81,7 @@ import type {
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { type Digest, isEqualDigest } from '../../lib/core/store/digest.ts';
 import { DigestedRecord } from '../../lib/core/store/digested-record.ts';
-import { isVersionCovered } from '../../lib/core/store/gaps.ts';
+import { type Gap, isVersionCovered } from '../../lib/core/store/gaps.ts';
 import { digestOfEntry } from '../../lib/core/store/outline.ts';
 import {
   CORRUPT,
@@ -800,6 +800,18 @@ export class Replica {
     if (!metadata.isRejoining) context.isWaiting = true;
     metadata.onAmnesia();
     this.options.readCache?.onAmnesia();
+  }
+
+  /**
+   * Records the gaps of keys that may have reverted to older versions.
+   * @returns `false` if the disk is full
+   */
+  onStaleRecords(gaps: readonly Gap[]): boolean {
+    const { metadata, floor, readCache } = this.options;
+    if (this.isReadOnly) return false;
+    for (const gap of gaps) readCache?.onGap(gap);
+    // The lost versions may have contained any dot of the current incarnation.
+    return floor.retireIncarnation() && gaps.every((gap) => metadata.gaps.add(gap) !== null);
   }
 
   // -------------------------------------------------------- validating last-writer-wins timestamps

@@ -17,7 +17,11 @@ import { allPartitions, type PartitionId, type RecordKey } from '../../lib/core/
 import { ByteReader, ByteWriter, equalBytes } from '../../lib/core/base/bytes.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import { digestBytes } from '../../lib/core/store/digest.ts';
-import { CORRUPT, type PartitionStore } from '../../lib/core/store/partition-store.ts';
+import {
+  CORRUPT,
+  type PartitionStore,
+  type RecordSpace,
+} from '../../lib/core/store/partition-store.ts';
 import { PartitionTrees } from './partition-trees.ts';
 import type { RangeTrees } from './range-trees.ts';
 import type { TombstoneSearch } from './tombstone-search.ts';
@@ -47,6 +51,11 @@ interface Stamp {
   readonly partitionCount: number;
   /** This limit determines which records the tombstone search looks for. */
   readonly spentCountMax: number;
+}
+
+/** The parts of a store from which a snapshot is read. */
+export interface SnapshotSource extends Pick<PartitionStore, 'incarnation' | 'commitNumber'> {
+  readonly notes: Pick<RecordSpace, 'get'>;
 }
 
 interface Chunk {
@@ -99,11 +108,9 @@ export class ShutdownSnapshot {
   /** @returns `false` if any of the chunk's partitions needs a scan */
   private restoreChunk({ key, partitions, emptyDigest }: Chunk, digest: Uint8Array): boolean {
     if (equalBytes(digest, emptyDigest)) return true;
-    const chunk = this.options.store.notes.get(NODE, key);
-    if (!(chunk instanceof Uint8Array) || !equalBytes(digestBytes(key, chunk), digest))
-      return false;
+    const entries = openChunk(this.options.store, key, digest);
+    if (entries === null) return false;
     this.restored.set(key, digest.slice());
-    const entries = new ByteReader(chunk);
     return partitions.filter((partition) => !this.readPartition(entries, partition)).length === 0;
   }
 
@@ -145,14 +152,56 @@ export class ShutdownSnapshot {
   /** @returns `false` if the partition needs a scan */
   private readPartition(reader: ByteReader, partition: PartitionId): boolean {
     const { store, trees, search } = this.options;
-    const flags = reader.uint8();
-    if ((flags & HAS_EXPIRY) !== 0) search.restore(partition, reader.float64());
-    if ((flags & HAS_TREES) === 0) return false;
-    const saved = PartitionTrees.read(reader, (key) => store.get(partition, key) === CORRUPT);
+    const isCorrupt = (key: RecordKey): boolean => store.get(partition, key) === CORRUPT;
+    const { trees: saved, expiryMs } = readState(reader, isCorrupt);
+    if (expiryMs !== null) search.restore(partition, expiryMs);
     if (saved === null) return false;
     if (saved.count + saved.corruptCount > 0) trees.restore(partition, saved);
     return true;
   }
+}
+
+/** Returns the saved trees of a store, or none if its snapshot is not current. Empty ones may be omitted. */
+export function readSavedTrees(store: SnapshotSource): Map<PartitionId, PartitionTrees> {
+  const saved = new Map<PartitionId, PartitionTrees>();
+  const header = store.notes.get(NODE, HEADER);
+  if (!(header instanceof Uint8Array) || header[0] !== FORMAT) return saved;
+  const reader = new ByteReader(header, 1);
+  if (reader.varint() !== store.incarnation || reader.varint() !== store.commitNumber) return saved;
+  const partitionCount = reader.varint();
+  // The rest of the stamp does not affect the trees.
+  reader.skipVarints(1);
+  for (const { key, partitions } of chunksOf(partitionCount)) {
+    const entries = openChunk(store, key, reader.blob());
+    if (entries === null) continue;
+    for (const partition of partitions) {
+      const { trees } = readState(entries, () => true);
+      if (trees !== null) saved.set(partition, trees);
+    }
+  }
+  return saved;
+}
+
+/** Returns `null` if a chunk is missing or does not match its digest. */
+function openChunk(
+  { notes }: SnapshotSource,
+  key: RecordKey,
+  digest: Uint8Array,
+): ByteReader | null {
+  const chunk = notes.get(NODE, key);
+  const isIntact = chunk instanceof Uint8Array && equalBytes(digestBytes(key, chunk), digest);
+  return isIntact ? new ByteReader(chunk) : null;
+}
+
+/** Decodes the output of {@link writePartition}. */
+function readState(
+  reader: ByteReader,
+  isCorrupt: (key: RecordKey) => boolean,
+): { trees: PartitionTrees | null; expiryMs: number | null } {
+  const flags = reader.uint8();
+  const expiryMs = (flags & HAS_EXPIRY) === 0 ? null : reader.float64();
+  const trees = (flags & HAS_TREES) === 0 ? null : PartitionTrees.read(reader, isCorrupt);
+  return { trees, expiryMs };
 }
 
 /** Encodes a snapshot as metadata entries of partition 0. The header comes last. */

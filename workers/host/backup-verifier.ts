@@ -27,9 +27,13 @@ const POLL_MS = 100;
 /** A small budget gives the worker a small young generation, which frees verified records sooner. */
 const WORKER_LIMITS = { ...defaultLimits, memoryBytesMax: 64 * 1024 * 1024 };
 
-/** True if a store can be opened, but has corrupt records or gaps. */
-export function hasUnrepairedLoss({ corruptCount, gapCount }: CopyVerdict): boolean {
-  return corruptCount + gapCount > 0;
+/** True if a store can be opened, but has gaps, or corrupt or stale records. */
+export function hasUnrepairedLoss({
+  corruptCount,
+  gapCount,
+  hasStaleRecords,
+}: CopyVerdict): boolean {
+  return corruptCount + gapCount > 0 || hasStaleRecords;
 }
 
 /**

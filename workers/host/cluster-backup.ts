@@ -15,6 +15,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
+import type { TreeChecksums } from '../../actors/replica/partition-trees.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { invalidOption, readOptions } from '../../lib/core/base/check.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
@@ -103,6 +104,7 @@ interface BackupNode {
 /** The last commit of each store, and the membership, at the consistent cut. */
 interface BackupCut {
   readonly commitNumbers: ReadonlyMap<ActorAddress, number>;
+  readonly treeChecksums: ReadonlyMap<ActorAddress, TreeChecksums>;
   readonly members: ClusterMembers;
 }
 
@@ -219,12 +221,12 @@ class ClusterBackup {
     if (stopped.length > 0) await this.host.callAll('awaitStores');
     this.closedCopies = stopped.map((node) => this.copyClosed(node));
     await Promise.all([this.untilDone(), ...this.closedCopies]);
-    const { commitNumbers, members } = await this.cut();
+    const { commitNumbers, treeChecksums, members } = await this.cut();
     this.checkNodes();
     await this.callThreads((control) => control.call('finishBackup', commitNumbers));
     await this.untilDone();
     await Promise.all(this.end());
-    this.copy.finish(members, await this.verify());
+    this.copy.finish(members, await this.verify(treeChecksums));
     const files = this.nodes.flatMap(({ id }) => storeFiles(id));
     const sizeOf = (file: string) =>
       fs.statSync(path.join(this.copy.path, file), { throwIfNoEntry: false })?.size ?? 0;
@@ -242,12 +244,12 @@ class ClusterBackup {
   }
 
   /**
-   * Verifies and closes the copied stores. Returns the nodes that have corrupt records or gaps, or
-   * whose missing store may have had the only replica of a write.
+   * Verifies and closes the copied stores. Returns the nodes that have gaps, corrupt or stale
+   * records, or whose missing store may have had the only replica of a write.
    *
    * @throws {RingletError} RINGLET_STORE_CORRUPT
    */
-  private async verify(): Promise<string[]> {
+  private async verify(checksums: BackupCut['treeChecksums']): Promise<string[]> {
     const copied = this.nodes.filter(({ id }) => fs.existsSync(this.copy.filesOf(id).storePath));
     const { partitions, limits } = this.host.config;
     const closing = {
@@ -258,7 +260,11 @@ class ClusterBackup {
         FLUSH_BUDGET_FRACTION * limits.memoryBytesMax,
       ),
     };
-    const stores = copied.map(({ id }) => ({ ...this.copy.filesOf(id), closing }));
+    const stores = copied.map(({ id, address }) => ({
+      ...this.copy.filesOf(id),
+      closing,
+      treeChecksums: checksums.get(address),
+    }));
     const verdicts = await verifyCopies(stores, () => {
       this.reportProgress();
       checkAborted('backup()', this.options.signal);
@@ -314,7 +320,8 @@ class ClusterBackup {
       const members = this.host.members();
       const reports = await this.host.callAll('releaseTurns');
       const commitNumbers = new Map(reports.flatMap((report) => [...report.commitNumbers]));
-      if (reports.every(({ wasHeld }) => wasHeld)) return { commitNumbers, members };
+      const treeChecksums = new Map(reports.flatMap((report) => [...report.treeChecksums]));
+      if (reports.every(({ wasHeld }) => wasHeld)) return { commitNumbers, treeChecksums, members };
     }
     throw new RingletError(
       'RINGLET_OVERLOADED',

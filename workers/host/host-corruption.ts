@@ -4,7 +4,7 @@
  *
  * Invariant: a node's files are changed only while its store is closed.
  */
-import type { ActorAddress } from '../../lib/core/base/address.ts';
+import type { ActorAddress, PartitionId } from '../../lib/core/base/address.ts';
 import { messageOf, RingletError } from '../../lib/core/errors.ts';
 import { corruptPage } from '../store/corrupt-page.ts';
 import { HighWaterMarkFile } from '../store/high-water-mark.ts';
@@ -75,12 +75,19 @@ export class HostCorruption {
   }
 
   /** Implements `ClusterHost.checkFiles`. */
-  async check(address: ActorAddress, isFull: boolean): Promise<void> {
-    const { nodes, supervisor } = this.options;
+  async check(address: ActorAddress, partition: PartitionId | null): Promise<void> {
+    const { config, nodes, supervisor } = this.options;
     if (!supervisor.isUp(address)) return;
     const { life } = nodes.get(address);
-    const problem = await supervisor.threadOf(address).control.call('checkStore', address, isFull);
-    if (problem === null || nodes.find(address)?.life !== life) return;
+    const isRunning = (): boolean => nodes.find(address)?.life === life;
+    const { control } = supervisor.threadOf(address);
+    const problem = await control.call('checkStore', address, partition === null);
+    if (!isRunning() || config.durability === 'memory') return;
+    if (problem === null) {
+      let hasMore = await control.call('beginVerification', address, partition);
+      while (hasMore && isRunning()) hasMore = await control.call('continueVerification', address);
+      return;
+    }
     await this.salvage(address, `a repair has found corruption in its files: ${problem}`);
   }
 

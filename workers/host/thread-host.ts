@@ -25,7 +25,7 @@ import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { HostReadCaches } from '../../lib/api/client/host-read-caches.ts';
 import type { NodeStatus } from '../../lib/api/client/node-health.ts';
 import { CommitQueue } from '../../lib/api/cluster/ring/ring-commit.ts';
-import type { ActorAddress } from '../../lib/core/base/address.ts';
+import type { ActorAddress, PartitionId } from '../../lib/core/base/address.ts';
 import { invalidOption, isNumber } from '../../lib/core/base/check.ts';
 import { sumMemoryUse } from '../../lib/core/base/memory-use.ts';
 import { type ClusterConfig, threadCountOf } from '../../lib/core/config/cluster-config.ts';
@@ -462,8 +462,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     await this.corruption.inject(address);
   }
 
-  checkFiles(address: ActorAddress, isFull: boolean): Promise<void> {
-    return this.corruption.check(address, isFull);
+  checkFiles(address: ActorAddress, partition: PartitionId | null): Promise<void> {
+    return this.corruption.check(address, partition);
   }
 
   async pauseNode(address: ActorAddress): Promise<void> {

@@ -24,8 +24,10 @@ import { isRemoval } from '../../lib/core/store/removal-marker.ts';
 import { LegacyReader } from '../store/legacy/legacy-reader.ts';
 import { checkPages } from '../store/store-file.ts';
 import { formatOf, MANIFEST_FORMAT_VERSION } from '../store/store-format.ts';
+import type { StoreMeta } from '../store/store-meta.ts';
 import { readTables } from '../store/tables/read-tables.ts';
 import { RecordTables, type TableChange } from '../store/tables/record-tables.ts';
+import { findStaleGaps, replayedStore } from '../store/tree-check.ts';
 import { runBlocking } from '../wal/disk-steps.ts';
 import { LogIndex } from '../wal/log-index.ts';
 import type { WalRow } from '../wal/logged-rows.ts';
@@ -98,8 +100,10 @@ export interface StoreContent {
    * opened and a map is used.
    */
   readonly transactionCount: number;
-  /** The number of keys and key ranges that a salvage could not read, and that are not repaired yet. */
+  /** The number of keys and key ranges that the node has lost to corruption, and not repaired yet. */
   readonly gapCount: number;
+  /** The number of keys and key ranges that differ from the Merkle trees saved at shutdown. */
+  readonly staleCount: number;
   /** True if the node has lost commits earlier, and has not restored them from other nodes yet. */
   readonly isRebuilding: boolean;
 }
@@ -112,7 +116,7 @@ export interface StoreContent {
  */
 export async function readContent(
   database: Database.Database,
-  writtenNumber: number,
+  { writtenNumber, incarnation, isClean }: StoreMeta,
   journalRows: Iterable<WalRow>,
   signal: AbortSignal,
 ): Promise<StoreContent> {
@@ -127,6 +131,13 @@ export async function readContent(
     ? readTables(new RecordTables(database))
     : new LegacyReader(database).records();
   const spaces = await readSpaces(flushed, logged, versions, signal);
+  let staleCount = 0;
+  // The tables of an unclosed store may have a part of later commits whose log is lost.
+  if (isCurrent && isClean && journal.damagedCount === 0) {
+    const state = { incarnation, commitNumber: lastSeq };
+    const store = replayedStore(new RecordTables(database), logged, state);
+    staleCount = (await runInSlices(findStaleGaps(store), signal)).length;
+  }
   logged.release();
   const { partitions, tombstoneCount, expiredCount, siblingCountMax, transactionCount } = versions;
   return {
@@ -140,6 +151,7 @@ export async function readContent(
     maps: versions.namesOf('map').map(([map, count]) => ({ map, count })),
     transactionCount,
     gapCount: versions.gapCount,
+    staleCount,
     isRebuilding: versions.isRebuilding,
   };
 }
@@ -167,6 +179,18 @@ async function readSpaces(
     if (!isRemoval(record)) tally.add(partitionOfKeyspace(keyspaceId), key, record);
   }
   return bySpace((space) => tallies[space].content());
+}
+
+/** Runs a procedure that yields after each row, and checks the abort signal periodically. */
+export async function runInSlices<Result>(
+  steps: Generator<undefined, Result>,
+  signal: AbortSignal,
+): Promise<Result> {
+  for (let count = 1; ; count++) {
+    const step = steps.next();
+    if (step.done) return step.value;
+    if (count % SLICE_COUNT === 0) await yieldToEventLoop(signal);
+  }
 }
 
 /** Lets the event loop run, so that an abort signal can be delivered, and throws if it was. */

@@ -300,7 +300,7 @@ async function inspectStore(
       const log = new WriteAheadLog(copy.file, meta.clusterId, meta.nodeId);
       const mark = copy.markOf(meta.incarnation);
       const journal = runBlocking(readWal(database, log, meta, mark, readBootId()));
-      const content = await readContent(database, meta.writtenNumber, journal, signal);
+      const content = await readContent(database, meta, journal, signal);
       const session = sessionOf(meta, content);
       const foreign = checkForeignFile(meta, survey, node);
       const found = foundStoreOf(copy, meta, content, note);
@@ -433,8 +433,13 @@ function problemsOf({ opening, content }: StoreReport): string[] {
     return [`corrupt ${space}: ${damagedCount} (${keys.join(', ')})`];
   });
   const gapCount = content?.gapCount ?? 0;
-  const gaps = gapCount === 0 ? [] : [`keys or key ranges missing since a salvage: ${gapCount}`];
-  return [...(isLoss ? [opening.detail] : []), ...damaged, ...gaps];
+  const gaps = gapCount === 0 ? [] : [`keys or key ranges lost to corruption: ${gapCount}`];
+  const staleCount = content?.staleCount ?? 0;
+  const stale =
+    staleCount === 0
+      ? []
+      : [`keys or key ranges that may be stale, because the disk has lost a write: ${staleCount}`];
+  return [...(isLoss ? [opening.detail] : []), ...damaged, ...gaps, ...stale];
 }
 
 /** The complete report on a data directory. */
@@ -518,11 +523,12 @@ export function hasAmnesia({ opening, content }: NodeReport): boolean {
   return lacksCommits || content?.isRebuilding === true;
 }
 
-/** True if a store has gaps or corrupt records, or is corrupt and may be salvaged. */
+/** True if a store has gaps, corrupt or stale records, or is corrupt and may be salvaged. */
 export function isPartlyDamaged({ opening, content, fileCheck }: NodeReport): boolean {
   if (content === null) return fileCheck !== null && opening.status !== 'quarantined';
   return (
-    opening.status === 'salvaged' || content.gapCount + content.spaces.records.damagedCount > 0
+    opening.status === 'salvaged' ||
+    content.gapCount + content.staleCount + content.spaces.records.damagedCount > 0
   );
 }
 

@@ -15,6 +15,7 @@ import {
   entirePartitionGap,
   filledMarkOf,
   type Gap,
+  gapEntry,
   intersectGaps,
   isSingleKey,
   isVersionCovered,
@@ -34,6 +35,8 @@ import {
   survivorOf,
 } from '../../lib/recovery/store-set.ts';
 import { type ClusterFile, ringOf } from '../directory/cluster-file.ts';
+import { findStaleGaps } from '../store/tree-check.ts';
+import { runInSlices } from './inspect-store.ts';
 
 /** The records that one store cannot read. */
 export interface StoreDamage extends RecordScan {
@@ -56,9 +59,19 @@ export async function findDamage(stores: StoreSet, signal: AbortSignal): Promise
   const damage: StoreDamage[] = [];
   for (const [id, store] of stores) {
     const scan = await scanRecords(store, signal);
-    damage.push({ id, store, gaps: readGaps(store.notes), ...scan });
+    const gaps = [...readGaps(store.notes), ...(await predictGaps(store, signal))];
+    damage.push({ id, store, gaps, ...scan });
   }
   return damage;
+}
+
+/** Returns the gaps that a store's node will record for its stale records. */
+async function predictGaps(store: PartitionStore, signal: AbortSignal): Promise<StoredGap[]> {
+  const { notes, incarnation, commitNumber } = store;
+  const listOutlines = () => outlinesOf(store);
+  const steps = findStaleGaps({ notes, incarnation, commitNumber, listOutlines });
+  const gaps = await runInSlices(steps, signal);
+  return gaps.map((gap) => ({ ...gap, id: gapEntry(gap, incarnation + commitNumber).key }));
 }
 
 interface RecordScan {

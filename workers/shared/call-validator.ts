@@ -69,7 +69,7 @@ const parameterSchemas = {
   networkFaults: tuple(),
   stats: tuple(),
   diskReport: tuple(),
-  checkFiles: tuple(node, flag),
+  checkFiles: tuple(node, either(oneOf(null), partition)),
   listRecords: tuple(
     node,
     oneOf('records', 'hints'),

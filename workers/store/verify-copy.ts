@@ -1,7 +1,7 @@
 /**
- * Verifies the files of one store in a backup: SQLite's pages, the checksum of every record, and the
- * write-ahead log. SQLite creates a temporary file next to the store, so the caller must own the
- * backup.
+ * Verifies the files of one store in a backup: SQLite's pages, the checksum of every record, the
+ * write-ahead log and the Merkle trees. SQLite creates a temporary file next to the store, so the caller
+ * must own the backup.
  */
 import { messageOf } from '../../lib/core/errors.ts';
 import { gapOfEntry } from '../../lib/core/store/gaps.ts';
@@ -11,6 +11,7 @@ import { isRemoval } from '../../lib/core/store/removal-marker.ts';
 import { readBootId } from '../system/boot-id.ts';
 import type { CopyTask, CopyVerdict, StoreFiles } from '../transport/thread-messages.ts';
 import { runBlocking } from '../wal/disk-steps.ts';
+import { LogIndex } from '../wal/log-index.ts';
 import type { WalRow } from '../wal/logged-rows.ts';
 import { readWal, replay } from '../wal/wal-replay.ts';
 import { WriteAheadLog } from '../wal/write-ahead-log.ts';
@@ -27,6 +28,7 @@ import {
 } from './store-format.ts';
 import { readTables } from './tables/read-tables.ts';
 import { RecordTables, type TableChange } from './tables/record-tables.ts';
+import { differsFromChecksums, findStaleGaps, replayedStore } from './tree-check.ts';
 
 /** A scan gains little from a page cache, and a backup runs beside a cluster that needs the memory. */
 const CACHE_KIB = 2048;
@@ -37,8 +39,13 @@ const CACHE_KIB = 2048;
  *
  * @throws errors that say nothing about the content, such as a missing permission
  */
-export function* verifyCopy({ closing, ...files }: CopyTask): Generator<void, CopyVerdict> {
+export function* verifyCopy({
+  closing,
+  treeChecksums,
+  ...files
+}: CopyTask): Generator<void, CopyVerdict> {
   let file: OpenStoreFile | null = null;
+  const logged = new LogIndex();
   try {
     file = openStoreFile(files.storePath, null, readBootId());
     file.database.pragma(`cache_size = -${CACHE_KIB}`);
@@ -47,24 +54,40 @@ export function* verifyCopy({ closing, ...files }: CopyTask): Generator<void, Co
       losses.apply(row);
       yield;
     }
-    const { rows, lastNumber } = replayLog(file, files, losses);
+    const { rows, lastNumber, isSealed } = replayLog(file, files, losses, logged);
     checkPages(file.database);
-    if (closing !== undefined && mayClose(file, losses))
+    const hasStaleRecords = isSealed && (yield* isStale(file, logged, lastNumber, treeChecksums));
+    // Closing would save new trees, which match the stale records.
+    if (closing !== undefined && !hasStaleRecords && mayClose(file, losses))
       yield* closeCopy(file, rows, lastNumber, closing);
     const isSalvaged = isSalvagedFormat(formatOf(file.database));
     return {
       problem: null,
       corruptCount: losses.corrupt.size,
       gapCount: losses.gaps.size,
+      hasStaleRecords,
       isSalvaged,
     };
   } catch (error) {
     if (!(error instanceof CorruptFileError || isCorruption(error))) throw error;
     const problem = messageOf(error).replaceAll('\n', ' ');
-    return { problem, corruptCount: 0, gapCount: 0, isSalvaged: false };
+    return { problem, corruptCount: 0, gapCount: 0, hasStaleRecords: false, isSalvaged: false };
   } finally {
+    logged.release();
     file?.database.close();
   }
+}
+
+function* isStale(
+  { database, meta: { incarnation } }: OpenStoreFile,
+  logged: LogIndex,
+  commitNumber: number,
+  checksums: CopyTask['treeChecksums'],
+): Generator<undefined, boolean> {
+  if (formatOf(database) < MANIFEST_FORMAT_VERSION) return false;
+  const store = replayedStore(new RecordTables(database), logged, { incarnation, commitNumber });
+  if (checksums !== undefined) return yield* differsFromChecksums(store, checksums);
+  return (yield* findStaleGaps(store)).length > 0;
 }
 
 /** A store is left to crash recovery if it may have lost data, or if it needs a migration. */
@@ -77,20 +100,26 @@ function replayLog(
   { database, meta }: OpenStoreFile,
   files: StoreFiles,
   losses: Losses,
-): { rows: Iterable<WalRow>; lastNumber: number } {
+  logged: LogIndex,
+): { rows: Iterable<WalRow>; lastNumber: number; isSealed: boolean } {
   const mark = HighWaterMarkFile.peek(files.markPath);
   if (mark === null) throw new CorruptFileError('the high-water mark is missing or corrupt');
   const log = new WriteAheadLog(files.storePath, meta.clusterId, meta.nodeId);
   const rows = runBlocking(readWal(database, log, meta, mark, readBootId()));
   const { lastNumber, damagedCount } = runBlocking(
     replay(rows, meta.writtenNumber, {
-      put: (keyspaceId, key, record) => losses.apply({ keyspaceId, key, record }),
+      put(keyspaceId, key, record, source) {
+        losses.apply({ keyspaceId, key, record });
+        logged.put(keyspaceId, key, record, source);
+      },
+      endRow: () => logged.endRow(),
     }),
   );
   if (damagedCount > 0 || lastNumber < mark.commitNumber) {
     throw new CorruptFileError('commits in the write-ahead log are corrupt or missing');
   }
-  return { rows, lastNumber };
+  // A continuous backup first copies the tables alone, which may have a part of later commits.
+  return { rows, lastNumber, isSealed: mark.commitNumber === lastNumber };
 }
 
 function flushedRows({ database }: OpenStoreFile): Iterable<TableChange> {

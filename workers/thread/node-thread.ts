@@ -522,6 +522,24 @@ export class NodeThread {
       : runInBackground(steps, this.lifecycle.queueOf(address).disk);
   }
 
+  /** Starts to compare a node's records with its Merkle trees, in one partition or in all. */
+  beginVerification(address: ActorAddress, partition: PartitionId | null): boolean {
+    nodeOf(this.cell(address)).beginVerification(partition);
+    return this.continueVerification(address);
+  }
+
+  /** Returns true if that comparison needs another call. */
+  continueVerification(address: ActorAddress): boolean {
+    const cell = this.cell(address);
+    // The turn starts the fsync of any gaps that are found.
+    this.scheduleTurn();
+    return this.readStore(address, (store) => {
+      const hasMore = nodeOf(cell).continueVerification(cell);
+      store.commit();
+      return hasMore;
+    });
+  }
+
   /** Reads one record directly from a node's store. */
   readRecord(address: ActorAddress, partition: PartitionId, key: RecordKey) {
     return this.readStore(address, (store) => {
@@ -601,8 +619,11 @@ export class NodeThread {
     const commitNumbers = new Map(
       [...this.runner.all()].map(({ self, store }) => [self, store.commitNumber]),
     );
+    const treeChecksums = new Map(
+      [...this.runner.all()].map((cell) => [cell.self, nodeOf(cell).trees.checksums]),
+    );
     this.resumeTurns();
-    return { wasHeld, commitNumbers };
+    return { wasHeld, commitNumbers, treeChecksums };
   }
 
   private resumeTurns(): void {

@@ -6,6 +6,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { NamedPeerStats, NodeCounters } from '../../actors/node.ts';
 import type { AdmissionStats } from '../../actors/replica/admission.ts';
+import type { TreeChecksums } from '../../actors/replica/partition-trees.ts';
 import type { SharedMemory } from '../../lib/api/client/direct-reads.ts';
 import type { NodeStatus } from '../../lib/api/client/node-health.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
@@ -272,6 +273,7 @@ export interface CutReport {
    * during the consistent cut.
    */
   readonly wasHeld: boolean;
+  readonly treeChecksums: ReadonlyMap<ActorAddress, TreeChecksums>;
   readonly commitNumbers: ReadonlyMap<ActorAddress, number>;
 }
 
@@ -390,6 +392,8 @@ export interface CopyClosing {
 export interface CopyTask extends StoreFiles {
   /** If this is set, an intact store is also closed. */
   readonly closing?: CopyClosing;
+  /** The checksums of the node's Merkle trees at the last copied commit, if the node is running. */
+  readonly treeChecksums?: TreeChecksums | undefined;
 }
 
 /** The result of verifying one store of a backup. */
@@ -399,6 +403,8 @@ export interface CopyVerdict {
   /** The number of records and hints that fail their checksum. */
   readonly corruptCount: number;
   readonly gapCount: number;
+  /** True if intact records differ from the node's Merkle trees, as after a lost page write. */
+  readonly hasStaleRecords: boolean;
   /** True if the file was built by salvage, however long ago. */
   readonly isSalvaged: boolean;
 }

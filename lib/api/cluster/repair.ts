@@ -225,10 +225,10 @@ class Repair {
   /** Checks one node at a time, because a node is down while it salvages its files. */
   private async checkFiles(): Promise<void> {
     const { verifyScope, config } = this.environment;
-    const isFull = this.partitions.length === config.partitions;
+    const only = this.partitions.length === config.partitions ? null : this.partitions[0]!;
     for (const node of verifyScope.nodes) {
       checkAborted('repair()', this.request.signal);
-      await verifyScope.host.checkFiles(node, isFull).catch(ignoreTransient);
+      await verifyScope.host.checkFiles(node, only).catch(ignoreTransient);
     }
   }
 

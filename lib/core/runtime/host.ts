@@ -305,11 +305,13 @@ export interface ClusterHost<Stats> extends RingHost {
   ): Promise<() => Promise<void>>;
   stats(): Promise<Stats>;
   /**
-   * Makes a running node read its records from the disk again instead of from its caches.
+   * Makes a running node read its records from the disk again instead of from its caches, and compare
+   * them with its Merkle trees. Stale records become gaps.
    *
-   * @param isFull True to also check the rest of its files, and to salvage them if they are corrupt.
+   * @param partition The only partition to compare. If it is `null`, the node compares all of them, also
+   * checks the rest of its files, and salvages them if they are corrupt.
    */
-  checkFiles(address: ActorAddress, isFull: boolean): Promise<void>;
+  checkFiles(address: ActorAddress, partition: PartitionId | null): Promise<void>;
   /**
    * Lists a page of the records in a node's store. For a hint, it describes the record that the
    * hint contains.

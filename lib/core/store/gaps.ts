@@ -1,7 +1,8 @@
 /**
  * A gap describes the records that salvage could not read from a corrupt store. Outside its gaps, a
  * salvaged store has exactly what it had before. Gaps are stored in the metadata table of their
- * partition, so they appear atomically with the salvaged records.
+ * partition, so they appear atomically with the salvaged records. A node also adds gaps for records that
+ * have reverted to older versions (`actors/replica/stale-keys.ts`).
  *
  * Invariant: a gap that is itself corrupt covers its entire partition.
  */

@@ -110,7 +110,10 @@ function openHost(missedCount: number) {
       if (name !== 'releaseTurns') return [];
       cutCount++;
       const late = { wasHeld: cutCount > missedCount, commitNumbers: new Map([[0, cutCount]]) };
-      return [{ wasHeld: true, commitNumbers: new Map() }, late];
+      return [{ wasHeld: true, commitNumbers: new Map() }, late].map((report) => ({
+        ...report,
+        treeChecksums: new Map(),
+      }));
     },
   };
   return { host: host as never, finished };

@@ -617,7 +617,8 @@ test('scrub: a Merkle tree that does not match its records is rebuilt and trigge
   t.is(first!.scrub.counters.scrubMismatchCount, 1);
   t.deepEqual(first!.wrongRanges(8), []);
   t.is(owed(fixture.nodes), 0);
-  t.is(first!.antiEntropy.counters.syncSettledCount, 1);
+  t.is(first!.antiEntropy.counters.syncSettledCount, 2, 'closing a gap takes two sweeps');
+  t.deepEqual(first!.metadata.gaps.partitions, []);
 });
 
 test('scrub: an invalidated Merkle tree is rebuilt within a second', (t) => {
