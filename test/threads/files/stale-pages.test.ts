@@ -23,6 +23,8 @@ interface Setup {
   readonly lagging?: string;
   /** If true, some values are stored apart from their keys. */
   readonly hasLargeValues?: boolean;
+  /** The number of keys that the last version adds to the reverted page. */
+  readonly addedCount?: number;
 }
 
 /** Writes two versions of all items. `revert` gives one page of a node the first version again. */
@@ -35,6 +37,10 @@ async function prepare(t: ExecutionContext, nodes: number, setup: Setup = {}) {
     if (lagging !== undefined) await cluster.node(lagging).kill();
     const sizeOf = (index: number) => (setup.hasLargeValues && index % 4 === 1 ? 500 : 0);
     await cluster.map('items').setMany(keys.map((key, at) => [key, version.padEnd(sizeOf(at))]));
+    const length = version === 'v2' ? (setup.addedCount ?? 0) : 0;
+    await cluster
+      .map('items')
+      .setMany(Array.from({ length }, (_, at) => [`${keys[200]}-${at}`, version]));
     if (lagging === undefined) await cluster.repair();
   };
   // Only the first run has short sequence numbers, so later versions keep their rows in the same pages.
@@ -171,6 +177,20 @@ test('corrupt records in the same page do not hide the stale ones', async (t) =>
   await cluster.repair();
   t.deepEqual(await outcomesOf(cluster), [LOST, 'v2']);
 });
+
+// The larger number splits the page.
+for (const addedCount of [1, 150]) {
+  test(`salvage distrusts a page that lacks ${addedCount} of the listed keys`, async (t) => {
+    const { open, revert } = await prepare(t, 1, { addedCount });
+    revert('a');
+    await using cluster = await open();
+    await askUntil(async () => {
+      const { damagedItems, damagedPartitions = [] } = await cluster.repair();
+      return damagedItems.length + damagedPartitions.length > 0;
+    });
+    t.deepEqual(await outcomesOf(cluster), [LOST, 'v2']);
+  });
+}
 
 test('peers restore stale records', async (t) => {
   const { dataDir, open, revert } = await prepare(t, 3);

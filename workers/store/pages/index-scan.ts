@@ -25,6 +25,14 @@ export class Hole<Row> {
   }
 }
 
+/** A page in which no byte is corrupt. It can still be an older version of itself. */
+export interface WellFormedPage<Row> {
+  /** The rows that the scan returns, in ascending order. */
+  readonly rows: readonly Row[];
+  /** True if it has further rows, which are outside the bounds that its parent gives it. */
+  readonly exceedsBounds: boolean;
+}
+
 /** A row of a page, or one of its subtrees with the position at which it is visited. */
 type Item<Row> = Row | { readonly position: string; readonly child: number };
 
@@ -36,6 +44,8 @@ export class IndexScan<Row extends IndexRow> {
   private readonly tree: PageTree;
   private readonly decode: (columns: Column[]) => Row | null;
   private last = '';
+  /** The page of the last returned row, or `null` if that page is corrupt. */
+  page: WellFormedPage<Row> | null = null;
 
   /** @param decode Returns `null` if the columns have no valid key. */
   constructor(tree: PageTree, decode: (columns: Column[]) => Row | null) {
@@ -49,13 +59,14 @@ export class IndexScan<Row extends IndexRow> {
    * @param path The page numbers from the root of the tree to that of the subtree.
    */
   *rows(path: readonly number[], end: string = END): Generator<Row | Hole<Row> | undefined, void> {
-    const { items, hole } = yield* this.itemsOf(path, end);
+    const { items, hole, wellFormed } = yield* this.itemsOf(path, end);
     yield hole;
     for (const [index, item] of items.entries()) {
       if ('child' in item) {
         yield* this.rows([...path, item.child], items[index + 1]?.position ?? end);
       } else {
         this.last = item.position;
+        this.page = wellFormed;
         yield item;
       }
       if (hole !== undefined) yield hole;
@@ -66,7 +77,10 @@ export class IndexScan<Row extends IndexRow> {
   private *itemsOf(
     path: readonly number[],
     end: string,
-  ): Generator<undefined, { items: Item<Row>[]; hole: Hole<Row> | undefined }> {
+  ): Generator<
+    undefined,
+    { items: Item<Row>[]; hole: Hole<Row> | undefined; wellFormed: WellFormedPage<Row> | null }
+  > {
     const { tree } = this;
     const page = readBtreePage(tree.file, path.at(-1)!, 'index');
     const children = new Set(tree.childrenOf(path, page, 'index'));
@@ -75,8 +89,10 @@ export class IndexScan<Row extends IndexRow> {
     const corrupt: Row[] = [];
     /** The upper bound of each child according to the page. */
     const bounds = new Map([[page?.lastChild, end]]);
+    let intactCount = 0;
     for (const cell of page?.cells ?? []) {
       const row = this.decode(readRow(tree.file, cell));
+      if (row?.isIntact) intactCount++;
       if (row === null || !this.isInside(row.position, end)) continue;
       if (row.isIntact) {
         rows.set(row.position, row);
@@ -100,7 +116,11 @@ export class IndexScan<Row extends IndexRow> {
     }
     // The sort is stable, so a subtree precedes the row that is its upper bound.
     const items = [...subtrees, ...rows.values()].sort(byPosition);
-    return { items, hole: isIntact ? undefined : new Hole(corrupt) };
+    const wellFormed =
+      page?.isComplete && intactCount === page.cells.length
+        ? { rows: [...rows.values()].sort(byPosition), exceedsBounds: rows.size < intactCount }
+        : null;
+    return { items, wellFormed, hole: isIntact ? undefined : new Hole(corrupt) };
   }
 
   private isInside(position: string, end: string): boolean {

@@ -4,6 +4,9 @@
  * Where the manifest is intact, it says exactly which fingerprints are missing between two rows.
  * Elsewhere, the key table's own pages show whether anything can be missing. Corruption of only the
  * manifest therefore loses nothing.
+ *
+ * A page without corrupt bytes that contradicts the manifest or its parent has probably missed a write.
+ * Its rows are kept, but any of them may be stale.
  */
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import { hashOfKey } from '../../../lib/core/store/key-hash.ts';
@@ -14,7 +17,13 @@ import {
 } from '../../../lib/core/store/keyspace-id.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import type { Column } from '../pages/btree-page.ts';
-import { byPosition, Hole, type IndexRow, IndexScan } from '../pages/index-scan.ts';
+import {
+  byPosition,
+  Hole,
+  type IndexRow,
+  IndexScan,
+  type WellFormedPage,
+} from '../pages/index-scan.ts';
 import type { PageTree } from '../pages/page-tree.ts';
 import type { StorePages } from '../pages/store-pages.ts';
 import { entryOf, type TableEntry } from '../tables/key-row.ts';
@@ -47,10 +56,13 @@ export interface SurveyedFile {
 /** Rows with verified keys and ranges with missing rows, and `undefined` wherever the survey may pause. */
 type Findings = Generator<FoundRow | KeyRange | undefined, void>;
 
+type Page = WellFormedPage<FoundRow> | null;
+
 /** Surveys one key table. */
 export class KeySurvey {
   private readonly ranges: Iterable<KeyRange>;
   private readonly scan: Generator<FoundRow | Hole<FoundRow> | undefined, void>;
+  private readonly index: IndexScan<FoundRow>;
   private readonly firstKeyspace: number;
   private readonly isTorn: boolean;
   private readonly isLogged: (position: string) => boolean;
@@ -58,6 +70,10 @@ export class KeySurvey {
   private next: FoundRow | null = null;
   /** The holes between the previous row and {@link next}. */
   private readonly holes = new Set<Hole<FoundRow>>();
+  /** The page of the row before {@link next}. */
+  private previousPage: Page = null;
+  /** The rows of each page that may have missed a write, by the position of the first one. */
+  private readonly outdated = new Map<string, KeyRange>();
 
   /** @param isLogged Returns true if the write-ahead log supersedes the row at a position. */
   constructor(
@@ -67,9 +83,8 @@ export class KeySurvey {
   ) {
     this.firstKeyspace = keyspaceIdOf(space, 0 as PartitionId);
     this.ranges = manifestRanges(order, tree, pages.rootOf('manifest'));
-    this.scan = new IndexScan(tree, (row) => decodeRow(order, space, row)).rows([
-      pages.rootOf(tableNames[space]),
-    ]);
+    this.index = new IndexScan(tree, (row) => decodeRow(order, space, row));
+    this.scan = this.index.rows([pages.rootOf(tableNames[space])]);
     this.isTorn = pages.file.isTorn;
     this.isLogged = isLogged;
   }
@@ -88,18 +103,33 @@ export class KeySurvey {
     }
   }
 
+  /** Returns the rows that may be stale, after {@link run} has ended. */
+  outdatedRanges(): Iterable<KeyRange> {
+    return this.outdated.values();
+  }
+
+  private distrust(page: Page): void {
+    // The log has the keys in which torn pages differ (see `logged-commits.ts`).
+    if (page === null || this.isTorn || this.outdated.has(page.rows[0]!.position)) return;
+    const { rows } = page;
+    const [from, to] = [rows[0]!.position, successorOf(rows.at(-1)!.position)];
+    this.outdated.set(from, { from, to, tags: rows.map(({ tag }) => tag) });
+  }
+
   private hasRowIn({ to }: KeyRange): boolean {
     return this.next !== null && this.next.position < to;
   }
 
   private *advance(): Findings {
     this.holes.clear();
+    this.previousPage = this.index.page;
     this.next = null;
     for (let step = this.scan.next(); !step.done; step = this.scan.next()) {
       if (step.value === undefined) yield;
       else if (step.value instanceof Hole) this.holes.add(step.value);
       else {
         this.next = step.value;
+        if (this.index.page?.exceedsBounds) this.distrust(this.index.page);
         return;
       }
     }
@@ -124,18 +154,28 @@ export class KeySurvey {
     const found: FoundRow[] = [];
     const holes = new Set(this.holes);
     let hasUnlisted = false;
+    /** The pages of each row and of its predecessor, by the row's position. */
+    const boundaries = new Map<string, Page[]>();
     while (this.hasRowIn(range)) {
       const { position, tag } = this.next!;
+      boundaries.set(position, [this.previousPage, this.index.page]);
       if (listed.includes(tag)) {
         found.push(this.next!);
         yield this.next!;
-      } else hasUnlisted ||= !this.isLogged(position);
+      } else if (!this.isLogged(position)) {
+        hasUnlisted = true;
+        this.distrust(this.index.page);
+      }
       yield* this.advance();
       for (const hole of this.holes) holes.add(hole);
     }
     const missing = hasUnlisted ? null : missingRanges(range, listed, found);
     // An unlisted row may have been deleted. Its page is then outdated, and so may its neighbors be.
     if (missing === null) return yield { ...range, tags: null };
+    boundaries.set(range.to, [this.previousPage, this.index.page]);
+    // If no corrupt page explains the missing rows, the pages next to them are outdated.
+    if (holes.size === 0)
+      for (const page of missing.flatMap(({ to }) => boundaries.get(to)!)) this.distrust(page);
     const corrupt = [...holes].flatMap(({ corruptRows }) => corruptRows).sort(byPosition);
     for (const part of missing) yield* narrowToRows(part, corrupt);
   }

@@ -91,11 +91,14 @@ export class SalvagedRows {
   }
 
   private *rowsOf(space: SpaceName): Changes {
-    for (const found of new KeySurvey(this.source, space, this.isLogged).run()) {
+    const survey = new KeySurvey(this.source, space, this.isLogged);
+    for (const found of survey.run()) {
       if (found === undefined) yield;
       else if ('entry' in found) yield* this.copyRow(space, found);
       else yield* this.searchOrphans(space, found);
     }
+    if (space !== 'records') return;
+    for (const range of survey.outdatedRanges()) yield* this.recordLoss(space, range, null);
   }
 
   private *rowsAndGaps(): Changes {
