@@ -26,6 +26,7 @@ import { locationMutants } from './gallery/locations.ts';
 import { lossMutants } from './gallery/losses.ts';
 import { majorityMutants } from './gallery/majorities.ts';
 import { mapMutants } from './gallery/maps.ts';
+import { pageMutants } from './gallery/pages.ts';
 import { passMutants } from './gallery/passes.ts';
 import { quorumMutants } from './gallery/quorums.ts';
 import { requestMutants } from './gallery/requests.ts';
@@ -38,6 +39,7 @@ import type { Mutant } from './mutant.ts';
 export const gallery: readonly Mutant[] = [
   ...versionMutants,
   ...storeMutants,
+  ...pageMutants,
   ...gapMutants,
   ...lossMutants,
   ...fsyncMutants,

@@ -15,6 +15,8 @@ const nodeFiles = ['log', 'SQLite WAL', 'mark'] as const;
 const wholeFiles = ['database file', ...nodeFiles, 'all files'] as const;
 const clusterFiles = ['cluster.json', 'spare cluster.json', 'lock file'] as const;
 const permanentFaults = ['flipped bit', 'zeros', 'unreadable block'] as const;
+/** These faults can expose outdated rows, whose checksums are valid. */
+type OutdatingFault = 'pointer to a free page' | 'lost write';
 const transientFaults = ['brief read error', 'write error', 'full disk'] as const;
 const fileFaults = [
   'older copy in place',
@@ -42,7 +44,9 @@ export type Place =
 
 export interface Case {
   readonly place: Place;
-  readonly fault: (typeof permanentFaults | typeof transientFaults | typeof fileFaults)[number];
+  readonly fault:
+    | (typeof permanentFaults | typeof transientFaults | typeof fileFaults)[number]
+    | OutdatingFault;
   readonly moment: (typeof moments | typeof fileMoments)[number];
   readonly faultyCount: number;
   /** The number of nodes. The replication factor is 3, except on a single node. */
@@ -101,6 +105,13 @@ export const cases: readonly Case[] = [
   ),
   ...product(pageGroups, permanentFaults, moments),
   ...product(wholeFiles, fileFaults, fileMoments),
+  ...product(['root page', 'interior page'], ['pointer to a free page'], moments),
+  // On a majority, keys that share a Merkle tree leaf with a stale one fail too, which the ledger cannot predict.
+  ...product(
+    ['key leaf page', 'value leaf page', 'interior page'],
+    ['lost write'],
+    ['closed'],
+  ).filter(({ faultyCount, nodeCount }) => faultyCount === 1 && nodeCount > 1),
 ]
   .filter(({ place, faultyCount, nodeCount }) => !isClusterFile(place) || faultyCount === nodeCount)
   .filter(({ fault, nodeCount }) => fault !== 'foreign copy' || nodeCount > 1);

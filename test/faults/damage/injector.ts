@@ -19,6 +19,8 @@ const BAD_PAGE_COUNT_MAX = 8;
 interface Target extends Extent {
   readonly node: string;
   readonly inode: number;
+  /** The bytes that replace the extent, for the faults that expose outdated rows. */
+  readonly content?: Buffer;
 }
 
 export interface InjectorOptions {
@@ -37,8 +39,11 @@ export class Injector implements Disposable {
   private readonly options: InjectorOptions;
   private readonly ioFaults: IoFault[] = [];
   private targets: Target[] = [];
+  /** An earlier copy of the data directory, whose pages a lost write leaves behind. */
+  private readonly olderDirectory: string;
 
-  constructor(options: InjectorOptions) {
+  constructor(options: InjectorOptions, olderDirectory: string) {
+    this.olderDirectory = olderDirectory;
     this.options = options;
   }
 
@@ -59,7 +64,9 @@ export class Injector implements Disposable {
     const eligible = layouts.filter((layout) => this.extentsOf(layout).length > 0);
     if (eligible.length === 0) throw new Error(`no node has a ${one.place}`);
     for (const layout of eligible.slice(0, isClusterFile(one.place) ? 1 : one.faultyCount)) {
-      const candidates = random.shuffle(this.extentsOf(layout));
+      const extents = random.shuffle(this.extentsOf(layout));
+      const effective = extents.filter((extent) => this.hasEffectOn(layout, extent));
+      const candidates = effective.length > 0 ? effective : extents;
       const isWanted = (extent: Extent): boolean =>
         hitKeys.size === 0 ||
         this.impactOf(layout, [extent]).keys.isDisjointFrom(hitKeys) !== wantsOverlap;
@@ -88,7 +95,7 @@ export class Injector implements Disposable {
   private addTarget(layout: StoreLayout, extent: Extent): ReadonlySet<string> {
     const { case: one, trace } = this.options;
     const target = {
-      ...this.narrow(extent),
+      ...(this.outdate(layout, extent) ?? this.narrow(extent)),
       node: layout.node,
       inode: fs.statSync(extent.file).ino,
     };
@@ -164,6 +171,36 @@ export class Injector implements Disposable {
     ];
   }
 
+  private hasEffectOn(layout: StoreLayout, extent: Extent): boolean {
+    const { fault } = this.options.case;
+    if (fault === 'pointer to a free page') return this.pointersIn(layout, extent).length > 0;
+    if (fault !== 'lost write') return true;
+    const { file, start, end } = extent;
+    return !this.olderContentOf(extent).equals(fs.readFileSync(file).subarray(start, end));
+  }
+
+  private pointersIn(layout: StoreLayout, extent: Extent): number[] {
+    return layout.pages.pointerOffsetsOf(this.pagesOf(layout, extent)[0]!);
+  }
+
+  private olderContentOf({ file, start, end }: Extent): Buffer {
+    const older = fs.readFileSync(path.join(this.olderDirectory, path.basename(file)));
+    return Buffer.concat([older.subarray(start, end)], end - start);
+  }
+
+  /** Returns the change to a page that exposes outdated rows, or `null` for other faults. */
+  private outdate(layout: StoreLayout, extent: Extent): (Extent & { content: Buffer }) | null {
+    const { case: one, random } = this.options;
+    if (one.fault === 'lost write') return { ...extent, content: this.olderContentOf(extent) };
+    if (one.fault !== 'pointer to a free page') return null;
+    const free = random.shuffle(layout.pages.freePages);
+    const content = Buffer.alloc(4);
+    // In a file without free pages, the pointer leads nowhere.
+    content.writeUInt32BE(free.find((page) => layout.pages.isLeaf(page)) ?? free[0] ?? 0);
+    const start = extent.start + random.pick(this.pointersIn(layout, extent));
+    return { file: extent.file, start, end: start + content.length, content };
+  }
+
   /** Picks a byte that is in use, and returns the part of the file around it that fails. */
   private narrow(extent: Extent): Extent {
     const { case: one, random } = this.options;
@@ -182,17 +219,21 @@ export class Injector implements Disposable {
     return { file, start: blockStart, end: blockStart + BLOCK_BYTES };
   }
 
-  private damage({ file, start, end, node }: Target): void {
+  private damage({ file, start, end, node, content }: Target): void {
     const { case: one, dataDir, random } = this.options;
     const io = IoFaults.inherited();
     switch (one.fault) {
+      case 'lost write':
+      case 'pointer to a free page':
       case 'flipped bit':
       case 'zeros': {
         const bit = 1 << random.int(8);
-        const bytes = fs
-          .readFileSync(file)
-          .subarray(start, end)
-          .map((byte) => (one.fault === 'zeros' ? 0 : byte ^ bit));
+        const bytes =
+          content ??
+          fs
+            .readFileSync(file)
+            .subarray(start, end)
+            .map((byte) => (one.fault === 'zeros' ? 0 : byte ^ bit));
         const descriptor = fs.openSync(file, 'r+');
         fs.writeSync(descriptor, bytes, 0, bytes.length, start);
         fs.closeSync(descriptor);

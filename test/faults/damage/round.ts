@@ -68,11 +68,14 @@ export class Round {
     const random = new Prng(plan.seed);
     const dataDir = path.join(plan.directory, 'data');
     const needsOldWal = place === 'SQLite WAL' && (moment === 'closed' || moment === 'opening');
+    // A lost write needs the saved Merkle trees, and the page numbers of the older file.
+    const isLostWrite = plan.case.fault === 'lost write';
     const template = random.pick(
       templates.filter(
         (one) =>
           one.nodeCount === nodeCount &&
           (one.hasCrashed || !isLog(place)) &&
+          !(one.hasCrashed && isLostWrite) &&
           !(one.isLagging && needsOldWal) &&
           // On five nodes, a loss matters most if the remaining replica has missed writes.
           (one.isLagging || needsOldWal || nodeCount < 5),
@@ -82,7 +85,7 @@ export class Round {
     if (needsOldWal && random.chance(0.3)) keepOnlyPinnedWals(dataDir);
     // Opening migrates the files, which needs space and leaves nothing of their SQLite WALs.
     const mayBeOld = moment === 'closed' && !needsOldWal && plan.case.fault !== 'full disk';
-    if (mayBeOld && new Prng(plan.seed).split('format').chance(0.5)) {
+    if (mayBeOld && !isLostWrite && new Prng(plan.seed).split('format').chance(0.5)) {
       for (const id of nodeIdsOf(nodeCount))
         convertToPartitionOrder(
           path.join(dataDir, `${id}.db`),
@@ -107,7 +110,7 @@ export class Round {
     };
     this.injector = isFileFault(plan.case)
       ? new FileInjector(injection, template.olderDirectories)
-      : new Injector(injection);
+      : new Injector(injection, template.olderDirectories.at(-1)!);
     // The injector can parse the files of running nodes only if those run on its own thread.
     const threads = moment === 'closed' ? 1 : 0;
     // The ledger cannot track records that a flush moves through an unreadable block.
@@ -158,6 +161,8 @@ export class Round {
       if (fault === 'full disk') throw new Error('the cluster does not open on a full disk');
       return;
     }
+    // Until the loss is detected, the stale replica and a lagging one can form a quorum.
+    if (fault === 'lost write') await this.awaitRepair(cluster);
     if (moment !== 'closed' && moment !== 'opening') await this.writeBeforeFault(cluster);
     if (moment === 'crash') return this.crash(cluster);
     if (moment === 'serving') this.injector.inject();

@@ -24,6 +24,7 @@ export class SqlitePages {
   readonly pageBytes: number;
   readonly tables = new Map<string, Row[]>();
   readonly roles = new Map<number, { readonly place: PagePlace; readonly table: string }>();
+  readonly freePages: number[] = [];
   /** The page number of each committed frame of the WAL. */
   readonly frames: number[] = [];
   private readonly file: Buffer;
@@ -44,12 +45,27 @@ export class SqlitePages {
       this.roles.set(trunk, { place: 'free list page', table: 'no table' });
       // The other free pages have no content, so one of them represents them all.
       if (page.readUInt32BE(4) > 0) this.roles.set(page.readUInt32BE(8), this.roles.get(trunk)!);
+      for (let index = 0; index < page.readUInt32BE(4); index++)
+        this.freePages.push(page.readUInt32BE(8 + 4 * index));
       trunk = page.readUInt32BE(0);
     }
   }
 
   frameStart(index: number): number {
     return WAL_HEADER_BYTES + index * (FRAME_HEADER_BYTES + this.pageBytes);
+  }
+
+  /** Returns the offsets of the child pointers within a page. */
+  pointerOffsetsOf(number: number): number[] {
+    const page = this.page(number);
+    if (page[0] !== PageType.indexInterior && page[0] !== PageType.tableInterior) return [];
+    const length = page.readUInt16BE(3);
+    return [8, ...Array.from({ length }, (_, index) => page.readUInt16BE(12 + 2 * index))];
+  }
+
+  /** Returns true if a page looks like a leaf, whether or not it is in use. */
+  isLeaf(number: number): boolean {
+    return [PageType.indexLeaf, PageType.tableLeaf].includes(this.page(number)[0]!);
   }
 
   private readFrames(): void {

@@ -6,12 +6,14 @@ import Database from 'better-sqlite3';
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { coversKey, filledMarkOf, readGaps } from '../../../lib/core/store/gaps.ts';
+import { REMOVAL } from '../../../lib/core/store/removal-marker.ts';
 import {
   type NodeStore,
   type NodeStoreOptions,
   openNodeStore,
 } from '../../../workers/store/open-store.ts';
 import { PAGE_SIZE } from '../../../workers/store/store-format.ts';
+import { RecordTables } from '../../../workers/store/tables/record-tables.ts';
 import {
   bytesOf,
   keyOf,
@@ -45,15 +47,17 @@ export class SalvageFixture {
     this.keyLength = keyLength;
     // The second session leaves deleted and outdated rows in free pages.
     for (const version of ['old', 'new']) {
-      const store = this.open();
+      const values = new Map<number, string | null>();
       for (let index = 0; index < count; index++) {
         const size = index % 100 === 1 ? 20_000 : index % 5 === 0 ? 500 : 0;
         const isRemoved = version === 'new' && index > 0.4 * count && index < 0.7 * count;
-        this.write(store, index, isRemoved ? null : `${version} ${index};`.padEnd(size, '.'));
+        values.set(index, isRemoved ? null : `${version} ${index};`.padEnd(size, '.'));
       }
+      const store = this.open();
       store.hints.put(partitionId(1), keyOf('hint'), bytesOf(version));
       store.notes.put(partitionId(1), keyOf('epoch'), bytesOf(version));
       store.close();
+      this.writeUnerased(values);
     }
   }
 
@@ -81,6 +85,21 @@ export class SalvageFixture {
     this.model.set(index, value);
     if (value === null) store.remove(...this.addressOf(index));
     else store.put(...this.addressOf(index), bytesOf(value));
+  }
+
+  /** Writes to the closed file without erasing the freed pages, as releases up to 0.7.0 did. */
+  writeUnerased(values: ReadonlyMap<number, string | null>): void {
+    const changes = [...values]
+      .sort(([one], [other]) => one - other)
+      .map(([index, value]) => {
+        this.model.set(index, value);
+        const [keyspaceId, key] = this.addressOf(index);
+        return { keyspaceId, key, record: value === null ? REMOVAL : bytesOf(value) };
+      });
+    const database = new Database(this.file).exec('PRAGMA secure_delete = FAST');
+    const tables = new RecordTables(database);
+    database.transaction(() => tables.write(changes))();
+    database.close();
   }
 
   /** Changes some records, and leaves these commits only in the log. */

@@ -49,15 +49,15 @@ function countRowsOn(pages: readonly PageInfo[], numbers: readonly number[]): nu
 function addHistory(fixture: SalvageFixture, random: Prng): void {
   const count = fixture.model.size;
   for (let session = 0; session < 4; session++) {
-    const store = fixture.open();
+    const values = new Map<number, string | null>();
     for (let run = 0; run < 4; run++) {
       const [start, isRemoved] = [random.int(count), random.int(2) === 0];
       for (let index = start; index < Math.min(count, start + count / 6); index++) {
         const size = random.int(50) === 0 ? 20_000 : random.pick([0, 0, 500]);
-        fixture.write(store, index, isRemoved ? null : `${session}.${run} ${index};`.padEnd(size));
+        values.set(index, isRemoved ? null : `${session}.${run} ${index};`.padEnd(size));
       }
     }
-    store.close();
+    fixture.writeUnerased(values);
   }
 }
 

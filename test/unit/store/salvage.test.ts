@@ -116,9 +116,7 @@ test('salvage does not follow a corrupt pointer to the outdated rows of a free p
   const fixture = new SalvageFixture(t);
   const [, parent, leaf] = fixture.pagesOf(tables.records);
   const old = fs.readFileSync(fixture.file);
-  const store = fixture.open();
-  fixture.write(store, 2, 'NEW 2;');
-  store.close();
+  fixture.writeUnerased(new Map([[2, 'NEW 2;']]));
   const free = old.readUInt32BE((old.readUInt32BE(32) - 1) * PAGE_SIZE + 8);
   t.is(old[PAGE_SIZE + 5 * (free - 3)], 2, 'the pointer map records the page as free');
   fixture.damage(free, (page) => old.copy(page, 0, (leaf!.pageno - 1) * PAGE_SIZE));
