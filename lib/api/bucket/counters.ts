@@ -22,7 +22,7 @@ import { checkTimeout } from '../../core/config/durations.ts';
 import type { Given } from '../../core/config/option-group.ts';
 import type { Replication } from '../../core/config/replication.ts';
 import { isRingletError, RingletError, typeName } from '../../core/errors.ts';
-import type { Bucket } from './bucket.ts';
+import { type Bucket, policyOfBucket } from './bucket.ts';
 import { guardWrites } from './nested-writes.ts';
 import type { BucketOptions } from './options.ts';
 
@@ -122,8 +122,7 @@ export class Counters {
   private readonly writers = new Map<string, CounterWriter>();
 
   static {
-    // The bucket's client is private, so the mode of the enclosing call applies.
-    guardWrites(Counters.prototype, 'counters', ['add'], () => ({}));
+    guardWrites(Counters.prototype, 'counters', ['add'], ({ bucket }) => policyOfBucket(bucket));
   }
 
   /**

@@ -19,6 +19,7 @@ import type { Service } from './services.ts';
 import type { ChangeListener } from './watch/change-feed.ts';
 
 export { policyOfBucket } from '../bucket/bucket.ts';
+export { guardWrites } from '../bucket/nested-writes.ts';
 export { type Page, type PageOptions, pageOptionNames, readPage } from '../bucket/page.ts';
 export type { RequestSettings } from '../client/client.ts';
 export { withExpiry } from './expiry.ts';

@@ -7,7 +7,7 @@
  */
 
 import type { ClusterMap, ItemOf, MapStore, Page } from '../../api/map/internal.ts';
-import { environmentOf } from '../../api/map/internal.ts';
+import { environmentOf, guardWrites } from '../../api/map/internal.ts';
 import {
   checkFunction,
   checkInteger,
@@ -121,6 +121,21 @@ export class JobQueue<Task> {
   private readonly store: JobStore<Task>;
   private readonly enqueuer: Enqueuer<Task>;
   private readonly controls: Controls<Task>;
+
+  static {
+    const writes = [
+      'add',
+      'enqueue',
+      'repeat',
+      'pause',
+      'resume',
+      'revive',
+      'retry',
+      'cancel',
+      'remove',
+    ] as const;
+    guardWrites(JobQueue.prototype, 'queue', writes, (queue) => queue.store.environment.time);
+  }
 
   /**
    * Opens the queue with this name. Queues need no setup, and instances with the same name share

@@ -1,5 +1,6 @@
 /** Tests that each suspicious call warns, or fails without any change in strict mode. */
 import test from 'ava';
+import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
 import { Counters, type IndexQuery, json, SimulatedCluster } from '../../../lib/simulator.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { nextWarning } from '../../helpers/runner/next-warning.ts';
@@ -70,6 +71,7 @@ const calls: Record<string, Record<string, Call>> = {
     'a nested transaction': nested(({ cluster, map }) =>
       cluster.transaction([[map, 'k']], () => [undefined]),
     ),
+    'a nested job': nested(({ cluster }) => new JobQueue(cluster, 'q').add(1)),
     'a nested counter': nested(({ cluster }) => new Counters(cluster, 'c').add('k')),
     'a write inside a bucket update': ({ bucket, map }) =>
       bucket.update('other', () => {
