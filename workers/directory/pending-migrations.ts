@@ -1,9 +1,11 @@
 /** Examines the stores of a data directory that still have an older format, without opening them. */
-import fs from 'node:fs';
+
 import { isRingletError } from '../../lib/core/errors.ts';
 import { findSpaceShortage } from '../store/legacy/migration-space.ts';
+import { stampOf } from '../store/legacy/migration-state.ts';
 import { formatInHeader, hasOlderFormat } from '../store/store-file.ts';
 import { STORE_FORMAT_VERSION } from '../store/store-format.ts';
+import { migrationSuffixes } from '../wal/file-names.ts';
 import { searchCluster } from './cluster-search.ts';
 import { storeFilesIn } from './directory-names.ts';
 import { locateNode } from './node-location.ts';
@@ -28,7 +30,7 @@ export function lacksMigrationSpace(directory: string): boolean {
  */
 export function migrationStateOf(directory: string): string {
   return findOlderStores(directory)
-    .map((file) => fs.statSync(`${file}.new`, { throwIfNoEntry: false })?.mtimeMs ?? 0)
+    .flatMap((file) => migrationSuffixes.map((suffix) => stampOf(file + suffix)))
     .join();
 }
 

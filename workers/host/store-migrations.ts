@@ -6,17 +6,19 @@
  * 1. Only one store of a cluster is migrated at a time, which bounds the memory use.
  * 2. An earlier release rejects a cluster in which any store is migrated. The first store is therefore
  *    replaced only when all new files are written, or when every disk has the space to finish.
+ * 3. The files of an interrupted attempt are kept unless their space is needed.
  */
 
 import fs from 'node:fs';
 import { bindContext } from '../../lib/core/base/async-context.ts';
 import type { ClusterOptions, MigrationProgress } from '../../lib/core/config/cluster-options.ts';
 import { isRingletError, problemOf, RingletError } from '../../lib/core/errors.ts';
-import { noSpaceError } from '../store/legacy/migration.ts';
-import { findSpaceShortage } from '../store/legacy/migration-space.ts';
+import { findSpaceShortage, noSpaceError } from '../store/legacy/migration-space.ts';
+import { removeMigrationFiles } from '../store/legacy/migration-state.ts';
 import { formatInHeader, hasOlderFormat } from '../store/store-file.ts';
 import { STORE_FORMAT_VERSION, STORE_FORMAT_VERSION_MAX } from '../store/store-format.ts';
 import type { StoreProgress, StoreStart } from '../transport/thread-messages.ts';
+import { migrationStateSuffix } from '../wal/file-names.ts';
 import { warnOfListenerError } from './listener-errors.ts';
 import type { Thread } from './thread-fleet.ts';
 
@@ -48,13 +50,25 @@ export class StoreMigrations {
     const older = stores.filter((store) => hasOlderFormat(pathOf(store)));
     if (older.length === 0) return;
     const paths = older.map(pathOf);
-    // The files of an interrupted attempt take space that this attempt needs.
-    await Promise.allSettled(paths.map((file) => fs.promises.unlink(`${file}.new`)));
+    const isSpaceTight = findSpaceShortage(paths, 'together') !== null;
+    if (isSpaceTight) {
+      const resumed = paths.find((file) => fs.existsSync(file + migrationStateSuffix));
+      discardMigrations(paths.filter((file) => file !== resumed));
+    }
     if (stores.some(hasCurrentFormat)) return;
-    const shortage = findSpaceShortage(paths, 'singly');
-    if (shortage !== null)
-      throw canceledError(noSpaceError(shortage.storePath, shortage.neededBytes));
-    if (findSpaceShortage(paths, 'together') !== null) return;
+    try {
+      const shortage = findSpaceShortage(paths, 'singly');
+      if (shortage !== null)
+        throw canceledError(noSpaceError(shortage.storePath, shortage.neededBytes));
+      if (!isSpaceTight) await this.replaceAll(older);
+    } catch (error) {
+      // The disk is full, and the earlier release may need the space.
+      discardMigrations(paths);
+      throw error;
+    }
+  }
+
+  private async replaceAll(older: readonly HostedStore[]): Promise<void> {
     try {
       const prepared: HostedStore[] = [];
       for (const store of older) if (await this.prepare(store)) prepared.push(store);
@@ -138,7 +152,17 @@ function hasCurrentFormat(store: HostedStore): boolean {
   return format >= STORE_FORMAT_VERSION && format <= STORE_FORMAT_VERSION_MAX;
 }
 
-/** If the thread has exited, the next attempt removes its partial file. */
+function discardMigrations(storePaths: readonly string[]): void {
+  for (const storePath of storePaths) {
+    try {
+      removeMigrationFiles(storePath);
+    } catch {
+      // The node reports a failing disk when it starts.
+    }
+  }
+}
+
+/** Closes the files of a migration, unless its thread has exited. */
 async function endMigration({ thread, start }: HostedStore): Promise<void> {
   await thread.control.call('endMigration', start.node.address).catch(() => {});
 }

@@ -63,7 +63,8 @@ export class HighWaterMarkFile {
   private readonly slot = this.firstSector.subarray(0, SLOT_SIZE);
   /** The part of the slot buffer that the checksum covers. */
   private readonly content = this.slot.subarray(0, CONTENT_SIZE);
-  private writeCount = 0;
+  /** The number of marks that have ever been written to the file. Every session increases it. */
+  writeCount = 0;
   /** True if the file's second slot is still at the offset that the first releases used. */
   private hasOldSlot = false;
   /** The directory that still needs an fsync because the mark file is new, or `null`. */

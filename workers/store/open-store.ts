@@ -24,7 +24,7 @@ import { BatchedReplay } from './batched-replay.ts';
 import { BufferPolicy } from './buffer-policy.ts';
 import { FailureDiagnosis } from './failure-diagnosis.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
-import { migrateStore, removeBlockFile } from './legacy/migration.ts';
+import { migrateStore, removeObsoleteFiles } from './legacy/migration.ts';
 import { withSavedLoss } from './loss-report.ts';
 import type { NodeStore, NodeStoreOptions } from './node-store.ts';
 import { resumeInstallation } from './salvage/installation.ts';
@@ -187,7 +187,7 @@ function* recoverStore(
       report ?? checkLastSession(options, meta, session.mark, { lastNumber, damagedCount });
     if (isSalvagedFormat(formatOf(connection)))
       openReport = withSalvageReport(openReport, tables, lastNumber);
-    removeBlockFile(options.path);
+    removeObsoleteFiles(options.path);
     session.begin(openReport, report !== null, lastNumber);
     if (options.retainsReport !== undefined) {
       openReport = withSavedLoss(openReport, tables, lastNumber);

@@ -1,32 +1,22 @@
 /**
- * The file that a migration or a salvage builds next to a store file, which it finally replaces. It needs
+ * The file that a salvage builds next to a store file, which it finally replaces. It needs
  * no journal, because an interrupted attempt starts again with an empty file.
  */
 import fs from 'node:fs';
-import path from 'node:path';
 import Database from 'better-sqlite3';
 import { renameFile } from '../system/rename-file.ts';
-import { createPrivateFile, syncDirectory } from '../system/sync-files.ts';
+import { createPrivateFile } from '../system/sync-files.ts';
 import { type DiskSteps, syncSteps } from '../wal/disk-steps.ts';
 import { emptyStore, WRITE_VERSION } from './store-file.ts';
 import type { StoreMeta } from './store-meta.ts';
 import { RecordTables, type TableChange } from './tables/record-tables.ts';
-import { bytesOf } from './tables/statements.ts';
 import { copyUserTables } from './user-tables.ts';
 
-/** The limits of one step. Other nodes on the same thread wait while it runs. */
-const STEP_COUNT = 2048;
-const STEP_BYTES = 1024 * 1024;
-
-/** The number of steps between fsyncs, which keep the final fsync short. */
-const SYNC_STEP_COUNT = 16;
-
 /** The two version bytes of SQLite's header that select a rollback journal or WAL mode. */
-const ROLLBACK_MODE = Uint8Array.of(1, 1);
+export const ROLLBACK_MODE = Uint8Array.of(1, 1);
 const WAL_MODE = Uint8Array.of(2, 2);
 
 export class ReplacementFile {
-  private readonly storePath: string;
   private readonly path: string;
   private database: Database.Database | null = null;
   private tables: RecordTables | null = null;
@@ -34,7 +24,6 @@ export class ReplacementFile {
 
   /** Removes the file of an interrupted attempt, so that its space counts as free. */
   constructor(storePath: string) {
-    this.storePath = storePath;
     this.path = `${storePath}.new`;
     this.discard();
   }
@@ -72,30 +61,6 @@ export class ReplacementFile {
     yield* syncSteps(this.descriptor!);
   }
 
-  /** Applies sorted changes, and yields after each step. An `undefined` change ends a step early. */
-  *write(changes: Iterable<TableChange | undefined>): Generator<void, void> {
-    const batch: TableChange[] = [];
-    const flush = () => {
-      this.apply(batch.splice(0));
-      // Sorted changes do not return to earlier segments of the manifest.
-      this.tables!.dropCache();
-    };
-    let [bytes, stepCount] = [0, 0];
-    for (const change of changes) {
-      if (change !== undefined) {
-        bytes += change.key.length + bytesOf(change.record).length;
-        if (batch.push(change) < STEP_COUNT && bytes < STEP_BYTES) continue;
-      }
-      flush();
-      bytes = 0;
-      if (++stepCount % SYNC_STEP_COUNT === 0) fs.fdatasyncSync(this.descriptor!);
-      yield;
-    }
-    if (batch.length === 0) return;
-    flush();
-    yield;
-  }
-
   /** Runs {@link copyUserTables} with this file as the target. */
   *addUserTables(
     source: Database.Database,
@@ -107,30 +72,16 @@ export class ReplacementFile {
     this.database!.exec('COMMIT');
   }
 
-  /** Fsyncs and closes the complete file. After that, {@link publish} needs no disk space. */
-  *finish(): DiskSteps {
+  /** Fsyncs the complete file and renames it. The caller must fsync the directory. */
+  *saveAs(name: string): DiskSteps {
     this.database!.close();
     fs.writeSync(this.descriptor!, WAL_MODE, 0, WAL_MODE.length, WRITE_VERSION);
     yield* this.syncSteps();
     this.close();
-  }
-
-  /** Replaces the store file atomically and durably. That file must be checkpointed and closed. */
-  publish(): void {
-    // If a power loss brought back the old file's WAL, SQLite would apply it to the new file.
-    fs.rmSync(`${this.storePath}-wal`, { force: true });
-    syncDirectory(path.dirname(this.path));
-    renameFile(this.path, this.storePath);
-    syncDirectory(path.dirname(this.path));
-  }
-
-  /** Fsyncs the complete file and renames it. The caller must fsync the directory. */
-  *saveAs(name: string): DiskSteps {
-    yield* this.finish();
     renameFile(this.path, name);
   }
 
-  /** Removes the file unless it has been published. */
+  /** Removes the file unless it has been saved. */
   discard(): void {
     this.close();
     fs.rmSync(this.path, { force: true });

@@ -17,6 +17,19 @@ export const salvagedSuffix = '-salvaged';
 /** The suffix of the temporary copy from which salvage reads user-defined tables. */
 export const scratchSuffix = '-scratch';
 
+/** The suffixes of a migration's state, and of its unfinished file (`workers/store/legacy/`). */
+export const migrationStateSuffix = '.migration';
+export const partialSuffix = '.partial';
+
+/** The suffixes of all files of a migration, in the order in which they must be deleted. */
+export const migrationSuffixes = [
+  migrationStateSuffix,
+  partialSuffix,
+  `${partialSuffix}-journal`,
+  `${partialSuffix}-wal`,
+  '.new',
+] as const;
+
 /** The suffixes of the files that hold flushed data, in the order in which they must be copied. */
 export const tableSuffixes = ['', '-wal', blocksSuffix] as const;
 

@@ -4,7 +4,8 @@
  *
  * Only this thread's fsyncs are observed. Those of Node.js are intercepted, and those of SQLite are
  * inferred from its rules: in WAL mode it fsyncs each commit that changed a page if `synchronous`
- * is FULL, and it fsyncs both files at a checkpoint.
+ * is FULL, and it fsyncs both files at a checkpoint. With a rollback journal, a commit fsyncs the
+ * database file.
  */
 import fs from 'node:fs';
 import { open } from 'node:fs/promises';
@@ -242,6 +243,8 @@ function onExecuted(database: Database.Database, sql: string, isWriting: boolean
     syncedByName(database.name, `${database.name}-wal`);
   } else if (isWriting && level >= FULL && !isUnchanged) {
     syncedByName(`${database.name}-wal`);
+  } else if (sql === 'COMMIT' && level >= FULL && fs.existsSync(`${database.name}-journal`)) {
+    syncedByName(database.name);
   }
 }
 

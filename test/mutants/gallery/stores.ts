@@ -673,12 +673,30 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/replacement-file.ts',
-        replace: 'yield* this.syncSteps();',
+        file: 'workers/store/legacy/migration-file.ts',
+        replace: 'synchronous = FULL',
+        by: 'synchronous = OFF',
+      },
+      {
+        file: 'workers/store/legacy/migration-file.ts',
+        replace: 'fs.fsyncSync(descriptor);',
         by: '',
       },
     ],
     test: { file: 'test/unit/store/store-format.test.ts', title: 'format 6 survives a kill' },
+  },
+  {
+    id: 'migration-resumes-stale-copy',
+    bug: 'a migration continues its copy although the old store has changed',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'workers/store/legacy/migration-state.ts',
+        replace: 'identity === this.identity',
+        by: 'identity',
+      },
+    ],
+    test: { file: 'test/unit/store/resumed-migration.test.ts', title: 'another tool' },
   },
   {
     id: 'migration-drops-remains',

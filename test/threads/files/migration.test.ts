@@ -120,7 +120,7 @@ test.serial(
     await using cluster = await Cluster.open({
       ...patient,
       dataDir,
-      onMigrationProgress: () => void t.true(namesIn(dataDir, /\.db\.new/).length <= 1),
+      onMigrationProgress: () => void t.true(namesIn(dataDir, /\.db\.(new|partial)$/).length <= 1),
     });
     t.deepEqual(await findProblems(cluster), []);
   },
@@ -148,7 +148,7 @@ test.serial(
     const { problems } = await inspectNode(survey, survey.nodes[0]!, signal);
     t.deepEqual(problems, ['the block file (.db-blocks) is missing or truncated']);
     await using cluster = await Cluster.open({ ...patient, dataDir });
-    t.deepEqual(namesIn(dataDir, /blocks|db\.new/), ['a.db.corrupt-1-blocks']);
+    t.deepEqual(namesIn(dataDir, /blocks|db\.(new|partial|migration)/), ['a.db.corrupt-1-blocks']);
     t.is(await cluster.map('teas').count(), Object.keys(archivedItems()).length);
   },
 );

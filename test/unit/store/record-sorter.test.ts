@@ -38,7 +38,7 @@ for (const count of [0, 1, 128, 129, 400]) {
   });
 }
 
-test('a sort holds only a part of a large input in memory, and frees the chunks that it has read', (t) => {
+test('a sort frees the chunks that it has read', (t) => {
   const database = openDatabase(t);
   const record = new Uint8Array(40_000);
   const rows = Array.from({ length: 400 }, (_, index) => ({
@@ -46,10 +46,10 @@ test('a sort holds only a part of a large input in memory, and frees the chunks 
     key: keyOf('key'),
     record,
   }));
-  for (const row of new RecordSorter(database).sort(rows)) if (row !== undefined) break;
+  const sorter = new RecordSorter(database);
+  for (const _ of sorter.sort(rows)) if (sorter.outputFraction === 0.5) break;
   const stored = database.prepare<[], number>('SELECT sum(length(bytes)) FROM chunk').pluck();
-  const heldBytes = rows.length * record.length - stored.get()!;
-  t.true(heldBytes > 0 && heldBytes < 4.5e6, `${heldBytes} bytes`);
+  t.is(Math.round((10 * stored.get()!) / (rows.length * record.length)), 5);
 });
 
 test('a sort fails if its temporary data is corrupt', (t) => {
@@ -59,4 +59,22 @@ test('a sort fails if its temporary data is corrupt', (t) => {
     database.exec('UPDATE chunk SET bytes = zeroblob(length(bytes))');
   }
   t.throws(() => [...new RecordSorter(database).sort(read())], { message: /checksum/ });
+});
+
+test('a sort with several passes can be resumed after any row or pause [slow]', (t) => {
+  const [database, rows] = [openDatabase(t), createRows(400)];
+  const sorted: TableChange[] = [];
+  let { state } = new RecordSorter(database);
+  let hasPausedInPass = false;
+  while (sorted.length < rows.length) {
+    state = JSON.parse(JSON.stringify(state));
+    const [row] = new RecordSorter(database, state).sort(rows.slice(state.inputCount));
+    if (row !== undefined) sorted.push(row);
+    hasPausedInPass ||= state.merging.length > 0;
+  }
+  t.true(hasPausedInPass);
+  t.deepEqual(
+    sorted,
+    rows.toSorted((one, other) => Number(one.key > other.key) - Number(one.key < other.key)),
+  );
 });

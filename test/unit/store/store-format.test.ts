@@ -118,16 +118,14 @@ for (let format = 1; format < STORE_FORMAT_VERSION; format++) {
         code: 'RINGLET_DISK_FULL',
         message: /needs about \d MiB/,
       });
-      t.false(fs.existsSync(`${file}.new`));
+      t.false(fs.existsSync(`${file}.partial`));
     }
     checkOpens(t, file, 'with space');
   });
 }
 
-test('a canceled migration removes its file, and a leftover block file is deleted', (t) => {
+test('a leftover block file is deleted', (t) => {
   const file = unpackStore(5, temporaryFolder(t));
-  for (const _ of migrateStore(storeOptions(file))) if (fs.existsSync(`${file}.new`)) break;
-  t.deepEqual([hasOlderFormat(file), fs.existsSync(`${file}.new`)], [true, false]);
   const blocks = fs.readFileSync(`${file}-blocks`);
   Array.from(migrateStore(storeOptions(file)));
   fs.writeFileSync(`${file}-blocks`, blocks);

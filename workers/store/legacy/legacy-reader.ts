@@ -14,7 +14,9 @@ import {
   KEYSPACE_COUNT,
   keyspaceIdOf,
   PARTITION_COUNT_MAX,
+  partitionOfKeyspace,
   spaceNames,
+  spaceOf,
 } from '../../../lib/core/store/keyspace-id.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import { ifExists } from '../../system/lost-files.ts';
@@ -22,9 +24,10 @@ import { blocksSuffix } from '../../wal/file-names.ts';
 import { CorruptBlockError, RowOrderError } from '../store-errors.ts';
 import { usedBytesOf } from '../store-format.ts';
 import { tableNames } from '../tables/key-table.ts';
-import type { TableChange } from '../tables/record-tables.ts';
+import type { RowPosition, TableChange } from '../tables/record-tables.ts';
 import { blobOf, bytesOf, type LazyStatement, prepareLazily } from '../tables/statements.ts';
 import { checkTablePages } from './legacy-schema.ts';
+import { createReadPosition, type ReadPosition } from './read-position.ts';
 import { correctByte, type LegacyRow, unseal } from './sealed-record.ts';
 import {
   BLOCK_PAGE_BYTES,
@@ -39,8 +42,7 @@ type TableRow = [partition: PartitionId, key: Buffer, sealed: Buffer];
 export class LegacyReader implements BlockSource {
   /** The size of the pages that are in use, in both files. */
   readonly totalBytes: number;
-  /** The size of the blocks and rows that have been read so far. */
-  readBytes = 0;
+  position: ReadPosition = createReadPosition();
   private readonly database: Database.Database;
   private readonly runs: readonly SortedRun[];
   private readonly selectLarge: LazyStatement;
@@ -64,12 +66,14 @@ export class LegacyReader implements BlockSource {
 
   /** Yields the newest record of each key that has one, sorted by keyspace ID and key. */
   *records(): Generator<TableChange, void> {
-    const layers = [...this.runs.map((run) => readRun(run, this)), this.readTables()];
+    const { after } = this.position;
+    const layers = [...this.runs.map((run) => readRun(run, this)), this.readTables(after)];
     this.blockFile = ifExists(() => fs.openSync(this.database.name + blocksSuffix, 'r'));
     try {
       for (const row of mergeLayers(layers)) {
         const { keyspaceId, key, content } = row;
-        if (content === 'removed') continue;
+        if (content === 'removed' || (after !== null && !precedes(after, row))) continue;
+        this.position.after = { keyspaceId, key };
         yield { keyspaceId, key, record: content === 'large' ? this.readLarge(row) : content };
       }
     } finally {
@@ -79,17 +83,24 @@ export class LegacyReader implements BlockSource {
     }
   }
 
-  private *readTables(): Generator<LegacyRow, void> {
-    for (const space of spaceNames) {
-      checkTablePages(this.database, tableNames[space]);
-      const select = this.database.prepare<[], TableRow>(
-        `SELECT partition, key, sealed FROM ${tableNames[space]} ORDER BY partition, key`,
+  private *readTables(start: RowPosition | null): Generator<LegacyRow, void> {
+    const firstSpace = start && spaceOf(start.keyspaceId);
+    for (const space of spaceNames.slice(
+      firstSpace === null ? 0 : spaceNames.indexOf(firstSpace),
+    )) {
+      const isResumed = start !== null && space === firstSpace;
+      // The reader that reached `start` has already checked its table.
+      if (!isResumed) checkTablePages(this.database, tableNames[space]);
+      const where = isResumed ? 'WHERE (partition, key) >= (?, ?)' : '';
+      const bound = isResumed ? [partitionOfKeyspace(start.keyspaceId), blobOf(start.key)] : [];
+      const select = this.database.prepare<unknown[], TableRow>(
+        `SELECT partition, key, sealed FROM ${tableNames[space]} ${where} ORDER BY partition, key`,
       );
-      for (const [partition, key, sealed] of select.raw().iterate()) {
+      for (const [partition, key, sealed] of select.raw().iterate(...bound)) {
         if (partition < 0 || partition >= PARTITION_COUNT_MAX) throw new RowOrderError();
         const row = unseal(keyspaceIdOf(space, partition), key, sealed);
         if (row.content === CORRUPT && hasCorruptKey(row, sealed)) throw new RowOrderError();
-        this.readBytes += key.length + sealed.length;
+        this.position.readBytes += key.length + sealed.length;
         yield row;
       }
     }
@@ -97,14 +108,14 @@ export class LegacyReader implements BlockSource {
 
   private readLarge({ keyspaceId, key }: LegacyRow): TableChange['record'] {
     const sealed = this.selectLarge().get(keyspaceId, blobOf(key));
-    this.readBytes += bytesOf(sealed).length;
+    this.position.readBytes += bytesOf(sealed).length;
     const { content } = unseal(keyspaceId, blobOf(key), sealed);
     return content instanceof Uint8Array ? content : CORRUPT;
   }
 
   readBlockRow(id: number): unknown {
     const block = this.selectBlock().get(id);
-    this.readBytes += bytesOf(block).length;
+    this.position.readBytes += bytesOf(block).length;
     return block;
   }
 
@@ -120,7 +131,7 @@ export class LegacyReader implements BlockSource {
         throw new CorruptBlockError('is missing or truncated');
       }
     }
-    this.readBytes += bytes.length;
+    this.position.readBytes += bytes.length;
     return bytes;
   }
 }
@@ -152,7 +163,7 @@ function* mergeLayers(layers: readonly Generator<LegacyRow, void>[]): Generator<
   }
 }
 
-function precedes(one: LegacyRow, other: LegacyRow): boolean {
+function precedes(one: RowPosition, other: RowPosition): boolean {
   return one.keyspaceId === other.keyspaceId
     ? one.key < other.key
     : one.keyspaceId < other.keyspaceId;

@@ -8,10 +8,11 @@
  * 2. A store that would be rejected because it has lost data is not migrated, so that its missing
  *    files can still be put back.
  * 3. A corrupt file keeps its old format, from which it is then salvaged.
+ * 4. An interrupted migration continues only if the old store is unchanged, because the earlier release
+ *    may have used it in the meantime.
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { quote, RingletError } from '../../../lib/core/errors.ts';
 import { ObjectBuffer } from '../../../lib/core/store/object-buffer.ts';
 import { syncDirectory } from '../../system/sync-files.ts';
 import type { StoreProgress } from '../../transport/thread-messages.ts';
@@ -23,9 +24,8 @@ import { Checkpointer } from '../checkpointer.ts';
 import { FailureDiagnosis } from '../failure-diagnosis.ts';
 import { HighWaterMarkFile } from '../high-water-mark.ts';
 import type { NodeStoreOptions } from '../node-store.ts';
-import { ReplacementFile } from '../replacement-file.ts';
 import { resumeInstallation } from '../salvage/installation.ts';
-import { isDiskFull, openingError, writeReason } from '../store-errors.ts';
+import { isDiskFull, isFileLimit, openingError, writeReason } from '../store-errors.ts';
 import {
   checkSqliteVersion,
   formatInHeader,
@@ -40,18 +40,14 @@ import {
   MANIFEST_FORMAT_VERSION,
   STORE_FORMAT_VERSION,
   STORE_FORMAT_VERSION_MAX,
-  storeTableNames,
 } from '../store-format.ts';
 import { checkLastSession } from '../store-session.ts';
 import type { TableChange } from '../tables/record-tables.ts';
 import { verifyClosedFile, verifyStore } from '../verify-store.ts';
-import { LegacyReader } from './legacy-reader.ts';
-import { legacyTableNames } from './legacy-schema.ts';
-import { PartitionedReader } from './partitioned-reader.ts';
-import { RecordSorter } from './record-sorter.ts';
-
-/** The page cache of each file. A migration gains little from a larger one. */
-const CACHE_KIB = 2048;
+import { MigrationCopy } from './migration-copy.ts';
+import { CACHE_KIB, MigrationFile } from './migration-file.ts';
+import { hasFreeSpace, keptBytesOf, noSpaceError } from './migration-space.ts';
+import { MigrationStateFile, removeMigrationFiles, stampOf } from './migration-state.ts';
 
 /**
  * The space that stores turned out to need when their migration filled the disk, by path. A retry
@@ -61,7 +57,7 @@ const neededBytesByPath = new Map<string, number>();
 
 /**
  * Migrates a store in short steps, unless it is missing or has the current format. Ending the
- * generator early cancels the migration. When the progress reaches `totalBytes`, the new file is
+ * generator early suspends the migration. When the progress reaches `totalBytes`, the new file is
  * durable, and the next step replaces the old one.
  *
  * @returns a description of the corruption that prevents the migration, or `null`
@@ -81,7 +77,9 @@ export function* migrateStore(options: NodeStoreOptions): Generator<StoreProgres
       } catch (error) {
         const onStep = throttleProgress(options.onProgress);
         const corruption = runBlocking(diagnosis.examine(error), onStep);
-        if (corruption !== null) return corruption;
+        if (corruption === null) continue;
+        removeMigrationFiles(options.path);
+        return corruption;
       }
     }
   } catch (error) {
@@ -112,51 +110,88 @@ function* replaceFile(
   old: OpenStoreFile,
   mark: HighWaterMarkFile,
 ): Generator<StoreProgress, void> {
-  const file = new ReplacementFile(options.path);
-  const format = formatOf(old.database);
-  const [reader, ownNames] =
-    format >= MANIFEST_FORMAT_VERSION
-      ? [new PartitionedReader(old.database), storeTableNames]
-      : [new LegacyReader(old.database), ['meta', ...legacyTableNames(format)]];
-  const newFormat = isSalvagedFormat(format) ? STORE_FORMAT_VERSION_MAX : STORE_FORMAT_VERSION;
-  const { totalBytes } = reader;
+  const copy = new MigrationCopy(old.database);
+  const { totalBytes } = copy.reader;
   const expectedBytes = neededBytesByPath.get(options.path) ?? totalBytes;
-  if (!hasFreeSpace(options.path, expectedBytes)) throw noSpaceError(options.path, expectedBytes);
+  if (!hasFreeSpace(options.path, expectedBytes - keptBytesOf(options.path))) {
+    removeMigrationFiles(options.path);
+    throw noSpaceError(options.path, expectedBytes);
+  }
+  let file: MigrationFile | undefined;
   try {
-    const { changes, writtenNumber } = recoverLog(options, old, mark);
-    yield { migratedBytes: 0, totalBytes };
-    new Checkpointer(old.database, mark).run();
-    file.create({ ...old.meta, writtenNumber }, options.diskPagesMax?.(), newFormat);
-    file.connection.pragma(`cache_size = -${CACHE_KIB}`);
-    const sorter = new RecordSorter(file.connection);
-    for (const steps of [
-      file.write(sorter.sort(reader.records())),
-      file.write(changes),
-      file.addUserTables(old.database, ownNames),
-    ]) {
-      for (const _ of steps) {
-        // Reading and writing each count as half of the work.
-        const fraction = (Math.min(1, reader.readBytes / totalBytes) + sorter.outputFraction) / 2;
-        yield { migratedBytes: 1 + Math.floor(fraction * (totalBytes - 2)), totalBytes };
-      }
-    }
-    runBlocking(file.finish());
+    const log = recoverLog(options, old, mark);
+    const source = identifySource(old, mark);
+    file = new MigrationFile(options.path, new MigrationStateFile(options.path, source));
+    if (!file.isFinished) yield* writeFile(options, old, log, file, copy);
     // The old file stays locked while the other stores of the cluster are migrated.
     old.database.pragma('shrink_memory');
     yield { migratedBytes: totalBytes, totalBytes };
     old.database.close();
     file.publish();
-    removeBlockFile(options.path);
+    removeObsoleteFiles(options.path);
   } catch (error) {
     if (!isDiskFull(writeReason(error, options.path))) throw error;
-    const growth = reader.readBytes === 0 ? 1 : Math.min(2, file.size / reader.readBytes);
-    const neededBytes = Math.max(totalBytes, growth * totalBytes, 1.1 * file.size);
+    const [size, { readBytes }] = [keptBytesOf(options.path), copy.reader.position];
+    file?.discard();
+    const growth = readBytes === 0 ? 1 : Math.min(2, size / readBytes);
+    const neededBytes = Math.max(totalBytes, growth * totalBytes, 1.1 * size);
     neededBytesByPath.set(options.path, neededBytes);
     throw noSpaceError(options.path, neededBytes, error);
   } finally {
-    file.discard();
+    file?.close();
   }
   neededBytesByPath.delete(options.path);
+}
+
+/**
+ * Checkpoints the old store, and returns a string that changes whenever it is modified. The mark reveals
+ * every session of an earlier release, and the file times reveal restores and edits by other tools.
+ */
+function identifySource({ database, meta }: OpenStoreFile, mark: HighWaterMarkFile): string {
+  const checkpointer = new Checkpointer(database, mark);
+  if (checkpointer.hasUncopiedPages) {
+    checkpointer.run();
+    // After a crash, SQLite would copy the same pages again, which changes the modification time.
+    database.pragma('wal_checkpoint(TRUNCATE)');
+    runBlocking(checkpointer.syncWal());
+  }
+  const stamps = [database.name, database.name + blocksSuffix].map(stampOf);
+  return [...Object.values(meta), mark.writeCount, ...stamps].join(' ');
+}
+
+/** Continues the file of an interrupted attempt. If there is none or it is unusable, writes a new one. */
+function* writeFile(
+  options: NodeStoreOptions,
+  { database, meta }: OpenStoreFile,
+  { changes, writtenNumber }: RecoveredLog,
+  file: MigrationFile,
+  copy: MigrationCopy,
+): Generator<StoreProgress, void> {
+  const { totalBytes } = copy.reader;
+  function* run(isResumed: boolean): Generator<StoreProgress, void> {
+    const pageCountMax = options.diskPagesMax?.();
+    for (const fraction of copy.run(file, changes, { isResumed, pageCountMax }))
+      yield { migratedBytes: 1 + Math.floor(fraction * (totalBytes - 2)), totalBytes };
+  }
+  try {
+    if (file.stateFile.state !== null) return yield* run(true);
+  } catch (error) {
+    if (copy.hasSourceFailed || isFileLimit(error) || isDiskFull(writeReason(error, options.path)))
+      throw error;
+    file.close();
+  }
+  yield { migratedBytes: 0, totalBytes };
+  const isSalvaged = isSalvagedFormat(formatOf(database));
+  file.create(
+    { ...meta, writtenNumber },
+    isSalvaged ? STORE_FORMAT_VERSION_MAX : STORE_FORMAT_VERSION,
+  );
+  yield* run(false);
+}
+
+interface RecoveredLog {
+  readonly changes: readonly TableChange[];
+  readonly writtenNumber: number;
 }
 
 /**
@@ -167,7 +202,7 @@ function recoverLog(
   options: NodeStoreOptions,
   { database, meta }: OpenStoreFile,
   markFile: HighWaterMarkFile,
-): { changes: TableChange[]; writtenNumber: number } {
+): RecoveredLog {
   const mark = markFile.markOf(meta.incarnation);
   const log = new WriteAheadLog(options.path, meta.clusterId, meta.nodeId);
   const buffer = hasLegacyWal(database) ? new ObjectBuffer() : null;
@@ -193,36 +228,11 @@ function recoverLog(
   return { changes, writtenNumber: lastNumber };
 }
 
-/** Deletes the block file of a store that has been migrated, if it still exists. */
-export function removeBlockFile(storePath: string): void {
+/** Deletes the block file and the migration files of a store that has the current format. */
+export function removeObsoleteFiles(storePath: string): void {
+  removeMigrationFiles(storePath);
   if (!fs.existsSync(storePath + blocksSuffix)) return;
   // The process that renamed the store file may have died before the new name was durable.
   syncDirectory(path.dirname(storePath));
   fs.rmSync(storePath + blocksSuffix);
-}
-
-export function hasFreeSpace(storePath: string, neededBytes: number): boolean {
-  try {
-    const { blocks, bavail, bsize } = fs.statfsSync(path.dirname(storePath));
-    return blocks === 0 || bavail * bsize >= neededBytes;
-  } catch {
-    // Not every file system reports its size. A failed write then reveals a full disk.
-    return true;
-  }
-}
-
-export function noSpaceError(
-  storePath: string,
-  neededBytes: number,
-  cause?: unknown,
-): RingletError {
-  return new RingletError(
-    'RINGLET_DISK_FULL',
-    `Cannot migrate ${quote(storePath)} to the current store format: the migration needs about ${Math.ceil(neededBytes / 2 ** 20)} MiB of free disk space`,
-    {
-      cause,
-      definite: true,
-      advice: "Free up space on that disk, then retry. The node's data is intact.",
-    },
-  );
 }

@@ -3,8 +3,10 @@
  * already a sorted run, so nothing is sorted in memory. A merge holds one chunk and one key of each of
  * its runs, and one record in total.
  *
- * The runs are stored in a temporary table of the new store file. Each chunk is deleted when it is read,
+ * The runs are stored in a temporary table of the new store file. Each chunk is deleted once it is read,
  * so the sorted records reuse its pages, and the sort needs almost no disk space of its own.
+ *
+ * Invariant: whenever the sort yields, its state and that table suffice to continue it.
  */
 import type Database from 'better-sqlite3';
 import { spaceOf } from '../../../lib/core/store/keyspace-id.ts';
@@ -18,21 +20,33 @@ const MERGE_COUNT_MAX = 128;
 /** The amount of spilled data after which the sort can be paused. */
 const STEP_BYTES = 1024 * 1024;
 
+export interface SortState {
+  /** The runs that await a merge. New rows are appended to the last one. */
+  readonly runs: SpilledRun[];
+  /** The runs that an additional pass is merging into the last run. */
+  merging: SpilledRun[];
+  /** The partition of the last input row, or `null` once the input has ended. */
+  partition: number | null;
+  inputCount: number;
+  outputCount: number;
+}
+
 export class RecordSorter {
+  readonly state: SortState;
   private readonly chunks: ChunkTable;
   private readonly writer: RunWriter;
   private stepBytes = 0;
-  private inputCount = 0;
-  private outputCount = 0;
 
-  constructor(database: Database.Database) {
+  /** @param state The state of an interrupted sort, whose input must continue where it stopped. */
+  constructor(database: Database.Database, state?: SortState) {
+    this.state = state ?? { runs: [], merging: [], partition: -1, inputCount: 0, outputCount: 0 };
     this.chunks = new ChunkTable(database);
     this.writer = new RunWriter(this.chunks);
   }
 
   /** The fraction of the records that have been returned. */
   get outputFraction(): number {
-    return this.outputCount / Math.max(1, this.inputCount);
+    return this.state.outputCount / Math.max(1, this.state.inputCount);
   }
 
   /**
@@ -41,44 +55,57 @@ export class RecordSorter {
    * @param rows Rows that are sorted by keyspace ID and key. A key that is out of order stays so.
    */
   *sort(rows: Iterable<TableChange | undefined>): Generator<TableChange | undefined, void> {
-    const runs = yield* this.spillPartitions(rows);
-    while (runs.length > MERGE_COUNT_MAX) {
-      const count = Math.min(MERGE_COUNT_MAX, runs.length - MERGE_COUNT_MAX + 1);
-      for (const row of this.merge(runs.splice(0, count))) if (this.spill(row)) yield;
-      runs.push(this.writer.endRun());
+    const { state } = this;
+    const { runs } = state;
+    if (state.partition !== null) yield* this.spillPartitions(rows);
+    while (state.merging.length > 0 || runs.length > MERGE_COUNT_MAX) {
+      if (state.merging.length === 0) {
+        state.merging = runs.splice(
+          0,
+          Math.min(MERGE_COUNT_MAX, runs.length - MERGE_COUNT_MAX + 1),
+        );
+        runs.push(this.writer.beginRun());
+      }
+      for (const row of this.merge(state.merging)) if (this.spill(row)) yield;
+      this.writer.flush();
+      state.merging = [];
     }
     for (const row of this.merge(runs)) {
-      this.outputCount++;
+      state.outputCount++;
       yield row;
+      // The pause makes the caller write its last rows, which reuse the pages of the last chunks.
+      if (state.outputCount === state.inputCount) yield;
     }
-    // The pause makes the caller write its last rows, which reuse the pages of the last chunks.
-    yield;
     yield* this.chunks.drop();
   }
 
   /** Stores each partition's records as a run. Hints and metadata keep their order, and are yielded. */
   private *spillPartitions(
     rows: Iterable<TableChange | undefined>,
-  ): Generator<TableChange | undefined, SpilledRun[]> {
-    const runs: SpilledRun[] = [];
-    let partition = -1;
+  ): Generator<TableChange | undefined, void> {
+    const { state, writer } = this;
     for (const row of rows) {
       if (row === undefined || spaceOf(row.keyspaceId) !== 'records') {
+        // Only salvage pauses its input. It does so often, and never resumes a sort.
+        if (row !== undefined) writer.flush();
         yield row;
         continue;
       }
-      if (this.inputCount++ > 0 && row.keyspaceId !== partition) runs.push(this.writer.endRun());
-      partition = row.keyspaceId;
+      if (row.keyspaceId !== state.partition) state.runs.push(writer.beginRun());
+      state.partition = row.keyspaceId;
+      state.inputCount++;
       if (this.spill(row)) yield;
     }
-    return [...runs, this.writer.endRun()];
+    writer.flush();
+    state.partition = null;
   }
 
-  /** Adds a row to the current run, and returns true if a pause is due. */
+  /** Adds a row to the last run, and returns true if a pause is due. */
   private spill(row: TableChange): boolean {
-    this.stepBytes += this.writer.add(row);
+    this.stepBytes += this.writer.add(this.state.runs.at(-1)!, row);
     if (this.stepBytes < STEP_BYTES) return false;
     this.stepBytes = 0;
+    this.writer.flush();
     return true;
   }
 

@@ -32,24 +32,30 @@ const HEAD_BYTES = 11;
 /** The number of free pages that are removed from the file in one step. */
 const VACUUM_PAGE_COUNT = 256;
 
+/** The unread rows of a run, the first of which begins at `offset` in the chunk `chunkId`. */
 export interface SpilledRun {
-  readonly firstChunkId: number;
-  readonly rowCount: number;
+  chunkId: number;
+  offset: number;
+  rowCount: number;
 }
 
 export class ChunkTable {
-  nextId = 1;
+  nextId: number;
   private readonly database: Database.Database;
   private readonly insert: Database.Statement<[number, number, Uint8Array]>;
   private readonly select: Database.Statement<[number], { checksum: number; bytes: Buffer }>;
-  private readonly remove: Database.Statement<[number]>;
+  private readonly deleteOne: Database.Statement<[number]>;
 
   constructor(database: Database.Database) {
     this.database = database;
-    database.exec('CREATE TABLE chunk (id INTEGER PRIMARY KEY, checksum INTEGER, bytes BLOB)');
+    database.exec(
+      'CREATE TABLE IF NOT EXISTS chunk (id INTEGER PRIMARY KEY, checksum INTEGER, bytes BLOB)',
+    );
+    this.nextId =
+      1 + (database.prepare<[], number>('SELECT max(id) FROM chunk').pluck().get() ?? 0);
     this.insert = database.prepare('INSERT INTO chunk VALUES (?, ?, ?)');
     this.select = database.prepare('SELECT checksum, bytes FROM chunk WHERE id = ?');
-    this.remove = database.prepare('DELETE FROM chunk WHERE id = ?');
+    this.deleteOne = database.prepare('DELETE FROM chunk WHERE id = ?');
   }
 
   append(bytes: Uint8Array): void {
@@ -57,20 +63,24 @@ export class ChunkTable {
     this.insert.run(id, crc32(bytes, id), bytes);
   }
 
-  /** Reads and deletes a chunk. It must be verified, because its records get new checksums. */
-  take(id: number): Buffer {
+  /** Reads a chunk. It must be verified, because its records get new checksums. */
+  read(id: number): Buffer {
     const chunk = this.select.get(id);
     if (chunk === undefined || chunk.checksum !== crc32(chunk.bytes, id))
       throw new Error('the temporary file fails its checksum');
-    this.remove.run(id);
     return chunk.bytes;
+  }
+
+  remove(id: number): void {
+    this.deleteOne.run(id);
   }
 
   /** Removes the table and its free pages, which still contain copies of records. */
   *drop(): Generator<undefined, void> {
     this.database.exec('DROP TABLE chunk');
-    while (this.database.pragma('freelist_count', { simple: true }) !== 0) {
+    for (;;) {
       this.database.exec(`PRAGMA incremental_vacuum(${VACUUM_PAGE_COUNT})`);
+      if (this.database.pragma('freelist_count', { simple: true }) === 0) return;
       yield;
     }
   }
@@ -81,16 +91,20 @@ export class RunWriter {
   private readonly head = Buffer.alloc(HEAD_BYTES);
   private readonly chunk = new Uint8Array(CHUNK_BYTES);
   private size = 0;
-  private firstChunkId = 0;
-  private rowCount = 0;
 
   constructor(chunks: ChunkTable) {
     this.chunks = chunks;
   }
 
-  /** Appends a row of the record table to the current run, and returns its size. */
-  add({ keyspaceId, key, record, remains = NO_BYTES }: TableChange): number {
-    if (this.rowCount++ === 0) this.firstChunkId = this.chunks.nextId;
+  /** Ends the current run, and returns a new one. */
+  beginRun(): SpilledRun {
+    this.flush();
+    return { chunkId: this.chunks.nextId, offset: 0, rowCount: 0 };
+  }
+
+  /** Appends a row of the record table to the newest run, and returns its size. */
+  add(run: SpilledRun, { keyspaceId, key, record, remains = NO_BYTES }: TableChange): number {
+    run.rowCount++;
     const content = record === CORRUPT ? remains : record;
     this.head.writeUInt16LE(keyspaceId);
     this.head[IS_CORRUPT] = Number(record === CORRUPT);
@@ -102,11 +116,10 @@ export class RunWriter {
     return HEAD_BYTES + key.length + content.length;
   }
 
-  endRun(): SpilledRun {
-    const { firstChunkId, rowCount } = this;
+  /** Stores the buffered bytes as a shorter chunk. */
+  flush(): void {
     if (this.size > 0) this.chunks.append(this.chunk.subarray(0, this.size));
-    this.size = this.rowCount = 0;
-    return { firstChunkId, rowCount };
+    this.size = 0;
   }
 
   private write(bytes: Uint8Array): void {
@@ -123,27 +136,32 @@ export class RunWriter {
   }
 }
 
-/** Calls of {@link advance} and {@link readRow} must alternate. */
+/**
+ * Calls of {@link advance} and {@link readRow} must alternate. Only the latter removes a row from the
+ * run, so another reader can take over at any time.
+ */
 export class RunReader {
   keyspaceId = 0 as KeyspaceId;
   key: RecordKey = NO_KEY;
   private readonly chunks: ChunkTable;
-  private nextChunkId: number;
-  private leftCount: number;
-  private chunk: Buffer = Buffer.alloc(0);
-  private offset = 0;
+  private readonly run: SpilledRun;
+  private chunkId: number;
+  private chunk: Buffer;
+  private offset: number;
   private isCorrupt = false;
   private contentSize = 0;
 
-  constructor(chunks: ChunkTable, { firstChunkId, rowCount }: SpilledRun) {
+  constructor(chunks: ChunkTable, run: SpilledRun) {
     this.chunks = chunks;
-    this.nextChunkId = firstChunkId;
-    this.leftCount = rowCount;
+    this.run = run;
+    this.chunkId = run.chunkId;
+    this.chunk = run.rowCount === 0 ? Buffer.alloc(0) : chunks.read(run.chunkId);
+    this.offset = run.offset;
   }
 
   /** Reads the key of the next row. Returns false at the end of the run. */
   advance(): boolean {
-    if (this.leftCount-- === 0) return false;
+    if (this.run.rowCount === 0) return false;
     const head = this.read(HEAD_BYTES);
     this.keyspaceId = head.readUInt16LE() as KeyspaceId;
     this.isCorrupt = head[IS_CORRUPT] === 1;
@@ -153,8 +171,11 @@ export class RunReader {
   }
 
   readRow(): TableChange {
-    const { keyspaceId, key } = this;
+    const { keyspaceId, key, run } = this;
     const content = bytesOf(this.read(this.contentSize));
+    const endId = --run.rowCount === 0 ? this.chunkId + 1 : this.chunkId;
+    while (run.chunkId < endId) this.chunks.remove(run.chunkId++);
+    run.offset = this.offset;
     return this.isCorrupt
       ? { keyspaceId, key, record: CORRUPT, remains: content }
       : { keyspaceId, key, record: content };
@@ -166,7 +187,7 @@ export class RunReader {
     if (this.offset <= this.chunk.length) return this.chunk.subarray(start, this.offset);
     const bytes = Buffer.allocUnsafe(size);
     for (let end = this.chunk.copy(bytes, 0, start); end < size; end += this.offset) {
-      this.chunk = this.chunks.take(this.nextChunkId++);
+      this.chunk = this.chunks.read(++this.chunkId);
       this.offset = this.chunk.copy(bytes, end);
     }
     return bytes;

@@ -22,7 +22,7 @@ import { PARTITION_COUNT_MAX, spaceNames } from '../../../lib/core/store/keyspac
 import { type DiskSteps, throttleProgress } from '../../wal/disk-steps.ts';
 import { salvagedSuffix, scratchSuffix } from '../../wal/file-names.ts';
 import { HighWaterMarkFile } from '../high-water-mark.ts';
-import { hasFreeSpace } from '../legacy/migration.ts';
+import { hasFreeSpace } from '../legacy/migration-space.ts';
 import { RecordSorter } from '../legacy/record-sorter.ts';
 import type { NodeStoreOptions } from '../node-store.ts';
 import { StorePages } from '../pages/store-pages.ts';
