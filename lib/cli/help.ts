@@ -449,8 +449,7 @@ Columns of the report:
 
 The state "not closed" means that the process ended without closing the cluster,
 for example in a crash. The node recovers when the directory is next opened.
-In a continuous backup, "not closed" is normal. "OS rebooted" is normal in any
-backup, and in a restored directory until it is first opened.
+In a continuous backup, "not closed" is normal.
 
 With --json, the verdict "sound" means intact, "setAside" lists quarantined
 files, "journal" is the write-ahead log, and "trouble" says why one of the

@@ -16,6 +16,7 @@ import {
   spaceNames,
   unfinishedRecoveryOf,
 } from '../../workers/internal.ts';
+import { systemCodeOf } from '../../workers/system/system-errors.ts';
 import { isRingletError, quote } from '../core/errors.ts';
 import { queueOfMap } from '../embedding/jobs/find-queues.ts';
 import { inspectNodes, surveyDataDirectory } from '../terminal/data-directory-survey.ts';
@@ -62,11 +63,12 @@ async function asInput<T>(directory: string, work: () => Promise<T>): Promise<T>
   } catch (error) {
     const isSystemError = error instanceof Error && 'syscall' in error;
     if (!isSystemError && !isRingletError(error, 'RINGLET_STORE_FAILED')) throw error;
-    throw inputErrorOf(
-      `Cannot inspect ${quote(directory)}`,
-      error,
-      "Check that its files are readable, and that the system's temporary directory has space for a copy of them.",
-    );
+    const what = ['ENOSPC', 'EDQUOT'].includes(systemCodeOf(error))
+      ? `Cannot copy the files of ${quote(directory)} to the system's temporary directory`
+      : `Cannot inspect ${quote(directory)}`;
+    const advice =
+      "Check that its files are readable, and that the system's temporary directory is writable.";
+    throw inputErrorOf(what, error, advice);
   }
 }
 
@@ -217,7 +219,7 @@ function fileRows({ nodes, isInUse }: DirectoryReport): string[][] {
     formatSize(node.fileBytes),
     formatSize(node.logBytes),
     stateOf(node, isInUse),
-    node.session === null ? '-' : node.session.isSameBoot ? 'no' : 'yes',
+    node.session === null || node.session.isBackup ? '-' : node.session.isSameBoot ? 'no' : 'yes',
     node.session?.durability ?? '-',
     String(node.session?.incarnation ?? '-'),
     formatNumber(node.session?.commitNumber),

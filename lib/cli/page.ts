@@ -5,6 +5,7 @@
 import { once } from 'node:events';
 import fs from 'node:fs';
 import path from 'node:path';
+import { resourceAdviceFor } from '../../workers/system/system-errors.ts';
 import { quote } from '../core/errors.ts';
 import { staticFiles } from '../local-cluster/web-ui/files.ts';
 import { LocalHttpServer } from '../local-cluster/web-ui/local-http-server.ts';
@@ -50,9 +51,12 @@ async function listen(port: number): Promise<LocalHttpServer> {
   } catch (error) {
     const { syscall, code } = error as NodeJS.ErrnoException;
     if (syscall !== 'listen') throw error;
-    const reason = code === 'EADDRINUSE' ? 'is in use' : `cannot be used (${code})`;
+    if (code !== 'EADDRINUSE') {
+      const advice = resourceAdviceFor(error) ?? 'Choose another port with --port.';
+      throw new InputError(`Port ${port} cannot be used (${code}). ${advice}`);
+    }
     throw new InputError(
-      `Port ${port} ${reason}. If \`ringlet page\` is already running there, use that server. Otherwise, choose another port with --port.`,
+      `Port ${port} is in use. If \`ringlet page\` is already running there, use that server. Otherwise, choose another port with --port.`,
     );
   }
 }

@@ -6,6 +6,7 @@
  */
 
 import { SAME_SIGNAL_MS, stopSignals } from '../../workers/system/signals.ts';
+import { resourceAdviceFor } from '../../workers/system/system-errors.ts';
 import {
   adviceOf,
   asSentence,
@@ -47,8 +48,17 @@ export function asInput<T>(what: string, work: () => T, advice?: string): T {
   }
 }
 
-/** Creates an {@link InputError} that quotes its cause. The advice defaults to that of the cause. */
-export function inputErrorOf(what: string, cause: unknown, advice = adviceOf(cause)): InputError {
+/**
+ * Creates an {@link InputError} that quotes its cause.
+ *
+ * @param usualAdvice The advice unless a resource is exhausted or failing. It defaults to that of the cause.
+ */
+export function inputErrorOf(
+  what: string,
+  cause: unknown,
+  usualAdvice = adviceOf(cause),
+): InputError {
+  const advice = resourceAdviceFor(cause) ?? usualAdvice;
   const problem = asSentence(`${what}: ${problemOf(cause)}`);
   return new InputError(advice === undefined ? problem : `${problem} ${advice}`, { cause });
 }

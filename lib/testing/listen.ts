@@ -3,6 +3,7 @@
  * the option to change.
  */
 
+import { resourceAdviceFor } from '../../workers/system/system-errors.ts';
 import { MAJORITY, quorumSize } from '../core/base/quorum-size.ts';
 import type { Cluster, ClusterConfig } from '../index.ts';
 import { InputError } from '../terminal/exit.ts';
@@ -34,7 +35,8 @@ export async function listen(
     if (syscall !== 'listen') throw error;
     const option = port === options.port ? '--port' : '--redis-port';
     const reason = code === 'EADDRINUSE' ? 'is in use' : `cannot be used (${code})`;
-    throw new InputError(`Port ${port} ${reason}. Choose another port with ${option}.`);
+    const advice = resourceAdviceFor(error) ?? `Choose another port with ${option}.`;
+    throw new InputError(`Port ${port} ${reason}. ${advice}`);
   }
 }
 

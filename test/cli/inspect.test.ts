@@ -236,3 +236,15 @@ test.serial(
     t.is(JSON.parse((await runBriefly(['inspect', dataDir, '--json'])).stdout).nodes.length, 22);
   },
 );
+
+test.serial('inspect reports no reboot for a backup or a restored directory [slow]', async (t) => {
+  const [backup, restored] = [path.join(folder, 'saved'), path.join(folder, 'restored')];
+  for (const [source, target] of [
+    [copyOfClean('original'), backup],
+    [backup, restored],
+  ] as const) {
+    t.is((await runCommand(['backup', source, target])).status, 0);
+    const [row] = wordsOf((await runCommand(['inspect', target])).stdout, 'a ');
+    t.deepEqual(row!.slice(4, 7), ['closed', '-', 'full']);
+  }
+});

@@ -4,7 +4,8 @@
  */
 import { type ErrorCode, messageOf, quote, RingletError } from '../../lib/core/errors.ts';
 import type { DirectoryProblem } from '../../lib/core/runtime/host.ts';
-import { DISK_FULL_ADVICE, fileError, isFileLimit } from '../store/store-errors.ts';
+import { fileError, isFileLimit } from '../store/store-errors.ts';
+import { DISK_FULL_ADVICE, resourceAdvice } from '../system/system-errors.ts';
 
 /**
  * Calls `work`, and converts an error of the file system to a RingletError that names the file.
@@ -68,7 +69,11 @@ export function troubleError(
   directory: string,
   { status, detail }: DirectoryProblem,
 ): RingletError {
-  return directoryError('RINGLET_DATADIR', directory, detail, troubleAdvice[status]);
+  // A probe also fails if the process is out of file descriptors, which is not the disk's fault.
+  const advice = /too many open files/.test(detail)
+    ? resourceAdvice.EMFILE!
+    : troubleAdvice[status];
+  return directoryError('RINGLET_DATADIR', directory, detail, advice);
 }
 
 /** Returns the error for a directory that must contain a cluster, but does not. */

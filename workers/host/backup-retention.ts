@@ -40,6 +40,7 @@ import { listWithoutSystemEntries } from '../directory/system-entries.ts';
 import { dateAt, hostTime } from '../system/host-time.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { syncDirectory } from '../system/sync-files.ts';
+import { resourceAdviceFor } from '../system/system-errors.ts';
 
 /**
  * The age at which an incomplete backup counts as abandoned. A younger one may still be in
@@ -190,7 +191,12 @@ export async function deleteOldBackups(
     error ??= new RingletError(
       'RINGLET_DATADIR',
       `The backup ${quote(newest)} is complete, but ${problem}: ${problemOf(cause)}`,
-      { cause, advice: 'Check the permissions of the old backups, or delete them yourself.' },
+      {
+        cause,
+        advice:
+          resourceAdviceFor(cause) ??
+          'Check the permissions of the old backups, or delete them yourself.',
+      },
     );
   };
   const target = path.dirname(newest);

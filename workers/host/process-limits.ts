@@ -6,6 +6,7 @@
 import type { Durability } from '../../lib/core/config/durability.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 import { countAvailableFiles } from '../system/open-files.ts';
+import { fileLimitAdvice } from '../system/system-errors.ts';
 
 const IS_WINDOWS = process.platform === 'win32';
 /** The descriptors that a store always needs. On Windows, SQLite's two files use handles instead. */
@@ -39,10 +40,7 @@ export function checkProcessLimits(
   const nodes = startingCount === 1 ? 'a node' : `${startingCount} nodes`;
   const problem = `Starting ${nodes} needs at least ${neededCount} file descriptors, but the process can open only ${availableCount} more (EMFILE: too many open files)`;
   const limit = ADVISED_BASE_FILE_COUNT + ADVISED_NODE_FILE_COUNT * totalCount;
-  const remedy = IS_WINDOWS
-    ? 'Close other files or clusters in this process'
-    : `Raise the process's open file limit with \`ulimit -n ${limit}\``;
-  const advice = `${remedy}, or use fewer nodes.`;
+  const advice = fileLimitAdvice(limit);
   throw new RingletError('RINGLET_STORE_FAILED', problem, { advice, definite: true });
 }
 

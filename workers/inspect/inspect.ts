@@ -51,6 +51,7 @@ import { locateNode } from '../directory/node-location.ts';
 import { canOpenWith } from '../host/first-start.ts';
 import { withSavedLoss } from '../store/loss-report.ts';
 import { withSalvageReport } from '../store/salvage/salvage-report.ts';
+import { NO_BOOT } from '../store/store-backup.ts';
 import type { StoreCopy } from '../store/store-copy.ts';
 import { CorruptFileError, isCorruption, reportsReadError } from '../store/store-errors.ts';
 import { checkHeader, hasCompanion, openStoreFile } from '../store/store-file.ts';
@@ -103,8 +104,10 @@ interface SessionReport {
    * True if the store was closed cleanly. It is false while the store is open, and after a crash.
    */
   readonly isClean: boolean;
-  /** True if the machine has not been rebooted since that session. */
+  /** True if the machine has not been rebooted since that session. It is false for a backup. */
   readonly isSameBoot: boolean;
+  /** True if a backup or a restore has written the store, and no node has opened it since. */
+  readonly isBackup: boolean;
   /** The number of the last commit in the write-ahead log. */
   readonly commitNumber: number;
 }
@@ -412,6 +415,7 @@ function sessionOf(meta: StoreMeta, { journal }: StoreContent): SessionReport {
     durability: meta.durability === 'early' ? 'normal' : meta.durability,
     isClean: meta.isClean,
     isSameBoot: isSameBoot(meta.bootId, readBootId()),
+    isBackup: meta.bootId === NO_BOOT,
     commitNumber: journal.lastSeq,
   };
 }

@@ -14,6 +14,13 @@ import {
   quote,
   RingletError,
 } from '../../lib/core/errors.ts';
+import { countAvailableFiles } from '../system/open-files.ts';
+import {
+  DISK_FULL_ADVICE,
+  pathAdvice,
+  resourceAdvice,
+  systemCodeOf,
+} from '../system/system-errors.ts';
 import type { DiskSteps } from '../wal/disk-steps.ts';
 
 /** Reports that a store file is corrupt. The caller quarantines the file. */
@@ -83,7 +90,7 @@ const PROBE_BYTES = 256 * 1024;
 
 /** Returns true if a write failed for lack of space, which leaves the existing data intact. */
 export function isOutOfSpace(error: unknown): boolean {
-  return outOfSpaceCodes.includes(String(codeOf(error)));
+  return outOfSpaceCodes.includes(systemCodeOf(error));
 }
 
 /**
@@ -161,18 +168,24 @@ export function sqliteCodeOf(error: unknown): string {
   return error instanceof Database.SqliteError ? error.code : '';
 }
 
-/** The advice for common file system errors, by their code. */
+/** The advice for the errors of the system, and for SQLite's primary result codes. */
 const adviceByCode: Readonly<Record<string, string>> = {
-  EMFILE: "Raise the process's open file limit with `ulimit -n`, or use fewer nodes.",
-  ENFILE: "Close other applications, or raise the system's open file limit.",
-  EACCES:
-    'Check the owner and permissions of the path. If the files belong to another user, such as root, change their owner with `chown`.',
-  ENOENT: 'Check that the path is correct and that its disk is mounted.',
-  ENOTDIR: 'Check the path, because a part of it is a file instead of a directory.',
-  EROFS: 'Remount the file system with write access, or use a directory on another disk.',
+  ...resourceAdvice,
+  ...pathAdvice,
+  SQLITE_FULL: DISK_FULL_ADVICE,
+  SQLITE_NOMEM: resourceAdvice.ENOMEM!,
+  SQLITE_BUSY: 'Close the application or SQLite tool that has the file open, then retry.',
+  SQLITE_PERM: pathAdvice.EACCES!,
+  // SQLite does not pass on the system's reason for these errors.
+  SQLITE_CANTOPEN:
+    "Check that the process is not at its limit of open files, and that the file's directory exists, is writable and has a path of less than 500 bytes.",
+  SQLITE_READONLY: 'Check that the file and its directory are writable, and have not been moved.',
+  SQLITE_IOERR:
+    "Check the disk and the system's log for I/O errors, and that no quota or file size limit was reached.",
 };
 
-export const DISK_FULL_ADVICE = 'Free up space on that disk, then retry.';
+/** A failed open counts as `EMFILE` below this many free descriptors, since its cleanup has freed some. */
+const SPARE_FILE_COUNT = 8;
 
 export const CORRUPT_ADVICE =
   'Run `ringlet inspect` on the data directory to find the corrupt store, and see node_modules/ringlet/docs/troubleshooting.md.';
@@ -187,13 +200,12 @@ export function reportsReadError(error: unknown): boolean {
 
 /** Returns the advice for an error of SQLite or the file system. */
 export function adviceFor(error: unknown): string {
-  if (isOutOfSpace(error)) return DISK_FULL_ADVICE;
   if (isCorruption(error)) return CORRUPT_ADVICE;
   if (isReadError(error)) return READ_ERROR_ADVICE;
-  return (
-    adviceByCode[codeOf(error) ?? ''] ??
-    'Check that the disk is mounted, writable and free of errors.'
-  );
+  const code = systemCodeOf(error).replace(/^(SQLITE_[A-Z]+)_.*/, '$1');
+  if (code === 'SQLITE_CANTOPEN' && countAvailableFiles(SPARE_FILE_COUNT) < SPARE_FILE_COUNT)
+    return resourceAdvice.EMFILE!;
+  return adviceByCode[code] ?? 'Fix the cause that this message reports, then retry.';
 }
 
 /** Creates the error for a store file that cannot grow because the disk is full. */

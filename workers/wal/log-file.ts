@@ -30,6 +30,7 @@ import { KEYSPACE_COUNT, type KeyspaceId } from '../../lib/core/store/keyspace-i
 import { inheritOwner } from '../system/file-owner.ts';
 import { hostTime, performance } from '../system/host-time.ts';
 import { openPrivateFile } from '../system/sync-files.ts';
+import { pathAdvice, resourceAdviceFor, systemCodeOf } from '../system/system-errors.ts';
 import { type DiskSteps, truncateSteps } from './disk-steps.ts';
 
 export const LENGTH = 4;
@@ -327,7 +328,10 @@ export class LogFile {
       const problem = `Cannot write to ${JSON.stringify(this.path)}: ${messageOf(error)}`;
       throw new RingletError('RINGLET_DISK_FULL', problem, {
         cause: error,
-        advice: 'Check that the disk has free space and no errors, then retry.',
+        advice:
+          resourceAdviceFor(error) ??
+          pathAdvice[systemCodeOf(error)] ??
+          'Check that the disk has free space and no errors, then retry.',
       });
     }
   }

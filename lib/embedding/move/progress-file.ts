@@ -11,6 +11,7 @@ import { dirname } from 'node:path';
 import { readJsonText } from '../../../workers/system/json-file.ts';
 import { renameFileAsync } from '../../../workers/system/rename-file.ts';
 import { syncDirectory } from '../../../workers/system/sync-files.ts';
+import { resourceAdviceFor } from '../../../workers/system/system-errors.ts';
 import type { Item } from './items.ts';
 
 /**
@@ -167,7 +168,7 @@ export class ProgressFile {
         this.isDurable = true;
       } catch (error) {
         throw new ProgressFileError(
-          `Cannot save the migration progress: ${(error as Error).message}. Pass a writable path with --progress.`,
+          `Cannot save the migration progress: ${(error as Error).message}. ${resourceAdviceFor(error) ?? 'Pass a writable path with --progress.'}`,
         );
       }
     }

@@ -9,6 +9,7 @@
  */
 import { createHash } from 'node:crypto';
 import fs from 'node:fs';
+import { resourceAdviceFor } from '../../../workers/system/system-errors.ts';
 import { messageOf } from '../../core/errors.ts';
 import { ProgressFileError } from './progress-file.ts';
 
@@ -110,7 +111,7 @@ function withProgressErrors<Result>(work: () => Result): Result {
     return work();
   } catch (error) {
     throw new ProgressFileError(
-      `Cannot save the migration progress: ${messageOf(error)}. Pass a writable path with --progress.`,
+      `Cannot save the migration progress: ${messageOf(error)}. ${resourceAdviceFor(error) ?? 'Pass a writable path with --progress.'}`,
     );
   }
 }

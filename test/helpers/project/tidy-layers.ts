@@ -227,6 +227,7 @@ const guestImports = [
   'workers/system/remote-path.ts',
   'workers/system/rename-file.ts',
   'workers/system/sync-files.ts',
+  'workers/system/system-errors.ts',
   'workers/system/version.ts',
 ];
 

@@ -90,7 +90,10 @@ posixTest('[slow] only nodes that lack file descriptors are rejected', async (t)
     for (let index = 0; index < 100; index++) fs.openSync('main.mjs');
     await Cluster.open(options).catch(report);`,
   );
-  t.regex(lines[0]!, /^RINGLET_STORE_FAILED true .*40 nodes needs at least 281 .*ulimit -n 1824/);
+  t.regex(
+    lines[0]!,
+    /^RINGLET_STORE_FAILED true .*40 nodes needs at least 281 .*hard limit on open files to 1824/,
+  );
   t.regex(lines[1]!, /^RINGLET_STORE_FAILED true .*a node needs at least 8 /);
   t.is(lines[2], '20');
   t.regex(lines[3]!, /20 nodes needs at least 141 /);
@@ -109,4 +112,25 @@ posixTest('the available files are also counted if the system reports no limit',
     'the loader may still be closing the two modules',
   );
   t.is(spare, 'true,false,true,false');
+});
+
+posixTest('a backup that runs out of file descriptors says so at every stage', async (t) => {
+  const messages = await runLimited(
+    quickFolder(t),
+    `import fs from 'node:fs';
+    import { Cluster } from ${urlOf('lib/index.ts')};
+    const cluster = await Cluster.open({ dataDir: 'data', nodes: 3, threads: 0 });
+    await cluster.backup('first');
+    for (let spareCount = 0; spareCount < 12; spareCount++) {
+      const held = [];
+      try {
+        for (;;) held.push(fs.openSync('main.mjs'));
+      } catch {}
+      for (const file of held.splice(0, spareCount)) fs.closeSync(file);
+      await cluster.backup('copy' + spareCount).catch((error) => console.log(error.message));
+      for (const file of held) fs.closeSync(file);
+    }
+    await cluster.close();`,
+  );
+  for (const message of messages) t.regex(message, /limit o[nf] open files/);
 });

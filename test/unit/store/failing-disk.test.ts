@@ -238,7 +238,7 @@ test.serial(
       t.throws(() => tryWrite(write, file));
       const { code, message } = storeError(cause, 'write to', file);
       t.is(code, 'RINGLET_STORE_FAILED');
-      t.regex(message, /EIO.*free of errors/);
+      t.regex(message, /EIO.*log for I\/O errors/);
     });
     t.is(storeError(cause, 'write to', file).code, 'RINGLET_STORE_FAILED');
     t.deepEqual(fs.readdirSync(path.dirname(file)), names);
