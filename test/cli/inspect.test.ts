@@ -238,9 +238,11 @@ test.serial(
 );
 
 test.serial('inspect reports no reboot for a backup or a restored directory [slow]', async (t) => {
+  const dataDir = path.join(folder, 'original');
+  await (await Cluster.open({ dataDir, nodes: 1, threads: 0 })).close();
   const [backup, restored] = [path.join(folder, 'saved'), path.join(folder, 'restored')];
   for (const [source, target] of [
-    [copyOfClean('original'), backup],
+    [dataDir, backup],
     [backup, restored],
   ] as const) {
     t.is((await runCommand(['backup', source, target])).status, 0);

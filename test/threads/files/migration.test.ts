@@ -1,4 +1,5 @@
 /** Clusters, commands and continuous backups on data directories in store formats 5 and 6. */
+import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
@@ -70,6 +71,31 @@ test.serial(
     t.is(reports.filter((one) => one.migratedBytes === one.totalBytes).length, 3);
     t.deepEqual(await findProblems(cluster), []);
     t.deepEqual(namesIn(dataDir, /\.db(\.|-blocks)/), []);
+  },
+);
+
+test.serial(
+  'store migration: a killed start keeps its finished and partial copies [slow]',
+  async (t) => {
+    const dataDir = unpackCluster(quickFolder(t), 6);
+    const source = `import { Cluster } from '${import.meta.resolve('../../../lib/index.ts')}';
+    const onMigrationProgress = ({ node, migratedBytes, totalBytes }) =>
+      node === 'b' && migratedBytes > totalBytes / 2 && process.kill(process.pid, 'SIGKILL');
+    await Cluster.open({ dataDir: process.argv[1], threads: 0, onMigrationProgress });
+    process.exit();`;
+    spawnSync(process.execPath, ['--input-type=module', '--eval', source, dataDir]);
+    const completedHalves: Record<string, number> = {};
+    await using cluster = await Cluster.open({
+      ...patient,
+      dataDir,
+      onMigrationProgress({ node, migratedBytes, totalBytes }) {
+        completedHalves[node] ??= Math.floor((2 * migratedBytes) / totalBytes);
+        if (node !== 'c') t.not(migratedBytes, 0);
+      },
+    });
+    t.deepEqual(completedHalves, { a: 2, b: 1, c: 0 });
+    t.deepEqual(await findProblems(cluster), []);
+    t.deepEqual(namesIn(dataDir, /\.db\./), []);
   },
 );
 

@@ -60,7 +60,8 @@ function contentOf({ path: file }: NodeStoreOptions): unknown[] {
     database.pragma('journal_mode'),
     database.pragma('freelist_count'),
     database.prepare('SELECT name FROM sqlite_schema').pluck().all(),
-    ...readTables(new RecordTables(database)).map(
+    ...Array.from(
+      readTables(new RecordTables(database)),
       ({ keyspaceId, key, record }) => `${keyspaceId} ${key} ${crc32(record as Uint8Array)}`,
     ),
   ]);
