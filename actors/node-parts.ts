@@ -9,6 +9,7 @@
 
 import type { ActorAddress } from '../lib/core/base/address.ts';
 import type { ClusterConfig } from '../lib/core/config/cluster-config.ts';
+import type { Message } from '../lib/core/protocol/messages.ts';
 import type { MembershipRecord } from '../lib/core/ring/membership.ts';
 import type { RingCache } from '../lib/core/ring/ring-cache.ts';
 import type { RingView } from '../lib/core/ring/ring-view.ts';
@@ -39,6 +40,7 @@ import { PeerMonitor } from './replica/peer-monitor.ts';
 import { PeerZones } from './replica/peer-zones.ts';
 import { PendingWrites } from './replica/pending-writes.ts';
 import { RangeTrees } from './replica/range-trees.ts';
+import { ReachabilitySurvey } from './replica/reachability-survey.ts';
 import { type NodeMemory, ReadCachePublisher } from './replica/read-cache-publisher.ts';
 import { RecordCount } from './replica/record-count.ts';
 import { RecordRemoval } from './replica/record-removal.ts';
@@ -48,6 +50,7 @@ import { ShutdownSnapshot } from './replica/shutdown-snapshot.ts';
 import { TombstoneSearch } from './replica/tombstone-search.ts';
 import { Coordinator } from './request/coordinator.ts';
 import { DirectWriteServer } from './request/direct-write-server.ts';
+import { Forwarder } from './request/forwarder.ts';
 import { NodeReadServer } from './request/node-read-server.ts';
 import { ReadRepair } from './request/reads/read-repair.ts';
 import { ReplicaServer } from './request/replica-server.ts';
@@ -98,7 +101,7 @@ interface NodePartsOptions {
  */
 const CLOCK_SKEW_MS_MAX = 60_000;
 
-export class NodeParts {
+export abstract class NodeParts {
   protected readonly options: NodePartsOptions;
   protected readonly ids = new RequestIds();
 
@@ -108,6 +111,7 @@ export class NodeParts {
   protected readonly zones: PeerZones;
   readonly detector: FailureDetector;
   protected readonly losses: LossDetector;
+  protected readonly survey: ReachabilitySurvey;
 
   // The node's records and hints, and their metadata.
   readonly metadata: PartitionMetadata;
@@ -121,6 +125,7 @@ export class NodeParts {
   // Request handling, for clients and for the coordinators on other nodes.
   protected readonly admission: Admission;
   protected readonly coordinator: Coordinator;
+  protected readonly forwarder: Forwarder;
   protected readonly readRepair: ReadRepair;
   protected readonly server: ReplicaServer;
   protected readonly nodeReads: NodeReadServer;
@@ -199,6 +204,7 @@ export class NodeParts {
       pages,
       progress,
       zones: this.zones,
+      requestSurvey: () => this.survey.request(),
       readRepair: this.readRepair,
       needsOtherThread: options.needsOtherThread,
       coordinatorCountMax: limits.coordinatorCountMax,
@@ -322,7 +328,16 @@ export class NodeParts {
         rejoinCheck.tick(context);
       },
     });
+    const probing = { ring, peers, zones: this.zones, monitor: this.monitor };
+    this.survey = new ReachabilitySurvey({ ...probing, ids, probeMs: background.probeMs });
+    this.forwarder = new Forwarder({
+      ...probing,
+      waitingCountMax: limits.coordinatorCountMax,
+      coordinate: (context, { client, request }) => this.receive(context, client, request),
+    });
   }
+
+  abstract receive(context: Context, source: ActorAddress, message: Message): void;
 
   /**
    * Runs the node's periodic poll, which checks the ring, the health of peers and the sleeping
@@ -332,12 +347,14 @@ export class NodeParts {
     this.rejoinCheck.tick(context);
     this.gossip.tick(context);
     const isStable = this.monitor.check(context);
+    this.survey.tick(context);
+    this.forwarder.advance(context);
     this.tasks.poll(context);
     context.backgroundShare = this.admission.fraction(context.nowMs);
     const isSettled = !context.isWaiting && this.gossip.isSettled;
     if (!context.isWaiting) this.readCache?.open(this.ring.ring.epoch, isSettled);
     const canIdle = !context.isWaiting && isStable && this.gossip.canIdle(context.nowMs);
-    this.pollTimer.scheduleNext(context, canIdle);
+    this.pollTimer.scheduleNext(context, canIdle && this.survey.canIdle);
   }
 
   protected onActivity(context: Context): void {

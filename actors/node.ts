@@ -21,8 +21,6 @@ import {
   type ClientScan,
   type Message,
   MessageKind,
-  type RoutedRequest,
-  routedRequest,
   type TracedRequest,
 } from '../lib/core/protocol/messages.ts';
 import { rejectionOfRequest } from '../lib/core/protocol/rejections.ts';
@@ -159,7 +157,7 @@ export class Node extends NodeParts implements Actor {
       case MessageKind.TracedRequest:
         return this.onTracedRequest(context, source, message);
       case MessageKind.RoutedRequest:
-        return this.onRoutedRequest(context, source, message);
+        return this.forwarder.onRoutedRequest(context, source, message);
       case MessageKind.ReplicaGetReply:
         return this.coordinator.gets.onReplicaGetReply(context, source, message);
       case MessageKind.ReplicaPutReply:
@@ -191,7 +189,11 @@ export class Node extends NodeParts implements Actor {
       case MessageKind.Ping:
         return this.monitor.onPing(context, source, message);
       case MessageKind.PingReply:
-        return this.monitor.onPingReply(context, source, message);
+        this.survey.onPingReply(source, message);
+        this.monitor.onPingReply(context, source, message);
+        return this.forwarder.advance(context);
+      case MessageKind.Survey:
+        return this.survey.onSurvey(context, source, message);
       case MessageKind.Barrier:
         return this.steps.add(context, null, () => this.losses.onBarrier(context, source, message));
       case MessageKind.BarrierReply:
@@ -328,45 +330,6 @@ export class Node extends NodeParts implements Actor {
     if (request.kind !== MessageKind.ClientPut) return;
     const { partition, key } = request;
     if (this.hints.get(partition, key) !== null) this.handoff.tracedHints.add(request, traceId);
-  }
-
-  /**
-   * Handles a request that the caller addressed to this particular node, or forwards it to the
-   * key's first replica node that is up. If all are down, this node acts as a fallback.
-   */
-  private onRoutedRequest(
-    context: Context,
-    source: ActorAddress,
-    { client, request }: RoutedRequest,
-  ): void {
-    const owner = isClientAddress(source) ? this.firstOwnerOf(request) : context.self;
-    context.probe.sometimes(
-      'node: a request is forwarded to a replica node',
-      owner !== context.self,
-    );
-    if (owner === context.self) this.receive(context, client, request);
-    else context.send(owner, routedRequest({ client, request }));
-  }
-
-  /**
-   * Returns this node if it is a replica node of the request's key or if all of those are down.
-   * Otherwise returns the first one that is up, preferably in the nearest zone. For a local quorum,
-   * only the replica nodes in the request's zone are considered.
-   */
-  private firstOwnerOf(message: RoutedRequest['request']): ActorAddress {
-    const { address } = this.options;
-    const request = message.kind === MessageKind.TracedRequest ? message.request : message;
-    const isScan = request.kind === MessageKind.ClientScan;
-    const partition = isScan ? request.wanted.partitions[0]! : request.partition;
-    const { replicationFactor: n, zone } = request;
-    const { ring, zones } = this;
-    const owners =
-      request.kind === MessageKind.ClientPut
-        ? (ring.localOwners(partition, n, zone)?.voters ?? ring.owners(partition, n))
-        : (ring.localReaders(partition, n, zone)?.voters ?? ring.readers(partition, n));
-    if (owners.includes(address)) return address;
-    const up = owners.filter((owner) => !this.detector.isDown(owner));
-    return zones.nearestOf(up) ?? address;
   }
 
   // ------------------------------------------------------------ reporting and pausing ring changes

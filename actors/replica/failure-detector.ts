@@ -11,7 +11,8 @@
  * A check covers only the **monitored** peers, so its cost does not grow with the cluster. A node always
  * monitors its {@link NEIGHBOR_COUNT} neighbors in address order. It monitors any other peer from the
  * time that it awaits a reply from it, until that peer is healthy and idle. A peer that is not monitored
- * has the status that the host last reported.
+ * has the status that the host last reported. During a network partition, `reachability-survey.ts` finds out
+ * which of those peers are unreachable.
  *
  * Invariants:
  * 1. Any message from a peer clears the suspicion against it. The exception is a peer that the host
@@ -29,9 +30,10 @@
  */
 import { type ActorAddress, NODE_COUNT_MAX } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
-import { upperBound } from '../../lib/core/base/search.ts';
+import { includesSorted, upperBound } from '../../lib/core/base/search.ts';
 import { NOT_SET, PeerRecord, PeerTable, ResponseTime } from '../../lib/core/runtime/peer-table.ts';
 import type { PeerZones } from './peer-zones.ts';
+import { UnreachablePeers } from './unreachable-peers.ts';
 
 /**
  * The failure detector's verdict on a peer. Coordinators query `slow` peers last, and replace
@@ -188,6 +190,7 @@ class MonitoredPeer extends PeerRecord {
   /** The send time of the first request since the peer's last reply. */
   unansweredSinceMs: number = NOT_SET;
   lastMessageMs: number = NEVER;
+  lastReplyMs: number = NEVER;
   probedMs: number = NEVER;
   /** When a check last marked the peer as down. */
   foundDownMs = 0;
@@ -199,6 +202,7 @@ class MonitoredPeer extends PeerRecord {
 }
 
 export class FailureDetector extends PeerTable<MonitoredPeer> {
+  readonly unreachable: UnreachablePeers = new UnreachablePeers();
   private readonly options: FailureDetectorOptions;
   private members: readonly ActorAddress[] = [];
   private neighbors: readonly ActorAddress[] = [];
@@ -207,6 +211,8 @@ export class FailureDetector extends PeerTable<MonitoredPeer> {
   /** The status of each peer whose verdict has ever changed, by address. */
   private readonly statuses: (PeerStatus | undefined)[] = [];
   private checkedMs = NEVER;
+  /** The send time of the latest request to which any peer has replied. */
+  private answeredMs = NEVER;
   /**
    * The last peer that got an urgent probe, and the last idle peer that was probed. The next check
    * continues after them in round-robin order.
@@ -240,12 +246,17 @@ export class FailureDetector extends PeerTable<MonitoredPeer> {
     for (const peer of this.neighbors) this.monitor(peer);
   }
 
+  /** True if the cluster is so small that this node always monitors all members. */
+  get areAllNeighbors(): boolean {
+    return this.members.length <= NEIGHBOR_COUNT + 1;
+  }
+
   isMonitored(peer: ActorAddress): boolean {
     return this.peek(peer).isMonitored;
   }
 
   private isMember(peer: ActorAddress): boolean {
-    return this.members[upperBound(this.members, peer) - 1] === peer;
+    return includesSorted(this.members, peer);
   }
 
   /** Includes a member in the checks, and returns its record. */
@@ -320,6 +331,30 @@ export class FailureDetector extends PeerTable<MonitoredPeer> {
     );
   }
 
+  hasRepliedSince(peer: ActorAddress, sinceMs: number): boolean {
+    return this.peek(peer).lastReplyMs >= sinceMs;
+  }
+
+  /** The running peers that have not replied to a request. */
+  get awaitedPeers(): ActorAddress[] {
+    return this.monitored.filter(
+      (peer) => this.peek(peer).unansweredSinceMs !== NOT_SET && !this.isStopped(peer),
+    );
+  }
+
+  /**
+   * True if a peer that is not known to be unreachable has stopped replying after `sinceMs`. Another peer
+   * must have replied to a request that is at least as recent, which rules out a slow cluster.
+   */
+  hasLostContact(sinceMs: number, nowMs: number): boolean {
+    for (const peer of this.monitored) {
+      const sentMs = this.peek(peer).unansweredSinceMs;
+      if (sentMs > this.answeredMs || sentMs <= sinceMs || this.isStopped(peer)) continue;
+      if (this.isUnresponsive(peer, nowMs) && !this.unreachable.has(peer)) return true;
+    }
+    return false;
+  }
+
   // -------------------------------------------------- recording requests, replies and host reports
 
   /** Records that a request that expects a reply was sent to the peer. */
@@ -355,8 +390,11 @@ export class FailureDetector extends PeerTable<MonitoredPeer> {
       if (latencyMs === null || nowMs - latencyMs <= status.hostDownMs) return null;
       status.hostDownMs = null;
     }
+    this.unreachable.onReply(peer);
+    if (latencyMs !== null) this.answeredMs = Math.max(this.answeredMs, nowMs - latencyMs);
     const record = this.find(peer);
     if (record === undefined) return this.change(peer, 'up');
+    record.lastReplyMs = nowMs;
     record.unansweredSinceMs = NOT_SET;
     if (latencyMs !== null) record.onLatency(this.excessMs(peer, latencyMs), nowMs);
     return this.markAlive(peer, nowMs);

@@ -71,6 +71,13 @@ export class PeerMonitor {
     this.sendProbe(context, peer);
   }
 
+  /** Monitors a peer and probes it now, unless a probe was already sent after `sinceMs`. */
+  confirm(context: Context, peer: ActorAddress, sinceMs: number): void {
+    if ((this.probes.get(peer)?.sentMs ?? sinceMs) > sinceMs) return;
+    this.options.detector.onSent(peer, context.nowMs);
+    this.sendProbe(context, peer);
+  }
+
   private sendProbe(context: Context, peer: ActorAddress): void {
     const requestId = this.options.ids.take();
     if (this.options.detector.isMonitored(peer))

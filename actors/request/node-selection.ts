@@ -66,20 +66,47 @@ export function unqueriedOwners(
 /**
  * Returns the first unused fallback node that is healthy, or else the first slow one, or `null` if
  * all are down.
+ * @param mayBeUnreachable True to return an unreachable node as the last resort.
  */
 export function nextFallback(
   peers: FailureDetector,
   fallbacks: readonly ActorAddress[],
   used: readonly ActorAddress[],
+  mayBeUnreachable: boolean,
 ): ActorAddress | null {
   let slow: ActorAddress | null = null;
+  let unreachable: ActorAddress | null = null;
   for (const node of fallbacks) {
-    if (used.includes(node)) continue;
     const health = peers.healthOf(node);
-    if (health === 'up') return node;
-    if (health === 'slow') slow ??= node;
+    if (health === 'down' || used.includes(node)) continue;
+    if (peers.unreachable.has(node)) unreachable ??= node;
+    else if (health === 'up') return node;
+    else slow ??= node;
   }
-  return slow;
+  return slow ?? (mayBeUnreachable ? unreachable : null);
+}
+
+/** Returns the number of matching nodes whose reply a request is waiting for. */
+export function countInFlight(
+  nodes: RequestNodes,
+  { states }: Tally,
+  matches: (node: ActorAddress, slot: number) => boolean,
+): number {
+  let count = 0;
+  for (let slot = 0; slot < states.length; slot++) {
+    if (states[slot] === ReplyState.inFlight && matches(nodeAt(nodes, slot), slot)) count++;
+  }
+  return count;
+}
+
+/** True if a request will miss its quorum unless an unreachable node replies, or it contacts more nodes. */
+export function lacksReachableNodes(
+  { unreachable }: FailureDetector,
+  nodes: RequestNodes,
+  tally: Tally,
+): boolean {
+  const expectedCount = countInFlight(nodes, tally, (node) => !unreachable.has(node));
+  return tally.succeeded + expectedCount < tally.needed;
 }
 
 /**

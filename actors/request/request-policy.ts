@@ -11,7 +11,13 @@ import {
 } from '../../lib/core/protocol/messages.ts';
 import { ReplyState, type Tally } from '../../lib/core/protocol/quorum.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
-import { countUp, nodeAt, type RequestNodes } from './node-selection.ts';
+import {
+  countInFlight,
+  countUp,
+  lacksReachableNodes,
+  nodeAt,
+  type RequestNodes,
+} from './node-selection.ts';
 import type { RequestServices } from './request-services.ts';
 
 /**
@@ -23,7 +29,7 @@ import type { RequestServices } from './request-services.ts';
  */
 export function rejectionReason(
   context: Context,
-  { peers, ring, ownLoad, coordinatorCountMax }: RequestServices,
+  { peers, ring, ownLoad, coordinatorCountMax, requestSurvey }: RequestServices,
   message: ClientGet | ClientPut | ClientScan,
   owners: readonly ActorAddress[],
   needed: number,
@@ -40,7 +46,9 @@ export function rejectionReason(
   const { partition, replicationFactor } = message;
   const isWrite = message.kind === MessageKind.ClientPut;
   const fallbacks = ring[isWrite ? 'fallbacks' : 'readFallbacks'](partition, replicationFactor);
-  return ownersUp + countUp(peers, fallbacks) < needed ? 'unavailable' : null;
+  if (ownersUp + countUp(peers, fallbacks) >= needed) return null;
+  requestSurvey();
+  return 'unavailable';
 }
 
 /**
@@ -68,6 +76,25 @@ export function isStalled(
     if (slot < tally.voterCount) primariesMissing--;
   }
   return missing > 0 || primariesMissing > 0;
+}
+
+/**
+ * Requests a reachability survey if a sloppy quorum still lacks nodes although one of those that it has
+ * tried is already unresponsive. Trying the fallback nodes one by one would take too long.
+ */
+export function surveyIfShort(
+  { peers, requestSurvey }: RequestServices,
+  { nowMs }: Context,
+  nodes: RequestNodes,
+  tally: Tally,
+): void {
+  if (tally.succeeded >= tally.needed) return;
+  const isSilent = (node: ActorAddress): boolean => peers.isUnresponsive(node, nowMs);
+  if (countInFlight(nodes, tally, isSilent) === 0) return;
+  // An unreachable node needs no new survey if enough others have taken its place.
+  const isNews = (node: ActorAddress): boolean => isSilent(node) && !peers.unreachable.has(node);
+  if (countInFlight(nodes, tally, isNews) > 0 || lacksReachableNodes(peers, nodes, tally))
+    requestSurvey();
 }
 
 /** The maximum time until a message is first resent to a node that has not replied. */

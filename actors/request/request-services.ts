@@ -30,6 +30,8 @@ export interface CoordinatorOptions {
   readonly admission: Admission;
   readonly ids: RequestIds;
   readonly progress: MemberProgress;
+  /** Starts a search for reachable members, because a sloppy quorum has too few. */
+  readonly requestSurvey: () => void;
   /** Returns true if a node runs on another thread, which a message to it has to wake. */
   readonly needsOtherThread: (node: ActorAddress) => boolean;
   /** The maximum number of requests in flight. Further requests are rejected. */

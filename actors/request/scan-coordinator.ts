@@ -63,7 +63,7 @@ class CoordinatedScan extends CoordinatedRead<ClientScan, ScanCore> {
   id = 0 as RequestId;
   readonly partition: PartitionId = this.message.wanted.partitions[0]!;
   readonly isStrict = true;
-  readonly mayQueryFallback = false;
+  readonly fallbackCountMax = 0;
   /** The key interval and limits of the page to read. A restart may narrow them. */
   wanted: PageRequest = this.message.wanted;
   /** True if the replica nodes may omit leading tombstones. */

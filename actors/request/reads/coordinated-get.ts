@@ -39,10 +39,10 @@ export class CoordinatedGet extends CoordinatedRead<ClientGet, GetCore> {
    * A fallback node replaces a replica node that is down or has failed, but not one whose record is
    * corrupt. The search for a session's version may query every member once.
    */
-  get mayQueryFallback(): boolean {
-    if (this.isSearching) return this.firstRound === null;
-    if (this.isStrict) return false;
-    const { owners, fallbacks, core } = this;
+  get fallbackCountMax(): number {
+    if (this.isSearching) return this.firstRound === null ? Number.POSITIVE_INFINITY : 0;
+    if (this.isStrict) return 0;
+    const { owners, core } = this;
     const { states, needed } = core.tally;
     // After members were removed, there may be fewer replica nodes than the quorum needs until the
     // ring changes. Fallback nodes may make up the difference.
@@ -52,7 +52,7 @@ export class CoordinatedGet extends CoordinatedRead<ClientGet, GetCore> {
         states[owner] === ReplyState.inFlight || states[owner] === ReplyState.succeeded;
       if (!isPresent && core.records[owner] !== CORRUPT) absentCount++;
     }
-    return fallbacks.length < absentCount;
+    return absentCount;
   }
 }
 

@@ -94,8 +94,8 @@ export abstract class CoordinatedRead<
   abstract readonly mayBeStale: boolean;
   /** True if the replica nodes are chosen in the order of the preference list, and not by load. */
   abstract readonly ignoresLoad: boolean;
-  /** True if the read may query one more fallback node. */
-  abstract readonly mayQueryFallback: boolean;
+  /** The number of fallback nodes that the read may query. */
+  abstract readonly fallbackCountMax: number;
 
   /** Takes the replica nodes and R from the current ring. */
   useRing(ring: RingView): void {

@@ -32,7 +32,7 @@ import type { MembershipView } from '../../../lib/core/ring/membership.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import { RequestList } from '../../../lib/core/runtime/request-list.ts';
 import { slotOf } from '../node-selection.ts';
-import { isStalled, rejectionReason, resendDelayMs } from '../request-policy.ts';
+import { isStalled, rejectionReason, resendDelayMs, surveyIfShort } from '../request-policy.ts';
 import type { RequestServices } from '../request-services.ts';
 import { addRejection, type CoordinatedRead, isReliable, NO_NODES } from './coordinated-read.ts';
 import { mayMissSoleReplicas, needsSecondDisk } from './disk-rules.ts';
@@ -104,6 +104,7 @@ export abstract class ReadCoordinator<Read extends CoordinatedRead> implements R
   protected advance(context: Context, read: Read): void {
     if (read.state !== 'unanswered') return;
     this.targets.queryForQuorum(context, read);
+    this.targets.replaceUnreachable(context, read);
     this.decide(context, read);
   }
 
@@ -224,6 +225,7 @@ export abstract class ReadCoordinator<Read extends CoordinatedRead> implements R
   /** Times out the reads whose deadline has passed, and resends the requests that have no reply. */
   checkTimeouts(context: Context): void {
     for (const read of this.unanswered.all()) {
+      this.targets.replaceUnreachable(context, read);
       // A read may be waiting for an additional replica node that has since become unresponsive.
       if (quorumOutcome(read.core.tally) !== 'pending') this.advance(context, read);
       if (read.state !== 'unanswered') continue;
@@ -237,6 +239,7 @@ export abstract class ReadCoordinator<Read extends CoordinatedRead> implements R
         read.resendDelayMs *= 2;
         this.targets.resend(context, read);
       }
+      if (!read.isStrict) surveyIfShort(this.shared, context, read, read.core.tally);
       this.reportIfStalled(context, read);
     }
   }

@@ -10,7 +10,13 @@ import {
   ReplyState,
 } from '../../../lib/core/protocol/quorum.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
-import { nextFallback, nodeAt, unqueriedOwners } from '../node-selection.ts';
+import {
+  countInFlight,
+  lacksReachableNodes,
+  nextFallback,
+  nodeAt,
+  unqueriedOwners,
+} from '../node-selection.ts';
 import type { RequestServices } from '../request-services.ts';
 import type { CoordinatedRead } from './coordinated-read.ts';
 import { preferSecondDisk } from './disk-rules.ts';
@@ -51,10 +57,24 @@ export class ReadTargets<Read extends CoordinatedRead> {
     }
   }
 
+  /** Queries more nodes without the usual wait if the quorum depends on nodes that are unreachable. */
+  replaceUnreachable(context: Context, read: Read): void {
+    const { peers } = this.shared;
+    if (peers.unreachable.isEmpty) return;
+    const { tally } = read.core;
+    while (lacksReachableNodes(peers, read, tally)) {
+      if (this.queryOwner(context, read)) continue;
+      if (read.isStrict) return;
+      const lostCount = countInFlight(read, tally, (node) => peers.unreachable.has(node));
+      if (read.fallbacks.length >= read.fallbackCountMax + lostCount) return;
+      if (!this.queryFallback(context, read, false)) return;
+    }
+  }
+
   /** Queries the best remaining node. */
   queryNext(context: Context, read: Read): boolean {
     if (this.queryOwner(context, read)) return true;
-    return read.mayQueryFallback && this.queryFallback(context, read);
+    return read.fallbacks.length < read.fallbackCountMax && this.queryFallback(context, read);
   }
 
   /** Queries all replica nodes that have not been queried yet and are not down. */
@@ -83,13 +103,13 @@ export class ReadTargets<Read extends CoordinatedRead> {
     return true;
   }
 
-  private queryFallback(context: Context, read: Read): boolean {
+  private queryFallback(context: Context, read: Read, mayBeUnreachable = true): boolean {
     const { peers, ring } = this.shared;
     // The fallbacks come from the current ring, which may have changed since the read began.
     const candidates = ring
       .readFallbacks(read.partition, read.message.replicationFactor)
       .filter((candidate) => !read.owners.includes(candidate));
-    const node = nextFallback(peers, candidates, read.fallbacks);
+    const node = nextFallback(peers, candidates, read.fallbacks, mayBeUnreachable);
     if (node === null) return false;
     context.probe.sometimes('coordinator: a read queries a fallback', true);
     this.queryAsFallback(context, read, node);

@@ -54,7 +54,7 @@ import { RequestList } from '../../../lib/core/runtime/request-list.ts';
 import type { CoordinateResult } from '../../replica/replica.ts';
 import { countUp, slotOf } from '../node-selection.ts';
 import { RequestBatches } from '../request-batches.ts';
-import { isStalled, rejectionReason, resendDelayMs } from '../request-policy.ts';
+import { isStalled, rejectionReason, resendDelayMs, surveyIfShort } from '../request-policy.ts';
 import type { RequestServices } from '../request-services.ts';
 import { lacksJointQuorum, writeQuorumOf } from '../ring-quorums.ts';
 import { addFallbackFor, type CoordinatedPut } from './coordinated-put.ts';
@@ -215,6 +215,7 @@ export class PutCoordinator {
     if (!isStrict && owners.length < core.quorum.leastNeeded) {
       this.targets.replaceRemovedMembers(context, request, own);
     }
+    this.targets.replaceUnreachable(context, request);
   }
 
   /** Returns the replica node that may defer its fsync. Nearby healthy nodes must form a quorum. */
@@ -406,9 +407,10 @@ export class PutCoordinator {
   }
 
   private firstDown(owners: readonly ActorAddress[]): number {
+    const { peers } = this.shared;
     return Math.max(
       0,
-      owners.findIndex((node) => this.shared.peers.isDown(node)),
+      owners.findIndex((node) => peers.isDown(node) || peers.unreachable.has(node)),
     );
   }
 
@@ -502,9 +504,11 @@ export class PutCoordinator {
       // The nodes on the second disk may be confirmed down by now, which ends the wait for them.
       if (this.shared.ring.disks !== null) this.advance(context, request);
       if (request.state !== 'unanswered') continue;
+      this.targets.replaceUnreachable(context, request);
       this.handOffUnacknowledged(context, request);
       // Sending the record to fallback nodes may have completed the write.
       if (request.state !== 'unanswered') continue;
+      if (!request.isStrict) surveyIfShort(this.shared, context, request, request.core.tally);
       this.reportIfStalled(context, request);
       if (context.nowMs < request.resendMs) continue;
       // Exponential backoff avoids piling more work on a node that is slow but still reachable.

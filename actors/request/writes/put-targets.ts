@@ -13,7 +13,7 @@ import type {
 import { ReplyState } from '../../../lib/core/protocol/quorum.ts';
 import type { RingDisks } from '../../../lib/core/ring/disks.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
-import { nextFallback, nodeAt } from '../node-selection.ts';
+import { countInFlight, lacksReachableNodes, nextFallback, nodeAt } from '../node-selection.ts';
 import type { RequestBatches } from '../request-batches.ts';
 import type { RequestServices } from '../request-services.ts';
 import { addFallbackFor, type CoordinatedPut } from './coordinated-put.ts';
@@ -54,12 +54,31 @@ export class PutTargets {
   replaceRemovedMembers(context: Context, request: CoordinatedPut, sent: SentRecord): void {
     const { core, fallbacks } = request;
     while (core.tally.succeeded + core.tally.outstanding < core.quorum.leastNeeded) {
-      const node = nextFallback(this.shared.peers, this.fallbacksOf(request), fallbacks);
+      const node = nextFallback(this.shared.peers, this.fallbacksOf(request), fallbacks, true);
       if (node === null) return;
       context.probe.sometimes('coordinator: a fallback replaces a removed member', true);
       // A hint needs a target, and the removed member is no longer a replica node, so the hint is
       // held for the first replica node.
       this.send(context, request, addFallbackFor(request, node, 0), sent);
+    }
+  }
+
+  /**
+   * Sends the record to fallback nodes without the usual wait if the quorum depends on nodes that
+   * are known to be unreachable.
+   */
+  replaceUnreachable(context: Context, request: CoordinatedPut): void {
+    const { peers } = this.shared;
+    const { isStrict, owners, core } = request;
+    if (isStrict || peers.unreachable.isEmpty) return;
+    for (let owner = 0; owner < owners.length; owner++) {
+      if (!lacksReachableNodes(peers, request, core.tally)) return;
+      const isExpected = (node: ActorAddress, slot: number): boolean =>
+        ownerOf(core, slot) === owner && !peers.unreachable.has(node);
+      if (isSafe(core, owner) || countInFlight(request, core.tally, isExpected) > 0) continue;
+      request.hasUnresponsive = true;
+      const isTaken = this.handOff(context, request, owner);
+      context.probe.sometimes('coordinator: a fallback replaces an unreachable node', isTaken);
     }
   }
 
@@ -92,6 +111,7 @@ export class PutTargets {
       peers,
       this.fallbacksOf(request).filter(isOnOtherDisk),
       request.fallbacks,
+      false,
     );
     const sent = node === null ? null : this.currentRecord(context, request);
     if (node === null || sent === null) return false;
@@ -198,7 +218,10 @@ export class PutTargets {
     if (isStrict || isSafe(core, owner)) return false;
     const sent = known ?? this.currentRecord(context, request);
     if (sent === null) return false;
-    const node = nextFallback(peers, this.fallbacksOf(request), fallbacks);
+    // A write that would fail otherwise also tries an unreachable node, because the partition may have ended.
+    const { succeeded, outstanding, needed } = core.tally;
+    const isShort = succeeded + outstanding < needed;
+    const node = nextFallback(peers, this.fallbacksOf(request), fallbacks, isShort);
     context.probe.sometimes('coordinator: no fallback is available', node === null);
     if (node === null) return false;
     counters.fallbackCount++;

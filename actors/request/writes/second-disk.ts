@@ -45,6 +45,7 @@ export function secondDiskOf(
     const owner = request.owners[ownerOf(request.core, slot)]!;
     if (!disks.areApart(self, node) || !disks.areApart(self, owner)) continue;
     if (states[slot] === ReplyState.succeeded) return 'stored';
+    if (node !== owner && peers.unreachable.has(node)) continue;
     if (states[slot] === ReplyState.inFlight && !peers.isConfirmedDown(node, nowMs))
       found = 'awaited';
   }

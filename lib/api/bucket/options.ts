@@ -146,7 +146,8 @@ export interface RequestOptions {
   /**
    * The ID of the node to send the request to, as if a load balancer had chosen it (Dynamo §4.5).
    * If it is one of the key's replica nodes, it coordinates the request. Otherwise, it forwards the
-   * request to one. The name of a zone selects the first node in that zone that is up.
+   * request to one. In a cluster of ten or more nodes, that can take an additional round trip, which checks
+   * that the target is reachable. The name of a zone selects the first node in that zone that is up.
    *
    * No other node is tried. The request fails with RINGLET_UNAVAILABLE if this node is down or
    * cannot reach a quorum, and with RINGLET_NODE_UNKNOWN if no node has this ID. This option overrides

@@ -19,6 +19,11 @@ export function upperBound<Item extends string | number>(
   return low;
 }
 
+export function includesSorted(sorted: readonly number[], item: number): boolean {
+  const index = upperBound(sorted, item);
+  return index > 0 && sorted[index - 1] === item;
+}
+
 /**
  * Returns the index of the first element that satisfies `isAfter`, or the array's length if there
  * is none.

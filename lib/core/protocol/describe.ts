@@ -121,6 +121,8 @@ function contentOf(message: Message): string {
     case MessageKind.Ping:
     case MessageKind.PingReply:
       return idOf(message.requestId);
+    case MessageKind.Survey:
+      return `${idOf(message.requestId)} ${message.stage}, ${message.silent.length} silent`;
     case MessageKind.Barrier:
     case MessageKind.BarrierReply:
     case MessageKind.CoordinatorTimeout:

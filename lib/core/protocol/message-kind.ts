@@ -57,6 +57,7 @@ export const MessageKind = {
   WithdrawRequest: 52,
   NodeRead: 55,
   NodeReadReply: 56,
+  Survey: 57,
 } as const;
 export type MessageKind = (typeof MessageKind)[keyof typeof MessageKind];
 

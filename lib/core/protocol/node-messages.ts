@@ -38,7 +38,7 @@ export type Ping = MessageOf<typeof ping>;
 export const ping = message('any', 'node', 'control', (from) => ({
   kind: MessageKind.Ping,
   requestId: from.read(idOfRequest),
-  /** The incarnation and last commit of the sender's store, or `null` if the sender is a client. */
+  /** The incarnation and last commit of the sender's store, or `null` from a client or in a survey. */
   progress: from.read(optionalProgress),
 }));
 
@@ -54,6 +54,22 @@ export const pingReply = message('any', 'any', 'control', (from) => ({
    * number, or `null`. The requester compares this with its store to detect lost commits.
    */
   heard: from.read(optionalProgress),
+}));
+
+const surveyStage = oneOf('probe', 'verify', 'result');
+const addresses = listOf(address, 1, 2);
+
+/**
+ * One stage of a reachability survey (see `actors/replica/reachability-survey.ts`). In the stage `probe`,
+ * the reply is {@link PingReply}.
+ */
+export type Survey = MessageOf<typeof survey>;
+export const survey = message('node', 'node', 'control', (from) => ({
+  kind: MessageKind.Survey,
+  requestId: from.read(idOfRequest),
+  stage: from.read(surveyStage),
+  /** The members that have not replied to the sender, in address order. */
+  silent: from.read(addresses),
 }));
 
 /**

@@ -253,6 +253,7 @@ export const samples = {
   }),
   RangeOwed: messages.rangeOwed({ partition }),
   Barrier: messages.barrier({ sentMs: 7 }),
+  Survey: messages.survey({ requestId, stage: 'result', silent: [nodeAddress(1), nodeAddress(3)] }),
   BarrierReply: messages.barrierReply({ sentMs: 7 }),
   RecallEpochs: messages.recallEpochs({ requestId }),
   RecallEpochsReply: messages.recallEpochsReply({ requestId, isSure: false, epochs: [0, 7] }),

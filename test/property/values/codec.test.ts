@@ -324,6 +324,13 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
     .record({ member: address, status: fc.constantFrom('up', 'down') })
     .map(messages.memberStatus),
   Ping: fc.record({ requestId, progress: fc.option(mark) }).map(messages.ping),
+  Survey: fc
+    .record({
+      requestId,
+      stage: fc.constantFrom('probe', 'verify', 'result'),
+      silent: fc.array(address),
+    })
+    .map(messages.survey),
   PingReply: fc
     .record({ requestId, load: depth, progress: mark, heard: fc.option(mark) })
     .map(messages.pingReply),

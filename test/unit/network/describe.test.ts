@@ -105,6 +105,7 @@ const lines: [Message, string][] = [
   [samples.DirectPutReply, 'DirectPutReply #17 stored, but copy 0 stale'],
   [{ ...samples.MemberStatus, status: 'down' }, 'MemberStatus b down'],
   [samples.Ping, 'Ping #17'],
+  [samples.Survey, 'Survey #17 result, 2 silent'],
   [samples.PingReply, 'PingReply #17'],
   [samples.CoordinatorTimeout, 'CoordinatorTimeout'],
   [
