@@ -4,7 +4,7 @@
  * during a network partition, a node crashes, and all faults are healed.
  *
  * The check uses a separate world with the default timers and no requests, so that it is cheap enough
- * for up to 160 nodes.
+ * for up to 160 nodes. Another such world runs the check of `writable-sides.ts` (I32).
  */
 import { NEIGHBOR_COUNT } from '../../../actors/replica/failure-detector.ts';
 import type { ActorAddress, PartitionId } from '../../core/base/address.ts';
@@ -14,8 +14,7 @@ import { encodeRing } from '../../core/ring/membership-codec.ts';
 import type { ChangeRequest } from '../../core/ring/ring-change.ts';
 import { type SharedRun, waitFor } from '../checkers/checked-run.ts';
 import { World } from '../world/world.ts';
-
-type LargeRun = Pick<SharedRun, 'world' | 'report' | 'isOver'> & { readonly random: Prng };
+import { checkWritableSides, type LargeRun } from './writable-sides.ts';
 
 /** This allows for the longest idle time before a probe, `downMs`, and the polls of an idle node. */
 const DETECTION_MS_MAX = 14_000;
@@ -23,19 +22,28 @@ const DETECTION_MS_MAX = 14_000;
 const CONVERGENCE_MS_MAX = 120_000;
 
 /** Runs the check if the plan itself has nodes that are not neighbors. */
-export function checkLargeCluster({ plan, report, isOver }: SharedRun): void {
+export function checkLargeCluster(shared: SharedRun): void {
+  const { plan, isOver } = shared;
   if (plan.nodes <= NEIGHBOR_COUNT + 1) return;
   const random = new Prng(plan.seed).split('large cluster');
+  const largeCount = 32 + 2 * plan.nodes;
   // Gossip alone takes much longer to simulate.
-  const nodes = plan.steward === 'off' ? plan.nodes : 32 + 2 * plan.nodes;
-  const world = new World({
-    seed: plan.seed,
-    nodes,
-    threads: random.pick([1, 2, 4]),
-    steward: plan.steward,
-    syncMs: random.pick([0, 1]),
-  });
-  const run: LargeRun = {
+  const nodes = plan.steward === 'off' ? plan.nodes : largeCount;
+  const run = startRun(shared, random, { nodes, syncMs: random.pick([0, 1]) });
+  checkDetection(run);
+  if (!isOver()) checkConvergence(run);
+  if (!isOver()) checkWritableSides(startRun(shared, random, { nodes: largeCount, syncMs: 0 }));
+}
+
+function startRun(
+  { plan, report, isOver }: SharedRun,
+  random: Prng,
+  { nodes, syncMs }: { nodes: number; syncMs: number },
+): LargeRun {
+  const { seed, steward } = plan;
+  const world = new World({ seed, nodes, threads: random.pick([1, 2, 4]), steward, syncMs });
+  world.runUntil(500 + random.int(2_000));
+  return {
     world,
     random,
     isOver: () => {
@@ -45,9 +53,6 @@ export function checkLargeCluster({ plan, report, isOver }: SharedRun): void {
     report: (checker, message) =>
       report(checker, `in a separate cluster of ${nodes} nodes, ${message}`),
   };
-  world.runUntil(500 + random.int(2_000));
-  checkDetection(run);
-  if (!isOver()) checkConvergence(run);
 }
 
 /** Freezes a node. Its neighbors must notice, and so must a replica node that synchronizes with it. */

@@ -5,6 +5,7 @@ import type { Mutant } from '../mutant.ts';
 
 const detector = 'actors/replica/failure-detector.ts';
 const gossip = 'actors/ring/gossip.ts';
+const survey = 'actors/replica/reachability-survey.ts';
 const gossipTests = 'test/sim/gossip.test.ts';
 
 const large: Partial<Plan> = { ...healthy, nodes: 10, steward: 'auto', rounds: 1, durationMs: 50 };
@@ -29,6 +30,55 @@ export const gossipMutants: readonly Mutant[] = [
       },
     ],
     plan: large,
+  },
+  {
+    id: 'fallbacks-are-tried-in-turn',
+    bug: 'a write on the small side of a partition times out before it finds a reachable node',
+    changes: [{ file: survey, replace: 'this.isRequested = true;', by: '' }],
+    checkers: ['I32'],
+    plan: large,
+  },
+  {
+    id: 'write-waits-for-unreachable-nodes',
+    bug: 'every write during a partition waits before it uses a fallback node',
+    changes: [
+      {
+        file: 'actors/request/writes/put-targets.ts',
+        replace: 'isStrict || peers.unreachable.isEmpty',
+        by: 'true',
+      },
+    ],
+    checkers: ['I32'],
+    plan: large,
+  },
+  {
+    id: 'request-is-forwarded-blindly',
+    bug: 'a request is forwarded to the other side of a partition, and times out',
+    changes: [
+      { file: 'actors/request/forwarder.ts', replace: 'peers.areAllNeighbors ||', by: 'true ||' },
+    ],
+    checkers: ['I32'],
+    plan: large,
+  },
+  {
+    id: 'survey-is-not-verified',
+    bug: 'a node with faulty links makes a healthy one use fallback nodes',
+    changes: [{ file: survey, replace: 'verification.reached.add(source)', by: '{}' }],
+    checkers: ['test'],
+    test: { file: 'test/sim/small-sides.test.ts', title: 'a node with faulty links' },
+  },
+  {
+    id: 'survey-is-not-revoked',
+    bug: 'idle nodes use fallback nodes after the partition has ended',
+    changes: [
+      {
+        file: survey,
+        replace: 'silent.length === 0 && requestId === adopted?.requestId',
+        by: 'false',
+      },
+    ],
+    checkers: ['test'],
+    test: { file: 'test/sim/small-sides.test.ts', title: 'idle nodes learn' },
   },
   {
     id: 'gossip-relies-on-broadcasts',
