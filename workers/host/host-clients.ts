@@ -121,7 +121,7 @@ export class HostClients {
   }
 
   /** Serves the client at the other end of a link, which may be in another thread or process. */
-  serve(port: MessageLink, runInTrace?: RunInTrace, strictMode = false): void {
+  serve(port: MessageLink, runInTrace?: RunInTrace, strictMode?: boolean): void {
     const { items } = this;
     assert(items !== null, 'a cluster has items before it has clients');
     const { address, links, ...state } = this.startOf((thread, client) =>
@@ -135,7 +135,7 @@ export class HostClients {
       links,
       unfinishedKeys,
       ...state,
-      config: { ...state.config, strictMode },
+      config: { ...state.config, strictMode: strictMode ?? state.config.strictMode },
     };
     port.postMessage(
       open,
