@@ -76,12 +76,12 @@ export const pageMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/host/cluster-backup.ts',
-        replace: 'checksums.get(address)',
-        by: 'undefined',
+        file: 'workers/store/verify-copy.ts',
+        replace: 'checksums !== undefined',
+        by: 'false',
       },
     ],
-    test: { file: STALE_PAGES, title: 'a backup of a running node' },
+    test: { file: STALE_PAGES, title: 'checksums of its node' },
   },
   {
     id: 'salvage-trusts-outdated-page',

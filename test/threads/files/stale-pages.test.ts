@@ -14,6 +14,7 @@ import { nodeIdsOf, StoreLayout } from '../../faults/damage/store-layout.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { convertToPartitionOrder } from '../../helpers/store/partition-order.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
+import { partitionId } from '../../helpers/store/store-fixture.ts';
 
 const keys = Array.from({ length: 400 }, (_, index) => `item${1000 + index}`);
 const LOST = 'RINGLET_RECORD_CORRUPT';
@@ -210,6 +211,13 @@ test('a lagging replica does not vouch for writes that both other nodes have los
   await using cluster = await open();
   t.like(await cluster.repair(), { isComplete: false });
   t.deepEqual(await outcomesOf(cluster), [LOST, 'v2']);
+});
+
+test('a copy is compared with the checksums of its node if they are given', async (t) => {
+  const { dataDir } = await prepare(t, 1);
+  const treeChecksums = new Map([[partitionId(0), 'the checksum of other records']]);
+  const verdicts = await verifyCopies([{ ...storeFilesIn(dataDir, 'a'), treeChecksums }]);
+  t.like(verdicts, [{ problem: null, hasStaleRecords: true }]);
 });
 
 test('a backup of a running node reports its stale records', async (t) => {
