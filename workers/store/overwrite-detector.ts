@@ -10,6 +10,9 @@
  * - The last page of a checkpoint in the middle of a flush, which leaves that row unchanged.
  * - The header of the WAL's last frame, which has a checksum of all frames.
  *
+ * The checks of reads and transactions are frequent, so they compare only an excerpt that identifies the
+ * version of each page. Checkpoints compare the entire pages.
+ *
  * SQLite always checkpoints when it closes, so after an overwrite the detector copies the WAL aside and
  * empties it. The next open then finds the SQLite file as the other program left it. It replays the
  * store's own logs if they continue that file, and reports a rollback otherwise.
@@ -23,9 +26,16 @@ import { CorruptFileError, isReadError } from './store-errors.ts';
 /** The minimum interval between the checks that precede reads. A check reads two or three samples. */
 const CHECK_INTERVAL_MS = 1;
 
+/** The size of the excerpt of a flushed page. */
+const EXCERPT_BYTES = 256;
+/** The offset of the field in a B-tree page's header that says where its cells start. */
+const CELLS_START_OFFSET = 5;
+
 interface Sample {
   readonly offset: number;
   readonly bytes: Buffer;
+  /** The part that distinguishes a page from its earlier versions, if that part is known. */
+  readonly excerpt?: Sample;
 }
 
 export class OverwriteDetector {
@@ -73,7 +83,17 @@ export class OverwriteDetector {
   checkPeriodically(): void {
     if (!this.isDue) return;
     this.nextCheckMs = performance.now() + CHECK_INTERVAL_MS;
-    this.checkSamples(false);
+    this.checkExcerpts();
+  }
+
+  private checkExcerpts(): void {
+    const { file, wal, metaSample, flushSample, walSample } = this;
+    const isSuspect =
+      this.error !== null ||
+      this.differs(file, metaSample?.excerpt ?? metaSample) ||
+      this.differs(file, flushSample?.excerpt ?? flushSample) ||
+      this.differs(wal, walSample);
+    if (isSuspect) this.checkSamples(false);
   }
 
   private checkSamples(isReplaced: boolean): void {
@@ -101,7 +121,7 @@ export class OverwriteDetector {
 
   /** Call this after each write to the WAL, with the number of frames that it then has. */
   onWalWritten(frameCount: number): void {
-    this.checkSamples(false);
+    this.checkExcerpts();
     this.walSample =
       frameCount === 0
         ? null
@@ -116,10 +136,11 @@ export class OverwriteDetector {
    */
   guardCheckpoint(frameCount: number, copy: () => boolean): boolean {
     this.check();
-    const meta = this.lastFrame(frameCount, (page) => page === this.metaPage);
+    const meta = withRowExcerpt(this.lastFrame(frameCount, (page) => page === this.metaPage));
     const pageCount = this.connection.pragma('page_count', { simple: true }) as number;
+    const isFlushed = (page: number): boolean => page > 1 && page <= pageCount;
     const flushed =
-      meta === null ? this.lastFrame(frameCount, (page) => page > 1 && page <= pageCount) : null;
+      meta === null ? this.withChangeExcerpt(this.lastFrame(frameCount, isFlushed)) : null;
     let isDone = false;
     try {
       isDone = copy();
@@ -154,8 +175,17 @@ export class OverwriteDetector {
     return sample?.bytes ?? Buffer.alloc(size);
   }
 
+  /** Adds an excerpt that starts where a page of the WAL first differs from the SQLite file. */
+  private withChangeExcerpt(page: Sample | null): Sample | null {
+    if (page === null) return null;
+    const old = this.read(this.file, page.offset, this.pageBytes);
+    const start = old === null ? -1 : page.bytes.findIndex((byte, index) => byte !== old[index]);
+    return withExcerpt(page, start, start + EXCERPT_BYTES);
+  }
+
   private sampleMetaPage(): Sample | null {
-    return this.sample(this.file, (this.metaPage - 1) * this.pageBytes, this.pageBytes);
+    const { file, metaPage, pageBytes } = this;
+    return withRowExcerpt(this.sample(file, (metaPage - 1) * pageBytes, pageBytes));
   }
 
   private sample(descriptor: number, offset: number, size: number): Sample | null {
@@ -185,6 +215,17 @@ export class OverwriteDetector {
     fs.closeSync(this.file);
     fs.closeSync(this.wal);
   }
+}
+
+/** Adds the metadata row, which is the only cell of its page, as the excerpt of that page. */
+function withRowExcerpt(page: Sample | null): Sample | null {
+  return page && withExcerpt(page, page.bytes.readUInt16BE(CELLS_START_OFFSET), page.bytes.length);
+}
+
+function withExcerpt(page: Sample, start: number, end: number): Sample {
+  const { offset, bytes } = page;
+  if (start < 0 || start >= bytes.length) return page;
+  return { offset, bytes, excerpt: { offset: offset + start, bytes: bytes.subarray(start, end) } };
 }
 
 /** True if a path now names another file than the open one. */

@@ -1,6 +1,7 @@
 /** Another program overwrites, replaces or deletes the files of an open store. */
 
 import fs from 'node:fs';
+import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
 import Database from 'better-sqlite3';
 import type { NodeStore } from '../../../workers/store/open-store.ts';
@@ -146,7 +147,8 @@ posixTest('a backup fails if the file has been overwritten', async (t) => {
   store.discard();
 });
 
-posixTest('a file that is overwritten in the middle of a flush loses nothing', (t) => {
+/** Returns a store that has checkpointed a part of a flush, and a copy of its file from before that. */
+function openInFlush(t: ExecutionContext) {
   const { file, open } = createFile(t, {
     limits: { bufferCountMax: 400, bufferBytesMax: 2 ** 20 },
   });
@@ -167,6 +169,36 @@ posixTest('a file that is overwritten in the middle of a flush loses nothing', (
     store.maintain(8);
   t.false(fs.readFileSync(file).equals(older));
   t.true(store.stats().bufferedCount > 0);
+  return { file, open, keys, older, store };
+}
+
+test('the check before a read compares only small parts of the files', (t) => {
+  const { store } = openInFlush(t);
+  const reads = mock.method(fs, 'readSync');
+  const endMs = performance.now() + 5000;
+  while (reads.mock.callCount() === 0 && performance.now() < endMs) store.entries(p0, null, 1);
+  const bytes = reads.mock.calls.reduce((sum, { result }) => sum + result!, 0);
+  reads.mock.restore();
+  t.true(bytes > 0 && bytes < 1024, `the check read ${bytes} bytes`);
+  store.discard();
+});
+
+posixTest(
+  'a store stops serving reads if its file is overwritten in the middle of a flush',
+  (t) => {
+    const { file, older, store } = openInFlush(t);
+    overwrite(file, older);
+    const endMs = performance.now() + 5000;
+    const read = (): void => {
+      while (performance.now() < endMs) store.entries(p0, null, 1);
+    };
+    t.throws(read, { code: 'RINGLET_STORE_FAILED', message: /overwritten/ });
+    store.discard();
+  },
+);
+
+posixTest('a file that is overwritten in the middle of a flush loses nothing', (t) => {
+  const { file, open, keys, older, store } = openInFlush(t);
   overwrite(file, older);
   useAndDiscard(store, () => store.close());
   const reopened = open({ hasPeers: false });
