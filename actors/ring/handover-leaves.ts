@@ -6,7 +6,7 @@
  *
  * Invariants:
  * 1. A range is tracked only while the handover's own removals are its only changes.
- * 2. Leaves confirm nothing for the first replica node, which must verify each value, or for a node
+ * 2. Leaves confirm nothing for the newest replica node, which must verify each value, or for a node
  *    that reports a data loss.
  * 3. An offer relies only on comparisons from the last {@link VALID_MS}. A pass can be long or paused,
  *    and a replica node may lose its data in the meantime.
@@ -33,7 +33,7 @@ import type { RequestIds } from '../replica/request-ids.ts';
 
 export interface HandoverLeavesOptions {
   readonly self: ActorAddress;
-  readonly ring: Pick<RingView, 'owners'>;
+  readonly ring: Pick<RingView, 'owners' | 'ownersNewestFirst'>;
   readonly trees: Pick<RangeTrees, 'countOf' | 'factorsOf' | 'isOwner' | 'rootOf' | 'treeOf'>;
   readonly ids: Pick<RequestIds, 'take'>;
   readonly limits: Pick<Limits, 'syncCountMax'>;
@@ -92,7 +92,7 @@ export class HandoverLeaves {
     for (const range of this.ranges.values()) {
       const { partition, replicationFactor, leaves } = range;
       range.differing.clear();
-      const owners = ring.owners(partition, replicationFactor);
+      const owners = ring.ownersNewestFirst(partition, replicationFactor);
       for (const owner of owners.filter((each) => each !== self).slice(1)) {
         const requestId = ids.take();
         this.requests.set(requestId, range);

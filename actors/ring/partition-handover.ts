@@ -9,9 +9,13 @@
  * down, the affected records stay and the next pass offers them again. A node is not offered the keys
  * that it has confirmed by their Merkle leaves (`handover-leaves.ts`).
  *
+ * The newest replica node verifies the values, because it has just stored them next to each other. On
+ * the other nodes, they are scattered over the entire store. It also keeps the handovers of several
+ * nodes at nearby keys (`offer-positions.ts`).
+ *
  * Invariants:
  * 1. A record is removed only after each of its replica nodes has confirmed that it has committed
- *    that record or one that includes it. The first of them also verifies its value, because a
+ *    that record or one that includes it. One of them also verifies its value, because a
  *    stored digest does not prove that the value is intact.
  * 2. A record that has changed since it was offered stays.
  * 3. A leaving node requests its departure only when it stores neither records nor hints.
@@ -58,6 +62,7 @@ import type { RecordRemoval } from '../replica/record-removal.ts';
 import { RecordWalk } from '../replica/record-walk.ts';
 import type { Replica } from '../replica/replica.ts';
 import { HandoverLeaves, type HandoverLeavesOptions } from './handover-leaves.ts';
+import { OfferPositions } from './offer-positions.ts';
 
 interface PartitionHandoverOptions extends HandoverLeavesOptions {
   readonly store: BatchReader;
@@ -125,6 +130,8 @@ const REPLY_TIMEOUT_MS = 2000;
 const WORK_MS = 10;
 const PAUSED_POLL_MS = 200;
 const RETRY_MS = 500;
+/** A handover that is ahead of others pauses for this many times the duration of its last offer. */
+const AHEAD_PAUSE_FACTOR = 3;
 const UNKNOWN_DIGEST: Digest = { high: 0, low: 0 };
 /** An offer ends once its records reach this size, which bounds what a receiver reads in one turn. */
 const OFFER_BYTES_MAX = 1024 * 1024;
@@ -133,7 +140,10 @@ export class PartitionHandover {
   private readonly options: PartitionHandoverOptions;
   private readonly walk: RecordWalk;
   readonly leaves: HandoverLeaves;
+  private readonly positions = new OfferPositions();
   private offer: Offer | null = null;
+  /** The earliest time of the next offer. */
+  private dueMs = 0;
   /** The records in flight to replica nodes that were missing them. */
   readonly sent = new Map<
     RequestId,
@@ -207,6 +217,7 @@ export class PartitionHandover {
     const pass = this.pass ?? { partitions: this.strays, after: null };
     if (pass.partitions.length === 0) return Number.POSITIVE_INFINITY;
     if (this.isPaused) return PAUSED_POLL_MS;
+    if (context.nowMs < this.dueMs) return Math.max(1, this.dueMs - context.nowMs);
     if (this.pass === null) this.leaves.beginPass(context, pass.partitions);
     else this.leaves.dropChanged();
     this.leaves.renewIfExpired(context);
@@ -241,7 +252,9 @@ export class PartitionHandover {
       const range = { partition, replicationFactor };
       if (trees.isOwner(range)) return true;
       strayCount++;
-      const all = ring.owners(partition, replicationFactor).filter((owner) => owner !== self);
+      const all = ring
+        .ownersNewestFirst(partition, replicationFactor)
+        .filter((one) => one !== self);
       if (all.length === 0 || all.some((owner) => peers.isDown(owner))) return true;
       const owners = all.filter(
         (owner) => isCorrupt || !this.leaves.isConfirmed(range, key, owner),
@@ -335,7 +348,9 @@ export class PartitionHandover {
       if (record === CORRUPT) want(unverified[at]!);
     });
     const epochs = partitions.map((partition) => replica.epochOf(partition));
-    context.send(source, transferOfferReply({ requestId, wanted, epochs }));
+    const isAhead =
+      unverified.length > 0 && this.positions.advance(context.nowMs, source, message.keys);
+    context.send(source, transferOfferReply({ requestId, wanted, epochs, isAhead }));
   }
 
   /** Adopts the GC epoch of each key's partition. Returns `false` if the disk is full. */
@@ -361,6 +376,10 @@ export class PartitionHandover {
     // epoch before it sends records with that epoch.
     if (!this.observeEpochs(context, share.records, message.epochs)) return;
     offer.unanswered.delete(message.requestId);
+    if (message.isAhead) {
+      const tookMs = Math.max(context.sliceOf(WORK_MS), context.nowMs - offer.sentMs);
+      this.dueMs = context.nowMs + Math.min(RETRY_MS, AHEAD_PAUSE_FACTOR * tookMs);
+    }
     const unconfirmed = new Set<PartitionId>();
     for (const [index, offered] of share.records.entries()) {
       if ((message.wanted[index >> 3]! & (1 << (index & 7))) === 0) {

@@ -289,6 +289,8 @@ export const transferOfferReply = message('replica', 'replica', 'data', (from) =
    * node already has an identical record for key i.
    */
   wanted: from.read(bytes),
+  /** True if the sender should slow down, because other nodes are still offering earlier keys. */
+  isAhead: from.read(flag),
 }));
 
 /**

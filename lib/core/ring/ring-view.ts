@@ -27,7 +27,7 @@ type List = readonly ActorAddress[];
  */
 export class RingView {
   /** The current membership view. Each change creates a new object. */
-  current!: MembershipView;
+  current: MembershipView;
   /** The ring whose replica nodes serve reads. */
   ring!: Ring;
   /** The members of the settled and planned rings, sorted by address. */
@@ -39,6 +39,8 @@ export class RingView {
   private readonly cache: RingCache;
   private settled!: PreferenceLists;
   private planned!: PreferenceLists | null;
+  /** The lists from before the last ring change, or `null` if this view has seen none complete. */
+  private former: PreferenceLists | null = null;
   /**
    * True if no ring change is in progress and no member was removed, so the current ring's
    * preference lists can be used unchanged.
@@ -48,11 +50,13 @@ export class RingView {
 
   constructor(view: MembershipView, cache: RingCache) {
     this.cache = cache;
+    this.current = view;
     this.update(view);
   }
 
   update(view: MembershipView): void {
     const { settled, planned, isReading, removed } = view;
+    if (settled.epoch !== this.current.settled.epoch) this.former = this.settled;
     this.current = view;
     this.ring = isReading && planned !== null ? planned : settled;
     this.tables = this.cache.tablesOf(view);
@@ -84,6 +88,13 @@ export class RingView {
   readers(partition: PartitionId, n: number): List {
     if (this.isPlain) return this.settled.of(partition, n);
     return this.merge(partition, n).readers;
+  }
+
+  /** Returns the {@link owners}, starting with those that the last completed ring change added. */
+  ownersNewestFirst(partition: PartitionId, n: number): List {
+    const former = this.former?.of(partition, n) ?? [];
+    const rankOf = (owner: ActorAddress): number => Number(former.includes(owner));
+    return [...this.owners(partition, n)].sort((a, b) => rankOf(a) - rankOf(b));
   }
 
   /** Returns the {@link owners} for a local quorum in `zone`, or `null` without a zone. */

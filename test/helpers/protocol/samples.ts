@@ -275,6 +275,7 @@ export const samples = {
     requestId,
     epochs: [4],
     wanted: Uint8Array.of(5),
+    isAhead: true,
   }),
   TransferRead: messages.transferRead({
     requestId,

@@ -424,7 +424,7 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
     )
     .map(([named, rest]) => messages.transferOffer({ ...named, ...rest })),
   TransferOfferReply: fc
-    .record({ requestId, wanted: blob, epochs })
+    .record({ requestId, wanted: blob, epochs, isAhead: fc.boolean() })
     .map(messages.transferOfferReply),
   TransferRead: fc
     .record({

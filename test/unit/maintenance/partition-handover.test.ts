@@ -26,7 +26,7 @@ test('rebalancing: a corrupt record that the node may still own is left to the s
   const { context } = new ReplicaMachine();
   const handover = new PartitionHandover({
     self,
-    ring: { owners: () => [] },
+    ring: { owners: () => [], ownersNewestFirst: () => [] },
     store: {
       scanOutlines: () => [{ partition, key, record: CORRUPT }],
       getOutlines: () => [],
