@@ -7,6 +7,7 @@ import { REMOVAL } from '../../../lib/core/store/removal-marker.ts';
 import { RowOrderError } from '../../../workers/store/store-errors.ts';
 import { hashOfKey } from '../../../workers/store/tables/key-row.ts';
 import { readTables } from '../../../workers/store/tables/read-tables.ts';
+import { isSeparate } from '../../../workers/store/tables/record-tables.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { bytesOf, keyOf, partitionId } from '../../helpers/store/store-fixture.ts';
 import { compareRows, createBareTables } from '../../helpers/store/table-layout.ts';
@@ -126,4 +127,15 @@ test('a large manifest is loaded in parts, and shrinks with its table [slow]', (
   flush(all.slice(1, -1).map((row) => ({ ...row, record: REMOVAL })));
   t.is(reader.scanOutlines(scan).length, 2);
   t.is(rows.countManifestKeys(), 2);
+});
+
+test('a flush stores the values of a partition together, although their keys span many segments', (t) => {
+  const { reader, flush } = createBareTables(t);
+  flush(Array.from({ length: 4000 }, (_, index) => rowAt(index)));
+  const large = new Uint8Array(1000);
+  flush(Array.from({ length: 200 }, (_, index) => rowAt(20 * index, 1 + (index % 10), large)));
+  const entries = reader.scanOutlines({ ...allKeys, partitions: [partitionId(3)] });
+  const ids = entries.filter(isSeparate).map(({ complete }) => complete.id);
+  t.is(ids.length, 20);
+  t.is(Math.max(...ids) - Math.min(...ids), 19);
 });

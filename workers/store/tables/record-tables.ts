@@ -52,7 +52,7 @@ import {
 import { KeyRun } from './key-run.ts';
 import { createKeyTableSql, KeyTable, type RowRange } from './key-table.ts';
 import { filterOf } from './partition-filter.ts';
-import { type TableChange, writeSegment } from './segment-writer.ts';
+import { type TableChange, writeSorted } from './segment-writer.ts';
 import { NO_KEY } from './statements.ts';
 import { TableCursor } from './table-cursor.ts';
 import { createValueTableSql, ValueTable } from './value-table.ts';
@@ -336,14 +336,13 @@ export class RecordTables {
   private writeSegments(changes: readonly TableChange[]): void {
     for (let start = 0, end = 0; start < changes.length; start = end) {
       const run = this.runOf(changes[start]!.keyspaceId);
-      const segment = run.at(changes[start]!.key);
       for (end = start + 1; end < changes.length; end++) {
         const { keyspaceId, key } = changes[end]!;
         const last = changes[end - 1]!;
         const isSorted = key > last.key || (key === last.key && keyspaceId > last.keyspaceId);
-        if (!isSorted || key >= segment.to || this.runIdOf(keyspaceId) !== run.keyspaceId) break;
+        if (!isSorted || this.runIdOf(keyspaceId) !== run.keyspaceId) break;
       }
-      writeSegment(run, segment, changes.slice(start, end), this.values);
+      writeSorted(run, changes.slice(start, end), this.values);
     }
   }
 

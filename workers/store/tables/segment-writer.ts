@@ -1,5 +1,5 @@
 /**
- * Applies the changes of a flush to the rows of one segment, and to its entry in the manifest.
+ * Applies the changes of a flush to the rows of a run and to its manifest, one segment at a time.
  *
  * Invariants:
  * 1. The fingerprints of unchanged keys are copied from the manifest, so a hidden row stays listed.
@@ -35,17 +35,57 @@ interface Place {
   readonly old: KeyRow | null;
 }
 
-/** @param changes Sorted changes that all belong to the segment. */
-export function writeSegment(
+/** The rows of new keys whose records are already in the value table. */
+type AppendedRows = ReadonlyMap<TableChange, NewRow>;
+
+/** @param changes Changes of distinct keys of the run, in the order of their rows. */
+export function writeSorted(
+  run: KeyRun,
+  changes: readonly TableChange[],
+  values: ValueTable,
+): void {
+  const appended = appendValues(run, changes, values);
+  for (let start = 0, end = 0; start < changes.length; start = end) {
+    const segment = run.at(changes[start]!.key);
+    while (end < changes.length && changes[end]!.key < segment.to) end++;
+    writeSegment(run, segment, changes.slice(start, end), values, appended);
+  }
+}
+
+/**
+ * Appends the large records of the keys that are certainly new. The value table groups them by
+ * partition, and a single segment often receives too few of them to fill a page for each.
+ */
+function appendValues(
+  run: KeyRun,
+  changes: readonly TableChange[],
+  values: ValueTable,
+): AppendedRows {
+  const rows = new Map<TableChange, NewRow>();
+  let segment: Segment | null = null;
+  for (const change of changes) {
+    const { keyspaceId, key, record } = change;
+    if (record === CORRUPT || record.length <= INLINE_BYTES_MAX) continue;
+    if (segment === null || key >= segment.to) segment = run.at(key);
+    const keyHash = hashOfKey(keyspaceId, key);
+    if (indexOfKey(segment, partitionOfKeyspace(keyspaceId), keyHash) < 0)
+      rows.set(change, { keyspaceId, key, keyHash, record, valueId: 0 });
+  }
+  values.insert([...rows.values()]);
+  return rows;
+}
+
+function writeSegment(
   run: KeyRun,
   segment: Segment,
   changes: readonly TableChange[],
   values: ValueTable,
+  appended: AppendedRows,
 ): void {
   const rest = changes.some(removes) ? removeUnique(run, segment, changes) : changes;
   // The removals may have merged the segment with its neighbor.
   if (rest.length > 0)
-    writeVerified(run, rest === changes ? segment : run.at(rest[0]!.key), rest, values);
+    writeVerified(run, rest === changes ? segment : run.at(rest[0]!.key), rest, values, appended);
 }
 
 /**
@@ -87,6 +127,7 @@ function writeVerified(
   segment: Segment,
   changes: readonly TableChange[],
   values: ValueTable,
+  appended: AppendedRows,
 ): void {
   const searched = searchPlaces(run, segment, changes);
   const rows = searched === null ? run.readSegment(segment) : null;
@@ -106,11 +147,12 @@ function writeVerified(
     const { keyspaceId, key, record } = change;
     const { index, old } = searched?.[next] ?? placeAmong(rows!, change, start);
     start = index;
-    const keyHash = old?.keyHash ?? hashOfKey(keyspaceId, key);
+    const row = appended.get(change);
+    const keyHash = (old ?? row)?.keyHash ?? hashOfKey(keyspaceId, key);
     const isKept = !removes(change);
     if (old === null && !isKept) continue;
     if (old !== null || record === CORRUPT) replaceRow(run.table, values, change, old);
-    else added.push({ keyspaceId, key, keyHash, record, valueId: 0 });
+    else added.push(row ?? { keyspaceId, key, keyHash, record, valueId: 0 });
     if (old !== null && isKept) continue;
     haveKeysChanged = true;
     if (index > keptEnd) keepUpTo(index);
@@ -121,7 +163,9 @@ function writeVerified(
     } else keptEnd++;
   }
   if (!haveKeysChanged) return;
-  values.insert(added.filter(({ record }) => record.length > INLINE_BYTES_MAX));
+  values.insert(
+    added.filter(({ record, valueId }) => valueId === 0 && record.length > INLINE_BYTES_MAX),
+  );
   run.table.insert(added);
   keepUpTo(segment.fingerprints.length);
   run.replace(segment, list, keys);
