@@ -15,6 +15,7 @@ import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { convertToPartitionOrder } from '../../helpers/store/partition-order.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 import { partitionId } from '../../helpers/store/store-fixture.ts';
+import { rootOf } from '../../helpers/store/table-layout.ts';
 
 const keys = Array.from({ length: 400 }, (_, index) => `item${1000 + index}`);
 const LOST = 'RINGLET_RECORD_CORRUPT';
@@ -50,10 +51,10 @@ async function prepare(t: ExecutionContext, nodes: number, setup: Setup = {}) {
   const fileOf = (node: string) => path.join(dataDir, `${node}.db`);
   const older = new Map(nodeIdsOf(nodes).map((node) => [node, fs.readFileSync(fileOf(node))]));
   await write('v2', setup.lagging);
-  const revert = (node: string) => {
+  const revert = (node: string, page: 'leaf' | 'root' = 'leaf') => {
     const { replicas, file } = new StoreLayout(dataDir, node);
-    const { start } = [...replicas.values()].find(({ key }) => key.endsWith(keys[200]!))!
-      .extents[0]!;
+    const { extents } = [...replicas.values()].find(({ key }) => key.endsWith(keys[200]!))!;
+    const start = page === 'leaf' ? extents[0]!.start : (rootOf('records') - 1) * PAGE_SIZE;
     const descriptor = fs.openSync(file, 'r+');
     fs.writeSync(descriptor, older.get(node)!, start, PAGE_SIZE, start);
     fs.closeSync(descriptor);
@@ -180,16 +181,22 @@ test('corrupt records in the same page do not hide the stale ones', async (t) =>
 });
 
 // The larger number splits the page.
-for (const addedCount of [1, 150]) {
-  test(`salvage distrusts a page that lacks ${addedCount} of the listed keys`, async (t) => {
+for (const [page, addedCount] of [
+  ['leaf', 1],
+  ['leaf', 150],
+  ['root', 150],
+] as const) {
+  test(`salvage distrusts a ${page} that lacks ${addedCount} of the listed keys`, async (t) => {
     const { open, revert } = await prepare(t, 1, { addedCount });
-    revert('a');
+    revert('a', page);
     await using cluster = await open();
     await askUntil(async () => {
       const { damagedItems, damagedPartitions = [] } = await cluster.repair();
       return damagedItems.length + damagedPartitions.length > 0;
     });
-    t.deepEqual(await outcomesOf(cluster), [LOST, 'v2']);
+    // An outdated root can put every page of this small table in doubt.
+    const outcomes = (await outcomesOf(cluster)).filter((one) => page === 'leaf' || one !== 'v2');
+    t.deepEqual(outcomes, page === 'leaf' ? [LOST, 'v2'] : [LOST]);
   });
 }
 

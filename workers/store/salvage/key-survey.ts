@@ -129,7 +129,11 @@ export class KeySurvey {
       else if (step.value instanceof Hole) this.holes.add(step.value);
       else {
         this.next = step.value;
-        if (this.index.page?.exceedsBounds) this.distrust(this.index.page);
+        // Either a page that exceeds its bounds is outdated, or the page that holds those bounds is.
+        if (this.previousPage?.exceedsBounds || this.index.page?.exceedsBounds) {
+          this.distrust(this.previousPage);
+          this.distrust(this.index.page);
+        }
         return;
       }
     }
