@@ -246,7 +246,7 @@ export class Collector {
    */
   tick(context: Context): number {
     const { collectMs } = this.options.background;
-    this.search.tickedMs = context.nowMs;
+    this.search.onTick(context);
     this.checkRound(context);
     if (this.round !== null) return Math.min(WORK_MS, collectMs);
     if (!this.canCollect || !this.search.advance(context, this.postponeMsMax)) return collectMs;

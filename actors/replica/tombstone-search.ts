@@ -111,6 +111,10 @@ const RESCAN_MS_MAX = 3_600_000;
 const FOUND_FRACTION = 1 / 4;
 /** A partition may be scanned early by this fraction of its interval, to share another's scan. */
 const EARLY_FRACTION = 1 / 4;
+/** The time for which expired index entries are deferred. It ends before the next scan for expired values. */
+const DEFERRAL_MS = (1 - EARLY_FRACTION) * RESCAN_MS_MIN;
+/** The allowance for clock skew covers a smaller forward jump of the clock. */
+const JUMP_MS_MIN = 10_000;
 
 export class TombstoneSearch {
   private readonly options: TombstoneSearchOptions;
@@ -132,7 +136,11 @@ export class TombstoneSearch {
   /** The partition whose keys are ready for a GC round, or are in one. */
   private ready: PartitionScan | null = null;
   /** The time of the collector's last tick. */
-  tickedMs = 0;
+  private tickedMs = 0;
+  /** The difference between the wall clock and the monotonic clock in that tick. */
+  private clockOffsetMs = Number.POSITIVE_INFINITY;
+  /** The time of the last tick in which the wall clock had jumped forward. */
+  private jumpedMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: TombstoneSearchOptions) {
     this.options = options;
@@ -220,6 +228,13 @@ export class TombstoneSearch {
 
   // ------------------------------------------------------------ scanning partitions for tombstones
 
+  /** Reads the clocks. The collector calls this at the start of each tick. */
+  onTick({ nowMs, wallMs }: Context): void {
+    this.tickedMs = nowMs;
+    if (wallMs - nowMs - this.clockOffsetMs >= JUMP_MS_MIN) this.jumpedMs = nowMs;
+    this.clockOffsetMs = wallMs - nowMs;
+  }
+
   /**
    * Scans the next batch of records. No GC round may be running.
    * @param postponeMsMax The longest delay of a round with few keys.
@@ -280,7 +295,7 @@ export class TombstoneSearch {
    */
   deferEntries(context: Context): void {
     const { partition } = this.currentScan;
-    this.entriesDeferred.set(partition, context.nowMs + (1 - EARLY_FRACTION) * RESCAN_MS_MIN);
+    this.entriesDeferred.set(partition, context.nowMs + DEFERRAL_MS);
     this.trackExpiry(partition, Math.floor(this.expiredByAllMs(context)));
   }
 
@@ -362,7 +377,9 @@ export class TombstoneSearch {
       return;
     }
     scan.foundCount++;
-    if (scan.skipsEntries && expiryOfExpiredEntry(key, record, expiredMs) > 0) {
+    // A jump can expire an entry whose item is still in flight, so that no member retains it yet.
+    const hasJumped = this.tickedMs < this.jumpedMs + DEFERRAL_MS;
+    if ((scan.skipsEntries || hasJumped) && expiryOfExpiredEntry(key, record, expiredMs) > 0) {
       this.trackExpiry(partition, expiryOf(set));
       return;
     }

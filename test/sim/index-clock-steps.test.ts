@@ -31,6 +31,12 @@ async function open(itemCount: number) {
       clock.skewMs = skewMs;
       for (const id of cluster.nodeIds) cluster.node(id).skewClock(skewMs);
     },
+    /** Sets the clock ahead while the nodes are stopped, so that they do not notice a jump. */
+    restartNodesAhead(): void {
+      for (const node of world.nodes) world.shutDown(node);
+      app.setClock(2 * HOUR_MS);
+      for (const node of world.nodes) world.restart(node);
+    },
     close: () => cluster.settle(Promise.resolve(app.process.items.close())),
     start(): void {
       app.process = replaceSequencer(cluster, {}, clock);
@@ -76,7 +82,7 @@ async function open(itemCount: number) {
 for (const how of ['close', 'crash'] as const) {
   test(`indexes keep the surviving items after a ${how} during garbage collection`, async (t) => {
     const app = await open(40);
-    app.setClock(2 * HOUR_MS);
+    app.restartNodesAhead();
     app.collectUntil(60);
     if (how === 'close') await app.close();
     else app.process.crash();
@@ -110,7 +116,7 @@ test('a replayed transaction finds the entries of its items', async (t) => {
   cluster.transaction(items, () => [valueAt(2), valueAt(3)]).catch(() => {});
   await cluster.run(200);
   process.crash();
-  app.setClock(2 * HOUR_MS);
+  app.restartNodesAhead();
   await cluster.run(10_000);
   t.deepEqual(app.replicas(ITEMS), []);
   app.startCorrected();
@@ -171,11 +177,34 @@ test('a confirmed removal finishes on all replicas although the clock is set bac
 
 test('expired entries are collected by the next scan after their items', async (t) => {
   const app = await open(20);
-  app.setClock(2 * HOUR_MS);
+  app.restartNodesAhead();
   await app.cluster.run(10_000);
   t.deepEqual(app.replicas(ITEMS), []);
   t.not(app.replicas(ENTRIES).length, 0);
   await app.cluster.run(70_000);
+  t.deepEqual(app.replicas(ENTRIES), []);
+});
+
+test('an item that is in flight during a jump keeps its entries after a crash', async (t) => {
+  const app = await open(0);
+  const { cluster, process } = app;
+  await app.compare(t);
+  process.delays.request = (key) => (key.startsWith(ITEMS) ? 3000 : 0);
+  const writing = app.map().set('late', valueAt(1), { timeoutMs: 10_000 });
+  await cluster.run(500);
+  app.setClock(2 * HOUR_MS);
+  await cluster.run(2000);
+  app.setClock(0);
+  await cluster.settle(writing);
+  process.crash();
+  app.startCorrected();
+  t.is(await app.compare(t), 1);
+});
+
+test('a jump defers the collection of entries by one scan', async (t) => {
+  const app = await open(4);
+  app.setClock(2 * HOUR_MS);
+  await app.cluster.run(80_000);
   t.deepEqual(app.replicas(ENTRIES), []);
 });
 
@@ -186,7 +215,7 @@ test('a backfill restores entries that were collected while their item was in fl
   for (const restarts of [false, false, true]) {
     const writing = app.map().set('late', valueAt(1), { timeoutMs: 10_000 });
     await cluster.run(500);
-    app.setClock(2 * HOUR_MS);
+    app.restartNodesAhead();
     await cluster.run(2000);
     t.deepEqual(app.replicas(ENTRIES), []);
     app.setClock(0);

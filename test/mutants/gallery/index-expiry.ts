@@ -27,6 +27,13 @@ export const indexExpiryMutants: readonly Mutant[] = [
     test: { file, title: 'replayed transaction' },
   },
   {
+    id: 'entry-collected-in-flight',
+    bug: 'a clock jump lets an index entry be collected while its item is in flight',
+    checkers: ['test'],
+    changes: [{ file: 'actors/replica/tombstone-search.ts', replace: ' || hasJumped', by: '' }],
+    test: { file, title: 'in flight during a jump' },
+  },
+  {
     id: 'entry-retained-forever',
     bug: 'a retained index entry is not collected later',
     checkers: ['test'],
