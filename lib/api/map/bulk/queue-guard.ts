@@ -8,7 +8,6 @@
 import { flatten } from '../../../core/base/batches.ts';
 import { show } from '../../../core/base/check.ts';
 import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
-import { isRingletError } from '../../../core/errors.ts';
 import { isQueueIndex } from '../index/internal-indexes.ts';
 import { ownerOf, possibleQueuesOf } from '../index/queue-maps.ts';
 import type { ClearOptions } from '../options.ts';
@@ -23,7 +22,7 @@ export type DeleteFilter = (value: Uint8Array) => boolean;
 /**
  * Checks the range of a call, and returns its filter, or `null` if it deletes every item.
  *
- * @throws {RingletError} RINGLET_SUSPICIOUS_CALL
+ * @throws {RingletError} RINGLET_SUSPICIOUS_CALL, RINGLET_RECORD_CORRUPT
  */
 export async function deleteFilterOf<T>(
   method: 'clear' | 'drop',
@@ -41,16 +40,12 @@ export async function deleteFilterOf<T>(
   const isOwn: DeleteFilter = (value) =>
     (ownerOf(queues, format.name, value) !== null) === isOpenedByQueue;
   let [hasOwn, hasOthers] = [false, false];
-  try {
-    for await (const { item } of flatten(reads.scan(range, (reader, scan) => reader.list(scan)))) {
-      if (item.value === null) continue;
-      if (isOwn(item.value)) hasOwn = true;
-      else hasOthers = true;
-      if (hasOwn && hasOthers) break;
-    }
-  } catch (error) {
-    // Deleting is a way to get rid of corrupt items, so they must not prevent it.
-    if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
+  // A corrupt item fails the call, because the items after it may belong to either side.
+  for await (const { item } of flatten(reads.scan(range, (reader, scan) => reader.list(scan)))) {
+    if (item.value === null) continue;
+    if (isOwn(item.value)) hasOwn = true;
+    else hasOthers = true;
+    if (hasOwn && hasOthers) break;
   }
 
   const report = (problem: string, advice: string): void => {

@@ -1,0 +1,24 @@
+/** Tests that a corrupt item does not hide that a job queue and the application share a map. */
+import test from 'ava';
+import { environmentOfMap } from '../../lib/api/map/cluster-map.ts';
+import { MapFormat } from '../../lib/api/map/map-format.ts';
+import { JobQueue } from '../../lib/embedding/adapters/jobs.ts';
+import { SimulatedCluster } from '../../lib/simulator.ts';
+import { rotRecord } from '../helpers/store/rot-record.ts';
+
+for (const method of ['clear', 'drop'] as const) {
+  test(`${method}() keeps the jobs if a corrupt item precedes the application's items`, async (t) => {
+    const cluster = SimulatedCluster.open({ seed: 1, nodes: 1 });
+    const [map, queue] = [cluster.map('m'), new JobQueue(cluster, 'm')];
+    await cluster.settle(queue.add('task', { id: 'a' }));
+    for (const key of ['b', 'c']) await cluster.settle(map.set(key, 1));
+    await cluster.run(1000);
+    const { partition, recordKey } = new MapFormat('m', environmentOfMap(map)).locate('b');
+    const { world } = cluster;
+    t.true(rotRecord(world.disk(world.nodes[0]!), partition, recordKey));
+    await t.throwsAsync(cluster.settle(map[method]()), { code: 'RINGLET_RECORD_CORRUPT' });
+    await cluster.settle(map.delete('b'));
+    t.is(await cluster.settle(map[method]()), 1);
+    t.true(await cluster.settle(queue.jobs.has('a')));
+  });
+}
