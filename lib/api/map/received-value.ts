@@ -9,6 +9,7 @@
 import { copyBytes, equalBytes } from '../../core/base/bytes.ts';
 import { type Codec, decodeShared, hasCustomDecode } from '../../core/base/codec.ts';
 import { json } from '../../core/base/json.ts';
+import { isBuffer } from '../../core/base/json-marks.ts';
 import { typeName } from '../../core/errors.ts';
 
 const decodeJson = json().decode;
@@ -95,6 +96,8 @@ function hasOtherField(original: unknown, current: unknown, depth = 0): boolean 
 
 function contentsOf(value: object): Contents {
   if (ArrayBuffer.isView(value)) {
+    // A subclass may have fields of its own.
+    if (value.constructor.name !== typeName(value) && !isBuffer(value)) return null;
     const { buffer, byteOffset, byteLength } = value;
     const bytes =
       byteLength === 0 ? new Uint8Array() : new Uint8Array(buffer, byteOffset, byteLength);

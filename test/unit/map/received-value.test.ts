@@ -75,3 +75,16 @@ test('a modified private field is never taken for an unchanged value', (t) => {
     );
   }
 });
+
+test('a modified field of a typed array subclass is detected', (t) => {
+  class Frame extends Uint8Array {
+    channel = 0;
+  }
+  const codec: Codec<Frame> = {
+    name: 'frame',
+    encode: (frame) => Uint8Array.of(frame.channel, ...frame),
+    decode: (bytes) => Object.assign(new Frame(bytes.subarray(1)), { channel: bytes[0]! }),
+  };
+  t.true(isUnchanged(codec, new Frame(2), () => {}));
+  t.false(isUnchanged(codec, new Frame(2), (frame) => frame.channel++));
+});
