@@ -59,6 +59,7 @@ test('only liveness, gossip and timer messages use the control lane of a mailbox
       'GossipDigest',
       'GossipState',
       'NodeDelay',
+      'Survey',
     ],
   );
 });
