@@ -78,6 +78,7 @@ import {
   type WriteBasis,
 } from './options.ts';
 import { type Page, type PageOptions, pageOptionNames, rangeAfter, readPage } from './page.ts';
+import { ReplicationCheck } from './replication-check.ts';
 import {
   BucketRequests,
   type CheckedWrite,
@@ -190,7 +191,6 @@ export class Bucket<T> {
     this.valueFormat = new ValueFormat('bucket', name, codec, environment);
     this.format = new BucketFormat(name, environment);
     this.resolve = resolve;
-    this.requests = new BucketRequests(environment, lastWriterWins);
     this.ttlMs = checkTtl(ttlMs);
     this.settings = Object.freeze({
       replication: resolveReplication(
@@ -210,6 +210,9 @@ export class Bucket<T> {
         environment.location,
       ),
     });
+    const hasOwnN = this.settings.replication.n !== environment.replication.n;
+    const check = hasOwnN ? new ReplicationCheck(environment, name, this.settings) : null;
+    this.requests = new BucketRequests(environment, lastWriterWins, check);
   }
 
   /** The codec that serializes this bucket's values. */
@@ -631,9 +634,10 @@ export class Bucket<T> {
   private reportIfUnconditional(call: string, basis: WriteBasis, isDelete: boolean): void {
     if (basis === noOptions || basis.context !== undefined) return;
     const { time } = this.environment;
-    reportIfUndefined(time, call, basis, 'ifContext');
+    reportIfUndefined(time, this.name, call, basis, 'ifContext');
     // A put without a context replaces nothing, and is the normal way to create a key.
-    if (isDelete && basis.ifContext === undefined) reportIfUndefined(time, call, basis, 'context');
+    if (isDelete && basis.ifContext === undefined)
+      reportIfUndefined(time, this.name, call, basis, 'context');
   }
 
   /** Decodes a context token, and throws if it belongs to another key. */
@@ -660,12 +664,14 @@ export class Bucket<T> {
   private planScan(options: ScanOptions): { scan: Scan; settings: Settings } {
     const { keyBytesMax } = this.environment.limits;
     const { scan, request } = readScanOptions(this.format.prefix, options, keyBytesMax);
-    reportIfUndefined(this.environment.time, 'Bucket scan', options, 'prefix');
+    reportIfUndefined(this.environment.time, this.name, 'Bucket scan', options, 'prefix');
     return { scan, settings: this.settingsOf({ ...request, pr: 0, strict: true }) };
   }
 
   private async *records(scan: Scan, settings: Settings): Batches<ScannedRecord> {
     try {
+      const checking = this.requests.replicationCheck?.beforeRead(settings);
+      if (checking) await checking;
       yield* scanRecordBatches(this.environment, scan, settings);
     } catch (error) {
       throw withCaller(error);

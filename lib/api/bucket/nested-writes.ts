@@ -4,9 +4,14 @@
  * are synchronous, so one variable per thread tracks the one that is running.
  *
  * Invariant: if strict mode rejects a nested write, the enclosing change fails too. The callback
- * cannot await the rejection, so the change would otherwise succeed without that write.
+ * cannot await the rejection, so the change would otherwise succeed without that write. A deferred
+ * write is the exception, because it starts after the change has been decided.
  */
+
+import { show } from '../../core/base/check.ts';
 import { type CallPolicy, reportSuspicious } from '../../core/base/suspicious-call.ts';
+import { queueMicrotask } from '../../core/base/time.ts';
+import { messageOf } from '../../core/errors.ts';
 import { rejectPromise } from './entry.ts';
 
 interface RunningCallback {
@@ -21,7 +26,60 @@ type Write<Target> = (this: Target, ...args: unknown[]) => Promise<unknown>;
 const ADVICE =
   'Make the write after the call has resolved, or list all items in one transaction, as in `transaction([[map, key], [other, key]], ([a, b]) => [newA, newB])`. For a job, use `queue.prepare()`.';
 
+/** The number of consecutive microtasks through which a callback is followed. */
+const MICROTASK_DEPTH_MAX = 32;
+
+/** The number of callbacks that are followed outside strict mode. */
+const FOLLOWED_COUNT_MAX = 1000;
+
 let running: RunningCallback | null = null;
+
+/** The callback from which the current microtask descends. */
+let origin: RunningCallback | null = null;
+let isFollowing = false;
+let followedCount = 0;
+
+/** Enables {@link checkDeferredWrite} on this thread, which adds microtasks to each callback. */
+export function detectDeferredWrites(): void {
+  isFollowing = true;
+}
+
+/**
+ * Starts a chain of microtasks that set {@link origin}. Microtasks run in FIFO order, so those of a
+ * callback and all their descendants run between a chain started before it and one started after it.
+ */
+function markMicrotasks(callback: RunningCallback | null): void {
+  let depth = 0;
+  const mark = (): void => {
+    origin = callback;
+    if (++depth < MICROTASK_DEPTH_MAX) queueMicrotask(mark);
+  };
+  queueMicrotask(mark);
+}
+
+/**
+ * Reports a write that a callback has started through a library such as Keyv, which awaits its own
+ * hooks before it calls the adapter.
+ *
+ * @throws {RingletError} RINGLET_SUSPICIOUS_CALL
+ */
+export function checkDeferredWrite(policy: CallPolicy, call: string, name: string): void {
+  if (origin === null || running !== null) return;
+  const named = `${call} on ${show(name)}`;
+  try {
+    reportNested(policy, named, origin);
+  } catch (error) {
+    // Nothing awaits this write, and the library may swallow its error.
+    policy.warn?.('RINGLET_NESTED_WRITE', messageOf(error));
+    throw error;
+  }
+}
+
+function reportNested(policy: CallPolicy, call: string, callback: RunningCallback): void {
+  const problem = `${call} was called inside the callback of ${callback.method}(), so an abort does not undo it and a retry repeats it`;
+  const strictest = policy.strictMode === true ? policy : callback.policy;
+  reportSuspicious(strictest, 'RINGLET_NESTED_WRITE', problem, ADVICE);
+}
 
 /**
  * Runs the application's callback of a change.
@@ -35,6 +93,9 @@ export function runCallback<Result>(
 ): Result {
   const outer = running;
   const own: RunningCallback = { method, policy, error: null };
+  const isFollowed =
+    isFollowing && (policy.strictMode === true || followedCount++ < FOLLOWED_COUNT_MAX);
+  if (isFollowed) markMicrotasks(own);
   running = own;
   try {
     const result = rejectPromise(method, callback());
@@ -42,6 +103,7 @@ export function runCallback<Result>(
     return result;
   } finally {
     running = outer;
+    if (isFollowed) markMicrotasks(null);
   }
 }
 
@@ -53,10 +115,8 @@ export function startWrite<Result>(
 ): Promise<Result> {
   const callback = running;
   if (callback === null) return start();
-  const problem = `${call} was called inside the callback of ${callback.method}(), so an abort does not undo it and a retry repeats it`;
   try {
-    const strictest = policy.strictMode === true ? policy : callback.policy;
-    reportSuspicious(strictest, 'RINGLET_NESTED_WRITE', problem, ADVICE);
+    reportNested(policy, call, callback);
   } catch (error) {
     callback.error ??= error;
     const rejected = Promise.reject(error);
@@ -87,8 +147,11 @@ export function guardWrites<Target>(
 ): void {
   for (const method of methods) {
     const write = prototype[method] as Write<Target>;
-    const start = (target: Target, args: unknown[]): Promise<unknown> =>
-      startWrite(policyOf(target), `${subject}.${method}()`, () => write.apply(target, args));
+    const start = (target: Target, args: unknown[]): Promise<unknown> => {
+      const { name } = target as { readonly name?: string };
+      const call = `${subject}.${method}()${name === undefined ? '' : ` on ${show(name)}`}`;
+      return startWrite(policyOf(target), call, () => write.apply(target, args));
+    };
     const guarded: Write<Target> = function (...args) {
       return running === null ? write.apply(this, args) : start(this, args);
     };

@@ -18,6 +18,7 @@
  *
  * In last-writer-wins mode, the only difference is that nodes keep just the newest value.
  */
+
 import type { ActorAddress, RecordKey } from '../../core/base/address.ts';
 import { inspect } from '../../core/base/console.ts';
 import type { HostTime } from '../../core/base/time.ts';
@@ -31,6 +32,7 @@ import { type PutResult, tokenOf } from './entry.ts';
 import type { Located } from './format.ts';
 import { type IntactReplicasEnvironment, readIntactReplicas } from './intact-replicas.ts';
 import type { Settings } from './options.ts';
+import type { ReplicationCheck } from './replication-check.ts';
 
 export interface RequestEnvironment extends IntactReplicasEnvironment {
   readonly client: Pick<Client, 'ring' | 'get' | 'startGet' | 'startPut'> &
@@ -71,13 +73,20 @@ const NO_CONTEXT: SeenContext = Object.freeze({ vector: EMPTY_VECTOR, preferred:
 export class BucketRequests {
   private readonly environment: RequestEnvironment;
   private readonly lastWriterWins: boolean;
+  /** It is `null` if the bucket has the cluster's N. */
+  readonly replicationCheck: ReplicationCheck | null;
   /**
    * The last acknowledged write without a context. If the next one has the same key, it goes to the
    * same coordinator, because a lagging replica would accept it beyond `limits.siblingCountMax`.
    */
   private lastBlindWrite: { key: RecordKey; coordinator: ActorAddress } | null = null;
 
-  constructor(environment: RequestEnvironment, lastWriterWins: boolean) {
+  constructor(
+    environment: RequestEnvironment,
+    lastWriterWins: boolean,
+    replicationCheck: ReplicationCheck | null,
+  ) {
+    this.replicationCheck = replicationCheck;
     this.environment = environment;
     this.lastWriterWins = lastWriterWins;
   }
@@ -104,12 +113,19 @@ export class BucketRequests {
         if (settings.caller === undefined)
           client.readCounts?.add(result.isCached, result.record === null);
         try {
+          this.replicationCheck?.checkRecord(result.record, settings);
           resolve(view(result));
         } catch (error) {
           fail(error);
         }
       };
-      client.startGet(located.partition, located.recordKey, fanout, settings, end, fail);
+      const { partition, recordKey } = located;
+      const checking = this.replicationCheck?.beforeRead(settings);
+      if (checking)
+        checking
+          .then(() => client.startGet(partition, recordKey, fanout, settings, end, fail))
+          .catch(fail);
+      else client.startGet(partition, recordKey, fanout, settings, end, fail);
     });
   }
 

@@ -4,6 +4,7 @@
  * applications may rely on them for optional filters.
  */
 
+import { show } from '../../core/base/check.ts';
 import { reportSuspicious } from '../../core/base/suspicious-call.ts';
 import type { HostTime } from '../../core/base/time.ts';
 
@@ -18,9 +19,13 @@ const effects = {
 
 type Restriction = keyof typeof effects;
 
-/** @param call The subject of the message, such as `map.set()`. */
+/**
+ * @param collection The name of the map or bucket.
+ * @param call The subject of the message, such as `map.set()`.
+ */
 export function reportIfUndefined(
   host: HostTime,
+  collection: string,
   call: string,
   options: { readonly [Name in Restriction]?: unknown },
   name: Restriction,
@@ -30,17 +35,22 @@ export function reportIfUndefined(
   // `Object.prototype` is not the caller's mistake.
   const isOwn = Object.hasOwn(options, name);
   if (isOwn ? options[name] !== undefined : name in {}) return;
-  const problem = `${call}: \`${name}\` is ${isOwn ? 'undefined' : 'an inherited property'}, so the call ${effects[name]}`;
+  const problem = `${call}: \`${name}\` is ${isOwn ? 'undefined' : 'an inherited property'}, so the call on ${show(collection)} ${effects[name]}`;
   const advice = `Pass a value${isOwn ? '' : ' in a plain object'}, or omit \`${name}\` if that is intended.`;
   reportSuspicious(host, 'RINGLET_OPTION_UNDEFINED', problem, advice);
 }
 
 /** Reports an undefined `key`, `group` or `prefix`, unless a key or group restricts the call. */
-export function reportIfUnrestricted(host: HostTime, call: string, options: object): void {
+export function reportIfUnrestricted(
+  host: HostTime,
+  collection: string,
+  call: string,
+  options: object,
+): void {
   // The options may not have been validated yet.
   const given: { readonly key?: unknown; readonly group?: unknown } = Object(options);
   if (given.key !== undefined && Object.hasOwn(given, 'key')) return;
   if (given.group !== undefined && Object.hasOwn(given, 'group')) return;
   for (const name of ['key', 'group', 'prefix'] as const)
-    reportIfUndefined(host, call, given, name);
+    reportIfUndefined(host, collection, call, given, name);
 }

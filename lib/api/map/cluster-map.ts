@@ -356,11 +356,16 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
     const { items } = this.environment;
     const [location, settings] = [this.format.locate(key), this.reads.settingsOf(given)];
     const { ifVersion } = given;
-    reportIfUndefined(this.environment.time, 'map.set()', options, 'ifVersion');
+    reportIfUndefined(this.environment.time, this.name, 'map.set()', options, 'ifVersion');
     if (this.ownIndexes?.isMissing) await this.ownIndexes.ensureDefined(settings);
     if (ifVersion === undefined) return versionOf(await items.set('set', location, next, settings));
     const decide = ([item]: readonly Item[]) => {
       checkVersion(ifVersion, item!);
+      if (dropsExpiry(item!, next, splitExpiry(value, given).expiry)) {
+        const advice =
+          'Pass the `expiresMs` from entry() to keep its expiry, or `expiresMs: null` to remove it.';
+        reportDroppedExpiry(this.environment.time, 'map.set() with `ifVersion`', this.name, advice);
+      }
       return [next];
     };
     const [version] = await items.change('set', [location], decide, settings);
@@ -519,7 +524,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    */
   async delete(key: K, options: RemoveOptions = noOptions): Promise<boolean> {
     const given = readOptions('delete option', options, removeOptionNames);
-    reportIfUndefined(this.environment.time, 'map.delete()', options, 'ifVersion');
+    reportIfUndefined(this.environment.time, this.name, 'map.delete()', options, 'ifVersion');
     return this.remove(this.format.locate(key), this.reads.settingsOf(given), given.ifVersion);
   }
 
@@ -626,7 +631,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
       return readPage((await this.prepareQuery(query)).listing(), { cursor, limit });
     }
     const { cursor, limit, ...scan } = readOptions('page option', options, listPageOptionNames);
-    reportIfUnrestricted(this.environment.time, 'map.page()', options);
+    reportIfUnrestricted(this.environment.time, this.name, 'map.page()', options);
     return readPage(this.reads.listing(scan), { cursor, limit });
   }
 
@@ -663,7 +668,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
       yield* this.list('map.keys()', options, (key) => key);
       return;
     }
-    reportIfUnrestricted(this.environment.time, 'map.keys()', options);
+    reportIfUnrestricted(this.environment.time, this.name, 'map.keys()', options);
     for await (const batch of this.reads.scan(options, listKeys)) {
       for (const { key, isKnownToExist } of batch) {
         const itemKey = this.format.keyOf(key) as K;
@@ -705,7 +710,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    */
   async count(options: WithIndexName<ClearOptions | IndexQuery, I> = noOptions): Promise<number> {
     if (!isQuery(options)) {
-      reportIfUnrestricted(this.environment.time, 'map.count()', options);
+      reportIfUnrestricted(this.environment.time, this.name, 'map.count()', options);
       return await this.reads.count(options);
     }
     const { given, limit } = readQuery(options);
@@ -795,7 +800,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    */
   watch(options: WatchOptions = noOptions): ItemChanges<T, K> {
     const given = readOptions('watch option', options, watchOptionNames);
-    reportIfUnrestricted(this.environment.time, 'map.watch()', options);
+    reportIfUnrestricted(this.environment.time, this.name, 'map.watch()', options);
     const { key, group, prefix, initial = false, latestOnly = false, signal } = given;
     const isInitial = checkBoolean('initial', initial);
     const isLatestOnly = checkBoolean('latestOnly', latestOnly);
@@ -831,7 +836,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
     options: ItemListOptions | IndexQuery,
     view: ItemView<T, K, Listed>,
   ): AsyncGenerator<Listed, void, void> {
-    if (!isQuery(options)) reportIfUnrestricted(this.environment.time, call, options);
+    if (!isQuery(options)) reportIfUnrestricted(this.environment.time, this.name, call, options);
     const batches = isQuery(options)
       ? this.queried(options, (query, limit) => query.batches(null, limit))
       : this.reads.scan(options, listItems);

@@ -265,3 +265,10 @@ function formatOf<T>(map: ClusterMap<T>): MapFormat {
   const { ring } = environmentOfMap(map);
   return new MapFormat(map.name, { ring, limits: { keyBytesMax: Number.POSITIVE_INFINITY } });
 }
+
+export { checkDeferredWrite, detectDeferredWrites, startWrite } from '../bucket/nested-writes.ts';
+
+/** Replaces the advice for a condition of the wrong type, for users who cannot pass query options. */
+export function setTypeAdvice<T>(map: ClusterMap<T>, advice: string): void {
+  indexesOfMap(map).typeAdvice = advice;
+}

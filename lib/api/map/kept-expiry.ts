@@ -36,11 +36,16 @@ export function dropsExpiry(item: Item, next: NewValue, given: ExpiryOptions): b
 }
 
 /** @throws {RingletError} RINGLET_SUSPICIOUS_CALL */
-export function reportDroppedExpiry(policy: CallPolicy, call: string, map: string): void {
+export function reportDroppedExpiry(
+  policy: CallPolicy,
+  call: string,
+  map: string,
+  advice = 'Pass `{ keepExpiry: true }` to keep its expiry, or `{ keepExpiry: false }` to remove it.',
+): void {
   reportSuspicious(
     policy,
     'RINGLET_EXPIRY_DROPPED',
     `${call} makes an expiring item of the map ${show(map)} permanent`,
-    'Pass `{ keepExpiry: true }` to keep its expiry, or `{ keepExpiry: false }` to remove it.',
+    advice,
   );
 }

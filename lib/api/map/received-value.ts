@@ -41,6 +41,20 @@ export class ReceivedValue<T> {
     return verdict === 'unknown' ? this.encodesAsBefore() : verdict === 'equal';
   }
 
+  /**
+   * True if other bytes of the `structured` codec hold the stored value. V8's output depends on how it
+   * represents an array or a number in memory. With an application's decoder, a copy remains a write,
+   * because it may be meant to store the decoder's defaults.
+   */
+  isEquivalent(encoded: Uint8Array): boolean {
+    const { codec, stored } = this;
+    if (codec.name !== 'structured' || hasCustomDecode(codec)) return false;
+    const [before, after] = [codec.decode(stored), codec.decode(encoded)];
+    const verdict = compare([before], [after], contentsOf);
+    if (verdict !== 'unknown') return verdict === 'equal';
+    return equalBytes(copyBytes(codec.encode(before)), codec.encode(after));
+  }
+
   /** True if the value has certainly been modified. */
   isModified(): boolean {
     return this.compare() === 'different';

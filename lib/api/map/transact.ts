@@ -184,7 +184,8 @@ function writeAt(
   if (next.value === null) return item.value === null ? null : next;
   if (!mayBeSame) return next;
   // Equal bytes are the usual case, and are much faster to detect than an equal structure.
-  return equalBytes(item.value!, next.value) || received.isReturnedUnchanged(value) ? null : next;
+  if (equalBytes(item.value!, next.value) || received.isReturnedUnchanged(value)) return null;
+  return received.isEquivalent(next.value) ? null : next;
 }
 
 /** True if the callback has not given the item another expiry. */

@@ -64,12 +64,14 @@ export function valuesInBucket(cluster: BucketSource, name: string): KeyvValues 
 }
 
 /** The form of a serialized value. By default, Keyv writes an envelope with `value` and `expires`. */
-export type ValueForm = 'envelope' | 'json' | 'text';
+export type ValueForm = 'envelope' | 'empty' | 'json' | 'text';
 
 export function formOf(value: string): ValueForm {
+  // Keyv writes this only for `undefined` without a TTL.
+  if (value === '{}') return 'empty';
   // Only a possible envelope is parsed, because the writes of a custom serializer call this too.
   if (!/^(?:[[{"]|(?:[-+.\de]+|true|false|null)$)/.test(value)) return 'text';
-  if (!/^\{(?:"value"|"expires"|\})/.test(value)) return 'json';
+  if (!/^\{(?:"value"|"expires")/.test(value)) return 'json';
   try {
     const fields = Object.keys(JSON.parse(value));
     return fields.every((field) => field === 'value' || field === 'expires') ? 'envelope' : 'json';

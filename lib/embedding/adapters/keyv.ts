@@ -2,6 +2,7 @@
  * The entry point `ringlet/keyv`: a storage adapter for Keyv and its fork `@keyvhq/core`. It
  * imports neither package.
  */
+import { checkDeferredWrite, detectDeferredWrites, startWrite } from '../../api/map/internal.ts';
 import { checkBoolean, invalidOption, noOptions, readOptions } from '../../core/base/check.ts';
 import { requestEach } from '../../core/base/lists.ts';
 import { TTL_MS_MAX } from '../../core/config/durations.ts';
@@ -99,6 +100,7 @@ export class RingletStore {
       );
     }
     this.values = isInMap ? valuesInMap(source, name) : valuesInBucket(source, name);
+    detectDeferredWrites();
   }
 
   /**
@@ -158,7 +160,7 @@ export class RingletStore {
     const isLasting = ttl == null || ttl > TTL_MS_MAX;
     const ttlMs = isLasting ? Number.POSITIVE_INFINITY : Math.max(ttl, 1);
     if (typeof value === 'string' && !value.startsWith('{"value":')) this.forms.add(formOf(value));
-    await this.values.set(key, value, { ttlMs });
+    await this.write('RingletStore.set()', () => this.values.set(key, value, { ttlMs }));
     return true;
   }
 
@@ -199,7 +201,7 @@ export class RingletStore {
   /** Deletes a key and returns whether it existed. */
   async delete(key: string | undefined): Promise<boolean> {
     // `@keyvhq/core` forwards its argument unchecked, so the key can be `undefined`.
-    return key !== undefined && this.values.delete(key);
+    return key !== undefined && this.write('RingletStore.delete()', () => this.values.delete(key));
   }
 
   /** Deletes several keys and returns whether each one existed, in the same order. */
@@ -228,9 +230,18 @@ export class RingletStore {
     }
     const prefix = prefixOf(namespace ?? this.namespace);
     const isForeign = (stored: StoredValue): boolean => this.isForeign(stored, prefix);
-    if (!this.isExclusive && (await hasForeignValue(this.values.items({ prefix }), isForeign)))
-      reportForeignValues(this.values, 'RingletStore.clear()', DECLARE_EXCLUSIVE);
-    await this.values.clear({ prefix });
+    await this.write('RingletStore.clear()', async () => {
+      if (!this.isExclusive && (await hasForeignValue(this.values.items({ prefix }), isForeign)))
+        reportForeignValues(this.values, 'RingletStore.clear()', DECLARE_EXCLUSIVE);
+      await this.values.clear({ prefix });
+    });
+  }
+
+  /** Starts a write, and reports it first if it comes from the callback of an update or a transaction. */
+  private write<Result>(call: string, start: () => Promise<Result>): Promise<Result> {
+    const { policy, name } = this.values;
+    checkDeferredWrite(policy, call, name);
+    return startWrite(policy, call, start);
   }
 
   /** Iterates over all `[key, value]` pairs, or those in a namespace, in key order. */
@@ -249,8 +260,8 @@ export class RingletStore {
   private isForeign({ key, value, lastWriterWins }: StoredValue, prefix: string): boolean {
     if (typeof key !== 'string' || lastWriterWins === false) return true;
     const form = formOf(value);
-    // Text under the prefix of a namespace is most likely a compressed or encrypted value.
-    return !this.forms.has(form) && (form !== 'text' || prefix === '');
+    // In a namespace, text is most likely a compressed or encrypted value, and `{}` is `undefined`.
+    return !this.forms.has(form) && (form === 'json' || prefix === '');
   }
 }
 

@@ -13,7 +13,7 @@ import {
   type AbstractIteratorOptions,
   AbstractLevel,
 } from 'abstract-level';
-import { policyOfBucket } from '../../api/map/internal.ts';
+import { policyOfBucket, startWrite } from '../../api/map/internal.ts';
 import { binaryStringOf } from '../../core/base/bytes.ts';
 import { invalidOption } from '../../core/base/check.ts';
 import { bytes } from '../../core/base/codecs.ts';
@@ -97,7 +97,9 @@ export class RingletLevel<K = string, V = string> extends AbstractLevel<Uint8Arr
         'Omit it, and select keys with gt, gte, lt and lte.',
       );
     }
-    return super.clear(options ?? {});
+    return startWrite(policyOfBucket(this.bucket), 'RingletLevel.clear()', () =>
+      super.clear(options ?? {}),
+    );
   }
 
   // abstract-level calls the underscore methods, and passes keys and values as bytes.
@@ -173,11 +175,11 @@ function isForeign({ lastWriterWins, siblings }: ListedKey<Uint8Array>): boolean
 }
 
 /**
- * True if an ignored selection is empty, or if a bound repeats it. The mere presence of bounds proves
+ * True if a bound repeats an ignored selection. The mere presence of bounds proves
  * nothing, because a sublevel always passes them. It also prefixes them with its name.
  */
 function isRedundant(selection: unknown, { gt, gte, lt, lte }: Record<string, unknown>): boolean {
-  if (selection == null || selection === '') return true;
+  if (selection == null || selection === '') return false;
   const textOf = (key: unknown): string =>
     binaryStringOf(key instanceof Uint8Array ? key : encoder.encode(String(key)));
   const end = textOf(selection);

@@ -10,7 +10,7 @@
 import { EventEmitter } from 'node:events';
 import type { Store } from 'express-session';
 import { hostTime } from '../../../workers/system/host-time.ts';
-import { environmentOf } from '../../api/map/internal.ts';
+import { environmentOf, startWrite } from '../../api/map/internal.ts';
 import { invalidOption, noOptions, readOptions } from '../../core/base/check.ts';
 import { valueTooLarge } from '../../core/base/codec.ts';
 import { rejectRestriction } from '../../core/base/ignored-arguments.ts';
@@ -136,7 +136,21 @@ export class SessionStore extends EventEmitter {
 
   /** Destroys a session. Requests that are still in flight cannot save it again. */
   destroy(id: string, callback?: (error?: unknown) => void): void {
-    respond(callback, () => this.markDestroyed(id));
+    respond(callback, async () => {
+      const destroy = (current: SessionItem | undefined): SessionItem => {
+        this.checkReplaced('SessionStore.destroy()', current);
+        return DESTROYED;
+      };
+      try {
+        await this.sessions.update(id, destroy, { ttlMs: DAY_MS });
+      } catch (error) {
+        if (isRingletError(error, 'RINGLET_VALUE_UNREADABLE'))
+          this.reportForeign('SessionStore.destroy()');
+        else if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
+        // A logout must succeed even if the session cannot be read.
+        await this.markDestroyed(id);
+      }
+    });
   }
 
   /** Reads all sessions into an array, and adds the `id` to each. It scans the whole map. */
@@ -167,11 +181,14 @@ export class SessionStore extends EventEmitter {
    */
   clear(callback?: (error?: unknown) => void): void {
     rejectRestriction('clear', 'destroys all sessions', [callback]);
-    respond(callback, async () => {
+    const clear = async (): Promise<void> => {
       const ids: string[] = [];
       for await (const [id] of this.entries('clear')) ids.push(id);
       await requestEach('sessions', ids, (id) => this.markDestroyed(id));
-    });
+    };
+    respond(callback, () =>
+      startWrite(environmentOf(this.sessions).time, 'SessionStore.clear()', clear),
+    );
   }
 
   /** Replaces the session of a request with a new one. Express calls it for `regenerate()`. */
@@ -234,6 +251,7 @@ export class SessionStore extends EventEmitter {
       ? { expiresMs: Math.max(hostTime.wallMs, Date.parse(cookie.expires as string)) }
       : { ttlMs: this.ttlMs };
     const changeOrSkip = (current: SessionItem | undefined) => {
+      this.checkReplaced('A write of a SessionStore', current);
       const next = change(current);
       if (next === undefined) throw skipWrite;
       return next;
@@ -245,6 +263,17 @@ export class SessionStore extends EventEmitter {
     }
   }
 
+  private checkReplaced(call: string, current: SessionItem | undefined): void {
+    if (current === undefined || current === DESTROYED) return;
+    if (!hasCookie(current) && !this.hasOmittedCookie) this.reportForeign(call);
+  }
+
+  private reportForeign(call: string): void {
+    const { sessions } = this;
+    const policy = environmentOf(sessions).time;
+    reportForeignValues({ policy, kind: 'map', name: sessions.name }, call);
+  }
+
   private async markDestroyed(id: string): Promise<void> {
     await this.sessions.set(id, DESTROYED, { ttlMs: DAY_MS });
   }
@@ -252,16 +281,10 @@ export class SessionStore extends EventEmitter {
   private async *entries(
     method: string,
   ): AsyncGenerator<[id: string, session: StoredSession], void, void> {
-    const { sessions } = this;
-    const storage = {
-      policy: environmentOf(sessions).time,
-      kind: 'map',
-      name: sessions.name,
-    } as const;
-    for await (const { key, value, expiresMs } of sessions.items()) {
+    for await (const { key, value, expiresMs } of this.sessions.items()) {
       if (value === DESTROYED) continue;
       const isOwn = hasCookie(value) || (this.hasOmittedCookie && expiresMs !== null);
-      if (!isOwn) reportForeignValues(storage, `SessionStore.${method}()`);
+      if (!isOwn) this.reportForeign(`SessionStore.${method}()`);
       yield [key as string, value];
     }
   }

@@ -29,6 +29,7 @@ test.after.always(async () => {
 for (const [kind, store] of Object.entries({ cluster, table })) {
   test(`${kind}: Keyv does not clear a map of the application`, async (t) => {
     const writes = [
+      (name: string) => store.map(name).set('z', {}),
       (name: string) => store.map(name).set('z', { price: 1 }),
       (name: string) => store.map(name).set('z', { value: 1, unit: 'kg' }),
       (name: string) => store.map(name).set('z', 7, { ttlMs: HOUR_MS }),
@@ -76,6 +77,8 @@ for (const [kind, store] of Object.entries({ cluster, table })) {
     const map = store.map('visits');
     await map.set('bob', { pages: 3 }, { ttlMs: HOUR_MS });
     await t.throwsAsync(promisify(sessions.clear).call(sessions), suspicious);
+    await t.throwsAsync(promisify(sessions.destroy).call(sessions, 'bob'), suspicious);
+    await t.throwsAsync(promisify(sessions.set).call(sessions, 'bob', { cookie: {} }), suspicious);
     t.deepEqual(await listOf(map.values()), [{ cookie: {} }, { pages: 3 }]);
     await map.delete('bob');
     await promisify(sessions.clear).call(sessions);
@@ -182,4 +185,36 @@ test('suspicious job options add no job', async (t) => {
   );
   await t.throwsAsync(queue.repeat('a', 'task', { cron: '0 0 12 ? * 2' }), suspicious);
   t.deepEqual([await queue.jobs.count(), await cluster.map('unlimited').indexNames()], [0, []]);
+});
+
+test('a Keyv write is rejected inside a callback, but not directly after it', async (t) => {
+  const open = (): RingletStore => new RingletStore(cluster, crypto.randomUUID());
+  const map = cluster.map('aborted');
+  for (const cache of [
+    new Keyv({ store: open() }),
+    new Keyv5({ store: open() }),
+    new KeyvHq({ store: open() as never }),
+  ]) {
+    for (const write of [() => cache.set('k', 2), () => cache.delete('k'), () => cache.clear()]) {
+      await cache.set('k', 1);
+      let nested: Promise<unknown> | undefined;
+      const abort = (): never => {
+        nested = write().catch(() => {});
+        throw new Error('Aborted');
+      };
+      await cluster.transaction([[map, 'k']], abort).catch(() => cache.set('after', 1));
+      await nested;
+      t.deepEqual(
+        [await (cache as Keyv).get('k'), await cache.delete('after')],
+        [1, true],
+        `${write}`,
+      );
+    }
+  }
+});
+
+test('Level rejects an empty selection as invalid, which does not depend on the mode', async (t) => {
+  const level = new RingletLevel(cluster, 'selections');
+  for (const selection of ['', { prefix: undefined }, { prefix: '' }, { key: null }])
+    await t.throwsAsync(level.clear(selection as never), { code: 'RINGLET_OPTION_INVALID' });
 });

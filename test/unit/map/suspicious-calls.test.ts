@@ -1,6 +1,8 @@
 /** Tests that each suspicious call warns, or fails without any change in strict mode. */
+
 import test from 'ava';
 import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
+import { structured } from '../../../lib/embedding/adapters/structured.ts';
 import { Counters, type IndexQuery, json, SimulatedCluster } from '../../../lib/simulator.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { nextWarning } from '../../helpers/runner/next-warning.ts';
@@ -34,6 +36,12 @@ const nested =
       return { n: 2 };
     });
 
+class Day extends Date {
+  override toJSON(): string {
+    return 'today';
+  }
+}
+
 class Tenant {
   get group(): string {
     return 'ann';
@@ -56,10 +64,20 @@ const calls: Record<string, Record<string, Call>> = {
   RINGLET_INDEX_EMPTY_EQUALS: {
     'an empty equals': ({ map }) => map.count({ index: 'n', equals: [] }),
   },
+  RINGLET_DATE_CONVERTED: {
+    'a converted date late in an array': ({ cluster }) =>
+      cluster.map('dates').setMany([
+        ['a', 1],
+        ['z', new Day()],
+      ]),
+  },
   RINGLET_INDEX_TYPE_MISMATCH: {
+    'a range from null to another type': ({ map }) => map.count({ index: 'n', gte: null, lt: 'z' }),
     'a string for a number': ({ map }) => listOf(map.keys({ index: 'n', equals: '1' })),
   },
   RINGLET_EXPIRY_DROPPED: {
+    'a compare-and-set of an expiring item': async ({ map }) =>
+      map.set('k', { n: 2 }, { ifVersion: (await map.entry('k')).version }),
     'an update of an expiring item': ({ map }) => map.update('k', () => ({ n: 2 })),
     'a transaction on an expiring item': ({ cluster, map }) =>
       cluster.transaction([[map, 'k']], () => [{ n: 2 }]),
@@ -149,4 +167,58 @@ test('a repeated query without results causes no extra requests', async (t) => {
   t.true((await spansOf(false)) > unchecked);
   for (let round = 0; round < 10; round++) await spansOf(false);
   t.is(await spansOf(false), unchecked);
+});
+
+test('queries of an empty index do not postpone the type check in strict mode', async (t) => {
+  const { cluster } = await open(true);
+  const map = cluster.map('tasks', { indexes: { due: 'due' } });
+  const count = () => cluster.settle(map.count({ index: 'due', lt: 9 }));
+  for (let round = 0; round < 6; round++) await count();
+  await cluster.settle(map.set('k', { due: new Date(1) }));
+  await t.throwsAsync(count(), suspicious);
+});
+
+test('a message names its map, so that the warnings of two maps differ', async (t) => {
+  const { map } = await open(true);
+  await t.throwsAsync(map.count({ group: undefined }), { message: /on "m"/ });
+});
+
+test('an equal copy of a structured value is not a change', async (t) => {
+  const { cluster } = await open(true);
+  const map = cluster.map('copies', { codec: structured<object>() });
+  const copy = (fields: object) =>
+    cluster.settle(cluster.transaction([[map, 'k']], ([old]) => [{ ...old, ...fields }]));
+  for (const value of [{ a: [1.5, 2] }, { a: [1.5, 2], pattern: /a/ }]) {
+    const version = await cluster.settle(map.set('k', value, { ttlMs: 1e9 }));
+    await copy({});
+    t.like(await cluster.settle(map.entry('k')), { version });
+    await t.throwsAsync(copy({ pattern: /b/ }), suspicious);
+  }
+});
+
+test('a bucket with a raised N is reported until its keys have their new replicas', async (t) => {
+  for (const strictMode of [true, false]) {
+    const codes = new Set<string>();
+    const cluster = Object.assign(SimulatedCluster.open({ nodes: 7, partitions: 16, strictMode }), {
+      warn: (code: string) => void codes.add(code),
+    });
+    const withN = (n: number) => cluster.bucket('b', { codec: json(), replication: { n, r: 2 } });
+    const keys = [...'abcdefghijkl'];
+    for (const key of keys) await cluster.settle(withN(3).set(key, 1));
+    const wide = withN(7);
+    if (strictMode) {
+      for (const key of [...keys, 'missing'])
+        await t.throwsAsync(cluster.settle(wide.get(key)), suspicious);
+      await t.throwsAsync(cluster.settle(listOf(wide.keys())), suspicious);
+      await t.throwsAsync(cluster.settle(wide.delete('a')), suspicious);
+    } else {
+      await cluster.settle(wide.getMany(keys));
+      t.true(codes.delete('RINGLET_REPLICATION_CHANGED'));
+    }
+    for (const key of await cluster.settle(listOf(wide.keys({ r: 7 }))))
+      await cluster.settle(wide.get(key, { r: 7 }));
+    await cluster.run(1000);
+    t.true((await cluster.settle(wide.getMany(keys))).every(({ value }) => value === 1));
+    t.is(codes.size, 0);
+  }
 });

@@ -6,7 +6,7 @@
  */
 
 import { bindContext } from '../../../core/base/async-context.ts';
-import { checkFunction, invalidOption, readOptions } from '../../../core/base/check.ts';
+import { checkFunction, invalidOption, readOptions, show } from '../../../core/base/check.ts';
 import type { ItemKey } from '../../../core/base/key.ts';
 import { withIndex } from '../../../core/base/lists.ts';
 import {
@@ -15,7 +15,7 @@ import {
   type TaskSource,
 } from '../../../core/base/sliding-window.ts';
 import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
-import { indefinite, isRingletError } from '../../../core/errors.ts';
+import { indefinite, isRingletError, typeName } from '../../../core/errors.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import type { ExpiryOptions, ValueWithExpiry } from '../expiry.ts';
 import { bulkWindowOf, type PlannedWrite } from '../many-writes.ts';
@@ -24,6 +24,9 @@ import type { BulkTarget } from './bulk-target.ts';
 import { stoppedError, withCompletedCount } from './stopped-error.ts';
 
 type Entry<T> = readonly [ItemKey, T | ValueWithExpiry<T>];
+
+/** The estimated memory of a planned write, apart from its value. */
+const WRITE_OVERHEAD_BYTES = 256;
 
 interface QueuedWrite extends PlannedWrite {
   readonly onStored: () => void;
@@ -41,12 +44,38 @@ export async function setMany<T>(
   if (isAsyncSource(entries)) return await writeStream(target, entries, given, settings);
   if (!(Symbol.iterator in Object(entries)))
     throw invalidOption('entries', entries, 'an iterable or async iterable of [key, value] pairs');
-  // Unlike other iterables, an array can be checked before its first entry is written.
-  if (Array.isArray(entries) && target.environment.time.strictMode === true)
-    for (const entry of entries) reportIfTriple(target, entry);
+  const isStrict = target.environment.time.strictMode === true;
+  const planned = isStrict ? planAhead(target, entries, given) : [];
   const declared = target.ensureIndexes(settings);
   if (declared !== null) await declared;
-  await writeIterable(target, entries, given, settings);
+  await writeIterable(target, entries, planned, given, settings);
+}
+
+/**
+ * Checks all entries of a collection before the first is written, which a lazy source does not allow.
+ * Returns the writes of the leading entries. The others are encoded again later, to bound the memory.
+ */
+function planAhead<T>(
+  target: BulkTarget<T>,
+  entries: Iterable<Entry<T>>,
+  expiry: ExpiryOptions,
+): PlannedWrite[] {
+  const planned: PlannedWrite[] = [];
+  if (!['Array', 'Map', 'Set'].includes(typeName(entries))) return planned;
+  let leftBytes = bulkWindowOf(target.environment).bytesMax;
+  let index = 0;
+  try {
+    for (const entry of entries) {
+      const write = planWrite(target, entry, expiry);
+      leftBytes -= write.next.value!.length + WRITE_OVERHEAD_BYTES;
+      if (leftBytes >= 0) planned.push(write);
+      index++;
+    }
+  } catch (error) {
+    // Any other error recurs when its entry is written, as it does outside strict mode.
+    if (isRingletError(error, 'RINGLET_SUSPICIOUS_CALL')) throw withIndex(error, 'entries', index);
+  }
+  return planned;
 }
 
 function planWrite<T>(target: BulkTarget<T>, entry: Entry<T>, expiry: ExpiryOptions): PlannedWrite {
@@ -61,7 +90,7 @@ function reportIfTriple<T>(target: BulkTarget<T>, entry: unknown): void {
   reportSuspicious(
     target.environment.time,
     'RINGLET_OPTION_SUSPICIOUS',
-    'setMany() ignores the third element of an entry',
+    `setMany() ignores the third element of an entry for the map ${show(target.format.publicName)}`,
     'Write a grouped key as [[group, key], value], and use withExpiry() to set the expiry of one entry.',
   );
 }
@@ -69,6 +98,7 @@ function reportIfTriple<T>(target: BulkTarget<T>, entry: unknown): void {
 async function writeIterable<T>(
   target: BulkTarget<T>,
   entries: Iterable<Entry<T>>,
+  planned: readonly PlannedWrite[],
   options: SetManyOptions,
   settings: RequestSettings,
 ): Promise<void> {
@@ -79,7 +109,7 @@ async function writeIterable<T>(
     let isSuspended = false;
     try {
       for (const entry of entries) {
-        const write = planWrite(target, entry, options);
+        const write = planned[index] ?? planWrite(target, entry, options);
         isSuspended = true;
         yield write;
         isSuspended = false;

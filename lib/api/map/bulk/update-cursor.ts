@@ -6,7 +6,9 @@
  * Invariant: a call that resumes from a cursor visits no item that was finished when the cursor was
  * encoded, and no item outside its own range.
  */
+
 import type { RecordKey } from '../../../core/base/address.ts';
+import { show } from '../../../core/base/check.ts';
 import { decodeCursor, encodeCursor } from '../../../core/base/cursor.ts';
 import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
 import type { Listing } from '../../bucket/page.ts';
@@ -43,7 +45,7 @@ export class UpdateCursor {
       reportSuspicious(
         map.environment.time,
         'RINGLET_OPTION_SUSPICIOUS',
-        'updateMany(): the cursor is past the end of the range, so the call skips the items before it',
+        `updateMany(): the cursor is past the end of the range, so the call skips the items before it in the map ${show(map.format.publicName)}`,
         'Keep a separate cursor for each range.',
       );
     }

@@ -3,9 +3,10 @@
  * condition is suspicious if its field has values in the index, but none of the condition's type.
  * `null` counts neither as a condition nor as a value, because any field can be nullable.
  *
- * The check scans the index, so it runs only after an empty result, and with exponential backoff for
- * each combination of types. A check that fails is ignored: it needs all partitions, but its query
- * may need only one.
+ * The check scans the index, so it runs only after an empty result or for a range from `null`, and with
+ * exponential backoff for each combination of types. In strict mode, a check counts toward the backoff
+ * only if it has found those types. A check that fails is ignored: it needs all partitions, but its
+ * query may need only one.
  */
 import { indexPrefix, keyAfter, type RecordKey } from '../../../core/base/address.ts';
 import { type Backoff, backoffMs } from '../../../core/base/backoff.ts';
@@ -46,6 +47,12 @@ export interface QueriedIndex {
   hasItem(from: string, to: string): Promise<boolean>;
 }
 
+interface Finding {
+  readonly problem: string | null;
+  /** True if the index has a value of each condition's type. */
+  readonly isConfirmed: boolean;
+}
+
 interface Schedule {
   count: number;
   nextMs: number;
@@ -58,7 +65,7 @@ export class ConditionTypes {
   private readonly schedules = new Map<string, Schedule>();
 
   /**
-   * Checks a query that has found nothing.
+   * Checks the conditions of a query.
    *
    * @param start The prefix of the index's entries.
    * @param open Called only if a check is due.
@@ -68,6 +75,7 @@ export class ConditionTypes {
     time: HostTime,
     start: string,
     conditions: Conditions,
+    advice: string,
     open: () => QueriedIndex,
   ): Promise<void> {
     const { equals, bounds, prefix } = conditions;
@@ -82,8 +90,6 @@ export class ConditionTypes {
     } else if (time.strictMode !== true) return;
     const problem = await schedule.running;
     if (problem === null) return;
-    const advice =
-      'Pass a value of the indexed type. If the field can have several types, pass `mixedTypes: true`.';
     reportSuspicious(time, 'RINGLET_INDEX_TYPE_MISMATCH', problem, advice);
     schedule.nextMs = Number.POSITIVE_INFINITY;
   }
@@ -102,11 +108,12 @@ export class ConditionTypes {
 async function run(
   schedule: Schedule,
   time: HostTime,
-  check: Promise<string | null>,
+  check: Promise<Finding>,
 ): Promise<string | null> {
   try {
-    const problem = await check;
-    if (problem === null && ++schedule.count >= IMMEDIATE_COUNT)
+    const { problem, isConfirmed } = await check;
+    const isClean = time.strictMode === true ? isConfirmed : problem === null;
+    if (isClean && ++schedule.count >= IMMEDIATE_COUNT)
       schedule.nextMs = time.nowMs + backoffMs(BACKOFF, schedule.count - IMMEDIATE_COUNT);
     return problem;
   } catch {
@@ -121,7 +128,8 @@ async function run(
 async function findMismatch(
   { map, publicName, index, entries, hasItem }: QueriedIndex,
   values: readonly string[],
-): Promise<string | null> {
+): Promise<Finding> {
+  let isConfirmed = true;
   const start = indexPrefix(map, index.id);
   const end = keyAfterPrefix(start);
   const sample = await entries(start, end, SAMPLE_COUNT);
@@ -136,15 +144,17 @@ async function findMismatch(
       const [from, to] = typeRangeOf(value);
       if ((await entries(parent + from, parent + to, 1)).length > 0) continue;
       others = await entries(parent + FIRST_NON_NULL, keyAfterPrefix(parent), 1);
-      if (others.length === 0) continue;
-      if (at > 0) others = others.concat(await entries(start, end, SEARCH_COUNT_MAX));
+      if (at > 0 && others.length > 0)
+        others = others.concat(await entries(start, end, SEARCH_COUNT_MAX));
       if (others.some(hasType)) continue;
     }
+    isConfirmed = false;
     const other = others.find((entry) => isValue(fieldOf(entry)));
     if (other === undefined || !(await hasItem(other, keyAfter(other)))) continue;
-    return `A query of the index ${show(index.name)} of the map ${show(publicName)} cannot match, because it compares the field ${show(index.fields[at])} with ${describeType(value)}, but the field holds ${describeType(fieldOf(other))}`;
+    const problem = `A query of the index ${show(index.name)} of the map ${show(publicName)} compares the field ${show(index.fields[at])} with ${describeType(value)}, but the field holds ${describeType(fieldOf(other))}`;
+    return { problem, isConfirmed };
   }
-  return null;
+  return { problem: null, isConfirmed };
 }
 
 function isValue(encoded: string): boolean {

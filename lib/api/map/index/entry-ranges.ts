@@ -80,6 +80,10 @@ export function encodeConditions(query: IndexQuery, bytesMax: number): Condition
   };
 }
 
+export function hasNullBound({ bounds }: Conditions): boolean {
+  return bounds.some(({ values }) => values[0] === ENCODED_NULL);
+}
+
 /** True if the bounds on the first bounded field have different types, apart from `null`. */
 export function mixesTypes({ bounds }: Conditions): boolean {
   const firsts = bounds.map(({ values }) => values[0]!).filter((value) => value !== ENCODED_NULL);

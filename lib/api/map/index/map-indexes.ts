@@ -41,7 +41,13 @@ import { type BackfillListener, BackfillReporter } from './backfill-reporter.ts'
 import { CHECK_TIMEOUT_MS, ConditionTypes, type QueriedIndex } from './condition-types.ts';
 import type { EntrySelection } from './entry-counter.ts';
 import { entryBytesMax, entryPartition } from './entry-keys.ts';
-import { type Conditions, encodeConditions, mixesTypes, selectEntries } from './entry-ranges.ts';
+import {
+  type Conditions,
+  encodeConditions,
+  hasNullBound,
+  mixesTypes,
+  selectEntries,
+} from './entry-ranges.ts';
 import type { IndexAccess } from './index-access.ts';
 import { failureError } from './index-failure.ts';
 import {
@@ -137,6 +143,9 @@ export class MapIndexes {
   /** True while writes must wait for {@link ensureDefined}. */
   isMissing: boolean;
   onProgress: BackfillListener | null = null;
+  /** The advice for a condition of the wrong type. */
+  typeAdvice =
+    'Pass a value of the indexed type. If the field can have several types, pass `mixedTypes: true`.';
 
   /**
    * Declares the indexes that the map was opened with, and starts their backfill.
@@ -269,15 +278,16 @@ export class MapIndexes {
     const order = checkBoolean('reverse', reverse) ? 'descending' : 'ascending';
     // The conditions are encoded first, because the caller may modify a Date or an array meanwhile.
     const conditions = encodeConditions(query, limits.keyBytesMax);
-    if (query.equals === undefined) reportIfUndefined(time, 'Index query', query, 'prefix');
+    if (query.equals === undefined)
+      reportIfUndefined(time, this.mapName, 'Index query', query, 'prefix');
     else if (conditions.equals.length === 0) {
-      const problem = `A query of the index ${show(name)} has an empty array for \`equals\`, which matches every item`;
+      const problem = `A query of the index ${show(name)} of the map ${show(this.mapName)} has an empty array for \`equals\`, which matches every item`;
       const advice = 'Pass the values of the leading fields, or omit `equals`.';
       reportSuspicious(time, 'RINGLET_INDEX_EMPTY_EQUALS', problem, advice);
     }
     const hasMixedBounds = mixesTypes(conditions);
     if (hasMixedBounds && !mixedTypes) {
-      const problem = `The bounds of a query of the index ${show(name)} have different types, so at least one of them does not limit the values`;
+      const problem = `The bounds of a query of the index ${show(name)} of the map ${show(this.mapName)} have different types, so at least one of them does not limit the values`;
       reportSuspicious(
         time,
         'RINGLET_OPTION_SUSPICIOUS',
@@ -289,7 +299,11 @@ export class MapIndexes {
     const { start, ranges, isHomeOnly } = selectEntries(this.map.name, index, conditions);
     if (order === 'descending') ranges.reverse();
     const isChecked = !mixedTypes && !hasMixedBounds && !isInternalIndex(index);
-    const onEmpty = isChecked ? () => this.checkTypes(index, conditions, settings) : undefined;
+    // Such a range also matches `null` and all lower types, so a wrong type need not leave it empty.
+    const spansTypes = hasNullBound(conditions);
+    if (isChecked && spansTypes) await this.checkTypes(index, conditions, settings);
+    const onEmpty =
+      isChecked && !spansTypes ? () => this.checkTypes(index, conditions, settings) : undefined;
     const batches = (after: string | null, limit: number, keysOf?: EntrySelection) => {
       const scans = ranges.map(({ from, to }) =>
         rangeAfter<ItemScan>({ from, to, order, limit, isHomeOnly }, start, after),
@@ -340,7 +354,7 @@ export class MapIndexes {
     if (!typeChecks.has(indexes)) typeChecks.set(indexes, new ConditionTypes());
     return typeChecks
       .get(indexes)!
-      .check(environment.time, indexPrefix(map.name, index.id), conditions, () =>
+      .check(environment.time, indexPrefix(map.name, index.id), conditions, this.typeAdvice, () =>
         this.queriedIndex(index, query),
       );
   }
