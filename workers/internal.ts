@@ -8,9 +8,9 @@ export { hostOf } from '../lib/api/cluster/cluster.ts';
 export { beginsFullExport, isBlank, problemOfLine } from '../lib/api/cluster/import-line.ts';
 export {
   inspectKey,
-  isItemStored,
   type KeyHolder,
   type KeyReport,
+  storedValuesOf,
 } from '../lib/api/cluster/key-inspection.ts';
 export { kindOfExportedLine } from '../lib/api/cluster/metadata-line.ts';
 export { parseRecord } from '../lib/api/cluster/record-line.ts';

@@ -6,10 +6,10 @@
 import { quote, RingletError } from '../core/errors.ts';
 import { replTargetOf } from '../local-cluster/repl/cluster-target.ts';
 import type { CollectionRef } from '../local-cluster/repl/command.ts';
-import { DEFAULT_NAME, defaultBucketCheck } from '../local-cluster/repl/default-bucket.ts';
 import { parseCommand } from '../local-cluster/repl/repl.ts';
 import { runLiveCommand, runSession } from '../local-cluster/repl/session.ts';
 import { lineOfArguments } from '../local-cluster/repl/shell-arguments.ts';
+import { commandCheck, DEFAULT_NAME } from '../local-cluster/repl/suspicious-commands.ts';
 import { type ExitStatus, InputError } from '../terminal/exit.ts';
 import { scriptOf } from '../terminal/input/script.ts';
 import type { Output } from '../terminal/output.ts';
@@ -37,7 +37,7 @@ export async function ctl(
   given: CtlArguments,
   { output, signal }: Terminal,
 ): Promise<ExitStatus> {
-  const { data, map, bucket, location, strictMode } = given;
+  const { data, map, bucket, location } = given;
   const line = args.length === 0 ? null : lineOfArguments(args);
   if (line !== null) checkCommand(line, output);
   // The default does not depend on the stored data, because a listing fails during many faults.
@@ -46,6 +46,8 @@ export async function ctl(
       ? { kind: 'bucket', name: bucket ?? DEFAULT_NAME }
       : { kind: 'map', name: map };
   const host = await connectToHost(data);
+  // A background cluster has no REPL of its own, so its mode applies to the scripts that control it.
+  const strictMode = given.strictMode === true || host.open.config.strictMode;
   const hostExit = new AbortController();
   void host.closed.then(() => hostExit.abort(hostExitError(data)));
   const terminal = { output, signal: AbortSignal.any([signal, hostExit.signal]) };
@@ -55,8 +57,12 @@ export async function ctl(
       terminal,
       (cluster) => {
         const target = replTargetOf(cluster, collection);
-        if ((map ?? bucket) === undefined)
-          target.checkDefault = defaultBucketCheck(cluster, output);
+        target.checkCommand = commandCheck(
+          cluster,
+          output,
+          collection,
+          (map ?? bucket) === undefined,
+        );
         if (line !== null && isLive(line, output)) return runLiveCommand(target, line, terminal);
         return runSession(target, line === null ? null : scriptOf(line), terminal);
       },

@@ -8,8 +8,8 @@ import { listingQuorum } from '../core/config/replication.ts';
 import { messageOf } from '../core/errors.ts';
 import { replTargetOf } from '../local-cluster/repl/cluster-target.ts';
 import type { CollectionRef } from '../local-cluster/repl/command.ts';
-import { DEFAULT_NAME, defaultBucketCheck } from '../local-cluster/repl/default-bucket.ts';
 import { runSession } from '../local-cluster/repl/session.ts';
+import { commandCheck, DEFAULT_NAME } from '../local-cluster/repl/suspicious-commands.ts';
 import { openPage } from '../local-cluster/servers/open-page.ts';
 import {
   openServers,
@@ -70,13 +70,8 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
           });
     const collection = initialCollection(given, { maps, buckets }, isInteractive);
     const target = replTargetOf(cluster, collection);
-    if (
-      !isInteractive &&
-      collection.kind === 'bucket' &&
-      given.bucket === undefined &&
-      given.data !== undefined
-    )
-      target.checkDefault = defaultBucketCheck(cluster, output);
+    const isDefault = !isInteractive && given.bucket === undefined && given.data !== undefined;
+    target.checkCommand = commandCheck(cluster, output, collection, isDefault);
     await using server = await openServers(given, cluster, output);
     await using _page = await openPage(given.page, cluster, output, server);
     const files = given.data === undefined ? 'temporary data directory' : 'data directory';

@@ -241,3 +241,23 @@ test('in strict mode, such a command fails before it changes the bucket', async 
     t.deepEqual((await bucket.get('tea')).siblings, ['green']);
   }
 });
+
+test('a strict host makes suspicious edits, queries and deletes fail', async (t) => {
+  const { cluster, run } = await start(t, true);
+  const map = cluster.map('tasks', { indexes: { due: 'due' } });
+  await map.set('k', { due: new Date(5) }, { ttlMs: 1e9 });
+  const { expiresMs } = await map.entry('k');
+  const lines = [
+    'delete k',
+    'use map tasks',
+    'find due 5',
+    'get k',
+    ...['"soon"', '"2026/01/31"', '17'].map((due) => `put k {"due":${due}}`),
+    'set k {"due":"2026-01-30"}',
+    'put k {"due":"2026-01-31"}',
+  ];
+  const { stderr } = await run(['--bucket', 'tasks'], lines.join('\n'));
+  t.is(stderr.match(/rejects this call/g)?.length, 6, stderr);
+  t.regex(stderr, /only the map.*as JSON(.*replaces a Date){3}.*permanent/s);
+  t.like(await map.entry('k'), { value: { due: new Date('2026-01-31') }, expiresMs });
+});

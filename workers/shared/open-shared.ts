@@ -188,7 +188,7 @@ export async function openShared(options: ClusterOptions): Promise<OpenedHost> {
   const own = { ...config, requestTimeoutMs, dataDir, location, strictMode };
   return {
     config: own,
-    host: new SharedHost(shared, config.strictMode),
+    host: new SharedHost(shared),
     latencies: endpoint.latencies,
     dataDir: shared.directory,
     environment: {

@@ -56,11 +56,7 @@ const readOnlyMethods: ReadonlySet<AsyncMethod> = new Set([
 export class SharedHost implements HostHandle {
   private readonly source: HostSource;
 
-  /** True if the process that was the host at open had `strictMode`. */
-  readonly hasStrictMode: boolean;
-
-  constructor(source: HostSource, hasStrictMode = false) {
-    this.hasStrictMode = hasStrictMode;
+  constructor(source: HostSource) {
     this.source = source;
   }
 

@@ -132,27 +132,29 @@ export async function inspectKey(
 }
 
 /**
- * Returns true if a map item has a value on its running replica nodes. Like {@link inspectKey}, it
- * sends no requests, so it works during faults and repairs nothing.
+ * Returns the live values of a key on its running replica nodes. Like {@link inspectKey}, it sends no
+ * requests, so it works during faults and repairs nothing.
  */
-export async function isItemStored(
+export async function storedValuesOf(
   cluster: RunningCluster<unknown>,
-  name: string,
-  key: ItemKey,
+  wanted: InspectedKey,
   nowMs: number,
-): Promise<boolean> {
+): Promise<{ readonly value: Uint8Array; readonly expiresMs: number }[]> {
   const host = hostOf(cluster);
   const { ring } = host.membership;
-  const { partition, recordKey } = readerOf(cluster, { kind: 'map', name, key }, nowMs).location;
+  const { partition, recordKey } = readerOf(cluster, wanted, nowMs).location;
   const n = Math.min(cluster.config.replication.n, ring.members.length);
   const running = preferenceList(ring, partition, n).filter((address) => host.isUp(address));
   const found = await Promise.all(
     running.map((address) => host.readRecord(address, partition, recordKey)),
   );
   const records = found.filter((record) => record instanceof Uint8Array);
-  return (
-    records.length > 0 &&
-    itemAt(findItem(records.reduce(mergeRecords), false), nowMs).value !== null
+  if (records.length === 0) return [];
+  const merged = records.reduce(mergeRecords);
+  const values =
+    wanted.kind === 'map' ? [findItem(merged, false)] : siblingsOf(decodeVersionSet(merged));
+  return values.flatMap(({ value, expiresMs }) =>
+    value !== null && expiresMs > nowMs ? [{ value, expiresMs }] : [],
   );
 }
 

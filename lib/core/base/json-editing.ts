@@ -86,6 +86,30 @@ export function withTypesOf(
   });
 }
 
+/**
+ * Reports a plain string, number or boolean in a field that has held only dates or only Buffers. A
+ * string that resembles one of them is left to {@link withTypesOf}.
+ */
+export function reportLostTypes(
+  originals: readonly string[],
+  edited: string,
+  report: (problem: string, advice: string) => void,
+): void {
+  if (!originals.some((original) => original.includes(MARK))) return;
+  const ids = new Map<string, number>();
+  const types = new Map<number, MarkedType | null>();
+  for (const { field, type } of originals.flatMap((original) => stringsOf(original, ids, true)))
+    types.set(field, types.has(field) && types.get(field) !== type ? null : type);
+  for (const { field, type, text } of stringsOf(edited, ids, true)) {
+    const lost = types.get(field);
+    if (!lost || type !== null || TYPED_START.test(`"${text}`)) continue;
+    report(
+      `The value ${show(text)} replaces a ${lost}, but is not a valid one`,
+      `Use the form "${examples[lost]}". To store another type, set the field to null first.`,
+    );
+  }
+}
+
 /** Returns a text as a Date or a Buffer, or `null` if it has the form of neither. */
 export function parseTyped(text: string): Date | Uint8Array | null {
   const source = sourceOf(text, 'Date') ?? sourceOf(text, 'Buffer');
@@ -124,8 +148,13 @@ function replaceStrings(
 /**
  * Lists the string values of a text. There are none if it is not JSON.
  * @param ids Numbers the paths, which could otherwise take far more memory than the text.
+ * @param withLiterals True to list numbers and booleans too, as untyped strings.
  */
-function stringsOf(json: string, ids = new Map<string, number>()): JsonString[] {
+function stringsOf(
+  json: string,
+  ids = new Map<string, number>(),
+  withLiterals = false,
+): JsonString[] {
   if (!isJson(json)) return [];
   const strings: JsonString[] = [];
   /** The enclosing arrays and objects. The member of an object is `null` until its name is read. */
@@ -153,6 +182,10 @@ function stringsOf(json: string, ids = new Map<string, number>()): JsonString[] 
       if (parent?.member === null) parent.member = JSON.stringify(text);
       else strings.push({ start, end, text, type: markedTypeOf(source), ...locate() });
       start = end - 1;
+    } else if (withLiterals && /[-\dtf]/.test(character!)) {
+      const [text] = /^[-+.\w]+/.exec(json.slice(start))!;
+      strings.push({ start, end: start + text.length, text, type: null, ...locate() });
+      start += text.length - 1;
     }
   }
   return strings;

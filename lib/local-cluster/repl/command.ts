@@ -91,8 +91,12 @@ export interface ReplTarget {
   readonly zoneLatencies?: LatencyTable | undefined;
   /** The map or bucket that is selected when the REPL starts. */
   readonly collection: CollectionRef;
-  /** Checks each command with its first argument, until `use` replaces {@link collection}. */
-  checkDefault?(command: string, word?: string): Promise<void>;
+  /** Reports a suspicious command before it runs. */
+  checkCommand?(
+    selected: CollectionRef,
+    command: string,
+    words: readonly (string | undefined)[],
+  ): Promise<void>;
   /** The entries of {@link collection}. */
   readonly entries: Entries;
   /** The location at which the REPL starts, or `null` if it has none. */

@@ -1,6 +1,6 @@
 /** Adapts a map to the bucket-like interface through which the REPL reads and writes. */
 
-import { environmentOf } from '../../api/map/internal.ts';
+import { environmentOf, setTypeAdvice } from '../../api/map/internal.ts';
 import { indexConditionsOf } from '../../core/base/index-input.ts';
 import { isJson } from '../../core/base/json-editing.ts';
 import { formatItemKey, parseItemKey } from '../../core/base/json-form.ts';
@@ -63,17 +63,17 @@ export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
     },
     /**
      * Writes with compare-and-set. A map has no siblings, so the write is rejected if it would
-     * replace a value that this session has not read.
+     * replace a value that this session has not read. The item keeps its expiry.
      */
     async put(name, text, { context }) {
       const key = itemOfName(name);
-      const { value: present, version } = await map.entry(key);
+      const { value: present, version, expiresMs } = await map.entry(key);
       if (context === undefined && present !== undefined) {
         throw new InputError(
           'The key has a value that this session has not read. Read it with `get` before you `put`, or overwrite it with `set`.',
         );
       }
-      return write(key, text, { ifVersion: context ?? version });
+      return write(key, text, { ifVersion: context ?? version, expiresMs });
     },
     async delete(name) {
       await map.delete(itemOfName(name));
@@ -82,6 +82,7 @@ export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
       for await (const key of map.keys(options)) yield nameOfItem(key);
     },
     async *find(index, value, limit) {
+      setTypeAdvice(map, 'Write the value as JSON, such as 5, "5" or "2026-01-31T12:00:00Z".');
       for (const wanted of value === undefined ? [{}] : indexConditionsOf(value))
         for await (const key of map.keys({ index, ...wanted, limit })) yield nameOfItem(key);
     },

@@ -162,7 +162,7 @@ export function createRepl(
   const prepare = async (line: string): Promise<() => Promise<CommandOutput>> => {
     const { name, words } = parseLine(line, commands, selection.collection.kind === 'map');
     lastName = name;
-    if (selection.collection === target.collection) await target.checkDefault?.(name, words[0]);
+    await target.checkCommand?.(selection.collection, name, words);
     return async () => commands[name]!.run(...words);
   };
   const repl: Repl = {

@@ -1,0 +1,138 @@
+/**
+ * Reports suspicious REPL commands: those that use a bucket although their key is in the map of the
+ * same name, and edits that remove an expiry or the type of a date.
+ *
+ * Invariant: outside strict mode, the check changes neither a command's result nor any stored data.
+ */
+
+import { storedValuesOf } from '../../../workers/internal.ts';
+import { show } from '../../core/base/check.ts';
+import { reportLostTypes } from '../../core/base/json-editing.ts';
+import { textOf } from '../../core/base/json-form.ts';
+import { type CallPolicy, reportSuspicious } from '../../core/base/suspicious-call.ts';
+import { NO_EXPIRY } from '../../core/clock/version-set.ts';
+import { isRingletError } from '../../core/errors.ts';
+import type { Cluster } from '../../index.ts';
+import { InputError } from '../../terminal/exit.ts';
+import type { Output } from '../../terminal/output.ts';
+import type { CollectionRef, ReplTarget } from './command.ts';
+import { itemOfName } from './map-entries.ts';
+import { storedTextOf } from './map-values.ts';
+
+export const DEFAULT_NAME = 'entries';
+
+/** The commands whose first argument is a key. */
+const KEY_COMMANDS: readonly string[] = [
+  'set',
+  'get',
+  'put',
+  'delete',
+  'replicas',
+  'assert value',
+  'assert siblings',
+  'assert missing',
+];
+
+/** The timeout for listing the map. It is short, because it delays `keys` during an outage. */
+const LIST_TIMEOUT_MS = 2000;
+
+const ADVICE = `Pass \`--map ${DEFAULT_NAME}\` for the map that the interactive REPL uses, or \`--bucket ${DEFAULT_NAME}\` for the bucket.`;
+
+/**
+ * Returns the check for the commands of a session.
+ * @param initial The map or bucket that is selected until the first `use`.
+ * @param isDefault True if a script has not named it.
+ */
+export function commandCheck(
+  cluster: Cluster,
+  output: Output,
+  initial: CollectionRef,
+  isDefault: boolean,
+): NonNullable<ReplTarget['checkCommand']> {
+  const policy: CallPolicy = {
+    strictMode: cluster.config.strictMode,
+    // A process warning would appear only once, and not next to the output of its command.
+    warn: (_code, message) => output.remark(`Warning: ${message}`),
+  };
+  return async (selected, command, [word = '', text = '']): Promise<void> => {
+    const call = { cluster, policy, selected, command, word };
+    if (selected === initial && selected.kind === 'bucket')
+      await (isDefault ? checkDefaultBucket(call) : checkNamedBucket(call)).catch(skipCheck);
+    if (command === 'set' || command === 'put') await checkEdit(call, text).catch(skipCheck);
+  };
+}
+
+interface Call {
+  readonly cluster: Cluster;
+  readonly policy: CallPolicy;
+  readonly selected: CollectionRef;
+  readonly command: string;
+  /** The first argument. */
+  readonly word: string;
+}
+
+/** Ignores the failure of a check, because nodes may be unavailable, or a key may be invalid for a map. */
+function skipCheck(error: unknown): void {
+  if (isRingletError(error, 'RINGLET_SUSPICIOUS_CALL')) throw error;
+  if (!isRingletError(error) && !(error instanceof InputError)) throw error;
+}
+
+async function checkDefaultBucket({ cluster, policy, command, word }: Call): Promise<void> {
+  const found = await findInMap(cluster, command, word);
+  if (found === null) return;
+  const problem = `\`${command}\` uses the bucket "${DEFAULT_NAME}" by default, but the map "${DEFAULT_NAME}" has ${found}`;
+  reportSuspicious(policy, 'RINGLET_OPTION_SUSPICIOUS', problem, ADVICE);
+}
+
+/** Checks the commands that succeed on a missing key. Naming the default bucket already confirms it. */
+async function checkNamedBucket({ cluster, policy, selected, command, word }: Call): Promise<void> {
+  const { name } = selected;
+  if (name === DEFAULT_NAME || (command !== 'delete' && command !== 'assert missing')) return;
+  if ((await valuesOf(cluster, { kind: 'map', name }, word)).length === 0) return;
+  if ((await valuesOf(cluster, selected, word)).length > 0) return;
+  const problem = `\`${command}\` uses the bucket ${show(name)}, but only the map of that name has the key ${show(word)}`;
+  const advice =
+    'Pass `--map` instead of `--bucket`, or confirm the bucket with `use bucket NAME` in a script.';
+  reportSuspicious(policy, 'RINGLET_OPTION_SUSPICIOUS', problem, advice);
+}
+
+async function checkEdit(
+  { cluster, policy, selected, command, word }: Call,
+  text: string,
+): Promise<void> {
+  const values = await valuesOf(cluster, selected, word);
+  if (values.length === 0) return;
+  const isMap = selected.kind === 'map';
+  reportLostTypes(
+    values.map(({ value }) => textOf(value) ?? ''),
+    storedTextOf(text, false),
+    (problem, advice) => reportSuspicious(policy, 'RINGLET_DATE_CONVERTED', problem, advice),
+  );
+  if ((isMap && command === 'put') || values.some(({ expiresMs }) => expiresMs === NO_EXPIRY))
+    return;
+  const problem = `\`${command}\` makes the expiring key ${show(word)} permanent`;
+  const advice = `To keep its expiry, ${isMap ? 'use `get` and then `put` in one session' : 'edit it in the web UI'}. To remove its expiry, \`delete\` the key first.`;
+  reportSuspicious(policy, 'RINGLET_EXPIRY_DROPPED', problem, advice);
+}
+
+function valuesOf(
+  cluster: Cluster,
+  { kind, name }: CollectionRef,
+  key: string,
+): ReturnType<typeof storedValuesOf> {
+  const wanted = kind === 'map' ? { kind, name, key: itemOfName(key) } : { kind, name, key };
+  return storedValuesOf(cluster, wanted, Date.now());
+}
+
+/** Describes what a command would have found in the map, or returns `null` if there is nothing. */
+async function findInMap(cluster: Cluster, command: string, word: string): Promise<string | null> {
+  if (KEY_COMMANDS.includes(command)) {
+    const values = await valuesOf(cluster, { kind: 'map', name: DEFAULT_NAME }, word);
+    return values.length > 0 ? `the key ${show(word)}` : null;
+  }
+  if (command !== 'keys') return null;
+  const map = cluster.map(DEFAULT_NAME, { location: null });
+  const keys = map.keys({ prefix: word, limit: 1, copy: 'any', timeoutMs: LIST_TIMEOUT_MS });
+  for await (const _ of keys) return 'matching keys';
+  return null;
+}
