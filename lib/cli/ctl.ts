@@ -13,7 +13,7 @@ import { commandCheck, DEFAULT_NAME } from '../local-cluster/repl/suspicious-com
 import { type ExitStatus, InputError } from '../terminal/exit.ts';
 import { scriptOf } from '../terminal/input/script.ts';
 import type { Output } from '../terminal/output.ts';
-import { connectToHost } from '../terminal/running-host.ts';
+import { connectToHost, isHostStrict } from '../terminal/running-host.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
 
 /** The options of `ringlet ctl`, as parsed by Commander. */
@@ -46,12 +46,12 @@ export async function ctl(
       ? { kind: 'bucket', name: bucket ?? DEFAULT_NAME }
       : { kind: 'map', name: map };
   const host = await connectToHost(data);
-  // A background cluster has no REPL of its own, so its mode applies to the scripts that control it.
-  const strictMode = given.strictMode === true || host.open.config.strictMode;
   const hostExit = new AbortController();
   void host.closed.then(() => hostExit.abort(hostExitError(data)));
   const terminal = { output, signal: AbortSignal.any([signal, hostExit.signal]) };
   try {
+    // A background cluster has no REPL of its own, so its mode applies to the scripts that control it.
+    const strictMode = given.strictMode === true || (await isHostStrict(data, terminal.signal));
     return await withCluster(
       { dataDir: data, shared: true, host: false, create: false, location, strictMode },
       terminal,

@@ -10,7 +10,6 @@ import { show } from '../../core/base/check.ts';
 import { reportLostTypes } from '../../core/base/json-editing.ts';
 import { textOf } from '../../core/base/json-form.ts';
 import { type CallPolicy, reportSuspicious } from '../../core/base/suspicious-call.ts';
-import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { isRingletError } from '../../core/errors.ts';
 import type { Cluster } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
@@ -108,7 +107,7 @@ async function checkEdit(
     storedTextOf(text, false),
     (problem, advice) => reportSuspicious(policy, 'RINGLET_DATE_CONVERTED', problem, advice),
   );
-  if ((isMap && command === 'put') || values.some(({ expiresMs }) => expiresMs === NO_EXPIRY))
+  if ((isMap && command === 'put') || values.some(({ expiresMs }) => !Number.isFinite(expiresMs)))
     return;
   const problem = `\`${command}\` makes the expiring key ${show(word)} permanent`;
   const advice = `To keep its expiry, ${isMap ? 'use `get` and then `put` in one session' : 'edit it in the web UI'}. To remove its expiry, \`delete\` the key first.`;
