@@ -42,7 +42,7 @@ export async function keepTypes(
     reportSuspicious(policy, 'RINGLET_DATE_CONVERTED', problem, advice);
   // A write can succeed where a read fails, for example if the record is corrupt.
   const values = await read().catch((error: unknown) => {
-    if (!isRingletError(error) || error.code.startsWith('RINGLET_KEY_')) throw error;
+    if (!isRingletError(error) || /^RINGLET_KEY_/.test(error.code)) throw error;
     policy.warn?.(
       'RINGLET_DATE_CONVERTED',
       `The key's current value could not be read (${error.code}), so this write stores its dates and Buffers as strings. To store a date, write its Z as \\u005a.`,
