@@ -77,9 +77,7 @@ export interface TableOptions {
    */
   readonly create?: boolean | undefined;
   /**
-   * Rejects [suspicious calls](configuration.md#strict-mode) with RINGLET_SUSPICIOUS_CALL instead of
-   * emitting a warning. It is recommended for new applications. It applies only to this client, and
-   * is not stored.
+   * Enables [strict mode](configuration.md#strict-mode) for this client's maps and job queues.
    *
    * @default false
    */
