@@ -8,7 +8,7 @@
 
 import { AsyncResource } from 'node:async_hooks';
 import type { MessagePort } from 'node:worker_threads';
-import type { BackupOptions, BackupResult } from '../workers/host/cluster-backup.ts';
+import type { BackupOptions, BackupResult } from '../workers/backup/online/cluster-backup.ts';
 import type { OpenedHost } from '../workers/host/open-host.ts';
 import { endWorkers, startWorkers } from '../workers/host/thread-worker.ts';
 import { assertNodeVersion } from '../workers/system/assert-node-version.ts';
@@ -32,7 +32,7 @@ import type { DiskReport } from './core/runtime/host.ts';
 
 export type { NamedPeerStats, NodeCounters } from '../actors/node.ts';
 export type { AdmissionStats } from '../actors/replica/admission.ts';
-export type { BackupOptions, BackupResult } from '../workers/host/cluster-backup.ts';
+export type { BackupOptions, BackupResult } from '../workers/backup/online/cluster-backup.ts';
 export type { RemoteClient } from '../workers/transport/remote-client.ts';
 export type { LatencyReport, LatencySummary } from '../workers/transport/request-latencies.ts';
 export type {

@@ -18,8 +18,23 @@ export { isHandingOver } from '../lib/api/cluster/ring/ring-status.ts';
 export { resolveCommand } from '../lib/core/network/resolve-command.ts';
 export { type Linked, RequestList } from '../lib/core/runtime/request-list.ts';
 export { spaceNames } from '../lib/core/store/keyspace-id.ts';
+export { lockBackupCopy } from './backup/follow/backup-copy.ts';
+export { FatalBackupError } from './backup/follow/fatal-backup-error.ts';
+export { isCurrentCopy } from './backup/follow/follow-target.ts';
+export { Follower, type FollowerEvent, type PassOutcome } from './backup/follow/follower.ts';
+export { backUpOrRepair } from './backup/online/verified-backup.ts';
+export { readUnrepairedNodes, unrepairedLossError } from './backup/writer/backup-loss.ts';
+export {
+  deleteOldBackups,
+  describeModified,
+  findMissingNodes,
+  isExpiringBackup,
+  newTimedName,
+  nextBackupPath,
+  removeIfEmpty,
+  retainedCount,
+} from './backup/writer/backup-retention.ts';
 export { acceptLosses } from './directory/accept-losses.ts';
-export { readUnrepairedNodes, unrepairedLossError } from './directory/backup-loss.ts';
 export {
   checkNotBackupTarget,
   completeBackups,
@@ -44,23 +59,8 @@ export { directoryOfNode, locateNode } from './directory/node-location.ts';
 export { isUnmigrated, lacksMigrationSpace } from './directory/pending-migrations.ts';
 export { isServed } from './directory/socket-path.ts';
 export { listWithoutSystemEntries } from './directory/system-entries.ts';
-export { lockBackupCopy } from './follow/backup-copy.ts';
-export { FatalBackupError } from './follow/fatal-backup-error.ts';
-export { isCurrentCopy } from './follow/follow-target.ts';
-export { Follower, type FollowerEvent, type PassOutcome } from './follow/follower.ts';
-export {
-  deleteOldBackups,
-  describeModified,
-  findMissingNodes,
-  isExpiringBackup,
-  newTimedName,
-  nextBackupPath,
-  removeIfEmpty,
-  retainedCount,
-} from './host/backup-retention.ts';
 export { type HostHandle, type OpenedHost, openHost } from './host/open-host.ts';
 export { ThreadHost } from './host/thread-host.ts';
-export { backUpOrRepair } from './host/verified-backup.ts';
 export { findLostRecords } from './inspect/diagnosis.ts';
 export { copyDirectory } from './inspect/directory-copy.ts';
 export {

@@ -47,10 +47,10 @@ import { StoreMigrations } from './store-migrations.ts';
 import { type HostExperiment, ThreadHost } from './thread-host.ts';
 import { endWorkers, startWorkers, type ThreadWorker } from './thread-worker.ts';
 
-export { collectMetrics } from './metrics.ts';
 // `Cluster` loads these functions with this module when it opens. A later import could fail, because an
 // upgrade may have replaced the package's files by then.
-export { backUpAndRetain } from './verified-backup.ts';
+export { backUpAndRetain } from '../backup/online/verified-backup.ts';
+export { collectMetrics } from './metrics.ts';
 
 /**
  * The host interface that `Cluster` uses: the methods shared with the simulator, plus those that

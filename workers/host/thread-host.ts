@@ -50,6 +50,12 @@ import type {
   RestoredBackup,
 } from '../../lib/core/runtime/host.ts';
 import { CORRUPT } from '../../lib/core/store/partition-store.ts';
+import {
+  type BackupHost,
+  type BackupResult,
+  backUpCluster,
+  type SnapshotOptions,
+} from '../backup/online/cluster-backup.ts';
 import type { DataDirectory } from '../directory/data-directory.ts';
 import { type DirectoryLayout, disksWith } from '../directory/directory-layout.ts';
 import { removeAbandonedDirectories } from '../directory/held-directory.ts';
@@ -63,12 +69,6 @@ import type { RunInTrace } from '../transport/item-server.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import type { StoreSettings, ThreadNotice, ThreadStats } from '../transport/thread-messages.ts';
 import { CloseReporter } from './close-reporter.ts';
-import {
-  type BackupHost,
-  type BackupResult,
-  backUpCluster,
-  type SnapshotOptions,
-} from './cluster-backup.ts';
 import { haveEqualReplicas } from './equal-replicas.ts';
 import { isDiskError, startNodes, unverifiedDataWarning } from './first-start.ts';
 import { watchForForgottenClose } from './forgotten-close.ts';

@@ -10,8 +10,8 @@ import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/a
 import type { VerdictFilter } from '../../lib/core/network/observers.ts';
 import type { RingMember } from '../../lib/core/ring/ring.ts';
 import type { ClusterHost, HostEvent } from '../../lib/core/runtime/host.ts';
+import type { BackupResult } from '../backup/online/cluster-backup.ts';
 import type { DirectoryLayout } from '../directory/directory-layout.ts';
-import type { BackupResult } from '../host/cluster-backup.ts';
 import type { UsedAddresses } from '../host/host-ring.ts';
 import type { BackupProgress } from '../transport/thread-messages.ts';
 import type { ForwardedMethod } from './call-validator.ts';

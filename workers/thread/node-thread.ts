@@ -31,6 +31,7 @@ import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import type { TransferAction } from '../../lib/core/runtime/transfer.ts';
 import { TurnRunner } from '../../lib/core/runtime/turn.ts';
 import { CORRUPT, type PartitionStore } from '../../lib/core/store/partition-store.ts';
+import { type BackupStatus, copyCountMax, StoreBackups } from '../backup/stores/store-backups.ts';
 import type { NodeStore, NodeStoreOptions } from '../store/open-store.ts';
 import {
   clearTimeout,
@@ -65,7 +66,6 @@ import { memoryUseOf, stateOf, statsOf } from './node-stats.ts';
 import { nodeOf } from './open-node.ts';
 import { listReplicas } from './replica-listing.ts';
 import { RingNotifier } from './ring-notifier.ts';
-import { type BackupStatus, copyCountMax, StoreBackups } from './store-backups.ts';
 import { ThreadLoad, type ThreadLoadSample } from './thread-load.ts';
 import { VerdictCollector } from './verdict-collector.ts';
 

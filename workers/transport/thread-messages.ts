@@ -380,7 +380,7 @@ export interface VerifierTask {
   readonly controlPort: MessagePort;
 }
 
-/** The settings with which the stores of a backup are closed (`workers/store/close-copy.ts`). */
+/** The settings with which the stores of a backup are closed (`workers/backup/stores/close-copy.ts`). */
 export interface CopyClosing {
   readonly partitionCount: number;
   readonly spentCountMax: number;

@@ -1,5 +1,5 @@
 /**
- * Replication slots, with which the followers of a continuous backup (`workers/follow/`) ask a
+ * Replication slots, with which the followers of a continuous backup (`workers/backup/follow/`) ask a
  * store to retain its WAL. A slot is a JSON file next to the high-water marks. It records which
  * commits of each store the follower has, and which store's file it is copying. A store reads the
  * slots only when it is about to reuse or delete a log, so they cost nothing for a put or while it

@@ -76,7 +76,7 @@ export const pageMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/verify-copy.ts',
+        file: 'workers/backup/stores/verify-copy.ts',
         replace: 'checksums !== undefined',
         by: 'false',
       },

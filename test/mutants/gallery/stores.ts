@@ -190,7 +190,7 @@ export const storeMutants: readonly Mutant[] = [
     id: 'backup-keeps-incarnation',
     bug: 'a restored node reuses the dots that its source issued after the backup',
     checkers: ['test'],
-    changes: [{ file: 'workers/store/close-copy.ts', replace: ', retirement]', by: ']' }],
+    changes: [{ file: 'workers/backup/stores/close-copy.ts', replace: ', retirement]', by: ']' }],
     test: { file: 'test/threads/files/backup-restore.test.ts', title: 'reuse no dots' },
   },
   {
@@ -225,7 +225,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/close-copy.ts',
+        file: 'workers/backup/stores/close-copy.ts',
         replace: 'yield* flush(database, tables, buffer);\n    buffer =',
         by: 'buffer =',
       },

@@ -5,8 +5,8 @@ import { setTimeout } from 'node:timers/promises';
 import type { ExecutionContext } from 'ava';
 import { InDoubtWrites } from '../../../lib/api/map/in-doubt-writes.ts';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
+import { verifyCopies } from '../../../workers/backup/writer/backup-verifier.ts';
 import { storeFilesIn } from '../../../workers/directory/directory-names.ts';
-import { verifyCopies } from '../../../workers/host/backup-verifier.ts';
 import test from '../../helpers/runner/serial.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 

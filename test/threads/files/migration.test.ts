@@ -8,8 +8,8 @@ import { Cluster, type ClusterOptions, type MigrationProgress } from '../../../l
 import { createOutput } from '../../../lib/terminal/output.ts';
 import { useOrCopy } from '../../../lib/terminal/use-or-copy.ts';
 import { withCluster } from '../../../lib/terminal/with-cluster.ts';
-import { BackupCopy } from '../../../workers/follow/backup-copy.ts';
-import { writeManifest } from '../../../workers/follow/copy-manifest.ts';
+import { BackupCopy } from '../../../workers/backup/follow/backup-copy.ts';
+import { writeManifest } from '../../../workers/backup/follow/copy-manifest.ts';
 import { inspectNode, surveyDirectory } from '../../../workers/inspect/inspect.ts';
 import { finalizeCopy } from '../../../workers/store/store-backup.ts';
 import { hasOlderFormat } from '../../../workers/store/store-file.ts';

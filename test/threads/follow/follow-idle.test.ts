@@ -1,7 +1,7 @@
 /** A continuous backup of a cluster that has truncated its logs while it was idle. */
 import fs from 'node:fs';
+import { CopiedStore } from '../../../workers/backup/follow/copied-store.ts';
 import { storeFilesIn } from '../../../workers/directory/directory-names.ts';
-import { CopiedStore } from '../../../workers/follow/copied-store.ts';
 import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
 import { finalizeCopy } from '../../../workers/store/store-backup.ts';
 import { logSuffixes } from '../../../workers/wal/file-names.ts';

@@ -2,9 +2,9 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { lossOf, type StoreLoss } from '../../../lib/core/store/opening.ts';
+import { BackupCopy } from '../../../workers/backup/follow/backup-copy.ts';
 import { findCluster } from '../../../workers/directory/cluster-file.ts';
 import { storeFilesIn } from '../../../workers/directory/directory-names.ts';
-import { BackupCopy } from '../../../workers/follow/backup-copy.ts';
 import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
 import { type NodeStoreOptions, openNodeStore } from '../../../workers/store/open-store.ts';
 import { finalizeCopy } from '../../../workers/store/store-backup.ts';

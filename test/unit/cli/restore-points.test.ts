@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import { RestorePoints } from '../../../lib/cli/continuous-backup/restore-points.ts';
-import { timedName } from '../../../workers/host/backup-retention.ts';
+import { timedName } from '../../../workers/backup/writer/backup-retention.ts';
 import type { Follower } from '../../../workers/internal.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 

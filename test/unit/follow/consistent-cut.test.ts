@@ -5,10 +5,10 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { readToConsistentCut } from '../../../workers/follow/consistent-cut.ts';
-import { CopiedStore } from '../../../workers/follow/copied-store.ts';
-import { LogAppender } from '../../../workers/follow/log-appender.ts';
-import { LogTail, type TailPosition } from '../../../workers/follow/log-tail.ts';
+import { readToConsistentCut } from '../../../workers/backup/follow/consistent-cut.ts';
+import { CopiedStore } from '../../../workers/backup/follow/copied-store.ts';
+import { LogAppender } from '../../../workers/backup/follow/log-appender.ts';
+import { LogTail, type TailPosition } from '../../../workers/backup/follow/log-tail.ts';
 import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
 import { runBlocking } from '../../../workers/wal/disk-steps.ts';
 import { seedOf, WriteAheadLog } from '../../../workers/wal/write-ahead-log.ts';

@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import { readManifest, writeManifest } from '../../../workers/follow/copy-manifest.ts';
+import { readManifest, writeManifest } from '../../../workers/backup/follow/copy-manifest.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 for (const format of [1, 2]) {

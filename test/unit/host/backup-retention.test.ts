@@ -3,12 +3,12 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import { Cluster } from '../../../lib/index.ts';
-import { timedNames } from '../../../workers/directory/backup-target.ts';
 import {
   deleteOldBackups,
   newTimedName,
   timedName,
-} from '../../../workers/host/backup-retention.ts';
+} from '../../../workers/backup/writer/backup-retention.ts';
+import { timedNames } from '../../../workers/directory/backup-target.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
 const OWN = '{"clusterId":"own"}';

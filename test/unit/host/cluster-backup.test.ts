@@ -1,7 +1,7 @@
 /** The order of a backup's steps, also when it is aborted or its cluster closes. */
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
-import { backUpCluster } from '../../../workers/host/cluster-backup.ts';
+import { backUpCluster } from '../../../workers/backup/online/cluster-backup.ts';
 import { HostPhase } from '../../../workers/host/host-state.ts';
 
 /**

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
-import { LogTail } from '../../../workers/follow/log-tail.ts';
+import { LogTail } from '../../../workers/backup/follow/log-tail.ts';
 import { openNodeStore } from '../../../workers/store/open-store.ts';
 import { logSuffixes } from '../../../workers/wal/file-names.ts';
 import { seedOf } from '../../../workers/wal/write-ahead-log.ts';

@@ -3,8 +3,8 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import { copyCountMax, StoreBackups } from '../../../workers/backup/stores/store-backups.ts';
 import { openNodeStore } from '../../../workers/store/open-store.ts';
-import { copyCountMax, StoreBackups } from '../../../workers/thread/store-backups.ts';
 import { storeOptions, temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 test('with a small memory budget, a thread copies one store at a time', async (t) => {

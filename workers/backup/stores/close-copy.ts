@@ -11,24 +11,24 @@
  */
 import fs from 'node:fs';
 import type Database from 'better-sqlite3';
-import { retirement } from '../../actors/replica/dot-floor.ts';
-import { PartitionTrees } from '../../actors/replica/partition-trees.ts';
-import { walkOutlines } from '../../actors/replica/record-walk.ts';
-import { type PartitionState, snapshotEntries } from '../../actors/replica/shutdown-snapshot.ts';
-import { allPartitions, type PartitionId } from '../../lib/core/base/address.ts';
-import { expiryOfOnlyValue, NO_EXPIRY } from '../../lib/core/clock/version-set.ts';
-import { keyspaceIdOf } from '../../lib/core/store/keyspace-id.ts';
-import { CORRUPT } from '../../lib/core/store/partition-store.ts';
-import type { CopyClosing } from '../transport/thread-messages.ts';
-import { logSuffixes } from '../wal/file-names.ts';
-import { FrozenBuffer } from '../wal/frozen-buffer.ts';
-import type { WalRow } from '../wal/logged-rows.ts';
-import { WriteBuffer } from '../wal/write-buffer.ts';
-import { LayeredReader } from './layered-reader.ts';
-import { CorruptFileError } from './store-errors.ts';
-import type { OpenStoreFile } from './store-file.ts';
-import { MetaWriter } from './store-meta.ts';
-import { RecordTables } from './tables/record-tables.ts';
+import { retirement } from '../../../actors/replica/dot-floor.ts';
+import { PartitionTrees } from '../../../actors/replica/partition-trees.ts';
+import { walkOutlines } from '../../../actors/replica/record-walk.ts';
+import { type PartitionState, snapshotEntries } from '../../../actors/replica/shutdown-snapshot.ts';
+import { allPartitions, type PartitionId } from '../../../lib/core/base/address.ts';
+import { expiryOfOnlyValue, NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
+import { keyspaceIdOf } from '../../../lib/core/store/keyspace-id.ts';
+import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
+import { LayeredReader } from '../../store/layered-reader.ts';
+import { CorruptFileError } from '../../store/store-errors.ts';
+import type { OpenStoreFile } from '../../store/store-file.ts';
+import { MetaWriter } from '../../store/store-meta.ts';
+import { RecordTables } from '../../store/tables/record-tables.ts';
+import type { CopyClosing } from '../../transport/thread-messages.ts';
+import { logSuffixes } from '../../wal/file-names.ts';
+import { FrozenBuffer } from '../../wal/frozen-buffer.ts';
+import type { WalRow } from '../../wal/logged-rows.ts';
+import { WriteBuffer } from '../../wal/write-buffer.ts';
 
 /** The number of records that are written at a time. */
 const SLICE_COUNT = 512;

@@ -2,8 +2,8 @@
  * The error that stops a continuous backup, or prevents it from starting, because continuing could
  * destroy data. The follower retries after all other Ringlet errors.
  */
-import { quote } from '../../lib/core/errors.ts';
-import { explainError } from '../directory/directory-error.ts';
+import { quote } from '../../../lib/core/errors.ts';
+import { explainError } from '../../directory/directory-error.ts';
 
 export class FatalBackupError extends Error {
   override readonly name = 'FatalBackupError';

@@ -5,12 +5,13 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { quote, RingletError } from '../../lib/core/errors.ts';
-import { createPrivateFile } from '../system/sync-files.ts';
-import type { StoreFiles } from '../transport/thread-messages.ts';
-import { recordUnrepairedNodes } from './backup-loss.ts';
-import { type ClusterFile, type ClusterMembers, writeCluster } from './cluster-file.ts';
-import { attempt } from './directory-error.ts';
+import { quote, RingletError } from '../../../lib/core/errors.ts';
+import {
+  type ClusterFile,
+  type ClusterMembers,
+  writeCluster,
+} from '../../directory/cluster-file.ts';
+import { attempt } from '../../directory/directory-error.ts';
 import {
   CLUSTER_FILE,
   createMarksDirectory,
@@ -20,8 +21,11 @@ import {
   storeFilesIn,
   syncDirectoryEntries,
   UNFINISHED_FILE,
-} from './directory-names.ts';
-import { listWithoutSystemEntries } from './system-entries.ts';
+} from '../../directory/directory-names.ts';
+import { listWithoutSystemEntries } from '../../directory/system-entries.ts';
+import { createPrivateFile } from '../../system/sync-files.ts';
+import type { StoreFiles } from '../../transport/thread-messages.ts';
+import { recordUnrepairedNodes } from './backup-loss.ts';
 
 /**
  * A directory that is receiving a backup. It cannot be opened as a cluster until the backup is

@@ -4,16 +4,16 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { recordUnrepairedNodes } from '../directory/backup-loss.ts';
-import { asCopy, findCluster, writeCluster } from '../directory/cluster-file.ts';
+import { asCopy, findCluster, writeCluster } from '../../directory/cluster-file.ts';
 import {
   createMarksDirectory,
   MARKS_DIRECTORY,
   storeFilesIn,
-} from '../directory/directory-names.ts';
-import { hasUnrepairedLoss, verifyCopies } from '../host/backup-verifier.ts';
-import { copyChangingFile } from '../system/copy-file.ts';
-import { createPrivateDirectory, syncDirectory, syncFile } from '../system/sync-files.ts';
+} from '../../directory/directory-names.ts';
+import { copyChangingFile } from '../../system/copy-file.ts';
+import { createPrivateDirectory, syncDirectory, syncFile } from '../../system/sync-files.ts';
+import { recordUnrepairedNodes } from '../writer/backup-loss.ts';
+import { hasUnrepairedLoss, verifyCopies } from '../writer/backup-verifier.ts';
 import type { BackupCopy } from './backup-copy.ts';
 import { CopiedStore } from './copied-store.ts';
 import type { CopyManifest } from './copy-manifest.ts';

@@ -22,11 +22,10 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { type CallPolicy, reportSuspicious } from '../../lib/core/base/suspicious-call.ts';
-import { problemOf, quote, RingletError } from '../../lib/core/errors.ts';
-import { readUnrepairedNodes } from '../directory/backup-loss.ts';
-import { TIMED_NAME, timedNames, timeOfName } from '../directory/backup-target.ts';
-import type { ClusterFile } from '../directory/cluster-file.ts';
+import { type CallPolicy, reportSuspicious } from '../../../lib/core/base/suspicious-call.ts';
+import { problemOf, quote, RingletError } from '../../../lib/core/errors.ts';
+import { TIMED_NAME, timedNames, timeOfName } from '../../directory/backup-target.ts';
+import type { ClusterFile } from '../../directory/cluster-file.ts';
 import {
   CLUSTER_FILE,
   COPIES_DIRECTORY,
@@ -35,12 +34,13 @@ import {
   RESTORE_POINT_FILE,
   storePathIn,
   UNFINISHED_FILE,
-} from '../directory/directory-names.ts';
-import { listWithoutSystemEntries } from '../directory/system-entries.ts';
-import { dateAt, hostTime } from '../system/host-time.ts';
-import { renameFile } from '../system/rename-file.ts';
-import { syncDirectory } from '../system/sync-files.ts';
-import { resourceAdviceFor } from '../system/system-errors.ts';
+} from '../../directory/directory-names.ts';
+import { listWithoutSystemEntries } from '../../directory/system-entries.ts';
+import { dateAt, hostTime } from '../../system/host-time.ts';
+import { renameFile } from '../../system/rename-file.ts';
+import { syncDirectory } from '../../system/sync-files.ts';
+import { resourceAdviceFor } from '../../system/system-errors.ts';
+import { readUnrepairedNodes } from './backup-loss.ts';
 
 /**
  * The age at which an incomplete backup counts as abandoned. A younger one may still be in

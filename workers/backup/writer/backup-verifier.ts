@@ -8,14 +8,14 @@
 import { once } from 'node:events';
 import fs from 'node:fs';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
-import { defaultLimits } from '../../lib/core/config/limits.ts';
-import { messageOf, quote } from '../../lib/core/errors.ts';
-import { fileError, isOutOfSpace, writeReason } from '../store/store-errors.ts';
-import { verifyCopy } from '../store/verify-copy.ts';
-import { hostTime, setImmediate } from '../system/host-time.ts';
-import type { CopyTask, CopyVerdict, StoreFiles } from '../transport/thread-messages.ts';
-import { contentSuffixes } from '../wal/file-names.ts';
-import { ThreadWorker } from './thread-worker.ts';
+import { defaultLimits } from '../../../lib/core/config/limits.ts';
+import { messageOf, quote } from '../../../lib/core/errors.ts';
+import { ThreadWorker } from '../../host/thread-worker.ts';
+import { fileError, isOutOfSpace, writeReason } from '../../store/store-errors.ts';
+import { hostTime, setImmediate } from '../../system/host-time.ts';
+import type { CopyTask, CopyVerdict, StoreFiles } from '../../transport/thread-messages.ts';
+import { contentSuffixes } from '../../wal/file-names.ts';
+import { verifyCopy } from '../stores/verify-copy.ts';
 
 const SMALL_STORE_BYTES = 512 * 1024;
 

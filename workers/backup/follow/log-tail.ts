@@ -8,12 +8,12 @@
  * 2. The source is not modified.
  */
 import fs from 'node:fs';
-import { HighWaterMarkFile } from '../store/high-water-mark.ts';
-import { readPart } from '../store/sqlite-wal.ts';
-import { ifExists } from '../system/lost-files.ts';
-import type { StoreFiles } from '../transport/thread-messages.ts';
-import { logSuffixes } from '../wal/file-names.ts';
-import { type LogRow, lengthAt, ROW_HEAD_BYTES, rowAt, SALT } from '../wal/log-file.ts';
+import { HighWaterMarkFile } from '../../store/high-water-mark.ts';
+import { readPart } from '../../store/sqlite-wal.ts';
+import { ifExists } from '../../system/lost-files.ts';
+import type { StoreFiles } from '../../transport/thread-messages.ts';
+import { logSuffixes } from '../../wal/file-names.ts';
+import { type LogRow, lengthAt, ROW_HEAD_BYTES, rowAt, SALT } from '../../wal/log-file.ts';
 
 /** The maximum size of one read, unless a single row is larger. */
 const SLICE_BYTES = 1024 * 1024;

@@ -11,23 +11,23 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { RingletError } from '../../lib/core/errors.ts';
-import type { SessionDurability } from '../../lib/core/store/opening.ts';
-import { storeFiles, storeFilesIn } from '../directory/directory-names.ts';
-import { hasUnrepairedLoss, verifyCopies } from '../host/backup-verifier.ts';
-import { HighWaterMarkFile } from '../store/high-water-mark.ts';
-import { offlineMemory } from '../store/offline-memory.ts';
-import { openNodeStore } from '../store/open-store.ts';
-import { removeTruncatedWal } from '../store/sqlite-wal.ts';
-import { finalizeCopy } from '../store/store-backup.ts';
-import { copyStore } from '../store/store-copy.ts';
-import { diskFullError } from '../store/store-errors.ts';
-import { readBootId } from '../system/boot-id.ts';
-import { openPrivateFile } from '../system/sync-files.ts';
-import type { StoreFiles } from '../transport/thread-messages.ts';
-import { blocksSuffix, logSuffixes, tableSuffixes } from '../wal/file-names.ts';
-import { drawSalt } from '../wal/log-file.ts';
-import { seedOf } from '../wal/write-ahead-log.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
+import type { SessionDurability } from '../../../lib/core/store/opening.ts';
+import { storeFiles, storeFilesIn } from '../../directory/directory-names.ts';
+import { HighWaterMarkFile } from '../../store/high-water-mark.ts';
+import { offlineMemory } from '../../store/offline-memory.ts';
+import { openNodeStore } from '../../store/open-store.ts';
+import { removeTruncatedWal } from '../../store/sqlite-wal.ts';
+import { finalizeCopy } from '../../store/store-backup.ts';
+import { copyStore } from '../../store/store-copy.ts';
+import { diskFullError } from '../../store/store-errors.ts';
+import { readBootId } from '../../system/boot-id.ts';
+import { openPrivateFile } from '../../system/sync-files.ts';
+import type { StoreFiles } from '../../transport/thread-messages.ts';
+import { blocksSuffix, logSuffixes, tableSuffixes } from '../../wal/file-names.ts';
+import { drawSalt } from '../../wal/log-file.ts';
+import { seedOf } from '../../wal/write-ahead-log.ts';
+import { hasUnrepairedLoss, verifyCopies } from '../writer/backup-verifier.ts';
 import type { CopiedNode } from './copy-manifest.ts';
 
 export class CopiedStore {

@@ -4,9 +4,9 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { quote, RingletError } from '../../lib/core/errors.ts';
-import { createPrivateFile, syncDirectory, syncFile } from '../system/sync-files.ts';
-import { MARKS_DIRECTORY } from './directory-names.ts';
+import { quote, RingletError } from '../../../lib/core/errors.ts';
+import { MARKS_DIRECTORY } from '../../directory/directory-names.ts';
+import { createPrivateFile, syncDirectory, syncFile } from '../../system/sync-files.ts';
 
 function lossFileOf(backup: string): string {
   return path.join(backup, MARKS_DIRECTORY, 'unrepaired-nodes');

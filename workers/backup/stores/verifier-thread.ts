@@ -1,6 +1,7 @@
 /** The work of a thread that verifies the stores of a backup instead of running nodes. */
-import { verifyCopy } from '../store/verify-copy.ts';
-import type { VerifierTask } from '../transport/thread-messages.ts';
+
+import type { VerifierTask } from '../../transport/thread-messages.ts';
+import { verifyCopy } from './verify-copy.ts';
 
 /** Responds to each store that the host sends with its verdict. Any error ends the thread. */
 export function serveVerifications({ controlPort }: VerifierTask): void {

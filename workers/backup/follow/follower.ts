@@ -29,14 +29,14 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { adviceOf, problemOf, quote } from '../../lib/core/errors.ts';
-import { timedName } from '../host/backup-retention.ts';
-import { HighWaterMarkFile } from '../store/high-water-mark.ts';
-import { isDiskFull } from '../store/store-errors.ts';
-import { clearTimeout, type HostTimer, hostTime, setTimeout } from '../system/host-time.ts';
-import { renameFile } from '../system/rename-file.ts';
-import { syncDirectory } from '../system/sync-files.ts';
-import { COPYING_MS_MAX } from '../wal/replication-slots.ts';
+import { adviceOf, problemOf, quote } from '../../../lib/core/errors.ts';
+import { HighWaterMarkFile } from '../../store/high-water-mark.ts';
+import { isDiskFull } from '../../store/store-errors.ts';
+import { clearTimeout, type HostTimer, hostTime, setTimeout } from '../../system/host-time.ts';
+import { renameFile } from '../../system/rename-file.ts';
+import { syncDirectory } from '../../system/sync-files.ts';
+import { COPYING_MS_MAX } from '../../wal/replication-slots.ts';
+import { timedName } from '../writer/backup-retention.ts';
 import type { BackupCopy } from './backup-copy.ts';
 import { describeContent } from './copy-manifest.ts';
 import { copySnapshot, verifySnapshot } from './copy-snapshot.ts';

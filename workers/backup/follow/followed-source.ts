@@ -8,21 +8,21 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { encodeMembershipState } from '../../lib/core/ring/membership-codec.ts';
-import type { ClusterFile } from '../directory/cluster-file.ts';
-import { type FoundCluster, searchCluster } from '../directory/cluster-search.ts';
-import { noClusterError } from '../directory/directory-error.ts';
-import { isWritable, MARKS_DIRECTORY, storeFilesIn } from '../directory/directory-names.ts';
-import { locateNode } from '../directory/node-location.ts';
-import { hostTime } from '../system/host-time.ts';
-import { sha256 } from '../system/sha256.ts';
-import type { StoreFiles } from '../transport/thread-messages.ts';
+import { encodeMembershipState } from '../../../lib/core/ring/membership-codec.ts';
+import type { ClusterFile } from '../../directory/cluster-file.ts';
+import { type FoundCluster, searchCluster } from '../../directory/cluster-search.ts';
+import { noClusterError } from '../../directory/directory-error.ts';
+import { isWritable, MARKS_DIRECTORY, storeFilesIn } from '../../directory/directory-names.ts';
+import { locateNode } from '../../directory/node-location.ts';
+import { hostTime } from '../../system/host-time.ts';
+import { sha256 } from '../../system/sha256.ts';
+import type { StoreFiles } from '../../transport/thread-messages.ts';
 import {
   type ReplicationSlot,
   SLOT_AGE_MS_MAX,
   SLOT_PREFIX,
   writeSlotFile,
-} from '../wal/replication-slots.ts';
+} from '../../wal/replication-slots.ts';
 import { FatalBackupError } from './fatal-backup-error.ts';
 
 /**

@@ -3,8 +3,8 @@
  * source store, and appends them to the write-ahead log (WAL) of its copy.
  */
 import fs from 'node:fs';
-import { openPrivateFile } from '../system/sync-files.ts';
-import { commitNumberAt, lengthAt, ROW_HEAD_BYTES, sealRow } from '../wal/log-file.ts';
+import { openPrivateFile } from '../../system/sync-files.ts';
+import { commitNumberAt, lengthAt, ROW_HEAD_BYTES, sealRow } from '../../wal/log-file.ts';
 import type { CopiedStore } from './copied-store.ts';
 import type { CopiedNode } from './copy-manifest.ts';
 import type { TailPosition } from './log-tail.ts';

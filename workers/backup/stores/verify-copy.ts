@@ -3,32 +3,32 @@
  * write-ahead log and the Merkle trees. SQLite creates a temporary file next to the store, so the caller
  * must own the backup.
  */
-import { messageOf } from '../../lib/core/errors.ts';
-import { gapOfEntry } from '../../lib/core/store/gaps.ts';
-import { partitionOfKeyspace, spaceOf } from '../../lib/core/store/keyspace-id.ts';
-import { CORRUPT } from '../../lib/core/store/partition-store.ts';
-import { isRemoval } from '../../lib/core/store/removal-marker.ts';
-import { readBootId } from '../system/boot-id.ts';
-import type { CopyTask, CopyVerdict, StoreFiles } from '../transport/thread-messages.ts';
-import { runBlocking } from '../wal/disk-steps.ts';
-import { LogIndex } from '../wal/log-index.ts';
-import type { WalRow } from '../wal/logged-rows.ts';
-import { readWal, replay } from '../wal/wal-replay.ts';
-import { WriteAheadLog } from '../wal/write-ahead-log.ts';
-import { closeCopy } from './close-copy.ts';
-import { HighWaterMarkFile } from './high-water-mark.ts';
-import { LegacyReader } from './legacy/legacy-reader.ts';
-import { CorruptFileError, isCorruption } from './store-errors.ts';
-import { checkPages, type OpenStoreFile, openStoreFile } from './store-file.ts';
+import { messageOf } from '../../../lib/core/errors.ts';
+import { gapOfEntry } from '../../../lib/core/store/gaps.ts';
+import { partitionOfKeyspace, spaceOf } from '../../../lib/core/store/keyspace-id.ts';
+import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
+import { isRemoval } from '../../../lib/core/store/removal-marker.ts';
+import { HighWaterMarkFile } from '../../store/high-water-mark.ts';
+import { LegacyReader } from '../../store/legacy/legacy-reader.ts';
+import { CorruptFileError, isCorruption } from '../../store/store-errors.ts';
+import { checkPages, type OpenStoreFile, openStoreFile } from '../../store/store-file.ts';
 import {
   formatOf,
   isSalvagedFormat,
   MANIFEST_FORMAT_VERSION,
   STORE_FORMAT_VERSION,
-} from './store-format.ts';
-import { readTables } from './tables/read-tables.ts';
-import { RecordTables, type TableChange } from './tables/record-tables.ts';
-import { differsFromChecksums, findStaleGaps, replayedStore } from './tree-check.ts';
+} from '../../store/store-format.ts';
+import { readTables } from '../../store/tables/read-tables.ts';
+import { RecordTables, type TableChange } from '../../store/tables/record-tables.ts';
+import { differsFromChecksums, findStaleGaps, replayedStore } from '../../store/tree-check.ts';
+import { readBootId } from '../../system/boot-id.ts';
+import type { CopyTask, CopyVerdict, StoreFiles } from '../../transport/thread-messages.ts';
+import { runBlocking } from '../../wal/disk-steps.ts';
+import { LogIndex } from '../../wal/log-index.ts';
+import type { WalRow } from '../../wal/logged-rows.ts';
+import { readWal, replay } from '../../wal/wal-replay.ts';
+import { WriteAheadLog } from '../../wal/write-ahead-log.ts';
+import { closeCopy } from './close-copy.ts';
 
 /** A scan gains little from a page cache, and a backup runs beside a cluster that needs the memory. */
 const CACHE_KIB = 2048;

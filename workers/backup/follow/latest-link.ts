@@ -10,8 +10,8 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { codeOf, messageOf } from '../../lib/core/errors.ts';
-import { renameFile } from '../system/rename-file.ts';
+import { codeOf, messageOf } from '../../../lib/core/errors.ts';
+import { renameFile } from '../../system/rename-file.ts';
 import { FatalBackupError } from './fatal-backup-error.ts';
 
 /** The codes with which file systems report that they have no links. Windows reports EISDIR on FAT. */

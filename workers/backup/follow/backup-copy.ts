@@ -10,18 +10,18 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import type { SessionDurability } from '../../lib/core/store/opening.ts';
-import { asCopy, type ClusterFile, writeCluster } from '../directory/cluster-file.ts';
-import { type Lock, lockDirectory, tryLock } from '../directory/directory-lock.ts';
+import type { SessionDurability } from '../../../lib/core/store/opening.ts';
+import { asCopy, type ClusterFile, writeCluster } from '../../directory/cluster-file.ts';
+import { type Lock, lockDirectory, tryLock } from '../../directory/directory-lock.ts';
 import {
   CLUSTER_FILE,
   createMarksDirectory,
   LOCK_FILE,
   MARKS_DIRECTORY,
-} from '../directory/directory-names.ts';
-import { hasUnrepairedLoss, verifyCopies } from '../host/backup-verifier.ts';
-import { hostTime } from '../system/host-time.ts';
-import { createPrivateDirectory, syncDirectory } from '../system/sync-files.ts';
+} from '../../directory/directory-names.ts';
+import { hostTime } from '../../system/host-time.ts';
+import { createPrivateDirectory, syncDirectory } from '../../system/sync-files.ts';
+import { hasUnrepairedLoss, verifyCopies } from '../writer/backup-verifier.ts';
 import { type CutOutcome, type FollowedLog, readToConsistentCut } from './consistent-cut.ts';
 import { CopiedStore } from './copied-store.ts';
 import {

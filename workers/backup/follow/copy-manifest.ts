@@ -8,8 +8,8 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import type { SessionDurability } from '../../lib/core/store/opening.ts';
-import { createPrivateFile, publishFile } from '../system/sync-files.ts';
+import type { SessionDurability } from '../../../lib/core/store/opening.ts';
+import { createPrivateFile, publishFile } from '../../system/sync-files.ts';
 import type { TailPosition } from './log-tail.ts';
 
 const MANIFEST_FILE = 'follow.json';

@@ -7,7 +7,7 @@
  * the two rounds. A crash at that instant would leave the same state, and a cluster can recover from
  * any crash.
  */
-import { hostTime } from '../system/host-time.ts';
+import { hostTime } from '../../system/host-time.ts';
 import type { LogAppender } from './log-appender.ts';
 import type { LogTail } from './log-tail.ts';
 

@@ -15,29 +15,29 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import type { TreeChecksums } from '../../actors/replica/partition-trees.ts';
-import type { ActorAddress } from '../../lib/core/base/address.ts';
-import { invalidOption, readOptions } from '../../lib/core/base/check.ts';
-import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
+import type { TreeChecksums } from '../../../actors/replica/partition-trees.ts';
+import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import { invalidOption, readOptions } from '../../../lib/core/base/check.ts';
+import type { ClusterConfig } from '../../../lib/core/config/cluster-config.ts';
 import {
   checkAborted,
   isRingletError,
   messageOf,
   problemOf,
   RingletError,
-} from '../../lib/core/errors.ts';
-import type { BackupDirectory } from '../directory/backup-directory.ts';
-import type { ClusterMembers } from '../directory/cluster-file.ts';
-import type { DataDirectory } from '../directory/data-directory.ts';
-import { storeFiles } from '../directory/directory-names.ts';
-import { copyClosedStore, syncCopy } from '../store/store-backup.ts';
-import { hostTime } from '../system/host-time.ts';
-import type { ThreadApi } from '../thread/node-thread.ts';
-import type { Control } from '../transport/control.ts';
-import type { BackupProgress } from '../transport/thread-messages.ts';
-import { hasUnrepairedLoss, verifyCopies } from './backup-verifier.ts';
-import type { HostPhase } from './host-state.ts';
-import type { ThreadFleet } from './thread-fleet.ts';
+} from '../../../lib/core/errors.ts';
+import type { ClusterMembers } from '../../directory/cluster-file.ts';
+import type { DataDirectory } from '../../directory/data-directory.ts';
+import { storeFiles } from '../../directory/directory-names.ts';
+import type { HostPhase } from '../../host/host-state.ts';
+import type { ThreadFleet } from '../../host/thread-fleet.ts';
+import { copyClosedStore, syncCopy } from '../../store/store-backup.ts';
+import { hostTime } from '../../system/host-time.ts';
+import type { ThreadApi } from '../../thread/node-thread.ts';
+import type { Control } from '../../transport/control.ts';
+import type { BackupProgress } from '../../transport/thread-messages.ts';
+import type { BackupDirectory } from '../writer/backup-directory.ts';
+import { hasUnrepairedLoss, verifyCopies } from '../writer/backup-verifier.ts';
 
 /** The maximum number of attempts to pause all threads at the same time. */
 const CUT_ATTEMPTS = 10;

@@ -2,13 +2,13 @@
  * One thread's part of a cluster backup. It copies the store of each of the thread's nodes between
  * turns.
  */
-import type { ActorAddress } from '../../lib/core/base/address.ts';
-import { assert } from '../../lib/core/base/assert.ts';
-import { defaultLimits } from '../../lib/core/config/limits.ts';
-import { messageOf } from '../../lib/core/errors.ts';
-import type { NodeStore, RunningBackup } from '../store/node-store.ts';
-import { hostTime } from '../system/host-time.ts';
-import type { BackupProgress, StoreFiles } from '../transport/thread-messages.ts';
+import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import { assert } from '../../../lib/core/base/assert.ts';
+import { defaultLimits } from '../../../lib/core/config/limits.ts';
+import { messageOf } from '../../../lib/core/errors.ts';
+import type { NodeStore, RunningBackup } from '../../store/node-store.ts';
+import { hostTime } from '../../system/host-time.ts';
+import type { BackupProgress, StoreFiles } from '../../transport/thread-messages.ts';
 
 /**
  * The number of pages (512 KiB) that all stores together copy between two turns. More would delay

@@ -13,16 +13,16 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { isRingletError, quote } from '../../lib/core/errors.ts';
-import { LABEL_FILE, LATEST } from '../directory/backup-target.ts';
-import { findOwner, type HeldDirectory } from '../directory/directory-lock.ts';
-import { CLUSTER_FILE, COPIES_DIRECTORY, checkName } from '../directory/directory-names.ts';
-import { holdDirectory } from '../directory/held-directory.ts';
-import { awaitOwnerExit } from '../directory/owner-exit.ts';
-import { realPathOf } from '../directory/real-paths.ts';
-import { listWithoutSystemEntries } from '../directory/system-entries.ts';
-import { readClusterId } from '../host/backup-retention.ts';
-import { createPrivateDirectory, openPrivateFile, syncDirectory } from '../system/sync-files.ts';
+import { isRingletError, quote } from '../../../lib/core/errors.ts';
+import { LABEL_FILE, LATEST } from '../../directory/backup-target.ts';
+import { findOwner, type HeldDirectory } from '../../directory/directory-lock.ts';
+import { CLUSTER_FILE, COPIES_DIRECTORY, checkName } from '../../directory/directory-names.ts';
+import { holdDirectory } from '../../directory/held-directory.ts';
+import { awaitOwnerExit } from '../../directory/owner-exit.ts';
+import { realPathOf } from '../../directory/real-paths.ts';
+import { listWithoutSystemEntries } from '../../directory/system-entries.ts';
+import { createPrivateDirectory, openPrivateFile, syncDirectory } from '../../system/sync-files.ts';
+import { readClusterId } from '../writer/backup-retention.ts';
 import { BackupCopy } from './backup-copy.ts';
 import { explainUnlessFatal, FatalBackupError } from './fatal-backup-error.ts';
 import type { FollowedSource } from './followed-source.ts';

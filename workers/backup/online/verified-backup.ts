@@ -3,15 +3,15 @@
  * corruption, and retention.
  */
 
-import type { CallPolicy } from '../../lib/core/base/suspicious-call.ts';
-import { adviceOf, isRingletError } from '../../lib/core/errors.ts';
-import { readUnrepairedNodes, unrepairedLossError } from '../directory/backup-loss.ts';
+import type { CallPolicy } from '../../../lib/core/base/suspicious-call.ts';
+import { adviceOf, isRingletError } from '../../../lib/core/errors.ts';
+import { readUnrepairedNodes, unrepairedLossError } from '../writer/backup-loss.ts';
 import {
   deleteOldBackups,
   nextBackupPath,
   removeIfEmpty,
   retainedCount,
-} from './backup-retention.ts';
+} from '../writer/backup-retention.ts';
 import {
   type BackupOptions,
   type BackupResult,
