@@ -11,14 +11,13 @@ import os from 'node:os';
 import path from 'node:path';
 import { checkNodeId } from '../../lib/core/config/node-options.ts';
 import { isRingletError, RingletError } from '../../lib/core/errors.ts';
-import { type BackupDirectory, createBackupDirectory } from '../backup/writer/backup-directory.ts';
 import { checkHeader, hasCompanion, setAside } from '../store/store-file.ts';
 import { readBootId } from '../system/boot-id.ts';
 import { renameFile } from '../system/rename-file.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
 import { runBlocking } from '../wal/disk-steps.ts';
 import { ClusterDirectories, type HeldCluster } from './cluster-directories.ts';
-import { asCopy, type ClusterMembers, type ClusterShape, newCluster } from './cluster-file.ts';
+import { type ClusterMembers, type ClusterShape, newCluster } from './cluster-file.ts';
 import { attempt } from './directory-error.ts';
 import {
   checkNodeLinks,
@@ -56,12 +55,6 @@ export interface DataDirectory {
    * @throws {RingletError} RINGLET_DATADIR
    */
   saveMembers(members: ClusterMembers): Promise<void>;
-  /**
-   * Prepares an empty directory to receive a backup of this cluster.
-   *
-   * @throws {RingletError} RINGLET_DATADIR*, also if the directory is not empty
-   */
-  createBackupDirectory(name: string): BackupDirectory;
   /**
    * Deletes the files of a node. The node must not be running.
    *
@@ -133,7 +126,6 @@ function directoryOf(
     progressTracker,
     filesOf: (nodeId) => storeFilesIn(directories.pathOf(nodeId), nodeId),
     saveMembers: (present) => directories.changeInBackground(present),
-    createBackupDirectory: (name) => createBackupDirectory(name, () => asCopy(directories.cluster)),
     removeFiles(nodeId) {
       checkNodeId(nodeId);
       progressTracker.forget(nodeId);
@@ -208,13 +200,6 @@ export function openMissingDirectory({ shape }: ShapeOptions): DataDirectory {
   return {
     ...directoryOf(held, new ClusterDirectories(held, {}), true),
     saveMembers: async () => {},
-    createBackupDirectory: () => {
-      throw new RingletError(
-        'RINGLET_DATADIR',
-        'backup(): the cluster keeps its data in memory, so there are no files to copy',
-        { advice: 'Use cluster.export() instead.' },
-      );
-    },
     removeFiles: () => {},
     setAside: () => {},
   };

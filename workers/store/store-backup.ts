@@ -21,7 +21,7 @@ import {
 import { readBootId } from '../system/boot-id.ts';
 import { inheritOwner } from '../system/file-owner.ts';
 import type { BackupProgress, StoreFiles } from '../transport/thread-messages.ts';
-import { blocksSuffix, logSuffixes } from '../wal/file-names.ts';
+import { contentSuffixes } from '../wal/file-names.ts';
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
 import type { RunningBackup } from './node-store.ts';
@@ -218,21 +218,25 @@ export async function finalizeCopy(
   } finally {
     copy.close();
   }
-  await syncFiles(storePath);
+  await syncFiles(contentFiles(storePath));
   return incarnation;
 }
 
 /** Fsyncs a copied store. @throws {RingletError} the same errors as an online backup */
-export function syncCopy({ storePath }: StoreFiles): Promise<void> {
-  return syncFiles(storePath).catch((error: unknown) => {
+export function syncCopy({ storePath, markPath }: StoreFiles): Promise<void> {
+  return syncFiles([...contentFiles(storePath), markPath]).catch((error: unknown) => {
     throw copyError(error, storePath);
   });
 }
 
-async function syncFiles(storePath: string): Promise<void> {
-  for (const suffix of ['', blocksSuffix, ...logSuffixes]) {
-    if (!fs.existsSync(storePath + suffix)) continue;
-    await using file = await fs.promises.open(storePath + suffix, 'r+');
+function contentFiles(storePath: string): string[] {
+  return contentSuffixes.map((suffix) => storePath + suffix);
+}
+
+async function syncFiles(names: readonly string[]): Promise<void> {
+  for (const name of names) {
+    if (!fs.existsSync(name)) continue;
+    await using file = await fs.promises.open(name, 'r+');
     await file.sync();
   }
 }

@@ -35,10 +35,22 @@ export interface StoreFiles {
 
 /** The progress of `cluster.backup`. */
 export interface BackupProgress {
-  /** The number of bytes copied so far. */
+  /**
+   * The share of `totalBytes` that corresponds to the work done so far, which includes the
+   * verification. It never decreases, and equals `totalBytes` only when the copy is complete.
+   */
   readonly copiedBytes: number;
   /** The total size of all stores, in bytes. It increases if the stores grow during the backup. */
   readonly totalBytes: number;
+}
+
+/** The progress of copying stores, before they are verified. */
+export interface CopyStatus {
+  readonly copiedBytes: number;
+  readonly totalBytes: number;
+  /** The finished and the remaining part of the flush that precedes the copy of a running store. */
+  readonly flushedBytes?: number;
+  readonly unflushedBytes?: number;
 }
 
 /** The progress of one store's migration to the current format. */

@@ -10,6 +10,7 @@ import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import { Cluster } from '../../../lib/index.ts';
+import { CopyWriter } from '../../../workers/backup/writer/copy-writer.ts';
 import type { ClusterShape } from '../../../workers/directory/cluster-file.ts';
 import {
   type DataDirectory,
@@ -435,11 +436,11 @@ test.serial('cluster.json is durable once it has been created or saved', async (
   directory.close();
 });
 
-test('a finished backup, and the renaming or removal of store files, survive a power loss', (t) => {
+test('a finished backup, and the renaming or removal of store files, survive a power loss', async (t) => {
   const parent = temporaryFolder(t);
   const files = new SyncedFiles(t, parent);
   const directory = openDataDirectory(path.join(parent, 'data'), options);
-  const copy = directory.createBackupDirectory(path.join(parent, 'copy'));
+  const copy = new CopyWriter(path.join(parent, 'copy'), directory.directories.cluster);
   for (const target of [directory, copy]) {
     for (const id of ['a', 'b']) {
       fs.writeFileSync(target.filesOf(id).storePath, 'x', { flush: true });
@@ -449,7 +450,7 @@ test('a finished backup, and the renaming or removal of store files, survive a p
       mark.close();
     }
   }
-  copy.finish(directory.found);
+  await copy.publish();
   const names = [...files.namedImage().keys()].filter((name) => name.startsWith('copy'));
   const expected = ['a.db', 'b.db', 'cluster.json', 'marks/a.mark', 'marks/b.mark'];
   const lost = expected.filter((name) => !names.includes(path.join('copy', name)));

@@ -1,22 +1,35 @@
 /** The order of a backup's steps, also when it is aborted or its cluster closes. */
+import fs from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
+import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { backUpCluster } from '../../../workers/backup/online/cluster-backup.ts';
+import { newCluster } from '../../../workers/directory/cluster-file.ts';
 import { HostPhase } from '../../../workers/host/host-state.ts';
+import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
+
+const nodes = ['a', 'b'].map((id) => ({ id, weight: 1, rack: null }));
+const cluster = newCluster({ seed: 1, partitions: 8, nodes, replicationFactor: 2 });
+const settings = { directory: { directories: { cluster } }, config: { limits: defaultLimits } };
 
 /**
  * A host with two threads whose copies never get done.
  *
  * @param deadThread This thread ends when it is told to stop copying.
  */
-function openSlowHost(deadThread: number | null = null) {
+function openSlowHost(t: ExecutionContext, deadThread: number | null = null) {
+  const target = temporaryFolder(t);
   const steps: string[] = [];
+  const noteDiscard = () => {
+    if (fs.readdirSync(target).length === 0) steps.push('discard');
+  };
   const phase = new HostPhase();
   const callThread = (threadIndex: number) => {
     let endCount = 0;
     return async (name: string) => {
       if (name === 'endBackup' && threadIndex === deadThread) throw new Error('ended');
       await setImmediate();
+      noteDiscard();
       steps.push(`${name} ${threadIndex}`);
       if (name === 'awaitBackup') return { isDone: false, copiedBytes: 1, totalBytes: 2 };
       // At the first call a file is still being written to.
@@ -24,13 +37,8 @@ function openSlowHost(deadThread: number | null = null) {
     };
   };
   const controls = [0, 1].map((index) => ({ call: callThread(index) }));
-  const copy = {
-    path: 'copy',
-    filesOf: (id: string) => ({ storePath: `${id}.db`, markPath: `${id}.mark` }),
-    discard: (ids: readonly string[]) => steps.push(`discard ${ids}`),
-  };
   const host = {
-    directory: { createBackupDirectory: () => copy },
+    ...settings,
     phase,
     storeFailureCount: () => 0,
     nodes: () =>
@@ -43,16 +51,19 @@ function openSlowHost(deadThread: number | null = null) {
       })),
     controlOf: (threadIndex: number) => controls[threadIndex],
   };
-  const endSteps = () => steps.filter((step) => /^(end|discard)/.test(step));
-  return { host: host as never, phase, endSteps };
+  const endSteps = () => {
+    noteDiscard();
+    return steps.filter((step) => /^(end|discard)/.test(step));
+  };
+  return { host: host as never, phase, endSteps, target };
 }
 
-const allEndSteps = ['endBackup 0', 'endBackup 1', 'endBackup 0', 'endBackup 1', 'discard a,b'];
+const allEndSteps = ['endBackup 0', 'endBackup 1', 'endBackup 0', 'endBackup 1', 'discard'];
 
 test('an aborted backup stops copying on all threads before it deletes its files', async (t) => {
-  const { host, endSteps } = openSlowHost();
+  const { host, endSteps, target } = openSlowHost(t);
   const controller = new AbortController();
-  const backup = backUpCluster(host, 'copy', {
+  const backup = backUpCluster(host, target, {
     signal: controller.signal,
     onProgress: () => controller.abort(),
   });
@@ -61,23 +72,23 @@ test('an aborted backup stops copying on all threads before it deletes its files
 });
 
 test('closing the cluster stops a running backup before its files are deleted', async (t) => {
-  const { host, phase, endSteps } = openSlowHost();
+  const { host, phase, endSteps, target } = openSlowHost(t);
   let reportCount = 0;
   const onProgress = () => {
     phase.current = 'closed';
     if (++reportCount > 2) throw new Error('it goes on');
   };
-  await t.throwsAsync(backUpCluster(host, 'copy', { onProgress }), { code: 'RINGLET_CLOSED' });
+  await t.throwsAsync(backUpCluster(host, target, { onProgress }), { code: 'RINGLET_CLOSED' });
   t.deepEqual(endSteps(), allEndSteps);
 });
 
 test('a failed backup waits for the surviving thread to stop copying after another thread has exited', async (t) => {
-  const { host, endSteps } = openSlowHost(0);
+  const { host, endSteps, target } = openSlowHost(t, 0);
   const onProgress = () => {
     throw new Error('mine');
   };
-  await t.throwsAsync(backUpCluster(host, 'copy', { onProgress }), { message: 'mine' });
-  t.deepEqual(endSteps(), ['endBackup 1', 'endBackup 1', 'discard a,b']);
+  await t.throwsAsync(backUpCluster(host, target, { onProgress }), { message: 'mine' });
+  t.deepEqual(endSteps(), ['endBackup 1', 'endBackup 1', 'discard']);
 });
 
 /**
@@ -91,19 +102,12 @@ function openHost(missedCount: number) {
     if (name === 'finishBackup') finished.push(given);
     return name === 'awaitBackup' ? { isDone: true, copiedBytes: 1, totalBytes: 1 } : true;
   };
-  const copy = {
-    path: 'copy',
-    filesOf: () => ({ storePath: 'copy/a.db' }),
-    finish() {},
-    discard() {},
-  };
   const host = {
-    directory: { createBackupDirectory: () => copy },
+    ...settings,
     nodes: () => [{ address: 0, id: 'a', threadIndex: 0, life: 1, isUp: true }],
     phase: new HostPhase(),
     storeFailureCount: () => 0,
     controlOf: () => ({ call }),
-    config: { partitions: 1, limits: {} },
     members: () => ({}),
     canTolerateLossOf: async () => true,
     async callAll(name: string) {
@@ -121,12 +125,12 @@ function openHost(missedCount: number) {
 
 test('a backup retries until all threads pause together, and uses that consistent snapshot', async (t) => {
   const { host, finished } = openHost(9);
-  await backUpCluster(host, 'copy', {});
+  await backUpCluster(host, temporaryFolder(t), {});
   t.deepEqual(finished, [new Map([[0, 10]])]);
 });
 
 test('a backup fails after ten attempts to pause all threads for a consistent snapshot', async (t) => {
   const { host, finished } = openHost(10);
-  await t.throwsAsync(backUpCluster(host, 'copy', {}), { code: 'RINGLET_OVERLOADED' });
+  await t.throwsAsync(backUpCluster(host, temporaryFolder(t), {}), { code: 'RINGLET_OVERLOADED' });
   t.deepEqual(finished, []);
 });

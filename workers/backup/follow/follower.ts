@@ -39,7 +39,7 @@ import { COPYING_MS_MAX } from '../../wal/replication-slots.ts';
 import { timedName } from '../writer/backup-retention.ts';
 import type { BackupCopy } from './backup-copy.ts';
 import { describeContent } from './copy-manifest.ts';
-import { copySnapshot, verifySnapshot } from './copy-snapshot.ts';
+import { copySnapshot } from './copy-snapshot.ts';
 import { explainUnlessFatal, FatalBackupError } from './fatal-backup-error.ts';
 import { FollowTarget, resolveTarget } from './follow-target.ts';
 import { FollowedSource } from './followed-source.ts';
@@ -273,7 +273,7 @@ export class Follower {
     for (let count = 2; fs.existsSync(backupPath); count++) backupPath = `${name}-${count}`;
     remove();
     try {
-      if (!(await copySnapshot(copy, unfinished))) return false;
+      if ((await copySnapshot(copy, unfinished)) === null) return false;
       renameFile(unfinished, backupPath);
     } finally {
       // A partial backup is removed, because it would keep a full disk full.
@@ -452,14 +452,12 @@ export class Follower {
    */
   async saveSnapshot(directory: string, signal: AbortSignal): Promise<boolean> {
     const current = this.target.current!;
-    const manifest = current.manifest!;
-    this.isSaving = true;
-    try {
-      if (!(await copySnapshot(current, directory, signal))) return false;
-    } finally {
+    const onCopied = () => {
       this.isSaving = false;
-    }
-    const problems = await verifySnapshot(manifest, directory, signal);
+    };
+    this.isSaving = true;
+    const problems = await copySnapshot(current, directory, { signal, onCopied }).finally(onCopied);
+    if (problems === null) return false;
     if (problems.length === 0) return true;
     for (const copy of this.target.copies) this.suspectCopies.add(copy);
     throw new Error(`the backup is corrupt and will be copied again (${problems.join('; ')})`);

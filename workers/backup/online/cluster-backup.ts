@@ -8,13 +8,9 @@
  * 2. All threads pause briefly for the consistent cut. This takes milliseconds, regardless of the
  *    stores' size.
  * 3. The copied stores receive the commits up to the cut.
- * 4. The copied stores are verified. If one is corrupt, the backup is discarded, and its node checks
- *    and salvages its own files.
- * 5. Each intact store is closed (`close-copy.ts`), so that it opens without crash recovery.
- * 6. `cluster.json` is written last, so an incomplete or unverified backup cannot be opened.
+ * 4. `copy-writer.ts` verifies, closes and publishes the copy. If a store is corrupt, the backup is
+ *    discarded, and its node checks and salvages its own files.
  */
-import fs from 'node:fs';
-import path from 'node:path';
 import type { TreeChecksums } from '../../../actors/replica/partition-trees.ts';
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { invalidOption, readOptions } from '../../../lib/core/base/check.ts';
@@ -28,22 +24,15 @@ import {
 } from '../../../lib/core/errors.ts';
 import type { ClusterMembers } from '../../directory/cluster-file.ts';
 import type { DataDirectory } from '../../directory/data-directory.ts';
-import { storeFiles } from '../../directory/directory-names.ts';
-import type { HostPhase } from '../../host/host-state.ts';
-import type { ThreadFleet } from '../../host/thread-fleet.ts';
-import { copyClosedStore, syncCopy } from '../../store/store-backup.ts';
+import { copyClosedStore } from '../../store/store-backup.ts';
 import { hostTime } from '../../system/host-time.ts';
 import type { ThreadApi } from '../../thread/node-thread.ts';
 import type { Control } from '../../transport/control.ts';
-import type { BackupProgress } from '../../transport/thread-messages.ts';
-import type { BackupDirectory } from '../writer/backup-directory.ts';
-import { hasUnrepairedLoss, verifyCopies } from '../writer/backup-verifier.ts';
+import type { BackupProgress, CopyStatus } from '../../transport/thread-messages.ts';
+import { CopyWriter } from '../writer/copy-writer.ts';
 
 /** The maximum number of attempts to pause all threads at the same time. */
 const CUT_ATTEMPTS = 10;
-
-/** The part of the memory budget that buffers a copied log. The copying has released more by then. */
-const FLUSH_BUDGET_FRACTION = 1 / 32;
 
 /** The advice that identifies, also across processes, the error for lost records in intact files. */
 export const REPAIR_ADVICE = 'Call `cluster.repair()`, then back up again.';
@@ -115,9 +104,9 @@ const START_POLL_MS = 10;
 type ThreadCall = (control: Control<ThreadApi>, nodes: readonly BackupNode[]) => Promise<void>;
 
 export interface BackupHost {
-  readonly config: Pick<ClusterConfig, 'partitions' | 'limits'>;
+  readonly config: Pick<ClusterConfig, 'limits'>;
   readonly directory: DataDirectory;
-  readonly phase: HostPhase;
+  readonly phase: { checkNotClosed(): void };
   /** Returns how often nodes have stopped because of an error in their stores. */
   storeFailureCount(): number;
   nodes(): readonly BackupNode[];
@@ -130,7 +119,10 @@ export interface BackupHost {
    * Calls a method on all threads (see `ThreadFleet.callAll`). @throws {RingletError}
    * RINGLET_CLOSED
    */
-  readonly callAll: ThreadFleet['callAll'];
+  callAll<Name extends keyof ThreadApi>(
+    name: Name,
+    ...parameters: Parameters<ThreadApi[Name]>
+  ): Promise<Awaited<ReturnType<ThreadApi[Name]>>[]>;
   /** Returns the current members and ring in the form that `cluster.json` stores. */
   members(): ClusterMembers;
   /** Returns true if the other nodes have every acknowledged write of a node's partitions. */
@@ -155,14 +147,17 @@ export async function backUpCluster(
   }
   // A starting node counts as down, but its files must not be copied like those of a closed store.
   while (hasStartingNode(host, given.signal)) await hostTime.sleep(START_POLL_MS);
-  const copy = host.directory.createBackupDirectory(name);
+  const copy = new CopyWriter(name, host.directory.directories.cluster, {
+    check: () => checkActive(host, given.signal),
+    onProgress: given.onProgress,
+    limits: host.config.limits,
+  });
   const backup = new ClusterBackup(host, copy, given);
   const failureCount = host.storeFailureCount();
   try {
     return { path: copy.path, bytes: await backup.run() };
   } catch (error) {
-    // The cleanup often fails for the same reason as the backup, and must not hide that reason.
-    await backup.discard().catch(() => {});
+    await backup.discard();
     const isCorrupt = isRingletError(error, 'RINGLET_STORE_CORRUPT');
     // A read or the scrub may find the corruption first, which interrupts the backup.
     const isPreempted = host.storeFailureCount() !== failureCount && given.isLastAttempt !== true;
@@ -181,26 +176,30 @@ export async function backUpCluster(
 }
 
 /** @throws {RingletError} RINGLET_ABORTED, RINGLET_CLOSED */
-function hasStartingNode(host: BackupHost, signal: AbortSignal | undefined): boolean {
+function checkActive(host: BackupHost, signal: AbortSignal | undefined): void {
   checkAborted('backup()', signal);
   host.phase.checkNotClosed();
+}
+
+function hasStartingNode(host: BackupHost, signal: AbortSignal | undefined): boolean {
+  checkActive(host, signal);
   return host.nodes().some(({ isStarting }) => isStarting);
 }
 
 class ClusterBackup {
   private readonly host: BackupHost;
-  private readonly copy: BackupDirectory;
+  private readonly copy: CopyWriter;
   private readonly options: SnapshotOptions;
   private readonly nodes: readonly BackupNode[];
   /** The nodes that are up, grouped by thread index. */
   private readonly running: ReadonlyMap<number, readonly BackupNode[]>;
-  private readonly progress = new Map<number, BackupProgress>();
+  private readonly progress = new Map<number, CopyStatus>();
   /** The pending copy operations for the stores of nodes that are down. */
   private closedCopies: readonly Promise<void>[] = [];
   /** The nodes with corrupt pages or logs, and a description of the corruption. */
   private readonly corrupt = new Map<BackupNode, string>();
 
-  constructor(host: BackupHost, copy: BackupDirectory, options: SnapshotOptions) {
+  constructor(host: BackupHost, copy: CopyWriter, options: SnapshotOptions) {
     this.host = host;
     this.copy = copy;
     this.options = options;
@@ -226,11 +225,8 @@ class ClusterBackup {
     await this.callThreads((control) => control.call('finishBackup', commitNumbers));
     await this.untilDone();
     await Promise.all(this.end());
-    this.copy.finish(members, await this.verify(treeChecksums));
-    const files = this.nodes.flatMap(({ id }) => storeFiles(id));
-    const sizeOf = (file: string) =>
-      fs.statSync(path.join(this.copy.path, file), { throwIfNoEntry: false })?.size ?? 0;
-    return files.reduce((sum, file) => sum + sizeOf(file), 0);
+    const lostIds = await this.verify(treeChecksums);
+    return this.copy.publish({ ...directories.cluster, ...members }, lostIds);
   }
 
   private async copyClosed(node: BackupNode): Promise<void> {
@@ -250,35 +246,15 @@ class ClusterBackup {
    * @throws {RingletError} RINGLET_STORE_CORRUPT
    */
   private async verify(checksums: BackupCut['treeChecksums']): Promise<string[]> {
-    const copied = this.nodes.filter(({ id }) => fs.existsSync(this.copy.filesOf(id).storePath));
-    const { partitions, limits } = this.host.config;
-    const closing = {
-      partitionCount: partitions,
-      spentCountMax: limits.spentCountMax,
-      bufferBytesMax: Math.min(
-        limits.bufferBytesMax,
-        FLUSH_BUDGET_FRACTION * limits.memoryBytesMax,
-      ),
-    };
-    const stores = copied.map(({ id, address }) => ({
-      ...this.copy.filesOf(id),
-      closing,
-      treeChecksums: checksums.get(address),
-    }));
-    const verdicts = await verifyCopies(stores, () => {
-      this.reportProgress();
-      checkAborted('backup()', this.options.signal);
-      this.host.phase.checkNotClosed();
-    });
-    for (const [index, { problem }] of verdicts.entries()) {
-      if (problem !== null) this.corrupt.set(copied[index]!, problem);
+    const byId = new Map(this.nodes.map(({ id, address }) => [id, checksums.get(address)]));
+    const verdicts = await this.copy.verify([...byId.keys()], byId);
+    for (const node of this.nodes) {
+      const problem = verdicts.get(node.id)?.problem ?? null;
+      if (problem !== null) this.corrupt.set(node, problem);
     }
     if (this.corrupt.size > 0) throw this.corruptionError();
-    for (const files of stores) await syncCopy(files);
-    const ids = copied
-      .filter((_, index) => hasUnrepairedLoss(verdicts[index]!))
-      .map(({ id }) => id);
-    for (const { address, id } of this.nodes.filter((node) => !copied.includes(node))) {
+    const ids = [...this.copy.unrepairedIds];
+    for (const { address, id } of this.nodes.filter((node) => !verdicts.has(node.id))) {
       if (!(await this.host.canTolerateLossOf(address))) ids.push(id);
     }
     if (ids.length === 0 || this.options.isLastAttempt === true) return ids;
@@ -300,8 +276,7 @@ class ClusterBackup {
   /** Salvages the corrupt nodes one at a time, so that the others keep serving requests. */
   async salvageSources(): Promise<void> {
     for (const { address, life } of this.corrupt.keys()) {
-      checkAborted('backup()', this.options.signal);
-      this.host.phase.checkNotClosed();
+      checkActive(this.host, this.options.signal);
       // A node that has stopped since the backup began has probably found the corruption itself.
       const isSame = this.host.nodes().some((one) => one.address === address && one.life === life);
       if (isSame) await this.host.salvage(address);
@@ -336,7 +311,7 @@ class ClusterBackup {
     // Failures are ignored, because a thread that has exited cannot respond and is no longer
     // copying.
     await Promise.allSettled(this.end());
-    this.copy.discard(this.nodes.map(({ id }) => id));
+    this.copy.discard();
   }
 
   private end(): Promise<void>[] {
@@ -364,8 +339,7 @@ class ClusterBackup {
   private async untilDone(): Promise<void> {
     await this.callThreads(async (control, [node]) => {
       for (let isDone = false; !isDone; ) {
-        checkAborted('backup()', this.options.signal);
-        this.host.phase.checkNotClosed();
+        checkActive(this.host, this.options.signal);
         const { isDone: isThreadDone, corrupt, ...progress } = await control.call('awaitBackup');
         if (corrupt !== undefined) {
           const source = this.nodes.find(({ address }) => address === corrupt.address)!;
@@ -383,7 +357,7 @@ class ClusterBackup {
     const parts = [...this.progress.values()];
     const copiedBytes = parts.reduce((sum, part) => sum + part.copiedBytes, 0);
     const totalBytes = parts.reduce((sum, part) => sum + part.totalBytes, 0);
-    this.options.onProgress?.({ copiedBytes, totalBytes });
+    this.copy.reportCopied({ copiedBytes, totalBytes });
   }
 
   /**

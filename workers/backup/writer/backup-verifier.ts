@@ -22,7 +22,8 @@ const SMALL_STORE_BYTES = 512 * 1024;
 /** The number of records that the calling thread verifies between two pauses. */
 const SLICE_COUNT = 256;
 
-const POLL_MS = 100;
+/** The interval at which a copy reports its progress, and checks whether it was aborted. */
+export const POLL_MS = 100;
 
 /** A small budget gives the worker a small young generation, which frees verified records sooner. */
 const WORKER_LIMITS = { ...defaultLimits, memoryBytesMax: 64 * 1024 * 1024 };
@@ -39,13 +40,14 @@ export function hasUnrepairedLoss({
 /**
  * Returns a verdict for each store. No file is open any more when the promise settles.
  *
- * @param poll Called several times per second. If it throws, the verification is aborted.
+ * @param onProgress Called several times per second. If it throws, the verification is aborted.
  * @throws {RingletError} RINGLET_DATADIR if a store cannot be read, RINGLET_DISK_FULL
  */
 export async function verifyCopies(
   stores: readonly CopyTask[],
-  poll: () => void = () => {},
+  onProgress: (fraction: number) => void = () => {},
 ): Promise<CopyVerdict[]> {
+  const poll = () => onProgress(0);
   const verdicts = stores.every(isSmall) ? [] : await verifyOnWorker(stores, poll);
   for (const files of stores.slice(verdicts.length)) verdicts.push(await verifyInline(files, poll));
   return verdicts;
