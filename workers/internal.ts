@@ -18,11 +18,12 @@ export { isHandingOver } from '../lib/api/cluster/ring/ring-status.ts';
 export { resolveCommand } from '../lib/core/network/resolve-command.ts';
 export { type Linked, RequestList } from '../lib/core/runtime/request-list.ts';
 export { spaceNames } from '../lib/core/store/keyspace-id.ts';
-export { lockBackupCopy } from './backup/follow/backup-copy.ts';
 export { FatalBackupError } from './backup/follow/fatal-backup-error.ts';
-export { isCurrentCopy } from './backup/follow/follow-target.ts';
 export { Follower, type FollowerEvent, type PassOutcome } from './backup/follow/follower.ts';
 export { backUpOrRepair } from './backup/online/verified-backup.ts';
+export { isFollowerCopy } from './backup/snapshot/held-source.ts';
+export { backUpSnapshot } from './backup/snapshot/snapshot-backup.ts';
+export { createTemporarySnapshot } from './backup/snapshot/temporary-snapshot.ts';
 export { readUnrepairedNodes, unrepairedLossError } from './backup/writer/backup-loss.ts';
 export {
   deleteOldBackups,
@@ -43,7 +44,6 @@ export {
 } from './directory/backup-target.ts';
 export { probeCluster, searchCluster } from './directory/cluster-search.ts';
 export { checkMounted } from './directory/directory-layout.ts';
-export { watchForOwner } from './directory/directory-lock.ts';
 export {
   CLUSTER_FILE,
   checkDirectory,
@@ -62,7 +62,6 @@ export { listWithoutSystemEntries } from './directory/system-entries.ts';
 export { type HostHandle, type OpenedHost, openHost } from './host/open-host.ts';
 export { ThreadHost } from './host/thread-host.ts';
 export { findLostRecords } from './inspect/diagnosis.ts';
-export { copyDirectory } from './inspect/directory-copy.ts';
 export {
   combineReports,
   type DirectoryReport,

@@ -2,18 +2,13 @@
  * `ringlet backup`: copies a data directory, even while an application has it open, and deletes old
  * backups (backup retention). With `--follow`, it runs a continuous backup instead.
  */
-import fs from 'node:fs';
 import path from 'node:path';
 import {
-  backUpOrRepair,
   checkName,
   deleteOldBackups,
   describeModified,
   findMissingNodes,
-  type HostHandle,
-  hostOf,
   nextBackupPath,
-  prepareDirectory,
   readUnrepairedNodes,
   removeIfEmpty,
   retainedCount,
@@ -22,11 +17,9 @@ import {
 import { surveyDataDirectory } from '../terminal/data-directory-survey.ts';
 import { ExitStatus, errorLine, InputError } from '../terminal/exit.ts';
 import { plural } from '../terminal/output.ts';
-import { showProgress } from '../terminal/progress.ts';
-import { waitForHints } from '../terminal/repair.ts';
-import { useOrCopy } from '../terminal/use-or-copy.ts';
-import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
+import type { Terminal } from '../terminal/with-cluster.ts';
 import { follow } from './continuous-backup/follow.ts';
+import { takeBackup } from './take-backup.ts';
 
 /** The options of `ringlet backup`, as parsed by Commander. */
 export interface BackupArguments {
@@ -52,49 +45,15 @@ export async function backup(
   checkName(target);
   if (isFollowing) return follow(directory, target, { keep, everyMs: every }, terminal);
   const survey = surveyDataDirectory(directory);
-  const { output, signal } = terminal;
+  const { output } = terminal;
   const backupPath = keep === undefined ? target : nextBackupPath(target);
-  const work = (source: string, isCopy: boolean, isExact: boolean) =>
-    withCluster({ dataDir: source, shared: true }, terminal, async (cluster) => {
-      if (isCopy) {
-        // The nodes were copied while they ran, so their replicas can differ. Hinted handoff
-        // and a repair bring every replica up to the newest version that any node has.
-        await waitForHints(cluster, signal);
-        await cluster.repair();
-      }
-      let doneBytes = 0;
-      using _progress = showProgress('backup', null, () => doneBytes);
-      const onProgress = ({ copiedBytes }: { readonly copiedBytes: number }) => {
-        doneBytes = copiedBytes;
-      };
-      const host = hostOf(cluster) as HostHandle;
-      let wasCorrupt = false;
-      const repair = () => {
-        wasCorrupt = true;
-        return cluster.repair({ signal });
-      };
-      const steps = { backUp: host.backUp.bind(host), repair };
-      const saved = await backUpOrRepair(steps, backupPath, { signal, onProgress });
-      wasCorrupt ||= cluster.events.recent.some(
-        (event) => event.type === 'store' && event.status === 'salvaged',
-      );
-      if (wasCorrupt) output.remark(corruptionWarning(source !== survey.path));
-      return { ...saved, isExact };
-    });
-  const result = await useOrCopy(survey.path, terminal, work, parentOfCopy(backupPath)).catch(
-    (error: unknown) => {
-      if (keep !== undefined) removeIfEmpty(backupPath);
-      throw error;
-    },
-  );
+  const result = await takeBackup(directory, backupPath, terminal).catch((error: unknown) => {
+    if (keep !== undefined) removeIfEmpty(backupPath);
+    throw error;
+  });
   // Without --keep, the command also restores backups, so the message must suit both directions.
   const action = keep === undefined ? `Copied the cluster from ${survey.path}` : 'Backed up';
   output.say(`${action} to ${result.path} (${plural(result.bytes, 'byte')}).`);
-  if (!result.isExact) {
-    output.remark(
-      'The nodes were copied one after another, so the backup may not be a consistent snapshot. See node_modules/ringlet/docs/backups.md.',
-    );
-  }
   if (result.path.startsWith(survey.path + path.sep)) {
     output.remark(
       'Warning: The backup is inside the data directory, and would be lost together with it. Move it elsewhere.',
@@ -122,27 +81,11 @@ export async function backup(
     );
   }
   for (const name of modified) output.remark(`Warning: ${describeModified(name)}`);
-  output.result({ ...result, removed, modified, missingNodes, unrepairedNodes });
+  // Scripts for earlier releases check `isExact`, which says that the backup is a consistent snapshot.
+  output.result({ ...result, isExact: true, removed, modified, missingNodes, unrepairedNodes });
   if (error !== null) {
     output.remark(errorLine(error));
     return ExitStatus.Failed;
   }
   return missingNodes.length + unrepairedNodes.length === 0 ? ExitStatus.Ok : ExitStatus.Failed;
-}
-
-function corruptionWarning(isCopy: boolean): string {
-  return isCopy
-    ? 'Warning: The source has corrupt or lost records, which this command can repair only in the backup. Check the source with `ringlet inspect`. An application that has it open can repair it with `cluster.repair()`.'
-    : 'Warning: The data directory had corrupt or lost records, so a repair ran before the backup. Check its disk.';
-}
-
-/**
- * Returns the directory that receives the temporary copy of a data directory that is in use. It is
- * the parent of the backup, because that disk needs space for the data anyway. If the target
- * already exists, the result is `undefined` (the system's temporary directory), because the target
- * may be a mount point and must stay empty.
- */
-function parentOfCopy(backupPath: string): string | undefined {
-  if (fs.existsSync(backupPath)) return undefined;
-  return prepareDirectory(path.dirname(path.resolve(backupPath)));
 }

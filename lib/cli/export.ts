@@ -1,7 +1,7 @@
 /**
  * `ringlet export`: writes the contents of a data directory as JSON Lines to a file or stdout, or
  * writes its tables in DynamoDB's import format. If another process has locked the directory, or if
- * it is read-only, the command exports a temporary copy.
+ * it is read-only, the command exports a temporary snapshot.
  */
 
 import { kindOfExportedLine } from '../../workers/internal.ts';
@@ -64,14 +64,15 @@ export async function exportDirectory(
   given: ExportArguments,
   terminal: Terminal,
 ): Promise<ExitStatus> {
-  const survey = surveyDataDirectory(directory);
+  // This rejects a path that is not a data directory, which opening it would turn into one.
+  surveyDataDirectory(directory);
   const { dynamodb } = given;
   if (dynamodb !== undefined) {
     if (file !== undefined)
       throw new InputError(
         '--dynamodb writes to its own directory, so it cannot be used with an output file. Remove the file argument.',
       );
-    await useOrCopy(survey.path, terminal, (path) => writeTables(path, dynamodb, terminal));
+    await useOrCopy(directory, terminal, (path) => writeTables(path, dynamodb, terminal));
     return ExitStatus.Ok;
   }
   if (file?.endsWith('.gz') === true) {
@@ -80,27 +81,18 @@ export async function exportDirectory(
     );
   }
   const isShown = file === undefined && process.stdout.isTTY === true;
-  const replicaCount = survey.cluster?.replicationFactor;
   const run = (write: WriteText) =>
-    useOrCopy(survey.path, terminal, (path, isCopy) => {
-      // In a temporary copy, the nodes' files date from different times. The export must therefore
-      // read all replicas of a key to find its latest version.
-      const r = given.replication?.r ?? (isCopy ? replicaCount : undefined);
-      return writeLines(path, r, { given, terminal, write, isShown });
-    });
+    useOrCopy(directory, terminal, (path) => writeLines(path, { given, terminal, write, isShown }));
   return file === undefined ? run(toStdout) : createOutputFile(file, failToWrite, run);
 }
 
-/**
- * Opens the data directory and writes its keys as JSON Lines.
- * @param r The read quorum for each key, or `undefined` for the default of `cluster.export`.
- */
+/** Opens the data directory and writes its keys as JSON Lines. */
 async function writeLines(
   directory: string,
-  r: number | undefined,
   { given, terminal, write, isShown }: Export,
 ): Promise<ExitStatus> {
   const { bucket, map = [], replication } = given;
+  const r = replication?.r;
   const { output, signal } = terminal;
   const own = replication !== undefined && { replication, allowReplicationChange: true };
   const options = { dataDir: directory, shared: true, ...own };

@@ -311,15 +311,14 @@ export const backupHelp: CommandHelp = {
   description:
     'Copy a data directory, even while an application has it open. A backup is itself a data directory: an application can open it, and "ringlet inspect" can check it. To restore a backup, stop the application, move its data directory aside, and run this command with the backup as the source.',
   details: `
-The backup is a consistent snapshot if the directory is not in use, or if the
-application opened it with shared: true. Otherwise, items may be copied at
-different times. To get a consistent snapshot in that case, use --follow, or
-call cluster.backup() in the application. With --json, "isExact" tells whether
-the backup is a consistent snapshot.
+The backup is a consistent snapshot. Under heavy write load, the command may
+pause the application's nodes for up to 500 ms at a time, for which it needs
+write access to marks/ in the data directory. If it cannot get a consistent
+snapshot, it fails and writes no backup.
 
-A source that is locked, is read-only, is a timestamped or continuous backup, or
-was written by an earlier release is read from a temporary copy, which needs
-disk space. The new backup always has the format of this release.
+A source that was written by an earlier release, or that is locked and corrupt,
+is read from a temporary copy, which needs disk space. The new backup always has
+the format of this release.
 
 Every backup is verified. If the source is corrupt, it is repaired and copied
 again. If records remain lost, the command exits with 1, and --keep deletes no

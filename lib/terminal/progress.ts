@@ -88,6 +88,19 @@ export function showProgress(
   return { stop, [Symbol.dispose]: stop };
 }
 
+/** Shows the progress of copying a cluster, which the caller passes to `onProgress`. */
+export function showCopyProgress(label: string): ProgressBar & {
+  onProgress(progress: { readonly copiedBytes: number; readonly totalBytes: number }): void;
+} {
+  let percentage = 0;
+  return {
+    ...showProgress(label, 100, () => percentage),
+    onProgress({ copiedBytes, totalBytes }) {
+      percentage = Math.floor((100 * copiedBytes) / Math.max(1, totalBytes));
+    },
+  };
+}
+
 /** Joins as many parts as fit into `columns`, with two spaces before each. */
 export function fitParts(parts: readonly string[], columns: number): string {
   let text = '';

@@ -1,77 +1,68 @@
 /**
  * Lets a command read a data directory that is locked by another process, is read-only, is a
- * backup or belongs to an earlier release, by giving it a temporary copy.
+ * backup or belongs to an earlier release, by giving it a consistent snapshot.
  */
 import fs from 'node:fs';
-import { join } from 'node:path';
 import {
-  CLUSTER_FILE,
-  copyDirectory,
-  isCurrentCopy,
+  createTemporarySnapshot,
   isExpiringBackup,
+  isFollowerCopy,
   isUnmigrated,
   isWritable,
   lacksMigrationSpace,
-  lockBackupCopy,
-  watchForOwner,
 } from '../../workers/internal.ts';
-import { isRingletError, quote } from '../core/errors.ts';
-import { InputError } from './exit.ts';
+import { isRingletError } from '../core/errors.ts';
+import { showCopyProgress } from './progress.ts';
 import type { Terminal } from './with-cluster.ts';
 
-/**
- * Runs `work` on the data directory itself if possible, and otherwise on a temporary copy.
- * @param work Opens the directory or its copy. `isCopy` is true for a copy of nodes that may have
- * been running, so that their replicas can differ. `isExact` is false if it may not be a consistent
- * snapshot, because the source could change while its nodes were copied one at a time.
- * @param parent The directory in which the copy is created. The default is the system's temporary
- * directory.
- */
+/** Runs `work` on the data directory itself if possible, and otherwise on a temporary snapshot. */
 export async function useOrCopy<T>(
-  directory: string,
+  name: string,
   terminal: Terminal,
-  work: (path: string, isCopy: boolean, isExact: boolean) => Promise<T>,
+  work: (path: string) => Promise<T>,
+): Promise<T> {
+  const directory = fs.realpathSync(name);
+  try {
+    if (mayOpen(directory)) return await work(directory);
+  } catch (error) {
+    // Falling back to a copy is safe, because a locked directory is rejected before `work` has
+    // written anything.
+    if (!isRingletError(error, 'RINGLET_DATADIR_LOCKED')) throw error;
+  }
+  return useCopy(name, terminal, work);
+}
+
+/** Returns false if a command that only reads must not try to open the directory as a cluster. */
+export function mayOpen(directory: string): boolean {
+  return isWritable(directory) && findReasonToCopy(directory) === null;
+}
+
+/**
+ * Runs `work` on a temporary snapshot of the data directory.
+ * @param parent The directory in which the snapshot is created. The default is the system's
+ * temporary directory.
+ */
+export async function useCopy<T>(
+  name: string,
+  { output, signal }: Terminal,
+  work: (path: string) => Promise<T>,
   parent?: string,
 ): Promise<T> {
-  // The directory of a continuous backup is always copied first, because the backup could no longer
-  // be updated once a cluster had opened that directory.
-  const held = await lockBackupCopy(directory);
-  const isLatest = held?.isHeld === true && isCurrentCopy(directory);
-  // Opening a timestamped backup would exempt it from retention.
-  const isBackup = isExpiringBackup(directory);
-  const isOpenable = held === null && !isBackup && isWritable(directory);
-  const isTooFull = isOpenable && lacksMigrationSpace(directory);
-  // Opening the data of an earlier release would migrate it, after which that release rejects it.
-  const isOld = isOpenable && isUnmigrated(directory);
-  if (isOpenable && !isTooFull && !isOld) {
-    try {
-      return await work(directory, false, true);
-    } catch (error) {
-      // Falling back to a copy is safe, because a locked directory is rejected before `work` has
-      // written anything.
-      if (!isRingletError(error, 'RINGLET_DATADIR_LOCKED')) throw error;
-    }
-  }
-  const hasBeenOpen = isOld ? watchForOwner(directory) : null;
-  const copy = await copyDirectory(directory, terminal.signal, parent).finally(() => held?.close());
-  let reason = 'is in use or read-only';
-  if (isOld) reason = 'was written by an earlier release';
-  else if (isTooFull) reason = 'has no space for its migration';
-  terminal.output.remark(
-    isBackup || held !== null
-      ? 'The backup is read from a temporary copy, so that it stays unchanged.'
-      : `The data directory ${reason}, so the data is read from a temporary copy.`,
-  );
+  const reason = findReasonToCopy(fs.realpathSync(name)) ?? 'is in use or read-only';
+  const { onProgress, stop } = showCopyProgress('copy');
+  const copy = await createTemporarySnapshot(name, { signal, onProgress }, parent).finally(stop);
   try {
-    // Retention removes this file first, so its presence proves that the copy is complete.
-    if (isBackup && !fs.existsSync(join(directory, CLUSTER_FILE))) {
-      throw new InputError(
-        `The backup ${quote(directory)} was deleted while it was being read. Choose another backup.`,
-      );
-    }
-    const isUnchanged = isBackup ? isExpiringBackup(directory) : hasBeenOpen?.() === false;
-    return await work(copy.path, !isUnchanged, isUnchanged || isLatest);
+    output.remark(`The data directory ${reason}, so the data is read from a temporary copy.`);
+    return await work(copy.path);
   } finally {
     copy.close();
   }
+}
+
+function findReasonToCopy(directory: string): string | null {
+  // Opening a backup would end its continuous updates, or exempt it from retention.
+  if (isFollowerCopy(directory) || isExpiringBackup(directory)) return 'is a backup';
+  // Opening the data of an earlier release would migrate it, after which that release rejects it.
+  if (isUnmigrated(directory)) return 'was written by an earlier release';
+  return lacksMigrationSpace(directory) ? 'has no space for its migration' : null;
 }

@@ -8,7 +8,7 @@ import { Cluster } from '../../lib/index.ts';
 import { ExitStatus } from '../../lib/terminal/exit.ts';
 import { parseReplication } from '../../lib/terminal/options.ts';
 import { createOutput } from '../../lib/terminal/output.ts';
-import { lockDirectory, watchForOwner } from '../../workers/directory/directory-lock.ts';
+import { lockDirectory } from '../../workers/directory/directory-lock.ts';
 import { runBriefly } from '../helpers/command/command.ts';
 import { FollowedCluster } from '../helpers/follow/followed-cluster.ts';
 import { archivedItems, unpackCluster } from '../helpers/migration/archived-cluster.ts';
@@ -44,8 +44,6 @@ test('backup works on a running or closed cluster, and --keep deletes the oldest
   const names = fs.readdirSync(target).sort();
   t.deepEqual([names.length, names[0], names[2]], [3, old[1], 'notes']);
   t.true(lines.includes(`Deleted old backups: ${old[0]}`));
-  t.true(lines.some((line) => line.startsWith('The data directory is in use')));
-  t.true(lines.some((line) => line.includes('may not be a consistent snapshot')));
   await teas.set('black', 4);
   await cluster.close();
 
@@ -97,10 +95,8 @@ test('a new volume with system entries can hold a cluster, a backup and a restor
   t.true([...directories, ...files].every((name) => fs.existsSync(path.join(volumes[2], name))));
 });
 
-test("the temporary copy of a running cluster is created in the backup's target directory [slow]", async (t) => {
-  const parent = quickFolder(t);
-  const [dataDir, target] = [path.join(parent, 'data'), path.join(parent, 'backups')];
-  await using _cluster = await Cluster.open({ dataDir, nodes: 1, threads: 1 });
+test("the temporary copy of older data is created in the backup's target directory [slow]", async (t) => {
+  const [dataDir, target] = [unpackCluster(quickFolder(t), 6), quickFolder(t)];
   let names: string[] = [];
   const remark = (line: string) => {
     if (line.includes('temporary copy')) names = fs.readdirSync(target);
@@ -196,7 +192,6 @@ test.serial('the messages of a restore name its source and its target', async (t
   const { path: source } = await cluster.backup(quickFolder(t), { keep: 1 });
   const restored = fs.realpathSync(quickFolder(t));
   await backup(source, restored, {}, session);
-  t.regex(lines.at(-2)!, /^The backup is read from a temporary copy/);
   t.true(lines.at(-1)!.startsWith(`Copied the cluster from ${source} to ${restored} (`));
 });
 
@@ -218,17 +213,7 @@ test.serial('backup and export do not migrate the data of an earlier release [sl
   t.deepEqual(await teasIn(target), archivedItems());
 
   const lock = lockDirectory(fs.realpathSync(source));
-  t.false(await isBackupExact(source, quickFolder(t)).finally(() => lock.close()));
-});
-
-test.serial('a process that opens and closes a directory during its copy is detected', (t) => {
-  const directory = fs.realpathSync(quickFolder(t));
-  lockDirectory(directory).close();
-  fs.utimesSync(path.join(directory, 'ringlet.lock'), 1, 1);
-  const hasBeenOpen = watchForOwner(directory);
-  t.false(hasBeenOpen());
-  lockDirectory(directory).close();
-  t.true(hasBeenOpen());
+  t.true(await isBackupExact(source, quickFolder(t)).finally(() => lock.close()));
 });
 
 test.serial(
@@ -244,6 +229,6 @@ test.serial(
     t.true(await isBackupExact(followed.latest, target));
     t.deepEqual(await teasIn(target), { green: 2 });
     // The other copy is not a snapshot while a pass is updating it.
-    t.false(await isBackupExact(staging, quickFolder(t)));
+    await t.throwsAsync(isBackupExact(staging, quickFolder(t)), { message: /staging copy/ });
   },
 );

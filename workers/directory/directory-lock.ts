@@ -406,18 +406,6 @@ export function findOwner(directory: string): DirectoryOwner | null {
 }
 
 /**
- * Returns a function that tells whether any process has had the directory open since this call. Every
- * owner writes to the lock file, which therefore also reveals one that has exited again.
- */
-export function watchForOwner(directory: string): () => boolean {
-  const file = path.join(directory, LOCK_FILE);
-  const modifiedNs = () => fs.statSync(file, { bigint: true, throwIfNoEntry: false })?.mtimeNs;
-  const before = modifiedNs();
-  const wasOpen = findOwner(directory) !== null;
-  return () => wasOpen || modifiedNs() !== before || findOwner(directory) !== null;
-}
-
-/**
  * Returns whether the lock holder shares the directory with other processes. Returns `null` if the
  * holder has not recorded that yet. Call this only if the directory is locked.
  */

@@ -10,11 +10,18 @@ import { isOfOtherFile, type WalCheckpoint } from './sqlite-wal.ts';
 
 /** Renames a WAL that belongs to another state of the file. Call this before SQLite opens the file. */
 export function setAsideMismatchedWal(storePath: string, checkpoint: WalCheckpoint | null): void {
-  const logs = [`${storePath}-wal`, storePath + pinnedWalSuffix].filter(fs.existsSync);
-  if (checkpoint === null || logs.length === 0) return;
+  if (!hasMismatchedWal(storePath, checkpoint)) return;
+  for (const log of findWals(storePath)) renameFile(log, `${log}.mismatched`);
+}
+
+export function hasMismatchedWal(storePath: string, checkpoint: WalCheckpoint | null): boolean {
+  if (checkpoint === null || findWals(storePath).length === 0) return false;
   const { fileNumber = 0 } = checkpoint;
   const meta = fileNumber === 0 ? null : StorePages.metaWithoutWal(storePath);
   const isFileOlder = meta !== null && meta.writtenNumber < fileNumber;
-  if (!isFileOlder && !isOfOtherFile(storePath, checkpoint)) return;
-  for (const log of logs) renameFile(log, `${log}.mismatched`);
+  return isFileOlder || isOfOtherFile(storePath, checkpoint);
+}
+
+function findWals(storePath: string): string[] {
+  return [`${storePath}-wal`, storePath + pinnedWalSuffix].filter(fs.existsSync);
 }

@@ -196,4 +196,6 @@ export interface NodeStore extends PartitionStore {
    * @param after A promise that delays the copying until it resolves.
    */
   backUp(target: StoreFiles, slicePages: number, after?: Promise<void>): RunningBackup | null;
+  /** The path of the high-water mark, if the store belongs to a data directory. */
+  readonly markPath?: string | undefined;
 }

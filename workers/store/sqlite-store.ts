@@ -563,6 +563,10 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     this.runWriter(() => this.writer.flushUpTo(all, this.reportProgress));
   }
 
+  get markPath(): string | undefined {
+    return this.options.markPath;
+  }
+
   backUp(target: StoreFiles, slicePages: number, after?: Promise<void>): StoreBackup {
     assert(this.options.writesDirectly !== true, 'every commit goes through the write-ahead log');
     const source = {

@@ -59,6 +59,7 @@ import {
 } from '../transport/thread-messages.ts';
 import { runInBackground } from '../wal/disk-steps.ts';
 import { FsyncScheduler } from '../wal/fsync-scheduler.ts';
+import { PAUSE_MS_MAX, PauseMonitor } from '../wal/pause-request.ts';
 import type { IdleHeap } from './idle-heap.ts';
 import { MailboxRouter } from './mailbox-router.ts';
 import { NodeLifecycle } from './node-lifecycle.ts';
@@ -69,11 +70,8 @@ import { RingNotifier } from './ring-notifier.ts';
 import { ThreadLoad, type ThreadLoadSample } from './thread-load.ts';
 import { VerdictCollector } from './verdict-collector.ts';
 
-/**
- * The longest time for which a backup can suspend the turns. The limit is needed because the host
- * may die, and other nodes consider a node down after two seconds of silence.
- */
-const HOLD_MS_MAX = 500;
+/** The interval at which a thread checks whether another process has withdrawn its pause request. */
+const RESUME_POLL_MS = 2;
 
 /**
  * A turn counts as light if it handles at most this many messages. After a light turn, the next
@@ -106,6 +104,10 @@ export class NodeThread {
   private readonly idleHeap: IdleHeap | null;
   private readonly load = new ThreadLoad();
   private readonly backups = new StoreBackups();
+  private readonly pauses = new PauseMonitor(() => {
+    const [cell] = this.runner.all();
+    return (cell?.store as NodeStore | undefined)?.markPath;
+  });
   private readonly fsyncScheduler = new FsyncScheduler();
   /**
    * The timer that resumes message processing if the host fails to do so. It is set while a backup
@@ -348,7 +350,12 @@ export class NodeThread {
   private readonly scheduleTurn = (): void => {
     if (this.isTurnScheduled) return;
     this.isTurnScheduled = true;
-    setImmediate(this.runTurn);
+    setImmediate(this.runUnlessPaused);
+  };
+
+  private readonly runUnlessPaused = (): void => {
+    if (this.pauses.isPaused(performance.now())) setTimeout(this.runUnlessPaused, RESUME_POLL_MS);
+    else this.runTurn();
   };
 
   private readonly runTurn = (): void => {
@@ -608,10 +615,10 @@ export class NodeThread {
   }
 
   /**
-   * Suspends all turns until {@link releaseTurns} is called, or for at most {@link HOLD_MS_MAX}.
+   * Suspends all turns until {@link releaseTurns} is called, or for at most {@link PAUSE_MS_MAX}.
    */
   holdTurns(): void {
-    this.hold ??= setTimeout(() => this.resumeTurns(), HOLD_MS_MAX);
+    this.hold ??= setTimeout(() => this.resumeTurns(), PAUSE_MS_MAX);
   }
 
   releaseTurns(): CutReport {

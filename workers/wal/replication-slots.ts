@@ -107,17 +107,31 @@ export function holdStoreFiles(markPath: string, nodeId: string): () => void {
   let timer: HostTimer;
   const renew = () => {
     timer = setTimeout(renew, COPYING_MS_MAX / 5);
-    return writeSlotFile(file, JSON.stringify(slot));
+    writeSlotFile(file, JSON.stringify(slot));
   };
-  const isWritten = renew() === null;
+  renew();
   return () => {
     clearTimeout(timer);
-    if (isWritten) fs.rmSync(file, { force: true });
+    removeSlotFile(file);
   };
 }
 
-/** Atomically replaces a slot's file. Returns the error message, or `null` on success. */
-export function writeSlotFile(file: string, text: string): string | null {
+/** Removes a slot's file. A failure is ignored, because the slot expires anyway. */
+export function removeSlotFile(file: string): void {
+  try {
+    fs.rmSync(file, { force: true });
+  } catch {
+    // The directory is read-only, or its disk has failed.
+  }
+}
+
+/**
+ * Atomically replaces a slot's file.
+ *
+ * @param modifiedMs The file's modification time. The default is the current time.
+ * @returns the error message, or `null` on success
+ */
+export function writeSlotFile(file: string, text: string, modifiedMs?: number): string | null {
   const unfinished = path.join(path.dirname(file), `new-${path.basename(file)}`);
   try {
     fs.rmSync(unfinished, { force: true });
@@ -125,6 +139,7 @@ export function writeSlotFile(file: string, text: string): string | null {
     // mode excludes everyone else.
     fs.writeFileSync(unfinished, text, { flag: 'wx' });
     fs.chmodSync(unfinished, 0o644);
+    if (modifiedMs !== undefined) fs.utimesSync(unfinished, modifiedMs / 1000, modifiedMs / 1000);
     renameFile(unfinished, file);
     return null;
   } catch (error) {

@@ -11,6 +11,7 @@ import { LogAppender } from '../../../workers/backup/follow/log-appender.ts';
 import { LogTail, type TailPosition } from '../../../workers/backup/follow/log-tail.ts';
 import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
 import { runBlocking } from '../../../workers/wal/disk-steps.ts';
+import { PAUSE_FILE } from '../../../workers/wal/pause-request.ts';
 import { seedOf, WriteAheadLog } from '../../../workers/wal/write-ahead-log.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
@@ -60,6 +61,25 @@ test('continuous backup: a consistent cut that includes a commit also includes t
     logs.map((log) => log.tail.position.commitNumber),
     [5, 5],
   );
+});
+
+test('a search for a cut requests a pause if a log never rests, and withdraws it afterward [slow]', (t) => {
+  const { files, commit, follow } = openJournal(t);
+  const request = path.join(path.dirname(files.markPath), PAUSE_FILE);
+  const log = follow(start);
+  const { tail } = log;
+  const read = tail.read.bind(tail);
+  let hasCaughtUp = false;
+  let wasPaused = false;
+  tail.read = () => {
+    wasPaused = fs.existsSync(request);
+    if (hasCaughtUp && !wasPaused) commit();
+    const rows = read();
+    hasCaughtUp ||= rows === null;
+    return rows;
+  };
+  t.is(readToConsistentCut([log], [path.dirname(request)]).status, 'found');
+  t.deepEqual([wasPaused, fs.existsSync(request)], [true, false]);
 });
 
 test('continuous backup follows a WAL rotation, and detects a log file that was reused before it was read', (t) => {

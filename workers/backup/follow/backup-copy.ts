@@ -226,7 +226,7 @@ export class BackupCopy {
         const tail = new LogTail(source.filesOf(node.id), store.seed, node.position);
         logs.push({ id: node.id, tail, appender: new LogAppender(store, node) });
       }
-      const outcome = readToConsistentCut(logs);
+      const outcome = readToConsistentCut(logs, source.markDirectories);
       // The consistent cut is valid only if the cluster's membership did not change while the logs
       // were read.
       const isSame = describeMembers(source.readCluster()) === members;

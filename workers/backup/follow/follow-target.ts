@@ -233,6 +233,14 @@ export function isCurrentCopy(directory: string): boolean {
   return fs.existsSync(latest) && fs.realpathSync(latest) === directory;
 }
 
+/** Returns true if `latest` exists in the target of this copy, but links to the other one. */
+export function isStagingCopy(directory: string): boolean {
+  const latest = path.join(directory, '..', '..', LATEST);
+  if (!fs.existsSync(latest)) return false;
+  const current = fs.realpathSync(latest);
+  return current !== directory && path.dirname(current) === path.dirname(directory);
+}
+
 /** Returns the intact copy with the most commits, or `null` if neither has ever been complete. */
 function findMostRecent(copies: readonly BackupCopy[]): BackupCopy | null {
   const commitCountOf = ({ nodes }: BackupCopy) =>

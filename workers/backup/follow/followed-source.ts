@@ -3,7 +3,7 @@
  * its members, and the follower's replication slot. The slot is a file next to the high-water marks
  * that asks the stores to retain the write-ahead logs that the follower has not read yet.
  *
- * Invariant: the slot is the only file that the follower writes to the source. It creates no
+ * Invariant: the follower writes only the slot and pause requests to the source. It creates no
  * directory and takes no lock there.
  */
 import fs from 'node:fs';
@@ -116,11 +116,14 @@ export class FollowedSource {
   }
 
   get slotPaths(): string[] {
+    return this.markDirectories.map((directory) => path.join(directory, this.slotName));
+  }
+
+  /** The directories with the high-water marks of all available members. */
+  get markDirectories(): string[] {
     const present = this.cluster.members.filter(({ id }) => this.problemOf(id) === null);
     const directories = present.map(({ id }) => locateNode(this.found, id).path);
-    return [...new Set(directories)].map((directory) =>
-      path.join(directory, MARKS_DIRECTORY, this.slotName),
-    );
+    return [...new Set(directories)].map((directory) => path.join(directory, MARKS_DIRECTORY));
   }
 
   /**

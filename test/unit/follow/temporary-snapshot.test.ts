@@ -3,11 +3,11 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import { quote } from '../../../lib/core/errors.ts';
-import { copyDirectory } from '../../../workers/inspect/directory-copy.ts';
+import { createTemporarySnapshot } from '../../../workers/backup/snapshot/temporary-snapshot.ts';
 import { fillFolder } from '../../helpers/store/data-folder.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
-test('inspect: a disk-full error reports the location of the temporary copy', async (t) => {
+test('a disk-full error reports the location of the temporary copy', async (t) => {
   const parent = quickFolder(t);
   const data = path.join(parent, 'data');
   await fillFolder(data);
@@ -22,8 +22,8 @@ test('inspect: a disk-full error reports the location of the temporary copy', as
   const { signal } = new AbortController();
   const code = 'RINGLET_DISK_FULL';
   const message = `There is not enough space in ${quote(parent)} for a temporary copy of ${quote(data)}. Free up space there.`;
-  const error = await t.throwsAsync(copyDirectory(data, signal, parent), { code });
+  const error = await t.throwsAsync(createTemporarySnapshot(data, { signal }, parent), { code });
   t.true(error.message.startsWith(message), error.message);
-  await t.throwsAsync(copyDirectory(data, signal), { code, message: /set TMPDIR/ });
+  await t.throwsAsync(createTemporarySnapshot(data, { signal }), { code, message: /set TMPDIR/ });
   t.deepEqual(fs.readdirSync(parent), ['data']);
 });
