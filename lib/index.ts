@@ -9,6 +9,11 @@
 import { AsyncResource } from 'node:async_hooks';
 import type { MessagePort } from 'node:worker_threads';
 import type { BackupOptions, BackupResult } from '../workers/backup/online/cluster-backup.ts';
+import type {
+  BackupInfo,
+  RestoreOptions,
+  RestoreResult,
+} from '../workers/backup/restore/restore-options.ts';
 import type { OpenedHost } from '../workers/host/open-host.ts';
 import { endWorkers, startWorkers } from '../workers/host/thread-worker.ts';
 import { assertNodeVersion } from '../workers/system/assert-node-version.ts';
@@ -33,6 +38,11 @@ import type { DiskReport } from './core/runtime/host.ts';
 export type { NamedPeerStats, NodeCounters } from '../actors/node.ts';
 export type { AdmissionStats } from '../actors/replica/admission.ts';
 export type { BackupOptions, BackupResult } from '../workers/backup/online/cluster-backup.ts';
+export type {
+  BackupInfo,
+  RestoreOptions,
+  RestoreResult,
+} from '../workers/backup/restore/restore-options.ts';
 export type { RemoteClient } from '../workers/transport/remote-client.ts';
 export type { LatencyReport, LatencySummary } from '../workers/transport/request-latencies.ts';
 export type {
@@ -246,6 +256,39 @@ export class Cluster extends RunningCluster<NodeStats> {
     return cluster;
   }
 
+  /**
+   * Restores a backup into a data directory that is not in use. The backup is copied and verified
+   * first, and any existing data is then moved to the subdirectory `before-restore-TIME`.
+   *
+   * If the restore fails or is killed, the directory has the old data or the restored data, or it
+   * does not open until you repeat the restore.
+   *
+   * @param source A backup, or a directory of scheduled or continuous backups, of which the newest
+   * intact one is restored.
+   * @throws {RingletError} RINGLET_DATADIR_LOCKED if either directory is in use. RINGLET_DATADIR* if
+   * there is no matching backup or a directory cannot be used. RINGLET_STORE_CORRUPT if no backup is
+   * intact. RINGLET_DISK_FULL, RINGLET_FORMAT_NEWER, RINGLET_ABORTED.
+   * @example const { backup, warnings } = await Cluster.restore('./backups', './data');
+   */
+  static async restore(
+    source: string,
+    dataDir: string,
+    options: RestoreOptions = {},
+  ): Promise<RestoreResult> {
+    return (await loadRestore()).restoreBackup(source, dataDir, options);
+  }
+
+  /**
+   * Lists the backups in a directory, newest first. It reads only their metadata, so a restore may still
+   * find one of them corrupt.
+   *
+   * @throws {RingletError} RINGLET_DATADIR* if the directory is unreadable or has no backup
+   * @example const [newest] = await Cluster.listBackups('./backups');
+   */
+  static async listBackups(source: string): Promise<BackupInfo[]> {
+    return (await loadRestore()).listBackups(source);
+  }
+
   private constructor(opened: OpenedHost, hostModule: HostModule) {
     if (!('host' in Object(opened))) {
       throw new RingletError(
@@ -367,7 +410,7 @@ export class Cluster extends RunningCluster<NodeStats> {
    * The backup is verified before it counts. If that reveals corruption, the affected nodes are
    * salvaged and repaired, and the backup is taken again.
    *
-   * Open the backup with `Cluster.open({ dataDir })`, or examine it with `ringlet inspect`. A
+   * Restore the backup with {@link Cluster.restore}, or examine it with `ringlet inspect`. A
    * failed backup leaves no files behind. The target briefly needs twice the space for the records in
    * a node's write-ahead log. If writes were in flight, map reads are slower after a restore until the
    * replicas have been compared in the background.
@@ -441,6 +484,12 @@ export async function connect(
   assertNodeVersion();
   const { RemoteClient } = await import('../workers/transport/remote-client.ts').catch(failImport);
   return RemoteClient.connect(port, undefined, options);
+}
+
+function loadRestore(): Promise<typeof import('../workers/backup/restore/restore.ts')> {
+  assertNodeVersion();
+  assertUnbundled();
+  return import('../workers/backup/restore/restore.ts').catch(failImport);
 }
 
 /** Rethrows the error of a dynamic import, with an explanation if files are missing. */

@@ -28,6 +28,7 @@ const featureFiles = filesOf([
   'cli/try',
   'threads/disks/running',
   'threads/files/damaged-reads',
+  'threads/files/restore',
   'threads/files/store-crash',
   'threads/nodes/background-start',
   'threads/nodes/life',

@@ -21,6 +21,7 @@ export { spaceNames } from '../lib/core/store/keyspace-id.ts';
 export { FatalBackupError } from './backup/follow/fatal-backup-error.ts';
 export { Follower, type FollowerEvent, type PassOutcome } from './backup/follow/follower.ts';
 export { backUpOrRepair } from './backup/online/verified-backup.ts';
+export { listBackups, restoreBackup } from './backup/restore/restore.ts';
 export { isFollowerCopy } from './backup/snapshot/held-source.ts';
 export { backUpSnapshot } from './backup/snapshot/snapshot-backup.ts';
 export { createTemporarySnapshot } from './backup/snapshot/temporary-snapshot.ts';
@@ -74,6 +75,7 @@ export {
   type NodeReport,
   pendingChanges,
   surveyDirectory,
+  tornCopyProblems,
   unfinishedRecoveryOf,
 } from './inspect/inspect.ts';
 export { type LostRecords, withFurtherLosses } from './inspect/lost-records.ts';

@@ -361,6 +361,32 @@ Examples:
 ${exitStatuses({ 0: 'the backup is complete', 1: 'the backup failed, or is missing a node' })}`,
 };
 
+export const restoreHelp: CommandHelp = {
+  summary: 'Restore a data directory from a backup',
+  description:
+    'Restore a backup into a data directory. Stop the application first. If the source holds several backups, the newest intact one is restored.',
+  details: `
+The backup is copied and verified before anything is replaced, so the disk needs
+space for it next to the existing data. That data is then moved to
+<dir>/before-restore-TIME, and other files stay where they are. If the command
+is interrupted, run it again.
+
+--at takes a date and time with a time zone, the name of a timestamped backup,
+or a duration followed by "ago". The time zone is Z or UTC, an offset such as
++01:00, or "local" for that of this machine.
+
+Examples:
+  Restore the newest intact backup:
+    ringlet restore ./backups ./data
+  List the backups:
+    ringlet restore ./backups --list
+  Return to the last backup before a mistake:
+    ringlet restore ./backups ./data --at "2026-03-01 14:30 local"
+    ringlet restore ./backups ./data --at "90m ago"
+
+${exitStatuses({ 0: 'a backup was restored', 1: 'no backup is intact, or the restore failed' })}`,
+};
+
 export const exportHelp: CommandHelp = {
   summary: 'Export a data directory as JSON Lines or for DynamoDB',
   description:

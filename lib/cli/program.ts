@@ -37,6 +37,7 @@ import {
   splitList,
 } from '../terminal/options.ts';
 import { createOutput } from '../terminal/output.ts';
+import { parsePointInTime } from '../terminal/point-in-time.ts';
 import { RingletCommand } from '../terminal/ringlet-command.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 import { addLocationOption, addZonesOption } from '../terminal/zones.ts';
@@ -99,7 +100,7 @@ const FAULT_SEED_DESCRIPTION = 'random seed that selects the requests that get f
 const HELP_COMMAND = ['help [command]', 'Show the help of a command'] as const;
 
 /** These commands print only their status, so they keep working if stdout is closed or full. */
-const statusOnlyCommands = new Set(['backup', 'import', 'move', 'page', 'serve']);
+const statusOnlyCommands = new Set(['backup', 'restore', 'import', 'move', 'page', 'serve']);
 
 /**
  * The implementation of a command. Its last two arguments are the parsed options and the terminal.
@@ -370,6 +371,16 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .option('--json', `${JSON_DESCRIPTION}; with --follow, print one object per event`)
     .addOption(memoryBudgetOption().conflicts('follow'))
     .action(run(async () => (await import('./backup.ts')).backup));
+
+  addCommand(program, 'restore', help.restoreHelp)
+    .argument('<source>', 'a backup, or a directory of scheduled or continuous backups')
+    .argument('[dir]', 'data directory to restore into; required without --list')
+    .option('--at <time>', 'use the last backup at or before this time', (text) =>
+      parsePointInTime(text),
+    )
+    .option('--list', 'list the backups, newest first, and restore nothing')
+    .option('--json', JSON_DESCRIPTION)
+    .action(run(async () => (await import('./restore.ts')).restore));
 
   addCommand(program, 'export', help.exportHelp)
     .argument(

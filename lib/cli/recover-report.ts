@@ -13,6 +13,8 @@ import { lostRecordLines, summarizeLostRecords, unboundedLossLine } from './lost
 
 export interface Diagnosis {
   readonly survey: DirectorySurvey;
+  /** The problem of a directory that is a torn copy of a backup. */
+  readonly torn: readonly string[];
   readonly nodes: readonly NodeReport[];
   readonly losses: Losses;
   /** The nodes that have lost only some of their records. */
@@ -35,6 +37,8 @@ export function sayPreview(
   for (const { id, problem } of damaged) say('damaged', `node ${id}: ${problem}`);
   for (const { id, problem } of losses.lost) say('lost', `node ${id}: ${problem}`);
   for (const problem of survey.problems) say('lost', `${problem} (its spare copy will be used)`);
+  for (const problem of diagnosis.torn)
+    say('damaged', `${problem}, so it may have parts of transactions`);
   for (const line of lostRecordLines(loss.lostRecords)) output.say(line);
   if (loss.isUnbounded) output.say(unboundedLossLine(diagnosis.nodes));
   say('missing', describeMissing(diagnosis, loss) ?? 'no writes');

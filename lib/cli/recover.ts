@@ -21,6 +21,7 @@ import {
   probeCluster,
   removeRecoveryFile,
   surveyDirectory,
+  tornCopyProblems,
   unfinishedRecoveryOf,
   withFurtherLosses,
 } from '../../workers/internal.ts';
@@ -71,13 +72,13 @@ export async function recover(
   const moves = parseMoves(given.folder, survey);
   checkDisks(survey, moves);
   const diagnosis = await diagnose(survey, signal);
-  const { losses, damaged, isUnfinished } = diagnosis;
+  const { losses, damaged, torn, isUnfinished } = diagnosis;
   const finish = ({ isUnbounded, ...loss }: AcceptedLoss, isRecovered: boolean) => {
     const mayMissWrites = isUnbounded || loss.lostRecords.length > 0;
     output.result({ ...losses, mayMissWrites, damaged, ...loss, isRecovered });
     return isRecovered ? ExitStatus.Ok : ExitStatus.Failed;
   };
-  const isIntact = losses.lost.length + damaged.length + survey.problems.length === 0;
+  const isIntact = losses.lost.length + damaged.length + torn.length + survey.problems.length === 0;
   if (isIntact && !isUnfinished && moves.size === 0 && !hasMoved(cluster.members, survey.folders)) {
     output.say('Nothing is lost, so there is nothing to recover.');
     return finish(diagnosis.loss, true);
@@ -103,15 +104,16 @@ async function diagnose(survey: DirectorySurvey, signal: AbortSignal): Promise<D
   const damaged = nodes
     .filter((node) => losses.left.includes(node.id) && isPartlyDamaged(node))
     .map(({ id, problems }) => ({ id, problem: problems.join('; ') }));
+  const torn = tornCopyProblems(survey);
   const earlier = unfinishedRecoveryOf(survey);
   const found = await findLostRecords(survey, nodes, queueOfMap, signal);
   const loss = {
-    isUnbounded: losses.mayMissWrites || earlier?.isUnbounded === true,
+    isUnbounded: losses.mayMissWrites || torn.length > 0 || earlier?.isUnbounded === true,
     sinceMs: (earlier?.isUnbounded === true ? earlier : losses).sinceMs,
     lostShare: Math.max(losses.lostShare, earlier?.lostShare ?? 0),
     lostRecords: withFurtherLosses(earlier?.lostRecords ?? [], found),
   };
-  return { survey, nodes, losses, damaged, loss, isUnfinished: earlier !== null };
+  return { survey, nodes, losses, damaged, torn, loss, isUnfinished: earlier !== null };
 }
 
 async function runRecovery(

@@ -36,9 +36,6 @@ export class RingletCommand extends Command {
     const seeHelp = `Run \`${pathOf(this)} --help\``;
     switch (code) {
       case 'commander.unknownCommand': {
-        if (this.parent === null && word === 'restore') {
-          return 'To restore, run `ringlet backup BACKUP NEW_DIR`.';
-        }
         const names = help.visibleCommands(this).map((command) => command.name());
         return suggestion(word, names) || `${seeHelp} to list the commands.`;
       }

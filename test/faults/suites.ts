@@ -5,6 +5,7 @@ export const suites: readonly (readonly [name: string, description: string, file
   ['table-kills', 'kill the writers of a DynamoDB table', './table/suite.ts'],
   ['job-kills', 'kill job workers', './jobs/suite.ts'],
   ['follow-kills', 'destroy the source of a continuous backup', './follow/suite.ts'],
+  ['restore-kills', 'kill processes while they restore a backup', './restore/suite.ts'],
   ['migration-kills', 'kill processes during a store migration', './migration/suite.ts'],
   ['schema-kills', 'kill processes during a schema migration', './schema/suite.ts'],
   ['zone-kills', 'kill and restart the zones of a cluster with 1,024 nodes', './zones/suite.ts'],

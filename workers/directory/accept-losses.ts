@@ -9,6 +9,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
+import { hasBeenOpened, markAsOpened } from '../backup/manifest/torn-copy.ts';
 import { copyStore } from '../store/store-copy.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { syncFile } from '../system/sync-files.ts';
@@ -56,6 +57,8 @@ export async function acceptLosses(name: string, acceptance: Acceptance): Promis
   if (examineDirectory(name).file === null && findSpare(name) !== null) {
     await whileHeld(name, (directory) => writeCluster(directory, cluster));
   }
+  // A torn copy of a backup would otherwise be rejected.
+  if (!hasBeenOpened(name, cluster)) await whileHeld(name, (one) => markAsOpened(one, cluster));
   const options = { shape: cluster, asked: [], clusterId: cluster.clusterId };
   const exitedOwners = await awaitOwnerExits(name, options);
   const directory = openDataDirectory(name, options, { exitedOwners });

@@ -51,7 +51,7 @@ export function checkNotBackupTarget(directory: string): void {
   const has = (name: string) => fs.existsSync(path.join(directory, name));
   if (has(CLUSTER_FILE) || has(MARKS_DIRECTORY) || !fs.existsSync(directory)) return;
   const adviceFor = (latest: string) =>
-    `Choose another directory, or restore a backup with \`ringlet backup BACKUP NEW_DIR\`. The latest is ${quote(latest)}.`;
+    `Choose another directory, or restore a backup with \`ringlet restore BACKUP DATA\`. The latest is ${quote(latest)}.`;
   if (has(LABEL_FILE) && has(LATEST)) {
     // While the backup runs, the caller fails to take the lock, and reports the owner.
     if (findOwner(directory) !== null) return;

@@ -41,6 +41,7 @@ import { CLUSTER_FILE, createMarksDirectory, prepareDirectory } from './director
 import { holdDirectory } from './held-directory.ts';
 import { type DirectoryContext, NodeDirectory } from './node-directory.ts';
 import { directoryOfNode, locateNode } from './node-location.ts';
+import { readRestoreMarker, removeRestoreMarker } from './restore-marker.ts';
 
 /** A cluster whose data directories have been found and locked. */
 export interface HeldCluster {
@@ -378,6 +379,7 @@ export class ClusterDirectories implements DirectoryContext {
         : 'Choose an empty directory.';
       throw directoryError('RINGLET_DATADIR_FOREIGN', name, problem, advice);
     }
+    if (this.paths.includes(readRestoreMarker(directory) ?? '')) removeRestoreMarker(directory);
     checkUnused(directory);
     createMarksDirectory(directory);
     return holdDirectory(directory, this.lockOptions);

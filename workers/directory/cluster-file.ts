@@ -21,6 +21,7 @@ import type { RecordedState } from '../../lib/core/store/opening.ts';
 import { isReadError } from '../store/store-errors.ts';
 import { randomBytes } from '../system/random.ts';
 import { renameFile } from '../system/rename-file.ts';
+import { sha256 } from '../system/sha256.ts';
 import { createPrivateFile } from '../system/sync-files.ts';
 import {
   type DiskSteps,
@@ -30,6 +31,7 @@ import {
 } from '../wal/disk-steps.ts';
 import { attempt, directoryError } from './directory-error.ts';
 import { CLUSTER_FILE, MARKS_DIRECTORY } from './directory-names.ts';
+import { checkFinished } from './restore-marker.ts';
 import { listWithoutSystemEntries } from './system-entries.ts';
 
 /** The newest version of `cluster.json` that this Ringlet can read. It writes this version. */
@@ -176,6 +178,7 @@ export function writeSpare(directory: string, cluster: ClusterFile): void {
  * @throws {RingletError} RINGLET_STORE_CORRUPT, RINGLET_STORE_ROLLED_BACK
  */
 export function checkUnused(directory: string): void {
+  checkFinished(directory);
   const file = path.join(directory, CLUSTER_FILE);
   if (hasStores(directory)) {
     throw directoryError(
@@ -227,6 +230,19 @@ export function progressEntryOf({ started }: ClusterFile, nodeId: string): Progr
  */
 export function newProgressEntry(id: string): ProgressEntry {
   return { id, commitNumber: 0, incarnations: [] };
+}
+
+/**
+ * Returns the hash with which `follow.json` identifies the members, the ring and the disk redundancy state.
+ *
+ * @param ring The membership, as it is encoded in `cluster.json`.
+ */
+export function hashMembers(
+  { members, nextAddress, cover }: ClusterFile,
+  ring: string | null,
+): string {
+  const named = members.map(({ address, id, weight, rack }) => [address, id, weight, rack]);
+  return sha256(JSON.stringify([named, nextAddress, ring, cover])).toString('hex', 0, 16);
 }
 
 /** Returns the initial ring of a cluster, before any membership change. */

@@ -23,6 +23,9 @@ export const CLUSTER_FILE = 'cluster.json';
  */
 export const UNFINISHED_FILE = '_unfinished.db';
 
+/** The manifest of one copy of a continuous backup. */
+export const FOLLOW_MANIFEST = 'follow.json';
+
 /** The subdirectory of a continuous backup's target that holds its copies and working files. */
 export const COPIES_DIRECTORY = '.copies';
 

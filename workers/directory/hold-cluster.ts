@@ -10,6 +10,7 @@
 import path from 'node:path';
 import { isRingletError } from '../../lib/core/errors.ts';
 import type { DirectoryProblem } from '../../lib/core/runtime/host.ts';
+import { admitBackup } from '../backup/manifest/torn-copy.ts';
 import { checkNotBackupTarget } from './backup-target.ts';
 import type { HeldCluster } from './cluster-directories.ts';
 import { type ClusterShape, checkUnused, newCluster, writeCluster } from './cluster-file.ts';
@@ -110,7 +111,10 @@ export function holdCluster(
     const home = name === null ? locks.takeTemporary() : locks.take(seen?.home ?? name);
     const found = findMatchingCluster(home.path, options);
     if (found !== null && found.folders.length > 0) throw changedError(home.path);
-    if (found !== null) return { cluster: found.cluster, home, folders: [], isNew: false };
+    if (found !== null) {
+      admitBackup(home.path, found.cluster);
+      return { cluster: found.cluster, home, folders: [], isNew: false };
+    }
     checkUnused(home.path);
     options.checkNewCluster?.();
     const cluster = newCluster(options.shape);

@@ -18,9 +18,11 @@ import { diskOf } from '../../lib/core/ring/disks.ts';
 import type { ClusterShape } from './cluster-file.ts';
 import { type FoundCluster, searchCluster } from './cluster-search.ts';
 import { directoryError, noClusterError } from './directory-error.ts';
+import { findOwner, lockedError } from './directory-lock.ts';
 import { CLUSTER_FILE } from './directory-names.ts';
 import { locateNode } from './node-location.ts';
 import { isSameDirectory } from './real-paths.ts';
+import { checkNotRestoring, readRestoreMarker } from './restore-marker.ts';
 
 /** The requirements that the user's options place on the cluster that is being opened. */
 export interface ShapeOptions {
@@ -72,7 +74,12 @@ export function findMatchingCluster(name: string, options: ShapeOptions): FoundC
     const advice = 'Put the original data directory back, or mount its disk.';
     throw directoryError('RINGLET_DATADIR', name, problem, advice);
   }
-  if (found === null && options.create === false) throw noClusterError(name);
+  if (found === null && options.create === false) {
+    const isRestoring = readRestoreMarker(name) !== null && findOwner(name) !== null;
+    if (isRestoring) throw lockedError(name, 'a restore');
+    checkNotRestoring(name);
+    throw noClusterError(name);
+  }
   if (found !== null) {
     checkShape(found, options);
     for (const node of options.shape.nodes) checkNodeDirectory(found, node);
@@ -149,6 +156,7 @@ function checkNodeDirectory(found: FoundCluster, { id, folder: directory }: Node
   const present = locateNode(found, id);
   if (present.problem !== null || isSameDirectory(present.path, directory)) return;
   const problem = `node ${id} keeps its files in ${quote(present.path)}, and changing \`folder\` does not move them`;
-  const advice = 'Pass the current directory. To move the node, use `cluster.plan().replace()`.';
+  const advice =
+    'Pass the current directory. To move the node, use `cluster.plan().replace()`, or run `ringlet recover` with `--folder NODE=PATH`.';
   throw directoryError('RINGLET_DATADIR_FOREIGN', directory, problem, advice);
 }

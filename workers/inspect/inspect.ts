@@ -33,6 +33,7 @@ import {
   type OpenReport,
   type RecordedState,
 } from '../../lib/core/store/opening.ts';
+import { describeTornCopy, findTornFile } from '../backup/manifest/torn-copy.ts';
 import { type ClusterFile, findSpare, progressEntryOf, ringOf } from '../directory/cluster-file.ts';
 import {
   type FoundCluster,
@@ -41,6 +42,7 @@ import {
 } from '../directory/cluster-search.ts';
 import { findOwner } from '../directory/directory-lock.ts';
 import {
+  COPIES_DIRECTORY,
   checkClusterLinks,
   checkDirectory,
   checkNodeLinks,
@@ -48,6 +50,7 @@ import {
 } from '../directory/directory-names.ts';
 import { openTemporaryDirectory } from '../directory/held-directory.ts';
 import { locateNode } from '../directory/node-location.ts';
+import { checkNotRestoring } from '../directory/restore-marker.ts';
 import { canOpenWith } from '../host/first-start.ts';
 import { withSavedLoss } from '../store/loss-report.ts';
 import { withSalvageReport } from '../store/salvage/salvage-report.ts';
@@ -170,6 +173,7 @@ interface SetAsideFile {
 export function surveyDirectory(name: string, takesSpare = false): DirectorySurvey | null {
   const directory = checkDirectory(name, fs.constants.R_OK | fs.constants.X_OK);
   checkClusterLinks(directory);
+  checkNotRestoring(directory);
   const { found, problems } = readClusterFile(directory);
   const cluster = found?.cluster ?? (takesSpare ? findSpare(directory) : null);
   const folders = found?.folders ?? [];
@@ -183,6 +187,17 @@ export function surveyDirectory(name: string, takesSpare = false): DirectorySurv
   );
   const [isInUse, ownerPid] = [owner !== null, owner?.pid ?? null];
   return { path: directory, cluster, folders, nodes, isInUse, ownerPid, problems };
+}
+
+/** Returns one problem if the directory is a torn copy of a backup, and otherwise none. */
+export function tornCopyProblems({ path: directory, cluster, isInUse }: DirectorySurvey): string[] {
+  const parent = path.dirname(directory);
+  // A running continuous backup changes the files while they are compared.
+  const isFollowed =
+    path.basename(parent) === COPIES_DIRECTORY && findOwner(path.dirname(parent)) !== null;
+  const problem =
+    cluster === null || isInUse || isFollowed ? null : findTornFile(directory, cluster);
+  return problem === null ? [] : [describeTornCopy(problem)];
 }
 
 /** Returns the loss that an interrupted `ringlet recover` has accepted, or `null`. */
@@ -468,6 +483,7 @@ export function combineReports(
   const hasCommits = nodes.some(({ session }) => session !== null && session.commitNumber > 0);
   const problems = [
     ...survey.problems,
+    ...tornCopyProblems(survey),
     ...(unfinishedRecoveryOf(survey) === null ? [] : ['`ringlet recover` has not finished']),
     ...nodes.flatMap((node) => {
       // A node without a store file or a high-water mark looks new. If other nodes have commits,

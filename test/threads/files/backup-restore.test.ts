@@ -140,6 +140,8 @@ for (const kind of ['update', 'insert']) {
     await cluster.map('m').set('key', 'new');
     await cluster.repair();
     copyNode('a', await backUp(t, cluster), backup);
+    // The mixture stands for a write in flight, but the manifest would reveal it as a torn copy.
+    fs.rmSync(path.join(backup, 'marks', 'backup.json'));
     await using restored = await restore(t, backup);
     t.true(await resolvesWrites(restored));
     t.is(await restored.map('m').get('key'), 'new');

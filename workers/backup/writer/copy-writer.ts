@@ -38,6 +38,7 @@ import type {
   CopyVerdict,
   StoreFiles,
 } from '../../transport/thread-messages.ts';
+import { writeBackupManifest } from '../manifest/backup-manifest.ts';
 import { recordUnrepairedNodes } from './backup-loss.ts';
 import { hasUnrepairedLoss, POLL_MS, verifyCopies } from './backup-verifier.ts';
 import { CopyProgress } from './copy-progress.ts';
@@ -73,6 +74,8 @@ export class CopyWriter {
   /** The nodes that may have files in the copy. */
   private readonly nodeIds: Set<string>;
   private readonly progress = new CopyProgress();
+  /** The Unix time at which all stores had been copied. */
+  private copiedMs: number | null = null;
 
   /**
    * Creates the directory if it is missing, and marks it as an unfinished copy of `cluster`.
@@ -159,6 +162,7 @@ export class CopyWriter {
     nodeIds: readonly string[],
     treeChecksums?: ReadonlyMap<string, TreeChecksums | undefined>,
   ): Promise<Map<string, CopyVerdict>> {
+    this.copiedMs ??= hostTime.wallMs;
     const { spentCountMax, bufferBytesMax, memoryBytesMax } = this.options.limits ?? OFFLINE_LIMITS;
     const closing = {
       partitionCount: this.cluster.partitions,
@@ -194,6 +198,7 @@ export class CopyWriter {
     this.options.check?.();
     attempt(this.path, () => {
       recordUnrepairedNodes(this.path, [...this.unrepairedIds.union(new Set(lostIds))]);
+      writeBackupManifest(this.path, asCopy(cluster), this.copiedMs ?? hostTime.wallMs);
       syncDirectoryEntries(this.path);
       // The metadata is longer than the marker's content, so it overwrites all of it.
       fs.writeFileSync(this.markerPath, textOfCluster(asCopy(cluster)), { flag: 'r+' });

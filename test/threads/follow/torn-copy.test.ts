@@ -1,0 +1,98 @@
+/** A file copy of a backup that is incomplete, or mixes two states, neither opens nor restores. */
+import fs from 'node:fs';
+import path from 'node:path';
+import type { ExecutionContext } from 'ava';
+import { Cluster } from '../../../lib/index.ts';
+import { BackupCopy } from '../../../workers/backup/follow/backup-copy.ts';
+import { FollowedCluster } from '../../helpers/follow/followed-cluster.ts';
+import test from '../../helpers/runner/serial.ts';
+import { quickFolder } from '../../helpers/store/quick-folder.ts';
+
+function copyOf(t: ExecutionContext, backup: string): string {
+  const copy = quickFolder(t);
+  fs.cpSync(fs.realpathSync(backup), copy, { recursive: true });
+  return copy;
+}
+
+function mix(t: ExecutionContext, base: string, other: string, names: readonly string[]): string {
+  const copy = copyOf(t, base);
+  for (const name of names) fs.copyFileSync(path.join(other, name), path.join(copy, name));
+  return copy;
+}
+
+async function assertRejected(t: ExecutionContext, dataDir: string, what: string): Promise<void> {
+  const expected = { code: 'RINGLET_STORE_CORRUPT', message: /incomplete or mixes files/ };
+  await t.throwsAsync(Cluster.restore(dataDir, quickFolder(t)), expected, what);
+  const open = async () => (await Cluster.open({ dataDir, threads: 0 })).close();
+  await t.throwsAsync(open, expected, what);
+}
+
+/** Returns two states of the same copy of a continuous backup, and a one-time backup of each. */
+async function twoStates(t: ExecutionContext) {
+  const followed = new FollowedCluster(t);
+  await using cluster = await followed.open();
+  const follower = await followed.follow();
+  const save = async (value: number) => {
+    await cluster.map('teas').set('green', value);
+    await cluster.repair();
+    await follower.pass();
+    await cluster.map('teas').set('black', value);
+    await follower.pass();
+    return {
+      latest: copyOf(t, followed.latest),
+      backup: (await cluster.backup(quickFolder(t))).path,
+    };
+  };
+  return { followed, first: await save(1), second: await save(2) };
+}
+
+test('a copy with files of two states is rejected, whichever is newer', async (t) => {
+  const { followed, first, second } = await twoStates(t);
+  for (const [base, other] of [
+    [first, second],
+    [second, first],
+  ] as const) {
+    for (const names of [['a.db-log0'], ['b.db-log0', 'marks/b.mark'], ['follow.json']])
+      await assertRejected(t, mix(t, base.latest, other.latest, names), names.join());
+    for (const names of [['a.db'], ['b.db', 'marks/b.mark'], ['marks/backup.json']])
+      await assertRejected(t, mix(t, base.backup, other.backup, names), names.join());
+  }
+  const unlisted = mix(t, first.latest, second.latest, ['a.db-log0']);
+  fs.rmSync(path.join(unlisted, 'follow.json'));
+  await assertRejected(t, unlisted, 'no manifest');
+  for (const intact of [second.latest, second.backup, followed.target]) {
+    const { path: dataDir } = await Cluster.restore(intact, quickFolder(t));
+    t.deepEqual(await followed.read(dataDir), { green: 2, black: 2 });
+  }
+});
+
+test('a copy with a missing or truncated file is rejected', async (t) => {
+  const { first } = await twoStates(t);
+  for (const backup of [first.latest, first.backup]) {
+    for (const names of [['a.db'], ['marks/b.mark'], ['c.db', 'marks/c.mark'], ['marks']]) {
+      const copy = copyOf(t, backup);
+      for (const name of names) fs.rmSync(path.join(copy, name), { recursive: true });
+      await assertRejected(t, copy, names.join());
+    }
+    for (const name of ['a.db', backup === first.latest ? 'follow.json' : 'marks/backup.json']) {
+      const file = path.join(copyOf(t, backup), name);
+      fs.truncateSync(file, Math.floor(fs.statSync(file).size / 2));
+      await assertRejected(t, file.slice(0, -name.length), name);
+    }
+  }
+});
+
+test('a store that was copied during a checkpoint is rejected', async (t) => {
+  const { first, second } = await twoStates(t);
+  await new BackupCopy(second.latest).checkpointLogs(1);
+  await assertRejected(t, second.latest, 'an unfinished update');
+  await assertRejected(t, mix(t, first.latest, second.latest, ['a.db']), 'a newer store');
+});
+
+test('a backup that has been opened and changed opens again', async (t) => {
+  const { followed, first } = await twoStates(t);
+  for (const backup of [first.latest, first.backup]) {
+    await followed.write({ green: 3 }, backup);
+    t.deepEqual(await followed.read(backup), { green: 3, black: 1 });
+  }
+});

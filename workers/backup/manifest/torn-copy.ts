@@ -1,0 +1,202 @@
+/**
+ * Detects a torn copy: a file copy of a backup that is incomplete, or mixes files of different states.
+ * Each store of such a copy can be intact, while together they have only parts of transactions.
+ *
+ * Every file is compared with one manifest, so the order in which they were copied does not matter.
+ * Without a manifest, each store can only be compared with its own high-water mark.
+ *
+ * Invariant: the check applies only until a cluster first opens the backup.
+ */
+import fs from 'node:fs';
+import path from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+import { crc32 } from 'node:zlib';
+import type { RingletError } from '../../../lib/core/errors.ts';
+import { type ClusterFile, hashMembers, writeSpare } from '../../directory/cluster-file.ts';
+import { attempt, directoryError } from '../../directory/directory-error.ts';
+import {
+  CLUSTER_FILE,
+  createMarksDirectory,
+  FOLLOW_MANIFEST,
+  MARKS_DIRECTORY,
+} from '../../directory/directory-names.ts';
+import { readPart } from '../../store/sqlite-wal.ts';
+import { syncDirectory } from '../../system/sync-files.ts';
+import { blocksSuffix, contentSuffixes, logSuffixes } from '../../wal/file-names.ts';
+import { commitNumberAt, ROW_HEAD_BYTES, SALT } from '../../wal/log-file.ts';
+import {
+  BACKUP_MANIFEST,
+  type ListedStore,
+  listStore,
+  readBackupManifest,
+  readJsonObject,
+} from './backup-manifest.ts';
+import {
+  checksumSteps,
+  isSealed,
+  lastCommitOf,
+  readStoreState,
+  type StoreState,
+} from './store-state.ts';
+
+/** The fields of a node in `follow.json` that describe its files (see `copy-manifest.ts`). */
+interface FollowedFiles {
+  readonly id: string;
+  readonly incarnation: number;
+  readonly fileBytes?: number;
+  readonly fileChecksum?: number;
+  readonly blockBytes?: number;
+  readonly logBytes: number;
+  readonly salt: number;
+  readonly position?: { readonly commitNumber: number };
+}
+
+/** True if a cluster has used the directory. Releases before 0.4.0 left no such evidence. */
+export function hasBeenOpened(directory: string, { started, folders }: ClusterFile): boolean {
+  return (
+    folders.length > 0 ||
+    started.some(({ incarnations }) => incarnations.length > 0) ||
+    fs.existsSync(path.join(directory, MARKS_DIRECTORY, CLUSTER_FILE))
+  );
+}
+
+/**
+ * Describes the first file that makes a directory a torn copy, or returns `null`.
+ *
+ * @param storesPath The directory with the nodes' files, if they have been copied from `directory`.
+ * @throws {RingletError} RINGLET_DATADIR, RINGLET_FORMAT_NEWER
+ */
+export function findTornFile(
+  directory: string,
+  cluster: ClusterFile,
+  storesPath: string = directory,
+): string | null {
+  if (hasBeenOpened(directory, cluster)) return null;
+  return attempt(directory, () => {
+    const stores = cluster.members.map(({ id }) => readStoreState(storesPath, id));
+    const has = (name: string) => fs.existsSync(path.join(directory, name));
+    if (has(BACKUP_MANIFEST)) return compareBackup(directory, stores);
+    if (has(FOLLOW_MANIFEST)) return compareContinuousBackup(directory, cluster, stores);
+    const isBackup =
+      stores.some(isSealed) && stores.every((store) => store.meta === null || isSealed(store));
+    return isBackup ? firstProblem(stores, compareWithMark) : null;
+  });
+}
+
+/** @throws {RingletError} RINGLET_STORE_CORRUPT, and as {@link findTornFile} */
+export function checkNotTorn(directory: string, cluster: ClusterFile, storesPath?: string): void {
+  const problem = findTornFile(directory, cluster, storesPath);
+  if (problem !== null) throw tornCopyError(directory, problem);
+}
+
+export function describeTornCopy(problem: string): string {
+  return `the backup is incomplete or mixes files from different points in time (${problem})`;
+}
+
+function tornCopyError(directory: string, problem: string): RingletError {
+  const advice =
+    'Copy the backup again, or use another one. Copy a continuous backup with `ringlet backup` instead of a file tool. If this is your only backup, `ringlet recover` makes it usable, but its data may be inconsistent.';
+  return directoryError('RINGLET_STORE_CORRUPT', directory, describeTornCopy(problem), advice);
+}
+
+/** Turns a backup into an ordinary data directory, whose files may change. The caller holds its lock. */
+export function markAsOpened(directory: string, cluster: ClusterFile): void {
+  if (hasBeenOpened(directory, cluster)) return;
+  attempt(directory, () => {
+    createMarksDirectory(directory);
+    fs.rmSync(path.join(directory, BACKUP_MANIFEST), { force: true });
+    writeSpare(directory, cluster);
+    syncDirectory(path.join(directory, MARKS_DIRECTORY));
+  });
+}
+
+/** Checks a directory that a cluster is about to open. @throws {RingletError} as {@link checkNotTorn} */
+export function admitBackup(directory: string, cluster: ClusterFile): void {
+  checkNotTorn(directory, cluster);
+  const has = (name: string) => fs.existsSync(path.join(directory, name));
+  if (has(BACKUP_MANIFEST) || has(FOLLOW_MANIFEST)) markAsOpened(directory, cluster);
+}
+
+function firstProblem(
+  stores: readonly StoreState[],
+  compare: (store: StoreState, index: number) => string | null,
+): string | null {
+  return stores.map(compare).find((problem) => problem !== null) ?? null;
+}
+
+function fileProblem({ id, sizes }: StoreState, suffix: string): string {
+  return `${id}.db${suffix} ${suffix in sizes ? 'does not match the other files' : 'is missing or empty'}`;
+}
+
+function markProblem({ id, mark }: StoreState): string {
+  return `${MARKS_DIRECTORY}/${id}.mark ${mark === null ? 'is missing or corrupt' : 'does not match the other files'}`;
+}
+
+function compareBackup(directory: string, stores: readonly StoreState[]): string | null {
+  const manifest = readBackupManifest(directory);
+  if (manifest === null) return `${BACKUP_MANIFEST} is corrupt`;
+  if (manifest.clusterChecksum !== crc32(fs.readFileSync(path.join(directory, CLUSTER_FILE))))
+    return `${CLUSTER_FILE} does not match ${BACKUP_MANIFEST}`;
+  return firstProblem(stores, (store, index) => compareStore(store, manifest.stores[index]!));
+}
+
+function compareStore(store: StoreState, listed: ListedStore): string | null {
+  const suffix = contentSuffixes.find((one) => store.sizes[one] !== listed.sizes[one]);
+  if (suffix !== undefined) return fileProblem(store, suffix);
+  // A corrupt metadata row is left to salvage, like any other corrupt page.
+  const { version } = listStore(store);
+  if (version !== null && version !== (listed.version ?? version)) return fileProblem(store, '');
+  return isDeepStrictEqual(store.mark, listed.mark) ? null : markProblem(store);
+}
+
+function compareContinuousBackup(
+  directory: string,
+  cluster: ClusterFile,
+  stores: readonly StoreState[],
+): string | null {
+  const { members, nodes, absentIds } = readJsonObject(path.join(directory, FOLLOW_MANIFEST));
+  if (!Array.isArray(nodes) || !Array.isArray(absentIds)) return `${FOLLOW_MANIFEST} is corrupt`;
+  if (members === '') return `${FOLLOW_MANIFEST} shows an unfinished update`;
+  // The stored encoding is hashed, because another release may encode the same ring differently.
+  const { membership } = readJsonObject(path.join(directory, CLUSTER_FILE));
+  if (members !== hashMembers(cluster, membership as string | null))
+    return `${CLUSTER_FILE} does not match ${FOLLOW_MANIFEST}`;
+  return firstProblem(stores, (store) => {
+    const node: FollowedFiles | undefined = nodes.find((one) => one?.id === store.id);
+    if (node !== undefined) return compareFollowed(store, node, absentIds.includes(store.id));
+    return '' in store.sizes ? fileProblem(store, '') : null;
+  });
+}
+
+function compareFollowed(store: StoreState, node: FollowedFiles, isAbsent: boolean): string | null {
+  const { storePath, sizes, mark, meta } = store;
+  const { incarnation, fileBytes = 1, fileChecksum, blockBytes = 0, logBytes, position } = node;
+  if (position === undefined) return `${FOLLOW_MANIFEST} is corrupt`;
+  const [log, otherLog] = logSuffixes;
+  if ((sizes[''] ?? 0) < fileBytes) return fileProblem(store, '');
+  if ((sizes[blocksSuffix] ?? 0) < blockBytes) return fileProblem(store, blocksSuffix);
+  if ((sizes[log] ?? 0) !== logBytes) return fileProblem(store, log);
+  const stray = ['-wal', otherLog].find((suffix) => suffix in sizes);
+  if (stray !== undefined) return fileProblem(store, stray);
+  const head = readPart(storePath + log, 0, ROW_HEAD_BYTES);
+  if (head !== null && head.readUInt32LE(SALT) !== node.salt) return fileProblem(store, log);
+  // The mark of an absent node must be ahead. Any other is not fsynced, so a power loss can leave it behind.
+  const lead = (mark?.commitNumber ?? 0) - position.commitNumber;
+  if (mark?.incarnation !== incarnation || (isAbsent ? lead !== 1 : lead > 0))
+    return markProblem(store);
+  const flushedNumber = head === null ? position.commitNumber : commitNumberAt(head, 0);
+  if (meta !== null && (meta.incarnation !== incarnation || meta.writtenNumber !== flushedNumber))
+    return fileProblem(store, '');
+  if (fileChecksum !== undefined && [...checksumSteps(storePath)].at(-1) !== fileChecksum)
+    return fileProblem(store, '');
+  return null;
+}
+
+function compareWithMark(store: StoreState): string | null {
+  const { sizes, mark, meta } = store;
+  if (!('' in sizes)) return mark === null ? null : fileProblem(store, '');
+  if (mark === null) return markProblem(store);
+  // A store that is behind its mark opens as rolled back. The mark is 0 if the source had lost its own.
+  const isAhead = mark.commitNumber > 0 && (lastCommitOf(store) ?? 0) > mark.commitNumber;
+  return isAhead && meta?.durability === 'full' ? markProblem(store) : null;
+}

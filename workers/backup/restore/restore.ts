@@ -1,0 +1,175 @@
+/**
+ * Chooses a backup and restores it. This implements `Cluster.restore` and `Cluster.listBackups`.
+ *
+ * Invariant: only a defect of a backup leads to an older one. Any other error, such as a full disk or
+ * a missing permission, ends the restore.
+ */
+import path from 'node:path';
+import { types } from 'node:util';
+import { invalidOption, readOptions } from '../../../lib/core/base/check.ts';
+import {
+  checkAborted,
+  codeOf,
+  isRingletError,
+  messageOf,
+  problemOf,
+  quote,
+  RingletError,
+} from '../../../lib/core/errors.ts';
+import { directoryError } from '../../directory/directory-error.ts';
+import { checkName } from '../../directory/directory-names.ts';
+import { isSameDirectory } from '../../directory/real-paths.ts';
+import { fileError, isDiskFull } from '../../store/store-errors.ts';
+import { findBackups, namedTimeOf, UNFINISHED } from './backup-list.ts';
+import type { BackupInfo, RestoreOptions, RestoreResult } from './restore-options.ts';
+import { RestoreTarget } from './restore-target.ts';
+import { stageBackup } from './stage-backup.ts';
+
+export function listBackups(source: string, at?: Date): BackupInfo[] {
+  checkPath('source', source);
+  return findBackups(source).filter((backup) => isDue(backup, at));
+}
+
+export async function restoreBackup(
+  source: string,
+  dataDir: string,
+  options: RestoreOptions,
+): Promise<RestoreResult> {
+  const { at, signal, onProgress } = readRestoreOptions(options);
+  const check = () => checkAborted('restore()', signal);
+  checkPath('dataDir', dataDir);
+  const backups = listBackups(source);
+  if ([source, ...backups.map((one) => one.path)].some((one) => isSameDirectory(one, dataDir))) {
+    const problem = 'it is both the source and the target of the restore';
+    throw directoryError('RINGLET_DATADIR', dataDir, problem, 'Choose another data directory.');
+  }
+  const isSingle = backups[0]!.path === path.resolve(source);
+  const eligible = backups.filter((one) => (isSingle || one.kind !== 'saved') && isDue(one, at));
+  if (eligible.length === 0) throw noBackupError(source, at);
+  const problems = new Map(eligible.map((one) => [one, one.problem ?? drawbackOf(one)]));
+  const finished = eligible.filter(({ problem }) => problem !== UNFINISHED);
+  // Only the verification shows whether a continuous backup still has the loss that it has recorded.
+  const preferred = finished.filter((one) => one.kind === 'continuous' || drawbackOf(one) === null);
+  const candidates = [...preferred, ...finished.filter((one) => drawbackOf(one) !== null)];
+
+  using target = await RestoreTarget.open(dataDir);
+  for (const [index, candidate] of candidates.entries()) {
+    check();
+    const staged = await stageBackup(candidate.path, target, { check, onProgress }).catch(
+      (error: unknown) => {
+        const isDefect =
+          isRingletError(error, 'RINGLET_STORE_CORRUPT') || codeOf(error) === 'ENOENT';
+        if (isSingle || !isDefect) throw restoreError(error, candidate, target);
+        problems.set(candidate, problemOf(error).replace(/^Cannot use ".*?": /, ''));
+        return null;
+      },
+    );
+    if (staged === null) continue;
+    if (drawbackOf(staged.backup) !== null && candidates.includes(candidate, index + 2)) continue;
+    if (!isDue(staged.backup, at)) {
+      problems.set(candidate, 'the backup has advanced past the requested time');
+      continue;
+    }
+    check();
+    const newer = eligible.slice(0, eligible.indexOf(candidate));
+    const skipped = newer.map((one) => ({ ...one, problem: problems.get(one)! }));
+    const warnings = warningsOf(staged.backup, skipped, backups, target);
+    return { path: target.path, ...staged, previousPath: target.install(), skipped, warnings };
+  }
+  const found = [...problems].map(([one, problem]) => `${path.basename(one.path)}: ${problem}`);
+  throw directoryError(
+    'RINGLET_STORE_CORRUPT',
+    source,
+    `it has no backup that can be restored (${found.slice(0, 3).join('; ')})`,
+    'Use another source. If there is none, copy one of these backups, and repair the copy with `ringlet recover`.',
+  );
+}
+
+function checkPath(name: string, value: string): void {
+  if (typeof value !== 'string')
+    throw invalidOption(name, value, 'the path of a directory', 'RINGLET_DATADIR_NAME');
+  checkName(value);
+}
+
+function readRestoreOptions(options: RestoreOptions): RestoreOptions {
+  const own = readOptions('restore option', options, { at: true, signal: true, onProgress: true });
+  const { at, signal, onProgress } = own;
+  if (at !== undefined && (!types.isDate(at) || Number.isNaN(at.getTime())))
+    throw invalidOption('at', at, 'a valid Date');
+  if (signal !== undefined && typeof signal?.aborted !== 'boolean')
+    throw invalidOption('signal', signal, 'an AbortSignal');
+  if (onProgress !== undefined && typeof onProgress !== 'function')
+    throw invalidOption('onProgress', onProgress, 'a function');
+  return own;
+}
+
+/** The time in a backup's name selects that backup, although its snapshot is slightly later. */
+function isDue(backup: BackupInfo, at: Date | undefined): boolean {
+  return at === undefined || backup.time <= at || namedTimeOf(backup.path) === at.getTime();
+}
+
+/** Returns why a backup is used only if no other one is intact, or `null`. */
+function drawbackOf({ kind, isModified, unrepairedNodes }: BackupInfo): string | null {
+  if (unrepairedNodes.length > 0)
+    return `these nodes have lost records: ${unrepairedNodes.join(', ')}`;
+  const isMisnamed = isModified && kind === 'timestamped';
+  return isMisnamed ? 'a cluster has opened the backup, so its data may have changed' : null;
+}
+
+function warningsOf(
+  backup: BackupInfo,
+  skipped: readonly BackupInfo[],
+  all: readonly BackupInfo[],
+  { previousCluster }: RestoreTarget,
+): string[] {
+  const warnings = skipped.map((one) => `Skipped ${quote(one.path)}, because ${one.problem}.`);
+  const { clusterId, missingNodes, unrepairedNodes } = backup;
+  const drawback = drawbackOf(backup);
+  if (drawback !== null) {
+    const advice = unrepairedNodes.length > 0 ? ' Review the loss with `ringlet recover`.' : '';
+    warnings.push(`The backup was restored, but ${drawback}.${advice}`);
+  }
+  if (missingNodes.length > 0) {
+    warnings.push(
+      `The backup lacks these nodes, which must be rebuilt from the other replicas when the cluster opens: ${missingNodes.join(', ')}.`,
+    );
+  }
+  const foreign = all.find((one) => (one.clusterId ?? clusterId) !== clusterId);
+  if (foreign !== undefined) {
+    warnings.push(
+      `The source also holds backups of another cluster. If the data directory was lost and recreated, restore ${quote(foreign.path)} instead.`,
+    );
+  }
+  if (previousCluster !== null && previousCluster.clusterId !== clusterId)
+    warnings.push('The previous data belongs to a different cluster than the backup.');
+  if (previousCluster !== null && previousCluster.folders.length > 1) {
+    warnings.push(
+      'The cluster used several directories, but all nodes are now in one. Move them back with `ringlet recover DATA --folder NODE=PATH`.',
+    );
+  }
+  return warnings;
+}
+
+function noBackupError(source: string, at: Date | undefined): RingletError {
+  const wanted =
+    at === undefined
+      ? 'scheduled or continuous backup'
+      : `backup from ${at.toISOString()} or earlier`;
+  const advice = 'List its backups with `ringlet restore SOURCE --list`, and pass the path of one.';
+  return directoryError('RINGLET_DATADIR', source, `it has no ${wanted}`, advice);
+}
+
+function restoreError(error: unknown, backup: BackupInfo, target: RestoreTarget): unknown {
+  const action = `Cannot restore ${quote(backup.path)} to ${quote(target.path)}`;
+  if (isDiskFull(error) || isRingletError(error, 'RINGLET_DISK_FULL')) {
+    const advice =
+      'Free up space for the backup next to any existing data, or move that data to another disk. Then run the restore again.';
+    return new RingletError('RINGLET_DISK_FULL', `${action}: the disk is full`, {
+      cause: error,
+      advice,
+    });
+  }
+  // An error of the caller's `onProgress` is passed on as it is.
+  if (!(error instanceof Error && 'syscall' in error)) return error;
+  return fileError(error, 'RINGLET_DATADIR', `${action}: ${messageOf(error)}`);
+}
