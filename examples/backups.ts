@@ -6,7 +6,6 @@
  * It creates the directories `./data` and `./backups`.
  */
 import fs from 'node:fs/promises';
-import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Cluster } from '../lib/index.ts'; // In your application, import from 'ringlet'.
 
@@ -51,9 +50,7 @@ await cluster.close();
 
 const backups = await fs.readdir('./backups');
 console.log(backups.length); // 2
-const restored = await Cluster.open({
-  dataDir: path.join('./backups', backups[0]!),
-  strictMode: true,
-});
+await Cluster.restore('./backups', './restored');
+const restored = await Cluster.open({ dataDir: './restored', strictMode: true });
 console.log(await restored.map('teas').get('green')); // { minutes: 2 }
 await restored.close();

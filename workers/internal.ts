@@ -21,6 +21,7 @@ export { spaceNames } from '../lib/core/store/keyspace-id.ts';
 export { FatalBackupError } from './backup/follow/fatal-backup-error.ts';
 export { Follower, type FollowerEvent, type PassOutcome } from './backup/follow/follower.ts';
 export { backUpOrRepair } from './backup/online/verified-backup.ts';
+export { writeGuardedCopy } from './backup/restore/guarded-copy.ts';
 export { listBackups, restoreBackup } from './backup/restore/restore.ts';
 export { isFollowerCopy } from './backup/snapshot/held-source.ts';
 export { backUpSnapshot } from './backup/snapshot/snapshot-backup.ts';
@@ -58,6 +59,7 @@ export {
 } from './directory/directory-names.ts';
 export { directoryOfNode, locateNode } from './directory/node-location.ts';
 export { isUnmigrated, lacksMigrationSpace } from './directory/pending-migrations.ts';
+export { RESTORE_MARKER } from './directory/restore-marker.ts';
 export { isServed } from './directory/socket-path.ts';
 export { listWithoutSystemEntries } from './directory/system-entries.ts';
 export { type HostHandle, type OpenedHost, openHost } from './host/open-host.ts';

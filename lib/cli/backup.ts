@@ -8,11 +8,13 @@ import {
   deleteOldBackups,
   describeModified,
   findMissingNodes,
+  isFollowerCopy,
   nextBackupPath,
   readUnrepairedNodes,
   removeIfEmpty,
   retainedCount,
   unrepairedLossError,
+  writeGuardedCopy,
 } from '../../workers/internal.ts';
 import { surveyDataDirectory } from '../terminal/data-directory-survey.ts';
 import { ExitStatus, errorLine, InputError } from '../terminal/exit.ts';
@@ -47,7 +49,12 @@ export async function backup(
   const survey = surveyDataDirectory(directory);
   const { output } = terminal;
   const backupPath = keep === undefined ? target : nextBackupPath(target);
-  const result = await takeBackup(directory, backupPath, terminal).catch((error: unknown) => {
+  const write = (to: string) => takeBackup(directory, to, terminal);
+  const written =
+    keep === undefined
+      ? writeGuardedCopy(target, survey.isInUse && !isFollowerCopy(survey.path), write)
+      : write(backupPath);
+  const result = await written.catch((error: unknown) => {
     if (keep !== undefined) removeIfEmpty(backupPath);
     throw error;
   });

@@ -307,9 +307,9 @@ ${exitStatuses({
 };
 
 export const backupHelp: CommandHelp = {
-  summary: 'Back up or restore a data directory, once or continuously',
+  summary: 'Back up a data directory, once or continuously',
   description:
-    'Copy a data directory, even while an application has it open. A backup is itself a data directory: an application can open it, and "ringlet inspect" can check it. To restore a backup, stop the application, move its data directory aside, and run this command with the backup as the source.',
+    'Copy a data directory, even while an application has it open. A backup is itself a data directory: an application can open it, and "ringlet inspect" can check it. To restore a backup, run "ringlet restore".',
   details: `
 The backup is a consistent snapshot. Under heavy write load, the command may
 pause the application's nodes for up to 500 ms at a time, for which it needs
@@ -336,8 +336,8 @@ Continuous backup (--follow):
     data has changed. Only restore points detect a failing target disk.
   - Ctrl-C or SIGTERM copies the last changes, and exits with 0 if that works.
   - The target needs space for two copies of the data, plus the restore points.
-  - <target>/latest is a link, so cp -r and tar do not copy its data. To restore
-    it, or to copy it, run "ringlet backup <target>/latest NEW_DIR".
+  - <target>/latest is a link, so cp -r and tar do not copy its data. To copy
+    it, run "ringlet backup <target>/latest NEW_DIR".
   - Do not open <target>/latest in an application, because that ends the backup.
   - After a restore, start --follow again. It continues in the same target.
   - Each node retains up to 256 MiB of its log for at most a day. A backup that
@@ -346,8 +346,6 @@ Continuous backup (--follow):
   - On Windows, a killed command can leave latest at .copies\\old-link until the
     command is started again.
 
-  See node_modules/ringlet/docs/backups.md for the steps of a restore.
-
 Examples:
   Make one backup:
     ringlet backup ./data ./backup
@@ -355,8 +353,6 @@ Examples:
     0 3 * * * cd /srv/shop && npx ringlet backup ./data ./backups --keep 7
   Back up continuously, with hourly restore points for one day:
     ringlet backup ./data /disk2/shop --follow --keep 24 --every 1h
-  Restore from the continuous backup into a new data directory:
-    ringlet backup /disk2/shop/latest ./data
 
 ${exitStatuses({ 0: 'the backup is complete', 1: 'the backup failed, or is missing a node' })}`,
 };

@@ -188,7 +188,7 @@ export const errorCodes = {
   },
   /**
    * N, R or W is not a valid number of replicas, or the cluster's N differs from the N that its maps
-   * were written with. See [Copy a data directory](backups.md#copy-a-data-directory).
+   * were written with. See [Copy a data directory](export.md#copy-a-data-directory).
    */
   RINGLET_OPTION_N: {
     definite: true,

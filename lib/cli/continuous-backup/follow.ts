@@ -11,6 +11,7 @@ import {
   Follower,
   type FollowerEvent,
   listWithoutSystemEntries,
+  RESTORE_MARKER,
   UNFINISHED_FILE,
 } from '../../../workers/internal.ts';
 import { asSentence, codeOf, isRingletError, problemOf, quote } from '../../core/errors.ts';
@@ -114,7 +115,7 @@ function isAwaitingCluster(dataDir: string): boolean {
     const names = listWithoutSystemEntries(dataDir);
     if (names.includes('cluster.json')) return false;
     const isCreating = names.every((name) => /^(?:ringlet[.-]|cluster\.json\.new$)/.test(name));
-    return isCreating || names.includes(UNFINISHED_FILE);
+    return isCreating || names.includes(UNFINISHED_FILE) || names.includes(RESTORE_MARKER);
   } catch (error) {
     // Only a missing directory is worth waiting for. Other errors are reported later, when the
     // command reads the directory's metadata.

@@ -20,7 +20,8 @@ export async function writeVersion(cluster: Cluster, version: string): Promise<v
 export async function readVersion(dataDir: string, options: ClusterOptions = {}): Promise<string> {
   try {
     await using cluster = await openVersioned(dataDir, options);
-    const values = await Array.fromAsync(cluster.map<string>('items').values());
+    const values: string[] = [];
+    for await (const value of cluster.map<string>('items').values()) values.push(value);
     return values.length === ITEM_COUNT ? [...new Set(values)].join() : `${values.length} items`;
   } catch (error) {
     if (isRingletError(error) && /not finished.*`ringlet restore/.test(error.message))

@@ -87,6 +87,13 @@ test('a store that was copied during a checkpoint is rejected', async (t) => {
   await new BackupCopy(second.latest).checkpointLogs(1);
   await assertRejected(t, second.latest, 'an unfinished update');
   await assertRejected(t, mix(t, first.latest, second.latest, ['a.db']), 'a newer store');
+  const [older, newer] = [first, second].map(({ latest }) =>
+    fs.readFileSync(path.join(latest, 'a.db')),
+  );
+  const metadataBytes = 3 * older!.readUInt16BE(16);
+  older!.copy(newer!, 0, 0, metadataBytes);
+  fs.writeFileSync(path.join(first.latest, 'a.db'), newer!);
+  await assertRejected(t, first.latest, 'old metadata with newer pages');
 });
 
 test('a backup that has been opened and changed opens again', async (t) => {

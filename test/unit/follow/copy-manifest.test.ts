@@ -1,11 +1,15 @@
-/** Every format of a continuous backup's manifest can be read. */
+/** Every format of the manifests of backups can be read. */
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import { readManifest, writeManifest } from '../../../workers/backup/follow/copy-manifest.ts';
+import {
+  BACKUP_MANIFEST,
+  readBackupManifest,
+} from '../../../workers/backup/manifest/backup-manifest.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
-for (const format of [1, 2]) {
+for (const format of [1, 2, 3]) {
   test(`follow.json of format ${format} is read, and rewritten in the current format`, (t) => {
     const folder = temporaryFolder(t);
     const file = path.join(folder, 'follow.json');
@@ -16,6 +20,15 @@ for (const format of [1, 2]) {
     );
     const archived = content();
     writeManifest(folder, readManifest(folder)!);
-    t.deepEqual(content(), { ...archived, format: 2 });
+    t.deepEqual(content(), { ...archived, format: 3 });
   });
 }
+
+test('backup.json of format 1 is read, and a newer format is rejected', (t) => {
+  const folder = temporaryFolder(t);
+  const file = path.join(folder, BACKUP_MANIFEST);
+  fs.cpSync(path.join(import.meta.dirname, '../../data/backup-format-1.json'), file);
+  t.like(readBackupManifest(folder), { stores: [{ id: 'a' }, { id: 'b' }, { id: 'c' }] });
+  fs.writeFileSync(file, '{"format":2}');
+  t.throws(() => readBackupManifest(folder), { code: 'RINGLET_FORMAT_NEWER' });
+});

@@ -19,8 +19,9 @@ import {
   LOCK_FILE,
   MARKS_DIRECTORY,
 } from '../../directory/directory-names.ts';
-import { hostTime } from '../../system/host-time.ts';
+import { hostTime, setImmediate } from '../../system/host-time.ts';
 import { createPrivateDirectory, syncDirectory } from '../../system/sync-files.ts';
+import { checksumSteps } from '../manifest/store-state.ts';
 import { hasUnrepairedLoss, verifyCopies } from '../writer/backup-verifier.ts';
 import { type CutOutcome, type FollowedLog, readToConsistentCut } from './consistent-cut.ts';
 import { CopiedStore } from './copied-store.ts';
@@ -99,6 +100,8 @@ export class BackupCopy {
    */
   prepare({ clusterId, members }: ClusterFile): void {
     createMarksDirectory(this.path);
+    // A failed attempt to open the copy leaves this file, which exempts it from the check for torn copies.
+    fs.rmSync(path.join(this.path, MARKS_DIRECTORY, CLUSTER_FILE), { force: true });
     if (this.manifest?.clusterId !== clusterId) this.save(emptyManifest(clusterId));
     for (const node of this.nodes) {
       const store = this.storeOf(node.id);
@@ -129,10 +132,13 @@ export class BackupCopy {
    * Fsyncs the directories and adds a node to the manifest. The content of its files must already
    * be durable.
    */
-  private add(node: CopiedNode): void {
+  private async add(node: CopiedNode): Promise<void> {
+    let fileChecksum = 0;
+    for (fileChecksum of checksumSteps(this.storeOf(node.id).files.storePath))
+      await new Promise<void>((resolve) => setImmediate(resolve));
     syncDirectory(path.join(this.path, MARKS_DIRECTORY));
     syncDirectory(this.path);
-    this.save({ ...this.manifest!, nodes: [...this.nodes, node] });
+    this.save({ ...this.manifest!, nodes: [...this.nodes, { ...node, fileChecksum }] });
   }
 
   /**
@@ -166,7 +172,7 @@ export class BackupCopy {
     const isSame =
       before !== undefined &&
       [node.position.commitNumber, ...logStarts].includes(before.commitNumber);
-    this.add(isSame ? { ...node, formerIncarnation: before.incarnation } : node);
+    await this.add(isSame ? { ...node, formerIncarnation: before.incarnation } : node);
     return true;
   }
 
@@ -176,7 +182,7 @@ export class BackupCopy {
     if (node.powerLoss === powerLoss) return;
     this.forget(id);
     await this.storeOf(id).seal(node, powerLoss);
-    this.add({ ...node, powerLoss });
+    await this.add({ ...node, powerLoss });
   }
 
   /** Verifies nodes together with their logs, and records which of them have no loss. */
@@ -208,7 +214,7 @@ export class BackupCopy {
       // of the manifest and is copied again.
       if (commitNumber !== node.position.commitNumber) continue;
       if (node.powerLoss !== undefined) await store.seal(node, node.powerLoss);
-      this.add({ ...node, fileBytes: store.fileBytes, blockBytes: 0, logBytes: 0 });
+      await this.add({ ...node, fileBytes: store.fileBytes, blockBytes: 0, logBytes: 0 });
     }
   }
 
@@ -230,14 +236,14 @@ export class BackupCopy {
       // The consistent cut is valid only if the cluster's membership did not change while the logs
       // were read.
       const isSame = describeMembers(source.readCluster()) === members;
-      this.finish(logs, cluster);
+      this.finish(logs, cluster, outcome.status === 'found' && isSame);
       return outcome.status === 'found' && !isSame ? { status: 'busy' } : outcome;
     } finally {
       for (const { tail } of logs) tail.close();
     }
   }
 
-  private finish(logs: readonly FollowedLog[], cluster: ClusterFile): void {
+  private finish(logs: readonly FollowedLog[], cluster: ClusterFile, isCut: boolean): void {
     const isAbsent = (id: string) => !logs.some((log) => log.id === id);
     const nodes = this.nodes.map((node) => {
       const log = logs.find(({ id }) => id === node.id);
@@ -254,7 +260,7 @@ export class BackupCopy {
       writeCluster(this.path, asCopy(cluster));
     }
     const absentIds = cluster.members.map(({ id }) => id).filter(isAbsent);
-    this.save({ clusterId: cluster.clusterId, members, nodes, absentIds });
+    this.save({ clusterId: cluster.clusterId, members: isCut ? members : '', nodes, absentIds });
   }
 
   private save(manifest: CopyManifest): void {

@@ -9,16 +9,16 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import type { SessionDurability } from '../../../lib/core/store/opening.ts';
+import { FOLLOW_MANIFEST } from '../../directory/directory-names.ts';
 import { createPrivateFile, publishFile } from '../../system/sync-files.ts';
 import type { TailPosition } from './log-tail.ts';
 
-const MANIFEST_FILE = 'follow.json';
-
 /**
  * The version of the manifest's format. Format 1 lacks `isSalvaged`, `mayHaveLoss` and `powerLoss`.
+ * Formats before 3 lack `fileChecksum`.
  * A manifest with an unknown version is ignored, and its copy is rebuilt.
  */
-const MANIFEST_FORMAT = 2;
+const MANIFEST_FORMAT = 3;
 
 export interface CopiedNode {
   readonly id: string;
@@ -26,6 +26,8 @@ export interface CopiedNode {
   readonly incarnation: number;
   /** The size of the copy's store file. Earlier releases did not record it. @default 0 */
   readonly fileBytes?: number;
+  /** The CRC-32 of the store file, which reveals a file copy that has overlapped a checkpoint. */
+  readonly fileChecksum?: number;
   /** The size of the block file, if the copy still has store format 5. @default 0 */
   readonly blockBytes?: number;
   /** The size of the copy's WAL. `salt` is the salt of its rows. */
@@ -50,7 +52,10 @@ export interface CopiedNode {
 
 export interface CopyManifest {
   readonly clusterId: string;
-  /** The hash from `describeMembers` of the members and the ring in the copy's `cluster.json`. */
+  /**
+   * The hash from `describeMembers` of the members and the ring in the copy's `cluster.json`. It is
+   * empty unless the nodes are at a consistent cut.
+   */
   readonly members: string;
   readonly nodes: readonly CopiedNode[];
   /**
@@ -66,7 +71,7 @@ export function emptyManifest(clusterId: string): CopyManifest {
 
 /** Reads the manifest of a copy. Returns `null` if it is missing or corrupt. */
 export function readManifest(directory: string): CopyManifest | null {
-  const file = path.join(directory, MANIFEST_FILE);
+  const file = path.join(directory, FOLLOW_MANIFEST);
   if (!fs.existsSync(file)) return null;
   const text = fs.readFileSync(file, 'utf8');
   try {
@@ -80,7 +85,7 @@ export function readManifest(directory: string): CopyManifest | null {
 }
 
 export function writeManifest(directory: string, manifest: CopyManifest): void {
-  const file = path.join(directory, MANIFEST_FILE);
+  const file = path.join(directory, FOLLOW_MANIFEST);
   const text = JSON.stringify({ format: MANIFEST_FORMAT, ...manifest });
   fs.rmSync(`${file}.new`, { force: true });
   createPrivateFile(`${file}.new`, `${text}\n`);

@@ -9,7 +9,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { encodeMembershipState } from '../../../lib/core/ring/membership-codec.ts';
-import type { ClusterFile } from '../../directory/cluster-file.ts';
+import { type ClusterFile, hashMembers } from '../../directory/cluster-file.ts';
 import { type FoundCluster, searchCluster } from '../../directory/cluster-search.ts';
 import { noClusterError } from '../../directory/directory-error.ts';
 import { isWritable, MARKS_DIRECTORY, storeFilesIn } from '../../directory/directory-names.ts';
@@ -172,8 +172,7 @@ export class FollowedSource {
  * fields do not affect it.
  */
 export function describeMembers(cluster: ClusterFile): string {
-  const { members, nextAddress, membership, cover } = cluster;
+  const { membership } = cluster;
   const ring = membership && Buffer.from(encodeMembershipState(membership)).toString('base64');
-  const named = members.map(({ address, id, weight, rack }) => [address, id, weight, rack]);
-  return sha256(JSON.stringify([named, nextAddress, ring, cover])).toString('hex', 0, 16);
+  return hashMembers(cluster, ring);
 }

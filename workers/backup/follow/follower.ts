@@ -253,7 +253,7 @@ export class Follower {
   private lossError(ids: readonly string[]): FatalBackupError {
     const problem = `it has lost data that the backup still has (nodes: ${ids.join(', ')}), so the backup was left unchanged`;
     const slots = this.source.slotPaths.map((file) => quote(file)).join(' and ');
-    const advice = `Restore the data with \`ringlet backup\`, then start the continuous backup again. If the current state is intended, delete ${slots} instead, so that it counts as a restore.`;
+    const advice = `Restore the data with \`ringlet restore\`, then start the continuous backup again. If the current state is intended, delete ${slots} instead, so that it counts as a restore.`;
     return new FatalBackupError(this.source.path, problem, advice);
   }
 

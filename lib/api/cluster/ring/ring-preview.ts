@@ -262,5 +262,5 @@ function describeWritesAtRisk({
 function describeSingleReplica({ before, after, replication }: PreviewScope): string | null {
   if (replication.n > 1 || before.members.length > 1) return null;
   if (after.members.filter(({ weight }) => weight > 0).length < 2) return null;
-  return 'Each key would still have one replica, because the cluster keeps its replication factor of 1. To raise it, see node_modules/ringlet/docs/backups.md#copy-a-data-directory.';
+  return 'Each key would still have one replica, because the cluster keeps its replication factor of 1. To raise it, see node_modules/ringlet/docs/export.md#copy-a-data-directory.';
 }

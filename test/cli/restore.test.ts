@@ -1,0 +1,62 @@
+/** Tests `ringlet restore`, restores with `ringlet backup`, and what other commands do with a torn copy. */
+import fs from 'node:fs';
+import path from 'node:path';
+import type { ExecutionContext } from 'ava';
+import { backup } from '../../lib/cli/backup.ts';
+import { inspect } from '../../lib/cli/inspect.ts';
+import { recover } from '../../lib/cli/recover.ts';
+import { ExitStatus } from '../../lib/terminal/exit.ts';
+import { createOutput } from '../../lib/terminal/output.ts';
+import { runBriefly } from '../helpers/command/command.ts';
+import { openVersioned, readVersion, writeVersion } from '../helpers/restore/versioned-data.ts';
+import test from '../helpers/runner/serial.ts';
+import { quickFolder } from '../helpers/store/quick-folder.ts';
+
+const terminal = {
+  output: { ...createOutput(false), say() {}, remark() {} },
+  signal: new AbortController().signal,
+};
+
+async function setUp(t: ExecutionContext) {
+  const parent = fs.realpathSync(quickFolder(t));
+  const [source, dataDir] = [path.join(parent, 'backups'), path.join(parent, 'data')];
+  await using cluster = await openVersioned(path.join(parent, 'original'));
+  const save = async (version: string) => {
+    await writeVersion(cluster, version);
+    return (await cluster.backup(source, { keep: 2 })).path;
+  };
+  return { source, dataDir, first: await save('1'), second: await save('2') };
+}
+
+test('--list shows the backups, and --at selects one by its name', async (t) => {
+  const { source, dataDir, first, second } = await setUp(t);
+  const run = async (...words: string[]) =>
+    JSON.parse((await runBriefly(['restore', source, '--json', ...words])).stdout);
+  t.like(await run('--list'), { backups: [{ path: second }, { path: first }] });
+  t.like(await run(dataDir, '--at', path.basename(first)), {
+    backup: { path: first },
+    previousPath: null,
+  });
+  t.is(await readVersion(dataDir), '1');
+});
+
+test('an interrupted restore with `ringlet backup` does not open, and can be repeated', async (t) => {
+  const { dataDir, first } = await setUp(t);
+  await t.throwsAsync(
+    backup(first, dataDir, {}, { ...terminal, signal: AbortSignal.abort(new Error('stopped')) }),
+  );
+  t.is(await readVersion(dataDir), 'unfinished');
+  t.is(await backup(first, dataDir, {}, terminal), ExitStatus.Ok);
+  t.is(await readVersion(dataDir), '1');
+  await t.throwsAsync(backup(first, dataDir, {}, terminal), { message: /not empty/ });
+});
+
+test('a torn copy is reported by inspect, and is usable only after recover', async (t) => {
+  const { dataDir, first, second } = await setUp(t);
+  for (const name of ['a.db', 'marks/a.mark'])
+    fs.copyFileSync(path.join(first, name), path.join(second, name));
+  t.is(await inspect(second, {}, terminal), ExitStatus.Failed);
+  await t.throwsAsync(backup(second, dataDir, {}, terminal), { message: /mixes files/ });
+  t.is(await recover(second, { folder: [], yes: true }, terminal), ExitStatus.Ok);
+  t.regex(await readVersion(second), /^[12,]+$/);
+});
