@@ -77,7 +77,7 @@ export class IdleCleanup {
     const { silentAtMs } = this.detector;
     this.detector.restart();
     this.nextStepMs = 0;
-    if (!this.hasDiskSpace()) return;
+    if (!hasSpaceToFlush(database.connection.name, this.parts.activeBuffer())) return;
     this.detector.onFlush(this.parts.activeBuffer());
     this.parts.startFlush();
     yield;
@@ -91,15 +91,15 @@ export class IdleCleanup {
     this.cleanedNumber = commitNumber;
     if (log.commitNumber === commitNumber) database.connection.pragma('shrink_memory');
   }
+}
 
-  /** Returns false if a flush might fill the disk, which would make a working store read-only. */
-  private hasDiskSpace(): boolean {
-    try {
-      const { bavail, bsize } = fs.statfsSync(this.parts.database.connection.name);
-      return bavail * bsize >= FREE_BYTES_MIN + FREE_SPACE_FACTOR * this.parts.activeBuffer().bytes;
-    } catch {
-      // An application may delete its data directory before it closes the cluster.
-      return false;
-    }
+/** Returns false if a flush might fill the disk, which would make a working store read-only. */
+export function hasSpaceToFlush(storePath: string, buffer: BufferSize): boolean {
+  try {
+    const { bavail, bsize } = fs.statfsSync(storePath);
+    return bavail * bsize >= FREE_BYTES_MIN + FREE_SPACE_FACTOR * buffer.bytes;
+  } catch {
+    // An application may delete its data directory before it closes the cluster.
+    return false;
   }
 }

@@ -173,6 +173,16 @@ export interface RunningBackup {
   end(): void;
 }
 
+/** The flush that precedes the backup of a store (`backup-flush.ts`). */
+export interface RunningFlush {
+  readonly flushedBytes: number;
+  readonly unflushedBytes: number;
+  /** Resolves when the backup should start to copy the store. */
+  readonly work: Promise<void>;
+  /** Stops waiting. The store finishes the flush at its usual pace. */
+  end(): void;
+}
+
 /** An estimate of the memory that a store takes from the pools of the memory plan. */
 export type StoreMemoryUse = Pick<MemoryPlan, 'writeBufferBytes' | 'pageCacheBytes'>;
 
@@ -183,6 +193,10 @@ export interface NodeStore extends PartitionStore {
   readonly isRestored?: boolean;
   /** The number of buffered records that are not in the tables yet, if the store has tables. */
   readonly unflushedCount?: number;
+  /** The size of the store's tables, if it has any. */
+  readonly tableBytes?: number;
+  /** Starts to flush the write buffers for a backup. It returns `null` if that might fill the disk. */
+  flushForBackup?(): RunningFlush | null;
   /** Describes any corruption in the parts of the store's files that hold no records. */
   findCorruption?(): DiskSteps<string | null>;
   /** Returns the procedure of `discard`, which stops the store and closes its files. */

@@ -58,10 +58,11 @@ import { type DiskSteps, runBlocking } from '../wal/disk-steps.ts';
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { WriteBuffer } from '../wal/write-buffer.ts';
 import { BackgroundWriter } from './background-writer.ts';
+import { BackupFlush } from './backup-flush.ts';
 import type { BatchedReplay } from './batched-replay.ts';
 import type { BufferPolicy } from './buffer-policy.ts';
 import { removeUnerasedPages } from './free-pages.ts';
-import { IdleCleanup } from './idle-cleanup.ts';
+import { hasSpaceToFlush, IdleCleanup } from './idle-cleanup.ts';
 import { LayeredReader } from './layered-reader.ts';
 import { findCorruption } from './live-check.ts';
 import type { NodeStore, NodeStoreOptions, StoreMemoryUse } from './node-store.ts';
@@ -138,6 +139,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
    */
   private readonly writer: BackgroundWriter;
   private readonly idleCleanup: IdleCleanup | null;
+  private backupFlush: BackupFlush | null = null;
   hasUncommitted = false;
   onDurable: PartitionStore['onDurable'] = null;
   isPatient = false;
@@ -447,6 +449,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     if (this.isReadOnly) return performance.now() >= this.probeMs ? 'due' : 'none';
     if (this.isCleanupDue) return 'optional';
     const { backlog } = this.writer;
+    if (backlog === 'optional' && this.backupFlush?.isWaiting && !this.isStalled) return 'due';
     return backlog !== 'none' && this.isStalled ? 'overdue' : backlog;
   }
 
@@ -521,11 +524,13 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
 
   private readonly updatePolicy = (): void => this.policy.update(this.current);
 
-  /** Freezes the active buffer if it is full, and the previous one is no longer needed. */
+  /** Freezes the active buffer if it is full or a backup waits for it, and the previous one is flushed. */
   private switchFullBuffer(): void {
+    const isEarly = this.usedFraction < 1;
+    if (isEarly && !this.backupFlush?.needsFreeze) return;
     // A WAL file can be reused only after a checkpoint has made its flushed records durable.
-    if (this.usedFraction < 1 || this.writer.frozen !== null || !this.writer.isCheckpointed) return;
-    this.switchBuffer();
+    if (this.writer.frozen !== null || !this.writer.isCheckpointed) return;
+    this.switchBuffer(isEarly);
   }
 
   private switchBuffer(isEarly = false): void {
@@ -567,12 +572,28 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     return this.options.markPath;
   }
 
+  get tableBytes(): number {
+    return fs.statSync(this.options.path, { throwIfNoEntry: false })?.size ?? 0;
+  }
+
+  flushForBackup(): BackupFlush | null {
+    if (this.onWork === null || !hasSpaceToFlush(this.options.path, this.current)) return null;
+    this.backupFlush = new BackupFlush({
+      writer: this.writer,
+      activeBuffer: () => this.current,
+      isWritable: () => this.state === 'open' && !this.isReadOnly,
+      wake: this.onWork,
+    });
+    return this.backupFlush;
+  }
+
   backUp(target: StoreFiles, slicePages: number, after?: Promise<void>): StoreBackup {
     assert(this.options.writesDirectly !== true, 'every commit goes through the write-ahead log');
     const source = {
       database: this.database.connection,
       overwrites: this.database.overwrites,
       log: this.log,
+      session: this.session,
     };
     return new StoreBackup(source, target, slicePages, after);
   }

@@ -37,12 +37,14 @@ import {
 } from './store-errors.ts';
 import { PAGE_SIZE } from './store-file.ts';
 import { MetaWriter, readMeta } from './store-meta.ts';
+import type { StoreSession } from './store-session.ts';
 
 /** The components of a store that a backup reads. */
 interface BackupSource {
   readonly database: Database.Database;
   readonly overwrites: OverwriteDetector;
   readonly log: WriteAheadLog;
+  readonly session: Pick<StoreSession, 'meta'>;
 }
 
 /**
@@ -57,6 +59,12 @@ export const NO_BOOT = 'backup';
  */
 const SYNC_PAGES = (32 * 1024 * 1024) / PAGE_SIZE;
 
+/**
+ * A store is copied at least this many times as fast as its log grows. Under heavy writes, the stores
+ * that were copied earlier would otherwise have to retain too much of their logs.
+ */
+const PACE_FACTOR = 4;
+
 export class StoreBackup implements RunningBackup {
   private readonly source: BackupSource;
   private readonly target: StoreFiles;
@@ -65,13 +73,15 @@ export class StoreBackup implements RunningBackup {
   private copiedPages = 0;
   private totalPages = 0;
   private syncedPages = 0;
+  /** The last commit that the copied tables have. */
+  private flushedNumber = 0;
   error: RingletError | null = null;
   work: Promise<void>;
 
   /**
    * Starts copying the store.
    *
-   * @param slicePages The number of pages that are copied between two turns.
+   * @param slicePages The minimum number of pages that are copied between two turns.
    * @param after A promise that delays the copying until it resolves.
    */
   constructor(source: BackupSource, target: StoreFiles, slicePages: number, after?: Promise<void>) {
@@ -113,6 +123,8 @@ export class StoreBackup implements RunningBackup {
     const file = await fs.promises.open(this.target.storePath, 'wx', 0o600);
     inheritOwner(file.fd, this.target.storePath);
     const syncs: Promise<void>[] = [];
+    const { log } = this.source;
+    let logEnd = log.end;
     try {
       const progress = (pages: Database.BackupMetadata) => {
         this.checkEnded();
@@ -127,7 +139,9 @@ export class StoreBackup implements RunningBackup {
           sync.catch(() => {});
           syncs.push(sync);
         }
-        return this.slicePages;
+        const pacedPages = Math.floor((PACE_FACTOR * (log.end - logEnd)) / PAGE_SIZE);
+        logEnd = log.end;
+        return Math.max(this.slicePages, pacedPages);
       };
       await this.source.database.backup(this.target.storePath, { progress });
       // No turn has run since the last page was copied, so the WAL still has every commit that the
@@ -136,6 +150,7 @@ export class StoreBackup implements RunningBackup {
       // The copy of an overwritten file would have outdated records under the current metadata row.
       if (this.source.database.open) this.source.overwrites.check();
       this.source.log.isHeldForBackup = true;
+      this.flushedNumber = this.source.session.meta.writtenNumber;
       this.copiedPages = this.totalPages;
       await Promise.all(syncs);
     } finally {
@@ -145,7 +160,7 @@ export class StoreBackup implements RunningBackup {
 
   private async addCommits(commitNumber: number): Promise<void> {
     const { log } = this.source;
-    await log.copyTo(this.target.storePath, commitNumber, () => {
+    await log.copyTo(this.target.storePath, this.flushedNumber, commitNumber, () => {
       this.checkEnded();
       if (log.isHeldForBackup) return;
       throw new RingletError(

@@ -1,10 +1,10 @@
 /**
  * Compares the records of a store with its Merkle trees while no node runs on it, which reveals lost
  * page writes (`actors/replica/stale-keys.ts`). The trees come from the shutdown snapshot, so a store
- * that has committed anything since cannot be checked. For a backup of a running node, that node
- * supplies their checksums instead. The checks read no values, and yield after each record.
+ * that has committed anything since cannot be checked. The check reads no values, and yields after
+ * each record.
  */
-import { PartitionTrees, type TreeChecksums } from '../../actors/replica/partition-trees.ts';
+import { PartitionTrees } from '../../actors/replica/partition-trees.ts';
 import { readSavedTrees, type SnapshotSource } from '../../actors/replica/shutdown-snapshot.ts';
 import { StaleKeys } from '../../actors/replica/stale-keys.ts';
 import type { PartitionId } from '../../lib/core/base/address.ts';
@@ -42,19 +42,6 @@ export function* findStaleGaps(store: CheckedStore): Generator<undefined, Gap[]>
   return [...stale].flatMap(([partition, { keys, difference }]) =>
     keys.gapsOf(partition, difference),
   );
-}
-
-/** Returns true if a partition without corrupt records differs from its checksum. */
-export function* differsFromChecksums(
-  store: CheckedStore,
-  expected: TreeChecksums,
-): Generator<undefined, boolean> {
-  if (expected.size === 0) return false;
-  const built = yield* buildTrees(store);
-  return [...expected].some(([partition, checksum]) => {
-    const trees = built.get(partition) ?? new PartitionTrees();
-    return trees.corruptCount === 0 && trees.checksum !== checksum;
-  });
 }
 
 function* buildTrees(store: CheckedStore): Generator<undefined, Map<PartitionId, PartitionTrees>> {

@@ -358,10 +358,18 @@ export class WriteAheadLog implements FsyncListener {
    * Copies all rows up to a commit into the WAL files of a backup. {@link isHeldForBackup} must be
    * true.
    *
+   * @param flushedNumber The last commit in the backup's tables. A previous file without later commits
+   * is skipped.
    * @param check Called between the chunks that are copied. It may throw to abort the copy.
    */
-  async copyTo(storePath: string, lastNumber: number, check: () => void): Promise<void> {
+  async copyTo(
+    storePath: string,
+    flushedNumber: number,
+    lastNumber: number,
+    check: () => void,
+  ): Promise<void> {
     for (const [index, file] of this.files.entries()) {
+      if (file !== this.current && file.lastNumber <= flushedNumber) continue;
       await copyRows(file, storePath + logSuffixes[index]!, lastNumber, check);
     }
     check();

@@ -4,7 +4,7 @@
  * are copied as of that same instant. Otherwise a record that one node handed to another could be
  * missing from both.
  *
- * 1. Each thread copies the files of its nodes between its turns.
+ * 1. Each thread flushes and copies the stores of its nodes between its turns.
  * 2. All threads pause briefly for the consistent cut. This takes milliseconds, regardless of the
  *    stores' size.
  * 3. The copied stores receive the commits up to the cut.
@@ -29,6 +29,7 @@ import { hostTime } from '../../system/host-time.ts';
 import type { ThreadApi } from '../../thread/node-thread.ts';
 import type { Control } from '../../transport/control.ts';
 import type { BackupProgress, CopyStatus } from '../../transport/thread-messages.ts';
+import { sumStatus } from '../stores/store-backups.ts';
 import { CopyWriter } from '../writer/copy-writer.ts';
 
 /** The maximum number of attempts to pause all threads at the same time. */
@@ -348,16 +349,11 @@ class ClusterBackup {
         }
         isDone = isThreadDone;
         this.progress.set(node!.threadIndex, progress);
-        this.reportProgress();
+        // The total is unknown until every thread has reported.
+        if (this.progress.size === this.running.size)
+          this.copy.reportCopied(sumStatus([...this.progress.values()]));
       }
     });
-  }
-
-  private reportProgress(): void {
-    const parts = [...this.progress.values()];
-    const copiedBytes = parts.reduce((sum, part) => sum + part.copiedBytes, 0);
-    const totalBytes = parts.reduce((sum, part) => sum + part.totalBytes, 0);
-    this.copy.reportCopied({ copiedBytes, totalBytes });
   }
 
   /**

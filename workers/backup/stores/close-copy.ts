@@ -1,5 +1,5 @@
 /**
- * Gives a verified store of a backup the state that a clean shutdown leaves: its write-ahead log is
+ * Gives a store of a backup the state that a clean shutdown leaves: its write-ahead log is
  * flushed and deleted, and its Merkle trees are saved.
  *
  * Invariants:
@@ -12,18 +12,12 @@
 import fs from 'node:fs';
 import type Database from 'better-sqlite3';
 import { retirement } from '../../../actors/replica/dot-floor.ts';
-import { PartitionTrees } from '../../../actors/replica/partition-trees.ts';
-import { walkOutlines } from '../../../actors/replica/record-walk.ts';
 import { type PartitionState, snapshotEntries } from '../../../actors/replica/shutdown-snapshot.ts';
-import { allPartitions, type PartitionId } from '../../../lib/core/base/address.ts';
-import { expiryOfOnlyValue, NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
+import type { PartitionId } from '../../../lib/core/base/address.ts';
 import { keyspaceIdOf } from '../../../lib/core/store/keyspace-id.ts';
-import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
-import { LayeredReader } from '../../store/layered-reader.ts';
-import { CorruptFileError } from '../../store/store-errors.ts';
 import type { OpenStoreFile } from '../../store/store-file.ts';
 import { MetaWriter } from '../../store/store-meta.ts';
-import { RecordTables } from '../../store/tables/record-tables.ts';
+import type { RecordTables } from '../../store/tables/record-tables.ts';
 import type { CopyClosing } from '../../transport/thread-messages.ts';
 import { logSuffixes } from '../../wal/file-names.ts';
 import { FrozenBuffer } from '../../wal/frozen-buffer.ts';
@@ -37,44 +31,43 @@ const SLICE_COUNT = 512;
 const WAL_PAGES_MAX = 1024;
 
 /**
- * Closes a copied store. It yields once for each record, so that the caller can pause.
- *
- * @param rows The commits that have not been flushed.
- * @param lastNumber The number of the last commit, as found by the verification.
+ * Writes logged commits to the tables. They stay in the log until {@link closeCopy}, so crash recovery
+ * can still open the store. For each record, it yields that record's share of the log in bytes.
  */
-export function* closeCopy(
-  { database, meta }: OpenStoreFile,
+export function* flushLog(
+  { database }: OpenStoreFile,
+  tables: RecordTables,
   rows: Iterable<WalRow>,
-  lastNumber: number,
-  { bufferBytesMax, ...settings }: CopyClosing,
-): Generator<void, void> {
+  bufferBytesMax: number,
+): Generator<number, void> {
   database.pragma('synchronous = OFF');
   database.pragma(`wal_autocheckpoint = ${WAL_PAGES_MAX}`);
-  const tables = new RecordTables(database);
   let buffer = new WriteBuffer();
-  let { writtenNumber } = meta;
-  for (const { commitNumber, records } of rows) {
-    if (records === null || commitNumber !== writtenNumber + 1) break;
-    writtenNumber = commitNumber;
-    for (const { keyspaceId, key, record } of records) buffer.put(keyspaceId, key, record);
+  for (const { records } of rows) {
+    for (const { keyspaceId, key, record } of records!) buffer.put(keyspaceId, key, record);
     buffer.endRow();
     if (buffer.memoryBytes < bufferBytesMax) continue;
     yield* flush(database, tables, buffer);
     buffer = new WriteBuffer();
   }
-  if (writtenNumber !== lastNumber)
-    throw new CorruptFileError('the write-ahead log has changed since it was verified');
   yield* flush(database, tables, buffer);
+}
 
-  const partitions = yield* scanPartitions(tables, settings);
-  const stamp = { ...settings, incarnation: meta.incarnation, commitNumber: lastNumber };
+/** Closes a store after {@link flushLog}, once its tables have been verified. */
+export function* closeCopy(
+  { database, meta }: OpenStoreFile,
+  tables: RecordTables,
+  state: CopyClosing & { readonly commitNumber: number },
+  stateOf: (partition: PartitionId) => PartitionState,
+): Generator<number, void> {
+  const stamp = { ...state, incarnation: meta.incarnation };
   const metadata = new WriteBuffer();
-  for (const { key, record } of [...snapshotEntries(stamp, (id) => partitions[id]!), retirement])
+  for (const { key, record } of [...snapshotEntries(stamp, stateOf), retirement])
     metadata.put(keyspaceIdOf('notes', 0 as PartitionId), key, record);
   metadata.endRow();
   yield* flush(database, tables, metadata);
 
-  new MetaWriter(database).write({ ...meta, writtenNumber, isClean: true });
+  new MetaWriter(database).write({ ...meta, writtenNumber: state.commitNumber, isClean: true });
   // SQLite ignores the errors of the checkpoint that it runs when it closes.
   database.pragma('wal_checkpoint(TRUNCATE)');
   for (const suffix of logSuffixes) fs.rmSync(database.name + suffix, { force: true });
@@ -85,35 +78,13 @@ function* flush(
   database: Database.Database,
   tables: RecordTables,
   buffer: WriteBuffer,
-): Generator<void, void> {
+): Generator<number, void> {
   const write = database.transaction(tables.write.bind(tables));
   for (const frozen = new FrozenBuffer(buffer, 0); frozen.writtenCount < buffer.count; ) {
     const slice = frozen.slice(SLICE_COUNT);
     write(slice);
     frozen.advance(slice);
-    for (const _ of slice) yield;
+    for (const _ of slice) yield buffer.walBytes / buffer.count;
   }
   buffer.release();
-}
-
-function* scanPartitions(
-  tables: RecordTables,
-  { partitionCount, spentCountMax }: Pick<CopyClosing, 'partitionCount' | 'spentCountMax'>,
-): Generator<void, PartitionState[]> {
-  const partitions = allPartitions(partitionCount);
-  const states = partitions.map(() => ({
-    trees: new PartitionTrees(),
-    expiryMs: NO_EXPIRY as number | null,
-  }));
-  const reader = new LayeredReader([], tables);
-  for (const { partition, key, record, complete } of walkOutlines(reader, partitions)) {
-    if (record === CORRUPT) throw new CorruptFileError('a flushed record fails its checksum');
-    const state = states[partition]!;
-    const { trees, expiryMs } = state;
-    trees.add(key, record, complete);
-    const ownMs = expiryOfOnlyValue(record, spentCountMax);
-    state.expiryMs = expiryMs === null || ownMs === null ? null : Math.min(expiryMs, ownMs);
-    yield;
-  }
-  return states;
 }

@@ -1,14 +1,14 @@
 /**
- * One thread's part of a cluster backup. It copies the store of each of the thread's nodes between
- * turns.
+ * One thread's part of a cluster backup. It flushes and copies the store of each of the thread's
+ * nodes between turns.
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { assert } from '../../../lib/core/base/assert.ts';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { messageOf } from '../../../lib/core/errors.ts';
-import type { NodeStore, RunningBackup } from '../../store/node-store.ts';
+import type { NodeStore, RunningBackup, RunningFlush } from '../../store/node-store.ts';
 import { hostTime } from '../../system/host-time.ts';
-import type { BackupProgress, StoreFiles } from '../../transport/thread-messages.ts';
+import type { CopyStatus, StoreFiles } from '../../transport/thread-messages.ts';
 
 /**
  * The number of pages (512 KiB) that all stores together copy between two turns. More would delay
@@ -22,32 +22,54 @@ const REPORT_INTERVAL_MS = 100;
 /** SQLite's cache for the target of a copy takes about 32 MiB, which may be an eighth of the budget. */
 const BUDGET_BYTES_PER_COPY = 256 * 1024 * 1024;
 
+/** This limit bounds the total size of those caches on a thread with many nodes. */
+const COPY_COUNT_MAX = 16;
+
+/** Up to this total size, a thread copies one store at a time, because it retains their logs only briefly. */
+const SERIAL_BYTES_MAX = 256 * 1024 * 1024;
+
 /**
- * Returns the number of stores that one thread may copy at a time. Only a small budget limits it,
+ * Returns the number of large stores that one thread may copy at a time. A higher number is safer,
  * because a store that finishes early must retain its log until the last one has been copied.
  */
 export function copyCountMax(budgetBytes: number, threadCount: number): number {
-  if (budgetBytes >= defaultLimits.memoryBytesMax) return Number.POSITIVE_INFINITY;
+  if (budgetBytes >= defaultLimits.memoryBytesMax) return COPY_COUNT_MAX;
   return Math.max(1, Math.round(budgetBytes / BUDGET_BYTES_PER_COPY / Math.max(1, threadCount)));
 }
 
-export interface BackupStatus extends BackupProgress {
+export interface BackupStatus extends CopyStatus {
   readonly isDone: boolean;
   /** A store that is too corrupt to be copied, if there is one. */
   readonly corrupt?: { readonly address: ActorAddress; readonly problem: string };
 }
 
+export function sumStatus(parts: readonly Partial<CopyStatus>[]): CopyStatus {
+  const sum = (name: keyof CopyStatus) => parts.reduce((all, part) => all + (part[name] ?? 0), 0);
+  return {
+    copiedBytes: sum('copiedBytes'),
+    totalBytes: sum('totalBytes'),
+    flushedBytes: sum('flushedBytes'),
+    unflushedBytes: sum('unflushedBytes'),
+  };
+}
+
 export class StoreBackups {
   private readonly backups = new Map<ActorAddress, RunningBackup>();
+  private flushes: readonly RunningFlush[] = [];
 
   begin(
     stores: readonly (readonly [ActorAddress, NodeStore, StoreFiles])[],
-    countMax: number,
+    budgetCountMax: number,
   ): void {
+    const bytes = stores.reduce((sum, [, store]) => sum + (store.tableBytes ?? 0), 0);
+    const countMax = bytes <= SERIAL_BYTES_MAX ? 1 : budgetCountMax;
+    this.flushes = stores.flatMap(([, store]) => store.flushForBackup?.() ?? []);
+    // No store is copied during the flushes, because it would have to retain its log until they end.
+    const flushed = Promise.all(this.flushes.map(({ work }) => work)).then(() => {});
     const slicePages = Math.ceil(SLICE_PAGES / Math.min(stores.length, countMax));
     const copies: Promise<void>[] = [];
     for (const [address, store, target] of stores) {
-      const backup = store.backUp(target, slicePages, copies.at(-countMax));
+      const backup = store.backUp(target, slicePages, copies.at(-countMax) ?? flushed);
       assert(backup !== null, 'the store has a file');
       copies.push(backup.work);
       this.backups.set(address, backup);
@@ -62,10 +84,8 @@ export class StoreBackups {
    */
   async wait(): Promise<BackupStatus> {
     const isDone = await this.areIdle();
-    const backups = [...this.backups.values()];
-    const copiedBytes = backups.reduce((sum, { progress }) => sum + progress.copiedBytes, 0);
-    const totalBytes = backups.reduce((sum, { progress }) => sum + progress.totalBytes, 0);
-    const status = { copiedBytes, totalBytes, isDone };
+    const copies = [...this.backups.values()].map(({ progress }) => progress);
+    const status = { ...sumStatus([...copies, ...this.flushes]), isDone };
     for (const [address, { error }] of this.backups) {
       if (error === null) continue;
       if (error.code !== 'RINGLET_STORE_CORRUPT') throw error;
@@ -101,6 +121,8 @@ export class StoreBackups {
   }
 
   stop(): void {
+    for (const flush of this.flushes) flush.end();
+    this.flushes = [];
     for (const backup of this.backups.values()) backup.end();
   }
 }

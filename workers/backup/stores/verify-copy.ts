@@ -3,9 +3,12 @@
  * write-ahead log and the Merkle trees. SQLite creates a temporary file next to the store, so the caller
  * must own the backup.
  */
+
+import fs from 'node:fs';
+import { readSavedTrees, type SnapshotSource } from '../../../actors/replica/shutdown-snapshot.ts';
 import { messageOf } from '../../../lib/core/errors.ts';
-import { gapOfEntry } from '../../../lib/core/store/gaps.ts';
-import { partitionOfKeyspace, spaceOf } from '../../../lib/core/store/keyspace-id.ts';
+import { spaceNames } from '../../../lib/core/store/keyspace-id.ts';
+import type { HighWaterMark } from '../../../lib/core/store/opening.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import { isRemoval } from '../../../lib/core/store/removal-marker.ts';
 import { HighWaterMarkFile } from '../../store/high-water-mark.ts';
@@ -18,56 +21,58 @@ import {
   MANIFEST_FORMAT_VERSION,
   STORE_FORMAT_VERSION,
 } from '../../store/store-format.ts';
-import { readTables } from '../../store/tables/read-tables.ts';
-import { RecordTables, type TableChange } from '../../store/tables/record-tables.ts';
-import { differsFromChecksums, findStaleGaps, replayedStore } from '../../store/tree-check.ts';
+import { readTables, type TableRow } from '../../store/tables/read-tables.ts';
+import { RecordTables } from '../../store/tables/record-tables.ts';
+import { replayedStore } from '../../store/tree-check.ts';
 import { readBootId } from '../../system/boot-id.ts';
 import type { CopyTask, CopyVerdict, StoreFiles } from '../../transport/thread-messages.ts';
 import { runBlocking } from '../../wal/disk-steps.ts';
+import { logSuffixes, tableSuffixes } from '../../wal/file-names.ts';
 import { LogIndex } from '../../wal/log-index.ts';
 import type { WalRow } from '../../wal/logged-rows.ts';
-import { readWal, replay } from '../../wal/wal-replay.ts';
+import { readWal } from '../../wal/wal-replay.ts';
 import { WriteAheadLog } from '../../wal/write-ahead-log.ts';
-import { closeCopy } from './close-copy.ts';
+import { closeCopy, flushLog } from './close-copy.ts';
+import { RowSurvey } from './row-survey.ts';
 
 /** A scan gains little from a page cache, and a backup runs beside a cluster that needs the memory. */
 const CACHE_KIB = 2048;
 
+/** The number of records that are read at a time. */
+const PAGE_COUNT = 256;
+
+/** The cost of a logged byte, relative to that of a byte in the tables. */
+const LOG_COST = 2;
+
+/** The approximate size of a row in the file, without its key and record. */
+const ROW_BYTES = 24;
+
+/** Estimates the sum of the amounts that {@link verifyCopy} yields. */
+export function estimateWork({ storePath }: StoreFiles): number {
+  const sizeOf = (suffixes: readonly string[]) =>
+    suffixes.reduce(
+      (sum, suffix) =>
+        sum + (fs.statSync(storePath + suffix, { throwIfNoEntry: false })?.size ?? 0),
+      0,
+    );
+  const logBytes = sizeOf(logSuffixes);
+  return Math.max(sizeOf(tableSuffixes), logBytes) + LOG_COST * logBytes;
+}
+
 /**
- * Reads a copied store completely, and then closes it if the task says so. It yields after each record,
- * so that the caller can pause.
+ * Reads a copied store completely, and closes it if the task says so. It yields the amount of work for
+ * each record, so that the caller can pause and report progress.
  *
  * @throws errors that say nothing about the content, such as a missing permission
  */
-export function* verifyCopy({
-  closing,
-  treeChecksums,
-  ...files
-}: CopyTask): Generator<void, CopyVerdict> {
+export function* verifyCopy(task: CopyTask): Generator<number, CopyVerdict> {
   let file: OpenStoreFile | null = null;
   const logged = new LogIndex();
   try {
-    file = openStoreFile(files.storePath, null, readBootId());
+    file = openStoreFile(task.storePath, null, readBootId());
     file.database.pragma(`cache_size = -${CACHE_KIB}`);
-    const losses = new Losses();
-    for (const row of flushedRows(file)) {
-      losses.apply(row);
-      yield;
-    }
-    const { rows, lastNumber, isSealed } = replayLog(file, files, losses, logged);
     checkPages(file.database);
-    const hasStaleRecords = isSealed && (yield* isStale(file, logged, lastNumber, treeChecksums));
-    // Closing would save new trees, which match the stale records.
-    if (closing !== undefined && !hasStaleRecords && mayClose(file, losses))
-      yield* closeCopy(file, rows, lastNumber, closing);
-    const isSalvaged = isSalvagedFormat(formatOf(file.database));
-    return {
-      problem: null,
-      corruptCount: losses.corrupt.size,
-      gapCount: losses.gaps.size,
-      hasStaleRecords,
-      isSalvaged,
-    };
+    return yield* verifyRows(file, task, logged);
   } catch (error) {
     if (!(error instanceof CorruptFileError || isCorruption(error))) throw error;
     const problem = messageOf(error).replaceAll('\n', ' ');
@@ -78,72 +83,103 @@ export function* verifyCopy({
   }
 }
 
-function* isStale(
-  { database, meta: { incarnation } }: OpenStoreFile,
+/** A store that is to be closed has its log flushed first, so that one scan sees all current rows. */
+function* verifyRows(
+  file: OpenStoreFile,
+  task: CopyTask,
   logged: LogIndex,
-  commitNumber: number,
-  checksums: CopyTask['treeChecksums'],
-): Generator<undefined, boolean> {
-  if (formatOf(database) < MANIFEST_FORMAT_VERSION) return false;
-  const store = replayedStore(new RecordTables(database), logged, { incarnation, commitNumber });
-  if (checksums !== undefined) return yield* differsFromChecksums(store, checksums);
-  return (yield* findStaleGaps(store)).length > 0;
-}
-
-/** A store is left to crash recovery if it may have lost data, or if it needs a migration. */
-function mayClose({ database, meta }: OpenStoreFile, { corrupt, gaps }: Losses): boolean {
-  const isComplete = meta.durability === 'full' && corrupt.size + gaps.size === 0;
-  return isComplete && formatOf(database) >= STORE_FORMAT_VERSION;
-}
-
-function replayLog(
-  { database, meta }: OpenStoreFile,
-  files: StoreFiles,
-  losses: Losses,
-  logged: LogIndex,
-): { rows: Iterable<WalRow>; lastNumber: number; isSealed: boolean } {
-  const mark = HighWaterMarkFile.peek(files.markPath);
+): Generator<number, CopyVerdict> {
+  const { database, meta } = file;
+  const format = formatOf(database);
+  const mark = HighWaterMarkFile.peek(task.markPath);
   if (mark === null) throw new CorruptFileError('the high-water mark is missing or corrupt');
-  const log = new WriteAheadLog(files.storePath, meta.clusterId, meta.nodeId);
-  const rows = runBlocking(readWal(database, log, meta, mark, readBootId()));
-  const { lastNumber, damagedCount } = runBlocking(
-    replay(rows, meta.writtenNumber, {
-      put(keyspaceId, key, record, source) {
-        losses.apply({ keyspaceId, key, record });
-        logged.put(keyspaceId, key, record, source);
-      },
-      endRow: () => logged.endRow(),
-    }),
-  );
-  if (damagedCount > 0 || lastNumber < mark.commitNumber) {
-    throw new CorruptFileError('commits in the write-ahead log are corrupt or missing');
-  }
-  // A continuous backup first copies the tables alone, which may have a part of later commits.
-  return { rows, lastNumber, isSealed: mark.commitNumber === lastNumber };
-}
+  const tables = format >= MANIFEST_FORMAT_VERSION ? new RecordTables(database) : null;
+  // A store is left to crash recovery if it may have lost commits, or if it needs a migration.
+  const mayClose = meta.durability === 'full' && format >= STORE_FORMAT_VERSION;
+  const closing = mayClose ? task.closing : undefined;
 
-function flushedRows({ database }: OpenStoreFile): Iterable<TableChange> {
-  return formatOf(database) >= MANIFEST_FORMAT_VERSION
-    ? readTables(new RecordTables(database))
+  const commits = readCommits(file, mark);
+  const logSteps = closing
+    ? flushLog(file, tables!, commits, closing.bufferBytesMax)
+    : indexLog(commits, logged);
+  for (const bytes of logSteps) yield LOG_COST * bytes;
+  const commitNumber = commits.lastNumber;
+
+  const survey = new RowSurvey(closing?.spentCountMax);
+  const flushed = tables
+    ? readTables(tables, spaceNames, null, PAGE_COUNT)
     : new LegacyReader(database).records();
+  for (const row of closing ? flushed : currentRows(flushed, logged)) {
+    survey.add(row);
+    yield ROW_BYTES + row.key.length + (row.record === CORRUPT ? 0 : row.record.length);
+  }
+
+  const state = { incarnation: meta.incarnation, commitNumber };
+  // A continuous backup first copies the tables alone, which may have a part of later commits.
+  const isComparable = tables !== null && mark.commitNumber === commitNumber;
+  const hasStaleRecords =
+    isComparable && isStale(survey, replayedStore(tables, logged, state), task.treeChecksums);
+  const { corruptCount, gapCount } = survey;
+  // Closing would save new trees, which match the stale records.
+  if (closing && corruptCount + gapCount === 0 && !hasStaleRecords)
+    yield* closeCopy(file, tables!, { ...closing, commitNumber }, (id) => survey.stateOf(id));
+  const isSalvaged = isSalvagedFormat(format);
+  return { problem: null, corruptCount, gapCount, hasStaleRecords, isSalvaged };
 }
 
-/** The keys whose newest row is corrupt or describes a gap. Intact records take no memory. */
-class Losses {
-  readonly corrupt = new Set<string>();
-  readonly gaps = new Set<string>();
+/** The commits that have not been flushed. The iteration throws if one is corrupt or missing. */
+interface Commits extends Iterable<WalRow> {
+  /** The number of the last commit that was read. */
+  lastNumber: number;
+}
 
-  apply(row: TableChange): void {
-    const { keyspaceId, key, record } = row;
-    // Corrupt metadata other than a gap is not a loss, because a node rebuilds it.
-    const isMetadata = spaceOf(keyspaceId) === 'notes';
-    const keys = isMetadata ? this.gaps : this.corrupt;
-    if (isMetadata ? isGap(row) : record === CORRUPT) keys.add(`${keyspaceId} ${key}`);
-    else if (keys.size > 0) keys.delete(`${keyspaceId} ${key}`);
+function readCommits({ database, meta }: OpenStoreFile, mark: HighWaterMark): Commits {
+  const log = new WriteAheadLog(database.name, meta.clusterId, meta.nodeId);
+  const problem = 'commits in the write-ahead log are corrupt or missing';
+  return {
+    lastNumber: meta.writtenNumber,
+    *[Symbol.iterator]() {
+      for (const row of runBlocking(readWal(database, log, meta, mark, readBootId()))) {
+        if (row.records === null || row.commitNumber !== ++this.lastNumber)
+          throw new CorruptFileError(problem);
+        yield row;
+      }
+      if (this.lastNumber < mark.commitNumber) throw new CorruptFileError(problem);
+    },
+  };
+}
+
+/** Adds commits to an index, and yields the size of each. */
+function* indexLog(commits: Iterable<WalRow>, logged: LogIndex): Generator<number, void> {
+  for (const { records, source, bytes } of commits) {
+    for (const { keyspaceId, key, record } of records!) logged.put(keyspaceId, key, record, source);
+    logged.endRow();
+    yield bytes;
   }
 }
 
-function isGap(row: TableChange): boolean {
-  if (row.record !== CORRUPT && isRemoval(row.record)) return false;
-  return gapOfEntry(partitionOfKeyspace(row.keyspaceId), row) !== null;
+/** Yields the newest row of each key that has not been removed. */
+function* currentRows(flushed: Iterable<TableRow>, logged: LogIndex): Generator<TableRow> {
+  for (const row of flushed) if (!logged.has(row.keyspaceId, row.key)) yield row;
+  for (const { keyspaceId, key } of logged.sorted.keys()) {
+    const record = logged.get(keyspaceId, key)!;
+    if (!isRemoval(record)) yield { keyspaceId, key, record };
+  }
+}
+
+/** Compares the scanned trees with those of the running node, or else with those in the store. */
+function isStale(
+  survey: RowSurvey,
+  store: SnapshotSource,
+  checksums: CopyTask['treeChecksums'],
+): boolean {
+  if (checksums !== undefined) {
+    return [...checksums].some(([partition, checksum]) => {
+      const { trees } = survey.stateOf(partition);
+      return trees.corruptCount === 0 && trees.checksum !== checksum;
+    });
+  }
+  return [...readSavedTrees(store)].some(
+    ([partition, saved]) => saved.compare(survey.stateOf(partition).trees) !== null,
+  );
 }

@@ -5,7 +5,6 @@
  * The calling thread verifies small stores, for which starting a worker takes longer than the work.
  * It also takes over if the worker fails, as it does where the permission model forbids workers.
  */
-import { once } from 'node:events';
 import fs from 'node:fs';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
@@ -15,7 +14,7 @@ import { fileError, isOutOfSpace, writeReason } from '../../store/store-errors.t
 import { hostTime, setImmediate } from '../../system/host-time.ts';
 import type { CopyTask, CopyVerdict, StoreFiles } from '../../transport/thread-messages.ts';
 import { contentSuffixes } from '../../wal/file-names.ts';
-import { verifyCopy } from '../stores/verify-copy.ts';
+import { estimateWork, verifyCopy } from '../stores/verify-copy.ts';
 
 const SMALL_STORE_BYTES = 512 * 1024;
 
@@ -40,17 +39,48 @@ export function hasUnrepairedLoss({
 /**
  * Returns a verdict for each store. No file is open any more when the promise settles.
  *
- * @param onProgress Called several times per second. If it throws, the verification is aborted.
+ * @param onProgress Called several times per second with the finished fraction of the work. If it
+ * throws, the verification is aborted.
  * @throws {RingletError} RINGLET_DATADIR if a store cannot be read, RINGLET_DISK_FULL
  */
 export async function verifyCopies(
   stores: readonly CopyTask[],
   onProgress: (fraction: number) => void = () => {},
 ): Promise<CopyVerdict[]> {
-  const poll = () => onProgress(0);
-  const verdicts = stores.every(isSmall) ? [] : await verifyOnWorker(stores, poll);
-  for (const files of stores.slice(verdicts.length)) verdicts.push(await verifyInline(files, poll));
-  return verdicts;
+  const run = new Verification(stores, onProgress);
+  if (!stores.every(isSmall)) await verifyOnWorker(stores, run);
+  for (const files of stores.slice(run.verdicts.length)) run.add(await verifyInline(files, run));
+  return run.verdicts;
+}
+
+/** The verdicts and the progress of one call of {@link verifyCopies}. */
+class Verification {
+  readonly verdicts: CopyVerdict[] = [];
+  /** The finished work for the current store. */
+  work = 0;
+  private readonly estimates: readonly number[];
+  private readonly onProgress: (fraction: number) => void;
+  private reportMs = 0;
+
+  constructor(stores: readonly CopyTask[], onProgress: (fraction: number) => void) {
+    this.estimates = stores.map(estimateWork);
+    this.onProgress = onProgress;
+  }
+
+  add(verdict: CopyVerdict): void {
+    this.verdicts.push(verdict);
+    this.work = 0;
+  }
+
+  reportIfDue(): void {
+    if (hostTime.nowMs < this.reportMs) return;
+    this.reportMs = hostTime.nowMs + POLL_MS / 2;
+    const { estimates, verdicts } = this;
+    const sum = (amounts: readonly number[]) => amounts.reduce((all, one) => all + one, 0);
+    const current = Math.min(this.work, estimates[verdicts.length]!);
+    const done = sum(estimates.slice(0, verdicts.length)) + current;
+    this.onProgress(done / Math.max(1, sum(estimates)));
+  }
 }
 
 function isSmall({ storePath }: StoreFiles): boolean {
@@ -59,22 +89,25 @@ function isSmall({ storePath }: StoreFiles): boolean {
   return bytes <= SMALL_STORE_BYTES;
 }
 
-/** Returns fewer verdicts than there are stores if the worker fails. */
-async function verifyOnWorker(
-  stores: readonly CopyTask[],
-  poll: () => void,
-): Promise<CopyVerdict[]> {
+/** Adds fewer verdicts than there are stores if the worker fails. */
+async function verifyOnWorker(stores: readonly CopyTask[], run: Verification): Promise<void> {
   const started = startWorker();
-  if (started === null) return [];
+  if (started === null) return;
   const { worker, port } = started;
   const ended = Promise.allSettled([worker.ended]).then(() => null);
-  const verdicts: CopyVerdict[] = [];
+  let next = Promise.withResolvers<CopyVerdict>();
+  port.on('message', (message: number | CopyVerdict) => {
+    if (typeof message === 'number') run.work += message;
+    else next.resolve(message);
+  });
   try {
     for (const files of stores) {
+      next = Promise.withResolvers();
       port.postMessage(files);
-      const response = Promise.race([once(port, 'message'), ended]);
+      const response = Promise.race([next.promise, ended]);
       const isPending = response.then(() => false);
-      while (await Promise.race([isPending, hostTime.sleep(POLL_MS).then(() => true)])) poll();
+      do run.reportIfDue();
+      while (await Promise.race([isPending, hostTime.sleep(POLL_MS).then(() => true)]));
       const message = await response;
       if (message === null) {
         const error = await worker.ended.catch((reason: unknown) => reason);
@@ -82,9 +115,8 @@ async function verifyOnWorker(
         if (isOutOfSpace(error)) throw verificationError(error, files.storePath);
         break;
       }
-      verdicts.push(message[0]);
+      run.add(message);
     }
-    return verdicts;
   } finally {
     await worker.end(new Error('not needed'));
     port.close();
@@ -102,16 +134,13 @@ function startWorker(): { worker: ThreadWorker; port: MessagePort } | null {
   }
 }
 
-async function verifyInline(files: CopyTask, poll: () => void): Promise<CopyVerdict> {
-  const steps: Generator<void, CopyVerdict | null> = verifyCopy(files);
+async function verifyInline(files: CopyTask, run: Verification): Promise<CopyVerdict> {
+  const steps: Generator<number, CopyVerdict | null> = verifyCopy(files);
   try {
-    for (let pollMs = 0; ; ) {
+    for (;;) {
       await new Promise<void>((resolve) => setImmediate(resolve));
-      if (hostTime.nowMs >= pollMs) {
-        pollMs = hostTime.nowMs + POLL_MS;
-        poll();
-      }
-      const verdict = runSlice(steps, files);
+      run.reportIfDue();
+      const verdict = runSlice(steps, files, run);
       if (verdict !== null) return verdict;
     }
   } finally {
@@ -120,13 +149,15 @@ async function verifyInline(files: CopyTask, poll: () => void): Promise<CopyVerd
 }
 
 function runSlice(
-  steps: Generator<void, CopyVerdict | null>,
+  steps: Generator<number, CopyVerdict | null>,
   { storePath }: StoreFiles,
+  run: Verification,
 ): CopyVerdict | null {
   try {
     for (let count = 0; count < SLICE_COUNT; count++) {
       const step = steps.next();
       if (step.done) return step.value;
+      run.work += step.value;
     }
     return null;
   } catch (error) {
