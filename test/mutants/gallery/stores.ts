@@ -233,6 +233,19 @@ export const storeMutants: readonly Mutant[] = [
     test: { file: 'test/threads/files/backup-restore.test.ts', title: 'need several batches' },
   },
   {
+    id: 'backup-is-published-without-fsync',
+    bug: 'a copy is marked as complete before its stores are durable',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'workers/backup/writer/copy-writer.ts',
+        replace: 'await syncCopy(this.filesOf(id))',
+        by: 'this.filesOf(id)',
+      },
+    ],
+    test: { file: 'test/unit/host/copy-writer.test.ts', title: 'after a power loss' },
+  },
+  {
     id: 'backup-claims-exact-indexes',
     bug: 'a restore counts index entries whose items its source had lost',
     checkers: ['test'],

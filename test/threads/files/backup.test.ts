@@ -152,6 +152,11 @@ test.serial(
       .map((name) => fs.statSync(path.join(target, name)))
       .reduce((sum, file) => sum + (file.isFile() ? file.size : 0), 0);
     t.is(progress.at(-1), 1);
+    t.is(progress.indexOf(1), progress.length - 1);
+    t.deepEqual(
+      progress,
+      progress.toSorted((one, other) => one - other),
+    );
     t.true(storedCount > 500, `${storedCount}`);
 
     const report = await inspectFolder(target);

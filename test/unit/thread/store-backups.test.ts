@@ -1,13 +1,21 @@
 /** Tests how a thread schedules the backups of its stores. */
 import fs from 'node:fs';
 import path from 'node:path';
-import test from 'ava';
+import { setImmediate } from 'node:timers/promises';
+import test, { type ExecutionContext } from 'ava';
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { copyCountMax, StoreBackups } from '../../../workers/backup/stores/store-backups.ts';
 import { openNodeStore } from '../../../workers/store/open-store.ts';
-import { storeOptions, temporaryFolder } from '../../helpers/store/store-fixture.ts';
+import { logSuffixes } from '../../../workers/wal/file-names.ts';
+import {
+  keyOf,
+  partitionId,
+  storeOptions,
+  temporaryFolder,
+} from '../../helpers/store/store-fixture.ts';
 
-test('with a small memory budget, a thread copies one store at a time', async (t) => {
+test('a thread copies small stores one at a time', async (t) => {
   const folder = temporaryFolder(t);
   const copyOf = (index: number) => path.join(folder, `copy${index}.db`);
   const overlaps: boolean[] = [];
@@ -24,8 +32,52 @@ test('with a small memory budget, a thread copies one store at a time', async (t
     return [index as ActorAddress, store, target] as const;
   });
   const backups = new StoreBackups();
-  backups.begin(stores, copyCountMax(128 * 2 ** 20, 1));
+  backups.begin(stores, 3);
   while (!(await backups.wait()).isDone);
   t.deepEqual(overlaps, [false, false, false]);
   t.true(await backups.end());
+});
+
+test('the memory budget limits the number of large stores that are copied at a time', (t) => {
+  t.is(copyCountMax(128 * 2 ** 20, 1), 1);
+  t.true(copyCountMax(defaultLimits.memoryBytesMax, 1) < 100);
+});
+
+const RECORD = new Uint8Array(100_000).fill(1);
+const KEYS = Array.from({ length: 20 }, (_, index) => keyOf(`${index}`));
+
+/** Backs up a store with 2 MB of unflushed records, and returns the size of the copied log. */
+async function backUpUnflushed(t: ExecutionContext, isMaintained: boolean): Promise<number> {
+  const folder = temporaryFolder(t);
+  const options = storeOptions(path.join(folder, 'a.db'), { limits: defaultLimits });
+  const store = openNodeStore(options);
+  store.workInBackground!(() => {});
+  for (const key of KEYS) store.put(partitionId(0), key, RECORD);
+  store.commit();
+  const storePath = path.join(folder, 'copy.db');
+  const markPath = `${storePath}.mark`;
+  const address = 0 as ActorAddress;
+  const backups = new StoreBackups();
+  backups.begin([[address, store, { storePath, markPath }]], 1);
+  for (; isMaintained && !fs.existsSync(storePath); await setImmediate()) store.maintain(100);
+  while (!(await backups.wait()).isDone);
+  backups.finish(new Map([[address, store.commitNumber]]));
+  while (!(await backups.wait()).isDone);
+  store.close();
+  const logs = logSuffixes.map((suffix) => storePath + suffix).filter(fs.existsSync);
+  const logBytes = logs.reduce((sum, file) => sum + fs.statSync(file).size, 0);
+  const copy = openNodeStore({ ...options, path: storePath, markPath });
+  t.is(copy.openReport.status, 'recovered');
+  for (const key of KEYS)
+    t.is(Buffer.compare(copy.get(partitionId(0), key) as Uint8Array, RECORD), 0);
+  copy.close();
+  return logBytes;
+}
+
+test.serial('a store is flushed before it is copied, and its flushed log is skipped', async (t) => {
+  t.true((await backUpUnflushed(t, true)) < RECORD.length);
+});
+
+test('a backup copies the log if the flush makes no progress [slow]', async (t) => {
+  t.true((await backUpUnflushed(t, false)) > KEYS.length * RECORD.length);
 });
