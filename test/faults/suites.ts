@@ -4,6 +4,7 @@ export const suites: readonly (readonly [name: string, description: string, file
   ['shared-kills', 'kill or suspend the host of a shared directory', './shared/suite.ts'],
   ['table-kills', 'kill the writers of a DynamoDB table', './table/suite.ts'],
   ['job-kills', 'kill job workers', './jobs/suite.ts'],
+  ['backups', 'restore backups of all kinds that were taken under load', './backups/suite.ts'],
   ['follow-kills', 'destroy the source of a continuous backup', './follow/suite.ts'],
   ['restore-kills', 'kill processes while they restore a backup', './restore/suite.ts'],
   ['migration-kills', 'kill processes during a store migration', './migration/suite.ts'],
