@@ -20,15 +20,11 @@ import {
 import { isRingletError } from '../core/errors.ts';
 import type { BackupResult } from '../index.ts';
 import { showCopyProgress } from '../terminal/progress.ts';
-import { mayOpen, useCopy } from '../terminal/use-or-copy.ts';
+import { lockedCodes, mayOpen, useCopy } from '../terminal/use-or-copy.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
 
 /** The errors of an online backup that leave the target empty, and do not affect the other methods. */
-const fallbackCodes = [
-  'RINGLET_DATADIR_LOCKED',
-  'RINGLET_OVERLOADED',
-  'RINGLET_NODE_STOPPED',
-] as const;
+const fallbackCodes = [...lockedCodes, 'RINGLET_OVERLOADED', 'RINGLET_NODE_STOPPED'] as const;
 
 export async function takeBackup(
   name: string,

@@ -15,6 +15,9 @@ import { isRingletError } from '../core/errors.ts';
 import { showCopyProgress } from './progress.ts';
 import type { Terminal } from './with-cluster.ts';
 
+/** The errors for a directory whose application does not share it, or runs another release. */
+export const lockedCodes = ['RINGLET_DATADIR_LOCKED', 'RINGLET_OTHER_RELEASE'] as const;
+
 /** Runs `work` on the data directory itself if possible, and otherwise on a temporary snapshot. */
 export async function useOrCopy<T>(
   name: string,
@@ -27,7 +30,7 @@ export async function useOrCopy<T>(
   } catch (error) {
     // Falling back to a copy is safe, because a locked directory is rejected before `work` has
     // written anything.
-    if (!isRingletError(error, 'RINGLET_DATADIR_LOCKED')) throw error;
+    if (!lockedCodes.some((code) => isRingletError(error, code))) throw error;
   }
   return useCopy(name, terminal, work);
 }

@@ -125,16 +125,7 @@ export const suite: Suite<{ nodes?: number }> = {
     async function afterRound(round: number): Promise<void> {
       const kind = kindOf(round);
       if (kind !== 'export')
-        await backup(
-          kind === 'continuous'
-            ? follower!.paths.latestPath
-            : kind === 'scheduled'
-              ? path.join(target, fs.readdirSync(target)[0]!)
-              : target,
-          restored,
-          {},
-          terminal,
-        );
+        await Cluster.restore(kind === 'continuous' ? continuous : target, restored);
       await using cluster = await Cluster.open({ ...patient, dataDir: restored, threads: 0 });
       if (kind === 'export')
         await cluster.import(fs.readFileSync(target, 'utf8').trim().split('\n'));

@@ -125,3 +125,14 @@ test('the nodes pause on request, and resume although it is never withdrawn', as
   }
   t.true(longestMs >= PAUSE_MS_MAX / 2);
 });
+
+test('a torn backup cannot be turned into an intact one by taking its snapshot', async (t) => {
+  const { dataDir, target, write } = prepare(t);
+  await using cluster = await open(dataDir, 3);
+  const earlier = await cluster.backup(quickFolder(t));
+  await write(cluster);
+  const torn = await cluster.backup(quickFolder(t));
+  for (const name of ['a.db', 'marks/a.mark'])
+    fs.copyFileSync(path.join(earlier.path, name), path.join(torn.path, name));
+  await t.throwsAsync(backUpSnapshot(torn.path, target, { signal }), { message: /mixes files/ });
+});

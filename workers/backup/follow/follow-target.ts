@@ -227,12 +227,6 @@ export class FollowTarget {
   }
 }
 
-/** Returns true if the link `latest` of a target points to the copy with this real path. */
-export function isCurrentCopy(directory: string): boolean {
-  const latest = path.join(directory, '..', '..', LATEST);
-  return fs.existsSync(latest) && fs.realpathSync(latest) === directory;
-}
-
 /** Returns true if `latest` exists in the target of this copy, but links to the other one. */
 export function isStagingCopy(directory: string): boolean {
   const latest = path.join(directory, '..', '..', LATEST);

@@ -2,17 +2,19 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { quote, RingletError } from '../../../lib/core/errors.ts';
+import { examineDirectory } from '../../directory/cluster-search.ts';
 import type { Lock } from '../../directory/directory-lock.ts';
 import { CLUSTER_FILE } from '../../directory/directory-names.ts';
 import { BackupCopy, lockBackupCopy } from '../follow/backup-copy.ts';
 import { readManifest } from '../follow/copy-manifest.ts';
 import { isStagingCopy } from '../follow/follow-target.ts';
+import { checkNotTorn } from '../manifest/torn-copy.ts';
 import { isExpiringBackup } from '../writer/backup-retention.ts';
 
 export interface HeldSource extends Lock {
   /** The real path of the directory. */
   readonly path: string;
-  /** Throws if the directory is a backup that has been rewritten or deleted since it was held. */
+  /** Throws if the directory is a backup that is torn, or was rewritten or deleted meanwhile. */
   check(): void;
 }
 
@@ -50,6 +52,9 @@ export async function holdSource(name: string): Promise<HeldSource> {
       const advice = 'Retry with write access to it, when no other command is reading it.';
       throw new RingletError('RINGLET_DATADIR_LOCKED', problem, { advice });
     }
+    // The snapshot has no manifest, so a torn source could not be detected later.
+    const cluster = examineDirectory(directory).file;
+    if (cluster !== null) checkNotTorn(directory, cluster);
   };
   return { path: directory, check, close: () => lock?.close() };
 }
