@@ -54,7 +54,7 @@ const ranks: readonly (readonly string[])[] = [
   ['workers/backup/online/'],
   ['workers/host/'],
   ['workers/backup/follow/', 'workers/inspect/', 'workers/shared/'],
-  ['workers/backup/restore/', 'workers/recover/'],
+  ['workers/backup/restore/', 'workers/backup/snapshot/', 'workers/recover/'],
   ['workers/internal.ts'],
   ['lib/embedding/jobs/'],
   ['lib/index.ts'],
