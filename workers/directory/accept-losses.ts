@@ -9,7 +9,6 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { hasBeenOpened, markAsOpened } from '../backup/manifest/torn-copy.ts';
 import { copyStore } from '../store/store-copy.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { syncFile } from '../system/sync-files.ts';
@@ -31,6 +30,7 @@ import {
 } from './directory-names.ts';
 import { holdDirectory } from './held-directory.ts';
 import { awaitOwnerExits } from './hold-cluster.ts';
+import { hasBeenOpened, markAsOpened } from './manifest/torn-copy.ts';
 import { awaitOwnerExit } from './owner-exit.ts';
 import { isSameDirectory } from './real-paths.ts';
 

@@ -10,7 +10,6 @@
 import path from 'node:path';
 import { isRingletError } from '../../lib/core/errors.ts';
 import type { DirectoryProblem } from '../../lib/core/runtime/host.ts';
-import { admitBackup } from '../backup/manifest/torn-copy.ts';
 import { checkNotBackupTarget } from './backup-target.ts';
 import type { HeldCluster } from './cluster-directories.ts';
 import { type ClusterShape, checkUnused, newCluster, writeCluster } from './cluster-file.ts';
@@ -27,6 +26,7 @@ import type { HeldDirectory, LockOptions } from './directory-lock.ts';
 import { checkName } from './directory-names.ts';
 import { HANGING, hangsOnReads, isHanging, untilResponsive } from './disk-probes.ts';
 import { holdDirectory, openTemporaryDirectory } from './held-directory.ts';
+import { admitBackup } from './manifest/torn-copy.ts';
 import { findMatchingCluster, givenDirectories, type ShapeOptions } from './matching-cluster.ts';
 import { troubleBy } from './node-directory.ts';
 import { directoryOfNode } from './node-location.ts';

@@ -33,7 +33,6 @@ import {
   type OpenReport,
   type RecordedState,
 } from '../../lib/core/store/opening.ts';
-import { describeTornCopy, findTornFile } from '../backup/manifest/torn-copy.ts';
 import { type ClusterFile, findSpare, progressEntryOf, ringOf } from '../directory/cluster-file.ts';
 import {
   type FoundCluster,
@@ -49,6 +48,7 @@ import {
   storeFilesIn,
 } from '../directory/directory-names.ts';
 import { openTemporaryDirectory } from '../directory/held-directory.ts';
+import { describeTornCopy, findTornFile } from '../directory/manifest/torn-copy.ts';
 import { locateNode } from '../directory/node-location.ts';
 import { checkNotRestoring } from '../directory/restore-marker.ts';
 import { canOpenWith } from '../host/first-start.ts';

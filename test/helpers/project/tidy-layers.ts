@@ -46,7 +46,7 @@ const ranks: readonly (readonly string[])[] = [
   ['workers/backup/stores/'],
   [
     'workers/directory/',
-    'workers/backup/manifest/',
+
     'workers/thread/',
     'workers/host/thread-worker.ts',
   ],

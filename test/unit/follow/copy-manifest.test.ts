@@ -6,7 +6,7 @@ import { readManifest, writeManifest } from '../../../workers/backup/follow/copy
 import {
   BACKUP_MANIFEST,
   readBackupManifest,
-} from '../../../workers/backup/manifest/backup-manifest.ts';
+} from '../../../workers/directory/manifest/backup-manifest.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 for (const format of [1, 2, 3]) {

@@ -19,9 +19,9 @@ import {
   LOCK_FILE,
   MARKS_DIRECTORY,
 } from '../../directory/directory-names.ts';
+import { checksumSteps } from '../../directory/manifest/store-state.ts';
 import { hostTime, setImmediate } from '../../system/host-time.ts';
 import { createPrivateDirectory, syncDirectory } from '../../system/sync-files.ts';
-import { checksumSteps } from '../manifest/store-state.ts';
 import { hasUnrepairedLoss, verifyCopies } from '../writer/backup-verifier.ts';
 import { type CutOutcome, type FollowedLog, readToConsistentCut } from './consistent-cut.ts';
 import { CopiedStore } from './copied-store.ts';

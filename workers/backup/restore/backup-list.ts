@@ -12,11 +12,15 @@ import {
   FOLLOW_MANIFEST,
   RESTORE_POINT_FILE,
 } from '../../directory/directory-names.ts';
+import { readBackupManifest } from '../../directory/manifest/backup-manifest.ts';
+import {
+  describeTornCopy,
+  findTornFile,
+  hasBeenOpened,
+} from '../../directory/manifest/torn-copy.ts';
 import { checkFinished } from '../../directory/restore-marker.ts';
 import { dateAt } from '../../system/host-time.ts';
 import { readManifest } from '../follow/copy-manifest.ts';
-import { readBackupManifest } from '../manifest/backup-manifest.ts';
-import { describeTornCopy, findTornFile, hasBeenOpened } from '../manifest/torn-copy.ts';
 import { readUnrepairedNodes } from '../writer/backup-loss.ts';
 import { findMissingNodes } from '../writer/backup-retention.ts';
 import type { BackupInfo } from './restore-options.ts';

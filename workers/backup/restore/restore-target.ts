@@ -23,6 +23,7 @@ import {
   prepareDirectory,
 } from '../../directory/directory-names.ts';
 import { holdDirectory } from '../../directory/held-directory.ts';
+import { readJsonObject } from '../../directory/manifest/backup-manifest.ts';
 import { awaitOwnerExit } from '../../directory/owner-exit.ts';
 import {
   readRestoreMarker,
@@ -30,7 +31,6 @@ import {
   writeRestoreMarker,
 } from '../../directory/restore-marker.ts';
 import { createPrivateDirectory, createPrivateFile } from '../../system/sync-files.ts';
-import { readJsonObject } from '../manifest/backup-manifest.ts';
 import { listClusterFiles, moveEntries } from './cluster-files.ts';
 import { PreviousData } from './previous-data.ts';
 

@@ -5,10 +5,10 @@ import { quote, RingletError } from '../../../lib/core/errors.ts';
 import { examineDirectory } from '../../directory/cluster-search.ts';
 import type { Lock } from '../../directory/directory-lock.ts';
 import { CLUSTER_FILE } from '../../directory/directory-names.ts';
+import { checkNotTorn } from '../../directory/manifest/torn-copy.ts';
 import { BackupCopy, lockBackupCopy } from '../follow/backup-copy.ts';
 import { readManifest } from '../follow/copy-manifest.ts';
 import { isStagingCopy } from '../follow/follow-target.ts';
-import { checkNotTorn } from '../manifest/torn-copy.ts';
 import { isExpiringBackup } from '../writer/backup-retention.ts';
 
 export interface HeldSource extends Lock {

@@ -26,6 +26,7 @@ import {
   syncDirectoryEntries,
   UNFINISHED_FILE,
 } from '../../directory/directory-names.ts';
+import { writeBackupManifest } from '../../directory/manifest/backup-manifest.ts';
 import { listWithoutSystemEntries } from '../../directory/system-entries.ts';
 import { syncCopy } from '../../store/store-backup.ts';
 import { copyChangingFile } from '../../system/copy-file.ts';
@@ -38,7 +39,6 @@ import type {
   CopyVerdict,
   StoreFiles,
 } from '../../transport/thread-messages.ts';
-import { writeBackupManifest } from '../manifest/backup-manifest.ts';
 import { recordUnrepairedNodes } from './backup-loss.ts';
 import { hasUnrepairedLoss, POLL_MS, verifyCopies } from './backup-verifier.ts';
 import { CopyProgress } from './copy-progress.ts';

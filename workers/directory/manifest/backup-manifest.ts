@@ -8,10 +8,10 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { crc32 } from 'node:zlib';
-import { type ClusterFile, textOfCluster } from '../../directory/cluster-file.ts';
-import { directoryError } from '../../directory/directory-error.ts';
-import { MARKS_DIRECTORY } from '../../directory/directory-names.ts';
 import { createPrivateFile, syncFile } from '../../system/sync-files.ts';
+import { type ClusterFile, textOfCluster } from '../cluster-file.ts';
+import { directoryError } from '../directory-error.ts';
+import { MARKS_DIRECTORY } from '../directory-names.ts';
 import { readStoreState, type StoreState } from './store-state.ts';
 
 export const BACKUP_MANIFEST = path.join(MARKS_DIRECTORY, 'backup.json');

@@ -2,7 +2,6 @@
 import fs from 'node:fs';
 import { crc32 } from 'node:zlib';
 import type { HighWaterMark } from '../../../lib/core/store/opening.ts';
-import { storeFilesIn } from '../../directory/directory-names.ts';
 import { HighWaterMarkFile } from '../../store/high-water-mark.ts';
 import { StorePages } from '../../store/pages/store-pages.ts';
 import { NO_BOOT } from '../../store/store-backup.ts';
@@ -10,6 +9,7 @@ import type { StoreMeta } from '../../store/store-meta.ts';
 import { runBlocking } from '../../wal/disk-steps.ts';
 import { contentSuffixes, logSuffixes } from '../../wal/file-names.ts';
 import { commitNumberAt, lengthAt, ROW_HEAD_BYTES } from '../../wal/log-file.ts';
+import { storeFilesIn } from '../directory-names.ts';
 
 const SLICE_BYTES = 1024 * 1024;
 

@@ -12,18 +12,18 @@ import path from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { crc32 } from 'node:zlib';
 import type { RingletError } from '../../../lib/core/errors.ts';
-import { type ClusterFile, hashMembers, writeSpare } from '../../directory/cluster-file.ts';
-import { attempt, directoryError } from '../../directory/directory-error.ts';
+import { readPart } from '../../store/sqlite-wal.ts';
+import { syncDirectory } from '../../system/sync-files.ts';
+import { blocksSuffix, contentSuffixes, logSuffixes } from '../../wal/file-names.ts';
+import { commitNumberAt, ROW_HEAD_BYTES, SALT } from '../../wal/log-file.ts';
+import { type ClusterFile, hashMembers, writeSpare } from '../cluster-file.ts';
+import { attempt, directoryError } from '../directory-error.ts';
 import {
   CLUSTER_FILE,
   createMarksDirectory,
   FOLLOW_MANIFEST,
   MARKS_DIRECTORY,
-} from '../../directory/directory-names.ts';
-import { readPart } from '../../store/sqlite-wal.ts';
-import { syncDirectory } from '../../system/sync-files.ts';
-import { blocksSuffix, contentSuffixes, logSuffixes } from '../../wal/file-names.ts';
-import { commitNumberAt, ROW_HEAD_BYTES, SALT } from '../../wal/log-file.ts';
+} from '../directory-names.ts';
 import {
   BACKUP_MANIFEST,
   type ListedStore,
