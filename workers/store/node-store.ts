@@ -193,8 +193,8 @@ export interface NodeStore extends PartitionStore {
   readonly isRestored?: boolean;
   /** The number of buffered records that are not in the tables yet, if the store has tables. */
   readonly unflushedCount?: number;
-  /** The size of the store's tables, if it has any. */
-  readonly tableBytes?: number;
+  /** The approximate size of the store's tables and buffered records, if it has tables. */
+  readonly dataBytes?: number;
   /** Starts to flush the write buffers for a backup. It returns `null` if that might fill the disk. */
   flushForBackup?(): RunningFlush | null;
   /** Describes any corruption in the parts of the store's files that hold no records. */

@@ -572,8 +572,9 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     return this.options.markPath;
   }
 
-  get tableBytes(): number {
-    return fs.statSync(this.options.path, { throwIfNoEntry: false })?.size ?? 0;
+  get dataBytes(): number {
+    const fileBytes = fs.statSync(this.options.path, { throwIfNoEntry: false })?.size ?? 0;
+    return fileBytes + this.stats().bufferedBytes;
   }
 
   flushForBackup(): BackupFlush | null {

@@ -21,7 +21,7 @@ import {
 import { readBootId } from '../system/boot-id.ts';
 import { inheritOwner } from '../system/file-owner.ts';
 import type { BackupProgress, StoreFiles } from '../transport/thread-messages.ts';
-import { contentSuffixes } from '../wal/file-names.ts';
+import { contentSuffixes, logSuffixes } from '../wal/file-names.ts';
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
 import type { RunningBackup } from './node-store.ts';
@@ -70,11 +70,14 @@ export class StoreBackup implements RunningBackup {
   private readonly target: StoreFiles;
   private readonly slicePages: number;
   private isEnded = false;
+  private hasLogs = false;
   private copiedPages = 0;
   private totalPages = 0;
   private syncedPages = 0;
   /** The last commit that the copied tables have. */
   private flushedNumber = 0;
+  /** The size of the current log at the cut while the logs are being copied, and otherwise 0. */
+  private pendingLogBytes = 0;
   error: RingletError | null = null;
   work: Promise<void>;
 
@@ -92,9 +95,12 @@ export class StoreBackup implements RunningBackup {
   }
 
   get progress(): BackupProgress {
+    const sizeOf = (suffix: string) =>
+      fs.statSync(this.target.storePath + suffix, { throwIfNoEntry: false })?.size ?? 0;
+    const logBytes = this.hasLogs ? sizeOf(logSuffixes[0]) + sizeOf(logSuffixes[1]) : 0;
     return {
-      copiedBytes: this.copiedPages * PAGE_SIZE,
-      totalBytes: this.totalPages * PAGE_SIZE,
+      copiedBytes: this.copiedPages * PAGE_SIZE + logBytes,
+      totalBytes: this.totalPages * PAGE_SIZE + Math.max(logBytes, this.pendingLogBytes),
     };
   }
 
@@ -160,6 +166,8 @@ export class StoreBackup implements RunningBackup {
 
   private async addCommits(commitNumber: number): Promise<void> {
     const { log } = this.source;
+    this.hasLogs = true;
+    this.pendingLogBytes = log.end;
     await log.copyTo(this.target.storePath, this.flushedNumber, commitNumber, () => {
       this.checkEnded();
       if (log.isHeldForBackup) return;
@@ -170,6 +178,7 @@ export class StoreBackup implements RunningBackup {
       );
     });
     log.isHeldForBackup = false;
+    this.pendingLogBytes = 0;
     await finalizeCopy(this.target, commitNumber);
   }
 

@@ -52,6 +52,10 @@ export const RECORD_HEAD_BYTES_MAX = 15;
 /** The number of bytes that a backup copies at a time, unless a single row is longer. */
 const COPY_SLICE_BYTES = 512 * 1024;
 
+/** Under heavy writes, the chunks double up to this size, until they exceed the writes by this factor. */
+const COPY_SLICE_BYTES_MAX = 4 * 1024 * 1024;
+const COPY_PACE_FACTOR = 4;
+
 /** The number of bytes that recovery searches or rewrites in one step. */
 export const STEP_BYTES = 64 * 1024;
 
@@ -361,6 +365,7 @@ export async function copyRows(
   target: string,
   lastNumber: number,
   check: () => void,
+  loggedBytes: () => number,
 ): Promise<void> {
   const { path, end, recoveredEnd } = source;
   if (end === 0) return;
@@ -369,14 +374,22 @@ export async function copyRows(
   inheritOwner(to.fd, target);
   try {
     let slice = Buffer.allocUnsafe(COPY_SLICE_BYTES);
+    let seenBytes = loggedBytes();
     for (let at = 0; at < end; ) {
       check();
+      // The log cannot rotate during the copy, so the chunks grow until they outpace the writes.
+      const isOutpaced = COPY_PACE_FACTOR * (loggedBytes() - seenBytes) > slice.length;
+      if (isOutpaced && slice.length < Math.min(COPY_SLICE_BYTES_MAX, end - at))
+        slice = Buffer.allocUnsafe(2 * slice.length);
+      seenBytes = loggedBytes();
       const { bytesRead } = await from.read(slice, 0, Math.min(slice.length, end - at), at);
       const size =
         at < recoveredEnd
           ? Math.min(bytesRead, recoveredEnd - at)
           : wholeRows(slice.subarray(0, bytesRead), lastNumber);
-      await to.appendFile(slice.subarray(0, size));
+      // `appendFile` would split a large chunk, and each part would wait for a turn of the thread.
+      for (let done = 0; done < size; )
+        done += (await to.write(slice, done, size - done)).bytesWritten;
       at += size;
       if (size > 0) continue;
       if (commitNumberAt(slice, 0) > lastNumber) return;

@@ -370,7 +370,7 @@ export class WriteAheadLog implements FsyncListener {
   ): Promise<void> {
     for (const [index, file] of this.files.entries()) {
       if (file !== this.current && file.lastNumber <= flushedNumber) continue;
-      await copyRows(file, storePath + logSuffixes[index]!, lastNumber, check);
+      await copyRows(file, storePath + logSuffixes[index]!, lastNumber, check, () => this.end);
     }
     check();
   }

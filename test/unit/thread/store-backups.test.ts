@@ -5,7 +5,11 @@ import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
-import { copyCountMax, StoreBackups } from '../../../workers/backup/stores/store-backups.ts';
+import {
+  concurrencyFor,
+  copyCountMax,
+  StoreBackups,
+} from '../../../workers/backup/stores/store-backups.ts';
 import { openNodeStore } from '../../../workers/store/open-store.ts';
 import { logSuffixes } from '../../../workers/wal/file-names.ts';
 import {
@@ -15,13 +19,14 @@ import {
   temporaryFolder,
 } from '../../helpers/store/store-fixture.ts';
 
-test('a thread copies small stores one at a time', async (t) => {
+test('a thread copies medium-sized stores one at a time', async (t) => {
   const folder = temporaryFolder(t);
   const copyOf = (index: number) => path.join(folder, `copy${index}.db`);
   const overlaps: boolean[] = [];
   const stores = [0, 1, 2].map((index) => {
     const store = openNodeStore(storeOptions(path.join(folder, `${index}.db`)));
     t.teardown(() => store.close());
+    Object.defineProperty(store, 'dataBytes', { value: 40e6 });
     const backUp = store.backUp.bind(store);
     store.backUp = (...parameters) => {
       const backup = backUp(...parameters)!;
@@ -41,6 +46,11 @@ test('a thread copies small stores one at a time', async (t) => {
 test('the memory budget limits the number of large stores that are copied at a time', (t) => {
   t.is(copyCountMax(128 * 2 ** 20, 1), 1);
   t.true(copyCountMax(defaultLimits.memoryBytesMax, 1) < 100);
+});
+
+test('tiny and large stores are copied concurrently', (t) => {
+  t.true(concurrencyFor(Array(100).fill(100_000), 1) >= 100);
+  t.is(concurrencyFor(Array(5).fill(1e9), 16), 16);
 });
 
 const RECORD = new Uint8Array(100_000).fill(1);

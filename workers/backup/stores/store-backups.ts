@@ -19,8 +19,9 @@ const SLICE_PAGES = 64;
 /** How long a call waits for the store backups before it reports their progress. */
 const REPORT_INTERVAL_MS = 100;
 
-/** SQLite's cache for the target of a copy takes about 32 MiB, which may be an eighth of the budget. */
-const BUDGET_BYTES_PER_COPY = 256 * 1024 * 1024;
+/** The size up to which SQLite's cache for the target of a copy grows. */
+const CACHE_BYTES = 32 * 1024 * 1024;
+const BUDGET_BYTES_PER_COPY = 8 * CACHE_BYTES;
 
 /** This limit bounds the total size of those caches on a thread with many nodes. */
 const COPY_COUNT_MAX = 16;
@@ -35,6 +36,16 @@ const SERIAL_BYTES_MAX = 256 * 1024 * 1024;
 export function copyCountMax(budgetBytes: number, threadCount: number): number {
   if (budgetBytes >= defaultLimits.memoryBytesMax) return COPY_COUNT_MAX;
   return Math.max(1, Math.round(budgetBytes / BUDGET_BYTES_PER_COPY / Math.max(1, threadCount)));
+}
+
+/**
+ * Returns the number of stores of these sizes to copy at a time. Tiny stores are copied together, because
+ * their caches stay small, and because each copy waits for several turns of a busy thread.
+ */
+export function concurrencyFor(sizes: readonly number[], budgetCountMax: number): number {
+  const bytes = sizes.reduce((sum, size) => sum + size, 0);
+  const fittingCount = Math.floor(CACHE_BYTES / Math.max(1, ...sizes));
+  return Math.max(fittingCount, bytes <= SERIAL_BYTES_MAX ? 1 : budgetCountMax);
 }
 
 export interface BackupStatus extends CopyStatus {
@@ -61,8 +72,10 @@ export class StoreBackups {
     stores: readonly (readonly [ActorAddress, NodeStore, StoreFiles])[],
     budgetCountMax: number,
   ): void {
-    const bytes = stores.reduce((sum, [, store]) => sum + (store.tableBytes ?? 0), 0);
-    const countMax = bytes <= SERIAL_BYTES_MAX ? 1 : budgetCountMax;
+    const countMax = concurrencyFor(
+      stores.map(([, store]) => store.dataBytes ?? 0),
+      budgetCountMax,
+    );
     this.flushes = stores.flatMap(([, store]) => store.flushForBackup?.() ?? []);
     // No store is copied during the flushes, because it would have to retain its log until they end.
     const flushed = Promise.all(this.flushes.map(({ work }) => work)).then(() => {});

@@ -8,7 +8,7 @@
 import type { BackupProgress, CopyStatus } from '../../transport/thread-messages.ts';
 
 /** The costs of flushing and of verifying a byte, relative to copying it. */
-const FLUSH_COST = 4;
+const FLUSH_COST = 3;
 const VERIFY_COST = 2;
 
 /** The rest is reserved for publishing the copy. */
