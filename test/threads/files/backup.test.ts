@@ -147,7 +147,7 @@ test.serial(
     t.is(made, fs.realpathSync(target));
     const files = fs
       .readdirSync(target, { recursive: true, encoding: 'utf8' })
-      .filter((name) => name !== 'cluster.json');
+      .filter((name) => !name.endsWith('.json'));
     const bytesOfNodes = files
       .map((name) => fs.statSync(path.join(target, name)))
       .reduce((sum, file) => sum + (file.isFile() ? file.size : 0), 0);
