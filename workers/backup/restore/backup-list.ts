@@ -56,10 +56,17 @@ export function findBackups(source: string): BackupInfo[] {
     throw directoryError('RINGLET_DATADIR', source, problem, advice);
   }
   // A restore point is copied from `latest`, so it never has newer data, whatever its time.
-  const hasPoints = fs.existsSync(path.join(directory, COPIES_DIRECTORY, RESTORE_POINT_FILE));
-  const rankOf = ({ kind }: BackupInfo) => Number(hasPoints && kind === 'continuous');
-  const startOf = (one: BackupInfo) => namedTimeOf(one.path) || one.time.getTime();
-  return backups.sort((one, other) => rankOf(other) - rankOf(one) || startOf(other) - startOf(one));
+  const pointMs = attempt(source, () => lastRestorePointMs(directory));
+  const startOf = (one: BackupInfo) =>
+    one.kind === 'continuous' ? Math.max(one.time.getTime(), pointMs + 1) : namedTimeOf(one.path);
+  return backups.sort((one, other) => (startOf(other) || 0) - (startOf(one) || 0));
+}
+
+/** Returns the time of the last restore point in the target of a continuous backup, or 0. */
+function lastRestorePointMs(target: string): number {
+  const file = path.join(target, COPIES_DIRECTORY, RESTORE_POINT_FILE);
+  if (!fs.existsSync(file)) return 0;
+  return timeOfName(fs.readFileSync(file, 'utf8').split(' ')[0]!) || 0;
 }
 
 function kindOf(backup: string): BackupInfo['kind'] {

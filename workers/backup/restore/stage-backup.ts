@@ -9,7 +9,12 @@ import { type ClusterFile, findCluster } from '../../directory/cluster-file.ts';
 import { searchCluster } from '../../directory/cluster-search.ts';
 import { directoryError } from '../../directory/directory-error.ts';
 import { findOwner, tryLock } from '../../directory/directory-lock.ts';
-import { COPIES_DIRECTORY, LOCK_FILE, storeFilesIn } from '../../directory/directory-names.ts';
+import {
+  COPIES_DIRECTORY,
+  FOLLOW_MANIFEST,
+  LOCK_FILE,
+  storeFilesIn,
+} from '../../directory/directory-names.ts';
 import { isSealed, lastCommitOf, readStoreState } from '../../directory/manifest/store-state.ts';
 import { checkNotTorn, hasBeenOpened } from '../../directory/manifest/torn-copy.ts';
 import { directoryOfNode, locateNode } from '../../directory/node-location.ts';
@@ -95,7 +100,8 @@ async function copyStores(
 ): Promise<ClusterFile> {
   if (hasBeenOpened(directory, cluster)) return copyDataDirectory(directory, cluster, writer);
   const stores = cluster.members.map(({ id }) => readStoreState(directory, id));
-  if (!stores.every((store) => isSealed(store) || !('' in store.sizes))) {
+  const isContinuous = fs.existsSync(path.join(directory, FOLLOW_MANIFEST));
+  if (!isContinuous && !stores.every((store) => isSealed(store) || !('' in store.sizes))) {
     checkNotTorn(directory, cluster);
     return copyDataDirectory(directory, cluster, writer);
   }
