@@ -103,3 +103,16 @@ test('a backup that has been opened and changed opens again', async (t) => {
     t.deepEqual(await followed.read(backup), { green: 3, black: 1 });
   }
 });
+
+test('a copy that overwrites an opened one is checked again', async (t) => {
+  const { followed, first, second } = await twoStates(t);
+  const mirror = copyOf(t, first.latest);
+  await followed.write({ green: 3 }, mirror);
+  fs.cpSync(mix(t, second.latest, first.latest, ['b.db-log0', 'marks/b.mark']), mirror, {
+    recursive: true,
+  });
+  await assertRejected(t, mirror, 'an overwritten copy');
+  fs.cpSync(second.latest, mirror, { recursive: true });
+  await followed.write({ green: 4 }, mirror);
+  t.deepEqual(await followed.read(mirror), { green: 4, black: 2 });
+});

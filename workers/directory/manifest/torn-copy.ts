@@ -16,7 +16,7 @@ import { readPart } from '../../store/sqlite-wal.ts';
 import { syncDirectory } from '../../system/sync-files.ts';
 import { blocksSuffix, contentSuffixes, logSuffixes } from '../../wal/file-names.ts';
 import { commitNumberAt, ROW_HEAD_BYTES, SALT } from '../../wal/log-file.ts';
-import { type ClusterFile, hashMembers, writeSpare } from '../cluster-file.ts';
+import { type ClusterFile, findSpare, hashMembers, writeSpare } from '../cluster-file.ts';
 import { attempt, directoryError } from '../directory-error.ts';
 import {
   CLUSTER_FILE,
@@ -52,12 +52,33 @@ interface FollowedFiles {
 }
 
 /** True if a cluster has used the directory. Releases before 0.4.0 left no such evidence. */
-export function hasBeenOpened(directory: string, { started, folders }: ClusterFile): boolean {
+export function hasBeenOpened(directory: string, cluster: ClusterFile): boolean {
+  if (cluster.folders.length > 0 || hasRun(cluster)) return true;
+  const hasSpare = fs.existsSync(path.join(directory, MARKS_DIRECTORY, CLUSTER_FILE));
+  return hasSpare && !isOverwritten(directory, cluster);
+}
+
+function hasRun({ started }: ClusterFile): boolean {
+  return started.some(({ incarnations }) => incarnations.length > 0);
+}
+
+/**
+ * True if a continuous backup has been copied over a closed cluster, whose spare `cluster.json` remains.
+ * A crashed cluster does not count, because its remaining logs would make an intact copy look torn.
+ */
+function isOverwritten(directory: string, { members }: ClusterFile): boolean {
+  const spare = fs.existsSync(path.join(directory, FOLLOW_MANIFEST)) ? findSpare(directory) : null;
+  if (spare === null || !hasRun(spare)) return false;
+  const stores = attempt(directory, () => members.map(({ id }) => readStoreState(directory, id)));
   return (
-    folders.length > 0 ||
-    started.some(({ incarnations }) => incarnations.length > 0) ||
-    fs.existsSync(path.join(directory, MARKS_DIRECTORY, CLUSTER_FILE))
+    stores.some(({ sizes }) => logSuffixes[0] in sizes) &&
+    stores.every((store) => isSealed(store) && findStraySuffix(store) === undefined)
   );
+}
+
+/** Returns the suffix of a log that a continuous backup never has. */
+function findStraySuffix({ sizes }: StoreState): string | undefined {
+  return ['-wal', logSuffixes[1]].find((suffix) => suffix in sizes);
 }
 
 /**
@@ -172,11 +193,11 @@ function compareFollowed(store: StoreState, node: FollowedFiles, isAbsent: boole
   const { storePath, sizes, mark, meta } = store;
   const { incarnation, fileBytes = 1, fileChecksum, blockBytes = 0, logBytes, position } = node;
   if (position === undefined) return `${FOLLOW_MANIFEST} is corrupt`;
-  const [log, otherLog] = logSuffixes;
+  const [log] = logSuffixes;
   if ((sizes[''] ?? 0) < fileBytes) return fileProblem(store, '');
   if ((sizes[blocksSuffix] ?? 0) < blockBytes) return fileProblem(store, blocksSuffix);
   if ((sizes[log] ?? 0) !== logBytes) return fileProblem(store, log);
-  const stray = ['-wal', otherLog].find((suffix) => suffix in sizes);
+  const stray = findStraySuffix(store);
   if (stray !== undefined) return fileProblem(store, stray);
   const head = readPart(storePath + log, 0, ROW_HEAD_BYTES);
   if (head !== null && head.readUInt32LE(SALT) !== node.salt) return fileProblem(store, log);
