@@ -375,9 +375,10 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
   addCommand(program, 'restore', help.restoreHelp)
     .argument('<source>', 'a backup, or a directory of scheduled or continuous backups')
     .argument('[dir]', 'data directory to restore into; required without --list')
-    .option('--at <time>', 'use the last backup at or before this time', (text) =>
-      parsePointInTime(text),
-    )
+    .option('--at <time>', 'use the last backup at or before this time', (text) => ({
+      text,
+      time: parsePointInTime(text),
+    }))
     .option('--list', 'list the backups, newest first, and restore nothing')
     .option('--json', JSON_DESCRIPTION)
     .action(run(async () => (await import('./restore.ts')).restore));

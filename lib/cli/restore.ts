@@ -9,7 +9,7 @@ import type { Terminal } from '../terminal/with-cluster.ts';
 
 /** The options of `ringlet restore`, as parsed by Commander. */
 export interface RestoreArguments {
-  readonly at?: Date;
+  readonly at?: { readonly text: string; readonly time: Date };
   readonly list?: boolean;
   readonly json?: boolean;
 }
@@ -17,9 +17,12 @@ export interface RestoreArguments {
 export async function restore(
   source: string,
   dataDir: string | undefined,
-  { at, list = false }: RestoreArguments,
+  { at: given, list = false }: RestoreArguments,
   { output, signal }: Terminal,
 ): Promise<ExitStatus> {
+  // A backup is named when it starts, so its snapshot is later than the time in its name.
+  const isNamed = (backup: BackupInfo): boolean => path.basename(backup.path) === given?.text;
+  const at = given && (listBackups(source).find(isNamed) ?? given).time;
   if (list) return printBackups(listBackups(source, at), output);
   if (dataDir === undefined) {
     throw new InputError(
@@ -53,6 +56,9 @@ function printBackups(backups: readonly BackupInfo[], output: Output): ExitStatu
   const states = ['state', ...backups.map(stateOf)];
   for (const [index, line] of formatTable([['backup', 'time', 'cluster'], ...rows]).entries())
     output.say(`${line}  ${states[index]}`);
+  output.say(
+    'This list does not verify the records. A restore does, and so does `ringlet inspect`.',
+  );
   output.result({ backups });
   return ExitStatus.Ok;
 }
@@ -62,7 +68,7 @@ function stateOf({ kind, problem, isModified, missingNodes, unrepairedNodes }: B
     unrepairedNodes.length > 0 && `lost records on ${unrepairedNodes.join(', ')}`,
     missingNodes.length > 0 && `missing nodes: ${missingNodes.join(', ')}`,
     isModified && 'opened by a cluster',
-    kind === 'saved' && 'restored only by its path',
+    kind === 'saved' && 'earlier data, restored only if you pass its path',
   ];
   return problem ?? (notes.filter(Boolean).join('; ') || 'complete');
 }

@@ -10,11 +10,13 @@ const TIME =
   /^(\d{4}-\d\d-\d\d)[T ] *(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d+))?)? *(Z|UTC|GMT|LOCAL|[+-]\d\d(?::?\d\d)?)?$/;
 
 const BACKUP_NAME = /T(\d\d)-(\d\d)-(?=[\d.]+Z$)/;
+const UNIT_WORD = /(?:day|hour|minute|min|second)s?\b/g;
 const DAY_MS = 86_400_000;
 
 /** @throws {InvalidArgumentError} unless the text stands for exactly one point in time */
 export function parsePointInTime(text: string, nowMs: number = Date.now()): Date {
-  const past = new Date(nowMs - parseDurationMs(/^(.+) ago$/i.exec(text.trim())?.[1] ?? ''));
+  const duration = /^(.+) ago$/i.exec(text.trim())?.[1] ?? '';
+  const past = new Date(nowMs - parseDurationMs(duration.replace(UNIT_WORD, (word) => word[0]!)));
   if (!Number.isNaN(past.getTime())) return past;
   const match = TIME.exec(text.trim().toUpperCase().replace(BACKUP_NAME, 'T$1:$2:'));
   if (match === null) {

@@ -4,6 +4,7 @@ import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
 import { acceptLosses } from '../../../workers/directory/accept-losses.ts';
+import { timeOfName } from '../../../workers/directory/backup-target.ts';
 import { findCluster } from '../../../workers/directory/cluster-file.ts';
 import { beforeFileSteps } from '../../helpers/restore/file-steps.ts';
 import { openVersioned, readVersion, writeVersion } from '../../helpers/restore/versioned-data.ts';
@@ -88,6 +89,30 @@ test('directories in use, swapped arguments and invalid times are rejected', asy
   await using _cluster = await openVersioned(dataDir);
   await t.throwsAsync(Cluster.restore(source, dataDir), { code: 'RINGLET_DATADIR_LOCKED' });
   await t.throwsAsync(Cluster.restore(dataDir, at('new')), { code: 'RINGLET_DATADIR_LOCKED' });
+});
+
+test('swapped arguments do not replace a single backup', async (t) => {
+  const { at, dataDir, backups } = await setUp(t);
+  fs.cpSync(backups[0]!, at('monday'), { recursive: true });
+  for (const backup of [backups[0]!, at('monday')])
+    await t.throwsAsync(Cluster.restore(dataDir, backup), { message: /it is a backup/ });
+  t.is(await readVersion(at('monday')), 'saved');
+});
+
+test('a backup that only started at the given time is too late', async (t) => {
+  const { dataDir, source, backups } = await setUp(t);
+  const at = new Date(timeOfName(path.basename(backups[0]!)));
+  await t.throwsAsync(Cluster.restore(source, dataDir, { at }), { message: /no backup from/ });
+});
+
+test('the error for an unreadable store names the backup', async (t) => {
+  const { dataDir, backups } = await setUp(t);
+  const file = path.join(backups[0]!, 'a.db');
+  fs.writeFileSync(file, fs.readFileSync(file).fill(7, 200));
+  const { message } = await t.throwsAsync(Cluster.restore(backups[0]!, dataDir), {
+    code: 'RINGLET_STORE_CORRUPT',
+  });
+  t.true(message.includes(path.basename(backups[0]!)) && !message.includes('staging'), message);
 });
 
 test('a backup without one node is restored with a warning', async (t) => {

@@ -12,6 +12,7 @@ test('times with a zone, names of backups and durations are accepted', (t) => {
     '2026-03-01 10:30:00.000001+01',
     '2026-03-01T09-30-00Z',
     '1h30m ago',
+    '1 hour 30 minutes ago',
   ])
     t.is(parsePointInTime(text, nowMs).toISOString(), '2026-03-01T09:30:00.000Z', text);
 });

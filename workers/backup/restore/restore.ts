@@ -20,7 +20,7 @@ import { directoryError } from '../../directory/directory-error.ts';
 import { checkName } from '../../directory/directory-names.ts';
 import { isSameDirectory } from '../../directory/real-paths.ts';
 import { fileError, isDiskFull } from '../../store/store-errors.ts';
-import { findBackups, namedTimeOf, UNFINISHED } from './backup-list.ts';
+import { describeBackup, findBackups, UNFINISHED } from './backup-list.ts';
 import type { BackupInfo, RestoreOptions, RestoreResult } from './restore-options.ts';
 import { RestoreTarget } from './restore-target.ts';
 import { stageBackup } from './stage-backup.ts';
@@ -43,6 +43,7 @@ export async function restoreBackup(
     const problem = 'it is both the source and the target of the restore';
     throw directoryError('RINGLET_DATADIR', dataDir, problem, 'Choose another data directory.');
   }
+  checkDirection(backups[0]!, dataDir);
   const isSingle = backups[0]!.path === path.resolve(source);
   const eligible = backups.filter((one) => (isSingle || one.kind !== 'saved') && isDue(one, at));
   if (eligible.length === 0) throw noBackupError(source, at);
@@ -103,9 +104,20 @@ function readRestoreOptions(options: RestoreOptions): RestoreOptions {
   return own;
 }
 
-/** The time in a backup's name selects that backup, although its snapshot is slightly later. */
+/** Rejects a target that is itself a backup, because the arguments are then probably swapped. */
+function checkDirection(source: BackupInfo, dataDir: string): void {
+  const { kind, clusterId, isModified } = describeBackup(path.resolve(dataDir));
+  if (clusterId === null || isModified) return;
+  // A restored directory also looks like a backup until it is opened, and may be restored again.
+  const isFromDataDirectory = source.kind === 'single' && source.isModified;
+  if (kind === 'single' && !isFromDataDirectory) return;
+  const advice =
+    'Pass the backup first, and the data directory second. To replace this directory anyway, move its files elsewhere first.';
+  throw directoryError('RINGLET_DATADIR', dataDir, 'it is a backup, not a data directory', advice);
+}
+
 function isDue(backup: BackupInfo, at: Date | undefined): boolean {
-  return at === undefined || backup.time <= at || namedTimeOf(backup.path) === at.getTime();
+  return at === undefined || backup.time <= at;
 }
 
 /** Returns why a backup is used only if no other one is intact, or `null`. */

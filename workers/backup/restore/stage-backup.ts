@@ -4,7 +4,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { isRingletError } from '../../../lib/core/errors.ts';
+import { isRingletError, messageOf } from '../../../lib/core/errors.ts';
 import { type ClusterFile, findCluster } from '../../directory/cluster-file.ts';
 import { searchCluster } from '../../directory/cluster-search.ts';
 import { directoryError } from '../../directory/directory-error.ts';
@@ -149,7 +149,10 @@ async function copyDataDirectory(
   const totalBytes = sizes.reduce((sum, size) => sum + size, 0);
   let copiedBytes = 0;
   for (const [index, { id, folder }] of sources.entries()) {
-    await copyClosedStore(storeFilesIn(folder, id), writer.filesOf(id));
+    await copyClosedStore(storeFilesIn(folder, id), writer.filesOf(id)).catch((error: unknown) => {
+      if (!isRingletError(error, 'RINGLET_STORE_CORRUPT')) throw error;
+      throw corruptionError({ path: directory }, `node ${id}: ${messageOf(error.cause)}`);
+    });
     copiedBytes += sizes[index]!;
     writer.reportCopied({ copiedBytes, totalBytes });
   }
@@ -190,7 +193,7 @@ async function verify({ writer, cluster, backup }: Copy): Promise<BackupInfo> {
   return { ...backup, missingNodes, unrepairedNodes };
 }
 
-function corruptionError(backup: BackupInfo, detail: string): Error {
+function corruptionError(backup: Pick<BackupInfo, 'path'>, detail: string): Error {
   const advice =
     'Restore another backup. If this is your only one, copy it, and repair the copy with `ringlet recover`.';
   const problem = `the backup is not intact (${detail})`;
