@@ -276,6 +276,14 @@ const maintenanceCases: Cases<Cluster> = {
     run: (cluster, { t, see }) =>
       cluster.backup(path.join(temporaryFolder(t), 'backup'), { onProgress: see }),
   },
+  'restore progress': {
+    covers: ['RestoreOptions.onProgress'],
+    isExclusive: true,
+    async run(cluster, { t, see }) {
+      const backup = await cluster.backup(path.join(temporaryFolder(t), 'backup'));
+      await Cluster.restore(backup.path, temporaryFolder(t), { onProgress: see });
+    },
+  },
   'repair progress': {
     covers: ['RepairOptions.onProgress'],
     run: (cluster, { see }) => cluster.repair({ onProgress: see }),

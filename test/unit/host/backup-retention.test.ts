@@ -96,7 +96,9 @@ test('cluster.backup() with keep deletes old backups, except one that is open', 
   await using _restored = await Cluster.open({ dataDir: first.path, threads: 0 });
   const second = await cluster.backup(target, { keep: 1 });
   const markers = new Set<string>();
-  const onProgress = () => {
+  const onProgress = ({ copiedBytes, totalBytes }: { copiedBytes: number; totalBytes: number }) => {
+    // The last call follows the publication, which removes the marker.
+    if (copiedBytes === totalBytes) return;
     const file = path.join(target, timedNames(target).at(-1)!, '_unfinished.db');
     markers.add(JSON.parse(fs.readFileSync(file, 'utf8')).clusterId);
   };
