@@ -80,7 +80,12 @@ async function diesUnderLoad(
   const written = keysOf('written', 40);
   // The test gives up long before this timeout, so no request may wait for its deadline.
   const timeoutMs = 10 * WAIT_MS_MAX;
-  const puts = Promise.all(written.map((key) => outcomeOf(bucket.put(key, key, { timeoutMs }))));
+  // The other writes can fail over if the thread is slow to die, but the first has a fixed coordinator.
+  const optionsOf = (index: number) =>
+    index === 0 ? { timeoutMs, coordinator: nodesOf(1)[0] } : { timeoutMs };
+  const puts = Promise.all(
+    written.map((key, index) => outcomeOf(bucket.put(key, key, optionsOf(index)))),
+  );
   const gets = Promise.all(stored.map((key) => outcomeOf(bucket.get(key, { timeoutMs }))));
   die(host);
   for (const text of await events.members('down', nodesOf(1))) t.regex(text, reason);
