@@ -204,6 +204,7 @@ export abstract class NodeParts {
       pages,
       progress,
       zones: this.zones,
+      onQuorumDelayed: (nowMs) => this.survey.onQuorumDelayed(nowMs),
       requestSurvey: () => this.survey.request(),
       readRepair: this.readRepair,
       needsOtherThread: options.needsOtherThread,

@@ -3,7 +3,7 @@
  * (Dynamo §4.6). The failure detector monitors few peers, and would need seconds for each other member.
  *
  * A node starts a survey if a request finds too few nodes for a sloppy quorum, or if one peer is
- * unresponsive while others reply. A healthy cluster therefore runs none, and neither does a cluster in
+ * unresponsive while others reply. A responsive cluster therefore runs none, and neither does a cluster in
  * which all members are neighbors. A survey has three stages:
  *
  * 1. `probe`: The node probes all members, in batches of increasing size. A node that is probed postpones
@@ -73,6 +73,12 @@ const SAMPLE_COUNT = 2;
 const POSTPONE_MS = 700;
 /** The minimum time between two surveys of one node. It lets the nodes that have postponed theirs start. */
 const PAUSE_MS = 1000;
+/**
+ * In a larger cluster, an unresponsive peer causes a survey only if a sloppy quorum was delayed within
+ * `DELAY_MEMORY_MS`. One busy thread could otherwise make all nodes start a survey, which adds to its load.
+ */
+const EAGER_MEMBER_COUNT_MAX = 256;
+const DELAY_MEMORY_MS = 2000;
 /** The limit on the nodes of a side times its unreachable members, up to which each node may monitor them all. */
 const MONITORED_PAIR_COUNT_MAX = 32_768;
 
@@ -82,6 +88,7 @@ export class ReachabilitySurvey {
   private verification: Verification | null = null;
   private adopted: AdoptedSurvey | null = null;
   private isRequested = false;
+  private delayedMs = Number.NEGATIVE_INFINITY;
   /** The start of this node's last complete survey, which has covered all peers that were silent then. */
   private coveredMs = Number.NEGATIVE_INFINITY;
   private earliestStartMs = 0;
@@ -101,6 +108,11 @@ export class ReachabilitySurvey {
     this.isRequested = true;
   }
 
+  /** Records that a request is still waiting for its sloppy quorum. */
+  onQuorumDelayed(nowMs: number): void {
+    this.delayedMs = nowMs;
+  }
+
   /** Starts or continues a survey, and probes unreachable members. The node calls this periodically. */
   tick(context: Context): void {
     if (this.adopted !== null) this.checkResult(context);
@@ -112,9 +124,12 @@ export class ReachabilitySurvey {
   // ------------------------------------------------------------------------------ running a survey
 
   private isDue(nowMs: number): boolean {
-    const { peers } = this.options;
+    const { peers, ring } = this.options;
     if (peers.areAllNeighbors || nowMs < this.earliestStartMs) return false;
-    return this.isRequested || peers.hasLostContact(this.coveredMs, nowMs);
+    if (this.isRequested) return true;
+    const isWanted =
+      ring.addresses.length <= EAGER_MEMBER_COUNT_MAX || nowMs - this.delayedMs < DELAY_MEMORY_MS;
+    return isWanted && peers.hasLostContact(this.coveredMs, nowMs);
   }
 
   private start({ self, nowMs, random }: Context): OwnSurvey {

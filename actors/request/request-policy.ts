@@ -83,12 +83,13 @@ export function isStalled(
  * tried is already unresponsive. Trying the fallback nodes one by one would take too long.
  */
 export function surveyIfShort(
-  { peers, requestSurvey }: RequestServices,
+  { peers, requestSurvey, onQuorumDelayed }: RequestServices,
   { nowMs }: Context,
   nodes: RequestNodes,
   tally: Tally,
 ): void {
   if (tally.succeeded >= tally.needed) return;
+  onQuorumDelayed(nowMs);
   const isSilent = (node: ActorAddress): boolean => peers.isUnresponsive(node, nowMs);
   if (countInFlight(nodes, tally, isSilent) === 0) return;
   // An unreachable node needs no new survey if enough others have taken its place.

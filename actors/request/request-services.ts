@@ -32,6 +32,8 @@ export interface CoordinatorOptions {
   readonly progress: MemberProgress;
   /** Starts a search for reachable members, because a sloppy quorum has too few. */
   readonly requestSurvey: () => void;
+  /** Reports that a request is still waiting for its sloppy quorum, so such a search may help. */
+  readonly onQuorumDelayed: (nowMs: number) => void;
   /** Returns true if a node runs on another thread, which a message to it has to wake. */
   readonly needsOtherThread: (node: ActorAddress) => boolean;
   /** The maximum number of requests in flight. Further requests are rejected. */

@@ -41,6 +41,7 @@ for (const [nodes, sideCount, tier] of [
   [120, 4, ''],
   [120, 60, ''],
   [400, 3, ' [slow]'],
+  [260, 130, ' [slow]'],
 ] as const) {
   test(`both sides are writable if ${sideCount} of ${nodes} nodes are isolated${tier}`, (t) => {
     const seed = nodes + sideCount;
@@ -140,4 +141,11 @@ test('a healthy cluster runs no survey, and a side runs few although all of its 
   await slowestMs([...side, ...except(side)]);
   await cluster.run(3000);
   t.true(surveys.count > 0 && surveys.count < 40 * 120, `${surveys.count} messages`);
+});
+
+test('a very large cluster runs no survey while no request needs one [slow]', async (t) => {
+  const { cluster, surveys } = await open({ nodes: 260 });
+  await cluster.node('p').pause();
+  await cluster.run(12_000);
+  t.is(surveys.count, 0);
 });

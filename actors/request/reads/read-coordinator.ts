@@ -210,6 +210,7 @@ export abstract class ReadCoordinator<Read extends CoordinatedRead> implements R
           : read.attemptMs;
       if (sinceMs > nowMs - (isEarly ? 0 : this.hedgeDelayMs(read))) continue;
       read.hedgeCount++;
+      if (!read.isStrict) this.shared.onQuorumDelayed(nowMs);
       const isQueried =
         isSearching || hedgeCount === 0
           ? this.targets.queryNext(context, read)
