@@ -54,6 +54,9 @@ interface Export {
 /** Lines are buffered and written in chunks of about this many characters. */
 const CHUNK_LENGTH = 64 * 1024;
 
+/** A snapshot of a running cluster opens through crash recovery, so its first scans are slow. */
+const SNAPSHOT_TIMEOUT_MS = 30_000;
+
 /**
  * Runs `ringlet export`.
  * @param file The output file, or `undefined` for stdout.
@@ -65,7 +68,7 @@ export async function exportDirectory(
   terminal: Terminal,
 ): Promise<ExitStatus> {
   // This rejects a path that is not a data directory, which opening it would turn into one.
-  surveyDataDirectory(directory);
+  const survey = surveyDataDirectory(directory);
   const { dynamodb } = given;
   if (dynamodb !== undefined) {
     if (file !== undefined)
@@ -82,20 +85,25 @@ export async function exportDirectory(
   }
   const isShown = file === undefined && process.stdout.isTTY === true;
   const run = (write: WriteText) =>
-    useOrCopy(directory, terminal, (path) => writeLines(path, { given, terminal, write, isShown }));
+    useOrCopy(directory, terminal, (path) => {
+      const isSnapshot = path !== directory && path !== survey.path;
+      return writeLines(path, isSnapshot, { given, terminal, write, isShown });
+    });
   return file === undefined ? run(toStdout) : createOutputFile(file, failToWrite, run);
 }
 
 /** Opens the data directory and writes its keys as JSON Lines. */
 async function writeLines(
   directory: string,
+  isSnapshot: boolean,
   { given, terminal, write, isShown }: Export,
 ): Promise<ExitStatus> {
   const { bucket, map = [], replication } = given;
   const r = replication?.r;
   const { output, signal } = terminal;
   const own = replication !== undefined && { replication, allowReplicationChange: true };
-  const options = { dataDir: directory, shared: true, ...own };
+  const timeout = isSnapshot && { requestTimeoutMs: SNAPSHOT_TIMEOUT_MS };
+  const options = { dataDir: directory, shared: true, ...own, ...timeout };
   return withCluster(options, terminal, async (cluster) => {
     // An export that reads all replicas waits for hinted handoff itself, and fails if hints remain.
     // The command therefore waits for hinted handoff only if the read quorum is smaller.
