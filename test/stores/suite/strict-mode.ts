@@ -24,41 +24,47 @@ export function testStrictMode(test: Suite): void {
     await t.notThrowsAsync(stores.one.map(stores.name).count({ group: undefined }));
   });
 
-  test('in strict mode, a change must say whether an item keeps its expiry', async (t, stores) => {
-    const store = await openStrict(t, stores);
-    const map = store.map<number>(stores.name);
-    const items = [
-      [map, 'new'],
-      [map, 'k'],
-    ] as const;
-    await map.set('k', 1, { ttlMs: HOUR_MS });
-    const before = await map.entry('k');
-    await t.throwsAsync(map.update('k', increment), { ...suspicious, message: /keepExpiry: true/ });
-    await t.throwsAsync(
-      store.transaction(items, () => [1, 2]),
-      suspicious,
-    );
-    t.deepEqual([await map.entry('k'), await map.has('new')], [before, false]);
-    await store.transaction(items, () => [1, 2], { keepExpiry: true });
-    t.like(await map.entry('k'), { value: 2, expiresMs: before.expiresMs });
-    const explicit = [
-      () => map.update('k', increment, { keepExpiry: false }),
-      () => map.update('k', increment, { ttlMs: Number.POSITIVE_INFINITY }),
-      () => store.transaction(items, () => [1, 2], { keepExpiry: false }),
-      () =>
-        store.transaction(items, () => [1, withExpiry(2, { expiresMs: null })], {
-          keepExpiry: true,
-        }),
-    ];
-    for (const change of explicit) {
+  test.needing('transactions')(
+    'in strict mode, a change must say whether an item keeps its expiry',
+    async (t, stores) => {
+      const store = await openStrict(t, stores);
+      const map = store.map<number>(stores.name);
+      const items = [
+        [map, 'new'],
+        [map, 'k'],
+      ] as const;
       await map.set('k', 1, { ttlMs: HOUR_MS });
-      await change();
-      t.like(await map.entry('k'), { value: 2, expiresMs: null });
-    }
-    await map.set('k', 1, { ttlMs: HOUR_MS });
-    t.is(await store.map<number>(stores.name, { ttlMs: HOUR_MS }).update('k', increment), 2);
-    await t.notThrowsAsync(store.transaction(items, () => [1, undefined]));
-  });
+      const before = await map.entry('k');
+      await t.throwsAsync(map.update('k', increment), {
+        ...suspicious,
+        message: /keepExpiry: true/,
+      });
+      await t.throwsAsync(
+        store.transaction(items, () => [1, 2]),
+        suspicious,
+      );
+      t.deepEqual([await map.entry('k'), await map.has('new')], [before, false]);
+      await store.transaction(items, () => [1, 2], { keepExpiry: true });
+      t.like(await map.entry('k'), { value: 2, expiresMs: before.expiresMs });
+      const explicit = [
+        () => map.update('k', increment, { keepExpiry: false }),
+        () => map.update('k', increment, { ttlMs: Number.POSITIVE_INFINITY }),
+        () => store.transaction(items, () => [1, 2], { keepExpiry: false }),
+        () =>
+          store.transaction(items, () => [1, withExpiry(2, { expiresMs: null })], {
+            keepExpiry: true,
+          }),
+      ];
+      for (const change of explicit) {
+        await map.set('k', 1, { ttlMs: HOUR_MS });
+        await change();
+        t.like(await map.entry('k'), { value: 2, expiresMs: null });
+      }
+      await map.set('k', 1, { ttlMs: HOUR_MS });
+      t.is(await store.map<number>(stores.name, { ttlMs: HOUR_MS }).update('k', increment), 2);
+      await t.notThrowsAsync(store.transaction(items, () => [1, undefined]));
+    },
+  );
 
   test('strict mode sees the expiry that a concurrent update has just set', async (t, stores) => {
     const map = (await openStrict(t, stores)).map<number>(stores.name);

@@ -4,36 +4,36 @@ import { listOf } from '../../helpers/runner/list-of.ts';
 import { HOUR_MS, invalid, itemsOf, keyAt, type Suite, upTo } from './fixture.ts';
 
 export function testTransactions(test: Suite): void {
-  test('a transaction does not rewrite an unchanged item, whatever its codec does', async (t, {
-    one,
-    name,
-  }) => {
-    const plain = json<{ n: number; extra?: number }>();
-    let nonce = 0;
-    const codecs: (typeof plain)[] = [
-      { ...plain, encode: ({ n }) => plain.encode({ n }) },
-      { ...plain, encode: ({ n }) => plain.encode({ n, extra: ++nonce }) },
-      { ...plain, encode: ({ n }) => plain.encode(n === 1 ? (undefined as never) : { n }) },
-      { ...plain, decode: (stored) => ({ ...plain.decode(stored), extra: ++nonce }) },
-    ];
-    const raw = one.map(name);
-    for (const codec of codecs) {
-      await raw.set('k', { n: 1, extra: 0 }, { ttlMs: HOUR_MS });
-      const before = await raw.entry('k');
-      const items = [
-        [one.map(name, { codec }), 'k'],
-        [raw, 'other'],
-      ] as const;
-      await one.transaction(items, ([value]) => [value, ++nonce]);
-      t.deepEqual(await raw.entry('k'), before);
-      await one.transaction(items, ([value]) => [Object.assign(value!, { n: 2 }), 0], {
-        keepExpiry: true,
-      });
-      t.like(await raw.get('k'), { n: 2 });
-    }
-  });
-
   const writing = test.needing('transactions');
+
+  writing(
+    'a transaction does not rewrite an unchanged item, whatever its codec does',
+    async (t, { one, name }) => {
+      const plain = json<{ n: number; extra?: number }>();
+      let nonce = 0;
+      const codecs: (typeof plain)[] = [
+        { ...plain, encode: ({ n }) => plain.encode({ n }) },
+        { ...plain, encode: ({ n }) => plain.encode({ n, extra: ++nonce }) },
+        { ...plain, encode: ({ n }) => plain.encode(n === 1 ? (undefined as never) : { n }) },
+        { ...plain, decode: (stored) => ({ ...plain.decode(stored), extra: ++nonce }) },
+      ];
+      const raw = one.map(name);
+      for (const codec of codecs) {
+        await raw.set('k', { n: 1, extra: 0 }, { ttlMs: HOUR_MS });
+        const before = await raw.entry('k');
+        const items = [
+          [one.map(name, { codec }), 'k'],
+          [raw, 'other'],
+        ] as const;
+        await one.transaction(items, ([value]) => [value, ++nonce]);
+        t.deepEqual(await raw.entry('k'), before);
+        await one.transaction(items, ([value]) => [Object.assign(value!, { n: 2 }), 0], {
+          keepExpiry: true,
+        });
+        t.like(await raw.get('k'), { n: 2 });
+      }
+    },
+  );
 
   writing(
     'a transaction can write, delete and keep items across several maps',

@@ -234,7 +234,7 @@ test.serial(
 /** Gives a copy the unmigrated stores and the manifest that an earlier release would leave. */
 async function downgradeCopy(directory: string, source: string): Promise<void> {
   const copy = new BackupCopy(directory);
-  const nodes = copy.nodes.map(async ({ fileBytes: _, ...node }) => {
+  const nodes = copy.nodes.map(async ({ fileBytes: _bytes, fileChecksum: _checksum, ...node }) => {
     const store = copy.storeOf(node.id);
     for (const suffix of tableSuffixes.filter((one) =>
       fs.existsSync(`${source}/${node.id}.db${one}`),
