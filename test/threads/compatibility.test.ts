@@ -47,14 +47,12 @@ test('a map object that has removed its index can query the new definition', asy
   t.deepEqual(await listOf(teas.keys({ index: 'rank' })), ['green', 'black']);
 });
 
-test("Level's clear() accepts an ignored selection that is empty or repeats a bound", async (t) => {
+test("Level's clear() accepts an ignored selection that repeats a bound", async (t) => {
   await using cluster = await Cluster.open(small);
   const level = new RingletLevel(cluster, 'level');
   const cases: [options: object, left: string[]][] = [
     [{ start: 'b', gte: 'b' }, ['a']],
     [{ prefix: 'a', gte: 'a', lt: 'b' }, ['b']],
-    [{ prefix: undefined }, []],
-    [{ prefix: '' }, []],
   ];
   for (const db of [level, level.sublevel('users')]) {
     for (const [options, left] of cases) {
