@@ -109,13 +109,19 @@ test('a node finds its new side when the partition changes', async (t) => {
 });
 
 test('a node with faulty links does not mislead a healthy one', async (t) => {
-  const { cluster, slowestMs, except, believers } = await open();
+  const { cluster, except, believers } = await open();
   await cluster.network.block(['a'], except(['a', 'p']));
-  await slowestMs(['a']);
-  t.true(believers().includes('a'));
-  const { world } = cluster;
-  const healthy = world.nodes.find((node) => world.nameOf(node) === 'p')!;
-  t.deepEqual(world.node(healthy).detector.unreachable.members, []);
+  const pending = cluster.bucket('carts', { codec: string, location: 'a' }).get('k0');
+  await cluster.run(1);
+  // The healthy node would soon correct a wrong belief, so it is checked after every step.
+  const seen = new Set<string>();
+  cluster.world.runUntil(cluster.nowMs + 3000, () => {
+    for (const id of believers()) seen.add(id);
+    return false;
+  });
+  await cluster.settle(pending);
+  t.true(seen.has('a'));
+  t.false(seen.has('p'));
 });
 
 test('idle nodes learn at once that the partition has ended', async (t) => {
