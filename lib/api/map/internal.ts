@@ -271,5 +271,5 @@ export { checkDeferredWrite, detectDeferredWrites, startWrite } from '../bucket/
 
 /** Replaces the advice for a condition of the wrong type, for users who cannot pass query options. */
 export function setTypeAdvice<T>(map: ClusterMap<T>, advice: string): void {
-  partsOf(map).indexes.typeAdvice = advice;
+  partsOf(map).queries.typeAdvice = advice;
 }

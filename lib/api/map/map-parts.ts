@@ -14,6 +14,7 @@ import { RingletError } from '../../core/errors.ts';
 import type { RequestSettings } from '../client/client.ts';
 import { MapFormat } from './format/map-format.ts';
 import { MapValues } from './format/map-values.ts';
+import { IndexQueries } from './index/index-queries.ts';
 import { checkIndexes, type IndexOptions, type WantedIndex } from './index/map-index.ts';
 import { MapIndexes } from './index/map-indexes.ts';
 import { hasFields } from './index/value-indexer.ts';
@@ -33,6 +34,7 @@ export class MapParts<T> {
   private readonly options: MapOptions<T>;
   private readonly wantedIndexes: readonly WantedIndex[];
   private ownIndexes: MapIndexes | null = null;
+  private ownQueries: IndexQueries | null = null;
 
   /** Validates the options of a map, and starts to declare its indexes. */
   constructor(name: string, options: MapOptions<T>, environment: StoreEnvironment) {
@@ -77,12 +79,25 @@ export class MapParts<T> {
     return this.ownIndexes;
   }
 
+  get queries(): IndexQueries {
+    const codec = this.values.codec as Codec<never>;
+    this.ownQueries ??= new IndexQueries(
+      this.environment,
+      this.format,
+      codec,
+      this.indexes,
+      this.reads,
+    );
+    return this.ownQueries;
+  }
+
   /** Returns the same map in a snapshot or a transaction. It shares the codec and the indexes. */
   inView(environment: StoreEnvironment): MapParts<T> {
     const own = {
       environment,
       reads: new MapReads(environment, this.format),
       ownIndexes: this.indexes,
+      ownQueries: this.queries,
     };
     return Object.assign(Object.create(MapParts.prototype) as MapParts<T>, this, own);
   }

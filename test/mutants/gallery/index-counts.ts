@@ -235,7 +235,7 @@ export const indexCountMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/map/index/map-indexes.ts',
+        file: 'lib/api/map/index/index-queries.ts',
         replace: ' || isJsonVariant(this.codec)',
         by: '',
       },

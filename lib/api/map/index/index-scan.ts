@@ -83,7 +83,7 @@ function itemOf({ location }: Entry): ItemLocation {
 
 /** Returns an item's entries in one index. If it cannot be indexed, the error names its key. */
 export function entriesOfItem(
-  map: ScannedMap,
+  map: Omit<ScannedMap, 'decode'>,
   indexes: readonly [MapIndex],
   key: RecordKey,
   { value }: Item,

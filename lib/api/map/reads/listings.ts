@@ -12,7 +12,7 @@ import { recordRead } from '../../bucket/nested-writes.ts';
 import { type Page, readPage } from '../../bucket/page.ts';
 import { reportIfUnrestricted } from '../../bucket/undefined-options.ts';
 import { versionOf } from '../format/item-version.ts';
-import type { PreparedQuery } from '../index/map-indexes.ts';
+import type { PreparedQuery } from '../index/index-queries.ts';
 import type { MapParts } from '../map-parts.ts';
 import {
   type ClearOptions,
@@ -139,7 +139,7 @@ function prepareQuery<T>(
   const { timeoutMs, signal, copy } = query;
   const settings = map.reads.settingsOf({ timeoutMs, signal });
   const waitMs = timeoutMs ?? Number.POSITIVE_INFINITY;
-  return map.indexes.prepare(query, waitMs, map.reads.readerOf(copy, settings), settings);
+  return map.queries.prepare(query, waitMs, map.reads.readerOf(copy, settings), settings);
 }
 
 /** Decodes the key and the value of an existing item, and passes them to `view`. */
