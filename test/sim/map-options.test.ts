@@ -202,6 +202,7 @@ const ofList: Record<keyof typeof listOptionNames, Effect> = {
   lte: lists([1, 2], { lte: 'b' }),
   prefix: lists([2], { prefix: 'b' }),
   limit: lists([1, 2], { limit: 2 }),
+  offset: lists([3, 4], { offset: 2 }),
   reverse: lists([4, 3, 2, 1], { reverse: true }),
 };
 

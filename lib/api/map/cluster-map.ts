@@ -29,7 +29,9 @@ import type {
   ClearOptions,
   EntryUpdateOptions,
   GroupOptions,
+  IndexFilter,
   IndexQuery,
+  IndexUpdateOptions,
   ItemEntry,
   ItemListOptions,
   ItemOptions,
@@ -46,7 +48,14 @@ import type {
   WatchOptions,
   WithIndexName,
 } from './options.ts';
-import { countItems, listedItem, listItems, listKeys, listPage } from './reads/listings.ts';
+import {
+  countItems,
+  firstItem,
+  listedItem,
+  listItems,
+  listKeys,
+  listPage,
+} from './reads/listings.ts';
 import type { MapServices, StoreEnvironment } from './store/map-environment.ts';
 import type { ItemChanges } from './watch/changes.ts';
 import { watchMap } from './watch/watch-map.ts';
@@ -291,14 +300,17 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
   }
 
   /**
-   * Updates all items in the map, or in a group or key range, while other writes continue. Each item
-   * changes atomically, but the call as a whole is not atomic. An item that is deleted concurrently
-   * stays deleted, and one that is added concurrently may or may not be visited.
+   * Updates all items in the map, or in a group, key range or index query, while other writes continue.
+   * Each item changes atomically, but the call as a whole is not atomic. An item that is deleted
+   * concurrently stays deleted, and one that is added concurrently may or may not be visited.
+   *
+   * With an index query, an item is updated only if it still matches, and only once, even if the
+   * callback changes its indexed fields.
    *
    * @param change A synchronous callback that returns the item's new value, returns `undefined` to
    * skip the item, or calls `item.delete()`. The item keeps its expiry unless you wrap the value in
    * `withExpiry()`. The callback may be retried, so keep it free of side effects.
-   * @param options A group or bound that is present but `undefined` is rejected, as in {@link clear}.
+   * @param options A group, index or condition that is present but `undefined` is rejected, as in {@link clear}.
    * @returns The numbers of updated, deleted and skipped items.
    * @throws {RingletError} RINGLET_CALLBACK_FAILED if a callback throws, and the same errors as
    * {@link page} and {@link set}. To continue, pass the error's `progress.cursor` as `cursor`.
@@ -306,9 +318,9 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    */
   async updateMany(
     change: (value: T, item: UpdateManyItem<K>) => T | ValueWithExpiry<T> | undefined,
-    options: UpdateManyOptions = noOptions,
+    options: WithIndexName<UpdateManyOptions | IndexUpdateOptions, I> = noOptions,
   ): Promise<UpdateProgress> {
-    return await new BulkUpdate(this.parts, change, options).run();
+    return await new BulkUpdate(this.parts, change, options as UpdateManyOptions).run();
   }
 
   /**
@@ -369,6 +381,19 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
   }
 
   /**
+   * Returns the first item of a scan or an index query, as {@link items} yields it, or `undefined` if
+   * there is none. Use it to look up an item by a unique value.
+   *
+   * @throws {RingletError} The same errors as {@link entries}.
+   * @example const user = await users.first({ index: 'byEmail', equals: 'ann@example.com' });
+   */
+  first(
+    options: WithIndexName<ItemListOptions | IndexQuery, I> = noOptions,
+  ): Promise<ListedItem<T, K> | undefined> {
+    return firstItem(this.parts, options);
+  }
+
+  /**
    * Returns one page of a scan or an index query, and a cursor for the next page. It accepts the
    * options of {@link entries}, and its items are those of {@link items}.
    *
@@ -378,8 +403,9 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    * index query, an item whose indexed values change counts as deleted and added again. A query of an
    * index on an array field returns an item once for each matching element.
    *
-   * You can change `limit` and the range bounds between pages, but not the index, `group`, `equals`
-   * or the direction. A page holds all of its items in memory.
+   * You can change `limit`, the range bounds and the alternatives of `anyOf` between pages, but not the
+   * index, `group`, `equals` or the direction. `offset` applies only to the first page, which has no
+   * cursor. A page holds all of its items in memory.
    *
    * @throws {RingletError} The same errors as {@link get}, and RINGLET_CURSOR_INVALID.
    * @example
@@ -426,7 +452,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    * reflects one moment during the call. The first count of a
    * range reads all of its keys, and later counts reuse subtotals that the nodes keep up to date. An
    * index query normally counts its entries in the same way, without reading the items. On an array
-   * field, it counts an item once for each matching element.
+   * field, it counts an item as often as {@link entries} yields it.
    *
    * The first count of an index range also reads the items after a crash, a restore, a membership
    * change, a possible data loss or a write without the index's codec. To verify an entire index
@@ -476,20 +502,21 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
   }
 
   /**
-   * Deletes all items in the map, or in a group or key range. It is not atomic: an item that is
-   * written concurrently may remain, and after an error some items may already be deleted.
+   * Deletes all items in the map, or in a group, key range or index query. It is not atomic: an item
+   * that is written concurrently may remain, and after an error some items may already be deleted. With
+   * an index query, an item is deleted only if it still matches.
    *
    * A write that was never acknowledged because its process was killed counts as concurrent. If it
    * added a key and reached only a node that is down, the key can appear when that node returns.
    *
-   * @param options The group or range to delete. An option that is present but `undefined` is
+   * @param options The group, range or index query to delete. An option that is present but `undefined` is
    * rejected, so that an unset variable cannot clear the whole map.
    * @returns The number of deleted items.
    * @throws {RingletError} The same errors as {@link entries} and {@link delete}.
    * @example await orders.clear({ group: 'ann' });
    */
-  async clear(options: ClearOptions = noOptions): Promise<number> {
-    return await clear(this.parts, options);
+  async clear(options: WithIndexName<ClearOptions | IndexFilter, I> = noOptions): Promise<number> {
+    return await clear(this.parts, options as ClearOptions);
   }
 
   /**

@@ -206,6 +206,15 @@ export interface ListOptions
    * @default the whole map
    */
   readonly group?: Key | undefined;
+  /**
+   * The number of items to skip before the first result. Skipped items are not decoded, but the time
+   * still grows with their number, so prefer the cursor of `page()` for deep pagination.
+   *
+   * `page()` applies the offset only to the first page. A `cursor` already points past the skipped items.
+   *
+   * @default 0
+   */
+  readonly offset?: number | undefined;
 }
 
 /**
@@ -227,7 +236,8 @@ export interface ItemListOptions extends Omit<ListOptions, 'gt' | 'gte' | 'lt' |
  * A query on a secondary index, as passed to `map.entries()` and the other scans. Results are
  * sorted by the index's fields in order, and then by key.
  */
-export interface IndexQuery extends Pick<ListOptions, 'copy' | 'limit' | 'reverse' | 'signal'> {
+export interface IndexQuery
+  extends Pick<ListOptions, 'copy' | 'limit' | 'offset' | 'reverse' | 'signal'> {
   /**
    * The name of the index. If the index is new, the query waits until it has been built for all
    * existing items.
@@ -240,8 +250,20 @@ export interface IndexQuery extends Pick<ListOptions, 'copy' | 'limit' | 'revers
    */
   readonly equals?: IndexedValue | readonly IndexedValue[];
   /**
+   * Up to 10,000 alternatives for `equals`, which it replaces. Each is a value of the index's first
+   * field, or an array of values for its leading fields, and all must cover the same number of fields.
+   * Duplicates are ignored, and an empty array matches no item.
+   *
+   * The results of all alternatives are merged in the order of the remaining fields, and then by key.
+   * With the index `['author', 'createdMs']`, `anyOf: ['ann', 'bob']` thus lists the items of both
+   * authors by time. An item whose array field matches several alternatives appears once.
+   *
+   * @default all items in the index
+   */
+  readonly anyOf?: readonly (IndexedValue | readonly IndexedValue[])[];
+  /**
    * Includes only items whose range field is greater than this value. The range field is the first
-   * indexed field that `equals` does not cover: with the index `['status', 'total']` and
+   * indexed field that `equals` or `anyOf` does not cover: with the index `['status', 'total']` and
    * `equals: 'open'`, it is `total`.
    *
    * Each of the four bounds matches only values of its own type, unless the opposite bound has another
@@ -252,28 +274,28 @@ export interface IndexQuery extends Pick<ListOptions, 'copy' | 'limit' | 'revers
    */
   readonly gt?: IndexedValue | readonly IndexedValue[] | undefined;
   /**
-   * Includes only items whose range field (the first field not covered by `equals`) is greater than
+   * Includes only items whose range field (the first field after `equals` or `anyOf`) is greater than
    * or equal to this value.
    *
    * @default no bound
    */
   readonly gte?: IndexedValue | readonly IndexedValue[] | undefined;
   /**
-   * Includes only items whose range field (the first field not covered by `equals`) is less than
+   * Includes only items whose range field (the first field after `equals` or `anyOf`) is less than
    * this value.
    *
    * @default no bound
    */
   readonly lt?: IndexedValue | readonly IndexedValue[] | undefined;
   /**
-   * Includes only items whose range field (the first field not covered by `equals`) is less than or
+   * Includes only items whose range field (the first field after `equals` or `anyOf`) is less than or
    * equal to this value.
    *
    * @default no bound
    */
   readonly lte?: IndexedValue | readonly IndexedValue[] | undefined;
   /**
-   * Includes only items whose range field (the first field not covered by `equals`) is a string or
+   * Includes only items whose range field (the first field after `equals` or `anyOf`) is a string or
    * byte array that starts with this prefix.
    *
    * @default no prefix
@@ -311,12 +333,15 @@ export type GroupOptions = ItemListOptions & { readonly group: Key };
  * The options of `map.clear()` and `map.count()`. They restrict the call to a range of keys, or to
  * the items whose `[group, key]` keys have one group.
  */
-export type ClearOptions = Omit<ItemListOptions, 'copy' | 'limit' | 'reverse'>;
+export type ClearOptions = Omit<ItemListOptions, 'copy' | 'limit' | 'offset' | 'reverse'>;
+
+/** The conditions of an index query, which select the items of `map.clear()` or `map.updateMany()`. */
+export type IndexFilter = Omit<IndexQuery, 'copy' | 'limit' | 'offset' | 'reverse'>;
 
 /** The options of `map.updateMany()`. */
 export interface UpdateManyOptions extends ClearOptions {
   /**
-   * The cursor from the progress of an interrupted call with the same group or range.
+   * The cursor from the progress of an interrupted call with the same group, range or index query.
    *
    * @default the start of the range
    */
@@ -329,6 +354,11 @@ export interface UpdateManyOptions extends ClearOptions {
    */
   readonly onProgress?: ((progress: UpdateProgress) => unknown) | undefined;
 }
+
+/** The options of `map.updateMany()` for the items that match an index query. */
+export interface IndexUpdateOptions
+  extends IndexFilter,
+    Pick<UpdateManyOptions, 'cursor' | 'onProgress'> {}
 
 /** The item whose value the callback of `map.updateMany()` receives. */
 export interface UpdateManyItem<K extends ItemKey = ItemKey>
@@ -414,19 +444,24 @@ export const mapOptionNames = {
   onBackfillProgress: true,
   location: true,
 } as const;
-export const queryOptionNames = {
+export const filterOptionNames = {
   index: true,
   equals: true,
+  anyOf: true,
   mixedTypes: true,
   gt: true,
   gte: true,
   lt: true,
   lte: true,
   prefix: true,
-  limit: true,
-  reverse: true,
   timeoutMs: true,
   signal: true,
+} as const;
+export const queryOptionNames = {
+  ...filterOptionNames,
+  limit: true,
+  offset: true,
+  reverse: true,
   copy: true,
 } as const;
 export const itemOptionNames = { timeoutMs: true, signal: true, coordinator: true } as const;
@@ -468,10 +503,16 @@ export const updateManyOptionNames = {
   cursor: true,
   onProgress: true,
 } as const;
+export const indexUpdateOptionNames = {
+  ...filterOptionNames,
+  cursor: true,
+  onProgress: true,
+} as const;
 export const listOptionNames = {
   ...clearOptionNames,
   copy: true,
   limit: true,
+  offset: true,
   reverse: true,
 } as const;
 export const listPageOptionNames = { ...listOptionNames, ...pageOptionNames } as const;

@@ -13,7 +13,7 @@ import type { MapParts } from '../map-parts.ts';
 import type { ViewState } from './view-state.ts';
 
 /** These methods use only the `parts` of their map. */
-const READ_METHODS = ['get', 'getMany', 'has', 'entry', 'page', 'count'] as const;
+const READ_METHODS = ['get', 'getMany', 'has', 'entry', 'first', 'page', 'count'] as const;
 const ITERATOR_METHODS = ['entries', 'items', 'keys', 'values'] as const;
 
 export class ViewMap<T> {

@@ -22,6 +22,7 @@ export type SnapshotMap<T, K extends ItemKey = ItemKey, I extends string = strin
   | 'items'
   | 'keys'
   | 'values'
+  | 'first'
   | 'page'
   | 'count'
 >;

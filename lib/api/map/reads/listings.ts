@@ -75,6 +75,14 @@ export async function* listKeys<T, K extends ItemKey>(
   }
 }
 
+export async function firstItem<T, K extends ItemKey>(
+  map: MapParts<T>,
+  options: ItemListOptions | IndexQuery,
+): Promise<ListedItem<T, K> | undefined> {
+  for await (const item of listItems(map, 'map.first()', options, listedItem<T, K>)) return item;
+  return undefined;
+}
+
 export async function listPage<T, K extends ItemKey>(
   map: MapParts<T>,
   options: MapPageOptions,
