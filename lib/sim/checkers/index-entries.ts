@@ -53,7 +53,7 @@ export function* defineIndexes(
         yield* indexes.define(map, [second!], sequencer.withDeadline('define', settings));
       }
       yield* sequencer.withLock(location, settings, (found, timed) =>
-        indexes.fill(location, found, sessionIndexer, timed),
+        sequencer.itemIndexes.fill(location, found, sessionIndexer, timed),
       );
     }
     yield* indexes.endFill(map, fill, sequencer.withDeadline('define', settings));

@@ -168,7 +168,13 @@ export const indexCountMutants: readonly Mutant[] = [
     id: 'count-ignores-unknown-entries',
     bug: 'ranges stay exact after a write whose old entries are unknown',
     checkers: ['test'],
-    changes: [{ file: indexes, replace: ' || oldEntries === null) tracker', by: ') tracker' }],
+    changes: [
+      {
+        file: indexes,
+        replace: ' || oldEntries === null) indexes.tracker',
+        by: ') indexes.tracker',
+      },
+    ],
     test: { file, title: 'with unknown entries' },
   },
   {

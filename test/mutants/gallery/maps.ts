@@ -195,7 +195,7 @@ export const mapMutants: readonly Mutant[] = [
     changes: [
       {
         file: indexes,
-        replace: 'if (failed !== undefined) yield* this.fail(map.name, failed, settings);',
+        replace: 'if (failed !== undefined) yield* indexes.fail(map.name, failed, settings);',
         by: '',
       },
     ],

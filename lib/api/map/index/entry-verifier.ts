@@ -170,7 +170,7 @@ export class EntryVerifier {
   ): Steps<void> {
     const { sequencer } = this;
     return sequencer.withLock(item, settings, (found, timed) =>
-      sequencer.indexes.check(item, found, entry, indexer, timed, true),
+      sequencer.itemIndexes.check(item, found, entry, indexer, timed, true),
     );
   }
 }

@@ -1,6 +1,6 @@
 /**
  * The interface through which maps manage secondary indexes, and its implementation on the
- * sequencer (see {@link ItemIndexes}). The method names are sent between processes and must not
+ * sequencer (see `index-definitions.ts` and `item-indexes.ts`). The method names are sent between processes and must not
  * change. A *fill* is a backfill.
  */
 
@@ -12,7 +12,8 @@ import type { ItemLocation } from '../sequencer/item-requests.ts';
 import type { Sequencer } from '../sequencer/sequencer.ts';
 import type { Steps } from '../sequencer/steps.ts';
 import type { EntryCount, EntryCounter, EntrySelection } from './entry-counter.ts';
-import type { IndexBackfill, Indexer } from './item-indexes.ts';
+import type { IndexBackfill } from './index-definitions.ts';
+import type { Indexer } from './item-indexes.ts';
 import type { MapIndex, WantedIndex } from './map-index.ts';
 
 /**
@@ -99,7 +100,7 @@ export function openIndexes(
   counter: EntryCounter,
   promised: <Result>(steps: Steps<Result>) => Promise<Result>,
 ): IndexAccess {
-  const { indexes } = sequencer;
+  const { indexes, itemIndexes } = sequencer;
   return {
     define: (map, wanted, settings) => promised(define(sequencer, map, wanted, settings)),
     count: (...request) => promised(counter.count(...request)),
@@ -141,7 +142,7 @@ export function openIndexes(
         sequencer.withLock(
           item,
           { ...settings, isBatched: true },
-          (found, timed) => indexes.fill(item, found, indexer, timed),
+          (found, timed) => itemIndexes.fill(item, found, indexer, timed),
           scanned,
         ),
       ),
@@ -150,7 +151,7 @@ export function openIndexes(
     check: (item, entry, indexer, settings) =>
       promised(
         sequencer.withLock(item, settings, (found, timed) =>
-          indexes.check(item, found, entry, indexer, timed),
+          itemIndexes.check(item, found, entry, indexer, timed),
         ),
       ),
   };

@@ -12,6 +12,7 @@ import type { Probe } from '../../../core/runtime/actor.ts';
 import type { HostEvent, RestoredBackup } from '../../../core/runtime/host.ts';
 import type { Client, RequestSettings } from '../../client/client.ts';
 import { EntryTracker } from '../index/entry-tracker.ts';
+import { IndexDefinitions } from '../index/index-definitions.ts';
 import { type Indexer, ItemIndexes } from '../index/item-indexes.ts';
 import { reportSharedName } from '../index/queue-maps.ts';
 import { indexerOf } from '../index/value-indexer.ts';
@@ -136,7 +137,8 @@ export interface SequencerParts {
   readonly lockedReads: LockedReads;
   readonly recovery: Recovery;
   readonly reads: LinearizableReads;
-  readonly indexes: ItemIndexes;
+  readonly indexes: IndexDefinitions;
+  readonly itemIndexes: ItemIndexes;
   /** The indexer for writes that do not provide one, such as writes of raw bytes. */
   readonly bytesIndexer: Indexer;
 }
@@ -202,22 +204,28 @@ export function createSequencerParts(
     hasLostWrites:
       Boolean(environment.restored) || openEvents.some((event) => event.type === 'store'),
   });
-  const indexes = new ItemIndexes({
+  const indexes = new IndexDefinitions({
     tracker: entryTracker,
-    writes: tracker,
-    onSharedName: (shared) => reportSharedName(time, shared),
     hasOlderItems: async (map, sequenceNumber, timed) =>
       environment.hasOlderItems?.(map, sequenceNumber, requests.remaining(timed)) ?? true,
     collectedExpiryMs: () => client.collectedExpiryMs ?? 0,
     takeCollectedExpiryMs: () => client.takeCollectedExpiryMs?.() ?? 0,
     isSettled: sequencer.isSettled,
     requests,
-    ring,
     time,
     partition,
     nextSequenceNumber,
     lock: (key, settings) => lock([key], settings),
     unlock: (key) => queue.release([key]),
+  });
+  const itemIndexes = new ItemIndexes({
+    indexes,
+    writes: tracker,
+    onSharedName: (shared) => reportSharedName(time, shared),
+    requests,
+    ring,
+    time,
+    nextSequenceNumber,
   });
   const isHealthy = (partition: PartitionId, settings: TimedSettings): boolean =>
     client.mayRecall?.(partition, settings) === true;
@@ -232,6 +240,7 @@ export function createSequencerParts(
     appliedIntents,
     unfinished,
     indexes,
+    itemIndexes,
     tracker,
     lockedReads,
   });
@@ -247,6 +256,7 @@ export function createSequencerParts(
       unfinished.has(location.recordKey) || inDoubtWrites.mayBeIn(location.partition),
     lockedReads,
     indexes,
+    itemIndexes,
     tracker,
     unfinished,
     bytesIndexer,
@@ -299,6 +309,7 @@ export function createSequencerParts(
     recovery,
     reads,
     indexes,
+    itemIndexes,
     bytesIndexer,
   };
 }

@@ -49,6 +49,7 @@ import { type ErrorCode, RingletError } from '../../../core/errors.ts';
 import { keyAfterPrefix } from '../../bucket/scan.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import { closedError, TIMEOUT_ADVICE } from '../../client/request-errors.ts';
+import type { IndexDefinitions } from '../index/index-definitions.ts';
 import type { ItemIndexes } from '../index/item-indexes.ts';
 import {
   type FoundItem,
@@ -109,7 +110,8 @@ export class Sequencer {
   readonly reads: LinearizableReads;
   /** The caches of scans and counts. It is `undefined` if the client cannot check the nodes' health. */
   readonly cached: CachedReads | undefined;
-  readonly indexes: ItemIndexes;
+  readonly indexes: IndexDefinitions;
+  readonly itemIndexes: ItemIndexes;
   isClosed = false;
 
   constructor(environment: SequencerEnvironment) {
@@ -129,6 +131,7 @@ export class Sequencer {
     this.reads = this.parts.reads;
     this.cached = this.parts.cached;
     this.indexes = this.parts.indexes;
+    this.itemIndexes = this.parts.itemIndexes;
     this.snapshots = new Snapshots(this, environment);
   }
 

@@ -9,6 +9,7 @@ import type { RecordKey } from '../../../../core/base/address.ts';
 import { copyBytes } from '../../../../core/base/bytes.ts';
 import type { StepTime } from '../../../../core/base/time.ts';
 import { asDefinite, isRingletError } from '../../../../core/errors.ts';
+import type { IndexDefinitions } from '../../index/index-definitions.ts';
 import type { Indexer, ItemIndexes } from '../../index/item-indexes.ts';
 import { type FoundItem, type Item, itemAt } from '../../store/item.ts';
 import { type Decision, writeOf } from '../../store/item-change.ts';
@@ -23,7 +24,8 @@ import type { WaitingChange } from './waiting-change.ts';
 export interface BatchItemsOptions {
   readonly time: StepTime;
   readonly requests: ItemRequests;
-  readonly indexes: ItemIndexes;
+  readonly indexes: IndexDefinitions;
+  readonly itemIndexes: ItemIndexes;
   readonly tracker: WriteTracker;
   readonly unfinished: UnfinishedChanges;
   /** The indexer for writes that do not provide one. */
@@ -48,7 +50,7 @@ export class BatchItems {
 
   /** Computes the writes of a change without applying them. Any error is part of the result. */
   *decide(change: WaitingChange, prefetched: PrefetchedItems | undefined): Steps<DecidedChange> {
-    const { time, indexes, bytesIndexer, nextSequenceNumber } = this.options;
+    const { time, indexes, itemIndexes, bytesIndexer, nextSequenceNumber } = this.options;
     const { locations, keys, action, settings } = change.request;
     try {
       const missing = locations.filter(({ recordKey }) => !this.items.has(recordKey));
@@ -79,7 +81,7 @@ export class BatchItems {
         const location = locations[index]!;
         const indexer = next.indexer ?? bytesIndexer;
         const entries =
-          map && (yield* indexes.compare(map, location, before, write, indexer, settings));
+          map && (yield* itemIndexes.compare(map, location, before, write, indexer, settings));
         writes.push({ location, write, before, seenMs, entries });
       }
       return { change, writes, sequenceNumbers, error: null };

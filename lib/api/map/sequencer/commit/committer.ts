@@ -19,6 +19,7 @@ import { callName } from '../../../../core/base/check.ts';
 import type { StepTime } from '../../../../core/base/time.ts';
 import { NO_EXPIRY } from '../../../../core/clock/version-set.ts';
 import { adviceOf, asDefinite, isRingletError, RingletError } from '../../../../core/errors.ts';
+import type { IndexDefinitions } from '../../index/index-definitions.ts';
 import type { EntryChange, EntryCleanup, Indexer, ItemIndexes } from '../../index/item-indexes.ts';
 import type { ItemLocation, TimedSettings } from '../item-requests.ts';
 import type { LockedReads } from '../locked-reads.ts';
@@ -57,7 +58,8 @@ interface CommitterOptions extends CarriedEntriesOptions {
   readonly intents: IntentRecords;
   readonly appliedIntents: AppliedIntents;
   readonly unfinished: UnfinishedChanges;
-  readonly indexes: ItemIndexes;
+  readonly indexes: IndexDefinitions;
+  readonly itemIndexes: ItemIndexes;
   readonly tracker: WriteTracker;
   readonly lockedReads: Pick<LockedReads, 'current'>;
 }
@@ -148,15 +150,15 @@ export class Committer {
     carried: CarriedEntries | null,
     settings: TimedSettings,
   ): Steps<void> {
-    const { indexes } = this.options;
+    const { indexes, itemIndexes } = this.options;
     const steps: Steps<EntryCleanup>[] = [];
     for (const written of writes) {
       const { entries, location } = written;
       if (entries === null) continue;
       if (typeof entries !== 'function')
-        steps.push(indexes.store(commit, written, entries, settings, carried));
+        steps.push(itemIndexes.store(commit, written, entries, settings, carried));
       else if (indexes.of(location.recordKey) !== null)
-        steps.push(indexes.add(commit, written, entries, settings, carried));
+        steps.push(itemIndexes.add(commit, written, entries, settings, carried));
     }
     const stored = steps.length > GROUP_COUNT_MAX ? this.allInSlices(steps, settings) : all(steps);
     for (const cleanup of yield* stored) cleanups.push(cleanup);

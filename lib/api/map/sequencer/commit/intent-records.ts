@@ -26,7 +26,7 @@ import type { Intent } from './transaction.ts';
 
 interface RemainingRecords {
   readonly intents: readonly ItemLocation[];
-  /** The records that hold the index definitions of maps. See `ItemIndexes.load`. */
+  /** The records that hold the index definitions of maps. See `IndexDefinitions.load`. */
   readonly indexed: readonly ItemLocation[];
 }
 

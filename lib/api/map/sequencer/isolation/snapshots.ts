@@ -8,7 +8,7 @@ import { isIndexKey, type RecordKey } from '../../../../core/base/address.ts';
 import type { StepTime } from '../../../../core/base/time.ts';
 import { allKeys } from '../../../bucket/scan.ts';
 import type { RequestSettings } from '../../../client/client.ts';
-import type { ItemIndexes } from '../../index/item-indexes.ts';
+import type { IndexDefinitions } from '../../index/index-definitions.ts';
 import { type Deadline, Deadlines } from '../../isolation/deadlines.ts';
 import {
   type ItemState,
@@ -41,7 +41,7 @@ interface OpenSnapshot {
 /** The part of the sequencer that snapshots use. */
 interface Sequencer {
   readonly tracker: WriteTracker;
-  readonly indexes: Pick<ItemIndexes, 'of'>;
+  readonly indexes: Pick<IndexDefinitions, 'of'>;
   readonly isRecovered: boolean;
   showUnapplied(): unknown;
   readyToRead(settings: RequestSettings): Steps<boolean>;

@@ -13,7 +13,7 @@ import { callName } from '../../../../core/base/check.ts';
 import { ALL_REPLICAS, MAJORITY, quorumSize } from '../../../../core/base/quorum-size.ts';
 import { isTransient } from '../../../../core/base/transient.ts';
 import { isRingletError, RingletError } from '../../../../core/errors.ts';
-import type { ItemIndexes } from '../../index/item-indexes.ts';
+import type { IndexDefinitions } from '../../index/index-definitions.ts';
 import type { FoundItem, ItemWrite } from '../../store/item.ts';
 import type { IntentRecords } from '../commit/intent-records.ts';
 import type { Intent, LocatedWrite } from '../commit/transaction.ts';
@@ -25,7 +25,7 @@ interface UnrecoveredOptions {
   readonly requests: ItemRequests;
   readonly sequenceNumbers: SequenceNumbers;
   readonly intents: IntentRecords;
-  readonly indexes: Pick<ItemIndexes, 'loadIfIntact'>;
+  readonly indexes: Pick<IndexDefinitions, 'loadIfIntact'>;
 }
 
 /** The items as earlier processes have left them. It is valid until recovery is done. */

@@ -12,7 +12,7 @@
 import type { StepTime } from '../../../../core/base/time.ts';
 import { isTransient } from '../../../../core/base/transient.ts';
 import { asDefinite, isRingletError } from '../../../../core/errors.ts';
-import type { ItemIndexes } from '../../index/item-indexes.ts';
+import type { IndexDefinitions } from '../../index/index-definitions.ts';
 import { type ItemWrite, itemAt, removalWith } from '../../store/item.ts';
 import type { Decide } from '../../store/item-change.ts';
 import type { IntentRecords } from '../commit/intent-records.ts';
@@ -31,7 +31,7 @@ interface RecoveryOptions {
   readonly sequenceNumbers: SequenceNumbers;
   readonly intents: IntentRecords;
   readonly indexes: Pick<
-    ItemIndexes,
+    IndexDefinitions,
     'load' | 'loadIfIntact' | 'keepOnly' | 'indexesOf' | 'tracker'
   >;
   readonly inDoubtWrites: InDoubtWrites;
