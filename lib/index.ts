@@ -109,7 +109,7 @@ export type { ClusterMap } from './api/map/cluster-map.ts';
 export { type ExpiryOptions, type ValueWithExpiry, withExpiry } from './api/map/format/expiry.ts';
 export type { KeyType } from './api/map/format/key-type.ts';
 export type { CheckedIndexes, CheckedPath } from './api/map/index/checked-indexes.ts';
-export type { IndexOptions } from './api/map/index/map-index.ts';
+export type { IndexDefinition, IndexOptions } from './api/map/index/map-index.ts';
 export type { IndexedValue } from './api/map/index/ordered-value.ts';
 export type {
   InteractiveTransactionOptions,

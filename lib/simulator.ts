@@ -40,7 +40,7 @@ export type { TraceOptions } from './api/cluster/tracing.ts';
 export type { ClusterMap } from './api/map/cluster-map.ts';
 export { withExpiry } from './api/map/format/expiry.ts';
 export type { CheckedIndexes, CheckedPath } from './api/map/index/checked-indexes.ts';
-export type { IndexOptions } from './api/map/index/map-index.ts';
+export type { IndexDefinition, IndexOptions } from './api/map/index/map-index.ts';
 export type { IndexedValue } from './api/map/index/ordered-value.ts';
 export type {
   InteractiveTransactionOptions,

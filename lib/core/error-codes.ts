@@ -128,6 +128,15 @@ export const errorCodes = {
     definite: true,
     advice: 'Read the key again, and retry with the new version or context.',
   },
+  /**
+   * A write would give an item the same value in a [unique index](indexes.md#unique-indexes) as another
+   * item, so it changed nothing. `error.index` is the name of the index, and `error.conflictingKey` is the key
+   * of the other item. A query fails with this code if its index was declared on items that have duplicates.
+   */
+  RINGLET_UNIQUE_VIOLATION: {
+    definite: true,
+    advice: 'Use another value, or first change or delete the item that has it.',
+  },
   /** A session token is corrupt or belongs to another cluster. */
   RINGLET_SESSION_INVALID: {
     definite: true,

@@ -15,6 +15,8 @@ import {
   messageOf,
   messageParts,
   RingletError,
+  type UniqueViolation,
+  violationOf,
 } from './errors.ts';
 
 /**
@@ -29,6 +31,7 @@ export interface ErrorData {
   readonly definite: boolean;
   /** The problem and advice of the message, present only for a {@link RingletError}. */
   readonly parts?: MessageParts | undefined;
+  readonly violation?: UniqueViolation;
   /** The details of a failed system call, such as `syscall` and `path`. */
   readonly fields?: Readonly<Record<string, unknown>>;
   readonly cause?: ErrorData;
@@ -53,6 +56,7 @@ function encodeNested(error: unknown, depth: number): ErrorData {
     .map((field) => [field, Reflect.get(error, field)] as const)
     .filter(([, value]) => typeof value === 'string' || typeof value === 'number');
   const errors = depth === 0 ? [] : aggregatedIn(error);
+  const violation = violationOf(error);
   return {
     name,
     message,
@@ -60,6 +64,7 @@ function encodeNested(error: unknown, depth: number): ErrorData {
     code: codeOf(error),
     definite: isRingletError(error) && error.definite,
     parts: messageParts.get(error),
+    ...(violation !== undefined && { violation }),
     ...(fields.length > 0 && { fields: Object.fromEntries(fields) }),
     ...(cause != null && depth > 0 && { cause: encodeNested(cause, depth - 1) }),
     ...(errors.length > 0 && { errors: errors.map((one) => encodeNested(one, depth - 1)) }),
@@ -71,11 +76,11 @@ function encodeNested(error: unknown, depth: number): ErrorData {
  * its code is one of Ringlet's.
  */
 export function decodeError(data: ErrorData): Error {
-  const { name, message, code, definite, errors } = data;
+  const { name, message, code, definite, violation, errors } = data;
   const options = data.cause === undefined ? {} : { cause: decodeError(data.cause) };
   let error: Error;
   if (code !== null && Object.hasOwn(errorCodes, code)) {
-    error = new RingletError(code as ErrorCode, '', { definite, ...options });
+    error = new RingletError(code as ErrorCode, '', { definite, violation, ...options });
     error.message = message;
     messageParts.set(error, data.parts ?? { problem: message, advice: undefined });
   } else {

@@ -19,7 +19,12 @@ interface RingletErrorOptions {
   readonly cause?: unknown;
   /** What to do in this case, as complete sentences. The message includes it after the problem. */
   readonly advice?: string | undefined;
+  /** The details of a RINGLET_UNIQUE_VIOLATION. */
+  readonly violation?: UniqueViolation | undefined;
 }
+
+/** The properties that an error with the code RINGLET_UNIQUE_VIOLATION has. */
+export type UniqueViolation = Required<Pick<RingletError, 'index' | 'conflictingKey'>>;
 
 /** The progress of one call of `map.updateMany()`. */
 export interface UpdateProgress {
@@ -66,6 +71,10 @@ export class RingletError extends Error {
   declare readonly progress?: UpdateProgress;
   /** The key of the item on which `map.updateMany()` failed, if the error concerns one item. */
   declare readonly key?: string | Uint8Array | readonly [string | Uint8Array, string | Uint8Array];
+  /** The name of the unique index, if the code is RINGLET_UNIQUE_VIOLATION. */
+  declare readonly index?: string;
+  /** The key of the item that already has the value, if the code is RINGLET_UNIQUE_VIOLATION. */
+  declare readonly conflictingKey?: NonNullable<RingletError['key']>;
 
   /** @param message What failed and why. A final period is added if it is missing. */
   constructor(code: ErrorCode, message: string, options: RingletErrorOptions = {}) {
@@ -77,6 +86,7 @@ export class RingletError extends Error {
     );
     this.code = code;
     this.definite = definite;
+    if (options.violation !== undefined) Object.assign(this, options.violation);
     messageParts.set(this, parts);
     if (code === 'RINGLET_ABORTED') this.name = 'AbortError';
   }
@@ -232,9 +242,7 @@ export function quote(file: string): string {
  */
 export function indefinite(error: unknown): unknown {
   if (!isRingletError(error) || !error.definite) return error;
-  const problem = problemOf(error) + PARTIAL_NOTE;
-  const advice = adviceOf(error);
-  return new RingletError(error.code, problem, { definite: false, cause: error, advice });
+  return reworded(error, problemOf(error) + PARTIAL_NOTE, { definite: false, cause: error });
 }
 
 const PARTIAL_NOTE = ' (other writes of this call may have succeeded)';
@@ -242,19 +250,13 @@ const PARTIAL_NOTE = ' (other writes of this call may have succeeded)';
 /** Reverses {@link indefinite} for a call whose other writes have been discarded. */
 export function asDiscarded(error: unknown): unknown {
   if (!isRingletError(error) || error.definite) return error;
-  const problem = problemOf(error).replace(PARTIAL_NOTE, '');
-  return new RingletError(error.code, problem, {
-    definite: true,
-    cause: error.cause,
-    advice: adviceOf(error),
-  });
+  return reworded(error, problemOf(error).replace(PARTIAL_NOTE, ''), { definite: true });
 }
 
 /** Marks an error as definite. Use it for a step that failed before the operation wrote anything. */
 export function asDefinite(error: unknown): unknown {
   if (!isRingletError(error) || error.definite) return error;
-  const advice = adviceOf(error);
-  return new RingletError(error.code, problemOf(error), { definite: true, cause: error, advice });
+  return reworded(error, problemOf(error), { definite: true, cause: error });
 }
 
 /**
@@ -264,9 +266,24 @@ export function asDefinite(error: unknown): unknown {
 export function renameGet(error: unknown, method: string): unknown {
   if (!isRingletError(error)) return error;
   const problem = problemOf(error).replace(/^(keys\[\d+\]: )?get\(\)/, `$1${method}()`);
-  if (problem === problemOf(error)) return error;
+  return problem === problemOf(error) ? error : reworded(error, problem);
+}
+
+/** Copies an error with another description of the problem. It keeps all that `changes` omits. */
+export function reworded(
+  error: RingletError,
+  problem: string,
+  changes: RingletErrorOptions = {},
+): RingletError {
   const { code, definite, cause } = error;
-  return new RingletError(code, problem, { definite, cause, advice: adviceOf(error) });
+  const kept = { definite, cause, advice: adviceOf(error), violation: violationOf(error) };
+  return new RingletError(code, problem, { ...kept, ...changes });
+}
+
+export function violationOf(error: unknown): UniqueViolation | undefined {
+  if (!isRingletError(error, 'RINGLET_UNIQUE_VIOLATION')) return undefined;
+  const { index, conflictingKey } = error;
+  return index === undefined ? undefined : { index, conflictingKey: conflictingKey! };
 }
 
 /**

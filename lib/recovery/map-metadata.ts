@@ -3,7 +3,8 @@
  * indexes, and the reservation of sequence numbers. Both steps are idempotent.
  */
 import { keyAfterPrefix } from '../api/bucket/scan.ts';
-import type { DeclaredIndexes } from '../api/map/index/map-index.ts';
+import { asIncomplete } from '../api/map/index/map-index.ts';
+import { decodeDefinitions, encodeDefinitions } from '../api/map/index/stored-definitions.ts';
 import { findItem, type ItemWrite } from '../api/map/store/item.ts';
 import {
   INDEXED_PREFIX,
@@ -14,7 +15,6 @@ import {
   SEQUENCE_KEY,
   splitRecordKey,
 } from '../core/base/address.ts';
-import { bytesOfText } from '../core/base/bytes.ts';
 import { publicKey } from '../core/base/key.ts';
 import { encodeSequencedRecord, newestSequenceNumber } from '../core/clock/sequenced-record.ts';
 import { mergeRecords, NO_EXPIRY, replicationFactorOf } from '../core/clock/version-set.ts';
@@ -79,9 +79,9 @@ export class MapMetadata {
   private markIncomplete(key: RecordKey): void {
     const { value, sequenceNumber } = this.read(key);
     if (value === null) return;
-    const declared = JSON.parse(new TextDecoder().decode(value)) as DeclaredIndexes;
-    const indexes = declared.indexes.map((index) => ({ ...index, isWhole: false }));
-    this.write(key, sequenceNumber + 1, bytesOfText(JSON.stringify({ ...declared, indexes })));
+    const declared = decodeDefinitions(value);
+    const indexes = declared.indexes.map(asIncomplete);
+    this.write(key, sequenceNumber + 1, encodeDefinitions({ ...declared, indexes }));
   }
 
   /**

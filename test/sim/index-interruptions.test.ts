@@ -267,7 +267,7 @@ test('an item that an earlier release left out of an index stays writable, and f
     items.indexes.define('m', [{ name: 'v', fields: ['v'], codec: 'json' }], settings),
   );
   const fill = await cluster.settle(items.indexes.beginFill('m', settings));
-  await cluster.settle(items.indexes.endFill('m', fill!, settings));
+  await cluster.settle(items.indexes.endFill('m', fill!, [], settings));
   await cluster.settle(plain.set('b', UNINDEXABLE));
   await t.throwsAsync(listed(), { message: /Item "b"/ });
 });

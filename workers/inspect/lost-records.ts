@@ -6,6 +6,7 @@
 import { walkOutlines } from '../../actors/replica/record-walk.ts';
 import { keyAfterPrefix } from '../../lib/api/bucket/scan.ts';
 import type { MapIndex } from '../../lib/api/map/index/map-index.ts';
+import { decodeDefinitions } from '../../lib/api/map/index/stored-definitions.ts';
 import { findItem } from '../../lib/api/map/store/item.ts';
 import {
   INDEXED_PREFIX,
@@ -90,7 +91,7 @@ export function describeLostRanges(
   const indexesOf = (map: string): readonly MapIndex[] => {
     const key = (INDEXED_PREFIX + Buffer.from(map).toString('latin1')) as RecordKey;
     const { value } = findItem(survivorOf(stores, metadataPartition, key), true);
-    return value === null ? [] : JSON.parse(Buffer.from(value).toString()).indexes;
+    return value === null ? [] : decodeDefinitions(value).indexes;
   };
   const named = ranges.every(isSingleKey) ? [] : namedSections(stores, ranges);
   return ranges

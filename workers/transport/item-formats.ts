@@ -380,7 +380,10 @@ function isolationCallSchema(partition: Schema): Schema {
 
 function indexCallSchema(partition: Schema): Schema {
   const location = struct({ partition, recordKey: isClientKey });
-  const index = struct({ name: text, fields: listOf(text, 1), codec: text });
+  const unique = oneOf(true, undefined);
+  const index = struct({ name: text, fields: listOf(text, 1), codec: text, unique });
+  const code = oneOf('RINGLET_UNIQUE_VIOLATION');
+  const failure = struct({ key: text, otherKey: text, code, problem: text });
   const ids = listOf(integer());
   const fill = struct({ ids, replacedIds: ids, unknownCount: integer() });
   const none = oneOf(null);
@@ -393,7 +396,8 @@ function indexCallSchema(partition: Schema): Schema {
       rebuild: [tuple(text, integer()), none],
       forget: [tuple(text, integer()), none],
       beginFill: [tuple(text), none],
-      endFill: [tuple(text, fill), none],
+      endFill: [tuple(text, fill, listOf(struct({ id: integer(), failure }))), none],
+      holds: [tuple(location, integer(), text), integer()],
       fill: [tuple(location), integer()],
       count: [tuple(selection), integer()],
       exactVersion: [tuple(selection), none],

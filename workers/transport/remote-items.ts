@@ -311,7 +311,10 @@ export class RemoteItems implements ItemAccess {
     rebuild: (map, id, settings) => this.callIndexes('rebuild', [map, id], settings),
     forget: (map, id, settings) => this.callIndexes('forget', [map, id], settings),
     beginFill: (map, settings) => this.callIndexes('beginFill', [map], settings),
-    endFill: (map, fill, settings) => this.callIndexes('endFill', [map, fill], settings),
+    endFill: (map, fill, duplicates, settings) =>
+      this.callIndexes('endFill', [map, fill, duplicates], settings),
+    holds: (item, id, values, indexer, settings) =>
+      this.callIndexes('holds', [plain(item), id, values], settings, indexer),
     fill: (item, indexer, settings) => this.callIndexes('fill', [plain(item)], settings, indexer),
     count: (selection, indexer, settings) =>
       this.callIndexes('count', [selection], settings, indexer),

@@ -27,7 +27,8 @@ import {
   scanRecords,
 } from '../bucket/scan.ts';
 import type { RequestSettings } from '../client/client.ts';
-import { type DeclaredIndexes, listIndexes, type WantedIndex } from '../map/index/map-index.ts';
+import { listIndexes, type WantedIndex } from '../map/index/map-index.ts';
+import { decodeDefinitions } from '../map/index/stored-definitions.ts';
 import { scanItemByItem, scanItems } from '../map/reads/item-scan.ts';
 import { findItem, itemAt } from '../map/store/item.ts';
 import type { OwnItems } from '../map/store/item-access.ts';
@@ -229,7 +230,7 @@ async function readIndexDefinitions(
     const map = publicKey(key.slice(INDEXED_PREFIX.length)) as string;
     const { value } = findItem(record, true);
     if (value === null || maps?.includes(map) === false) continue;
-    const listed = listIndexes(JSON.parse(new TextDecoder().decode(value)) as DeclaredIndexes);
+    const listed = listIndexes(decodeDefinitions(value));
     // A failed index can have a codec that the map no longer uses, and can then never be rebuilt.
     const indexes = listed.filter(({ codec }) => codec === listed[0]!.codec);
     if (indexes.length > 0) definitions.set(map, indexes);

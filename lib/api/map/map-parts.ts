@@ -15,7 +15,12 @@ import type { RequestSettings } from '../client/client.ts';
 import { MapFormat } from './format/map-format.ts';
 import { MapValues } from './format/map-values.ts';
 import { IndexQueries } from './index/index-queries.ts';
-import { checkIndexes, type IndexOptions, type WantedIndex } from './index/map-index.ts';
+import {
+  checkIndexes,
+  type IndexOptions,
+  optionsOfIndexes,
+  type WantedIndex,
+} from './index/map-index.ts';
 import { MapIndexes } from './index/map-indexes.ts';
 import { hasFields } from './index/value-indexer.ts';
 import { type MapOptions, mapOptionNames } from './options.ts';
@@ -114,9 +119,6 @@ export class MapParts<T> {
    */
   optionsWith(indexes: IndexOptions): MapOptions<T> {
     const added = checkIndexes(indexes, this.values.codec.name);
-    const all = [...this.wantedIndexes, ...added].map(
-      ({ name, fields }) => [name, fields] as const,
-    );
-    return { ...this.options, indexes: Object.fromEntries(all) };
+    return { ...this.options, indexes: optionsOfIndexes([...this.wantedIndexes, ...added]) };
   }
 }

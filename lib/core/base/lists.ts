@@ -5,7 +5,7 @@
  * Invariant: an error identifies the failed item by its index, because errors must not reveal keys
  * or values.
  */
-import { adviceOf, isRingletError, problemOf, RingletError } from '../errors.ts';
+import { isRingletError, problemOf, RingletError, reworded } from '../errors.ts';
 import { invalidOption } from './check.ts';
 import { inParallel } from './parallel.ts';
 
@@ -72,9 +72,7 @@ export async function requestEach<Item, Result>(
 /** Prefixes an error with the array element that caused it: `keys[1]: The key is empty`. */
 export function withIndex(error: unknown, name: string, index: number): unknown {
   if (!isRingletError(error)) return error;
-  const { code, definite, cause } = error;
-  const problem = `${name}[${index}]: ${problemOf(error)}`;
-  return new RingletError(code, problem, { definite, cause, advice: adviceOf(error) });
+  return reworded(error, `${name}[${index}]: ${problemOf(error)}`);
 }
 
 /** The total size of the values that one call writes concurrently. It fits any default queue. */

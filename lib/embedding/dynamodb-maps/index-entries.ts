@@ -20,6 +20,7 @@ import {
   failuresOfWrite,
   findFailures,
   type IndexProbe,
+  missingCodecError,
 } from '../../api/map/index/index-failure.ts';
 import type { Indexer } from '../../api/map/index/item-indexes.ts';
 import {
@@ -31,8 +32,7 @@ import {
 import type { ItemLocation } from '../../api/map/sequencer/item-requests.ts';
 import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { NO_BYTES } from '../../core/base/bytes.ts';
-import { show } from '../../core/base/check.ts';
-import { asDefinite, RingletError } from '../../core/errors.ts';
+import { asDefinite } from '../../core/errors.ts';
 import type { Ring } from '../../core/ring/ring.ts';
 import type { MapCatalog } from './map-catalog.ts';
 import { checkFits, fits, REQUEST_MS_MAX, type TableRecord } from './table-format.ts';
@@ -158,10 +158,7 @@ export class IndexEntries {
       // The writer's codec cannot compute the index entries. A cluster would accept the value and
       // backfill the indexes again. In a table, other processes would keep treating the indexes as
       // complete, so the write is rejected.
-      const problem = `The value cannot be indexed: the indexes of the map ${show(splitRecordKey(recordKey).name)} were built with the codec ${show(indexes[0]!.codec)}`;
-      throw new RingletError('RINGLET_VALUE_UNREADABLE', problem, {
-        advice: 'Open the map with that codec to write to it.',
-      });
+      throw missingCodecError(splitRecordKey(recordKey).name, indexes[0]!);
     }
     return entryLocations(this.ring, recordKey, indexes, entries);
   }

@@ -13,8 +13,10 @@ import {
   indexesNamed,
   listIndexes,
   pendingIds,
+  pendingUniqueIndexes,
   replacedIds,
   withCompleteIndexes,
+  withFailures,
   withIndexes,
   withoutIndex,
   withRebuiltIndex,
@@ -22,6 +24,7 @@ import {
 import type { ItemLocation } from '../../api/map/sequencer/item-requests.ts';
 import { splitRecordKey } from '../../core/base/address.ts';
 import { isTransient } from '../../core/base/transient.ts';
+import { RingletError } from '../../core/errors.ts';
 import type { IndexEntries } from './index-entries.ts';
 import { type MapCatalog, type MapRecord, NO_MAP } from './map-catalog.ts';
 import { callOf, type TableRequests } from './table-requests.ts';
@@ -84,7 +87,13 @@ export function openTableIndexes(
       await awaitWriters(settings);
       // Another process may have completed the backfill during the wait.
       if (pendingIds((await read()).indexes).length === 0) return null;
-      return { ids, replacedIds: replacedIds(map), unknownCount: 0 };
+      const uniqueIndexes = pendingUniqueIndexes(map.indexes);
+      return {
+        ids,
+        uniqueIndexes,
+        replacedIds: replacedIds(map),
+        unknownCount: map.recheckCount ?? 0,
+      };
     },
     async fill(item, indexer, settings) {
       for (let count = 1; ; count++) {
@@ -98,8 +107,15 @@ export function openTableIndexes(
         }
       }
     },
-    async endFill(name, { ids }, settings) {
-      await change(name, settings, (map) => withCompleteIndexes(map, ids));
+    async endFill(name, { ids, unknownCount }, duplicates, settings) {
+      await change(name, settings, (map) =>
+        (map.recheckCount ?? 0) === unknownCount
+          ? withCompleteIndexes(withFailures(map, duplicates), ids)
+          : map,
+      );
+    },
+    async holds() {
+      throw new RingletError('RINGLET_UNSUPPORTED', 'A table cannot have a unique index');
     },
     // A table has no sequencer that sees all writes, so its entries are never known to be exact.
     count: async () => null,

@@ -56,7 +56,7 @@ export function* defineIndexes(
         sequencer.itemIndexes.fill(location, found, sessionIndexer, timed),
       );
     }
-    yield* indexes.endFill(map, fill, sequencer.withDeadline('define', settings));
+    yield* indexes.endFill(map, fill, [], sequencer.withDeadline('define', settings));
   }
 }
 

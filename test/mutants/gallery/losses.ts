@@ -48,9 +48,7 @@ export const lossMutants: readonly Mutant[] = [
     id: 'recovery-keeps-indexes',
     bug: 'the indexes stay complete after their entries were removed for a loss',
     checkers: ['I23'],
-    changes: [
-      { file: 'lib/recovery/map-metadata.ts', replace: 'isWhole: false', by: 'isWhole: true' },
-    ],
+    changes: [{ file: 'lib/recovery/map-metadata.ts', replace: '.map(asIncomplete)', by: '' }],
     plan: { ...busyMap, ...lostStores, nodes: 5, faultsPerSecond: 3, rounds: 4, durationMs: 4_000 },
   },
 ];

@@ -182,8 +182,8 @@ export const mapMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'lib/api/map/index/map-index.ts',
-        replace: 'ids.includes(index.id) ?',
-        by: 'ids.length > 0 ?',
+        replace: 'if (!ids.includes(index.id))',
+        by: 'if (ids.length === 0)',
       },
     ],
     plan: busyMap,

@@ -5,6 +5,7 @@ import {
   isRingletError,
   problemOf,
   RingletError,
+  reworded,
 } from '../../../core/errors.ts';
 
 interface Stop {
@@ -21,9 +22,7 @@ export function stoppedError(error: unknown, stop: Stop): RingletError {
   const { thrower, position, definite } = stop;
   const problem = `${asSentence(problemOf(error))} The call stopped ${position}`;
   const advice = [adviceOf(error) ?? [], stop.advice ?? []].flat().map(asSentence).join(' ');
-  if (isRingletError(error)) {
-    return new RingletError(error.code, problem, { definite, cause: error.cause, advice });
-  }
+  if (isRingletError(error)) return reworded(error, problem, { definite, advice });
   const options = { definite, cause: error, advice };
   return new RingletError(
     'RINGLET_CALLBACK_FAILED',

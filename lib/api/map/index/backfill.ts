@@ -19,6 +19,8 @@ import { REMOVAL } from '../store/item-change.ts';
 import type { ItemReader, ItemScan } from '../store/item-reads.ts';
 import type { MapServices } from '../store/map-environment.ts';
 import type { BackfillReporter } from './backfill-reporter.ts';
+import { findDuplicate, type HoldsValues } from './duplicate-scan.ts';
+import type { Duplicate, MapIndex } from './map-index.ts';
 import type { LocalIndexer } from './value-indexer.ts';
 
 /** The map on which a bulk operation runs. */
@@ -96,8 +98,28 @@ export async function backfillIndexes(
     } finally {
       written?.close();
     }
-    if (isNeeded) await indexes.endFill(map, fill, settings);
+    if (!isNeeded) continue;
+    const duplicates = await findDuplicates(target, fill.uniqueIndexes, bound);
+    if (hasCodec) await indexes.endFill(map, fill, duplicates, settings);
   }
+}
+
+async function findDuplicates(
+  { environment, map, partitionOf, reader, settings }: BulkTarget,
+  uniqueIndexes: readonly MapIndex[],
+  indexer: LocalIndexer,
+): Promise<Duplicate[]> {
+  const { indexes } = environment.items;
+  const duplicates: Duplicate[] = [];
+  for (const index of uniqueIndexes) {
+    const { id } = index;
+    const holds: HoldsValues = (key, values) =>
+      indexes.holds({ partition: partitionOf(key), recordKey: key }, id, values, indexer, settings);
+    const entries = reader.keys(scanOf(indexPrefix(map, id)));
+    const failure = await findDuplicate(map, index, entries, holds);
+    if (failure !== null) duplicates.push({ id, failure });
+  }
+  return duplicates;
 }
 
 /** Scans the items of a map. Without the written keys, the store reads each item, so the keys are enough. */

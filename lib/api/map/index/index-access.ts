@@ -14,7 +14,7 @@ import type { Steps } from '../sequencer/steps.ts';
 import type { EntryCount, EntryCounter, EntrySelection } from './entry-counter.ts';
 import type { IndexBackfill } from './index-definitions.ts';
 import type { Indexer } from './item-indexes.ts';
-import type { MapIndex, WantedIndex } from './map-index.ts';
+import type { Duplicate, MapIndex, WantedIndex } from './map-index.ts';
 
 /**
  * The index operations of a store. `map` is always a map's name as it is encoded in record keys.
@@ -64,9 +64,25 @@ export interface IndexAccess {
   ): Promise<readonly number[]>;
   /**
    * Marks the backfilled indexes as complete, unless an item was written without entries during the
-   * backfill.
+   * backfill. The unique indexes that have duplicates fail instead.
    */
-  endFill(map: string, fill: IndexBackfill, settings: RequestSettings): Promise<void>;
+  endFill(
+    map: string,
+    fill: IndexBackfill,
+    duplicates: readonly Duplicate[],
+    settings: RequestSettings,
+  ): Promise<void>;
+  /**
+   * Returns true if a live item has these encoded values in a unique index. It deletes the item if that
+   * has expired, so that setting the clock back cannot make it a duplicate.
+   */
+  holds(
+    item: ItemLocation,
+    id: number,
+    values: string,
+    indexer: Indexer,
+    settings: RequestSettings,
+  ): Promise<boolean>;
   /**
    * Deletes an index entry if it is stale, which means that its item no longer has the indexed
    * values.
@@ -100,7 +116,7 @@ export function openIndexes(
   counter: EntryCounter,
   promised: <Result>(steps: Steps<Result>) => Promise<Result>,
 ): IndexAccess {
-  const { indexes, itemIndexes } = sequencer;
+  const { indexes, itemIndexes, holders } = sequencer;
   return {
     define: (map, wanted, settings) => promised(define(sequencer, map, wanted, settings)),
     count: (...request) => promised(counter.count(...request)),
@@ -146,8 +162,14 @@ export function openIndexes(
           scanned,
         ),
       ),
-    endFill: (map, fill, settings) =>
-      promised(indexes.endFill(map, fill, sequencer.withDeadline('map', settings))),
+    endFill: (map, fill, duplicates, settings) =>
+      promised(indexes.endFill(map, fill, duplicates, sequencer.withDeadline('map', settings))),
+    holds: (item, id, values, indexer, settings) =>
+      promised(
+        sequencer.withLock(item, settings, (found, timed) =>
+          holders.holds(item, found, { id, values, indexer }, timed),
+        ),
+      ),
     check: (item, entry, indexer, settings) =>
       promised(
         sequencer.withLock(item, settings, (found, timed) =>

@@ -15,20 +15,24 @@ import {
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { asDefinite, isRingletError } from '../../../core/errors.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from '../sequencer/item-requests.ts';
-import { all, type Steps } from '../sequencer/steps.ts';
+import { all, awaited, type Steps } from '../sequencer/steps.ts';
 import { type ItemWrite, removalWith } from '../store/item.ts';
 import { type CollectionSource, EarlyCollections } from './early-collections.ts';
 import type { EntryTracker } from './entry-tracker.ts';
 import { isQueueIndex } from './internal-indexes.ts';
 import {
+  asIncomplete,
   type DeclaredIndexes,
+  type Duplicate,
   type FailedIndex,
+  hasUniqueIndex,
   indexesExcept,
   indexesNamed,
   listIndexes,
   type MapIndex,
   nextId,
   pendingIds,
+  pendingUniqueIndexes,
   replacedIds,
   type WantedIndex,
   withCompleteIndexes,
@@ -38,6 +42,7 @@ import {
   withRebuiltIndex,
 } from './map-index.ts';
 import { withoutQueueSuffix } from './queue-maps.ts';
+import { decodeDefinitions, encodeDefinitions } from './stored-definitions.ts';
 
 /**
  * The index definitions of a map. They are stored as JSON, so the property names must not change.
@@ -51,11 +56,13 @@ export interface IndexedMap extends DeclaredIndexes {
 /** A backfill in progress, with the IDs of the indexes that it builds. */
 export interface IndexBackfill {
   readonly ids: readonly number[];
+  /** Those of the indexes that the backfill must check for duplicates. */
+  readonly uniqueIndexes: readonly MapIndex[];
   /** The dropped predecessors of these indexes, whose entries the backfill deletes first. */
   readonly replacedIds: readonly number[];
   /**
-   * How often items may have appeared without index entries before the backfill started. If the
-   * count has grown by the end, the backfill must be repeated.
+   * How often items may have appeared without index entries, or an index has needed another check for
+   * duplicates, before the backfill started. If the count has grown by the end, the backfill must be repeated.
    */
   readonly unknownCount: number;
 }
@@ -74,13 +81,12 @@ interface IndexDefinitionsOptions extends CollectionSource {
     sequenceNumber: number,
     settings: TimedSettings,
   ) => Promise<boolean>;
+  /** Makes earlier releases refuse the cluster's files. It is called before a unique index is stored. */
+  readonly requireUniqueFormat: (() => Promise<void>) | undefined;
   /** Acquires the lock of a key. The caller must {@link unlock} it. */
   readonly lock: (key: RecordKey, settings: TimedSettings) => Steps<void>;
   readonly unlock: (key: RecordKey) => void;
 }
-
-const encoder = new TextEncoder();
-const decoder = new TextDecoder();
 
 export class IndexDefinitions {
   private readonly options: IndexDefinitionsOptions;
@@ -127,6 +133,12 @@ export class IndexDefinitions {
     if (present === undefined) return [];
     const ids = this.provisional.get(map);
     return listIndexes(ids === undefined ? present : withCompleteIndexes(present, ids));
+  }
+
+  /** True if each item of a map that has a value in a unique index also has the entry for it. */
+  hasAllEntries(map: string, id: number): boolean {
+    if (this.earlyCollections.pendingEpoch(map) !== null) return false;
+    return this.indexesOf(map).find((index) => index.id === id)?.isFilled === true;
   }
 
   /** Invalidates the backfills that are provisional or in progress, because items may have appeared. */
@@ -185,7 +197,7 @@ export class IndexDefinitions {
   private setLoaded({ recordKey }: ItemLocation, { value }: ItemWrite): void {
     const name = recordKey.slice(INDEXED_PREFIX.length);
     if (value === null) this.maps.delete(name);
-    else this.maps.set(name, JSON.parse(decoder.decode(value)) as IndexedMap);
+    else this.maps.set(name, decodeDefinitions<IndexedMap>(value));
     this.tracker.onDefined(name, this.maps.get(name)?.indexes ?? [], []);
   }
 
@@ -245,6 +257,8 @@ export class IndexDefinitions {
     };
     const next = withIndexes(present, wanted);
     if (next === present) return;
+    const { requireUniqueFormat } = this.options;
+    if (hasUniqueIndex(next) && requireUniqueFormat) yield* awaited(requireUniqueFormat());
     const sequenceNumber = yield* this.save(next, settings);
     for (const index of indexesExcept(next.indexes, present.indexes))
       this.declarations.set(index, sequenceNumber);
@@ -305,34 +319,46 @@ export class IndexDefinitions {
   /** Starts a backfill, or returns `null` if all indexes of the map are complete. */
   beginFill(map: string): IndexBackfill | null {
     const present = this.maps.get(map);
-    const ids = pendingIds(this.indexesOf(map));
-    return present === undefined || ids.length === 0
-      ? null
-      : {
-          ids,
-          replacedIds: replacedIds(present),
-          unknownCount: present.unknownCount + this.resolutionCount,
-        };
+    const indexes = this.indexesOf(map);
+    const ids = pendingIds(indexes);
+    if (present === undefined || ids.length === 0) return null;
+    return {
+      ids,
+      uniqueIndexes: pendingUniqueIndexes(indexes),
+      replacedIds: replacedIds(present),
+      unknownCount: this.unknownCountOf(present),
+    };
   }
 
-  /**
-   * Marks the backfilled indexes as complete, unless an item was written without entries during the
-   * backfill.
-   */
-  endFill(map: string, fill: IndexBackfill, settings: TimedSettings): Steps<void> {
-    return this.withLock(map, settings, () => this.endFillLocked(map, fill, settings));
+  private unknownCountOf({ unknownCount, recheckCount = 0 }: IndexedMap): number {
+    return unknownCount + recheckCount + this.resolutionCount;
+  }
+
+  /** See `IndexAccess.endFill`. */
+  endFill(
+    map: string,
+    fill: IndexBackfill,
+    duplicates: readonly Duplicate[],
+    settings: TimedSettings,
+  ): Steps<void> {
+    return this.withLock(map, settings, () => this.endFillLocked(map, fill, duplicates, settings));
   }
 
   private *endFillLocked(
     map: string,
     { ids, unknownCount }: IndexBackfill,
+    duplicates: readonly Duplicate[],
     settings: TimedSettings,
   ): Steps<void> {
     const present = this.maps.get(map);
-    if (present === undefined || present.unknownCount + this.resolutionCount !== unknownCount)
-      return;
-    if (this.options.isSettled()) yield* this.save(withCompleteIndexes(present, ids), settings);
-    else this.provisional.set(map, [...(this.provisional.get(map) ?? []), ...ids]);
+    if (present === undefined || this.unknownCountOf(present) !== unknownCount) return;
+    const checked = withFailures(present, duplicates);
+    if (this.options.isSettled()) yield* this.save(withCompleteIndexes(checked, ids), settings);
+    else {
+      if (checked !== present) yield* this.save(checked, settings);
+      if (this.unknownCountOf(present) !== unknownCount) return;
+      this.provisional.set(map, [...(this.provisional.get(map) ?? []), ...ids]);
+    }
     this.earlyCollections.onBackfilled(map);
   }
 
@@ -366,8 +392,8 @@ export class IndexDefinitions {
     this.provisional.delete(map);
     this.tracker.discard(map);
     const unknownCount = present.unknownCount + 1;
-    const indexes = present.indexes.map((index) => ({ ...index, isWhole: false }));
-    const isKnown = present.indexes.every(({ isWhole }) => !isWhole);
+    const indexes = present.indexes.map(asIncomplete);
+    const isKnown = present.indexes.every(({ isWhole, isFilled }) => !isWhole && !isFilled);
     // The indexes must be stored as incomplete before the first item is written without entries, so
     // that the next process backfills them. Further such writes only need to be counted in memory.
     if (isKnown) this.maps.set(map, { ...present, unknownCount });
@@ -387,11 +413,13 @@ export class IndexDefinitions {
       this.provisional.delete(map.name);
       return next;
     }
-    const value = encoder.encode(JSON.stringify(map));
+    const value = encodeDefinitions(map);
     const write = { sequenceNumber: next, value, expiresMs: NO_EXPIRY };
     yield* requests.store(location, write, settings);
     const added = indexesExcept(map.indexes, this.maps.get(map.name)?.indexes ?? []);
     this.tracker.onDefined(map.name, map.indexes, added);
+    if (map.recheckCount !== this.maps.get(map.name)?.recheckCount)
+      this.provisional.delete(map.name);
     this.maps.set(map.name, map);
     return next;
   }

@@ -2,14 +2,15 @@
  * Decides what happens when an index cannot store an item. Clusters and tables share these rules.
  *
  * A complete index rejects such a write. An index that is still being built must not restrict the
- * map, because its definition may be a mistake, so the index fails instead.
+ * map, because its definition may be a mistake, so the index fails instead. A unique index is a
+ * constraint, and rejects the write from the start.
  *
  * Invariant: the failure is stored before the item is written without its entries.
  */
 import { type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import { show } from '../../../core/base/check.ts';
 import { formatItemKey } from '../../../core/base/json-form.ts';
-import { publicItemKey } from '../../../core/base/key.ts';
+import { publicItemKey, publicKey } from '../../../core/base/key.ts';
 import { adviceOf, isRingletError, problemOf, RingletError } from '../../../core/errors.ts';
 import { isInternalIndex } from './internal-indexes.ts';
 import type { FailedIndex, IndexFailure, MapIndex } from './map-index.ts';
@@ -80,12 +81,20 @@ export async function failuresOfWrite(write: UnindexableWrite): Promise<FailedIn
       const failure = failureOf(item, error);
       // Releases up to 0.5.0 completed a backfill without such items, which must stay writable.
       const [old] = probeOld === null ? [] : await findFailures(item, [index], probeOld);
-      if (old?.failure.code !== failure.code && (await isEnforced(index)))
+      if (old?.failure.code !== failure.code && (index.unique || (await isEnforced(index))))
         throw withRemovalAdvice(error, index);
       failed.push({ ...index, failure });
     }
   }
   return failed;
+}
+
+/** Returns the error of a write that needs index entries, but whose writer cannot decode the value. */
+export function missingCodecError(map: string, { codec }: MapIndex): RingletError {
+  const problem = `The value cannot be indexed: the indexes of the map ${show(publicKey(map))} were built with the codec ${show(codec)}`;
+  return new RingletError('RINGLET_VALUE_UNREADABLE', problem, {
+    advice: 'Open the map with that codec to write to it.',
+  });
 }
 
 function withRemovalAdvice(error: unknown, { name }: MapIndex): unknown {
@@ -95,12 +104,19 @@ function withRemovalAdvice(error: unknown, { name }: MapIndex): unknown {
   return new RingletError(error.code, problemOf(error), { advice, cause: error.cause });
 }
 
-/** Returns the error of a query on an index that cannot store an item. */
+/** Returns the error of a query on an index that has failed. */
 export function failureError(
   { name, fields }: MapIndex,
-  { key, code, problem }: IndexFailure,
+  { key, otherKey, code, problem }: IndexFailure,
   cause?: unknown,
 ): RingletError {
+  if (otherKey !== undefined) {
+    return new RingletError(code, `Cannot query the unique index ${show(name)}. ${problem}`, {
+      advice:
+        'Change or delete one of these items and repeat the query, or remove the index with removeIndex().',
+      violation: { index: name, conflictingKey: publicItemKey(otherKey) },
+    });
+  }
   const shown = formatItemKey(publicItemKey(key));
   const index = `the index ${show(name)} on ${fields.map(show).join(', ')}`;
   const advice =

@@ -10,7 +10,8 @@
  * intent, however.
  *
  * Invariant: if an item is written without entries, because the writer lacks the codec to decode
- * its value, the map's indexes are first marked incomplete. They are then backfilled again.
+ * its value, the map's indexes are first marked incomplete. They are then backfilled again. A
+ * map with a unique index rejects such a write.
  */
 
 import type { RecordKey } from '../../../core/base/address.ts';
@@ -32,8 +33,14 @@ import { all, awaited, runInBackground, type Steps } from '../sequencer/steps.ts
 import { type FoundItem, type ItemWrite, removalWith } from '../store/item.ts';
 import { EARLIER_ENTRY_COUNT_MAX, entryLocations, locateEntries } from './entry-keys.ts';
 import type { IndexDefinitions, IndexedMap } from './index-definitions.ts';
-import { failuresOfWrite, findFailures, isValueError } from './index-failure.ts';
-import { type FailedIndex, indexesExcept, type MapIndex, pendingIds } from './map-index.ts';
+import { failuresOfWrite, findFailures, isValueError, missingCodecError } from './index-failure.ts';
+import {
+  type FailedIndex,
+  hasUniqueIndex,
+  indexesExcept,
+  type MapIndex,
+  pendingIds,
+} from './map-index.ts';
 import { checkQueueWrite, possibleQueuesOf, type SharedName } from './queue-maps.ts';
 
 /** The encoded index values of an item, with one array for each index. See `entriesOf`. */
@@ -53,6 +60,7 @@ export interface EntryChange {
   readonly map: IndexedMap;
   readonly entries: ItemEntries | null;
   readonly oldEntries: ItemEntries | null;
+  readonly indexer: Indexer;
   /** The indexes that cannot store the new value, and must fail before it is written. */
   readonly failed?: readonly FailedIndex[] | undefined;
 }
@@ -137,8 +145,10 @@ export class ItemIndexes {
       if (failed.length === 0) throw error;
       const rest = { ...map, indexes: indexesExcept(map.indexes, failed) };
       entries = yield* this.read(rest, write.value, indexer);
-      return { map: rest, entries, oldEntries: yield* this.readOld(rest, before, indexer), failed };
+      const oldEntries = yield* this.readOld(rest, before, indexer);
+      return { map: rest, entries, oldEntries, indexer, failed };
     }
+    if (entries === null && hasUniqueIndex(map)) throw missingCodecError(map.name, map.indexes[0]!);
     // If the item's old value cannot be decoded, its index entries remain until a query finds and
     // removes them.
     const oldEntries = yield* this.readOld(map, before, indexer);
@@ -146,7 +156,7 @@ export class ItemIndexes {
       write.value !== null &&
       oldEntries?.some(({ length }) => length > EARLIER_ENTRY_COUNT_MAX) === true &&
       (yield* this.lacksEntries(map, location, before!, oldEntries, settings));
-    return { map, entries, oldEntries: isSkipped ? null : oldEntries };
+    return { map, entries, oldEntries: isSkipped ? null : oldEntries, indexer };
   }
 
   /**

@@ -4,8 +4,11 @@
  *
  * A failed index is stored among the dropped ones, so that writers, including those of earlier
  * releases, ignore it. It is rebuilt under a new ID, which no earlier backfill can complete.
+ *
+ * A unique index that has failed stays in place instead, because writers still need its entries to reject
+ * further duplicates. It keeps its ID, and another backfill checks it again.
  */
-import { invalidOption, show } from '../../../core/base/check.ts';
+import { checkBoolean, invalidOption, readOptions, show } from '../../../core/base/check.ts';
 import { type ErrorCode, RingletError } from '../../../core/errors.ts';
 import { FIELD_COUNT_MAX } from '../../../core/ring/item-locations.ts';
 import { isInternalIndex } from './internal-indexes.ts';
@@ -24,6 +27,13 @@ export interface MapIndex {
   readonly codec: string;
   /** True if the index is complete. It is false until existing items have been backfilled. */
   readonly isWhole: boolean;
+  /** True if no two items may have the same entry. */
+  readonly unique?: true;
+  /**
+   * True if a backfill of a unique index has stored all entries, even if the index has failed. A write can
+   * then find a duplicate without scanning the map.
+   */
+  readonly isFilled?: boolean;
   /** The reason why the index has failed, if it has. */
   readonly failure?: IndexFailure;
   /**
@@ -33,15 +43,20 @@ export interface MapIndex {
   readonly isImported?: boolean;
 }
 
-/** The item that an index could not store. It is part of the stored definition. */
+/** The item that made an index fail. It is part of the stored definition. */
 export interface IndexFailure {
   /** The item's key as it is encoded in record keys. */
   readonly key: string;
+  /** The key of the other item, if the two have the same entry in a unique index. */
+  readonly otherKey?: string;
   readonly code: ErrorCode;
   readonly problem: string;
 }
 
 export type FailedIndex = MapIndex & { readonly failure: IndexFailure };
+
+/** The failure of a unique index in which a backfill has found a duplicate. */
+export type Duplicate = Pick<FailedIndex, 'id' | 'failure'>;
 
 const INDEX_COUNT_MAX = 32;
 /** The largest index ID. An ID takes two bytes in an entry's key (see `indexPrefix`). */
@@ -53,18 +68,32 @@ export function nextId(id: number): number {
 
 /**
  * The secondary index definitions of a map. Each property maps an index name to a field path such
- * as `'owner.id'`, or to an array of up to 8 paths for a compound index. A map can have up to 32
- * indexes.
+ * as `'owner.id'`, to an array of up to 8 paths for a compound index, or to an {@link IndexDefinition}.
+ * A map can have up to 32 indexes.
  *
  * An array field has one entry for each element. An item can have 5,000 entries in an index, or 100
  * on a DynamoDB table. If it has more than 100, their values can total up to 1 MiB. Indexed strings
  * and bytes have the size limit of keys. A path can select an array position, as in
  * `'lines.0.sku'`.
  */
-export type IndexOptions = Readonly<Record<string, string | readonly string[]>>;
+export type IndexOptions = Readonly<Record<string, string | readonly string[] | IndexDefinition>>;
+
+/** The definition of one secondary index with its options. */
+export interface IndexDefinition {
+  /** A field path, or an array of up to 8 paths for a compound index. */
+  readonly fields: string | readonly string[];
+  /**
+   * Rejects any write that would give two items the same values in these fields, with
+   * RINGLET_UNIQUE_VIOLATION. Values never conflict if one of the fields is missing or `null`. The
+   * constraint is stored with the map, and binds all writers until you call `removeIndex()`.
+   *
+   * @default false
+   */
+  readonly unique?: boolean | undefined;
+}
 
 /** An index as an application declares it, before it has an ID. */
-export type WantedIndex = Pick<MapIndex, 'name' | 'fields' | 'codec' | 'isImported'>;
+export type WantedIndex = Pick<MapIndex, 'name' | 'fields' | 'codec' | 'unique' | 'isImported'>;
 
 export function isSameDefinition(one: WantedIndex, other: WantedIndex): boolean {
   return (
@@ -85,20 +114,38 @@ export function checkIndexes(indexes: IndexOptions, codec: string): readonly Wan
   if (!isObject || given.length > INDEX_COUNT_MAX) {
     throw invalidOption('indexes', indexes, `an object with at most ${INDEX_COUNT_MAX} indexes`);
   }
-  return given.map(([name, paths]) => {
-    const fields = (Array.isArray(paths) ? [...paths] : [paths]) as string[];
-    const isPath = (path: unknown) => typeof path === 'string' && /^[^.]+(\.[^.]+)*$/.test(path);
-    if (
-      name !== '' &&
-      fields.length >= 1 &&
-      fields.length <= FIELD_COUNT_MAX &&
-      fields.every(isPath)
-    ) {
-      return { name, fields, codec };
-    }
+  return given.map(([name, definition]) => checkIndex(name, definition, codec));
+}
+
+function checkIndex(name: string, given: IndexOptions[string], codec: string): WantedIndex {
+  const hasOptions = typeof given === 'object' && given !== null && !Array.isArray(given);
+  const { fields: paths, unique = false } = hasOptions
+    ? readOptions('index option', given as IndexDefinition, { fields: true, unique: true })
+    : { fields: given };
+  const fields = (Array.isArray(paths) ? [...paths] : [paths]) as string[];
+  const isPath = (path: unknown) => typeof path === 'string' && /^[^.]+(\.[^.]+)*$/.test(path);
+  if (
+    name === '' ||
+    fields.length < 1 ||
+    fields.length > FIELD_COUNT_MAX ||
+    !fields.every(isPath)
+  ) {
     const expected = `a field path such as 'owner.id', or an array of 1 to ${FIELD_COUNT_MAX} field paths`;
-    throw invalidOption(`indexes.${name}`, paths, expected);
-  });
+    throw invalidOption(`indexes.${name}${hasOptions ? '.fields' : ''}`, paths, expected);
+  }
+  return {
+    name,
+    fields,
+    codec,
+    ...(checkBoolean(`indexes.${name}.unique`, unique) && { unique: true }),
+  };
+}
+
+/** Reverses {@link checkIndexes}. */
+export function optionsOfIndexes(indexes: readonly WantedIndex[]): IndexOptions {
+  return Object.fromEntries(
+    indexes.map(({ name, fields, unique }) => [name, unique ? { fields, unique } : fields]),
+  );
 }
 
 /** The index definitions of a map, in their stored form. */
@@ -108,11 +155,18 @@ export interface DeclaredIndexes {
   readonly indexes: readonly MapIndex[];
   /** Indexes that were dropped or have failed, and may still have entries. */
   readonly dropped: readonly MapIndex[];
+  /** Increases when an index needs another check for duplicates, which no running backfill completes. */
+  readonly recheckCount?: number;
+}
+
+export function hasUniqueIndex({ indexes }: Pick<DeclaredIndexes, 'indexes'>): boolean {
+  return indexes.some(({ unique }) => unique);
 }
 
 /**
  * Returns the definitions with the wanted indexes added as incomplete, or `present` itself if it
  * has them all. A wanted index replaces a failed one that has its name but another definition.
+ * An existing index becomes unique if that is wanted, but a declaration never removes that constraint.
  *
  * @throws {RingletError} RINGLET_OPTION_INVALID if an index of the same name has other fields.
  */
@@ -120,18 +174,47 @@ export function withIndexes<Declared extends DeclaredIndexes>(
   present: Declared,
   wanted: readonly WantedIndex[],
 ): Declared {
+  const next = withNewIndexes(present, wanted);
+  const becomesUnique = ({ name, unique }: MapIndex) =>
+    !unique && wanted.some((index) => index.unique && index.name === name);
+  if (!next.indexes.some(becomesUnique)) return next;
+  return withRecheck(next, (index) =>
+    becomesUnique(index) ? asIncomplete({ ...index, unique: true }) : index,
+  );
+}
+
+function withRecheck<Declared extends DeclaredIndexes>(
+  present: Declared,
+  change: (index: MapIndex) => MapIndex,
+): Declared {
+  const { indexes, recheckCount = 0 } = present;
+  return { ...present, indexes: indexes.map(change), recheckCount: recheckCount + 1 };
+}
+
+/** Returns an index as it is stored if items may lack their entries. */
+export function asIncomplete({ isFilled: _, ...index }: MapIndex): MapIndex {
+  return { ...index, isWhole: false };
+}
+
+function withNewIndexes<Declared extends DeclaredIndexes>(
+  present: Declared,
+  wanted: readonly WantedIndex[],
+): Declared {
   const listed = listIndexes(present);
-  const added = wanted.filter(({ name, fields, codec }) => {
+  const added = wanted.filter(({ name, fields, codec, unique }) => {
     const same = listed.find((index) => index.name === name);
     const [has, wants] = [same?.fields, fields].map((paths) => JSON.stringify(paths));
-    if (same?.failure !== undefined) return has !== wants || same.codec !== codec;
+    if (same?.failure !== undefined)
+      return has !== wants || same.codec !== codec || (unique && !same.unique);
     if (same === undefined || has === wants) return same === undefined;
     const problem = `The index ${show(name)} already exists with the fields ${has}, but the map was opened with ${wants}`;
     throw new RingletError('RINGLET_OPTION_INVALID', problem, {
       advice: 'Give the new index another name, or remove the old one with removeIndex() first.',
     });
   });
-  const [other] = present.indexes;
+  const isReplaced = ({ name }: MapIndex) => added.some((index) => index.name === name);
+  const kept = present.indexes.filter((index) => !isReplaced(index));
+  const [other] = kept;
   if (other !== undefined && wanted.some(({ codec }) => codec !== other.codec)) {
     const problem = `The map's indexes were created with the codec ${show(other.codec)}, but it was opened with ${show(wanted[0]!.codec)}`;
     throw new RingletError('RINGLET_OPTION_INVALID', problem, {
@@ -140,7 +223,6 @@ export function withIndexes<Declared extends DeclaredIndexes>(
     });
   }
   if (added.length === 0) return present;
-  const isReplaced = ({ name }: MapIndex) => added.some((index) => index.name === name);
   const keptCount = listed.filter((index) => !isReplaced(index)).length;
   if (keptCount + added.length > INDEX_COUNT_MAX) {
     const problem = `The map has ${keptCount} indexes, and ${added.length} more would exceed the limit of ${INDEX_COUNT_MAX}`;
@@ -153,10 +235,10 @@ export function withIndexes<Declared extends DeclaredIndexes>(
     lastId = nextId(lastId);
     return { ...index, id: lastId, isWhole: false };
   });
-  const dropped = present.dropped.map((index) =>
+  const dropped = [...present.dropped, ...present.indexes.filter(isReplaced)].map((index) =>
     isReplaced(index) ? withoutFailure(index) : index,
   );
-  return { ...present, lastId, indexes: [...present.indexes, ...indexes], dropped };
+  return { ...present, lastId, indexes: [...kept, ...indexes], dropped };
 }
 
 /** Returns the indexes that the application sees, which include the failed ones. */
@@ -187,7 +269,15 @@ export function indexesExcept(
 
 /** Returns the IDs of the indexes that need a backfill. */
 export function pendingIds(indexes: readonly MapIndex[]): number[] {
-  return indexes.flatMap(({ id, isWhole, failure }) => (isWhole || failure ? [] : [id]));
+  const isPending = ({ isWhole, failure, unique, isFilled }: MapIndex) =>
+    failure === undefined ? !isWhole : unique && !isFilled;
+  return indexes.filter(isPending).map(({ id }) => id);
+}
+
+/** Returns the unique indexes that need a backfill. */
+export function pendingUniqueIndexes(indexes: readonly MapIndex[]): MapIndex[] {
+  const ids = pendingIds(indexes);
+  return indexes.filter(({ id, unique }) => unique && ids.includes(id));
 }
 
 /** Returns the IDs of the dropped indexes whose name now belongs to another index. */
@@ -221,14 +311,23 @@ function withoutFailure({ failure: _, ...index }: MapIndex): MapIndex {
  */
 export function withFailures<Declared extends DeclaredIndexes>(
   present: Declared,
-  failed: readonly FailedIndex[],
+  failed: readonly Pick<FailedIndex, 'id' | 'failure'>[],
 ): Declared {
-  const added = failed
-    .filter(({ id }) => present.indexes.some((index) => index.id === id && !isInternalIndex(index)))
-    .map((index) => ({ ...index, isWhole: false }));
-  if (added.length === 0) return present;
-  const indexes = indexesExcept(present.indexes, added);
-  return { ...present, indexes, dropped: [...present.dropped, ...added] };
+  const failureOf = (index: MapIndex) =>
+    index.failure === undefined && !isInternalIndex(index)
+      ? failed.find(({ id }) => id === index.id)?.failure
+      : undefined;
+  if (!present.indexes.some(failureOf)) return present;
+  const all = present.indexes.map((index) => {
+    const failure = failureOf(index);
+    return failure === undefined ? index : { ...index, isWhole: false, failure };
+  });
+  const moved = all.filter(({ failure, unique }) => failure !== undefined && !unique);
+  return {
+    ...present,
+    indexes: indexesExcept(all, moved),
+    dropped: [...present.dropped, ...moved],
+  };
 }
 
 /**
@@ -241,16 +340,23 @@ export function withRebuiltIndex<Declared extends DeclaredIndexes>(
 ): Declared {
   const old = listIndexes(present).find((index) => index.id === id);
   if (old === undefined || (old.failure === undefined && !old.isImported)) return present;
-  const { name, fields, codec } = old;
-  return withIndexes(withoutIndex(present, name), [{ name, fields, codec }]);
+  const { name, fields, codec, unique, isImported } = old;
+  if (unique && !isImported)
+    return withRecheck(present, (index) => (index === old ? withoutFailure(index) : index));
+  return withIndexes(withoutIndex(present, name), [
+    { name, fields, codec, ...(unique && { unique }) },
+  ]);
 }
 
+/** Returns the definitions after a backfill of these indexes has ended. */
 export function withCompleteIndexes<Declared extends DeclaredIndexes>(
   present: Declared,
   ids: readonly number[],
 ): Declared {
-  const indexes = present.indexes.map((index) =>
-    ids.includes(index.id) ? { ...index, isWhole: true } : index,
-  );
+  const indexes = present.indexes.map((index) => {
+    if (!ids.includes(index.id)) return index;
+    const isWhole = index.failure === undefined;
+    return index.unique ? { ...index, isWhole, isFilled: true } : { ...index, isWhole };
+  });
   return { ...present, indexes };
 }

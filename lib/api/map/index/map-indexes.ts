@@ -7,12 +7,14 @@
 
 import { mapPrefix, recordKey } from '../../../core/base/address.ts';
 import { runDetached } from '../../../core/base/async-context.ts';
+import { type Backoff, backoffMs } from '../../../core/base/backoff.ts';
 import { NO_BYTES } from '../../../core/base/bytes.ts';
 import { invalidOption, noOptions, show } from '../../../core/base/check.ts';
 import type { Codec } from '../../../core/base/codec.ts';
 import { suggestion } from '../../../core/base/suggestion.ts';
 import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
 import type { HostTime } from '../../../core/base/time.ts';
+import { isTransient } from '../../../core/base/transient.ts';
 import { untilAborted } from '../../../core/base/until-aborted.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { checkAborted, indefinite, RingletError } from '../../../core/errors.ts';
@@ -34,9 +36,11 @@ import {
   isSameDefinition,
   type MapIndex,
   pendingIds,
+  pendingUniqueIndexes,
   type WantedIndex,
 } from './map-index.ts';
 import { declareQueue } from './queue-maps.ts';
+import { mustBeUnique } from './unique-values.ts';
 import { checkReadable, hasCustomFields, type LocalIndexer } from './value-indexer.ts';
 
 interface Backfill {
@@ -46,6 +50,8 @@ interface Backfill {
 
 /** The longest time for which the first writes to a map wait for its backfill. */
 const HEAD_START_MS = 250;
+
+const BACKOFF: Backoff = { firstMs: 250, maxMs: 30_000 };
 
 /** The backfills in progress, by map name. All map objects of a cluster or client share them. */
 const backfills = new WeakMap<IndexAccess, Map<string, Backfill>>();
@@ -135,9 +141,17 @@ export class MapIndexes {
     );
   }
 
-  /** A failure of the backfill is ignored, because the next query restarts it and reports the error. */
-  private startBackfill(indexes: readonly MapIndex[]): void {
-    if (pendingIds(indexes).length > 0) this.backfill().catch(() => {});
+  /**
+   * A failure of the backfill is ignored, because the next query restarts it and reports the error. A
+   * unique index may never be queried and slows writes until it is built, so its backfill is retried.
+   */
+  private startBackfill(indexes: readonly MapIndex[], retryCount = 0): void {
+    if (pendingIds(indexes).length === 0) return;
+    this.backfill().catch(async (error: unknown) => {
+      if (!isTransient(error) || pendingUniqueIndexes(indexes).length === 0) return;
+      await runDetached(() => this.environment.time.sleep(backoffMs(BACKOFF, retryCount), true));
+      this.startBackfill(indexes, retryCount + 1);
+    });
   }
 
   /**
@@ -274,16 +288,23 @@ export class MapIndexes {
     );
   }
 
-  /** Throws if the item that made an index fail still cannot be indexed. */
+  /** Throws if the item that made an index fail still cannot be indexed, or is still a duplicate. */
   private async checkFixed(
     index: MapIndex,
     failure: IndexFailure,
     settings: RequestSettings,
   ): Promise<void> {
-    const key = recordKey(mapPrefix(this.map.name), failure.key);
-    const location = { partition: this.map.partitionOf(key), recordKey: key };
-    const [item] = await this.reads.readerOf(undefined, settings).readMany([location], null);
-    entriesOfItem(this.map, [index], key, item!);
+    const { map } = this;
+    const locations = [failure.key, failure.otherKey ?? []].flat().map((itemKey) => {
+      const key = recordKey(mapPrefix(map.name), itemKey);
+      return { partition: map.partitionOf(key), recordKey: key };
+    });
+    const items = await this.reads.readerOf(undefined, settings).readMany(locations, null);
+    const [own, other] = items.map(
+      (item, at) => new Set(entriesOfItem(map, [index], locations[at]!.recordKey, item)),
+    );
+    if ([...own!].some((values) => other?.has(values) && mustBeUnique(values)))
+      throw failureError(index, failure);
   }
 
   /** Drops an index and deletes its entries. Returns `false` if there was no such index. */

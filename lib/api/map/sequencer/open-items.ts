@@ -8,6 +8,7 @@ import type { HostTime } from '../../../core/base/time.ts';
 import type { ClusterConfig } from '../../../core/config/cluster-config.ts';
 import { hasSmallBudget, type Limits } from '../../../core/config/limits.ts';
 import { rejected } from '../../bucket/requests.ts';
+import { scanRecordBatches } from '../../bucket/scan.ts';
 import type { Client } from '../../client/client.ts';
 import { bulkWindowOf, type ItemWriter, writeMany } from '../bulk/many-writes.ts';
 import { EntryCounter } from '../index/entry-counter.ts';
@@ -40,6 +41,7 @@ export function openItems(environment: AccessEnvironment): OwnItems {
   const sequencer = new Sequencer({
     ...environment,
     hasOlderItems: (...request) => hasOlderItems(environment, ...request),
+    scanRecords: (...request) => scanRecordBatches(environment, ...request),
   });
   const promised = <Result>(steps: Steps<Result>): Promise<Result> => {
     const { promise, resolve } = Promise.withResolvers<Result>();

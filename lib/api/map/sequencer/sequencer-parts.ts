@@ -16,6 +16,7 @@ import { IndexDefinitions } from '../index/index-definitions.ts';
 import { type Indexer, ItemIndexes } from '../index/item-indexes.ts';
 import { reportSharedName } from '../index/queue-maps.ts';
 import { indexerOf } from '../index/value-indexer.ts';
+import type { FoundItem } from '../store/item.ts';
 import type { Decide } from '../store/item-change.ts';
 import { ChangeFeed } from '../watch/change-feed.ts';
 import { CachedReads, type CachingClient } from './cache/cached-reads.ts';
@@ -37,6 +38,9 @@ import { InDoubtWrites } from './recovery/in-doubt-writes.ts';
 import { Recovery } from './recovery/recovery.ts';
 import { SequenceNumbers } from './sequence-numbers.ts';
 import type { Scope, Steps } from './steps.ts';
+import { UniqueClaims } from './unique/unique-claims.ts';
+import { ValueHolders } from './unique/value-holders.ts';
+import type { ScanRecords } from './unique/value-search.ts';
 
 export interface SequencerEnvironment {
   /**
@@ -94,6 +98,10 @@ export interface SequencerEnvironment {
     sequenceNumber: number,
     settings: RequestSettings,
   ) => Promise<boolean>;
+  /** Scans the nodes. Only unique indexes need it. */
+  readonly scanRecords?: ScanRecords;
+  /** Makes earlier releases refuse the cluster's files, because they would ignore a unique index. */
+  readonly requireUniqueFormat?: (() => Promise<void>) | undefined;
   /** Lets the simulator count the writes that store several changes. */
   readonly onCombinedWrite?: (itemCount: number) => void;
   /** Lets the simulator count the rare states of the caches. */
@@ -108,6 +116,11 @@ interface SequencerOperations {
     settings: TimedSettings,
     skipsQueue?: boolean,
   ) => Steps<readonly number[]>;
+  readonly deleteExpired: (
+    location: ItemLocation,
+    found: FoundItem,
+    settings: TimedSettings,
+  ) => Steps<unknown>;
   readonly lock: (keys: readonly RecordKey[], settings: TimedSettings) => Steps<void>;
   readonly nextSequenceNumber: (above: number, settings: TimedSettings) => number;
   readonly withDeadline: (
@@ -139,6 +152,7 @@ export interface SequencerParts {
   readonly reads: LinearizableReads;
   readonly indexes: IndexDefinitions;
   readonly itemIndexes: ItemIndexes;
+  readonly holders: ValueHolders;
   /** The indexer for writes that do not provide one, such as writes of raw bytes. */
   readonly bytesIndexer: Indexer;
 }
@@ -206,6 +220,7 @@ export function createSequencerParts(
   });
   const indexes = new IndexDefinitions({
     tracker: entryTracker,
+    requireUniqueFormat: environment.requireUniqueFormat,
     hasOlderItems: async (map, sequenceNumber, timed) =>
       environment.hasOlderItems?.(map, sequenceNumber, requests.remaining(timed)) ?? true,
     collectedExpiryMs: () => client.collectedExpiryMs ?? 0,
@@ -227,6 +242,27 @@ export function createSequencerParts(
     time,
     nextSequenceNumber,
   });
+  const holders = new ValueHolders({
+    time,
+    queue,
+    requests,
+    tracker,
+    indexes,
+    lockedReads,
+    mayBeInDoubt: (partition) => inDoubtWrites.mayBeIn(partition),
+    deleteExpired: sequencer.deleteExpired,
+  });
+  const claims = new UniqueClaims({
+    time,
+    ring,
+    requests,
+    tracker,
+    indexes,
+    itemIndexes,
+    holders,
+    settings,
+    scanRecords: environment.scanRecords!,
+  });
   const isHealthy = (partition: PartitionId, settings: TimedSettings): boolean =>
     client.mayRecall?.(partition, settings) === true;
   const committer = new Committer({
@@ -241,6 +277,7 @@ export function createSequencerParts(
     unfinished,
     indexes,
     itemIndexes,
+    claims,
     tracker,
     lockedReads,
   });
@@ -310,6 +347,7 @@ export function createSequencerParts(
     reads,
     indexes,
     itemIndexes,
+    holders,
     bytesIndexer,
   };
 }

@@ -70,7 +70,6 @@ import { majorityOf } from '../store/quorum.ts';
 import type { ChangeFeed } from '../watch/change-feed.ts';
 import type { CachedReads } from './cache/cached-reads.ts';
 import type { CacheSupport } from './cache-support.ts';
-import type { StagedWrite } from './commit/committer.ts';
 import type { ReadSet } from './commit/read-guards.ts';
 import type { LocatedWrite } from './commit/transaction.ts';
 import type { UnfinishedChanges } from './commit/unfinished-changes.ts';
@@ -85,6 +84,8 @@ import {
   type SequencerParts,
 } from './sequencer-parts.ts';
 import { all, awaited, type Steps, sleep, wait } from './steps.ts';
+import type { StagedWrite } from './unique/unique-claims.ts';
+import type { ValueHolders } from './unique/value-holders.ts';
 
 const BACKGROUND_TIMEOUT_MS = 5000;
 
@@ -112,12 +113,14 @@ export class Sequencer {
   readonly cached: CachedReads | undefined;
   readonly indexes: IndexDefinitions;
   readonly itemIndexes: ItemIndexes;
+  readonly holders: ValueHolders;
   isClosed = false;
 
   constructor(environment: SequencerEnvironment) {
     this.environment = environment;
     this.parts = createSequencerParts(environment, {
       change: this.changeByDeadline.bind(this),
+      deleteExpired: this.deleteExpired.bind(this),
       lock: this.waitForLocks.bind(this),
       nextSequenceNumber: this.nextSequenceNumber.bind(this),
       withDeadline: this.withDeadline.bind(this),
@@ -132,6 +135,7 @@ export class Sequencer {
     this.cached = this.parts.cached;
     this.indexes = this.parts.indexes;
     this.itemIndexes = this.parts.itemIndexes;
+    this.holders = this.parts.holders;
     this.snapshots = new Snapshots(this, environment);
   }
 
@@ -318,13 +322,17 @@ export class Sequencer {
       if (decision.includes(null)) yield* lockedReads.writeBack(locations, found, timed);
       let above = 0;
       for (const item of found) above = Math.max(above, item.sequenceNumber);
+      const { snapshot } = settings;
+      const validate =
+        snapshot === undefined ? null : () => this.validate(snapshot, keys, decision);
       for (;;) {
         const writes = this.writesOf(decision, locations, found, seenMs, above, timed);
         const first = writes[0];
-        const reads =
-          settings.snapshot === undefined ? null : this.validate(settings.snapshot, keys, decision);
-        if (first === undefined) return items.map((item) => item.ticket);
-        if (!(yield* committer.commit(writes, timed, undefined, reads, keys))) continue;
+        if (first === undefined) {
+          validate?.();
+          return items.map((item) => item.ticket);
+        }
+        if (!(yield* committer.commit(writes, timed, undefined, validate, keys))) continue;
         const { sequenceNumber } = first.write;
         return mapList(items, (item, index) =>
           decision[index] === null ? item.ticket : sequenceNumber,
@@ -396,6 +404,15 @@ export class Sequencer {
   ): Steps<Item> {
     const { wallMs } = this.environment.time;
     if (found.value === null || found.expiresMs > wallMs) return writeAsItem(found);
+    return yield* this.deleteExpired(location, found, settings);
+  }
+
+  private *deleteExpired(
+    location: ItemLocation,
+    found: FoundItem,
+    settings: TimedSettings,
+  ): Steps<Item> {
+    const { wallMs } = this.environment.time;
     this.indexes.tracker.observeClock();
     const write = removalWith(this.nextSequenceNumber(found.sequenceNumber, settings), wallMs);
     // The item's index entries have expired with it.

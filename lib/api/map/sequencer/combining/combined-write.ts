@@ -11,6 +11,8 @@
  *    one is not, or the write fails with a definite error, each change runs again alone. An index
  *    entry is either stored before the intent, or its partition has passed the same check.
  *    Transactions that share an intent still fail together if a partition fails after that check.
+ * 4. A change that adds a value to a unique index is stored alone, because a commit checks only the
+ *    last value of each item.
  */
 
 import { type PartitionId, type RecordKey, SEQUENCE_KEY } from '../../../../core/base/address.ts';
@@ -25,6 +27,7 @@ import { GROUP_COUNT_MAX } from '../commit/transaction-limits.ts';
 import type { WrittenItem } from '../commit/write-tracker.ts';
 import type { ItemRequests, TimedSettings } from '../item-requests.ts';
 import { all, type Steps, Task } from '../steps.ts';
+import { claimsOfWrite } from '../unique/unique-claims.ts';
 import type { WaitingChange } from './waiting-change.ts';
 
 export interface CombinedWriteOptions {
@@ -90,6 +93,7 @@ export class CombinedWrite {
   /** True if a change can be added. Otherwise this write has to be stored first. */
   accepts(decided: DecidedChange): boolean {
     if (this.isEmpty) return true;
+    if (hasClaims(decided) || hasClaims(this.changes[0]!)) return false;
     const { change, writes } = decided;
     // A write of one item needs no intent record, so it never becomes a transaction. It joins a
     // transaction only if that writes the same item, because it then depends on the intent anyway.
@@ -212,6 +216,10 @@ function merge(first: DecidedWrite, last: DecidedWrite): DecidedWrite {
   const oldEntries = first.entries?.map === last.entries?.map ? first.entries?.oldEntries : null;
   const entries = last.entries && { ...last.entries, oldEntries: oldEntries ?? null };
   return { ...first, write: last.write, entries };
+}
+
+function hasClaims({ writes }: DecidedChange): boolean {
+  return writes.some((one) => one.entries !== null && claimsOfWrite(one, one.entries).length > 0);
 }
 
 function report({ change, sequenceNumbers, error }: DecidedChange): void {

@@ -9,10 +9,10 @@ import { callName } from '../../../../core/base/check.ts';
 import type { Caller } from '../../../../core/base/key-queue.ts';
 import {
   abortError,
-  adviceOf,
   isRingletError,
   problemOf,
   RingletError,
+  reworded,
 } from '../../../../core/errors.ts';
 import { TIMEOUT_ADVICE } from '../../../client/request-errors.ts';
 import type { Decide, NewValue } from '../../store/item-change.ts';
@@ -102,8 +102,7 @@ export class WaitingChange implements Caller {
     }
     const problem = problemOf(error).replace(callName(writer), callName(this.operation));
     const definite = error.definite || !this.mayBeStored;
-    const options = { definite, cause: error.cause, advice: adviceOf(error) };
-    this.reject(new RingletError(error.code, problem, options));
+    this.reject(reworded(error, problem, { definite }));
   }
 
   /** Fails the change if its signal is aborted or its deadline has passed. */

@@ -2,13 +2,14 @@
  * The commit path, through which every change of an item is stored. The caller must hold the locks of
  * all items. A commit has these steps:
  *
- * 1. Tell the write tracker that the keys are pending (`write-tracker.ts`). While a snapshot is open, an
+ * 1. Lock and check the values that the writes add to unique indexes (`unique-claims.ts`).
+ * 2. Tell the write tracker that the keys are pending (`write-tracker.ts`). While a snapshot is open, an
  *    unconditional write first reads the value that it replaces.
- * 2. Store the new index entries. A small transaction normally leaves them to the next step
+ * 3. Store the new index entries. A small transaction normally leaves them to the next step
  *    (`carried-entries.ts`). A large one computes them in slices (`time-slices.ts`).
- * 3. Wait for the validated transactions that have read these keys (`read-guards.ts`). Then store a single
+ * 4. Wait for the validated transactions that have read these keys (`read-guards.ts`). Then store a single
  *    item directly on a majority, or several as a transaction (`transaction.ts`).
- * 4. Report the commit to the write tracker, and remove the obsolete index entries in the background.
+ * 5. Report the commit to the write tracker, and remove the obsolete index entries in the background.
  *
  * Invariant: a write that may have been stored is either reported as committed, or recorded as an
  * unfinished change and reported when it is completed.
@@ -20,11 +21,12 @@ import type { StepTime } from '../../../../core/base/time.ts';
 import { NO_EXPIRY } from '../../../../core/clock/version-set.ts';
 import { adviceOf, asDefinite, isRingletError, RingletError } from '../../../../core/errors.ts';
 import type { IndexDefinitions } from '../../index/index-definitions.ts';
-import type { EntryChange, EntryCleanup, Indexer, ItemIndexes } from '../../index/item-indexes.ts';
+import type { EntryCleanup, ItemIndexes } from '../../index/item-indexes.ts';
 import type { ItemLocation, TimedSettings } from '../item-requests.ts';
 import type { LockedReads } from '../locked-reads.ts';
 import type { SequenceNumbers } from '../sequence-numbers.ts';
 import { all, runInBackground, type Steps, Task } from '../steps.ts';
+import type { ClaimedWrites, StagedWrite, UniqueClaims } from '../unique/unique-claims.ts';
 import type { AppliedIntents } from './applied-intents.ts';
 import { CarriedEntries, type CarriedEntriesOptions } from './carried-entries.ts';
 import type { IntentRecords } from './intent-records.ts';
@@ -34,12 +36,6 @@ import { type LocatedWrite, Transaction } from './transaction.ts';
 import { GROUP_COUNT_MAX } from './transaction-limits.ts';
 import type { UnfinishedChanges } from './unfinished-changes.ts';
 import type { Commit, WriteTracker, WrittenItem } from './write-tracker.ts';
-
-/** A write that is ready to be committed. */
-export interface StagedWrite extends WrittenItem {
-  /** The change of its index entries, the indexer that computes it, or `null` to write no entries. */
-  readonly entries: EntryChange | Indexer | null;
-}
 
 /** The additions to the commit of several changes. */
 export interface Combination {
@@ -60,6 +56,7 @@ interface CommitterOptions extends CarriedEntriesOptions {
   readonly unfinished: UnfinishedChanges;
   readonly indexes: IndexDefinitions;
   readonly itemIndexes: ItemIndexes;
+  readonly claims: UniqueClaims;
   readonly tracker: WriteTracker;
   readonly lockedReads: Pick<LockedReads, 'current'>;
 }
@@ -83,7 +80,7 @@ export class Committer {
   /**
    * Stores writes atomically. If the outcome is unknown, they are completed in the background.
    *
-   * @param reads What a transaction has read. It must have been validated just before this call.
+   * @param validate Validates a transaction with a snapshot, and returns what it has read.
    * @param lockedKeys The keys that the changes have read or written under their locks.
    * @returns `false` if nothing took effect. Either the combination has given up, or the item already
    * had a higher sequence number, which is possible if the record of reserved numbers was lost. Later
@@ -93,13 +90,23 @@ export class Committer {
     staged: readonly StagedWrite[],
     settings: TimedSettings,
     combination?: Combination,
-    reads: ReadSet | null = null,
+    validate: (() => ReadSet | null) | null = null,
     lockedKeys: Iterable<RecordKey> = [],
   ): Steps<boolean> {
-    const { tracker, indexes } = this.options;
-    const writes = staged.some(this.wantsOldValue)
+    const { tracker, indexes, claims } = this.options;
+    const known = staged.some(this.wantsOldValue)
       ? yield* all(staged.map((one) => this.withOldValue(one, settings)))
       : staged;
+    const mayClaim = !indexes.isEmpty && known.some(claims.concerns);
+    const claimed = mayClaim ? yield* this.claim(known, lockedKeys, validate, settings) : null;
+    const writes = claimed?.writes ?? known;
+    let reads: ReadSet | null;
+    try {
+      reads = validate?.() ?? null;
+    } catch (error) {
+      if (claimed !== null) claims.release(claimed, null);
+      throw error;
+    }
     const commit = tracker.begin(writes, combination?.changes, settings.isBatched === true);
     if (reads !== null) this.guards.add(commit, reads);
     const cleanups: EntryCleanup[] = [];
@@ -123,6 +130,22 @@ export class Committer {
         const locked = new Set(lockedKeys);
         if (locked.size > writes.length) this.guards.add(commit, locked);
       }
+      if (claimed !== null) claims.release(claimed, commit);
+    }
+  }
+
+  private *claim(
+    writes: readonly StagedWrite[],
+    lockedKeys: Iterable<RecordKey>,
+    validate: (() => unknown) | null,
+    settings: TimedSettings,
+  ): Steps<ClaimedWrites> {
+    try {
+      return yield* this.options.claims.acquire(writes, lockedKeys, settings);
+    } catch (error) {
+      // A transaction that saw the value as free must run again, because it may then decide otherwise.
+      if (isRingletError(error, 'RINGLET_UNIQUE_VIOLATION')) validate?.();
+      throw error;
     }
   }
 
