@@ -8,9 +8,11 @@
  * Invariant: once a cluster has been opened, a directory is created only when a node joins in it,
  * or when the user wipes one of its nodes.
  */
+
 import path from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { NodeConfig } from '../../lib/core/config/node-options.ts';
+import { adviceOf, problemOf, RingletError } from '../../lib/core/errors.ts';
 import type { DirectoryProblem, FolderReport } from '../../lib/core/runtime/host.ts';
 import { hostTime } from '../system/host-time.ts';
 import {
@@ -21,6 +23,7 @@ import {
   findCluster,
   findSpare,
   isReadable,
+  UNIQUE_FORMAT_VERSION,
   writeSpare,
 } from './cluster-file.ts';
 import { ClusterFileWriter } from './cluster-file-writer.ts';
@@ -77,6 +80,8 @@ export class ClusterDirectories implements DirectoryContext {
   private directories: readonly NodeDirectory[];
   /** The writer for {@link home}, while that is the only directory. */
   private readonly writer: ClusterFileWriter;
+  /** True once the format for unique indexes is durable. */
+  private hasUniqueFormat: boolean;
 
   constructor({ cluster, home, folders, diverged }: HeldCluster, { sharing = 'no' }: LockOptions) {
     const { promise, resolve } = Promise.withResolvers<void>();
@@ -84,6 +89,7 @@ export class ClusterDirectories implements DirectoryContext {
     this.onLost = resolve;
     this.cluster = cluster;
     this.writer = new ClusterFileWriter(home.path, cluster.revision);
+    this.hasUniqueFormat = cluster.format >= UNIQUE_FORMAT_VERSION;
     this.lockOptions = { sharing };
     this.home = home;
     this.diverged = new Set(diverged);
@@ -206,10 +212,29 @@ export class ClusterDirectories implements DirectoryContext {
     const { format, revision } = this.cluster;
     const file = path.join(this.home.path, CLUSTER_FILE);
     if (this.areSeveral || format < CLUSTER_FORMAT_VERSION || !isReadable(file)) {
-      this.changeIfPossible({ format: CLUSTER_FORMAT_VERSION });
+      this.changeIfPossible({ format: Math.max(format, CLUSTER_FORMAT_VERSION) });
     } else if (findSpare(this.home.path)?.revision !== revision) {
       writeSpare(this.home.path, this.cluster);
     }
+  }
+
+  /**
+   * Durably raises the format, so that earlier releases refuse the cluster. A directory that is
+   * unavailable gets the new file when it returns, before its nodes start.
+   *
+   * @throws {RingletError} RINGLET_DATADIR, RINGLET_DISK_FULL; the next call retries the write
+   */
+  async requireUniqueFormat(): Promise<void> {
+    if (this.hasUniqueFormat) return;
+    const changed = this.changeInBackground({ format: UNIQUE_FORMAT_VERSION });
+    const { revision } = this.cluster;
+    await changed;
+    await (this.areSeveral ? this.saved() : this.writer.syncSpare());
+    const usable = this.directories.filter(({ isUsable }) => isUsable);
+    const required = usable.length > 0 ? usable : this.directories;
+    const failed = required.find(({ savedRevision }) => savedRevision < revision);
+    if (failed !== undefined) throw unsavedError(failed);
+    this.hasUniqueFormat = true;
   }
 
   /**
@@ -397,6 +422,13 @@ export class ClusterDirectories implements DirectoryContext {
     if (!this.areSeveral) this.home.close();
     for (const directory of this.directories) directory.close();
   }
+}
+
+/** Returns the error for a directory that could not save `cluster.json`. */
+function unsavedError({ entry, trouble }: NodeDirectory): Error {
+  const error = troubleError(entry.path, trouble ?? MISSING);
+  if (trouble?.status !== 'full') return error;
+  return new RingletError('RINGLET_DISK_FULL', problemOf(error), { advice: adviceOf(error) });
 }
 
 function reportOf({ entry, trouble }: NodeDirectory): FolderReport {

@@ -34,8 +34,14 @@ import { CLUSTER_FILE, MARKS_DIRECTORY } from './directory-names.ts';
 import { checkFinished } from './restore-marker.ts';
 import { listWithoutSystemEntries } from './system-entries.ts';
 
-/** The newest version of `cluster.json` that this Ringlet can read. It writes this version. */
+/** The version in which `cluster.json` is written, unless the cluster has had a unique index. */
 export const CLUSTER_FORMAT_VERSION = 5;
+
+/**
+ * The version of a cluster that has had a unique index, and the newest one that this release can read.
+ * Its fields are those of version 5. Earlier releases refuse it, because they would ignore the constraint.
+ */
+export const UNIQUE_FORMAT_VERSION = 6;
 
 /**
  * The settings that are fixed when a cluster is created. They determine which nodes store each
@@ -171,6 +177,14 @@ export function writeSpare(directory: string, cluster: ClusterFile): void {
   }
 }
 
+/** Makes the spare `cluster.json` durable, or its absence if it could not be written. */
+export function* syncSpareSteps(directory: string): DiskSteps {
+  const marks = path.join(directory, MARKS_DIRECTORY);
+  const file = path.join(marks, CLUSTER_FILE);
+  if (fs.existsSync(file)) yield* syncFileSteps(file);
+  yield* syncDirectorySteps(marks);
+}
+
 /**
  * Checks that a directory has no files of nodes. Call this before writing a new `cluster.json`,
  * after which such files would appear to belong to another cluster.
@@ -234,15 +248,21 @@ export function newProgressEntry(id: string): ProgressEntry {
 
 /**
  * Returns the hash with which `follow.json` identifies the members, the ring and the disk redundancy state.
+ * It also covers formats after 5, so that a backup never pairs a unique index with an earlier format.
  *
  * @param ring The membership, as it is encoded in `cluster.json`.
  */
 export function hashMembers(
-  { members, nextAddress, cover }: ClusterFile,
+  { format, members, nextAddress, cover }: ClusterFile,
   ring: string | null,
 ): string {
   const named = members.map(({ address, id, weight, rack }) => [address, id, weight, rack]);
-  return sha256(JSON.stringify([named, nextAddress, ring, cover])).toString('hex', 0, 16);
+  const formats = format >= UNIQUE_FORMAT_VERSION ? [format] : [];
+  return sha256(JSON.stringify([named, nextAddress, ring, cover, ...formats])).toString(
+    'hex',
+    0,
+    16,
+  );
 }
 
 /** Returns the initial ring of a cluster, before any membership change. */
@@ -290,7 +310,8 @@ export function* writeClusterSteps(
 export function textOfCluster({ membership, ...cluster }: ClusterFile): string {
   const encoded =
     membership === null ? null : Buffer.from(encodeMembershipState(membership)).toString('base64');
-  const content = { ...cluster, format: CLUSTER_FORMAT_VERSION, membership: encoded };
+  const format = Math.max(cluster.format, CLUSTER_FORMAT_VERSION);
+  const content = { ...cluster, format, membership: encoded };
   const fields = JSON.stringify(content, null, 2).slice(0, -'\n}'.length);
   return `${fields},\n  "checksum": ${crc32(fields)}\n}\n`;
 }
@@ -347,8 +368,8 @@ export function isReadable(file: string): boolean {
 function readCluster(file: string): ClusterFile {
   const cluster = parseCluster(readText(file));
   if (cluster === null) throw corruptError(file);
-  if (cluster.format > CLUSTER_FORMAT_VERSION) {
-    const problem = `the file has format version ${cluster.format}, but this release of Ringlet supports only versions up to ${CLUSTER_FORMAT_VERSION}`;
+  if (cluster.format > UNIQUE_FORMAT_VERSION) {
+    const problem = `the file has format version ${cluster.format}, but this release of Ringlet supports only versions up to ${UNIQUE_FORMAT_VERSION}`;
     const advice = 'Upgrade to the release of Ringlet that wrote the file, or a later one.';
     throw directoryError('RINGLET_FORMAT_NEWER', file, problem, advice);
   }
@@ -407,8 +428,7 @@ function parseCluster(text: string): ClusterFile | null {
   const { checksum: _, ...cluster } = parsed as Partial<ClusterFile> & { checksum?: unknown };
   if (!isCount(cluster.format) || cluster.format < 1) return null;
   // A newer format is believed without its checksum, unless one flipped bit explains its number.
-  const flipped = cluster.format ^ CLUSTER_FORMAT_VERSION;
-  const isNewer = cluster.format > CLUSTER_FORMAT_VERSION && (flipped & (flipped - 1)) !== 0;
+  const isNewer = cluster.format > UNIQUE_FORMAT_VERSION && !mayBeFlipped(cluster.format);
   if (!isNewer && failsChecksum(text)) return null;
   const isReadable =
     typeof cluster.clusterId === 'string' &&
@@ -421,7 +441,15 @@ function parseCluster(text: string): ClusterFile | null {
         cluster.members.every(({ address }) => isCount(address)) &&
         isCount(cluster.nextAddress))) &&
     (cluster.format < 3 || isHistory(cluster));
-  return isReadable || cluster.format > CLUSTER_FORMAT_VERSION ? (cluster as ClusterFile) : null;
+  return isReadable || cluster.format > UNIQUE_FORMAT_VERSION ? (cluster as ClusterFile) : null;
+}
+
+/** True if a format differs in one bit from a format that this release writes. */
+function mayBeFlipped(format: number): boolean {
+  return [CLUSTER_FORMAT_VERSION, UNIQUE_FORMAT_VERSION].some((written) => {
+    const flipped = format ^ written;
+    return (flipped & (flipped - 1)) === 0;
+  });
 }
 
 function areNodes(nodes: unknown): nodes is NodeConfig[] {

@@ -152,7 +152,11 @@ export function searchCluster(names: readonly string[]): FoundCluster | null {
     (examined) => available.includes(examined.path) && hasDiverged(examined.file, latest.file),
   );
   const diverged = apart.map(({ file }) => file.folderId!);
-  return { cluster: mergeSoleReplicaDisks(latest.file, apart), folders, home, diverged };
+  // After a split brain, the directory with a unique index need not have the latest revision.
+  const formats = own.flatMap(({ path, file }) => (available.includes(path) ? file.format : []));
+  const format = Math.max(latest.file.format, ...formats);
+  const cluster = { ...mergeSoleReplicaDisks(latest.file, apart), format };
+  return { cluster, folders, home, diverged };
 }
 
 export function examineDirectory(directory: string): ExaminedDirectory {

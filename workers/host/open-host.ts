@@ -113,6 +113,7 @@ export async function openHost(
     const environment = {
       ...environmentOf(config, ring, client),
       restored: host.restored,
+      requireUniqueFormat: () => host.requireUniqueFormat(),
     };
     return {
       config,

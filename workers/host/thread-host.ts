@@ -236,6 +236,17 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     });
   }
 
+  /**
+   * Makes earlier releases refuse the data directory, because they would ignore a unique index.
+   *
+   * @throws {RingletError} RINGLET_CLOSED, RINGLET_DATADIR, RINGLET_DISK_FULL
+   */
+  async requireUniqueFormat(): Promise<void> {
+    this.phase.checkNotClosed();
+    await this.options.directory.directories.requireUniqueFormat();
+    this.phase.checkNotClosed();
+  }
+
   private async startAll(): Promise<void> {
     const { config, membership, directory } = this.options;
     for (let index = 0; index < threadCountOf(config); index++) this.threads.start(index);

@@ -185,6 +185,7 @@ export class InProcessHost {
       ...environmentOf(config, ring, client),
       traceScope,
       restored: host.restored,
+      requireUniqueFormat: () => host.requireUniqueFormat(),
       ...cacheSettingsOf(config),
       openEvents: started.openEvents,
     });

@@ -86,6 +86,8 @@ export interface ClusterEnvironment extends BucketEnvironment {
   readonly onListenerError?: OnListenerError;
   /** Describes the backup from which the nodes have started, if there is one. */
   readonly restored?: RestoredBackup | null;
+  /** Makes earlier releases refuse the cluster's files, because they would ignore a unique index. */
+  readonly requireUniqueFormat?: () => Promise<void>;
 }
 
 /** Options for `cluster.close`. */

@@ -9,6 +9,7 @@ import {
   type ClusterFile,
   findCluster,
   textOfCluster,
+  UNIQUE_FORMAT_VERSION,
 } from '../../../workers/directory/cluster-file.ts';
 import { searchCluster } from '../../../workers/directory/cluster-search.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
@@ -21,7 +22,7 @@ function archived(format: number): string {
   );
 }
 
-for (let format = 2; format <= CLUSTER_FORMAT_VERSION; format++) {
+for (let format = 2; format <= UNIQUE_FORMAT_VERSION; format++) {
   test(`cluster.json of format ${format} is read, and its nodes count as started`, (t) => {
     const folder = temporaryFolder(t);
     fs.writeFileSync(path.join(folder, 'cluster.json'), archived(format));
@@ -66,25 +67,29 @@ test('an invalid value in any field of cluster.json is tolerated or reported as 
   t.true(refusedCount > 400, String(refusedCount));
 });
 
-function currentFile(folder: string): { file: string; cluster: ClusterFile } {
+function archivedFile(folder: string, format: number): { file: string; cluster: ClusterFile } {
   const file = path.join(folder, 'cluster.json');
-  fs.writeFileSync(file, archived(CLUSTER_FORMAT_VERSION));
+  fs.writeFileSync(file, archived(format));
   return { file, cluster: findCluster(folder)! };
 }
 
-test('a flipped bit in cluster.json never changes its meaning', (t) => {
-  const folder = quickFolder(t);
-  const { file, cluster } = currentFile(folder);
-  const text = textOfCluster(cluster);
-  for (let offset = 0; offset < text.lastIndexOf(','); offset++) {
-    const bytes = Buffer.from(text);
-    bytes[offset]! ^= 1;
-    fs.writeFileSync(file, bytes);
-    t.throws(() => findCluster(folder), { code: 'RINGLET_STORE_CORRUPT' }, `byte ${offset}`);
-  }
-});
+for (const format of [CLUSTER_FORMAT_VERSION, UNIQUE_FORMAT_VERSION]) {
+  test(`a flipped bit in cluster.json of format ${format} never changes its meaning`, (t) => {
+    const folder = quickFolder(t);
+    const { file, cluster } = archivedFile(folder, format);
+    const text = textOfCluster(cluster);
+    const flip = (offset: number, mask: number) => {
+      const bytes = Buffer.from(text);
+      bytes[offset]! ^= mask;
+      fs.writeFileSync(file, bytes);
+      t.throws(() => findCluster(folder), { code: 'RINGLET_STORE_CORRUPT' }, `byte ${offset}`);
+    };
+    for (let offset = 0; offset < text.lastIndexOf(','); offset++) flip(offset, 1);
+    for (let bit = 1; bit < 8; bit++) flip(text.indexOf(String(format)), 1 << bit);
+  });
 
-test('cluster.json is written exactly as in the archive of its format', (t) => {
-  const { cluster } = currentFile(temporaryFolder(t));
-  t.is(textOfCluster(cluster), archived(CLUSTER_FORMAT_VERSION));
-});
+  test(`cluster.json of format ${format} is written exactly as in its archive`, (t) => {
+    const { cluster } = archivedFile(temporaryFolder(t), format);
+    t.is(textOfCluster(cluster), archived(format));
+  });
+}

@@ -168,8 +168,8 @@ export class FollowedSource {
 }
 
 /**
- * Returns a hash of the members, the ring and the disk redundancy state in `cluster.json`. Other
- * fields do not affect it.
+ * Returns a hash of the members, the ring, the disk redundancy state and the format in `cluster.json`.
+ * Other fields do not affect it.
  */
 export function describeMembers(cluster: ClusterFile): string {
   const { membership } = cluster;

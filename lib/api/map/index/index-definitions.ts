@@ -164,6 +164,10 @@ export class IndexDefinitions {
   /** Loads the index definitions that an earlier process stored for a map. */
   *load(location: ItemLocation, settings: TimedSettings): Steps<void> {
     this.setLoaded(location, yield* this.readDefinitions(location, settings));
+    const map = this.maps.get(location.recordKey.slice(INDEXED_PREFIX.length));
+    // The format is behind if `cluster.json` was replaced by an older copy. Earlier releases cannot parse
+    // the definitions either, so recovery neither waits for this nor fails because of it.
+    if (map && hasUniqueIndex(map)) this.options.requireUniqueFormat?.().catch(() => {});
   }
 
   /**
