@@ -7,7 +7,13 @@ import { beginsFullExport, isBlank, problemOfLine } from '../../workers/internal
 import { indexesOf } from '../api/map/internal.ts';
 import { untilAborted } from '../core/base/until-aborted.ts';
 import { type Limits, limitRanges } from '../core/config/limits.ts';
-import { adviceOf, isRingletError, problemOf, RingletError } from '../core/errors.ts';
+import {
+  adviceOf,
+  isRingletError,
+  problemOf,
+  type RingletError,
+  reworded,
+} from '../core/errors.ts';
 import type { Cluster } from '../index.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
 import { BadLines } from '../terminal/input/bad-lines.ts';
@@ -131,12 +137,11 @@ async function buildTableIndexes(cluster: Cluster, signal: AbortSignal): Promise
 /** Makes an error about a line refer to an element instead, if the input is a JSON array. */
 function withUnit(error: RingletError, { unit }: TextInput): RingletError {
   if (unit === 'Line' || !error.message.startsWith('Line ')) return error;
-  const { code, definite, cause } = error;
   const problem = problemOf(error).replace('Line', unit).replace(': The line ', ': The element ');
   const advice = adviceOf(error)
     ?.replace('Fix the line', 'Fix the element')
     .replace('on its own line', 'in the array, with commas between them');
-  return new RingletError(code, problem, { definite, cause, advice });
+  return reworded(error, problem, { advice });
 }
 
 /** @throws {InputError} if a cluster option was given, because a DynamoDB import cannot use it */

@@ -32,7 +32,7 @@ import { decodeDefinitions } from '../map/index/stored-definitions.ts';
 import { scanItemByItem, scanItems } from '../map/reads/item-scan.ts';
 import { findItem, itemAt } from '../map/store/item.ts';
 import type { OwnItems } from '../map/store/item-access.ts';
-import { BEGIN_LINE, formatEndLine } from './metadata-line.ts';
+import { formatBeginLine, formatEndLine } from './metadata-line.ts';
 import {
   formatIndexesLine,
   formatRecord,
@@ -129,7 +129,10 @@ export async function* exportLines(
   const readsAll = quorumSize(settings.replication.r, replicaCount) >= replicaCount;
   const hintCount =
     readsAll && bucketScans.length > 0 ? await awaitHints(environment, settings) : 0;
-  if (full) yield BEGIN_LINE;
+  // The format of a full export depends on its indexes, so it reads them before its first line.
+  const announced =
+    full && mapScans.length > 0 ? await readIndexDefinitions(environment, maps, settings) : null;
+  if (full) yield formatBeginLine([...(announced?.values() ?? [])].flat());
   let lineCount = 0;
   const empty = { buckets: new Set(buckets), maps: new Set(maps) };
   for await (const record of recordsOf(environment, bucketScans, settings, scanRecords)) {
@@ -142,7 +145,7 @@ export async function* exportLines(
   if (hintCount > 0) throw incompleteError(hintCount);
   if (mapScans.length > 0) {
     const scanner = await chooseItemScanner(environment, options, settings);
-    const definitions = await readIndexDefinitions(environment, maps, settings);
+    const definitions = announced ?? (await readIndexDefinitions(environment, maps, settings));
     for await (const record of recordsOf(environment, mapScans, settings, scanner)) {
       const indexes = definitions.get(record.name);
       definitions.delete(record.name);

@@ -1,8 +1,8 @@
 /**
  * Creates the indexes that the lines of an import define.
  *
- * Invariant: indexes are created after all items are written. An item that cannot be indexed is
- * therefore still imported, and only the index fails.
+ * Invariant: indexes are created after all items are written. An item that cannot be indexed, or is a
+ * duplicate in a unique index, is therefore still imported, and only the index fails.
  */
 
 import { show } from '../../core/base/check.ts';
@@ -37,7 +37,7 @@ export function declareIndex(
 }
 
 /**
- * Waits for the backfill of an index, and returns an error if an item cannot be indexed. Only the
+ * Waits for the backfill of an index, and returns an error if the index fails. Only the
  * application has codecs other than JSON, so its first query builds their indexes.
  *
  * @throws {RingletError} if a request fails
@@ -55,7 +55,7 @@ export async function buildIndex(
 
 /** Returns true for the error of a value that an index cannot accept. */
 export function isRejectedValue(error: unknown): error is RingletError {
-  return isRingletError(error) && /^RINGLET_(VALUE|KEY)_/.test(error.code);
+  return isRingletError(error) && /^RINGLET_(VALUE|KEY|UNIQUE)_/.test(error.code);
 }
 
 async function problemOfIndex(
@@ -68,10 +68,12 @@ async function problemOfIndex(
   } catch (cause) {
     if (!isRejectedValue(cause) && !isRingletError(cause, 'RINGLET_OPTION_INVALID')) throw cause;
     const problem = `The items of the map ${show(map)} were imported, but its index ${show(index.name)} could not be restored. ${problemOf(cause)}`;
+    const item =
+      cause.code === 'RINGLET_UNIQUE_VIOLATION' ? 'one of these items' : 'the imported item';
     const advice =
       cause.code === 'RINGLET_OPTION_INVALID'
         ? adviceOf(cause)
-        : 'Correct or delete the imported item, and the next query rebuilds the index. If you do not need the index, call removeIndex().';
+        : `Correct or delete ${item}, and the next query rebuilds the index. If you do not need the index, call removeIndex().`;
     return new RingletError('RINGLET_LINE_INVALID', problem, { cause, advice });
   }
 }

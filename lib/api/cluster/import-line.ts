@@ -11,7 +11,7 @@ import {
   type Replication,
   resolveReplication,
 } from '../../core/config/replication.ts';
-import { adviceOf, isRingletError, problemOf, RingletError } from '../../core/errors.ts';
+import { isRingletError, problemOf, type RingletError, reworded } from '../../core/errors.ts';
 import { createMembers, createRing, type Ring } from '../../core/ring/ring.ts';
 import type { BucketEnvironment } from '../bucket/bucket.ts';
 import { BucketFormat, mapKeyPrefix } from '../bucket/format.ts';
@@ -125,9 +125,7 @@ function singleRing(): Ring {
 }
 
 export function withLine(error: RingletError, line: number): RingletError {
-  const { code, definite, cause } = error;
-  const problem = `Line ${line}: ${problemOf(error)}`;
-  return new RingletError(code, problem, { definite, cause, advice: adviceOf(error) });
+  return reworded(error, `Line ${line}: ${problemOf(error)}`);
 }
 
 /** Returns true for a line with only whitespace, which an import skips. */

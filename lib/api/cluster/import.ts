@@ -4,10 +4,11 @@
  * rerun after an interruption.
  *
  * Invariants:
- * 1. The error that stops an import refers to the first line that was not stored. No further line
- *    is started after an invalid one.
+ * 1. The error that stops an import names the first line that was not stored. No further line is
+ *    started after an invalid one, but a conflict in a unique index is decided only at the end.
  * 2. Two lines for the same key are never in flight together, because they would become siblings.
  */
+
 import type { RecordKey } from '../../core/base/address.ts';
 import { bindContext } from '../../core/base/async-context.ts';
 import { equalBytes } from '../../core/base/bytes.ts';
@@ -29,7 +30,13 @@ import {
 import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { checkTimeout } from '../../core/config/durations.ts';
 import type { Replication } from '../../core/config/replication.ts';
-import { isRingletError, type RingletError } from '../../core/errors.ts';
+import {
+  asSentence,
+  isRingletError,
+  problemOf,
+  type RingletError,
+  reworded,
+} from '../../core/errors.ts';
 import type { BucketEnvironment } from '../bucket/bucket.ts';
 import { type IntactReplicas, readIntactReplicas } from '../bucket/intact-replicas.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
@@ -37,10 +44,12 @@ import { retry } from '../client/retry.ts';
 import { bulkWindowOf } from '../map/bulk/many-writes.ts';
 import { withCompletedCount } from '../map/bulk/stopped-error.ts';
 import { EXPIRES_MS_MIN } from '../map/format/expiry.ts';
+import { MapFormat } from '../map/format/map-format.ts';
 import { hasSameValue, type Item, itemAt } from '../map/store/item.ts';
 import type { ItemAccess } from '../map/store/item-access.ts';
 import type { MapEnvironment } from '../map/store/map-environment.ts';
 import { majorityOf } from '../map/store/quorum.ts';
+import { type DeferredLine, DeferredLines } from './deferred-lines.ts';
 import { buildIndex, declareIndex, type ImportedIndex, isRejectedValue } from './import-indexes.ts';
 import { type ImportedWrite, isBlank, readLine, withLine } from './import-line.ts';
 import { type LineValue, lineError, valuesOf } from './record-line.ts';
@@ -83,6 +92,9 @@ export interface ImportResult {
   readonly expiredCount?: number;
 }
 
+const REMOVE_INDEX_ADVICE =
+  "Call removeIndex() for the map's unique indexes, because the import restores those of the export at its end.";
+
 const importOptionNames = { onBadLine: true, timeoutMs: true, signal: true } as const;
 
 /** The maximum number of keys in flight. Each one reads a stored value of unknown size. */
@@ -118,6 +130,7 @@ class Importer {
   /** The last write of each key that is in flight. */
   private readonly inFlight = new Map<RecordKey, Promise<void>>();
   private readonly indexes = new Map<string, ImportedIndex>();
+  private readonly deferred: DeferredLines;
   private readonly truncation = new TruncationCheck();
   private readonly counts = { writtenCount: 0, unchangedCount: 0, badCount: 0, expiredCount: 0 };
   private lineCount = 0;
@@ -128,6 +141,7 @@ class Importer {
     const { onBadLine, signal, timeoutMs = environment.requestTimeoutMs } = given;
     if (onBadLine !== undefined) checkFunction('onBadLine', onBadLine);
     this.environment = environment;
+    this.deferred = new DeferredLines(environment.limits);
     this.onBadLine = onBadLine && bindContext(onBadLine);
     this.timeoutMs = checkTimeout('timeoutMs', timeoutMs);
     this.signal = checkSignal(signal);
@@ -152,10 +166,14 @@ class Importer {
         else this.writeInOrder(write, this.lineCount).then(onDone, onFailed);
       });
     } catch (error) {
-      throw this.failure?.error ?? withCompletedCount(error, acceptedCount);
+      if (this.failure !== null) throw this.withDeferred(this.failure.error, this.failure.line);
+      const completedCount = Math.min(acceptedCount, this.deferred.firstLine - 1);
+      const isBadLine = isRingletError(error, 'RINGLET_LINE_INVALID');
+      throw withCompletedCount(isBadLine ? this.withDeferred(error) : error, completedCount);
     }
     const truncated = this.truncation.onEnd();
-    if (truncated !== null) throw withLine(truncated, this.lineCount);
+    if (truncated !== null) throw this.withDeferred(withLine(truncated, this.lineCount));
+    await this.writeDeferred();
     await this.restoreIndexes();
     const { expiredCount, ...counts } = this.counts;
     return expiredCount === 0 ? counts : { ...counts, expiredCount };
@@ -200,6 +218,39 @@ class Importer {
     this.onBadLine(withLine(error, line), line);
   }
 
+  /** Adds the first deferred line to the error of a later line that stops the import. */
+  private withDeferred(error: unknown, line: number = this.lineCount): unknown {
+    const { firstLine } = this.deferred;
+    if (!isRingletError(error) || firstLine >= line) return error;
+    const skipped = `The import is complete only before line ${firstLine}, which conflicts with another item in a unique index`;
+    return reworded(error, `${asSentence(problemOf(error))} ${skipped}`);
+  }
+
+  private async writeDeferred(): Promise<void> {
+    const { environment } = this;
+    const write = async (lines: readonly DeferredLine[]): Promise<void> => {
+      const writes = lines.map((deferred) => deferred.write);
+      try {
+        await this.withRetries(writes[0]!.replication, (settings) =>
+          this.replaceItems(writes, settings, () => {}),
+        );
+      } catch (error) {
+        if (!isRingletError(error) || (isRejectedValue(error) && error.definite)) throw error;
+        const { line } = lines[0]!;
+        throw this.withDeferred(withLine(error, line), line);
+      }
+      this.counts.writtenCount += lines.length;
+    };
+    await this.deferred.writeAll({
+      write,
+      reject: ({ line }, error) => {
+        if (this.onBadLine === undefined) throw this.withDeferred(withLine(error, line), line);
+        this.reject(line, lineError(error));
+      },
+      locate: (map, key) => new MapFormat(map, environment).locate(key).recordKey,
+    });
+  }
+
   /** Restores as many indexes as possible, and then reports the others. */
   private async restoreIndexes(): Promise<void> {
     const { environment } = this;
@@ -237,16 +288,21 @@ class Importer {
     const onWrite = (): void => {
       isWritten = true;
     };
+    // This line would have overwritten the deferred line of its key.
+    if (this.deferred.remove(write.location.recordKey)) this.counts.writtenCount++;
     try {
       await this.withRetries(write.replication, (settings) =>
         write.kind === 'map'
-          ? this.replaceItem(write, settings, onWrite)
+          ? this.replaceItems([write], settings, onWrite)
           : this.replaceSiblings(write, live, settings, onWrite),
       );
       if (!live.some(isLive)) this.counts.expiredCount++;
       else if (isWritten) this.counts.writtenCount++;
       else this.counts.unchangedCount++;
-    } catch (error) {
+    } catch (cause) {
+      const isConflict = isRingletError(cause, 'RINGLET_UNIQUE_VIOLATION') && cause.definite;
+      if (isConflict && this.deferred.add({ write, line })) return;
+      const error = withImportAdvice(cause);
       if (this.onBadLine !== undefined && isRejectedValue(error) && error.definite)
         return this.reject(line, lineError(error));
       this.fail(line, error);
@@ -298,27 +354,32 @@ class Importer {
     }
   }
 
-  private async replaceItem(
-    { location, values }: ImportedWrite,
+  /** Atomically replaces the items that do not have their values yet. */
+  private async replaceItems(
+    writes: readonly ImportedWrite[],
     settings: RequestSettings,
     onWrite: () => void,
   ): Promise<void> {
     const { items, time } = this.environment;
-    const { bytes: value, expiresMs } = values[0]!;
-    const wanted = { value, ttlMs: NO_EXPIRY, expiresMs };
-    const decide = ([item]: readonly Item[]) => {
-      if (hasSameValue(item!, itemAt({ value, expiresMs, sequenceNumber: 0 }, time.wallMs)))
-        return [null];
-      onWrite();
-      return [wanted];
-    };
+    const locations = writes.map(({ location }) => location);
+    const wanted = writes.map(({ values }) => {
+      const { bytes: value, expiresMs } = values[0]!;
+      return { value, ttlMs: NO_EXPIRY, expiresMs };
+    });
+    const decide = (found: readonly Item[]) =>
+      wanted.map((next, at) => {
+        if (hasSameValue(found[at]!, itemAt({ ...next, sequenceNumber: 0 }, time.wallMs)))
+          return null;
+        onWrite();
+        return next;
+      });
     try {
-      await items.change('import', [location], decide, settings);
+      await items.change('import', locations, decide, settings);
     } catch (error) {
-      if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
+      if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT') || writes.length > 1) throw error;
       // The item is corrupt and cannot be read, so it is overwritten unconditionally.
       onWrite();
-      await items.set('import', location, wanted, settings);
+      await items.set('import', locations[0]!, wanted[0]!, settings);
     }
   }
 
@@ -326,6 +387,18 @@ class Importer {
     if (this.failure !== null && this.failure.line < line) return;
     this.failure = { line, error: isRingletError(error) ? withLine(error, line) : error };
   }
+}
+
+/** Replaces the advice of an error that an import can avoid only if the map has no unique index. */
+function withImportAdvice(error: unknown): unknown {
+  const advice = REMOVE_INDEX_ADVICE;
+  if (isRingletError(error, 'RINGLET_UNIQUE_VIOLATION')) {
+    const reason = 'Too many lines conflict to wait for later lines that may free their values';
+    return reworded(error, `${asSentence(problemOf(error))} ${reason}`, { advice });
+  }
+  // A value that the codec of the indexes has rejected has a cause, unlike one whose codec is missing.
+  const lacksCodec = isRingletError(error, 'RINGLET_VALUE_UNREADABLE') && error.cause === undefined;
+  return lacksCodec ? reworded(error, problemOf(error), { advice }) : error;
 }
 
 /** Returns true if two lists contain the same siblings, in any order. */

@@ -9,10 +9,18 @@
 import { checkInteger, invalidOption, readOptions, show } from '../../core/base/check.ts';
 import { json } from '../../core/base/json.ts';
 import { RingletError } from '../../core/errors.ts';
-import { checkIndexes, type IndexOptions, type WantedIndex } from '../map/index/map-index.ts';
+import {
+  checkIndexes,
+  type IndexOptions,
+  optionsOfIndexes,
+  type WantedIndex,
+} from '../map/index/map-index.ts';
 
-/** The version of the format. Raise it if an earlier release would misread a full export. */
-const EXPORT_FORMAT = 1;
+/**
+ * The newest version of the format. Raise it if an earlier release would misread a full export. An export
+ * without a unique index has version 1.
+ */
+const EXPORT_FORMAT = 2;
 
 export const JSON_CODEC: string = json().name;
 
@@ -33,7 +41,10 @@ export interface IndexMembers {
   readonly codec?: string | undefined;
 }
 
-export const BEGIN_LINE: string = `{"export":"begin","format":${EXPORT_FORMAT}}`;
+/** @param indexes The indexes of all exported maps. */
+export function formatBeginLine(indexes: readonly WantedIndex[]): string {
+  return `{"export":"begin","format":${indexes.some(({ unique }) => unique) ? EXPORT_FORMAT : 1}}`;
+}
 
 const END_LINE_START = '{"export":"end",';
 
@@ -55,7 +66,7 @@ export function parseBoundary(members: Readonly<Record<string, unknown>>): Bound
   }
   if (kind !== 'begin') throw invalidOption('export', kind, '"begin" or "end"');
   if (checkInteger('format', format, 1, Number.MAX_SAFE_INTEGER) > EXPORT_FORMAT) {
-    const problem = `The export has format ${show(format)}, but this release reads format ${EXPORT_FORMAT}`;
+    const problem = `The export has format ${show(format)}, but this release reads only formats up to ${EXPORT_FORMAT}`;
     throw new RingletError('RINGLET_LINE_INVALID', problem, { advice: 'Upgrade Ringlet.' });
   }
   readOptions('field', members, { export: true, format: true });
@@ -66,7 +77,7 @@ export function parseBoundary(members: Readonly<Record<string, unknown>>): Bound
 export function formatIndexes(indexes: readonly WantedIndex[]): string {
   const { codec } = indexes[0]!;
   const members: IndexMembers = {
-    indexes: Object.fromEntries(indexes.map(({ name, fields }) => [name, fields])),
+    indexes: optionsOfIndexes(indexes),
     ...(codec !== JSON_CODEC && { codec }),
   };
   return JSON.stringify(members).slice(1, -1);

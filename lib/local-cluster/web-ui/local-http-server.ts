@@ -108,9 +108,11 @@ export class LocalHttpServer {
       const body = await file.read();
       response.writeHead(200, { 'content-type': file.contentType }).end(body);
     } catch (error) {
-      const status = error instanceof HttpError ? error.status : isRingletError(error) ? 400 : 500;
       // The connection is closed, because the rest of the request body is not read.
-      response.writeHead(status, { 'content-type': 'application/json', connection: 'close' });
+      response.writeHead(statusOf(error), {
+        'content-type': 'application/json',
+        connection: 'close',
+      });
       response.end(`${JSON.stringify({ error: messageOf(error) })}\n`);
     }
   }
@@ -140,4 +142,10 @@ export class LocalHttpServer {
       );
     }
   }
+}
+
+function statusOf(error: unknown): number {
+  if (error instanceof HttpError) return error.status;
+  if (!isRingletError(error)) return 500;
+  return error.code === 'RINGLET_UNIQUE_VIOLATION' ? 409 : 400;
 }
