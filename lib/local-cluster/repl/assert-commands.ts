@@ -36,10 +36,11 @@ const FAILURE_CODES: readonly ErrorCode[] = [
   'RINGLET_STORE_CORRUPT',
   'RINGLET_STORE_FAILED',
   'RINGLET_TOO_MANY_SIBLINGS',
+  'RINGLET_UNIQUE_VIOLATION',
 ];
 
 /** Matches the commands whose outcome depends on the selected map or bucket. */
-const KEY_COMMAND = /^(?:trace\s+)?(?:set|get|put|delete|keys)\b/;
+const KEY_COMMAND = /^(?:trace\s+)?(?:set|get|put|delete|keys|count)\b/;
 
 interface AssertScope {
   readonly target: ReplTarget;

@@ -40,10 +40,22 @@ export interface Entries {
   prepareWrites?(): Promise<unknown>;
   /** Lists keys by a secondary index. Only maps have this method. */
   find?(index: string, value: string | undefined, limit: number): AsyncIterable<Key>;
+  /** Works like {@link find}, but also returns the values. Only maps have this method. */
+  findItems?(index: string, value: string | undefined, limit: number): AsyncIterable<ShownItem>;
+  /** Counts the items that {@link find} would list without a limit. Only maps have this method. */
+  countFound?(index: string, value: string | undefined): Promise<number>;
+  /** Counts the items with a prefix or in a group. Only maps have this method. */
+  count?(range: { readonly prefix: string } | { readonly group: string }): Promise<number>;
   /** Deletes all items and indexes, and returns their counts. Only maps have this method. */
   drop?(): Promise<{ readonly items: number; readonly indexes: number }>;
   /** Yields each later change to the keys with a prefix. Only maps have this method. */
   watch?(prefix: string): AsyncGenerator<WatchedChange, void, void>;
+}
+
+/** A map item with its key and value as the REPL prints them. */
+export interface ShownItem {
+  readonly key: string;
+  readonly value: string;
 }
 
 /** The state of a watched item after a change. */

@@ -10,17 +10,22 @@ import {
   type CollectionRef,
   type CommandOutput,
   done,
+  type Entries,
   type ReplCommand,
   type ReplCommands,
   type ReplTarget,
   type Screen,
+  type ShownItem,
   type WatchedChange,
 } from './command.ts';
 import { resolveCollection } from './resolve-collection.ts';
 import type { Selection } from './selection.ts';
 
-/** The maximum number of keys that `keys` and `find` list. */
+/** The maximum number of keys that `keys`, `find` and `find-values` list. */
 const KEY_COUNT_MAX = 1000;
+
+/** `find-values` ends its list once the values have this length in total. */
+const VALUES_LENGTH_MAX = 4_000_000;
 
 /** The maps of the DynamoDB server: its catalogs, and those named after the ID of a table or backup. */
 const DYNAMODB_MAP =
@@ -29,10 +34,7 @@ const DYNAMODB_MAP =
 /** The number of most recent changes that `watch` displays. */
 const CHANGE_COUNT = 10;
 
-/**
- * Creates the commands `set`, `get`, `put`, `delete`, `keys`, `find`, `watch`, `use`, `drop`,
- * `buckets` and `maps`.
- */
+/** Creates the commands that read, write, list and count keys, and those that select a map or bucket. */
 export function entryCommands(
   target: ReplTarget,
   screen: Screen | null,
@@ -106,14 +108,38 @@ export function entryCommands(
       about:
         'list the keys of a map in the order of a secondary index, optionally only those with this index value',
       async run(index, value) {
+        const keys = selection.entries.find?.(index!, value, KEY_COUNT_MAX + 1);
+        return list(keys ?? rejectBucket('indexes'), showKey, '(more keys not shown)');
+      },
+    },
+    'find-values': {
+      usage: 'INDEX [VALUE]',
+      about: 'like find, but also print the value of each key',
+      async run(index, value) {
+        const items = selection.entries.findItems?.(index!, value, KEY_COUNT_MAX + 1);
+        return listItems(items ?? rejectBucket('indexes'));
+      },
+    },
+    count: {
+      usage: '[PREFIX]',
+      about: 'count the keys, optionally only those with a prefix',
+      async run(prefix = '') {
         const { entries } = selection;
-        if (entries.find === undefined)
-          throw new InputError('Buckets have no indexes. Switch to a map with `use map NAME`.');
-        return list(
-          entries.find(index!, value, KEY_COUNT_MAX + 1),
-          showKey,
-          '(more keys not shown)',
-        );
+        return counted(entries.count?.({ prefix }) ?? countKeys(entries, prefix));
+      },
+    },
+    'count-group': {
+      usage: 'NAME',
+      about: 'count the items in a group of a map',
+      async run(group = '') {
+        return counted(selection.entries.count?.({ group }) ?? rejectBucket('groups'));
+      },
+    },
+    'count-index': {
+      usage: 'INDEX [VALUE]',
+      about: 'count the items in a secondary index, optionally only those with this index value',
+      async run(index, value) {
+        return counted(selection.entries.countFound?.(index!, value) ?? rejectBucket('indexes'));
       },
     },
     watch: {
@@ -212,6 +238,35 @@ async function list(
   const shown = keys.slice(0, KEY_COUNT_MAX);
   const text = [...shown.map(show), ...(keys.length > shown.length ? [more] : [])];
   return { text: keys.length === 0 ? ['(none)'] : text, result: shown };
+}
+
+/** Returns the output for a list of items, with a key and its value on each line. */
+async function listItems(found: AsyncIterable<ShownItem>): Promise<CommandOutput> {
+  const [items, text]: [ShownItem[], string[]] = [[], []];
+  let length = 0;
+  for await (const item of found) {
+    if (items.length === KEY_COUNT_MAX || length >= VALUES_LENGTH_MAX)
+      return { text: [...text, '(more items not shown)'], result: items };
+    items.push(item);
+    text.push(`${showItemName(item.key)} ${quoteUnprintable(item.value)}`);
+    length += item.value.length;
+  }
+  return { text: items.length === 0 ? ['(none)'] : text, result: items };
+}
+
+async function counted(counting: Promise<number>): Promise<CommandOutput> {
+  const count = await counting;
+  return { text: [String(count)], result: count };
+}
+
+async function countKeys(entries: Entries, prefix: string): Promise<number> {
+  let count = 0;
+  for await (const _ of entries.keys({ prefix, limit: Number.MAX_SAFE_INTEGER })) count++;
+  return count;
+}
+
+function rejectBucket(feature: 'indexes' | 'groups'): never {
+  throw new InputError(`Buckets have no ${feature}. Switch to a map with \`use map NAME\`.`);
 }
 
 function isPrintable(text: string): boolean {

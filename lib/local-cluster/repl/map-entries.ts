@@ -7,7 +7,7 @@ import { formatItemKey, parseItemKey } from '../../core/base/json-form.ts';
 import { checkJsonLimits } from '../../core/base/json-limits.ts';
 import type { ItemKey } from '../../core/base/key.ts';
 import { isRingletError, quote } from '../../core/errors.ts';
-import type { ClusterMap } from '../../index.ts';
+import type { ClusterMap, IndexQuery } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import type { Entries } from './command.ts';
 import { isJsonValue, keepTypes, shownValue, storedTextOf } from './map-values.ts';
@@ -51,6 +51,12 @@ export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
     }
     return { context };
   };
+  /** Returns the queries that together find a typed value, which can stand for several types. */
+  const queriesOf = (index: string, value: string | undefined): IndexQuery[] => {
+    setTypeAdvice(map, 'Write the value as JSON, such as 5, "5" or "2026-01-31T12:00:00Z".');
+    if (value === undefined) return [{ index }];
+    return indexConditionsOf(value).map((conditions) => ({ index, ...conditions }));
+  };
   return {
     normalize: (text) => shownValue(Buffer.from(storedTextOf(text, false))),
     prepareWrites: detectPlainText,
@@ -82,10 +88,21 @@ export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
       for await (const key of map.keys(options)) yield nameOfItem(key);
     },
     async *find(index, value, limit) {
-      setTypeAdvice(map, 'Write the value as JSON, such as 5, "5" or "2026-01-31T12:00:00Z".');
-      for (const wanted of value === undefined ? [{}] : indexConditionsOf(value))
-        for await (const key of map.keys({ index, ...wanted, limit })) yield nameOfItem(key);
+      for (const query of queriesOf(index, value))
+        for await (const key of map.keys({ ...query, limit })) yield nameOfItem(key);
     },
+    async *findItems(index, value, limit) {
+      for (const query of queriesOf(index, value)) {
+        for await (const [key, stored] of map.entries({ ...query, limit }))
+          yield { key: nameOfItem(key), value: shownValue(stored) };
+      }
+    },
+    async countFound(index, value) {
+      let count = 0;
+      for (const query of queriesOf(index, value)) count += await map.count(query);
+      return count;
+    },
+    count: (range) => map.count(range),
     async drop() {
       const indexes = (await map.indexNames()).length;
       return { items: await map.drop(), indexes };

@@ -1,4 +1,5 @@
 /** Tests the REPL of `ringlet start`: data commands, faults, statistics and help. */
+
 import test from 'ava';
 import type { ClusterEnvironment } from '../../../lib/api/cluster/cluster.ts';
 import { Trace } from '../../../lib/api/cluster/trace.ts';
@@ -12,6 +13,7 @@ import type { Screen } from '../../../lib/local-cluster/repl/command.ts';
 import { mapEntries } from '../../../lib/local-cluster/repl/map-entries.ts';
 import { createRepl } from '../../../lib/local-cluster/repl/repl.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { openReplCluster } from '../../helpers/command/repl-cluster.ts';
 import { createTarget, openEntries, openRepl } from '../../helpers/command/repl-target.ts';
 import { nextWarning } from '../../helpers/runner/next-warning.ts';
 
@@ -246,6 +248,53 @@ test('REPL: `drop` deletes the named map, can be repeated, and rejects a bucket'
     'nothing to drop: map old has no items or indexes',
   ]);
   await t.throwsAsync(cluster.settle(run('drop carts')), { message: /only maps can be dropped/ });
+});
+
+test('REPL: counts keys, groups and index queries, and `find-values` prints values', async (t) => {
+  const cluster = SimulatedCluster.open({ seed: 3, nodes: 1 });
+  const indexes = { at: 'at', email: { fields: 'email', unique: true } };
+  const day = '2026-01-31T00:00:00.000Z';
+  await cluster.settle(
+    cluster.map('users', { indexes }).setMany([
+      ['ann', { email: 'a', at: new Date(day) }],
+      ['bob', { email: 'b', at: day }],
+      [['the admins', 'eve'], { email: 'e' }],
+    ]),
+  );
+  const repl = openRepl({ entries: mapEntries(cluster.map('users', { codec: bytes })) });
+  const run = (line: string) => cluster.settle(repl(line));
+  const counts = {
+    count: '3',
+    'count b': '1',
+    'count-group "the admins"': '1',
+    'count-group nobody': '0',
+    'count-index email': '3',
+    'count-index email a': '1',
+    [`count-index at ${day}`]: '2',
+  };
+  for (const [line, count] of Object.entries(counts)) t.deepEqual(await run(line), [count], line);
+  t.deepEqual(await run('find-values email'), [
+    `ann {"email":"a","at":"${day}"}`,
+    `bob {"email":"b","at":"${day}"}`,
+    '["the\\u0020admins","eve"] {"email":"e"}',
+  ]);
+  t.deepEqual(await run('find-values email x'), ['(none)']);
+  await t.throwsAsync(run('set joe {"email":"a"}'), {
+    code: 'RINGLET_UNIQUE_VIOLATION',
+    message: /same "email" as item "ann"/,
+  });
+  t.regex((await run('assert fails set joe {"email":"a"}'))[0]!, /^ok, it failed/);
+  for (const line of ['count-group a', 'count-index email', 'find-values email'])
+    await t.throwsAsync(openRepl()(line), { message: /^Buckets have no (groups|indexes)/ });
+});
+
+test('REPL: `count` counts the keys of a bucket, and `find-values` limits its output', async (t) => {
+  const { cluster, run } = await openReplCluster(t, { nodes: 1, threads: 0, durability: 'memory' });
+  t.deepEqual(await run('set a 1', 'set ab 2', 'set b 3', 'count a'), ['2']);
+  const photos = cluster.map('photos', { indexes: { n: 'n' } });
+  for (let n = 0; n < 7; n++) await photos.set(`k${n}`, { n, data: 'x'.repeat(800_000) });
+  const lines = await run('use map photos', 'find-values n');
+  t.deepEqual(lines.slice(5), ['(more items not shown)']);
 });
 
 test('REPL: `find` queries a secondary index, and `watch` prints changes', async (t) => {
