@@ -19,8 +19,10 @@ import {
   splitRecordKey,
 } from '../../../../core/base/address.ts';
 import { type Backoff, backoffMs } from '../../../../core/base/backoff.ts';
+import { mapBatches } from '../../../../core/base/batches.ts';
 import { callName, show } from '../../../../core/base/check.ts';
 import { KeyQueue } from '../../../../core/base/key-queue.ts';
+import type { StepTime } from '../../../../core/base/time.ts';
 import { NO_EXPIRY } from '../../../../core/clock/version-set.ts';
 import { asDefinite, RingletError } from '../../../../core/errors.ts';
 import { partitionOfItem } from '../../../../core/ring/item-locations.ts';
@@ -28,6 +30,7 @@ import type { Ring } from '../../../../core/ring/ring.ts';
 import { keyAfterPrefix } from '../../../bucket/scan.ts';
 import { TIMEOUT_ADVICE } from '../../../client/request-errors.ts';
 import { entryPartition } from '../../index/entry-keys.ts';
+import type { IndexDefinitions } from '../../index/index-definitions.ts';
 import type { EntryChange, Indexer, ItemIndexes } from '../../index/item-indexes.ts';
 import { hasUniqueIndex } from '../../index/map-index.ts';
 import { type Claim, claimsOf, violationError } from '../../index/unique-values.ts';
@@ -37,7 +40,7 @@ import type { Commit, WriteTracker, WrittenItem } from '../commit/write-tracker.
 import type { ItemRequests, TimedSettings } from '../item-requests.ts';
 import { all, awaited, type Steps, sleep, wait } from '../steps.ts';
 import type { ValueHolders } from './value-holders.ts';
-import { type SearchResult, ValueSearch, type ValueSearchOptions } from './value-search.ts';
+import { type ScanRecords, type SearchResult, ValueSearch } from './value-search.ts';
 
 /** A write that is ready to be committed. */
 export interface StagedWrite extends WrittenItem {
@@ -73,7 +76,12 @@ interface Attempt {
   readonly settings: TimedSettings;
 }
 
-interface UniqueClaimsOptions extends ValueSearchOptions {
+interface UniqueClaimsOptions {
+  readonly time: StepTime;
+  readonly indexes: IndexDefinitions;
+  readonly scanRecords: ScanRecords;
+  /** Returns the settings for a background request. */
+  readonly settings: () => TimedSettings;
   readonly ring: Ring;
   readonly requests: ItemRequests;
   readonly tracker: WriteTracker;
@@ -108,7 +116,14 @@ export class UniqueClaims {
   constructor(options: UniqueClaimsOptions) {
     this.options = options;
     this.locks = new KeyQueue({ time: options.time });
-    this.search = new ValueSearch(options);
+    this.search = new ValueSearch({
+      ...options,
+      scanValues: (scan) =>
+        mapBatches(options.scanRecords(scan, options.settings()), ({ key, record }) => ({
+          key,
+          value: findItem(record, false).value,
+        })),
+    });
   }
 
   /** True if a write may add a value to a unique index. */

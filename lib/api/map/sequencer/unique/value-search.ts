@@ -14,12 +14,10 @@ import { checkAborted, RingletError } from '../../../../core/errors.ts';
 import type { ScannedRecord } from '../../../bucket/live-records.ts';
 import { keyAfterPrefix, type Scan } from '../../../bucket/scan.ts';
 import type { RequestSettings } from '../../../client/client.ts';
-import type { IndexDefinitions } from '../../index/index-definitions.ts';
 import { isValueError } from '../../index/index-failure.ts';
 import type { Indexer } from '../../index/item-indexes.ts';
 import type { MapIndex } from '../../index/map-index.ts';
 import type { Claim } from '../../index/unique-values.ts';
-import { findItem } from '../../store/item.ts';
 import type { TimedSettings } from '../item-requests.ts';
 import { type Steps, Task, wait } from '../steps.ts';
 
@@ -43,12 +41,11 @@ interface Request {
   readonly end: (error?: unknown) => void;
 }
 
-export interface ValueSearchOptions {
+interface ValueSearchOptions {
   readonly time: StepTime;
-  readonly indexes: IndexDefinitions;
-  readonly scanRecords: ScanRecords;
-  /** Returns the settings for a background request. */
-  readonly settings: () => TimedSettings;
+  readonly indexes: { hasAllEntries(map: string, id: number): boolean };
+  /** Scans the items of a cluster or a table in the background. */
+  readonly scanValues: (scan: Scan) => Batches<{ key: RecordKey; value: Uint8Array | null }>;
 }
 
 const FOUND_COUNT_MAX = 256;
@@ -130,7 +127,6 @@ export class ValueSearch {
   }
 
   private async pass(map: string, requests: Request[]): Promise<undefined> {
-    const { scanRecords, settings } = this.options;
     const byIndex = new Map<MapIndex, Map<string, Request[]>>();
     for (const own of Map.groupBy(requests, ({ claim }) => claim.index.id).values())
       byIndex.set(
@@ -146,9 +142,8 @@ export class ValueSearch {
       keysOnly: false,
       includesExpired: true,
     };
-    for await (const batch of scanRecords(scan, settings())) {
-      for (const { key, record } of batch) {
-        const { value } = findItem(record, false);
+    for await (const batch of this.options.scanValues(scan)) {
+      for (const { key, value } of batch) {
         if (value === null) continue;
         for (const [index, byValues] of byIndex) {
           const entries = await entriesOf(value, index, active);
