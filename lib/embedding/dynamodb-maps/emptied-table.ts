@@ -12,7 +12,13 @@
  */
 
 import { MapFormat } from '../../api/map/format/map-format.ts';
-import { type DeclaredIndexes, type MapIndex, withIndexes } from '../../api/map/index/map-index.ts';
+import {
+  asIncomplete,
+  type DeclaredIndexes,
+  isSameDefinition,
+  type MapIndex,
+  withIndexes,
+} from '../../api/map/index/map-index.ts';
 import { splitRecordKey } from '../../core/base/address.ts';
 import { publicKey } from '../../core/base/key.ts';
 import { defaultLimits } from '../../core/config/limits.ts';
@@ -21,13 +27,13 @@ import { type Attributes, createTableRing, isRecord, itemLocationOf } from './ta
 /**
  * Matches the partition keys that stores write: `maps`, or a map's name followed by a partition.
  */
-const OWN_PARTITION_KEY = /^maps$|^.+\/\d+(?:#\d+|~)?$/s;
+const OWN_PARTITION_KEY = /^maps$|^.+\/\d+(?:#\d+!?|~)?$/s;
 
 /**
  * Merges two catalog records of a map after the table was emptied. `found` is the new record that
  * another store has created. `cached` is the old record from this store's cache. If an index is in
  * only one of the records, it may be missing entries. Such an index gets a new id and is
- * backfilled.
+ * backfilled. An index that is unique in either record stays unique.
  *
  * @returns `found` itself if it needs no change
  */
@@ -35,13 +41,21 @@ export function mergeRecords<Declared extends DeclaredIndexes>(
   found: Declared,
   cached: DeclaredIndexes,
 ): Declared {
-  const definitionOf = ({ id, name, fields }: MapIndex) => JSON.stringify([id, name, fields]);
+  const definitionOf = ({ id, name, fields, unique }: MapIndex) =>
+    JSON.stringify([id, name, fields, unique]);
   const known = new Set(cached.indexes.map(definitionOf));
   const shared = found.indexes.filter((index) => known.has(definitionOf(index)));
   const lost = cached.indexes.filter((index) =>
     found.indexes.every(({ name, codec }) => name !== index.name && codec === index.codec),
   );
-  const rebuilt = [...found.indexes.filter((index) => !shared.includes(index)), ...lost];
+  const wasUnique = (index: MapIndex) =>
+    cached.indexes.some(
+      (old) => old.unique && old.name === index.name && isSameDefinition(old, index),
+    );
+  const rebuilt = [...found.indexes.filter((index) => !shared.includes(index)), ...lost].map(
+    ({ failure: _, ...index }) =>
+      asIncomplete(wasUnique(index) ? { ...index, unique: true } : index),
+  );
   if (rebuilt.length === 0) return found;
   const lastId = Math.max(found.lastId, cached.lastId);
   return withIndexes({ ...found, lastId, indexes: shared }, rebuilt);

@@ -34,6 +34,7 @@ import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { NO_BYTES } from '../../core/base/bytes.ts';
 import { asDefinite } from '../../core/errors.ts';
 import type { Ring } from '../../core/ring/ring.ts';
+import { type ClaimRecords, uniqueValuesOf } from './claim-records.ts';
 import type { MapCatalog } from './map-catalog.ts';
 import { checkFits, fits, REQUEST_MS_MAX, type TableRecord } from './table-format.ts';
 import type { FoundRecord, RecordWrite, TableRecords, Transaction } from './table-records.ts';
@@ -49,9 +50,11 @@ export const NO_ENTRIES: EntryChanges = Object.freeze({ added: [], removed: [] }
 export class IndexEntries {
   private readonly records: TableRecords;
   private readonly catalog: MapCatalog;
+  private readonly claims: ClaimRecords;
   private readonly ring: Ring;
 
-  constructor(records: TableRecords, catalog: MapCatalog, ring: Ring) {
+  constructor(records: TableRecords, catalog: MapCatalog, claims: ClaimRecords, ring: Ring) {
+    this.claims = claims;
     this.catalog = catalog;
     this.records = records;
     this.ring = ring;
@@ -222,15 +225,19 @@ export class IndexEntries {
     }
   }
 
-  /** Backfills the entries of one item in the given indexes, and fails those that cannot store it. */
+  /**
+   * Backfills the entries and claims of one item in the given indexes, and fails those that cannot store it.
+   *
+   * @returns The IDs of the unique indexes in which another item may have one of its values.
+   */
   async fill(
     location: ItemLocation,
     indexes: readonly MapIndex[],
     indexer: Indexer,
     call: Call,
-  ): Promise<void> {
+  ): Promise<number[]> {
     const record = await this.records.get(location, call);
-    if (record.value === null) return;
+    if (record.value === null) return [];
     const added: EntryChanges['added'][number][] = [];
     const collect = async (some: readonly MapIndex[]): Promise<void> => {
       const locations = await this.entryLocationsOf(location, record.value, some, indexer);
@@ -247,6 +254,12 @@ export class IndexEntries {
     if (failed.length > 0 && record.expiresMs > hostTime.wallMs)
       await this.fail(location, failed, call);
     await this.addSeparately({ added, removed: [] }, call);
+    const stored = indexesExcept(indexes, failed);
+    const values = await uniqueValuesOf(location.recordKey, record.value, stored, indexer);
+    const areSole = await Promise.all(
+      values.map((claim) => this.claims.register(claim, record.expiresMs, call)),
+    );
+    return values.filter((_, at) => !areSole[at]).map(({ index }) => index.id);
   }
 
   /** Deletes an index entry if it is stale, unless a write in flight could still make it valid. */

@@ -11,7 +11,7 @@
 import { hostTime } from '../../../workers/system/host-time.ts';
 import { keyAfterPrefix } from '../../api/bucket/scan.ts';
 import { isQueueIndex } from '../../api/map/index/internal-indexes.ts';
-import type { DeclaredIndexes } from '../../api/map/index/map-index.ts';
+import { type DeclaredIndexes, hasUniqueIndex } from '../../api/map/index/map-index.ts';
 import { withoutQueueSuffix } from '../../api/map/index/queue-maps.ts';
 import type { ItemLocation } from '../../api/map/sequencer/item-requests.ts';
 import type { ItemScan } from '../../api/map/store/item-reads.ts';
@@ -20,10 +20,12 @@ import { KeyQueue } from '../../core/base/key-queue.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { asDefinite } from '../../core/errors.ts';
 import { mergeRecords } from './emptied-table.ts';
+import { uniqueUnsupportedError } from './table-errors.ts';
 import {
   ARCHIVE_FORMAT_VERSION,
   INDEX_STATE_FORMAT_VERSION,
   type TableRecord,
+  UNIQUE_FORMAT_VERSION,
 } from './table-format.ts';
 import type { TableRecords } from './table-records.ts';
 import type { Call } from './table-requests.ts';
@@ -84,6 +86,9 @@ const KNOWN_COUNT_MAX = 10_000;
  * their writes to the map fail instead of skipping the check.
  */
 const GUARDED_PREFIX = 'Format 2: ';
+
+/** The prefix if the map has a unique index. It likewise locks out processes of formats 1 to 3. */
+const UNIQUE_PREFIX = 'Format 4: ';
 
 /** The largest difference between the clocks of two processes that the table accepts. */
 const CLOCK_SKEW_MS = 120_000;
@@ -237,6 +242,12 @@ export class MapCatalog {
         map.indexes.some(({ isImported }) => isImported)
       )
         await this.raiseFormat(INDEX_STATE_FORMAT_VERSION, call);
+      if (hasUniqueIndex(map)) {
+        // This read reveals whether the server supports transactions.
+        await records.getIsolated([location], call);
+        if (!records.hasTransactions) throw uniqueUnsupportedError();
+        await this.raiseFormat(UNIQUE_FORMAT_VERSION, call);
+      }
       const value = encode(map);
       const record = records.next(before, { value, expiresMs: NO_EXPIRY });
       before = await records.put({ location, before, record }, call);
@@ -249,11 +260,12 @@ export class MapCatalog {
 }
 
 function encode(map: MapRecord): Uint8Array {
-  const prefix = map.archivesFromMs === undefined ? '' : GUARDED_PREFIX;
-  return encoder.encode(prefix + JSON.stringify(map));
+  const guarded = map.archivesFromMs === undefined ? '' : GUARDED_PREFIX;
+  return encoder.encode((hasUniqueIndex(map) ? UNIQUE_PREFIX : guarded) + JSON.stringify(map));
 }
 
 function decode(value: Uint8Array): MapRecord {
   const text = decoder.decode(value);
-  return JSON.parse(text.startsWith(GUARDED_PREFIX) ? text.slice(GUARDED_PREFIX.length) : text);
+  const prefix = [GUARDED_PREFIX, UNIQUE_PREFIX].find((one) => text.startsWith(one)) ?? '';
+  return JSON.parse(text.slice(prefix.length));
 }

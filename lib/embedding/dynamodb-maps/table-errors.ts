@@ -96,6 +96,13 @@ export function tableError(
   });
 }
 
+export function uniqueUnsupportedError(): RingletError {
+  const problem = 'The server does not support transactions, so it cannot enforce a unique index';
+  const advice =
+    'Use a server that supports transactions, such as DynamoDB, or a non-unique index.';
+  return new RingletError('RINGLET_UNSUPPORTED', problem, { advice });
+}
+
 function diagnose(error: ServiceError | null, table: string): Diagnosis {
   if (error === null) {
     return [

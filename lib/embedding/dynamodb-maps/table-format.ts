@@ -1,10 +1,10 @@
 /**
- * The stored format of maps in a DynamoDB table: items, index entries, and a catalog record for
- * each map.
+ * The stored format of maps in a DynamoDB table: items, index entries, the claim records of unique
+ * indexes, and a catalog record for each map.
  *
  * | attribute | content |
  * | --- | --- |
- * | `p` | partition key: `teas/2` for partition 2 of a map, `teas/2#1` for its index 1, `teas/2~` for its archived tombstones; `maps` for the catalog; `ringlet` for the settings |
+ * | `p` | partition key: `teas/2` for partition 2 of a map, `teas/2#1` for its index 1, `teas/2#1!` for the claim records of that index, `teas/2~` for its archived tombstones; `maps` for the catalog; `ringlet` for the settings |
  * | `s` | sort key: the rest of the record key, as bytes |
  * | `v` | the value as its codec encoded it; absent if it is empty |
  * | `t` | the etag: a random number that each write replaces, and that the next write's condition checks |
@@ -16,7 +16,8 @@
  * | `g` | true if the item was created with a guard: see `tombstone-archive.ts` |
  *
  * Format 2 added archived tombstones, `g`, and the prefix of a queue's map records
- * (`map-catalog.ts`). Format 3 added `failure` and `isImported` to index definitions. A table of an
+ * (`map-catalog.ts`). Format 3 added `failure` and `isImported` to index definitions. Format 4 added unique
+ * indexes, with their claim records (`claim-records.ts`) and another prefix of map records. A table of an
  * earlier format is valid as it is, and its format is raised just before the first write that needs it.
  *
  * Any change to this format, or to the hash that assigns partitions, must raise
@@ -39,11 +40,15 @@ import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { RingletError } from '../../core/errors.ts';
 import { createMembers, createRing, type Ring } from '../../core/ring/ring.ts';
 
-export const FORMAT_VERSION = 3;
+export const FORMAT_VERSION = 4;
 
-/** The formats that introduced archived tombstones and failed indexes. */
+/** The format of a new table, which earlier releases can open until it has a unique index. */
+export const INITIAL_FORMAT_VERSION = 3;
+
+/** The formats that introduced archived tombstones, failed indexes and unique indexes. */
 export const ARCHIVE_FORMAT_VERSION = 2;
 export const INDEX_STATE_FORMAT_VERSION = 3;
+export const UNIQUE_FORMAT_VERSION = 4;
 
 export type Attributes = Record<string, AttributeValue>;
 
@@ -62,9 +67,10 @@ export interface TableRecord extends ItemValue {
   readonly removableMs?: number | undefined;
 }
 
-/** The location of a record, or of the archived tombstone of an item. */
+/** The location of a record, of the archived tombstone of an item, or of a claim record. */
 export interface TableLocation extends ItemLocation {
   readonly isArchived?: boolean;
+  readonly isClaim?: boolean;
 }
 
 export function archivedAt({ partition, recordKey }: ItemLocation): TableLocation {
@@ -137,19 +143,23 @@ export function startOf(key: RecordKey): string {
   return key.slice(0, key.length - rest.length + (kind === 'index' ? 2 : 0));
 }
 
-export function partitionKeyOf(start: string, partition: PartitionId): AttributeValue {
+export function partitionKeyOf(
+  start: string,
+  partition: PartitionId,
+  isClaim = false,
+): AttributeValue {
   if (start === INDEXED_PREFIX) return { S: 'maps' };
   const { kind, name, key: id } = splitRecordKey(start as RecordKey);
   const index = kind === 'index' ? `#${256 * id.charCodeAt(0) + id.charCodeAt(1)}` : '';
-  return { S: `${publicKey(name)}/${partition}${index}` };
+  return { S: `${publicKey(name)}/${partition}${index}${isClaim ? '!' : ''}` };
 }
 
-function sortBytesOf({ recordKey }: ItemLocation): number {
+function sortBytesOf({ recordKey }: Pick<ItemLocation, 'recordKey'>): number {
   return recordKey.length - startOf(recordKey).length;
 }
 
 /** True if the record's sort key is within DynamoDB's size limit. */
-export function fits(location: ItemLocation): boolean {
+export function fits(location: Pick<ItemLocation, 'recordKey'>): boolean {
   return sortBytesOf(location) <= SORT_BYTES_MAX;
 }
 
@@ -169,7 +179,7 @@ export function keyOf(location: TableLocation): Attributes {
   const { partition, recordKey } = location;
   const start = startOf(recordKey);
   const rest = recordKey.slice(start.length);
-  const p = partitionKeyOf(start, partition);
+  const p = partitionKeyOf(start, partition, location.isClaim);
   return { p: location.isArchived ? { S: `${p.S}~` } : p, s: { B: bytesOfBinaryString(rest) } };
 }
 
@@ -235,6 +245,12 @@ export function recordOf(attributes: Attributes | undefined): TableRecord {
 export function conditionOf({ etag }: TableRecord) {
   if (etag === 0) return { ConditionExpression: 'attribute_not_exists(p)' };
   return { ConditionExpression: 't = :t', ExpressionAttributeValues: { ':t': numberOf(etag) } };
+}
+
+/** Returns the condition expression which checks that a record is absent or has this value. */
+export function valueConditionOf(value: Uint8Array) {
+  const ConditionExpression = 'attribute_not_exists(p) OR v = :v';
+  return { ConditionExpression, ExpressionAttributeValues: { ':v': { B: value } } };
 }
 
 function numberOf(value: number): AttributeValue {

@@ -24,10 +24,11 @@ import {
 import type { ItemLocation } from '../../api/map/sequencer/item-requests.ts';
 import { splitRecordKey } from '../../core/base/address.ts';
 import { isTransient } from '../../core/base/transient.ts';
-import { RingletError } from '../../core/errors.ts';
+import type { ClaimRecords } from './claim-records.ts';
 import type { IndexEntries } from './index-entries.ts';
 import { type MapCatalog, type MapRecord, NO_MAP } from './map-catalog.ts';
 import { callOf, type TableRequests } from './table-requests.ts';
+import type { UniqueWrites } from './unique-writes.ts';
 
 /**
  * The maximum number of attempts to backfill one item. A failed backfill restarts from the
@@ -35,11 +36,16 @@ import { callOf, type TableRequests } from './table-requests.ts';
  */
 const FILL_ATTEMPT_COUNT_MAX = 12;
 
-export function openTableIndexes(
-  requests: TableRequests,
-  catalog: MapCatalog,
-  entries: IndexEntries,
-): IndexAccess {
+interface TableIndexesOptions {
+  readonly requests: TableRequests;
+  readonly catalog: MapCatalog;
+  readonly entries: IndexEntries;
+  readonly claims: ClaimRecords;
+  readonly uniqueWrites: UniqueWrites;
+}
+
+export function openTableIndexes(options: TableIndexesOptions): IndexAccess {
+  const { requests, catalog, entries, claims, uniqueWrites } = options;
   const change = async (
     name: string,
     settings: RequestSettings,
@@ -74,6 +80,10 @@ export function openTableIndexes(
       await change(name, settings, (map) => withRebuiltIndex(map, id));
     },
     async forget(name, id, settings) {
+      const { map: known } =
+        catalog.recent(name) ?? (await catalog.read(name, callOf('map', settings)));
+      if (known.dropped.some((index) => index.id === id && index.unique))
+        await claims.purge(name, id, settings);
       await change(name, settings, (map) => ({
         ...map,
         dropped: map.dropped.filter((index) => index.id !== id),
@@ -114,8 +124,10 @@ export function openTableIndexes(
           : map,
       );
     },
-    async holds() {
-      throw new RingletError('RINGLET_UNSUPPORTED', 'A table cannot have a unique index');
+    async holds(item, id, values, indexer, settings) {
+      const index = (await indexesOf(item, settings)).find((one) => one.id === id);
+      if (index === undefined) return false;
+      return uniqueWrites.holds(item, { index, values, indexer }, callOf('map', settings));
     },
     // A table has no sequencer that sees all writes, so its entries are never known to be exact.
     count: async () => null,

@@ -20,10 +20,16 @@ import {
 } from '../../api/map/bulk/many-writes.ts';
 import { isQueueIndex } from '../../api/map/index/internal-indexes.ts';
 import type { Indexer } from '../../api/map/index/item-indexes.ts';
+import { hasUniqueIndex, withUncheckedIndexes } from '../../api/map/index/map-index.ts';
 import { checkQueueWrite, reportSharedName } from '../../api/map/index/queue-maps.ts';
 import type { ItemLocation } from '../../api/map/sequencer/item-requests.ts';
 import type { Item } from '../../api/map/store/item.ts';
-import type { Decide, Decision, NewValue } from '../../api/map/store/item-change.ts';
+import {
+  BULK_UPDATE,
+  type Decide,
+  type Decision,
+  type NewValue,
+} from '../../api/map/store/item-change.ts';
 import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { withOwnBuffer } from '../../core/base/bytes.ts';
 import { KeyQueue } from '../../core/base/key-queue.ts';
@@ -42,12 +48,14 @@ import {
 } from './table-records.ts';
 import { type Call, callOf, type TableRequests } from './table-requests.ts';
 import { mayArchive, type TombstoneArchive } from './tombstone-archive.ts';
+import { type ClaimPlan, NO_CLAIMS, type UniqueWrites } from './unique-writes.ts';
 
 interface TableItemsOptions {
   readonly requests: TableRequests;
   readonly records: TableRecords;
   readonly catalog: MapCatalog;
   readonly entries: IndexEntries;
+  readonly uniqueWrites: UniqueWrites;
   readonly archive: TombstoneArchive;
   readonly policy: CallPolicy;
   /** Called for each write that was applied. */
@@ -81,6 +89,10 @@ interface Change {
   guess: TableRecord | undefined;
   /** The index entries that attempts have added outside of a transaction, by item. */
   readonly orphanedEntries: Map<RecordKey, ItemLocation[]>;
+  /** True until the first attempt with unique values, which need not read their claim records. */
+  mayGuessClaims: boolean;
+  /** Until this time, the change waits for this store's writes of an item that has one of its unique values. */
+  readonly patientUntilMs: number;
 }
 
 interface IndexedWrite extends RecordWrite {
@@ -97,6 +109,9 @@ export const TABLE_WINDOW: BulkWindow = { countMax: 64, bytesMax: 8 * 1024 * 102
 /** The limits of the write cache: the number of items, and the size of the largest cached value. */
 const WRITTEN_COUNT_MAX = 10_000;
 const WRITTEN_BYTES_MAX = 2048;
+
+/** A bulk call waits this long for an earlier write of its own window, which may free a unique value. */
+const BULK_PATIENCE_MS = 1000;
 
 export class TableItems {
   private readonly options: TableItemsOptions;
@@ -184,12 +199,16 @@ export class TableItems {
       for (const key of keys) await awaitWatches(key, call);
       const own = keys.length === 1 ? (this.written.get(keys[0]!) ?? guess) : undefined;
       for (const key of keys) this.written.delete(key);
+      const isBulk = operation === 'setMany' || operation === BULK_UPDATE;
+      const { nowMs } = hostTime;
       return this.retryOnConflict({
         locations,
         decide,
         call,
         guess: own,
         orphanedEntries: new Map(),
+        mayGuessClaims: true,
+        patientUntilMs: isBulk ? Math.min(nowMs + BULK_PATIENCE_MS, (nowMs + call.endMs) / 2) : 0,
       });
     });
   }
@@ -252,8 +271,15 @@ export class TableItems {
       else writes.push(this.writeOf(item, next, etag, wallMs));
     }
     try {
-      if (writes.length > 0) return (await this.store(change, writes, checks)) ? etags : null;
+      if (writes.length > 0)
+        return (await this.store(change, writes, checks, wallMs)) ? etags : null;
     } catch (error) {
+      if (isRingletError(error, 'RINGLET_UNIQUE_VIOLATION')) {
+        // If the items are still unchanged, they were current when the conflicting item was read.
+        const current = await records.getIsolated(locations, call);
+        if (current.every((record, at) => record.etag === found[at]!.etag)) throw error;
+        return null;
+      }
       // The invalid key or value may have been computed from an assumed state of the item that was
       // wrong. In that case, the change is retried.
       const isOfValue =
@@ -279,14 +305,16 @@ export class TableItems {
   }
 
   /**
-   * Writes items together with their index entries.
+   * Writes items together with their index entries and claims.
    *
+   * @param wallMs The time that decided which of the items have expired.
    * @returns `false` if the change must be retried.
    */
   private async store(
     change: Change,
     wanted: readonly IndexedWrite[],
     unchanged: readonly FoundRecord[],
+    wallMs: number,
   ): Promise<boolean> {
     const { records, entries, archive, onWrite } = this.options;
     const { call } = change;
@@ -305,14 +333,17 @@ export class TableItems {
     );
     if (guarded === null) return false;
     const { writes, checks } = guarded;
-    const isSingle = writes.length + checks.length === 1;
     const each = await Promise.all(
       writes.map((write, at) => this.entriesOf(change, write, maps[at]!)),
     );
     const added = each.flatMap((changes) => changes.added);
     const removed = each.flatMap((changes) => changes.removed);
     const hasEntries = added.length + removed.length > 0;
-    const transaction = { writes, checks, added, removed };
+    const plan = await this.claimsOf(change, writes, maps, checks.length, wallMs);
+    if (plan === null) return false;
+    const { claims } = plan;
+    const isSingle = writes.length + checks.length + claims.length === 1;
+    const transaction = { writes, checks, added, removed, claims };
     let isStored: boolean;
     if (hasEntries && records.hasTransactions && isWithinLimits(transaction)) {
       isStored = await records.transact(transaction, call);
@@ -330,11 +361,12 @@ export class TableItems {
       if (isSingle) change.guess = (await records.put(writes[0]!, call)) ?? undefined;
       isStored = isSingle
         ? change.guess === undefined
-        : await records.transact({ writes, checks, ...NO_ENTRIES }, call);
+        : await records.transact({ ...transaction, ...NO_ENTRIES }, call);
       if (isStored) await removeEntries?.();
     }
     if (!isStored) return false;
     for (const write of writes) onWrite(write);
+    await plan.afterCommit?.();
     await Promise.all(writes.map((write, at) => this.cacheOrArchive(write, maps[at]!, call)));
     await Promise.all(writes.map((write, at) => this.catchUp(write, maps[at]!, call)));
     return true;
@@ -377,9 +409,37 @@ export class TableItems {
     return this.options.entries.changesOf(write, known.map.indexes, write.indexer!, own, call);
   }
 
+  /** Checks the unique values of some writes. Returns `null` if the change must be retried. */
+  private async claimsOf(
+    change: Change,
+    writes: readonly IndexedWrite[],
+    maps: readonly (CachedMap | null)[],
+    checkCount: number,
+    wallMs: number,
+  ): Promise<ClaimPlan | null> {
+    const constrained = writes.flatMap((write, at) => {
+      const map = maps[at]?.map;
+      if (map === undefined || !hasUniqueIndex(map)) return [];
+      return [{ ...write, indexer: write.indexer!, indexes: map.indexes }];
+    });
+    if (constrained.length === 0) return NO_CLAIMS;
+    const { call, mayGuessClaims: mayGuess, patientUntilMs, locations } = change;
+    const isOwn = (key: RecordKey) => locations.some(({ recordKey }) => recordKey === key);
+    const plan = await this.options.uniqueWrites.plan(constrained, {
+      call,
+      wallMs,
+      mayGuess,
+      recordCount: writes.length + checkCount,
+      mustAwait: (key) =>
+        hostTime.nowMs < patientUntilMs && this.queue.isLocked(key) && !isOwn(key),
+    });
+    change.mayGuessClaims = false;
+    return plan;
+  }
+
   /**
-   * Adds an item's entries to any index that was created during a slow write of the item. The
-   * backfill of such an index may have missed the item.
+   * Adds an item's entries to any index that was created or became unique during a slow write of the
+   * item. The backfill of such an index may have missed the item, and thus a duplicate.
    */
   private async catchUp(write: IndexedWrite, known: CachedMap | null, call: Call): Promise<void> {
     const { catalog, entries } = this.options;
@@ -387,9 +447,16 @@ export class TableItems {
     if (known === null || record.value === null) return;
     if (hostTime.nowMs < known.untilMs + catalog.leaseMs) return;
     try {
-      const { map } = await catalog.read(splitRecordKey(location.recordKey).name, call);
-      const added = map.indexes.filter(({ id }) => !known.map.indexes.some((one) => one.id === id));
-      if (added.length > 0) await entries.fill(location, added, indexer!, call);
+      const { name } = splitRecordKey(location.recordKey);
+      const { map } = await catalog.read(name, call);
+      const added = map.indexes.filter(
+        ({ id, unique }) =>
+          !known.map.indexes.some((one) => one.id === id && one.unique === unique),
+      );
+      const contestedIds =
+        added.length === 0 ? [] : await entries.fill(location, added, indexer!, call);
+      if (contestedIds.length > 0)
+        await catalog.change(name, call, (present) => withUncheckedIndexes(present, contestedIds));
     } catch (error) {
       throw indefinite(error);
     }

@@ -2,7 +2,11 @@
  * Scans a key range of a table in key order. It runs one paginated Query per partition and merges
  * the results.
  */
-import { QueryCommand, type QueryCommandOutput } from '@aws-sdk/client-dynamodb';
+import {
+  type AttributeValue,
+  QueryCommand,
+  type QueryCommandOutput,
+} from '@aws-sdk/client-dynamodb';
 import { hostTime } from '../../../workers/system/host-time.ts';
 import type { RequestSettings } from '../../api/client/client.ts';
 import type { ItemScan } from '../../api/map/store/item-reads.ts';
@@ -42,6 +46,8 @@ export interface RecordScan extends ItemScan {
    * much.
    */
   readonly isConsistent: boolean;
+  /** True to list the claim records of an index instead of its entries. */
+  readonly isOfClaims?: boolean;
 }
 
 export interface ListedTableRecord {
@@ -85,14 +91,14 @@ export class TableLists {
   }
 
   private async *listPartition(
-    { from, to, order, limit, keysOnly, isConsistent }: RecordScan,
+    { from, to, order, limit, keysOnly, isConsistent, isOfClaims }: RecordScan,
     partition: PartitionId,
     settings: RequestSettings,
   ): AsyncGenerator<ListedTableRecord, undefined, void> {
     const start = startOf(from);
     const query = {
       TableName: this.requests.table,
-      ...keyConditionOf(start, partition, from, to),
+      ...keyConditionOf(start, partitionKeyOf(start, partition, isOfClaims), from, to),
       ConsistentRead: isConsistent,
       ScanIndexForward: order === 'ascending',
       ProjectionExpression: keysOnly ? KEY_PROJECTION : undefined,
@@ -109,7 +115,7 @@ export class TableLists {
         const key = (start + binaryStringOf(item.s!.B!)) as RecordKey;
         if (key < from || key >= to) continue;
         const record = recordOf(item);
-        if (record.expiresMs <= hostTime.wallMs)
+        if (record.expiresMs <= hostTime.wallMs && !isOfClaims)
           this.sweeper.enqueue({ partition, recordKey: key }, record);
         yield { key, partition, record, fetchedMs };
       }
@@ -123,8 +129,13 @@ export class TableLists {
  * Returns a key condition that matches all keys in a range, and possibly a few more. DynamoDB
  * accepts neither empty bounds nor bounds longer than a sort key.
  */
-function keyConditionOf(start: string, partition: PartitionId, from: RecordKey, to: RecordKey) {
-  const values: Attributes = { ':p': partitionKeyOf(start, partition) };
+function keyConditionOf(
+  start: string,
+  partitionKey: AttributeValue,
+  from: RecordKey,
+  to: RecordKey,
+) {
+  const values: Attributes = { ':p': partitionKey };
   for (const [name, key] of Object.entries({ ':from': from, ':to': to })) {
     const bound = key.startsWith(start) ? key.slice(start.length).slice(0, SORT_BYTES_MAX) : '';
     if (bound !== '') values[name] = { B: bytesOfBinaryString(bound) };

@@ -37,7 +37,9 @@ import {
   keyOf,
   NO_RECORD,
   recordOf,
+  type TableLocation,
   type TableRecord,
+  valueConditionOf,
 } from './table-format.ts';
 import type { Call, InDoubtFlag, TableRequests } from './table-requests.ts';
 
@@ -64,6 +66,14 @@ export interface RecordWrite extends FoundRecord {
   readonly record: TableRecord;
 }
 
+/** A write of a claim record (see `claim-records.ts`). */
+export interface ClaimWrite {
+  readonly location: TableLocation;
+  readonly record: TableRecord;
+  /** The record as it was read, or the value that an unread record must have unless it is absent. */
+  readonly expected: TableRecord | Uint8Array;
+}
+
 /** The operations of one TransactWriteItems request. */
 export interface Transaction {
   readonly writes: readonly RecordWrite[];
@@ -72,6 +82,7 @@ export interface Transaction {
   /** The index entries to put. They, and those in `removed`, are written without a condition. */
   readonly added: readonly Omit<RecordWrite, 'before'>[];
   readonly removed: readonly ItemLocation[];
+  readonly claims?: readonly ClaimWrite[];
 }
 
 export class TableRecords {
@@ -319,7 +330,7 @@ export class TableRecords {
    * @throws {RingletError} RINGLET_VALUE_TOO_LARGE
    */
   async transact(transaction: Transaction, call: Call): Promise<boolean> {
-    const { writes, checks, added, removed } = transaction;
+    const { writes, checks, added, removed, claims = [] } = transaction;
     const bytes = bytesOf(transaction);
     if (bytes > TRANSACTION_BYTES_MAX) {
       const problem = `${call.operation}(): the items total ${bytes} bytes, but the limit for a DynamoDB transaction is ${TRANSACTION_BYTES_MAX}`;
@@ -332,6 +343,13 @@ export class TableRecords {
       ...writes.map((write) => ({ Put: this.putOf(write) })),
       ...checks.map(({ location, before }) => ({
         ConditionCheck: { TableName, Key: keyOf(location), ...conditionOf(before) },
+      })),
+      ...claims.map(({ location, record, expected }) => ({
+        Put: {
+          TableName,
+          Item: attributesOf(location, record, wallMs),
+          ...('etag' in expected ? conditionOf(expected) : valueConditionOf(expected)),
+        },
       })),
       ...added.map(({ location, record }) => ({
         Put: { TableName, Item: attributesOf(location, record, wallMs) },
@@ -369,8 +387,8 @@ export function isWithinLimits(transaction: Transaction): boolean {
   return count <= RECORD_COUNT_MAX && bytesOf(transaction) <= TRANSACTION_BYTES_MAX;
 }
 
-function bytesOf({ writes, added }: Transaction): number {
-  return [...writes, ...added].reduce(
+function bytesOf({ writes, added, claims = [] }: Transaction): number {
+  return [...writes, ...added, ...claims].reduce(
     (sum, { location, record }) =>
       sum + RECORD_BYTES + location.recordKey.length + (record.value?.length ?? 0),
     0,

@@ -22,7 +22,12 @@ import { isTransient } from '../../core/base/transient.ts';
 import { problemOf, RingletError } from '../../core/errors.ts';
 import { fitPartitions, isOwnItem } from './emptied-table.ts';
 import { rejectionOf } from './table-errors.ts';
-import { FORMAT_VERSION, SETTINGS_KEY, TIME_TO_LIVE } from './table-format.ts';
+import {
+  FORMAT_VERSION,
+  INITIAL_FORMAT_VERSION,
+  SETTINGS_KEY,
+  TIME_TO_LIVE,
+} from './table-format.ts';
 import type { Call, TableRequests } from './table-requests.ts';
 
 /** The settings that the first store to open a table saves in it. */
@@ -200,7 +205,7 @@ async function addSettings(
   { requests, nextCall }: Setup,
   { partitions, indexDelayMs }: TableSettings,
 ): Promise<void> {
-  const numbers = Object.entries({ format: FORMAT_VERSION, partitions, indexDelayMs });
+  const numbers = Object.entries({ format: INITIAL_FORMAT_VERSION, partitions, indexDelayMs });
   const own = Object.fromEntries(numbers.map(([name, value]) => [name, { N: String(value) }]));
   const input = { TableName: requests.table, Item: { ...SETTINGS_KEY, ...own } };
   const put = new PutItemCommand({ ...input, ConditionExpression: 'attribute_not_exists(p)' });

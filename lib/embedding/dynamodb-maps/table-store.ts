@@ -38,6 +38,7 @@ import { checkTimeout } from '../../core/config/durations.ts';
 import { defaultLimits } from '../../core/config/limits.ts';
 import { defaultReplication } from '../../core/config/replication.ts';
 import { codeOf, RingletError, withCaller } from '../../core/errors.ts';
+import { ClaimRecords } from './claim-records.ts';
 import { IndexEntries } from './index-entries.ts';
 import { catalogScan, MapCatalog } from './map-catalog.ts';
 import { PolledWatches } from './polled-watches.ts';
@@ -60,6 +61,7 @@ import { type SnapshotServices, TableSnapshot } from './table-snapshot.ts';
 import { TableWatches } from './table-watches.ts';
 import { TombstoneArchive } from './tombstone-archive.ts';
 import { TombstoneSweeper } from './tombstone-sweeper.ts';
+import { UniqueWrites } from './unique-writes.ts';
 
 // Without this import, the bundler would split the package's chunks into those that a table needs
 // and the rest, and every application would load more files.
@@ -260,7 +262,9 @@ export class TableStore extends MapAccess implements MapStore {
     const lists = new TableLists(requests, kept.partitions, sweeper);
     const { jobPollMs: pollMs } = config;
     const polled = new PolledWatches({ requests, lists, pollMs, bytesMax: limits.watchBytesMax });
-    const entries = new IndexEntries(records, catalog, ring);
+    const claims = new ClaimRecords(records, lists, ring);
+    const entries = new IndexEntries(records, catalog, claims, ring);
+    const uniqueWrites = new UniqueWrites({ ring, records, lists, catalog, claims, settings });
     let streams: StreamAccess | undefined;
     const watches = new TableWatches({
       requests,
@@ -282,6 +286,7 @@ export class TableStore extends MapAccess implements MapStore {
       records,
       catalog,
       entries,
+      uniqueWrites,
       archive,
       onWrite: (write) => {
         polled.onWrite(write);
@@ -310,7 +315,7 @@ export class TableStore extends MapAccess implements MapStore {
       knownIndexes: (key) => catalog.recent(splitRecordKey(key).name)?.map.indexes,
       ready: async () => true,
       unappliedWrites: async () => [],
-      indexes: openTableIndexes(requests, catalog, entries),
+      indexes: openTableIndexes({ requests, catalog, entries, claims, uniqueWrites }),
       watch: (...request) => watches.open(...request),
       // A table cannot detect that a process has exited, so ephemeral items are never deleted. Only
       // missed heartbeats reveal an exit.

@@ -5,6 +5,7 @@ import { FORMAT_VERSION, SETTINGS_KEY } from '../../../lib/embedding/dynamodb-ma
 import { readText } from '../../helpers/project/project-files.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import test from '../../helpers/runner/serial.ts';
+import { catalogRecordOf } from '../../helpers/table/table-contents.ts';
 import { clientOf, startOwnServer, storeOn } from '../../helpers/table/table-servers.ts';
 
 const server = await startOwnServer();
@@ -34,7 +35,11 @@ for (let format = 1; format <= FORMAT_VERSION; format++) {
     const { Count } = await client.send(new ScanCommand({ TableName }));
     const teas = store.map<{ cups: number }>('tées');
     const keys = ['assam', ['green', 'sencha'], 'oolong', Uint8Array.of(255, 0)] as const;
-    t.deepEqual(await store.maps(), format === 1 ? ['tées'] : ['q', 'tées']);
+    t.deepEqual(await store.maps(), [
+      ...(format >= 4 ? ['people'] : []),
+      ...(format >= 2 ? ['q'] : []),
+      'tées',
+    ]);
     t.deepEqual(await teas.getMany([...keys, 'gone']), [
       ...[1, 2, 3, 4].map((cups) => ({ cups })),
       undefined,
@@ -70,4 +75,27 @@ test('a failed index in a table of format 3 is rebuilt after its item was delete
   await teas.delete('gone');
   await teas.set('assam', { origin: 'India' });
   t.deepEqual(await listOf(teas.keys({ index: 'origin' })), ['assam']);
+});
+
+test('a new table has format 3 until its first unique index, whose map record is not plain JSON', async (t) => {
+  await using store = await storeOn(server, 'constrained');
+  await store.map('plain', { indexes: { email: 'email' } }).set('ann', { email: 'a' });
+  t.is(await formatOf('constrained'), 3);
+  const indexes = { email: { fields: 'email', unique: true } };
+  await store.map('users', { indexes }).set('ann', { email: 'a' });
+  t.is(await formatOf('constrained'), 4);
+  t.regex(await catalogRecordOf(client, 'constrained', 'users'), /^Format 4: \{/);
+  t.regex(await catalogRecordOf(client, 'constrained', 'plain'), /^\{/);
+});
+
+test('a table of format 4 enforces its complete and its failed unique index', async (t) => {
+  await using store = await openArchive('unique', 4);
+  const people = store.map('people');
+  const code = 'RINGLET_UNIQUE_VIOLATION';
+  t.like(await t.throwsAsync(people.set('eve', { email: 'a' })), { code, conflictingKey: 'ann' });
+  await t.throwsAsync(people.count({ index: 'city' }), { message: /"ann" and "bob"/ });
+  await people.delete('ann');
+  t.like(await t.throwsAsync(people.set('eve', { city: 'Oslo' })), { code, conflictingKey: 'bob' });
+  await people.set('eve', { email: 'freed' });
+  t.is(await people.count({ index: 'city' }), 1);
 });

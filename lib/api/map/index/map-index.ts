@@ -191,6 +191,16 @@ function withRecheck<Declared extends DeclaredIndexes>(
   return { ...present, indexes: indexes.map(change), recheckCount: recheckCount + 1 };
 }
 
+/** Returns the definitions in which these unique indexes need another check for duplicates. */
+export function withUncheckedIndexes<Declared extends DeclaredIndexes>(
+  present: Declared,
+  ids: readonly number[],
+): Declared {
+  return withRecheck(present, (index) =>
+    ids.includes(index.id) ? { ...index, isWhole: false } : index,
+  );
+}
+
 /** Returns an index as it is stored if items may lack their entries. */
 export function asIncomplete({ isFilled: _, ...index }: MapIndex): MapIndex {
   return { ...index, isWhole: false };
