@@ -271,3 +271,20 @@ test.serial(
     t.deepEqual(fs.readdirSync(path.dirname(file)), ['data']);
   },
 );
+
+test.serial(
+  'map migration: the command fails if the target cannot enforce a unique index [slow]',
+  async (t) => {
+    await using dynalite = await startDynalite();
+    const { dataDir, args } = routeOf(t, 'unconstrained', dynalite.url);
+    await using home = await Cluster.open({ dataDir, shared: true, ...small });
+    const indexes = { email: { fields: 'email', unique: true } };
+    await home.map('users', { indexes }).set('ann', { email: 'a' });
+    await home.map('own', { codec: structured(), indexes }).set('ann', { email: 'a' });
+    const { status, stdout } = await runBriefly(args);
+    t.is(status, 1);
+    t.regex(stdout, /the unique index email, which needs the codec structured/);
+    t.regex(stdout, /the unique index email, which the target does not support/);
+    t.regex(stdout, /do not switch the application.*does not enforce the unique indexes/);
+  },
+);

@@ -288,7 +288,7 @@ test('a migration reports a failed index instead of creating it on the target', 
   await cluster.settle(plain.set('b', UNINDEXABLE));
   await t.throwsAsync(listed(declare()));
   const missing = await cluster.settle(copyIndexes({ from: cluster, to: cluster }, 'm'));
-  t.regex(missing.join(), /^the index v, which has failed/);
+  t.regex(missing.missingSettings.join(), /^the index v, which has failed/);
 });
 
 test('a failed index recovers when its unindexable item expires', async (t) => {

@@ -37,7 +37,7 @@ export type { WatchOptions } from './options.ts';
 export { rescanUntilSettled } from './reads/rescan-until-settled.ts';
 export type { ItemOf } from './transact.ts';
 export type { ItemChange } from './watch/changes.ts';
-export type { ClusterMap, MapStore, Service, StoreEnvironment, WantedIndex };
+export type { ClusterMap, MapIndex, MapStore, Service, StoreEnvironment, WantedIndex };
 
 /** The part of a cluster, a client or a table store that opens maps and runs transactions. */
 export type Maps = Pick<MapStore, 'map' | 'transaction'>;

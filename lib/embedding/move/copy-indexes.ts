@@ -1,7 +1,13 @@
 /** Creates the secondary indexes of a source map on the target map. */
 
-import { declareIndexes, indexesOf, type WantedIndex } from '../../api/map/internal.ts';
-import { json, type MapStore } from '../../index.ts';
+import {
+  declareIndexes,
+  indexesOf,
+  type MapIndex,
+  type WantedIndex,
+} from '../../api/map/internal.ts';
+import { isRingletError, problemOf } from '../../core/errors.ts';
+import { type ClusterMap, json, type MapStore } from '../../index.ts';
 import type { Sides } from './comparison.ts';
 
 /**
@@ -10,37 +16,89 @@ import type { Sides } from './comparison.ts';
  */
 const KNOWN_CODEC = json().name;
 
+export interface CopiedIndexes {
+  /** Descriptions of the source's indexes that the target does not have. */
+  readonly missingSettings: readonly string[];
+  /** The names of the source's unique indexes that the target does not enforce. */
+  readonly missingConstraints: readonly string[];
+}
+
 /**
- * Creates the missing indexes, and returns descriptions of those that it could not create. Call it
- * before the first item is copied, so that the indexes need no backfill.
+ * Creates the missing indexes. Call it before the first item is copied, so that they need no backfill,
+ * and again once all items are copied.
  *
+ * @param areItemsCopied True to also create the unique indexes that are incomplete or have failed in the
+ * source. They could reject some of its items.
  * @throws {RingletError} Any error of `map.indexNames`.
  */
-export async function copyIndexes(stores: Sides<MapStore>, map: string): Promise<string[]> {
-  const wanted = await indexesOf(stores.from.map(map));
-  if (wanted.length === 0) return [];
-  const present = await indexesOf(stores.to.map(map));
+export async function copyIndexes(
+  stores: Sides<MapStore>,
+  map: string,
+  areItemsCopied = false,
+): Promise<CopiedIndexes> {
+  const all = await indexesOf(stores.from.map(map));
+  const wanted = all.filter(({ unique, isWhole }) => areItemsCopied || isWhole || !unique);
+  if (wanted.length === 0) return { missingSettings: [], missingConstraints: [] };
+  const target = stores.to.map(map);
+  const present = await indexesOf(target);
   const added: WantedIndex[] = [];
-  const missing: string[] = [];
-  for (const { name, fields, codec, failure } of wanted) {
-    if (failure !== undefined) {
-      // On the empty target, this index would reject the items that made it fail.
-      missing.push(`the index ${name}, which has failed: query it in the source to see why`);
-      continue;
-    }
+  const problems = new Map<string, string>();
+  for (const index of wanted) {
+    const { name, fields, codec, unique } = index;
     const other = present.find((one) => one.name === name || one.codec !== codec);
-    if (other === undefined && codec === KNOWN_CODEC) {
-      added.push({ name, fields, codec, isImported: true });
-    } else if (other === undefined) {
-      const fix = 'it is built when the application opens the map with that codec and index';
-      missing.push(`the index ${name}, which needs the codec ${codec}: ${fix}`);
-    } else if (other.codec !== codec || JSON.stringify(other.fields) !== JSON.stringify(fields)) {
-      const fix = 'remove that index from the target with `removeIndex()`';
-      missing.push(
-        `the index ${name}, which conflicts with the target's index ${other.name}: ${fix}`,
-      );
-    }
+    const problem = obstacleOf(index, other);
+    if (problem !== null) problems.set(name, problem);
+    else if (other === undefined || (unique && !other.unique))
+      added.push({ name, fields, codec, ...(unique && { unique }), isImported: true });
   }
-  if (added.length > 0) await declareIndexes(stores.to.map(map), added);
-  return missing;
+  try {
+    if (added.length > 0) await declareIndexes(target, added);
+  } catch (error) {
+    if (!isRingletError(error, 'RINGLET_UNSUPPORTED')) throw error;
+    for (const { name, unique } of added)
+      if (unique) problems.set(name, `the target does not support: ${problemOf(error)}`);
+    const others = added.filter(({ unique }) => !unique);
+    if (others.length > 0) await declareIndexes(target, others);
+  }
+  const missingConstraints: string[] = [];
+  for (const { name, codec } of wanted.filter(({ unique }) => unique)) {
+    if (problems.has(name)) missingConstraints.push(name);
+    else if (codec === KNOWN_CODEC) await awaitBackfill(target, name);
+  }
+  const missingSettings = [...problems].map(
+    ([name, problem]) =>
+      `the ${missingConstraints.includes(name) ? 'unique ' : ''}index ${name}, which ${problem}`,
+  );
+  return { missingSettings, missingConstraints };
+}
+
+/**
+ * Returns the reason why the target cannot get an index, or `null` if it can or already has it.
+ *
+ * @param other An index of the target that has the same name or another codec.
+ */
+function obstacleOf(index: MapIndex, other: MapIndex | undefined): string | null {
+  const { fields, codec, unique, failure } = index;
+  // On the empty target, a failed index would reject the items that made it fail.
+  if (failure !== undefined && !unique) return 'has failed: query it in the source to see why';
+  if (other !== undefined) {
+    if (other.codec !== codec || JSON.stringify(other.fields) !== JSON.stringify(fields))
+      return `conflicts with the target's index ${other.name}: remove that index from the target with \`removeIndex()\``;
+    if (other.unique || !unique) return null;
+  }
+  if (codec === KNOWN_CODEC) return null;
+  const fix = unique
+    ? 'open the map in the target with that codec and index, and query the index once'
+    : 'it is built when the application opens the map with that codec and index';
+  return `needs the codec ${codec}: ${fix}`;
+}
+
+/** Waits until a unique index is complete or has failed. Until then, each write has to scan the map. */
+async function awaitBackfill(map: ClusterMap<unknown>, index: string): Promise<void> {
+  try {
+    for await (const _ of map.keys({ index, limit: 1 }));
+  } catch (error) {
+    // A failed unique index still rejects new duplicates.
+    if (!isRingletError(error) || !/^RINGLET_(?:UNIQUE|KEY|VALUE)_/.test(error.code)) throw error;
+  }
 }

@@ -9,6 +9,8 @@
  * 2. An item is written only if it differs, and only with a compare-and-set on the version that was
  *    read from the target.
  * 3. Without `--replace`, the migration overwrites and deletes only items that it wrote itself.
+ * 4. Items are not copied in the order of the source's writes. If an outdated copy in the target still has
+ *    a unique value that another item needs, it is deleted and copied again.
  */
 
 import { keyTextsOf } from '../../api/map/internal.ts';
@@ -16,10 +18,10 @@ import { formatItemKey } from '../../core/base/json-form.ts';
 import type { ItemKey } from '../../core/base/key.ts';
 import { inBatches, inParallel } from '../../core/base/parallel.ts';
 import { isTransient } from '../../core/base/transient.ts';
-import { type ErrorCode, isRingletError, problemOf } from '../../core/errors.ts';
+import { type ErrorCode, isRingletError, problemOf, violationOf } from '../../core/errors.ts';
 import { bytes, type ItemChanges, type MapStore } from '../../index.ts';
 import type { Difference, Sides } from './comparison.ts';
-import { copyIndexes } from './copy-indexes.ts';
+import { type CopiedIndexes, copyIndexes } from './copy-indexes.ts';
 import { type ByteItem, type ByteMap, type ItemPair, isEqual, listPairs } from './item-pairs.ts';
 import { MoveRejectedError } from './table-move.ts';
 import type { WrittenItems } from './written-items.ts';
@@ -35,12 +37,16 @@ const DIFFERENCE_COUNT_MAX = 100_000;
 /** The number of rejected items that are reported immediately. The final report lists the rest. */
 const REMARK_COUNT_MAX = 10;
 
+/** An item is requeued after this many consecutive conflicts in unique indexes. */
+const CONFLICT_COUNT_MAX = 16;
+
 /** The version of a key that does not exist. */
 const NO_VERSION = '0';
 
 /** The error codes with which the target permanently rejects an item. */
 const rejectionCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'RINGLET_KEY_TOO_LARGE',
+  'RINGLET_UNIQUE_VIOLATION',
   'RINGLET_VALUE_TOO_LARGE',
   'RINGLET_VALUE_TYPE',
   'RINGLET_VALUE_UNREADABLE',
@@ -76,7 +82,7 @@ export interface MapDifference {
   readonly refusal: string | null;
 }
 
-export interface MapResult {
+export interface MapResult extends CopiedIndexes {
   readonly map: string;
   /**
    * The number of items in the source at the comparison. `byteCount` is the size of their values.
@@ -89,8 +95,6 @@ export interface MapResult {
   readonly differences: readonly MapDifference[];
   /** False if the list of differences was truncated, so that more items may differ. */
   readonly isComplete: boolean;
-  /** Descriptions of the source's indexes that the target does not have. */
-  readonly missingSettings: readonly string[];
 }
 
 export class MapMove {
@@ -237,23 +241,56 @@ export class MapMove {
   }
 
   private async copy(maps: Sides<ByteMap>, pair: ItemPair): Promise<void> {
-    const { writtenItems, isReplacing } = this.context;
-    const { text, to } = pair;
     try {
       if (!isEqual(pair)) {
-        if (to === null || isReplacing || writtenItems.has(text, to))
-          await this.write(maps.to, pair);
+        if (this.mayOverwrite(pair)) await this.writeDisplacing(maps, pair);
         // The target's item was written by someone else, so it is kept and the comparison reports
         // it.
         else this.missCount++;
       }
-      this.rejected.delete(text);
+      this.rejected.delete(pair.text);
     } catch (error) {
       if (!isRingletError(error)) throw error;
       if (error.code === 'RINGLET_CONTEXT_STALE') this.requeue(pair);
       else if (rejectionCodes.has(error.code)) this.recordRejection(pair, problemOf(error));
       else throw error;
     }
+  }
+
+  private mayOverwrite({ text, to }: ItemPair): boolean {
+    const { writtenItems, isReplacing } = this.context;
+    return to === null || isReplacing || writtenItems.has(text, to);
+  }
+
+  /**
+   * Writes an item, and deletes the outdated copies that still have one of its unique values.
+   *
+   * @throws {RingletError} RINGLET_UNIQUE_VIOLATION if the conflicting item cannot be replaced, or if the
+   * source had both items at the same time.
+   */
+  private async writeDisplacing(maps: Sides<ByteMap>, pair: ItemPair): Promise<void> {
+    let earlier: ItemPair | null = null;
+    for (let count = 0; count < CONFLICT_COUNT_MAX; count++) {
+      try {
+        return await this.write(maps.to, pair);
+      } catch (error) {
+        const key = violationOf(error)?.conflictingKey;
+        if (key === undefined) throw error;
+        const holder = await readPair(maps, { key, text: this.textOf(key) });
+        if (holder.to === null) continue;
+        if (!isEqual(holder) && this.mayOverwrite(holder)) {
+          this.requeue(holder);
+          await maps.to.delete(key, { ifVersion: holder.to.version });
+          if (holder.from === null) this.deletedCount++;
+        } else if (earlier?.text === holder.text && earlier.to?.version === holder.to.version) {
+          // This version of the holder was read before and after the write, so it has the value.
+          if ((await readItem(maps.from, pair.key))?.version === pair.from?.version) throw error;
+          break;
+        }
+        earlier = holder;
+      }
+    }
+    this.requeue(pair);
   }
 
   private async write(target: ByteMap, { key, text, from, to }: ItemPair): Promise<void> {
@@ -282,10 +319,13 @@ export class MapMove {
     rejected.set(text, reason);
   }
 
-  /** Compares both sides. With `--replace`, differing items are also queued to be copied. */
+  /**
+   * Compares both sides. Rejected items are queued again, because a conflicting item may have changed
+   * since. With `--replace`, all differing items are.
+   */
   async compare(): Promise<MapResult> {
     const { maps } = this;
-    const missingSettings = await copyIndexes(this.context.stores(), this.name);
+    const indexes = await copyIndexes(this.context.stores(), this.name, true);
     const differences: MapDifference[] = [];
     let isComplete = true;
     for await (const suspects of inBatches(this.differing(maps), PART_COUNT)) {
@@ -294,14 +334,15 @@ export class MapMove {
         // expired after one side was scanned and before the other.
         const pair = await readPair(maps, suspect);
         if (isEqual(pair)) return;
-        if (this.context.isReplacing) this.changed.set(pair.text, pair.key);
+        if (this.context.isReplacing || this.rejected.has(pair.text))
+          this.changed.set(pair.text, pair.key);
         if (differences.length === DIFFERENCE_COUNT_MAX) isComplete = false;
         else differences.push(this.differenceOf(pair));
       });
     }
     const { name: map, itemCount, byteCount, writtenCount, deletedCount } = this;
     const counts = { itemCount, byteCount, writtenCount, deletedCount };
-    return { map, ...counts, differences, isComplete, missingSettings };
+    return { map, ...counts, differences, isComplete, ...indexes };
   }
 
   private differenceOf({ key, text, from, to }: ItemPair): MapDifference {

@@ -139,18 +139,16 @@ function report(
   }
   for (const line of leftovers) output.say(line);
   const differences = results.flatMap((result) => result.differences);
-  const isEqual = differences.length === 0;
+  const isEqual =
+    differences.length === 0 && results.every((result) => result.missingConstraints.length === 0);
   if (isEqual) {
     output.say(
       `Done in ${seconds} s. To use the migrated maps, open the store in your application like this:`,
     );
     for (const line of code) output.say(`  ${line}`);
   } else {
-    const fix = differences.some(({ refusal }) => refusal !== null)
-      ? 'In the source, change or delete the items that the target rejected, then run the same command again.'
-      : 'To overwrite the differing items in the target, run the same command with --replace.';
     output.say(
-      `Source and target still differ after ${seconds} s, so do not switch the application to the target yet. ${fix}`,
+      `Source and target still differ after ${seconds} s, so do not switch the application to the target yet. ${adviceFor(differences)}`,
     );
   }
   const maps = results.map((result) => ({
@@ -163,6 +161,14 @@ function report(
   }));
   output.result({ isEqual, seconds, maps, leftovers, code: isEqual ? code : null });
   return isEqual ? ExitStatus.Ok : ExitStatus.Failed;
+}
+
+function adviceFor(differences: readonly MapDifference[]): string {
+  if (differences.length === 0)
+    return 'The target does not enforce the unique indexes listed above. Create them there or remove them from the source, then run the same command again.';
+  return differences.some(({ refusal }) => refusal !== null)
+    ? 'In the source, change or delete the items that the target rejected, then run the same command again.'
+    : 'To overwrite the differing items in the target, run the same command with --replace.';
 }
 
 function lineOf({ key, problem, refusal }: MapDifference): string {
