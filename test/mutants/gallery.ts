@@ -36,6 +36,7 @@ import { ringMutants } from './gallery/ring.ts';
 import { rowCacheMutants } from './gallery/row-cache.ts';
 import { storeMutants } from './gallery/stores.ts';
 import { transactionMutants } from './gallery/transactions.ts';
+import { uniqueMutants } from './gallery/unique.ts';
 import { versionMutants } from './gallery/versions.ts';
 import { zoneMutants } from './gallery/zones.ts';
 import type { Mutant } from './mutant.ts';
@@ -60,6 +61,7 @@ export const gallery: readonly Mutant[] = [
   ...transactionMutants,
   ...isolationRuleMutants,
   ...isolationMutants,
+  ...uniqueMutants,
   ...indexCountMutants,
   ...indexExpiryMutants,
   ...passMutants,

@@ -4,7 +4,9 @@ import { runBulkSeed } from '../../lib/sim/bulk/run-bulk-seed.ts';
 import { drawPlan } from '../../lib/simulator.ts';
 
 const { from, seeds, only, story } = new Command('npm run verify -- bulk-sweep')
-  .description('Check bulk calls, range reads and isolation under the faults of many seeds.')
+  .description(
+    'Check bulk calls, range reads, isolation and unique indexes under the faults of many seeds.',
+  )
   .option('--from <seed>', 'the first seed', Number, 1)
   .option('--seeds <count>', 'the number of seeds', Number, 100)
   .option('--only <invariants...>', 'run only the workloads of these invariants, such as I34')

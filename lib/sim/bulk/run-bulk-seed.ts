@@ -1,13 +1,14 @@
 /**
  * The bulk run of a seed, which checks the calls on many items under the faults of its plan:
  * `updateMany` and `drop` (I29, `bulk-workload.ts`), scans, queries and counts (I33,
- * `range-workload.ts`), and snapshots and transactions (I34, `isolation-workload.ts`).
- * These calls use promises, and `runSeed` is synchronous, so `ringlet sim` runs
+ * `range-workload.ts`), snapshots and transactions (I34, `isolation-workload.ts`), and unique indexes
+ * (I35, `unique-workload.ts`). These calls use promises, and `runSeed` is synchronous, so `ringlet sim` runs
  * each workload afterward in a separate cluster. A workload plays a few rounds while faults are
  * injected. The faults are then healed, after which its calls must complete.
  *
  * Invariant: a run depends only on its plan. Hooks do not affect it.
  */
+
 import { Prng } from '../../core/base/prng.ts';
 import type { HostTime } from '../../core/base/time.ts';
 import { defaultLimits } from '../../core/config/limits.ts';
@@ -31,12 +32,14 @@ import { World } from '../world/world.ts';
 import { BulkWorkload } from './bulk-workload.ts';
 import { IsolationWorkload } from './isolation-workload.ts';
 import { RangeWorkload } from './range-workload.ts';
+import { UniqueWorkload } from './unique-workload.ts';
 import type { Workload, WorkloadOptions } from './workload.ts';
 
 /** The names under which the workloads report all of their violations. */
 export const BULK_CHECKER = 'I29 bulk calls';
 const RANGE_CHECKER = 'I33 range reads';
 const ISOLATION_CHECKER = 'I34 strict serializability';
+const UNIQUE_CHECKER = 'I35 unique indexes';
 
 /** True if the violations of a checker come from a bulk run. */
 export function isBulkChecker(checker: string): boolean {
@@ -64,6 +67,7 @@ const WORKLOADS = [
   [BULK_CHECKER, BulkWorkload, NODE_COUNT_MAX],
   [RANGE_CHECKER, RangeWorkload, RANGE_NODE_COUNT_MAX],
   [ISOLATION_CHECKER, IsolationWorkload, RANGE_NODE_COUNT_MAX],
+  [UNIQUE_CHECKER, UniqueWorkload, RANGE_NODE_COUNT_MAX],
 ] as const;
 
 /**
@@ -170,7 +174,7 @@ async function runWorkload(
   }
   // The counters of the nodes are left out, because the main run must reach those states itself.
   const counts = [...probe.counts].filter(([id]) =>
-    /^(bulk|isolation|ranges|row cache): /.test(id),
+    /^(bulk|isolation|ranges|row cache|unique): /.test(id),
   );
   return { violation, fingerprint: world.fingerprint, sometimes: Object.fromEntries(counts) };
 }

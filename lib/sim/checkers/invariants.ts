@@ -41,6 +41,7 @@
  * | I32 | On each side of a network partition that has W nodes, the first write succeeds, and later ones are as fast as in a healthy cluster. | in a separate large cluster | `lib/sim/swarm/writable-sides.ts` |
  * | I33 | A scan, index query or count reflects every write that was acknowledged, or that a get had returned, before it began. | in a separate run with faults | `lib/sim/checkers/range-history.ts` |
  * | I34 | Writes, transactions, snapshots and reads that see one state are strictly serializable. So are the reads of aborted attempts, and no transaction commits twice. | in a separate run with faults | `lib/sim/checkers/serial-history.ts` |
+ * | I35 | No write adds a duplicate to a unique index, and none is rejected without a conflict. | in a separate run with faults | `lib/sim/checkers/unique-history.ts` |
  */
 import { isBucketKey } from '../../core/base/address.ts';
 import { decodeVersionSet } from '../../core/clock/version-set.ts';

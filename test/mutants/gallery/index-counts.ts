@@ -171,8 +171,8 @@ export const indexCountMutants: readonly Mutant[] = [
     changes: [
       {
         file: indexes,
-        replace: ' || oldEntries === null) indexes.tracker',
-        by: ') indexes.tracker',
+        replace: 'entries === null || oldEntries === null)',
+        by: 'entries === null)',
       },
     ],
     test: { file, title: 'with unknown entries' },

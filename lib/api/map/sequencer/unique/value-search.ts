@@ -15,7 +15,7 @@ import type { ScannedRecord } from '../../../bucket/live-records.ts';
 import { keyAfterPrefix, type Scan } from '../../../bucket/scan.ts';
 import type { RequestSettings } from '../../../client/client.ts';
 import { isValueError } from '../../index/index-failure.ts';
-import type { Indexer } from '../../index/item-indexes.ts';
+import type { Indexer, ItemEntries } from '../../index/item-indexes.ts';
 import type { MapIndex } from '../../index/map-index.ts';
 import type { Claim } from '../../index/unique-values.ts';
 import type { TimedSettings } from '../item-requests.ts';
@@ -25,6 +25,8 @@ import { type Steps, Task, wait } from '../steps.ts';
 export type ScanRecords = (scan: Scan, settings: RequestSettings) => Batches<ScannedRecord>;
 
 type WantedValue = Claim & { readonly indexer: Indexer };
+
+type Entries = readonly string[] | null;
 
 export interface SearchResult {
   /** The keys of the items that had each value, by the prefix of its entries. */
@@ -146,7 +148,8 @@ export class ValueSearch {
       for (const { key, value } of batch) {
         if (value === null) continue;
         for (const [index, byValues] of byIndex) {
-          const entries = await entriesOf(value, index, active);
+          const read = entriesOf(value, index, active);
+          const entries = read instanceof Promise ? await read : read;
           if (entries === null) return;
           for (const values of entries) {
             for (const { found } of byValues.get(values) ?? [])
@@ -162,21 +165,26 @@ export class ValueSearch {
  * Returns the entries of a value, or `null` if no request is waiting any more. An indexer can belong to
  * another process, and works only while its own request is waiting.
  */
-async function entriesOf(
+function entriesOf(
   value: Uint8Array,
   index: MapIndex,
   active: Request[],
-): Promise<readonly string[] | null> {
-  for (let request = active.at(-1); request !== undefined; request = active.at(-1)) {
-    try {
-      if (!request.isOver) return (await request.claim.indexer(value, [index]))?.[0] ?? [];
-    } catch (error) {
-      if (!request.isOver && isValueError(error)) return [];
-      request.end(error);
-    }
-    active.pop();
+): Entries | Promise<Entries> {
+  while (active.at(-1)?.isOver === true) active.pop();
+  const request = active.at(-1);
+  if (request === undefined) return null;
+  const ofIndex = (entries: ItemEntries | null): Entries => entries?.[0] ?? [];
+  const recover = (error: unknown): Entries | Promise<Entries> => {
+    if (!request.isOver && isValueError(error)) return [];
+    active.pop()!.end(error);
+    return entriesOf(value, index, active);
+  };
+  try {
+    const read = request.claim.indexer(value, [index]);
+    return read instanceof Promise ? read.then(ofIndex, recover) : ofIndex(read);
+  } catch (error) {
+    return recover(error);
   }
-  return null;
 }
 
 function timeoutError(caller: string, { index }: Claim): RingletError {

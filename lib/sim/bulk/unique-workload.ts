@@ -1,0 +1,315 @@
+/**
+ * The workload that checks unique indexes (I35). Concurrent sessions compete for a few values through all
+ * kinds of writes, and most of their map objects do not declare the index. It is declared at the start, or
+ * later on items that may have duplicates. Items expire, the process's clock is set back, and the process
+ * can crash with calls in flight. A {@link UniqueHistory} checks the results.
+ */
+
+import { type ClusterMap, partsOf } from '../../api/map/cluster-map.ts';
+import { withExpiry } from '../../api/map/format/expiry.ts';
+import { checkIndexes } from '../../api/map/index/map-index.ts';
+import { ensureIndexes } from '../../api/map/internal.ts';
+import { runTransaction } from '../../api/map/isolation/run-in-view.ts';
+import { transact } from '../../api/map/transact.ts';
+import { json } from '../../core/base/json.ts';
+import { type HostTime, queueMicrotask } from '../../core/base/time.ts';
+import { NO_EXPIRY } from '../../core/clock/version-set.ts';
+import { isRingletError, problemOf } from '../../core/errors.ts';
+import { UniqueHistory, type UniqueState, type UniqueWrite } from '../checkers/unique-history.ts';
+import { BulkProcess, type Outcome } from './bulk-process.ts';
+import type { Workload, WorkloadOptions } from './workload.ts';
+
+type Field = number | readonly number[] | null | undefined;
+
+interface UniqueValue {
+  readonly id: number;
+  readonly name?: Field;
+}
+
+/** Records a write of the current call, and returns its value. */
+type Draft = (key: string, name: Field, ttlMs?: number) => UniqueValue;
+
+const KEYS = ['a', 'b', 'c', 'd', 'e', 'f'];
+/** These items are written before a late declaration, and keep their values until they are corrected. */
+const OLD_KEYS = ['x', 'y', 'z'];
+const ALL_KEYS = [...KEYS, ...OLD_KEYS];
+const OLD_VALUE_COUNT = 3;
+const VALUE_COUNT = 7;
+const WRITER_COUNT = 4;
+const WRITES_PER_SESSION = 4;
+const READS_PER_SESSION = 3;
+const KINDS = ['set', 'set', 'expiring', 'touch', 'delete', 'setMany', 'swap', 'pair', 'callback'];
+const TTL_MS_MAX = 150;
+/** The fraction of runs that declare the index only during one of the first rounds. */
+const LATE_RATE = 0.4;
+/** The fraction of rounds in which the process crashes, after up to this many acknowledged writes. */
+const CRASH_RATE = 0.25;
+const WRITE_COUNT_MAX = 24;
+/** The clock of the process is behind by this much in some rounds, and for the last read. */
+const SET_BACK_MS = 20_000;
+const SET_BACK_RATE = 0.25;
+const PAUSE_MS_MAX = 20;
+const INDEXES = { byName: { fields: 'name', unique: true } };
+
+export class UniqueWorkload implements Workload {
+  private readonly options: WorkloadOptions;
+  private readonly history = new UniqueHistory();
+  private readonly clock: HostTime;
+  private setBackMs = 0;
+  private process: BulkProcess;
+  private roundsUntilDeclaration: number;
+  private writesUntilCrash = Number.POSITIVE_INFINITY;
+
+  constructor(options: WorkloadOptions) {
+    const { random, time } = options;
+    this.options = options;
+    this.clock = Object.create(time, { wallMs: { get: () => time.wallMs - this.setBackMs } });
+    this.roundsUntilDeclaration = random.chance(LATE_RATE) ? 1 + random.int(2) : 0;
+    this.process = this.startProcess();
+  }
+
+  async playRound(): Promise<void> {
+    const { random } = this.options;
+    if (random.chance(CRASH_RATE)) this.writesUntilCrash = 1 + random.int(WRITE_COUNT_MAX);
+    this.setBackMs = random.chance(SET_BACK_RATE) ? SET_BACK_MS : 0;
+    const isDue = this.roundsUntilDeclaration-- <= 0 && !this.isDeclared;
+    if (this.history.writes.length === 0) await (isDue ? this.declare() : this.writeOldItems());
+    await Promise.all([isDue && this.pause().then(() => this.declare()), this.playSessions()]);
+    this.writesUntilCrash = Number.POSITIVE_INFINITY;
+  }
+
+  finalSteps(): readonly (() => Promise<boolean>)[] {
+    const play = () => this.playSessions().then(() => true);
+    const readWith = (setBackMs: number) => async () => {
+      this.setBackMs = setBackMs;
+      return (await this.read()) !== null;
+    };
+    const correct = () => this.correctDuplicates();
+    return [() => this.declare(), readWith(0), play, correct, play, readWith(SET_BACK_MS)];
+  }
+
+  check(): void {
+    const problem = this.history.check();
+    if (problem === null) return;
+    const timeline = this.history.writes.map(
+      ({ id, key, values, began, ended, status }) =>
+        `${began} to ${ended}: v${id} gives ${key} the values [${values}] (${status})`,
+    );
+    this.options.report(problem, [`declared at ${this.history.declared}`, ...timeline]);
+  }
+
+  private get isDeclared(): boolean {
+    return Number.isFinite(this.history.declared);
+  }
+
+  private async playSessions(): Promise<void> {
+    const play = async (count: number, act: () => Promise<unknown>) => {
+      for (let done = 0; done < count; done++) {
+        await this.pause();
+        await act();
+      }
+    };
+    await Promise.all([
+      ...Array.from({ length: WRITER_COUNT }, () => play(WRITES_PER_SESSION, () => this.write())),
+      play(READS_PER_SESSION, () => this.read()),
+    ]);
+    if (this.isDeclared && this.options.random.chance(0.3)) await this.query();
+  }
+
+  private async pause(): Promise<void> {
+    const { random, time } = this.options;
+    if (random.chance(0.5)) await time.sleep(random.int(1 + random.int(PAUSE_MS_MAX)));
+  }
+
+  // ---------------------------------------------------------------------------------------- Writes
+
+  private write(): Promise<boolean> {
+    const { random } = this.options;
+    const kind = random.pick(KINDS);
+    const [key, other] = random.shuffle(KEYS) as [string, string];
+    const [name, otherName] = [this.drawField(), this.drawField()];
+    const { items, environment } = this.process;
+    const map = this.map(this.isDeclared && random.chance(0.05));
+    const pair = [[map, key] as const, [map, other] as const];
+    return this.call(kind, (draft) => {
+      switch (kind) {
+        case 'set':
+          return map.set(key, draft(key, name));
+        case 'expiring': {
+          const ttlMs = 1 + random.int(TTL_MS_MAX);
+          return map.update(key, () => withExpiry(draft(key, name, ttlMs), { ttlMs }));
+        }
+        case 'touch':
+          return map.update(key, (old) => draft(key, old?.name), { keepExpiry: false });
+        case 'delete':
+          draft(key, undefined);
+          return map.delete(key);
+        case 'setMany':
+          return map.setMany([[key, draft(key, name)]]);
+        case 'callback':
+          return runTransaction(environment, async (tx) => {
+            const taken = await tx.map(map).get(other);
+            await tx.map(map).set(key, draft(key, taken?.name));
+            await tx.map(map).set(other, draft(other, otherName));
+          });
+        default:
+          return transact(
+            items,
+            pair,
+            ([first, second]) => [
+              draft(key, kind === 'swap' ? second?.name : name),
+              draft(other, kind === 'swap' ? first?.name : otherName),
+            ],
+            { keepExpiry: false },
+          );
+      }
+    });
+  }
+
+  private writeOldItems(): Promise<unknown> {
+    const { random } = this.options;
+    const write = (key: string) =>
+      this.call('old', (draft) => {
+        const ttlMs = random.chance(0.3) ? TTL_MS_MAX : undefined;
+        return this.map(false).set(key, draft(key, random.int(OLD_VALUE_COUNT), ttlMs), { ttlMs });
+      });
+    return Promise.all(OLD_KEYS.map(write));
+  }
+
+  private drawField(): Field {
+    const { random } = this.options;
+    const draw = () => random.int(VALUE_COUNT);
+    if (random.chance(0.15)) return random.pick([null, undefined]);
+    return random.chance(0.15) ? [draw(), draw()] : draw();
+  }
+
+  /** Runs and records a write call. If its callback drafts an item again, the earlier draft has failed. */
+  private async call(kind: string, start: (draft: Draft) => Promise<unknown>): Promise<boolean> {
+    const { history, options, clock } = this;
+    const began = history.tick();
+    const wallMs = Math.floor(clock.wallMs);
+    const drafts = new Map<string, UniqueWrite>();
+    const ttls = new Map<UniqueWrite, number>();
+    const draft: Draft = (key, name, ttlMs) => {
+      const id = history.writes.length + 1;
+      const replaced = drafts.get(key);
+      if (replaced !== undefined) replaced.status = 'failed';
+      const ended = Number.POSITIVE_INFINITY;
+      const times = { began, ended, expiresMs: NO_EXPIRY };
+      const write: UniqueWrite = {
+        id,
+        key,
+        values: valuesOf(name),
+        ...times,
+        status: 'unfinished',
+      };
+      history.writes.push(write);
+      drafts.set(key, write);
+      if (ttlMs !== undefined) ttls.set(write, ttlMs);
+      return name === undefined ? { id } : { id, name };
+    };
+    const { status, error } = await this.outcomeOf(kind, began, start(draft));
+    const ended = history.tick();
+    const writes = [...drafts.values()];
+    if (status !== 'in doubt') for (const write of writes) Object.assign(write, { status, ended });
+    if (status === 'completed')
+      for (const [write, ttlMs] of ttls) write.expiresMs = Math.ceil(clock.wallMs + ttlMs);
+    const isViolation = isRingletError(error, 'RINGLET_UNIQUE_VIOLATION');
+    options.sometimes('unique: a write is rejected', isViolation);
+    options.sometimes('unique: a write is in doubt', status === 'in doubt' && this.isDeclared);
+    if (isViolation) {
+      const conflictingKey = error.conflictingKey as string;
+      history.rejections.push({ writes, conflictingKey, began, ended, wallMs });
+      if (!error.definite) options.report(`a violation is not definite: ${error.message}`);
+    }
+    return status === 'completed';
+  }
+
+  // ------------------------------------------------------------------------- The index and its items
+
+  /** Some declarations start no backfill, as if their process had exited. */
+  private async declare(): Promise<boolean> {
+    const { history, options } = this;
+    const { format, reads } = partsOf(this.map(false));
+    const wanted = checkIndexes(INDEXES, json().name);
+    const declaring: Promise<unknown> = options.random.chance(0.5)
+      ? this.process.items.indexes.define(format.name, wanted, reads.store.settings)
+      : ensureIndexes(this.map(true))!;
+    const { status } = await this.outcomeOf('declaration', history.tick(), declaring);
+    if (status === 'completed') history.declared = Math.min(history.declared, history.tick());
+    return status === 'completed';
+  }
+
+  private async read(): Promise<UniqueState | null> {
+    const began = this.history.tick();
+    const { result } = await this.outcomeOf('read', began, this.map(false).getMany(ALL_KEYS));
+    if (result === undefined) return null;
+    const state = new Map<string, Pick<UniqueWrite, 'id' | 'values'>>();
+    for (const [at, value] of result.entries())
+      if (value !== undefined)
+        state.set(ALL_KEYS[at]!, { id: value.id, values: valuesOf(value.name) });
+    this.history.reads.push({ began, state });
+    return state;
+  }
+
+  /** Queries the index, which resumes its backfill, or checks it again if it has failed. */
+  private async query(): Promise<Outcome<number>> {
+    const { history, options } = this;
+    const { isSettled } = this.process.items;
+    const count = this.map(false).count({ index: 'byName', timeoutMs: options.requestTimeoutMs });
+    const outcome = await this.outcomeOf('query', history.tick(), count);
+    if (outcome.status === 'completed' && isSettled)
+      history.verified = Math.min(history.verified, history.tick());
+    const hasFailed = isRingletError(outcome.error, 'RINGLET_UNIQUE_VIOLATION');
+    options.sometimes('unique: a backfill finds a duplicate', hasFailed);
+    if (hasFailed && Number.isFinite(history.verified))
+      options.report('the index has failed after a query had found it intact');
+    return outcome;
+  }
+
+  /** Clears the item that a failed index names. Returns true once the index can be queried. */
+  private async correctDuplicates(): Promise<boolean> {
+    const { status, error } = await this.query();
+    const key = error?.conflictingKey as string | undefined;
+    if (key !== undefined)
+      await this.call('correction', (draft) => this.map(false).set(key, draft(key, null)));
+    return status === 'completed';
+  }
+
+  // ------------------------------------------------------------------------- Recording and crashes
+
+  private map(isDeclaring: boolean): ClusterMap<UniqueValue> {
+    return this.process.map<UniqueValue>(isDeclaring ? { indexes: INDEXES } : {});
+  }
+
+  private async outcomeOf<Result>(
+    name: string,
+    began: number,
+    call: Promise<Result>,
+  ): Promise<Outcome<Result>> {
+    const outcome = await this.process.outcomeOf(call);
+    const reason = outcome.error === undefined ? '' : `: ${problemOf(outcome.error)}`;
+    this.options.log(
+      `unique: ${began} to ${this.history.tick()}: ${name} (${outcome.status})${reason}`,
+    );
+    return outcome;
+  }
+
+  private startProcess(): BulkProcess {
+    const onWritten = () => {
+      if (--this.writesUntilCrash === 0) queueMicrotask(() => this.crash());
+    };
+    const own = { time: this.clock, onWritten, unacknowledged: new Map() };
+    return new BulkProcess({ ...this.options, ...own });
+  }
+
+  private crash(): void {
+    this.options.log('unique: the process crashes');
+    this.process.crash();
+    this.process = this.startProcess();
+  }
+}
+
+function valuesOf(name: Field): number[] {
+  return [...new Set([name ?? []].flat())];
+}
