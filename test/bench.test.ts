@@ -393,6 +393,11 @@ test.serial('the failover benchmark counts the failed requests of maps and bucke
   t.deepEqual([map, bucket].map(Object.keys), [names, names]);
 });
 
+test.serial('the unique-index benchmark measures each kind of write', async (t) => {
+  const { rows } = JSON.parse(await run('unique.ts', '--writes', '20', '--rounds', '1', '--json'));
+  t.is(rows.filter(({ ratio }: { ratio: number }) => ratio > 0).length, 6);
+});
+
 test.serial('the hot-key benchmark applies every update', async (t) => {
   t.timeout(120_000);
   const result = JSON.parse(await run('hot-key.ts', '--updates', '200', '--json'));
