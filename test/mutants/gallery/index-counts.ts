@@ -154,7 +154,7 @@ export const indexCountMutants: readonly Mutant[] = [
     id: 'count-skips-value-check',
     bug: 'verification accepts any entry of an existing item',
     checkers: ['test'],
-    changes: [{ file: verifier, replace: 'item.ticket === write.sequenceNumber', by: 'true' }],
+    changes: [{ file: verifier, replace: 'entries?.[0]?.includes(values)', by: 'true' }],
     test: { file, title: 'verified once' },
   },
   {
@@ -242,8 +242,8 @@ export const indexCountMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'lib/api/map/index/index-queries.ts',
-        replace: ' || isJsonVariant(this.codec)',
-        by: '',
+        replace: '!isJsonVariant(codec)',
+        by: 'true',
       },
     ],
     test: { file, title: 'variant of the JSON codec' },

@@ -177,7 +177,7 @@ export function testIndexes(test: Suite): void {
     await warned;
   });
 
-  test('a bound without a sort order is rejected, and so is a query of a bulk method', async (t, stores) => {
+  test('a bound without a sort order is rejected', async (t, stores) => {
     const [map] = stores.both({ indexes: { a: ['a', 'b'] } });
     for (const value of [Number.NaN, new Date(Number.NaN), {}, [undefined], new Array(1), [[1]]]) {
       for (const option of ['equals', 'gt', 'gte', 'lt', 'lte'])
@@ -187,12 +187,6 @@ export function testIndexes(test: Suite): void {
     }
     for (const options of [{ lt: [] }, { index: undefined }, { limit: -1 }, { reverse: 'false' }])
       await t.throwsAsync(map.count({ index: 'a', ...options } as IndexQuery), invalid);
-    const [query, unknown] = [{ index: 'a', lt: 'x' }, { code: 'RINGLET_OPTION_UNKNOWN' }];
-    await t.throwsAsync(map.clear(query), unknown);
-    await t.throwsAsync(
-      map.updateMany(() => 1, query),
-      unknown,
-    );
   });
 
   test('a query keeps the bounds that it was called with', async (t, { both }) => {

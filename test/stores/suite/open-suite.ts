@@ -16,6 +16,7 @@ import { testKeyTypes } from './key-types.ts';
 import { testLists } from './lists.ts';
 import { testManyItems } from './many-items.ts';
 import { testPages } from './pages.ts';
+import { testQueryModel } from './query-model.ts';
 import { testQueueNames } from './queue-names.ts';
 import { testStrictMode } from './strict-mode.ts';
 import { testTransactions } from './transactions.ts';
@@ -41,6 +42,7 @@ const topics = [
   testIndexes,
   testIndexChanges,
   testPages,
+  testQueryModel,
   testTransactions,
   testStrictMode,
 ];

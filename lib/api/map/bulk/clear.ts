@@ -1,5 +1,10 @@
-/** Implements `map.clear()` and `map.drop()`, which scan the keys of a range and delete their items. */
-import { flatten } from '../../../core/base/batches.ts';
+/**
+ * Implements `map.clear()` and `map.drop()`, which scan the keys of a range or an index query and delete
+ * their items. An index entry may be stale, so its item is compared with the query under its lock.
+ */
+import type { RecordKey } from '../../../core/base/address.ts';
+import { bindContext } from '../../../core/base/async-context.ts';
+import { type Batches, flatten } from '../../../core/base/batches.ts';
 import { readOptions } from '../../../core/base/check.ts';
 import { runInWindow } from '../../../core/base/sliding-window.ts';
 import { checkAborted, indefinite } from '../../../core/errors.ts';
@@ -7,18 +12,47 @@ import type { RequestSettings } from '../../client/client.ts';
 import { QUEUE_INDEX } from '../index/internal-indexes.ts';
 import { removeItem } from '../item-writes.ts';
 import type { MapParts } from '../map-parts.ts';
-import { type ClearOptions, clearOptionNames } from '../options.ts';
+import {
+  type ClearOptions,
+  clearOptionNames,
+  filterOptionNames,
+  type IndexFilter,
+} from '../options.ts';
+import { scanKeys } from '../reads/existing-rows.ts';
+import { isQuery } from '../reads/listings.ts';
 import { readCountMax } from '../reads/read-window.ts';
 import type { ItemLocation } from '../sequencer/item-requests.ts';
+import type { Item } from '../store/item.ts';
 import type { Decide, NewValue } from '../store/item-change.ts';
 import { checkBoundsDefined } from './defined-bounds.ts';
 import { bulkWindowOf } from './many-writes.ts';
 import { type DeleteFilter, deleteFilterOf } from './queue-guard.ts';
 
-export async function clear<T>(target: MapParts<T>, options: ClearOptions): Promise<number> {
+/** Returns true for an existing item that the call may delete. */
+type ItemFilter = (key: RecordKey, item: Item) => boolean;
+
+export async function clear<T>(
+  target: MapParts<T>,
+  options: ClearOptions | IndexFilter,
+): Promise<number> {
+  if (isQuery(options)) return clearQueried(target, options);
   const given = readOptions('clear option', options, clearOptionNames);
   checkBoundsDefined('clear', options);
   return deleteRange(target, given, await deleteFilterOf('clear', target, given));
+}
+
+async function clearQueried<T>(target: MapParts<T>, options: IndexFilter): Promise<number> {
+  const { queries, reads } = target;
+  const given = readOptions('clear option', options, filterOptionNames);
+  checkBoundsDefined('clear', options);
+  const checked = queries.check(given, reads);
+  const query = await queries.prepare(checked);
+  const { timeoutMs, signal } = given;
+  const list = () => query.items(Number.POSITIVE_INFINITY);
+  const isOwn = await deleteFilterOf('clear', target, { timeoutMs, signal }, list);
+  const filter: ItemFilter = (key, item) =>
+    query.matches(key, item) && (isOwn?.(item.value!) ?? true);
+  return deleteKeys(target, query.candidates(null), bindContext(filter), checked.settings);
 }
 
 export async function drop<T>(
@@ -45,26 +79,37 @@ export async function drop<T>(
   }
 }
 
-async function deleteRange<T>(
+function deleteRange<T>(
   target: MapParts<T>,
   given: ClearOptions,
-  filter: DeleteFilter | null,
+  isOwn: DeleteFilter | null,
 ): Promise<number> {
-  const { environment, reads } = target;
+  const { reads } = target;
   const { timeoutMs, signal } = given;
+  const filter: ItemFilter | null = isOwn && ((_, { value }) => isOwn(value!));
   const settings = reads.settingsOf({ timeoutMs, signal });
+  return deleteKeys(target, reads.scan(given, scanKeys), filter, settings);
+}
+
+async function deleteKeys<T>(
+  target: MapParts<T>,
+  listed: Batches<{ readonly key: RecordKey }>,
+  filter: ItemFilter | null,
+  settings: RequestSettings,
+): Promise<number> {
+  const { environment, format } = target;
   const removal = target.values.removal();
   const confirmedRemoval = { ...removal, ifConfirmed: true };
-  const keys = flatten(reads.scan(given, (reader, scan) => reader.keys(scan)));
+  const keys = flatten(listed);
   // Deleting an indexed or watched item reads its value, whose size is unknown.
   const countMax = Math.min(readCountMax(environment.limits), bulkWindowOf(environment).countMax);
   let deletedCount = 0;
   let startedCount = 0;
   let deleteError: unknown;
   try {
-    await runInWindow(keys, { countMax }, async ({ key: recordKey, partition }) => {
+    await runInWindow(keys, { countMax }, async ({ key: recordKey }) => {
       startedCount++;
-      const location = { recordKey, partition };
+      const location = { recordKey, partition: format.partitionOf(recordKey) };
       try {
         if (filter !== null) {
           if (await deleteIf(target, location, removal, filter, settings)) deletedCount++;
@@ -88,12 +133,12 @@ async function deleteIf<T>(
   { environment }: MapParts<T>,
   location: ItemLocation,
   removal: NewValue,
-  filter: DeleteFilter,
+  filter: ItemFilter,
   settings: RequestSettings,
 ): Promise<boolean> {
   let isDeleted = false;
   const decide: Decide = ([item]) => {
-    isDeleted = item!.value !== null && filter(item!.value);
+    isDeleted = item!.value !== null && filter(location.recordKey, item!);
     return [isDeleted ? removal : null];
   };
   await environment.items.change('delete', [location], decide, settings);

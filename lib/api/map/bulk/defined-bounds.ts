@@ -1,20 +1,40 @@
 /** Protects a whole map from a bulk change whose bounds are missing by mistake. */
 import { RingletError } from '../../../core/errors.ts';
-import type { ClearOptions } from '../options.ts';
+
+const RESTRICTIONS = [
+  'group',
+  'index',
+  'equals',
+  'anyOf',
+  'prefix',
+  'gt',
+  'gte',
+  'lt',
+  'lte',
+] as const;
 
 /**
- * Rejects a group or bound that is `undefined` or inherited, such as a getter of a class. Other
+ * Rejects a group, index or condition that is `undefined` or inherited, such as a getter of a class. Other
  * methods treat it as omitted, but here the call would then change the whole map.
  */
-export function checkBoundsDefined(method: 'clear' | 'updateMany', options: ClearOptions): void {
-  for (const name of ['group', 'prefix', 'gt', 'gte', 'lt', 'lte'] as const) {
+export function checkBoundsDefined(
+  method: 'clear' | 'updateMany',
+  options: { readonly [Name in (typeof RESTRICTIONS)[number]]?: unknown },
+): void {
+  const verb = method === 'clear' ? 'clear' : 'update';
+  for (const name of RESTRICTIONS) {
     const isOwn = Object.hasOwn(options, name);
     // A property of a polluted `Object.prototype` is ignored, as in all options.
     if (isOwn ? options[name] !== undefined : !(name in options) || name in {}) continue;
     const problem = `${method}(): \`${name}\` is ${isOwn ? 'undefined' : 'an inherited property'}`;
-    const verb = method === 'clear' ? 'clear' : 'update';
     throw new RingletError('RINGLET_OPTION_INVALID', problem, {
       advice: `Pass a value${isOwn ? '' : ' in a plain object'}, or omit \`${name}\` to ${verb} items without that restriction.`,
+    });
+  }
+  if (Array.isArray(options.equals) && options.equals.length === 0) {
+    const problem = `${method}(): \`equals\` is an empty array, which matches every item`;
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+      advice: `Pass the values of the leading fields, or omit \`equals\` to ${verb} all items in the index. To match any of several values, pass them as \`anyOf\`.`,
     });
   }
 }

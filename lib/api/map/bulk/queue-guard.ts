@@ -5,13 +5,15 @@
  * If the range holds both kinds of items, the call deletes only those of its own side. A range with only
  * jobs is deleted through any map object, because applications empty and delete queues that way.
  */
-import { flatten } from '../../../core/base/batches.ts';
+import { type Batches, flatten } from '../../../core/base/batches.ts';
 import { show } from '../../../core/base/check.ts';
 import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
 import { isQueueIndex } from '../index/internal-indexes.ts';
 import { ownerOf, possibleQueuesOf } from '../index/queue-maps.ts';
 import type { MapParts } from '../map-parts.ts';
 import type { ClearOptions } from '../options.ts';
+import { scanItems } from '../reads/existing-rows.ts';
+import type { ListedRecord } from '../store/item-reads.ts';
 
 /** Returns true for a stored value that the call may delete. */
 export type DeleteFilter = (value: Uint8Array) => boolean;
@@ -19,12 +21,14 @@ export type DeleteFilter = (value: Uint8Array) => boolean;
 /**
  * Checks the range of a call, and returns its filter, or `null` if it deletes every item.
  *
+ * @param list Lists the items that the call selects. By default, these are the items of the range.
  * @throws {RingletError} RINGLET_SUSPICIOUS_CALL, RINGLET_RECORD_CORRUPT
  */
 export async function deleteFilterOf<T>(
   method: 'clear' | 'drop',
   { environment, format, reads, isOpenedByQueue }: MapParts<T>,
   range: ClearOptions,
+  list: () => Batches<ListedRecord> = () => reads.scan(range, scanItems),
 ): Promise<DeleteFilter | null> {
   const settings = reads.settingsOf(range);
   const queues: string[] = [];
@@ -38,7 +42,7 @@ export async function deleteFilterOf<T>(
     (ownerOf(queues, format.name, value) !== null) === isOpenedByQueue;
   let [hasOwn, hasOthers] = [false, false];
   // A corrupt item fails the call, because the items after it may belong to either side.
-  for await (const { item } of flatten(reads.scan(range, (reader, scan) => reader.list(scan)))) {
+  for await (const { item } of flatten(list())) {
     if (item.value === null) continue;
     if (isOwn(item.value)) hasOwn = true;
     else hasOthers = true;

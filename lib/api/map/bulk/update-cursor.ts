@@ -11,35 +11,25 @@ import type { RecordKey } from '../../../core/base/address.ts';
 import { show } from '../../../core/base/check.ts';
 import { decodeCursor, encodeCursor } from '../../../core/base/cursor.ts';
 import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
-import type { Listing } from '../../bucket/page.ts';
-import type { MapParts } from '../map-parts.ts';
-import type { ClearOptions } from '../options.ts';
+import type { RequestSettings } from '../../client/client.ts';
 import type { ListedRecord } from '../store/item-reads.ts';
+import type { UpdatedMap, UpdateSource } from './update-sources.ts';
 
 const SEPARATOR = '.';
 
-type ScannedMap = Pick<MapParts<unknown>, 'environment' | 'format' | 'reads'>;
-
 export class UpdateCursor {
-  private readonly map: ScannedMap;
-  private readonly options: ClearOptions;
-  private readonly listing: Listing<ListedRecord>;
-  /** The common prefix of the range's keys, which a cursor omits. */
-  private readonly prefix: string;
+  private readonly map: UpdatedMap;
+  private readonly source: UpdateSource;
   private readonly unfinished: Set<RecordKey>;
   private last: RecordKey | null;
 
-  /** @throws {RingletError} if the range or the cursor is invalid. */
-  constructor(map: ScannedMap, options: ClearOptions, cursor: string | null) {
-    const { group, timeoutMs, signal, ...bounds } = options;
-    const { from, to } = map.reads.rangeOf(group, bounds);
+  /** @throws {RingletError} if the cursor is invalid. */
+  constructor(map: UpdatedMap, source: UpdateSource, cursor: string | null) {
+    const { from, to, prefix, scope } = source;
     this.map = map;
-    this.options = { timeoutMs, signal };
-    this.listing = map.reads.listing(options);
-    this.prefix = map.format.rangeOf(group).start;
+    this.source = source;
     const parts = typeof cursor === 'string' ? cursor.split(SEPARATOR) : [cursor];
-    const keyOf = (part: unknown) =>
-      (this.prefix + decodeCursor(this.listing.scope, part)) as RecordKey;
+    const keyOf = (part: unknown) => (prefix + decodeCursor(scope, part)) as RecordKey;
     const [last = null, ...unfinished] = cursor === null ? [] : parts.map(keyOf);
     if (last !== null && last >= to) {
       reportSuspicious(
@@ -54,18 +44,17 @@ export class UpdateCursor {
   }
 
   /** Yields the remaining items that exist, in key order. */
-  async *remaining(): AsyncGenerator<ListedRecord, void, void> {
-    const { environment, format, reads } = this.map;
-    const settings = reads.settingsOf(this.options);
+  async *remaining(settings: RequestSettings): AsyncGenerator<ListedRecord, void, void> {
+    const { environment, format } = this.map;
+    const { source } = this;
     for (const key of [...this.unfinished].sort()) {
       const location = { recordKey: key, partition: format.partitionOf(key) };
       const item = await environment.items.read(location, settings);
-      if (item.value === null) this.unfinished.delete(key);
+      if (item.value === null || !source.matches(key, item)) this.unfinished.delete(key);
       else yield { key, item };
     }
-    const after = this.last?.slice(this.prefix.length) ?? null;
-    for await (const batch of this.listing.list(after, Number.POSITIVE_INFINITY))
-      for (const found of batch) yield found;
+    const after = this.last?.slice(source.prefix.length) ?? null;
+    for await (const batch of source.list(after)) for (const found of batch) yield found;
   }
 
   /** Records the outcome of an item. */
@@ -79,7 +68,7 @@ export class UpdateCursor {
   encode(): string | null {
     if (this.last === null) return null;
     return [this.last, ...this.unfinished]
-      .map((key) => encodeCursor(this.listing.scope, key.slice(this.prefix.length)))
+      .map((key) => encodeCursor(this.source.scope, key.slice(this.source.prefix.length)))
       .join(SEPARATOR);
   }
 }

@@ -5,7 +5,7 @@
  * read again (`written-keys.ts`).
  *
  * Invariants:
- * 1. An item that was deleted or has expired since the scan is not written.
+ * 1. An item that was deleted, has expired or has stopped matching since the scan is not written.
  * 2. Progress is reported only while no write is in flight, so its counts match its cursor.
  * 3. The last report of a completed call has a `null` cursor, even if the call visited no item. A
  *    checkpoint that is saved from the reports then makes the next call start from the beginning.
@@ -28,7 +28,14 @@ import { versionOf } from '../format/item-version.ts';
 import { ReceivedValue } from '../format/received-value.ts';
 import type { LocalIndexer } from '../index/value-indexer.ts';
 import type { MapParts } from '../map-parts.ts';
-import { type UpdateManyItem, type UpdateManyOptions, updateManyOptionNames } from '../options.ts';
+import {
+  type IndexUpdateOptions,
+  indexUpdateOptionNames,
+  type UpdateManyItem,
+  type UpdateManyOptions,
+  updateManyOptionNames,
+} from '../options.ts';
+import { isQuery } from '../reads/listings.ts';
 import type { WrittenKeys } from '../sequencer/commit/written-keys.ts';
 import type { Item } from '../store/item.ts';
 import { BULK_UPDATE, type Decide, expiringAt, type NewValue } from '../store/item-change.ts';
@@ -37,6 +44,7 @@ import { checkBoundsDefined } from './defined-bounds.ts';
 import { bulkWindowOf } from './many-writes.ts';
 import { stoppedError } from './stopped-error.ts';
 import { UpdateCursor } from './update-cursor.ts';
+import { QuerySource, rangeSourceOf, type UpdateSource } from './update-sources.ts';
 
 type Change<T, K extends ItemKey> = (
   value: T,
@@ -61,6 +69,7 @@ export class BulkUpdate<T, K extends ItemKey> {
   private readonly settings: RequestSettings;
   /** Writes get no signal, because the outcome of an aborted write is unknown. */
   private readonly writeSettings: RequestSettings;
+  private readonly source: UpdateSource;
   private readonly cursor: UpdateCursor;
   private readonly counts = { updated: 0, deleted: 0, skipped: 0 };
   private firstFailure: { readonly key: ItemKey; readonly error: unknown } | null = null;
@@ -68,9 +77,16 @@ export class BulkUpdate<T, K extends ItemKey> {
   private written: WrittenKeys | undefined;
 
   /** @throws {RingletError} if an argument is invalid. */
-  constructor(target: MapParts<T>, change: Change<T, K>, options: UpdateManyOptions) {
-    const given = readOptions('updateMany option', options, updateManyOptionNames);
-    const { cursor = null, onProgress, timeoutMs, signal, ...bounds } = given;
+  constructor(
+    target: MapParts<T>,
+    change: Change<T, K>,
+    options: UpdateManyOptions | IndexUpdateOptions,
+  ) {
+    const given = isQuery(options)
+      ? readOptions('updateMany option', options, indexUpdateOptionNames)
+      : readOptions('updateMany option', options, updateManyOptionNames);
+    const { cursor = null, onProgress, ...selection } = given;
+    const { timeoutMs, signal } = selection;
     checkFunction('change', change);
     if (onProgress !== undefined) checkFunction('onProgress', onProgress);
     checkBoundsDefined('updateMany', options);
@@ -80,14 +96,18 @@ export class BulkUpdate<T, K extends ItemKey> {
     this.onProgress = onProgress;
     this.settings = target.reads.settingsOf({ timeoutMs, signal });
     this.writeSettings = target.reads.settingsOf({ timeoutMs });
-    this.cursor = new UpdateCursor(target, { ...bounds, timeoutMs, signal }, cursor);
+    this.source = isQuery(selection)
+      ? new QuerySource(target, selection)
+      : rangeSourceOf(target, selection);
+    this.cursor = new UpdateCursor(target, this.source, cursor);
   }
 
   async run(): Promise<UpdateProgress> {
     const { onProgress } = this;
-    const records = this.cursor.remaining();
+    const records = this.cursor.remaining(this.settings);
     try {
       await this.target.ensureIndexes(this.settings);
+      if (this.source.open !== undefined) await this.source.open();
       const { environment, format } = this.target;
       this.written =
         (await environment.items.trackScan?.(format.prefix, this.settings)) ?? undefined;
@@ -159,7 +179,7 @@ export class BulkUpdate<T, K extends ItemKey> {
     };
     const confirm: Decide = ([current]) => {
       if (current!.value === null) next = null;
-      else next = current!.ticket === scanned.ticket ? proposed : this.decide(key, current!);
+      else next = current!.ticket === scanned.ticket ? proposed : this.redecide(key, current!);
       return [next];
     };
     const location = { recordKey: key, partition: format.partitionOf(key) };
@@ -185,6 +205,11 @@ export class BulkUpdate<T, K extends ItemKey> {
       throw error;
     }
   }
+
+  /** Works like {@link decide} for an item that has been written since the scan. */
+  private readonly redecide = bindContext((key: RecordKey, item: Item): NewValue | null =>
+    this.source.matches(key, item) ? this.decide(key, item) : null,
+  );
 
   /** Runs the callback on an existing item, and returns its write, or `null` to skip the item. */
   private readonly decide = bindContext((recordKey: RecordKey, item: Item): NewValue | null => {

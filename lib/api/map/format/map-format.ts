@@ -42,7 +42,7 @@ interface FormatEnvironment {
 }
 
 /** The options that select which keys a scan returns. */
-export type Bounds = Omit<ItemListOptions, 'group' | 'timeoutMs' | 'signal' | 'copy'>;
+export type Bounds = Omit<ItemListOptions, 'group' | 'timeoutMs' | 'signal' | 'copy' | 'offset'>;
 
 export class MapFormat {
   /** The name that the application gave the map. */

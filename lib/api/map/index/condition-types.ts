@@ -3,10 +3,10 @@
  * condition is suspicious if its field has values in the index, but none of the condition's type.
  * `null` counts neither as a condition nor as a value, because any field can be nullable.
  *
- * The check scans the index, so it runs only after an empty result or for a range from `null`, and with
- * exponential backoff for each combination of types. In strict mode, a check counts toward the backoff
- * only if it has found those types. A check that fails is ignored: it needs all partitions, but its
- * query may need only one.
+ * The check scans the index, so it runs only after an empty result, for a range from `null`, or for
+ * alternatives of different types, and with exponential backoff for each combination of types. In strict
+ * mode, a check counts toward the backoff only if it has found those types. A check that fails is ignored:
+ * it needs all partitions, but its query may need only one.
  */
 import { indexPrefix, keyAfter, type RecordKey } from '../../../core/base/address.ts';
 import { type Backoff, backoffMs } from '../../../core/base/backoff.ts';
@@ -78,10 +78,22 @@ export class ConditionTypes {
     advice: string,
     open: () => QueriedIndex,
   ): Promise<void> {
-    const { equals, bounds, prefix } = conditions;
+    const { alternatives, bounds, prefix } = conditions;
     const range = prefix ?? bounds.map(({ values }) => values[0]!).find(isValue);
-    const values = range === undefined ? equals : [...equals, range];
-    if (!values.some(isValue)) return;
+    const byTypes = new Map(alternatives.map((values) => [values.map(typeOf).join(''), values]));
+    for (const equals of byTypes.values()) {
+      const values = range === undefined ? equals : [...equals, range];
+      if (values.some(isValue)) await this.checkValues(time, start, values, advice, open);
+    }
+  }
+
+  private async checkValues(
+    time: HostTime,
+    start: string,
+    values: readonly string[],
+    advice: string,
+    open: () => QueriedIndex,
+  ): Promise<void> {
     const key = start + values.map(typeOf).join('');
     const schedule = this.scheduleOf(key);
     if (schedule.running === null) {
@@ -102,6 +114,17 @@ export class ConditionTypes {
     }
     return schedules.get(key)!;
   }
+}
+
+/** True if the alternatives of `anyOf` have different types in one field, apart from `null`. */
+export function mixesAlternatives({ alternatives }: Conditions): boolean {
+  if (alternatives.length < 2) return false;
+  return alternatives[0]!.some((_, at) => {
+    const first = alternatives.find((values) => isValue(values[at]!))?.[at];
+    const differs = (value: string) =>
+      value[0] !== first![0] && isValue(value) && typeOf(value) !== typeOf(first!);
+    return first !== undefined && alternatives.some((values) => differs(values[at]!));
+  });
 }
 
 /** Awaits a check, and schedules the next one. After a mismatch, the next query is checked again. */

@@ -5,7 +5,8 @@
  * that moves within the ranges is therefore counted once.
  *
  * The nodes count only slices in which no entry has been pending since the start. Other slices are
- * listed, and what the sequencer knows about their pending entries overrides the listing.
+ * listed, and what the sequencer knows about their pending entries overrides the listing. Each range has
+ * its own cached count, so queries with different alternatives share them.
  */
 
 import { keyAfter, type PartitionId, type RecordKey } from '../../../core/base/address.ts';
@@ -13,9 +14,11 @@ import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { countRequest } from '../../bucket/scan.ts';
 import type { RequestSettings, ScanResult } from '../../client/client.ts';
 import { FIRST_PARALLEL_COUNT, firstSliceLength } from '../reads/first-slices.ts';
-import type { Tally } from '../sequencer/cache/count-cache.ts';
+import { LOOKUP_COUNT_MAX } from '../sequencer/cache/cached-reads.ts';
+import type { CountCache, Tally } from '../sequencer/cache/count-cache.ts';
 import {
   hasFailed,
+  isInRange,
   type PendingEntry,
   type WriteObserver,
 } from '../sequencer/commit/write-tracker.ts';
@@ -29,6 +32,7 @@ import {
   listEntries,
   splitByGroup,
 } from './entry-pages.ts';
+import type { TrackedMap } from './entry-tracker.ts';
 import { type CountAttempt, EntryVerifier } from './entry-verifier.ts';
 import { type EntryRange, entireIndex, isInRanges } from './exact-ranges.ts';
 import type { Indexer } from './item-indexes.ts';
@@ -39,18 +43,25 @@ export interface EntrySelection {
   /** The ID of the index. */
   readonly id: number;
   readonly ranges: readonly EntryRange[];
+  /** True if the ranges belong to several alternatives, and an item that matches several counts once. */
+  readonly isMerged?: boolean;
 }
 
 /** A number, `'retry'` if another attempt may succeed, or `null` if the caller must read the items. */
 export type EntryCount = number | 'retry' | null;
 
-/** The state of a running count. */
+/** The state of a running count of one range. */
 interface RunningTally extends Tally {
-  /** The entries that have been pending since the start, and whether each is counted. */
+  /** The entries of all ranges that have been pending since the start, and whether each is counted. */
   readonly overrides: Map<
     RecordKey,
     { readonly partition: PartitionId; readonly isCounted: boolean }
   >;
+}
+
+/** A part of a range, and the tally of that range. */
+interface CountedPart extends GroupRange {
+  readonly tally: RunningTally;
 }
 
 /** An attempt works for this fraction of the timeout, so that a caller in another process gets a response. */
@@ -58,6 +69,8 @@ const TIMEOUT_FRACTION = 0.25;
 const OVERRIDE_COUNT_MAX = 16_384;
 const SLICE_LENGTH = 1024;
 const PARALLEL_COUNT = 8;
+/** A merged count takes a range from the row cache if it has up to this many entries. */
+const CACHED_ROW_COUNT_MAX = 256;
 
 export class EntryCounter {
   private readonly sequencer: Sequencer;
@@ -86,15 +99,12 @@ export class EntryCounter {
     const { map, ranges } = selection;
     const { tracker } = this.sequencer.indexes;
     const [index, tracked] = [this.completeIndex(selection), tracker.of(map)];
-    if (index === undefined || tracked === null) return null;
-    const { cached } = this.sequencer;
-    const range = ranges.length === 1 ? ranges[0]! : null;
-    const counts = range && cached?.accepts(range.partition, settings) ? cached.counts : null;
-    const known = counts?.get(range!, tracked) ?? null;
-    if (known !== null) {
-      const pause = cached!.onHit('scan', 0);
+    if (index === undefined || tracked === null || this.mayRepeatItems(selection)) return null;
+    const known = this.recall(selection, tracked, settings);
+    if (known.missing.length === 0) {
+      const pause = this.sequencer.cached?.onHit('scan', ranges.length - 1) ?? null;
       if (pause !== null) yield* awaited(pause);
-      return known;
+      return known.count;
     }
     const endMs = this.environment.time.nowMs + TIMEOUT_FRACTION * settings.timeoutMs;
     const attempt = { map, tracked, index, ranges, indexer, settings, endMs };
@@ -105,16 +115,64 @@ export class EntryCounter {
       // Reading the items needs no writes, and reports the error if it matters.
       return null;
     }
-    const measuring = counts?.begin(range!, tracked) ?? null;
-    let tally: Tally | 'retry' | null = null;
-    try {
-      tally = yield* this.countExact(attempt);
-    } finally {
-      if (measuring !== null) counts!.end(measuring, tally === 'retry' ? null : tally);
-    }
+    const count = yield* this.countMissing(attempt, selection);
     const isValid = tracker.of(map) === tracked && this.completeIndex(selection) !== undefined;
-    if (!isValid) return null;
-    return tally === null || tally === 'retry' ? tally : tally.count;
+    return isValid && !this.mayRepeatItems(selection) ? count : null;
+  }
+
+  /** True if the sum of the ranges' counts may include an item that matches several alternatives. */
+  private mayRepeatItems({ map, id, isMerged }: EntrySelection): boolean {
+    return isMerged === true && this.sequencer.indexes.tracker.isMultiValued(map, id);
+  }
+
+  private countCacheOf({ partition }: EntryRange, settings: RequestSettings): CountCache | null {
+    const { cached } = this.sequencer;
+    return cached?.accepts(partition, settings) ? cached.counts : null;
+  }
+
+  /** Returns the sum of the cached counts, and the ranges that have none. */
+  private recall(
+    { ranges }: EntrySelection,
+    tracked: TrackedMap,
+    settings: RequestSettings,
+  ): { readonly count: number; readonly missing: EntryRange[] } {
+    let count = 0;
+    const missing: EntryRange[] = [];
+    for (const range of ranges) {
+      const known = this.countCacheOf(range, settings)?.get(range, tracked) ?? null;
+      if (known === null) missing.push(range);
+      else count += known;
+    }
+    return { count, missing };
+  }
+
+  /** Adds the cached counts to those of the other ranges as of the same moment, and caches these too. */
+  private *countMissing(attempt: CountAttempt, selection: EntrySelection): Steps<EntryCount> {
+    const { tracked, settings } = attempt;
+    if (selection.isMerged === true) this.cacheShortRanges(attempt, selection);
+    const { count, missing } = this.recall(selection, tracked, settings);
+    const measuring = missing.map((one) => this.countCacheOf(one, settings)?.begin(one, tracked));
+    let tallies: Tally[] | 'retry' | null = null;
+    try {
+      tallies = yield* this.countExact({ ...attempt, ranges: missing });
+    } finally {
+      const results = tallies === 'retry' ? null : tallies;
+      for (const [at, one] of measuring.entries())
+        if (one) this.sequencer.cached!.counts.end(one, results?.[at] ?? null);
+    }
+    if (tallies === null || tallies === 'retry') return tallies;
+    return tallies.reduce((sum, tally) => sum + tally.count, count);
+  }
+
+  /** Counts the ranges that a listing has left in the row cache, which saves a request for each. */
+  private cacheShortRanges({ tracked, settings }: CountAttempt, selection: EntrySelection): void {
+    const { cached, indexes } = this.sequencer;
+    const { map, id, ranges } = selection;
+    if (ranges.length > LOOKUP_COUNT_MAX || indexes.tracker.of(map) !== tracked) return;
+    if (!cached?.accepts(null, settings) || indexes.tracker.versionOf(map, id, ranges) === null)
+      return;
+    for (const range of this.recall(selection, tracked, settings).missing)
+      cached.countRows(range, tracked, CACHED_ROW_COUNT_MAX);
   }
 
   private completeIndex({ map, id, ranges }: EntrySelection): CountAttempt['index'] | undefined {
@@ -126,25 +184,29 @@ export class EntryCounter {
     return indexes.indexesOf(map).find((index) => index.id === id && index.isWhole);
   }
 
-  private *countExact(attempt: CountAttempt): Steps<Tally | 'retry' | null> {
+  /** Returns the tally of each range. */
+  private *countExact(attempt: CountAttempt): Steps<Tally[] | 'retry' | null> {
     const { ranges } = attempt;
+    if (ranges.length === 0) return [];
     const { tracker } = this.sequencer.indexes;
     const { time, client } = this.environment;
     const included = tracker.pendingIn(ranges);
     if (included.some(hasFailed)) return 'retry';
     const validFromMs = Math.floor(time.wallMs);
-    const tally: RunningTally = {
+    const overrides: RunningTally['overrides'] = new Map();
+    const tallies = ranges.map(() => ({
       count: 0,
       validFromMs,
       validUntilMs: NO_EXPIRY,
-      overrides: new Map(),
-    };
+      overrides,
+    }));
     const override = (
       { entry: { partition, recordKey } }: PendingEntry,
       expiresMs: number,
     ): void => {
-      if (tally.overrides.has(recordKey) || tally.overrides.size > OVERRIDE_COUNT_MAX) return;
-      tally.overrides.set(recordKey, { partition, isCounted: expiresMs > validFromMs });
+      if (overrides.has(recordKey) || overrides.size > OVERRIDE_COUNT_MAX) return;
+      overrides.set(recordKey, { partition, isCounted: expiresMs > validFromMs });
+      const tally = tallies[ranges.findIndex((range) => isInRange(range, recordKey))]!;
       if (expiresMs > validFromMs) tally.validUntilMs = Math.min(tally.validUntilMs, expiresMs);
     };
     for (const pending of included)
@@ -159,16 +221,23 @@ export class EntryCounter {
     };
     this.sequencer.tracker.add(observer);
     try {
-      const parts = ranges.flatMap((range) => splitByGroup(client, range, attempt.settings));
-      const rest = parts.length === 1 ? parts.splice(0) : [];
-      const begin = (part: GroupRange) => this.countPart(attempt, part, tally, rest);
+      const parts = ranges.flatMap((range, at) =>
+        splitByGroup(client, range, attempt.settings).map((part) => ({
+          ...part,
+          tally: tallies[at]!,
+        })),
+      );
+      // A range in a single partition needs no small first slice.
+      const isSplit = parts.length > ranges.length;
+      const rest: CountedPart[] = isSplit ? [] : parts.splice(0);
+      const begin = (part: CountedPart) => this.countPart(attempt, part, part.tally, rest);
       if (!(yield* everyInParallel(parts, FIRST_PARALLEL_COUNT, begin))) return 'retry';
-      const countPart = (part: GroupRange) => this.countPart(attempt, part, tally, null);
+      const countPart = (part: CountedPart) => this.countPart(attempt, part, part.tally, null);
       if (!(yield* everyInParallel(rest, PARALLEL_COUNT, countPart))) return 'retry';
     } finally {
       this.sequencer.tracker.remove(observer);
     }
-    return tally.overrides.size > OVERRIDE_COUNT_MAX ? null : tally;
+    return overrides.size > OVERRIDE_COUNT_MAX ? null : tallies;
   }
 
   /**
@@ -179,7 +248,7 @@ export class EntryCounter {
     attempt: CountAttempt,
     part: GroupRange,
     tally: RunningTally,
-    rest: GroupRange[] | null,
+    rest: CountedPart[] | null,
   ): Steps<boolean> {
     const { client, time } = this.environment;
     const { settings, endMs } = attempt;
@@ -198,7 +267,7 @@ export class EntryCounter {
       rest === null ? SLICE_LENGTH : firstSliceLength(partitions, client.ring.partitionCount);
     while (from < to) {
       if (rest !== null && from > part.from) {
-        rest.push({ partitions, from, to });
+        rest.push({ partitions, from, to, tally });
         break;
       }
       if (time.nowMs >= endMs) return false;

@@ -4,14 +4,20 @@
  * A bound matches only values of its own type. For an array bound, this applies to each field among
  * the entries that equal the bound in the preceding fields. `lt: ['b', 5]` thus matches `['a', null]`
  * but not `['b', null]`, so one query can need several ranges.
+ *
+ * The values of `equals` are one *alternative*, and `anyOf` has any number of them. The part of an entry's
+ * key after its alternative is its *position*, by which the results are sorted.
  */
-import { indexPrefix, type RecordKey } from '../../../core/base/address.ts';
+import { indexPrefix, type PartitionId, type RecordKey } from '../../../core/base/address.ts';
 import { isBytes } from '../../../core/base/bytes.ts';
-import { invalidOption, show } from '../../../core/base/check.ts';
+import { conflictingOptions, invalidOption, show } from '../../../core/base/check.ts';
+import { GROUP_SEPARATOR } from '../../../core/base/key.ts';
 import { RingletError } from '../../../core/errors.ts';
+import type { Ring } from '../../../core/ring/ring.ts';
 import { keyAfterPrefix } from '../../bucket/scan.ts';
-import type { IndexQuery } from '../options.ts';
-import { encoded, encodedStart } from './entry-keys.ts';
+import type { IndexFilter } from '../options.ts';
+import { encoded, encodedStart, entryPartition } from './entry-keys.ts';
+import type { EntryRange } from './exact-ranges.ts';
 import type { MapIndex } from './map-index.ts';
 import { typeRangeOf } from './ordered-value.ts';
 
@@ -24,27 +30,22 @@ interface Bound {
 
 /** The conditions of a query, with encoded values. */
 export interface Conditions {
-  readonly equals: readonly string[];
+  /** The distinct alternatives, each with one value for every leading field. */
+  readonly alternatives: readonly (readonly string[])[];
+  readonly isAnyOf: boolean;
   readonly bounds: readonly Bound[];
   readonly prefix: string | null;
 }
 
-/** The keys from `from` up to, but not including, `to`. */
-interface KeyRange {
-  readonly from: RecordKey;
-  readonly to: RecordKey;
-}
-
-/** The entries that a query selects. */
+/** The entries that one alternative selects. */
 export interface SelectedEntries {
   /** Disjoint ranges in ascending order. */
-  readonly ranges: KeyRange[];
-  /** The common prefix of the entries' keys, which ends with the encoded values of `equals`. */
+  readonly ranges: readonly EntryRange[];
+  /** The common prefix of the entries' keys, which ends with the values of the alternative. */
   readonly start: string;
-  /** True if all entries have the same first value, and are therefore in one partition. */
-  readonly isHomeOnly: boolean;
 }
 
+const ALTERNATIVE_COUNT_MAX = 10_000;
 const BOUND_NAMES = ['gt', 'gte', 'lt', 'lte'] as const;
 const ENCODED_NULL = encoded(null, () => 'null', 0);
 
@@ -53,31 +54,72 @@ const ENCODED_NULL = encoded(null, () => 'null', 0);
  *
  * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_VALUE_TYPE, RINGLET_KEY_TOO_LARGE
  */
-export function encodeConditions(query: IndexQuery, bytesMax: number): Conditions {
-  const { equals, prefix } = query;
-  // Treating an unset variable as an omitted option would return every item in the index.
-  if (equals === undefined && 'equals' in query) {
-    throw new RingletError('RINGLET_OPTION_INVALID', 'The query option `equals` is undefined', {
-      advice: 'Pass a value, or omit `equals` to list all items in the index.',
-    });
-  }
+export function encodeConditions(query: IndexFilter, bytesMax: number): Conditions {
+  const { equals, anyOf, prefix } = query;
+  if (equals === undefined && 'equals' in query) throw undefinedError('equals', 'a value');
+  if (anyOf === undefined && 'anyOf' in query) throw undefinedError('anyOf', 'an array of values');
+  if (equals !== undefined && anyOf !== undefined) throw conflictingOptions('equals', 'anyOf');
   if (prefix !== undefined && typeof prefix !== 'string' && !isBytes(prefix))
     throw invalidOption('prefix', prefix, 'a string or a Uint8Array');
-  const encodeAll = (option: string, given: unknown): string[] =>
-    Array.from(Array.isArray(given) ? given : [given], (value) =>
-      encoded(value, () => `\`${option}\``, bytesMax),
-    );
-  const bounds = BOUND_NAMES.filter((name) => query[name] !== undefined).map((name) => {
-    const values = encodeAll(name, query[name]);
+  const bounds: Bound[] = [];
+  for (const name of BOUND_NAMES) {
+    if (query[name] === undefined) continue;
+    const values = encodeValues(name, query[name], bytesMax);
     if (values.length === 0)
       throw invalidOption(name, query[name], 'a value, or an array of at least one value');
-    return { values, isLower: name.startsWith('g'), isInclusive: name.endsWith('e') };
-  });
+    bounds.push({ values, isLower: name.startsWith('g'), isInclusive: name.endsWith('e') });
+  }
   return {
-    equals: equals === undefined ? [] : encodeAll('equals', equals),
+    alternatives:
+      anyOf === undefined
+        ? [equals === undefined ? [] : encodeValues('equals', equals, bytesMax)]
+        : encodeAlternatives(anyOf, bytesMax),
+    isAnyOf: anyOf !== undefined,
     bounds,
     prefix: prefix === undefined ? null : encodedStart(prefix, () => '`prefix`', bytesMax),
   };
+}
+
+/** Treating an unset variable as an omitted option would return every item in the index. */
+function undefinedError(option: string, expected: string): RingletError {
+  return new RingletError('RINGLET_OPTION_INVALID', `The query option \`${option}\` is undefined`, {
+    advice: `Pass ${expected}, or omit \`${option}\` to list all items in the index.`,
+  });
+}
+
+function encodeValues(option: string, given: unknown, bytesMax: number): string[] {
+  const what = () => `\`${option}\``;
+  if (!Array.isArray(given)) return [encoded(given, what, bytesMax)];
+  return Array.from(given, (value) => encoded(value, what, bytesMax));
+}
+
+function encodeAlternatives(anyOf: unknown, bytesMax: number): string[][] {
+  if (!Array.isArray(anyOf)) throw invalidOption('anyOf', anyOf, 'an array of values');
+  if (anyOf.length > ALTERNATIVE_COUNT_MAX) {
+    const problem = `The query option \`anyOf\` has ${anyOf.length} alternatives, but the limit is ${ALTERNATIVE_COUNT_MAX}`;
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+      advice: 'Split the alternatives among several queries.',
+    });
+  }
+  const distinct = new Map<string, string[]>();
+  let fieldCount = 0;
+  for (let at = 0; at < anyOf.length; at++) {
+    const values = encodeValues('anyOf', anyOf[at], bytesMax);
+    fieldCount ||= values.length;
+    if (values.length === 0)
+      throw invalidOption(`anyOf[${at}]`, anyOf[at], 'a value, or an array of at least one value');
+    if (values.length !== fieldCount) {
+      const expected = `${fieldCount === 1 ? 'one value' : `${fieldCount} values`}, like the first alternative`;
+      throw invalidOption(`anyOf[${at}]`, anyOf[at], expected);
+    }
+    distinct.set(values.join(''), values);
+  }
+  return [...distinct.values()];
+}
+
+/** Returns the number of leading fields that `equals` or `anyOf` covers. */
+export function equalCountOf({ alternatives }: Conditions): number {
+  return alternatives[0]?.length ?? 0;
 }
 
 export function hasNullBound({ bounds }: Conditions): boolean {
@@ -86,34 +128,58 @@ export function hasNullBound({ bounds }: Conditions): boolean {
 
 /** True if the bounds on the first bounded field have different types, apart from `null`. */
 export function mixesTypes({ bounds }: Conditions): boolean {
+  if (bounds.length < 2) return false;
   const firsts = bounds.map(({ values }) => values[0]!).filter((value) => value !== ENCODED_NULL);
   return new Set(firsts.map((value) => typeRangeOf(value)[0])).size > 1;
 }
 
-/** @throws {RingletError} RINGLET_OPTION_INVALID if the index has too few fields for the conditions. */
+/**
+ * Returns the entries of each alternative.
+ *
+ * @throws {RingletError} RINGLET_OPTION_INVALID if the index has too few fields for the conditions.
+ */
 export function selectEntries(
-  map: string,
-  { id, name, fields }: MapIndex,
-  { equals, bounds, prefix }: Conditions,
-): SelectedEntries {
-  const boundCount = Math.max(
-    prefix === null ? 0 : 1,
-    ...bounds.map(({ values }) => values.length),
-  );
-  if (equals.length + boundCount > fields.length) {
+  { name: map, ring }: { readonly name: string; readonly ring: Ring },
+  index: MapIndex,
+  conditions: Conditions,
+): SelectedEntries[] {
+  const { id, name, fields } = index;
+  const { alternatives, bounds, prefix } = conditions;
+  let boundCount = prefix === null ? 0 : 1;
+  for (const { values } of bounds) boundCount = Math.max(boundCount, values.length);
+  if (equalCountOf(conditions) + boundCount > fields.length) {
     const problem = `The query has conditions on more fields than index ${show(name)} has (${fields.join(', ')})`;
     throw new RingletError('RINGLET_OPTION_INVALID', problem, {
       advice:
-        'Pass fewer values. Each value of `equals` uses one field, and a bound or `prefix` uses the next ones. To match any of several values, run one query for each.',
+        'Pass fewer values. Each value of `equals` uses one field, and a bound or `prefix` uses the next ones. To match any of several values, pass them as `anyOf`.',
     });
   }
-  const start = indexPrefix(map, id) + equals.join('');
-  const first = start + (prefix ?? '');
-  let ranges = [{ from: first, to: keyAfterPrefix(first) } as KeyRange];
-  for (const bound of bounds) {
-    for (const [from, to] of excludedBy(bound, bounds, start)) ranges = subtract(ranges, from, to);
-  }
-  return { ranges, start, isHomeOnly: equals.length > 0 };
+  const indexStart = indexPrefix(map, id);
+  return alternatives.map((values) => {
+    const start = [indexStart, ...values].join('');
+    // Entries with the same first value are in one partition.
+    const partition: PartitionId | null =
+      values.length > 0 ? entryPartition(ring, map, index, start) : null;
+    const first = start + (prefix ?? '');
+    let ranges = [{ from: first, to: keyAfterPrefix(first), partition } as EntryRange];
+    for (const bound of bounds) {
+      for (const [from, to] of excludedBy(bound, bounds, start))
+        ranges = subtract(ranges, from, to);
+    }
+    return { ranges, start };
+  });
+}
+
+/**
+ * Returns the length of the part of an entry's key that precedes its position.
+ *
+ * @param offset The length of the index's prefix.
+ */
+export function startLengthOf(entryKey: string, offset: number, equalCount: number): number {
+  let end = offset;
+  for (let count = 0; count < equalCount; count++)
+    end = entryKey.indexOf(GROUP_SEPARATOR, end) + GROUP_SEPARATOR.length;
+  return end;
 }
 
 /** Returns the key ranges that a bound excludes: those beyond it, and those of other types. */
@@ -140,8 +206,8 @@ function excludedBy(
   return excluded;
 }
 
-function subtract(ranges: readonly KeyRange[], from: string, to: string): KeyRange[] {
-  const rest: KeyRange[] = [];
+function subtract(ranges: readonly EntryRange[], from: string, to: string): EntryRange[] {
+  const rest: EntryRange[] = [];
   for (const range of ranges) {
     if (range.from < from)
       rest.push(range.to <= from ? range : { ...range, to: from as RecordKey });

@@ -18,6 +18,9 @@
  * A backfill writes only the entries of current values. Everything else discards exact ranges: a
  * write whose old or new entries are unknown, and any event in which the nodes may have lost writes.
  *
+ * An index is *multi-valued* once a write, a backfill or a verification has found an item with several
+ * entries in it. Until then, the entries in its exact ranges all belong to different items.
+ *
  * An expired item is deleted before its entries. The invariant therefore holds only while
  * the clock is not behind any time at which that may have happened.
  */
@@ -57,12 +60,20 @@ export interface TrackedMap {
   version: number;
 }
 
-/** The form in which a clean shutdown stores the exact ranges. Other formats are ignored. */
+/**
+ * The form in which a clean shutdown stores the exact ranges. Of format 1, which does not say
+ * whether an index is multi-valued, only the time is used. Other formats are ignored.
+ */
 interface SavedRanges {
   readonly format: number;
   readonly ringEpoch: number;
   readonly validFromMs: number;
-  readonly indexes: [map: string, id: number, ranges: readonly EntryRange[]][];
+  readonly indexes: [
+    map: string,
+    id: number,
+    ranges: readonly EntryRange[],
+    isMultiValued: boolean,
+  ][];
 }
 
 interface EntryTrackerOptions {
@@ -73,7 +84,7 @@ interface EntryTrackerOptions {
   readonly hasLostWrites: boolean;
 }
 
-const FORMAT = 1;
+const FORMAT = 2;
 /** A smaller step is harmless, because the nodes collect an item only a minute after its expiry. */
 const SET_BACK_MS_MIN = 30_000;
 const SAVED_LENGTH_MAX = 32 * 1024;
@@ -88,6 +99,8 @@ export class EntryTracker implements WriteObserver {
   private readonly options: EntryTrackerOptions;
   /** The maps that have indexes. A map that is not tracked has the value `null`. */
   private readonly maps = new Map<string, TrackedMap | null>();
+  /** The IDs of each map's multi-valued indexes. They outlive its exact ranges, as writes in flight do. */
+  private readonly multiValued = new Map<string, Set<number>>();
   /** Increases whenever exact ranges are discarded. */
   discardCount = 0;
   private lastVersion = 0;
@@ -133,6 +146,7 @@ export class EntryTracker implements WriteObserver {
   /** @param added The indexes that this process has just declared. */
   onDefined(map: string, indexes: readonly MapIndex[], added: readonly MapIndex[]): void {
     this.checkLosses();
+    if (indexes.length === 0) this.multiValued.delete(map);
     if (indexes.length === 0) this.maps.delete(map);
     // A job queue creates items without reading their previous values.
     else if (indexes.some(isQueueIndex)) this.maps.set(map, null);
@@ -149,6 +163,24 @@ export class EntryTracker implements WriteObserver {
   markExact({ ranges }: TrackedMap, id: number, range: EntryRange): void {
     const countMax = RANGE_COUNT_MAX + this.options.client.ring.partitionCount;
     ranges.set(id, withRange(ranges.get(id) ?? [], range, countMax));
+  }
+
+  /** Records the entries that an item has in some indexes. */
+  onIndexed(
+    map: string,
+    indexes: readonly MapIndex[],
+    entries: readonly ArrayLike<string>[],
+  ): void {
+    for (let at = 0; at < indexes.length; at++)
+      if (entries[at]!.length > 1) this.markMultiValued(map, indexes[at]!.id);
+  }
+
+  markMultiValued(map: string, id: number): void {
+    this.multiValued.set(map, (this.multiValued.get(map) ?? new Set<number>()).add(id));
+  }
+
+  isMultiValued(map: string, id: number): boolean {
+    return this.multiValued.get(map)?.has(id) === true;
   }
 
   /** Discards the exact ranges of a map, including those that are being verified. */
@@ -214,9 +246,15 @@ export class EntryTracker implements WriteObserver {
     let leftLength = SAVED_LENGTH_MAX;
     for (const map of this.maps.keys()) {
       for (const [id, ranges] of this.of(map)?.ranges ?? []) {
-        const { length } = JSON.stringify([map, id, ranges]);
+        const saved: SavedRanges['indexes'][number] = [
+          map,
+          id,
+          ranges,
+          this.isMultiValued(map, id),
+        ];
+        const { length } = JSON.stringify(saved);
         if (length > leftLength || this.pendingIn(ranges).length > 0) continue;
-        indexes.push([map, id, ranges]);
+        indexes.push(saved);
         leftLength -= length;
       }
     }
@@ -237,10 +275,11 @@ export class EntryTracker implements WriteObserver {
   load(bytes: Uint8Array, indexesOf: (map: string) => readonly MapIndex[]): void {
     if (bytes.length === 0 || this.checkLosses()) return;
     const saved = decodeSaved(bytes);
-    if (saved === null || saved.ringEpoch !== this.options.client.ring.epoch) return;
+    if (saved?.format !== FORMAT || saved.ringEpoch !== this.options.client.ring.epoch) return;
     if (saved.validFromMs > this.options.time.wallMs) return;
     this.observeClock();
-    for (const [map, id, ranges] of saved.indexes) {
+    for (const [map, id, ranges, isMultiValued] of saved.indexes) {
+      if (isMultiValued) this.markMultiValued(map, id);
       // `ringlet recover` marks the indexes that a loss affects as incomplete.
       const isComplete = indexesOf(map).some((index) => index.id === id && index.isWhole);
       if (isComplete) this.maps.get(map)?.ranges.set(id, ranges);
@@ -251,5 +290,5 @@ export class EntryTracker implements WriteObserver {
 function decodeSaved(bytes: Uint8Array): SavedRanges | null {
   if (bytes.length === 0) return null;
   const saved = JSON.parse(new TextDecoder().decode(bytes)) as SavedRanges;
-  return saved.format === FORMAT ? saved : null;
+  return saved.format <= FORMAT ? saved : null;
 }

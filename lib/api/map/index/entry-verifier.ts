@@ -153,10 +153,9 @@ export class EntryVerifier {
     const item = yield* this.sequencer.read(location, { ...settings, isBatched: true });
     window.onValue(item.value);
     if (item.value !== null && item.expiresMs === write.expiresMs) {
-      // An entry with the item's sequence number was computed from this very value.
-      if (item.ticket === write.sequenceNumber) return;
       const read = indexer(item.value, [index]);
       const entries = read instanceof Promise ? yield* awaited(read) : read;
+      if (entries !== null) this.sequencer.indexes.tracker.onIndexed(map, [index], entries);
       if (entries?.[0]?.includes(values)) return;
     }
     yield* this.repair(attempt, location, entry);

@@ -1,71 +1,61 @@
-/** Prepares and runs the index queries of an open map. */
+/** Validates the index queries of an open map, and prepares them once their index is complete. */
 
 import { indexPrefix, type KeyOrder, type RecordKey } from '../../../core/base/address.ts';
-import { bindContext } from '../../../core/base/async-context.ts';
-import type { Batches } from '../../../core/base/batches.ts';
-import { checkBoolean, show } from '../../../core/base/check.ts';
+import { checkBoolean, noOptions, show } from '../../../core/base/check.ts';
 import { type Codec, decodeShared } from '../../../core/base/codec.ts';
-import type { CursorScope } from '../../../core/base/cursor.ts';
-import { binaryKey } from '../../../core/base/key.ts';
 import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
-import { type Listing, rangeAfter } from '../../bucket/page.ts';
+import { recordRead } from '../../bucket/nested-writes.ts';
 import { reportIfUndefined } from '../../bucket/undefined-options.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import type { MapFormat } from '../format/map-format.ts';
-import { mapRangeOf } from '../isolation/isolation-access.ts';
-import { type ListingUse, listInOneState } from '../isolation/one-state.ts';
 import type { IndexQuery } from '../options.ts';
 import type { MapReads } from '../reads/map-reads.ts';
 import { readWindowOf } from '../reads/read-window.ts';
-import { isInRange } from '../sequencer/commit/write-tracker.ts';
-import type { ItemLocation } from '../sequencer/item-requests.ts';
-import type { Item } from '../store/item.ts';
+import { checkOffset } from '../reads/slices.ts';
 import type { ItemReader, ItemScan } from '../store/item-reads.ts';
 import type { MapServices } from '../store/map-environment.ts';
-import { CHECK_TIMEOUT_MS, ConditionTypes, type QueriedIndex } from './condition-types.ts';
-import type { EntrySelection } from './entry-counter.ts';
-import { entryBytesMax } from './entry-keys.ts';
+import {
+  CHECK_TIMEOUT_MS,
+  ConditionTypes,
+  mixesAlternatives,
+  type QueriedIndex,
+} from './condition-types.ts';
 import {
   type Conditions,
   encodeConditions,
+  equalCountOf,
   hasNullBound,
   mixesTypes,
   selectEntries,
 } from './entry-ranges.ts';
 import type { IndexAccess } from './index-access.ts';
-import {
-  type DecodedValue,
-  type IndexedRecord,
-  locateEntriesOf,
-  type ScannedMap,
-  scanIndex,
-} from './index-scan.ts';
+import { type DecodedValue, scanIndex } from './index-scan.ts';
 import { isInternalIndex } from './internal-indexes.ts';
 import type { MapIndex } from './map-index.ts';
 import type { MapIndexes } from './map-indexes.ts';
+import { PreparedQuery, type QueriedMap } from './prepared-query.ts';
 import { isJsonVariant } from './value-indexer.ts';
 
-/** A validated query on a complete index. */
-export interface PreparedQuery {
-  /** Yields up to `limit` items. */
-  items(limit: number): Batches<IndexedRecord>;
-  /** Yields the keys of up to `limit` items. */
-  keys(limit: number): Batches<Pick<IndexedRecord, 'key'>>;
-  count(limit: number): Promise<number>;
-  /** Adapts the query for pagination. */
-  listing(): Listing<IndexedRecord>;
+/** A query whose options are valid, apart from what depends on the definition of its index. */
+export interface CheckedQuery {
+  readonly name: string;
+  readonly conditions: Conditions;
+  readonly order: KeyOrder;
+  readonly offset: number;
+  /** True if a condition whose type is not in the index must be reported. */
+  readonly checksTypes: boolean;
+  /** How long to wait for the backfill of the index. */
+  readonly waitMs: number;
+  readonly reader: ItemReader;
+  readonly settings: RequestSettings;
 }
-
-/** After this many attempts to count entries, a count lists them instead. */
-const COUNT_ATTEMPT_COUNT_MAX = 8;
 
 /** All map objects of a client share its checks, because applications may open a map for each request. */
 const typeChecks = new WeakMap<IndexAccess, ConditionTypes>();
 
 export class IndexQueries {
   private readonly environment: MapServices;
-  private readonly map: ScannedMap;
-  private readonly mapName: string;
+  private readonly map: QueriedMap;
   private readonly codec: Codec<never>;
   private readonly indexes: MapIndexes;
   private readonly reads: MapReads;
@@ -80,41 +70,53 @@ export class IndexQueries {
     indexes: MapIndexes,
     reads: MapReads,
   ) {
+    const { name, ring, indexer, partitionOf, partitionOfEntry } = indexes.map;
     this.environment = environment;
-    this.map = { ...indexes.map, decode: (value, index) => this.decode(value, index) };
-    this.mapName = format.publicName;
+    this.map = {
+      name,
+      ring,
+      indexer,
+      partitionOf,
+      partitionOfEntry,
+      environment,
+      publicName: format.publicName,
+      trustsEntries: !isJsonVariant(codec),
+      decode: (value, index) => this.decode(value, index),
+      checkUsable: (index, settings) => indexes.checkUsable(index, settings),
+    };
     this.codec = codec;
     this.indexes = indexes;
     this.reads = reads;
   }
 
   /**
-   * Prepares a query, which lists items in the order of an index.
+   * Validates a query, and encodes its conditions before the caller can modify a Date or an array.
    *
-   * @param waitMs How long to wait for the backfill of the index.
+   * @param reads The reads of the map, or those of its view in a snapshot or a transaction.
    */
-  async prepare(
-    query: Omit<IndexQuery, 'limit'>,
-    waitMs: number,
-    reader: ItemReader,
-    settings: RequestSettings,
-  ): Promise<PreparedQuery> {
-    const { index: name, reverse = false, mixedTypes = false } = query;
+  check(query: Omit<IndexQuery, 'limit'>, reads: MapReads): CheckedQuery {
+    const { index: name, reverse = false, mixedTypes = false, timeoutMs, signal, copy } = query;
+    reads.store.checkRanges?.();
+    recordRead(reads);
+    const hasSettings = timeoutMs !== undefined || signal !== undefined;
+    const settings = reads.settingsOf(hasSettings ? { timeoutMs, signal } : noOptions);
+    const reader = reads.readerOf(copy, settings);
     checkBoolean('mixedTypes', mixedTypes);
     const { limits, time } = this.environment;
+    const { publicName } = this.map;
     const order = checkBoolean('reverse', reverse) ? 'descending' : 'ascending';
-    // The conditions are encoded first, because the caller may modify a Date or an array meanwhile.
+    const offset = checkOffset(query.offset);
     const conditions = encodeConditions(query, limits.keyBytesMax);
-    if (query.equals === undefined)
-      reportIfUndefined(time, this.mapName, 'Index query', query, 'prefix');
-    else if (conditions.equals.length === 0) {
-      const problem = `A query of the index ${show(name)} of the map ${show(this.mapName)} has an empty array for \`equals\`, which matches every item`;
+    if (query.equals === undefined) {
+      if (!conditions.isAnyOf) reportIfUndefined(time, publicName, 'Index query', query, 'prefix');
+    } else if (equalCountOf(conditions) === 0) {
+      const problem = `A query of the index ${show(name)} of the map ${show(publicName)} has an empty array for \`equals\`, which matches every item`;
       const advice = 'Pass the values of the leading fields, or omit `equals`.';
       reportSuspicious(time, 'RINGLET_INDEX_EMPTY_EQUALS', problem, advice);
     }
     const hasMixedBounds = mixesTypes(conditions);
     if (hasMixedBounds && !mixedTypes) {
-      const problem = `The bounds of a query of the index ${show(name)} of the map ${show(this.mapName)} have different types, so at least one of them does not limit the values`;
+      const problem = `The bounds of a query of the index ${show(name)} of the map ${show(publicName)} have different types, so at least one of them does not limit the values`;
       reportSuspicious(
         time,
         'RINGLET_OPTION_SUSPICIOUS',
@@ -122,71 +124,32 @@ export class IndexQueries {
         'Give both the type of the field. If it can have several types, pass `mixedTypes: true`.',
       );
     }
-    const index = await this.indexes.awaitComplete(name, waitMs, settings);
-    const { start, ranges, isHomeOnly } = selectEntries(this.map.name, index, conditions);
-    if (order === 'descending') ranges.reverse();
-    const isChecked = !mixedTypes && !hasMixedBounds && !isInternalIndex(index);
-    // Such a range also matches `null` and all lower types, so a wrong type need not leave it empty.
-    const spansTypes = hasNullBound(conditions);
-    if (isChecked && spansTypes) await this.checkTypes(index, conditions, settings);
-    const onEmpty =
-      isChecked && !spansTypes ? () => this.checkTypes(index, conditions, settings) : undefined;
-    const batches = (after: string | null, limit: number, keysOf?: EntrySelection) => {
-      const scans = ranges.map(({ from, to }) =>
-        rangeAfter<ItemScan>({ from, to, order, limit, isHomeOnly }, start, after),
-      );
-      return this.scan(
-        index,
-        scans,
-        reader,
-        settings,
-        keysOf,
-        after === null ? onEmpty : undefined,
-      );
-    };
-    const positionOf = ({ entryKey }: IndexedRecord) => entryKey.slice(start.length);
-    const rowsOf = ({ recordKey: key }: ItemLocation, item: Item): IndexedRecord[] =>
-      locateEntriesOf(this.map, index, key, item)
-        .filter(({ recordKey }) => ranges.some((range) => isInRange(range, recordKey)))
-        .map(({ recordKey: entryKey }) => ({ key, item, decoded: null, entryKey }));
-    const read = (
-      after: string | null,
-      limit: number,
-      use: ListingUse,
-      keysOf?: EntrySelection,
-    ) => {
-      if (reader.mayBeStale) return batches(after, limit, keysOf);
-      const list = (from: string | null, count: number) => batches(from, count, keysOf);
-      const items = mapRangeOf(start as RecordKey);
-      const source = { order, items, keyStart: null, list, positionOf, rowsOf } as const;
-      return listInOneState(this.environment, source, after, limit, settings, use);
-    };
-    const listing = (): Listing<IndexedRecord> => ({
-      scope: this.scopeOf(index, start, order),
-      list: (after, limit) => read(after, limit, 'page'),
-      positionOf,
-    });
-    const select = (): EntrySelection => {
-      const partition = isHomeOnly ? this.map.partitionOfEntry(index, start as RecordKey) : null;
-      return {
-        map: this.map.name,
-        id: index.id,
-        ranges: ranges.map((range) => ({ ...range, partition })),
-      };
-    };
-    const needsItems = reader.mayBeStale || isJsonVariant(this.codec);
-    const keys = (limit: number, use: ListingUse = 'iterator') =>
-      read(null, limit, use, needsItems ? undefined : select());
-    const count = async (limit: number): Promise<number> => {
-      const isListed = needsItems || limit !== Number.POSITIVE_INFINITY;
-      const counted = isListed ? null : await this.countEntries(select(), settings);
-      if (counted === 0) await onEmpty?.();
-      if (counted !== null) return counted;
-      let total = 0;
-      for await (const batch of keys(limit, 'count')) for (const _ of batch) total++;
-      return total;
-    };
-    return { items: (limit) => read(null, limit, 'iterator'), keys, count, listing };
+    const checksTypes = !mixedTypes && !hasMixedBounds;
+    const waitMs = timeoutMs ?? Number.POSITIVE_INFINITY;
+    return { name, conditions, order, offset, checksTypes, waitMs, reader, settings };
+  }
+
+  /** Waits for the index of a query. It returns no promise if this thread knows that it is complete. */
+  prepare(query: CheckedQuery): PreparedQuery | Promise<PreparedQuery> {
+    const { name, waitMs, settings } = query;
+    const known = this.environment.items.cachedIndexes?.indexesOf(this.map.name, settings);
+    const index = known && this.indexes.completeAmong(known, name);
+    if (index) return this.plan(query, index);
+    return this.indexes.awaitComplete(name, waitMs, settings).then((one) => this.plan(query, one));
+  }
+
+  private plan(query: CheckedQuery, index: MapIndex): PreparedQuery | Promise<PreparedQuery> {
+    const { conditions, order, offset, reader, settings } = query;
+    const selected = selectEntries(this.map, index, conditions);
+    const isChecked = query.checksTypes && !isInternalIndex(index);
+    const check = isChecked ? () => this.checkTypes(index, conditions, settings) : null;
+    // A range from `null` also matches all lower types, and another alternative may have the right
+    // type. A wrong type then need not leave the result empty.
+    const checksFirst = isChecked && (hasNullBound(conditions) || mixesAlternatives(conditions));
+    const onEmpty = checksFirst ? null : check;
+    const plan = { index, conditions, selected, order, offset, reader, settings, onEmpty };
+    const prepared = new PreparedQuery(this.map, plan);
+    return checksFirst ? check!().then(() => prepared) : prepared;
   }
 
   private checkTypes(
@@ -205,7 +168,7 @@ export class IndexQueries {
   }
 
   private queriedIndex(index: MapIndex, query: RequestSettings): QueriedIndex {
-    const { map } = this;
+    const { map, environment } = this;
     const settings = { ...query, timeoutMs: Math.min(query.timeoutMs, CHECK_TIMEOUT_MS) };
     const reader = (): ItemReader => this.reads.readerOf(undefined, settings);
     const scanOf = (from: string, to: string, limit: number): ItemScan => {
@@ -214,7 +177,7 @@ export class IndexQueries {
     };
     return {
       map: map.name,
-      publicName: this.mapName,
+      publicName: map.publicName,
       index,
       entries: async (from, to, limit) => {
         const keys: RecordKey[] = [];
@@ -223,24 +186,15 @@ export class IndexQueries {
         return keys;
       },
       hasItem: async (from, to) => {
-        for await (const batch of this.scan(index, [scanOf(from, to, 1)], reader(), settings))
-          for (const _ of batch) return true;
+        const { indexes } = environment.items;
+        const window = readWindowOf(environment, map.name);
+        const checkIndex = () => map.checkUsable(index, settings);
+        const reading = { indexes, map, index, reader: reader(), window, settings, checkIndex };
+        for await (const batch of scanIndex(reading, scanOf(from, to, 1)))
+          if (batch.length > 0) return true;
         return false;
       },
     };
-  }
-
-  /** Returns `null` if the store cannot count the entries without their items. */
-  private async countEntries(
-    selection: EntrySelection,
-    settings: RequestSettings,
-  ): Promise<number | null> {
-    const indexer = bindContext(this.map.indexer);
-    for (let attempt = 0; attempt < COUNT_ATTEMPT_COUNT_MAX; attempt++) {
-      const count = await this.environment.items.indexes.count(selection, indexer, settings);
-      if (count !== 'retry') return count;
-    }
-    return null;
   }
 
   private decode(bytes: Uint8Array, index: MapIndex): DecodedValue | null {
@@ -253,53 +207,5 @@ export class IndexQueries {
       // The scan then calls the indexer, whose error explains the problem.
       return null;
     }
-  }
-
-  private scopeOf(index: MapIndex, start: string, order: KeyOrder): CursorScope {
-    // The cursor's scope omits the index ID, so that a cursor survives a rebuild of the index or a
-    // migration.
-    const equal = start.slice(indexPrefix(this.map.name, index.id).length);
-    const definition = JSON.stringify([index.name, index.fields]);
-    return {
-      kind: 'map',
-      name: this.mapName,
-      selection: `index ${binaryKey(definition, Number.POSITIVE_INFINITY)}${equal}`,
-      order,
-      positionBytesMax: entryBytesMax(index, this.environment.limits.keyBytesMax),
-    };
-  }
-
-  /**
-   * Scans consecutive ranges of an index, which share one limit.
-   *
-   * @param keysOf The scanned entries, if the caller needs only the keys of their items.
-   */
-  private async *scan(
-    index: MapIndex,
-    scans: readonly ItemScan[],
-    reader: ItemReader,
-    settings: RequestSettings,
-    keysOf?: EntrySelection,
-    onEmpty?: () => Promise<void>,
-  ): Batches<IndexedRecord> {
-    const { environment, map } = this;
-    const { indexes } = environment.items;
-    const checkIndex = (): Promise<void> => this.indexes.checkUsable(index, settings);
-    const window = readWindowOf(environment, map.name);
-    const version = keysOf === undefined ? null : await indexes.exactVersion(keysOf, settings);
-    const isExact =
-      version === null
-        ? undefined
-        : async () => (await indexes.exactVersion(keysOf!, settings)) === version;
-    const reading = { indexes, map, index, reader, window, settings, checkIndex, isExact };
-    let foundCount = 0;
-    for (const scan of scans) {
-      const rest = { ...scan, limit: scan.limit - foundCount };
-      foundCount += yield* scanIndex(reading, rest);
-      if (foundCount === scan.limit) return;
-    }
-    // The scan may have ended early because the index was removed after the last batch.
-    await checkIndex();
-    if (foundCount === 0) await onEmpty?.();
   }
 }

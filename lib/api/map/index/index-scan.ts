@@ -1,5 +1,5 @@
 /**
- * Scans a range of a secondary index. It lists the entries, reads their items, and skips each entry
+ * Scans a secondary index. It lists the entries, reads their items, and skips each entry
  * that no longer matches its item. A listing of keys does not read the items of exact entries.
  *
  * Invariant: a batch is yielded only if the index still existed after its entries were listed. The
@@ -7,16 +7,16 @@
  */
 
 import {
-  keyAfter,
   mapPrefix,
   type PartitionId,
   type RecordKey,
   recordKey,
 } from '../../../core/base/address.ts';
 import { bindContext } from '../../../core/base/async-context.ts';
-import { regroup } from '../../../core/base/batches.ts';
+import { type Batches, regroup } from '../../../core/base/batches.ts';
 import { mapList } from '../../../core/base/map-list.ts';
 import type { Ring } from '../../../core/ring/ring.ts';
+import { rangeAfter } from '../../bucket/page.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import type { ReadWindow } from '../reads/read-window.ts';
 import type { ItemLocation } from '../sequencer/item-requests.ts';
@@ -54,7 +54,17 @@ export interface ScannedMap {
 /** An item that a query found, and the key of the index entry that led to it. */
 export interface IndexedRecord extends ListedRecord {
   readonly entryKey: RecordKey;
+  /** The expiry time of the entry, which stands for that of an item that was not read. */
+  readonly expiresMs?: number | undefined;
 }
+
+/** An index entry. Its twins are the entries of other alternatives that have the same position. */
+export interface ListedEntry extends ListedKey {
+  readonly twins?: readonly ListedKey[];
+}
+
+/** Yields the next `limit` entries, or all that remain. `last` is the key of the previous one. */
+type ListEntries = (last: RecordKey | null, limit: number) => Batches<ListedEntry>;
 
 /** The parts of a query that all of its scans share. */
 export interface IndexReading {
@@ -71,14 +81,42 @@ export interface IndexReading {
 }
 
 /** An index entry and the location of the item that it points to. */
-interface Entry {
-  readonly entryLocation: ItemLocation;
+export interface LocatedEntry {
+  readonly listed: ListedEntry;
   readonly values: string;
   readonly location: ItemLocation;
 }
 
-function itemOf({ location }: Entry): ItemLocation {
+export function locateItem(map: ScannedMap, index: MapIndex, listed: ListedEntry): LocatedEntry {
+  const { values, itemKey } = splitEntry(map.name, index, listed.key);
+  const key = recordKey(mapPrefix(map.name), itemKey);
+  return { listed, values, location: { partition: map.partitionOf(key), recordKey: key } };
+}
+
+export function itemOf({ location }: LocatedEntry): ItemLocation {
   return location;
+}
+
+/** Returns the result for an exact entry, without its item. */
+export function unreadRecordOf({ listed, location }: LocatedEntry): IndexedRecord {
+  const { key: entryKey, expiresMs } = listed;
+  return { key: location.recordKey, item: UNREAD, decoded: null, entryKey, expiresMs };
+}
+
+/** Returns the result for an entry and its item, or `null` if the entry and all of its twins are stale. */
+export function verifiedRecordOf(
+  map: ScannedMap,
+  index: MapIndex,
+  { listed, values, location }: LocatedEntry,
+  item: Item,
+): IndexedRecord | null {
+  const key = location.recordKey;
+  const decoded = (item.value && map.decode?.(item.value, index)) ?? null;
+  const entries = decoded?.entries ?? entriesOfItem(map, [index], key, item);
+  const isMatch =
+    entries.includes(values) ||
+    listed.twins?.some((twin) => entries.includes(splitEntry(map.name, index, twin.key).values));
+  return isMatch ? { key, item, decoded, entryKey: listed.key, expiresMs: undefined } : null;
 }
 
 /** Returns an item's entries in one index. If it cannot be indexed, the error names its key. */
@@ -106,77 +144,64 @@ export function locateEntriesOf(
 }
 
 /**
- * Yields the items that a range of index entries points to, in batches. Stale entries are skipped and
- * removed.
+ * Yields the items that a range of index entries points to, like {@link scanEntries}.
  *
  * @param scan The range of entries. Its limit counts items, not entries.
+ */
+export function scanIndex(
+  reading: IndexReading,
+  { from, to, order, limit, isHomeOnly = false }: ItemScan,
+): AsyncGenerator<IndexedRecord[], number, void> {
+  const { map, index, reader } = reading;
+  const home = map.partitionOfEntry(index, from);
+  const entriesOf = (key: RecordKey, item: Item) => locateEntriesOf(map, index, key, item);
+  const list: ListEntries = (last, limit) =>
+    reader.keys(rangeAfter({ from, to, order, limit, home, isHomeOnly, entriesOf }, '', last));
+  return scanEntries(reading, list, limit);
+}
+
+/**
+ * Yields the items that index entries point to, in batches. Stale entries are skipped and removed.
+ *
  * @returns The number of items.
  */
-export async function* scanIndex(
+export async function* scanEntries(
   { indexes, map, index, reader, window, settings, checkIndex, isExact }: IndexReading,
-  scan: ItemScan,
+  list: ListEntries,
+  itemCountMax: number,
 ): AsyncGenerator<IndexedRecord[], number, void> {
-  const itemPrefix = mapPrefix(map.name);
-  const entryOf = ({ key: entryKey, partition }: ListedKey): Entry => {
-    const { values, itemKey } = splitEntry(map.name, index, entryKey);
-    const key = recordKey(itemPrefix, itemKey);
-    const location = { partition: map.partitionOf(key), recordKey: key };
-    return { entryLocation: { partition, recordKey: entryKey }, values, location };
-  };
-  const indexList = [index] as const;
-  const isRight = (
-    { entryLocation, values, location }: Entry,
-    item: Item,
-    decoded: DecodedValue | null,
-  ): boolean => {
-    const entries = decoded?.entries ?? entriesOfItem(map, indexList, location.recordKey, item);
-    if (entries.includes(values)) return true;
-    // The index entry looks stale, but its item may be in the middle of a write. The store
-    // therefore verifies the entry again before it deletes it.
-    if (!reader.mayBeStale)
-      indexes.check(location, entryLocation, bindContext(map.indexer), settings).catch(() => {});
-    return false;
-  };
-  const recordsOf = (entries: readonly Entry[], items: readonly Item[] | null): IndexedRecord[] => {
+  const recordsOf = (entries: readonly LocatedEntry[], items: readonly Item[]): IndexedRecord[] => {
     const batch: IndexedRecord[] = [];
     for (let at = 0; at < entries.length; at++) {
       const entry = entries[at]!;
-      const item = items?.[at] ?? UNREAD;
-      const decoded = (item.value && map.decode?.(item.value, index)) ?? null;
-      if (items !== null) {
-        window.onValue(item.value);
-        if (!isRight(entry, item, decoded)) continue;
+      window.onValue(items[at]!.value);
+      const record = verifiedRecordOf(map, index, entry, items[at]!);
+      if (record !== null) batch.push(record);
+      else if (!reader.mayBeStale) {
+        // The index entry looks stale, but its item may be in the middle of a write. The store
+        // therefore verifies the entry again before it deletes it.
+        const stale = { partition: entry.listed.partition, recordKey: entry.listed.key };
+        indexes.check(entry.location, stale, bindContext(map.indexer), settings).catch(() => {});
       }
-      batch.push({
-        key: entry.location.recordKey,
-        item,
-        decoded,
-        entryKey: entry.entryLocation.recordKey,
-      });
     }
     return batch;
   };
-  const { order, isHomeOnly = false } = scan;
-  let { from, to, limit } = scan;
-  const home = map.partitionOfEntry(index, from);
-  const entriesOf = (key: RecordKey, item: Item) => locateEntriesOf(map, index, key, item);
+  let last: RecordKey | null = null;
+  let limit = itemCountMax;
   let totalCount = 0;
   while (limit > 0) {
     let [foundCount, entryCount] = [0, 0];
-    const found = reader.keys({ from, to, order, limit, home, isHomeOnly, entriesOf });
-    for await (const part of regroup(found, window)) {
-      const entries = mapList(part, entryOf);
+    for await (const part of regroup<ListedEntry>(list(last, limit), window)) {
+      const entries = mapList(part, (listed) => locateItem(map, index, listed));
       const isTrusted =
         isExact !== undefined && part.every((one) => one.isKnownToExist) && (await isExact());
       const reading = isTrusted ? null : reader.readMany(mapList(entries, itemOf), null);
       const [items] = await Promise.all([reading, checkIndex()]);
-      const batch = recordsOf(entries, items);
+      const batch = items === null ? mapList(entries, unreadRecordOf) : recordsOf(entries, items);
       foundCount += batch.length;
       yield batch;
       entryCount += part.length;
-      const last = part.at(-1)!.key;
-      if (order === 'ascending') from = keyAfter(last);
-      else to = last;
+      last = part.at(-1)!.key;
     }
     totalCount += foundCount;
     if (entryCount < limit) break;

@@ -256,13 +256,15 @@ export class ItemIndexes {
 
   /** Returns the index entries of a value, or `null` if its codec is not available. */
   private *read(
-    { indexes }: IndexedMap,
+    { name, indexes }: IndexedMap,
     value: Uint8Array | null,
     indexer: Indexer,
   ): Steps<ItemEntries | null> {
     if (value === null || indexes.length === 0) return indexes.map(() => []);
     const read = indexer(value, indexes);
-    return read instanceof Promise ? yield* awaited(read) : read;
+    const entries = read instanceof Promise ? yield* awaited(read) : read;
+    if (entries !== null) this.options.indexes.tracker.onIndexed(name, indexes, entries);
+    return entries;
   }
 
   /**

@@ -247,6 +247,16 @@ export class MapIndexes {
     }
   }
 
+  /** Returns the index that {@link awaitComplete} would return, or `null` if that has more to do. */
+  completeAmong(indexes: readonly MapIndex[], name: string): MapIndex | null {
+    const index = indexes.find((one) => one.name === name);
+    if (this.isMissing || index?.isWhole !== true) return null;
+    if (index.isImported && hasCustomFields(this.codec)) return null;
+    this.checkDefinition(index);
+    checkReadable(this.codec, index);
+    return index;
+  }
+
   /** Throws if an index was removed or has failed since {@link awaitComplete} returned it. */
   async checkUsable(index: MapIndex, settings: RequestSettings): Promise<void> {
     const { failure } = find(await this.define(settings, index.name), index.name, index.id);

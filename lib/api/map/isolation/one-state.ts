@@ -4,6 +4,9 @@
  * state at the end of the read. A listing that has become too short then reads on, so busy writers can
  * delay it, but it never starts over.
  *
+ * The rows that an offset skips are kept without their values, so that commits can add to them and remove
+ * them too. If a commit shifts one of them into the result, the listing reads again from there.
+ *
  * A worker thread first reads without the sequencer, and keeps that result if no write has overlapped it.
  */
 import { type KeyOrder, keyAfter, type RecordKey } from '../../../core/base/address.ts';
@@ -13,6 +16,15 @@ import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { checkAborted } from '../../../core/errors.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import { groupOf } from '../format/map-format.ts';
+import {
+  afterSkipping,
+  expiryOfRow,
+  listSlice,
+  type Row,
+  type SkippedRow,
+  type Slice,
+  type SlicedSource,
+} from '../reads/slices.ts';
 import { stampOf } from '../sequencer/commit/write-stamps.ts';
 import type { KeyRange } from '../sequencer/commit/write-tracker.ts';
 import type { ItemLocation } from '../sequencer/item-requests.ts';
@@ -25,6 +37,8 @@ import { closeSession, type ItemState, mapRangeOf } from './isolation-access.ts'
 /** A listing with a higher limit is streamed instead, and so is one whose values exceed the fraction. */
 const LISTED_COUNT_MAX = 1000;
 const LISTED_FRACTION_MAX = 1 / 32;
+/** Only the last rows that a higher offset skips are counted in the state of the result. */
+const SKIPPED_COUNT_MAX = 10_000;
 /** The approximate memory of a row without its value. */
 const ROW_BYTES = 200;
 /** A listing that has become too short reads at least this many further rows. */
@@ -34,21 +48,15 @@ const RESTART_COUNT_MAX = 1;
 
 type Environment = Pick<MapServices, 'items' | 'time' | 'limits'>;
 
-export interface Row {
-  readonly key: RecordKey;
-  readonly item?: Item;
-  readonly expiresMs?: number | undefined;
-}
+export type { Row };
 
 /** A listing to which commits can be applied. */
-export interface RowSource<Found extends Row> {
+export interface RowSource<Found extends Row> extends SlicedSource<Found> {
   readonly order: KeyOrder;
   /** The items that can appear in the listing. */
   readonly items: Pick<ItemScan, 'from' | 'to' | 'isHomeOnly'>;
   /** The prefix that turns a position into an item's key, or `null` if the items are read one by one. */
   readonly keyStart: string | null;
-  /** Yields `limit` rows after a position, or all that remain. */
-  list(after: string | null, limit: number): Batches<Found>;
   positionOf(found: Found): string;
   /** Returns the rows of an existing item. */
   rowsOf(location: ItemLocation, item: Item): readonly Found[];
@@ -118,39 +126,58 @@ export function ownCopy<Found extends Item | undefined>(item: Found): Found {
 /** The kind of call that reads a listing. A page buffers all rows, and the others stream above a size limit. */
 export type ListingUse = 'page' | 'iterator' | 'count';
 
-/** Works like `source.list`, but yields the rows of one state. */
+/** Yields the rows of a slice as of one state. */
 export function listInOneState<Found extends Row>(
   environment: Environment,
   source: RowSource<Found>,
-  after: string | null,
-  limit: number,
+  slice: Slice,
   settings: RequestSettings,
   use: ListingUse,
 ): Batches<Found> {
   const { from, to } = source.items;
+  const { offset, limit } = slice;
   const isStreamed = use === 'iterator' && limit > LISTED_COUNT_MAX;
   if (environment.items.isolation === undefined || isStreamed || limit === 0 || from >= to)
-    return source.list(after, limit);
+    return listSlice(source, slice);
   const bytesMax =
     use === 'page'
       ? Number.POSITIVE_INFINITY
       : LISTED_FRACTION_MAX * environment.limits.memoryBytesMax;
-  return new OneStateListing(environment, source, after, limit, settings, bytesMax).batches();
+  const list = (own: Slice) =>
+    new OneStateListing(environment, source, own, settings, bytesMax).batches();
+  if (offset <= SKIPPED_COUNT_MAX) return list(slice);
+  return afterSkipping(source, slice.after, offset - SKIPPED_COUNT_MAX, (after) =>
+    list({ after, offset: SKIPPED_COUNT_MAX, limit }),
+  );
 }
 
-function expiryOf({ item, expiresMs = NO_EXPIRY }: Row): number {
-  return item?.value ? item.expiresMs : expiresMs;
+/** Returns rows whose iteration fails once a signal has aborted. */
+export function untilAborted<Found>(
+  rows: readonly Found[],
+  signal: AbortSignal | null,
+): Iterable<Found> {
+  return signal === null ? rows : checkedRows(rows, signal);
+}
+
+function* checkedRows<Found>(rows: readonly Found[], signal: AbortSignal): Iterable<Found> {
+  for (const row of rows) {
+    checkAborted('Scan', signal);
+    yield row;
+  }
+}
+
+function isSkipped(row: Row): row is SkippedRow {
+  return 'skippedAt' in row;
 }
 
 class OneStateListing<Found extends Row> {
   private readonly environment: Environment;
   private readonly source: RowSource<Found>;
-  private readonly after: string | null;
-  private readonly limit: number;
+  private readonly slice: Slice;
   private readonly settings: RequestSettings;
   private readonly bytesMax: number;
-  /** The rows as they were read, which may belong to different states. */
-  private rows: Found[] = [];
+  /** The rows as they were read, which may belong to different states. The skipped ones come first. */
+  private rows: (Found | SkippedRow)[] = [];
   private bytes = 0;
   /** No row expires before this time. */
   private expiresMs = NO_EXPIRY;
@@ -159,43 +186,34 @@ class OneStateListing<Found extends Row> {
   constructor(
     environment: Environment,
     source: RowSource<Found>,
-    after: string | null,
-    limit: number,
+    slice: Slice,
     settings: RequestSettings,
     bytesMax: number,
   ) {
     this.environment = environment;
     this.source = source;
-    this.after = after;
-    this.limit = limit;
+    this.slice = slice;
     this.settings = settings;
     this.bytesMax = bytesMax;
   }
 
   async *batches(): Batches<Found> {
-    const { source, limit } = this;
+    const { offset, limit } = this.slice;
+    const { signal } = this.settings;
+    const unskipped = (count: number) => this.rows.slice(offset, offset + count) as Found[];
     let found: readonly Found[] | null;
     try {
       found = await this.read();
     } catch (error) {
       // As in any listing, the consumer gets the rows before the one that has failed.
-      yield this.checked(this.rows.slice(0, limit - 1));
+      yield untilAborted(unskipped(limit - 1), signal);
       throw error;
     }
-    yield this.checked(found ?? this.rows.slice(0, limit));
-    if (found === null && !this.hasEnded && this.rows.length < limit)
-      yield* source.list(this.last, limit - this.rows.length);
-  }
-
-  private checked(rows: readonly Found[]): Iterable<Found> {
-    return this.settings.signal === null ? rows : this.untilAborted(rows);
-  }
-
-  private *untilAborted(rows: readonly Found[]): Iterable<Found> {
-    for (const row of rows) {
-      checkAborted('Scan', this.settings.signal);
-      yield row;
-    }
+    yield untilAborted(found ?? unskipped(limit), signal);
+    const leftCount = offset + limit - this.rows.length;
+    if (found !== null || this.hasEnded || leftCount <= 0) return;
+    const rest = { offset: Math.max(0, leftCount - limit), limit: Math.min(leftCount, limit) };
+    yield* listSlice(this.source, { after: this.last, ...rest });
   }
 
   /** Returns the rows of one state, or `null` if the listing has exceeded a limit. */
@@ -226,28 +244,45 @@ class OneStateListing<Found extends Row> {
   private async readWith(
     statesOf: () => Promise<readonly ItemState[] | null>,
   ): Promise<readonly Found[] | null> {
+    const { offset, limit } = this.slice;
     this.rows = [];
     this.bytes = 0;
-    for (let count = this.limit, extraCount = EXTRA_COUNT_MIN; ; extraCount *= 2) {
-      if (!(await this.fetch(count))) return null;
+    this.hasEnded = false;
+    if (offset > 0) await this.skip(offset);
+    for (let count = limit, extraCount = EXTRA_COUNT_MIN; ; extraCount *= 2) {
+      if (!this.hasEnded && !(await this.fetch(count))) return null;
       const states = await statesOf();
       if (states === null) return null;
-      const found = this.apply(states);
-      if (this.hasEnded || found.length >= this.limit)
-        return found.length > this.limit ? found.slice(0, this.limit) : found;
-      count = this.limit - found.length + extraCount;
+      const all = this.apply(states);
+      const found = offset > 0 || all.length > limit ? all.slice(offset, offset + limit) : all;
+      const unread = offset > 0 ? found.find(isSkipped) : undefined;
+      if (unread !== undefined) {
+        this.rows.length = Math.max(0, this.rows.indexOf(unread) - extraCount);
+        this.hasEnded = false;
+        count = limit + extraCount;
+      } else if (this.hasEnded || found.length === limit) return found as Found[];
+      else count = offset + limit - all.length + extraCount;
     }
+  }
+
+  private async skip(count: number): Promise<void> {
+    for await (const batch of this.source.skip!(this.last, count)) {
+      for (const row of batch) {
+        this.rows.push(row);
+        this.expiresMs = Math.min(this.expiresMs, row.expiresMs);
+      }
+    }
+    this.hasEnded = this.rows.length < count;
   }
 
   /** Reads further rows. Returns false if they exceed the limit on their size. */
   private async fetch(count: number): Promise<boolean> {
     const { rows } = this;
     const endCount = rows.length + count;
-    this.hasEnded = false;
     for await (const batch of this.source.list(this.last, count)) {
       for (const row of batch) {
         rows.push(row);
-        this.expiresMs = Math.min(this.expiresMs, expiryOf(row));
+        this.expiresMs = Math.min(this.expiresMs, expiryOfRow(row));
         this.bytes += ROW_BYTES + (row.item?.value?.length ?? 0);
         if (this.bytes > this.bytesMax) return false;
       }
@@ -256,17 +291,21 @@ class OneStateListing<Found extends Row> {
     return true;
   }
 
+  private positionOf(row: Found | SkippedRow): string {
+    return isSkipped(row) ? row.skippedAt : this.source.positionOf(row);
+  }
+
   /** The position of the last row that was read. */
   private get last(): string | null {
     const row = this.rows.at(-1);
-    return row === undefined ? this.after : this.source.positionOf(row);
+    return row === undefined ? this.slice.after : this.positionOf(row);
   }
 
   /** The keys that the rows cover. */
   private get scanned(): KeyRange | null {
     const { keyStart, items, order } = this.source;
     if (keyStart === null) return null;
-    const [first, last] = [this.after, this.hasEnded ? null : this.last];
+    const [first, last] = [this.slice.after, this.hasEnded ? null : this.last];
     const [low, high] = order === 'ascending' ? [first, last] : [last, first];
     const from = low === null ? items.from : keyStart + low;
     const to = high === null ? items.to : keyAfter(keyStart + high);
@@ -276,11 +315,12 @@ class OneStateListing<Found extends Row> {
     };
   }
 
-  private apply(states: readonly ItemState[]): readonly Found[] {
-    const { source, after, hasEnded } = this;
+  private apply(states: readonly ItemState[]): readonly (Found | SkippedRow)[] {
+    const { source, hasEnded } = this;
+    const { after } = this.slice;
     if (states.length === 0 && this.expiresMs === NO_EXPIRY) return this.rows;
     const { wallMs } = this.environment.time;
-    const live = this.rows.filter((row) => expiryOf(row) > wallMs);
+    const live = this.rows.filter((row) => expiryOfRow(row) > wallMs);
     if (states.length === 0) return live;
     const { last } = this;
     const isBefore = (one: string, other: string) =>
@@ -288,7 +328,7 @@ class OneStateListing<Found extends Row> {
     const changed = new Set(states.map(({ location }) => location.recordKey));
     const placed = live
       .filter(({ key }) => !changed.has(key))
-      .map((row) => ({ row, position: source.positionOf(row) }));
+      .map((row) => ({ row, position: this.positionOf(row) }));
     for (const { location, item } of states) {
       if (item!.value === null || item!.expiresMs <= wallMs) continue;
       for (const row of source.rowsOf(location, ownCopy(item!))) {

@@ -69,8 +69,7 @@ async function countInDoubt(
   const rows = listInOneState(
     environment,
     source,
-    null,
-    Number.POSITIVE_INFINITY,
+    { after: null, offset: 0, limit: Number.POSITIVE_INFINITY },
     settings,
     'count',
   );

@@ -1,6 +1,6 @@
 /**
- * Implements the listings of a map: its iterators, `page()` and `count()`. Each one runs an index query
- * if its options name an index, and otherwise a scan.
+ * Implements the listings of a map: its iterators, `first()`, `page()` and `count()`. Each one runs an
+ * index query if its options name an index, and otherwise a scan.
  */
 
 import type { Batches } from '../../../core/base/batches.ts';
@@ -8,17 +8,17 @@ import { checkInteger, noOptions, readOptions } from '../../../core/base/check.t
 import type { ItemKey } from '../../../core/base/key.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { withCaller } from '../../../core/errors.ts';
-import { recordRead } from '../../bucket/nested-writes.ts';
 import { type Page, readPage } from '../../bucket/page.ts';
 import { reportIfUnrestricted } from '../../bucket/undefined-options.ts';
 import { versionOf } from '../format/item-version.ts';
-import type { PreparedQuery } from '../index/index-queries.ts';
+import type { PreparedQuery } from '../index/prepared-query.ts';
 import type { MapParts } from '../map-parts.ts';
 import {
   type ClearOptions,
   type IndexQuery,
   type ItemListOptions,
   type ListedItem,
+  listOptionNames,
   listPageOptionNames,
   type MapPageOptions,
   queryOptionNames,
@@ -26,7 +26,8 @@ import {
 } from '../options.ts';
 import type { ItemLocation } from '../sequencer/item-requests.ts';
 import type { Item } from '../store/item.ts';
-import type { ItemReader, ItemScan, ListedKey, ListedRecord } from '../store/item-reads.ts';
+import type { ListedKey, ListedRecord } from '../store/item-reads.ts';
+import { scanItems, scanKeys } from './existing-rows.ts';
 import { recordsOf } from './map-reads.ts';
 
 /** Builds the result that a listing yields for an item. */
@@ -79,8 +80,33 @@ export async function firstItem<T, K extends ItemKey>(
   map: MapParts<T>,
   options: ItemListOptions | IndexQuery,
 ): Promise<ListedItem<T, K> | undefined> {
-  for await (const item of listItems(map, 'map.first()', options, listedItem<T, K>)) return item;
-  return undefined;
+  try {
+    const found = await (isQuery(options)
+      ? firstQueried(map, options)
+      : firstScanned(map, options));
+    return found && decodeListed(map, found, listedItem<T, K>);
+  } catch (error) {
+    throw withCaller(error);
+  }
+}
+
+function firstQueried<T>(map: MapParts<T>, options: IndexQuery): Promise<ListedRecord | undefined> {
+  const { given, limit } = readQuery(options);
+  const query = prepareQuery(map, given);
+  const count = Math.min(limit, 1);
+  return query instanceof Promise ? query.then((one) => one.first(count)) : query.first(count);
+}
+
+async function firstScanned<T>(
+  map: MapParts<T>,
+  options: ItemListOptions,
+): Promise<ListedRecord | undefined> {
+  const { limit, ...scan } = readOptions('scan option', options, listOptionNames);
+  reportIfUnrestricted(map.environment.time, map.name, 'map.first()', options);
+  let first: ListedRecord | undefined;
+  for await (const batch of map.reads.listing(scan).list(null, Math.min(checkLimit(limit), 1)))
+    for (const found of batch) first = found;
+  return first;
 }
 
 export async function listPage<T, K extends ItemKey>(
@@ -117,8 +143,8 @@ async function recordPage<T>(
   options: MapPageOptions,
 ): Promise<Page<ListedRecord>> {
   if (isQuery(options)) {
-    const { cursor, limit, ...query } = readOptions('page option', options, queryPageOptionNames);
-    return readPage((await prepareQuery(map, query)).listing(), { cursor, limit });
+    const given = readOptions('page option', options, queryPageOptionNames);
+    return (await prepareQuery(map, given)).page(given);
   }
   const { cursor, limit, ...scan } = readOptions('page option', options, listPageOptionNames);
   reportIfUnrestricted(map.environment.time, map.name, 'map.page()', options);
@@ -139,15 +165,10 @@ async function* queried<T, Found>(
 }
 
 function prepareQuery<T>(
-  map: MapParts<T>,
+  { queries, reads }: MapParts<T>,
   query: Omit<IndexQuery, 'limit'>,
-): Promise<PreparedQuery> {
-  map.reads.store.checkRanges?.();
-  recordRead(map.reads);
-  const { timeoutMs, signal, copy } = query;
-  const settings = map.reads.settingsOf({ timeoutMs, signal });
-  const waitMs = timeoutMs ?? Number.POSITIVE_INFINITY;
-  return map.queries.prepare(query, waitMs, map.reads.readerOf(copy, settings), settings);
+): PreparedQuery | Promise<PreparedQuery> {
+  return queries.prepare(queries.check(query, reads));
 }
 
 /** Decodes the key and the value of an existing item, and passes them to `view`. */
@@ -173,27 +194,24 @@ export function listedItem<T, K extends ItemKey>(
 
 function readQuery(options: IndexQuery): { readonly given: IndexQuery; readonly limit: number } {
   const given = readOptions('query option', options, queryOptionNames);
-  const { limit = Number.POSITIVE_INFINITY } = given;
-  if (limit !== Number.POSITIVE_INFINITY) checkInteger('limit', limit, 0, Number.MAX_SAFE_INTEGER);
-  return { given, limit };
+  return { given, limit: checkLimit(given.limit) };
 }
 
-function scanItems(reader: ItemReader, scan: ItemScan) {
-  return reader.list(scan);
+function checkLimit(limit = Number.POSITIVE_INFINITY): number {
+  if (limit === Number.POSITIVE_INFINITY) return limit;
+  return checkInteger('limit', limit, 0, Number.MAX_SAFE_INTEGER);
 }
 
 function keysOf({ recordKey: key, partition }: ItemLocation): ListedKey[] {
   return [{ key, partition, isKnownToExist: true }];
 }
 
-function scanKeys(reader: ItemReader, scan: ItemScan) {
-  return reader.keys(scan);
-}
-
 /**
  * True if the options describe an index query. A non-object counts as a scan, whose validation
  * rejects it.
  */
-function isQuery(options: ItemListOptions | IndexQuery): options is IndexQuery {
+export function isQuery<Options extends object>(
+  options: Options,
+): options is Extract<Options, { readonly index: string }> {
   return 'index' in Object(options);
 }

@@ -37,8 +37,10 @@ import type { Item } from '../store/item.ts';
 import type { ItemReader, ItemReads, ItemScan, ListedRecord } from '../store/item-reads.ts';
 import type { MapServices, StoreEnvironment } from '../store/map-environment.ts';
 import type { ItemRange } from '../watch/change-source.ts';
+import { type ListRows, listExisting, scanItems, scanKeys } from './existing-rows.ts';
 import { NodeReads } from './node-reads.ts';
 import { type CopyChoice, checkCopy } from './single-replica-reads.ts';
+import { checkOffset, listSlice, skippedRowsOf } from './slices.ts';
 
 export class MapReads {
   readonly environment: MapServices;
@@ -74,22 +76,21 @@ export class MapReads {
    */
   async *scan<Found extends Row>(
     options: ItemListOptions,
-    list: (reader: ItemReader, scan: ItemScan) => Batches<Found>,
+    list: ListRows<Found>,
     rowsOf?: RowSource<Found>['rowsOf'],
   ): Batches<Found> {
     const given = readOptions('scan option', options, listOptionNames);
-    const { group, timeoutMs, signal, copy, ...bounds } = given;
+    const { group, timeoutMs, signal, copy, offset, ...bounds } = given;
     const settings = this.settingsOf({ timeoutMs, signal });
     const scan = this.withHome(this.rangeOf(group, bounds));
+    const slice = { after: null, offset: checkOffset(offset), limit: scan.limit };
     try {
       const reader = this.readerOf(copy, settings);
-      if (rowsOf === undefined || reader.mayBeStale) yield* list(reader, scan);
-      else {
-        const source = sourceOf(scan, '', rowsOf, (after, limit) =>
-          list(reader, rangeAfter({ ...scan, limit }, '', after)),
-        );
-        yield* listInOneState(this.environment, source, null, scan.limit, settings, 'iterator');
-      }
+      const source = sourceOf(reader, scan, '', rowsOf!, (rest) =>
+        slice.offset === 0 ? list(reader, rest) : listExisting(reader, rest, list),
+      );
+      if (rowsOf === undefined || reader.mayBeStale) yield* listSlice(source, slice);
+      else yield* listInOneState(this.environment, source, slice, settings, 'iterator');
     } catch (error) {
       throw withCaller(error);
     }
@@ -110,7 +111,8 @@ export class MapReads {
 
   /** Prepares a scan for pagination. A listing with a limit sees one state. */
   listing(options: Omit<ItemListOptions, 'limit'>): Listing<ListedRecord> {
-    const { group, timeoutMs, signal, copy, ...bounds } = options;
+    const { group, timeoutMs, signal, copy, offset, ...bounds } = options;
+    const skippedCount = checkOffset(offset);
     const settings = this.settingsOf({ timeoutMs, signal });
     const reader = this.readerOf(copy, settings);
     const range = this.rangeOf(group, bounds);
@@ -120,38 +122,19 @@ export class MapReads {
     // The longest position in a cursor consists of a group, which escaping can double, the
     // separator and a key.
     const positionBytesMax = 3 * this.environment.limits.keyBytesMax + GROUP_SEPARATOR.length;
-    const items = {
-      from: range.from,
-      to: range.to,
-      order: range.order,
-      isHomeOnly: range.partition !== null,
-    };
-    const source = sourceOf(items, start, recordsOf, (after, limit) =>
-      this.listItems(reader, rangeAfter({ ...range, limit }, start, after)),
+    const source = sourceOf(reader, this.withHome(range), start, recordsOf, (rest) =>
+      listExisting(reader, rest, scanItems),
     );
     return {
       scope: { kind: 'map', name, selection, order: range.order, positionBytesMax },
-      list: (after, limit) =>
-        reader.mayBeStale || limit === Number.POSITIVE_INFINITY
-          ? source.list(after, limit)
-          : listInOneState(this.environment, source, after, limit, settings, 'page'),
+      list: (after, limit) => {
+        const slice = { after, offset: after === null ? skippedCount : 0, limit };
+        return reader.mayBeStale || limit === Number.POSITIVE_INFINITY
+          ? listSlice(source, slice)
+          : listInOneState(this.environment, source, slice, settings, 'page');
+      },
       positionOf: source.positionOf,
     };
-  }
-
-  /**
-   * Lists up to `limit` items that exist. A reader's limit also counts records whose item turns out
-   * to be deleted or expired, so a short result does not prove that the range has ended.
-   */
-  private async *listItems(reader: ItemReader, range: Scan & ItemRange): Batches<ListedRecord> {
-    let rest = range;
-    while (rest.limit > 0) {
-      const seen = { recordCount: 0, itemCount: 0, last: '' };
-      for await (const batch of reader.list(this.withHome(rest))) yield existingItems(batch, seen);
-      const { recordCount, itemCount, last } = seen;
-      if (recordCount < rest.limit) return;
-      rest = { ...rangeAfter(rest, '', last), limit: rest.limit - itemCount };
-    }
   }
 
   private withHome({ partition, ...scan }: Scan & ItemRange): ItemScan {
@@ -219,30 +202,31 @@ export class MapReads {
 
 /** @param keyStart The common prefix of the keys, which their positions omit. */
 function sourceOf<Found extends Row>(
-  items: Omit<ItemScan, 'limit'>,
+  reader: ItemReader,
+  scan: ItemScan,
   keyStart: string,
   rowsOf: RowSource<Found>['rowsOf'],
-  list: RowSource<Found>['list'],
+  list: (rest: ItemScan) => Batches<Found>,
 ): RowSource<Found> {
-  const positionOf = ({ key }: Found) => key.slice(keyStart.length);
-  return { order: items.order, items, keyStart, list, positionOf, rowsOf };
+  const positionOf = ({ key }: Row) => key.slice(keyStart.length);
+  const restOf = (after: string | null, limit: number) =>
+    rangeAfter({ ...scan, limit }, keyStart, after);
+  // The `copy` option compares replicas, which requires the values.
+  const listSkipped: ListRows<Row> = reader.mayBeStale ? scanItems : scanKeys;
+  return {
+    order: scan.order,
+    items: scan,
+    keyStart,
+    list: (after, limit) => list(restOf(after, limit)),
+    skip: (after, limit) =>
+      skippedRowsOf(listExisting(reader, restOf(after, limit), listSkipped), positionOf),
+    positionOf,
+    rowsOf,
+  };
 }
 
 export function recordsOf({ recordKey: key }: ItemLocation, item: Item): ListedRecord[] {
   return [{ key, item }];
-}
-
-function* existingItems(
-  batch: Iterable<ListedRecord>,
-  seen: { recordCount: number; itemCount: number; last: string },
-): Iterable<ListedRecord> {
-  for (const found of batch) {
-    seen.recordCount++;
-    seen.last = found.key;
-    if (found.item.value === null) continue;
-    seen.itemCount++;
-    yield found;
-  }
 }
 
 /** @throws {RingletError} RINGLET_OPTION_INVALID if the store does not have this location */

@@ -11,6 +11,7 @@ import { rejected } from '../../bucket/requests.ts';
 import { scanRecordBatches } from '../../bucket/scan.ts';
 import type { Client } from '../../client/client.ts';
 import { bulkWindowOf, type ItemWriter, writeMany } from '../bulk/many-writes.ts';
+import { openCachedIndexes } from '../index/cached-indexes.ts';
 import { EntryCounter } from '../index/entry-counter.ts';
 import { openIndexes } from '../index/index-access.ts';
 import { hasOlderItems } from '../index/older-items.ts';
@@ -66,8 +67,10 @@ export function openItems(environment: AccessEnvironment): OwnItems {
     countEnvironment,
     promised,
   });
+  const counter = new EntryCounter(sequencer, environment);
   const items: ItemAccess = {
     cached: sequencer.cached,
+    cachedIndexes: openCachedIndexes(sequencer, counter),
     isolation,
     read: (location, settings) =>
       new Promise((resolve) => {
@@ -88,7 +91,7 @@ export function openItems(environment: AccessEnvironment): OwnItems {
     knownIndexes: (key) => sequencer.indexes.of(key)?.indexes,
     ready: (settings) => promised(sequencer.readyToRead(settings)),
     unappliedWrites: async () => sequencer.unappliedWrites(),
-    indexes: openIndexes(sequencer, new EntryCounter(sequencer, environment), promised),
+    indexes: openIndexes(sequencer, counter, promised),
     watch: (...request) => watches.open(...request),
     // Ephemeral items are deleted when their owner exits. A caller in this thread exits together
     // with the sequencer, so its items need no tracking.

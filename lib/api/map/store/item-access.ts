@@ -6,6 +6,7 @@
 import type { RecordKey } from '../../../core/base/address.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import { type PlannedWrite, writeMany } from '../bulk/many-writes.ts';
+import type { CachedIndexes } from '../index/cached-indexes.ts';
 import type { IndexAccess } from '../index/index-access.ts';
 import type { MapIndex } from '../index/map-index.ts';
 import type { IsolationAccess } from '../isolation/isolation-access.ts';
@@ -27,6 +28,8 @@ import type { CallService } from './services.ts';
 export interface ItemAccess {
   /** The sequencer's caches, which only its own thread can read. */
   readonly cached?: CachedReads | undefined;
+  /** The index definitions that go with {@link cached}. */
+  readonly cachedIndexes?: CachedIndexes | undefined;
   /** The order of the commits. Without it, a call that reads several items reads them independently. */
   readonly isolation?: IsolationAccess | undefined;
   /** The shared counters of the writes (`write-stamps.ts`). Only a worker thread has them. */

@@ -9,13 +9,14 @@
 import { isIndexKey, type PartitionId, type RecordKey } from '../../../../core/base/address.ts';
 import { type Batches, mapBatches } from '../../../../core/base/batches.ts';
 import type { Clocks } from '../../../../core/base/time.ts';
+import { NO_EXPIRY } from '../../../../core/clock/version-set.ts';
 import { checkAborted } from '../../../../core/errors.ts';
 import { clockOf, type ScannedRecord } from '../../../bucket/live-records.ts';
 import type { Scan } from '../../../bucket/scan.ts';
 import type { Client, RequestSettings } from '../../../client/client.ts';
 import { groupOf } from '../../format/map-format.ts';
 import { type Item, itemAt } from '../../store/item.ts';
-import type { WriteTracker } from '../commit/write-tracker.ts';
+import type { KeyRange, WriteTracker } from '../commit/write-tracker.ts';
 import type { ItemLocation } from '../item-requests.ts';
 import type { CountCache } from './count-cache.ts';
 import { GroupLoader } from './group-loader.ts';
@@ -38,6 +39,12 @@ interface CachedReadsOptions {
   readonly time: Clocks;
   /** True if the nodes' records are what a linearizable read would return. */
   readonly isReadable: () => boolean;
+}
+
+/** The index entries of the row cache at one moment. */
+export interface CachedEntries {
+  readonly time: { readonly wallMs: number };
+  readonly rows: Pick<RowCache, 'openCursor'>;
 }
 
 /** More keys than this are looked up one at a time, so that they cannot block the event loop. */
@@ -96,19 +103,29 @@ export class CachedReads {
 
   /** See `ItemAccess.readCached`. */
   getAll(locations: readonly ItemLocation[], settings: RequestSettings): Promise<Item[]> | null {
-    const { rows, client, time } = this.options;
     if (locations.length > LOOKUP_COUNT_MAX || !this.accepts(null, settings)) return null;
-    const { wallMs } = time;
+    const items = this.peekAll(locations, this.options.time.wallMs, Number.POSITIVE_INFINITY);
+    return items && (this.onHit('get', items.length)?.then(() => items) ?? Promise.resolve(items));
+  }
+
+  /**
+   * Returns items if all of them are cached and their values fit in `bytesMax`, and otherwise `null`. The
+   * caller must call {@link accepts} before, and {@link onHit} after.
+   */
+  peekAll(locations: readonly ItemLocation[], wallMs: number, bytesMax: number): Item[] | null {
+    const { rows, client } = this.options;
     const items: Item[] = [];
     let absentCount = 0;
+    let bytes = 0;
     for (const { recordKey } of locations) {
       const found = rows.get(recordKey, 'read');
-      if (found === null) return null;
+      if (found === null || bytes > bytesMax) return null;
       if (found.value === null) absentCount++;
+      else bytes += found.value.length;
       items.push(itemAt(found, wallMs));
     }
     for (let at = 0; at < items.length; at++) client.readCounts.add(true, at < absentCount);
-    return this.onHit('get', items.length)?.then(() => items) ?? Promise.resolve(items);
+    return items;
   }
 
   /** Loads the groups of keys that have missed, if they are in few groups. Returns `null` otherwise. */
@@ -123,6 +140,27 @@ export class CachedReads {
   }
 
   // -------------------------------------------------------------------------------------- Scans
+
+  /** Returns the cursors for one synchronous read. The caller must first call {@link accepts}. */
+  openEntries(): CachedEntries {
+    const { rows, tracker, time } = this.options;
+    tracker.checkLosses();
+    return { time: { wallMs: time.wallMs }, rows };
+  }
+
+  /** Caches the count of a range if all of its rows are cached, unless it has more than `countMax`. */
+  countRows({ from, to }: KeyRange, basis: object, countMax: number): void {
+    const { rows, time } = this.openEntries();
+    const cursor = rows.openCursor({ from, to, order: 'descending', keysOnly: true });
+    const tally = { count: 0, validFromMs: time.wallMs, validUntilMs: NO_EXPIRY };
+    for (let row = cursor.next(time); row !== null; row = cursor.next(time)) {
+      if (++tally.count > countMax) return;
+      tally.validUntilMs = Math.min(tally.validUntilMs, row.expiresMs!);
+    }
+    if (!cursor.isComplete || cursor.unknown !== null) return;
+    const measuring = this.counts.begin({ from, to }, basis);
+    if (measuring !== null) this.counts.end(measuring, tally);
+  }
 
   /**
    * Yields cached rows up to the first gap that is not complete, and then the rest from the nodes.

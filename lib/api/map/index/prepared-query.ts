@@ -1,0 +1,379 @@
+/**
+ * A validated query on a complete index. On the sequencer's thread, it first tries to read its entire result
+ * from the row cache. That read is synchronous and fails at any pending key, so it sees one state.
+ * Otherwise, the query scans the index, and `one-state.ts` applies the commits that overlap the scan.
+ */
+import {
+  indexPrefix,
+  type KeyOrder,
+  mapPrefix,
+  type RecordKey,
+} from '../../../core/base/address.ts';
+import { bindContext } from '../../../core/base/async-context.ts';
+import type { Batches } from '../../../core/base/batches.ts';
+import type { CursorScope } from '../../../core/base/cursor.ts';
+import { binaryKey } from '../../../core/base/key.ts';
+import { mapList } from '../../../core/base/map-list.ts';
+import { type Page, type PageOptions, rangeAfter, readPage } from '../../bucket/page.ts';
+import type { RequestSettings } from '../../client/client.ts';
+import { mapRangeOf } from '../isolation/isolation-access.ts';
+import type { ListingUse } from '../isolation/one-state.ts';
+import { listInOneState, type RowSource, untilAborted } from '../isolation/one-state.ts';
+import { readWindowOf } from '../reads/read-window.ts';
+import { listSlice, type Slice, skippedRowsOf } from '../reads/slices.ts';
+import { LOOKUP_COUNT_MAX } from '../sequencer/cache/cached-reads.ts';
+import type { Item } from '../store/item.ts';
+import type { ItemReader } from '../store/item-reads.ts';
+import type { MapServices } from '../store/map-environment.ts';
+import type { EntrySelection } from './entry-counter.ts';
+import { entryBytesMax } from './entry-keys.ts';
+import { EntryMerge, type EntryStore } from './entry-merge.ts';
+import {
+  type Conditions,
+  equalCountOf,
+  type SelectedEntries,
+  startLengthOf,
+} from './entry-ranges.ts';
+import { isInRanges } from './exact-ranges.ts';
+import {
+  entriesOfItem,
+  type IndexedRecord,
+  type IndexReading,
+  itemOf,
+  locateEntriesOf,
+  locateItem,
+  type ScannedMap,
+  scanEntries,
+  scanIndex,
+  unreadRecordOf,
+  verifiedRecordOf,
+} from './index-scan.ts';
+import type { MapIndex } from './map-index.ts';
+
+/** What all queries of a map object share. */
+export interface QueriedMap extends ScannedMap {
+  readonly environment: MapServices;
+  readonly publicName: string;
+  /** False if writers with another codec of the same name may leave stale entries in exact ranges. */
+  readonly trustsEntries: boolean;
+  /** Rejects if the index has been removed or has failed. */
+  checkUsable(index: MapIndex, settings: RequestSettings): Promise<void>;
+}
+
+export interface QueryPlan {
+  readonly index: MapIndex;
+  readonly conditions: Conditions;
+  readonly selected: readonly SelectedEntries[];
+  readonly order: KeyOrder;
+  readonly offset: number;
+  readonly reader: ItemReader;
+  readonly settings: RequestSettings;
+  /** Called if no item matches. */
+  readonly onEmpty: (() => Promise<void>) | null;
+}
+
+/**
+ * What a scan yields: `items`, their `keys`, or `candidates`, which are the keys of all entries, including
+ * stale ones.
+ */
+type Content = 'items' | 'keys' | 'candidates';
+
+/** After this many attempts to count entries, a count lists them instead. */
+const COUNT_ATTEMPT_COUNT_MAX = 8;
+/** A listing with a higher limit is read from the cache at once only if it has fewer results than this. */
+const SHORT_COUNT_MAX = 64;
+
+export class PreparedQuery {
+  private readonly map: QueriedMap;
+  private readonly plan: QueryPlan;
+  private byStart: Map<string, SelectedEntries> | null = null;
+
+  constructor(map: QueriedMap, plan: QueryPlan) {
+    this.map = map;
+    this.plan = plan;
+  }
+
+  /** Yields up to `limit` items. */
+  items(limit: number): Batches<IndexedRecord> {
+    return this.list(this.sliceOf(null, limit), 'items', 'iterator');
+  }
+
+  /** Yields the keys of up to `limit` items. */
+  keys(limit: number): Batches<Pick<IndexedRecord, 'key'>> {
+    return this.list(this.sliceOf(null, limit), 'keys', 'iterator');
+  }
+
+  /** @param limit 1, or 0 to read nothing. */
+  async first(limit: number): Promise<IndexedRecord | undefined> {
+    const slice = this.sliceOf(null, limit);
+    const cached = this.readCached(slice, 'items');
+    if (cached !== null) {
+      const pause = this.finishCached(slice, cached, 'items');
+      if (pause !== null) await pause;
+      return cached[0];
+    }
+    let first: IndexedRecord | undefined;
+    for await (const batch of this.read(slice, 'items', 'iterator'))
+      for (const found of batch) first = found;
+    return first;
+  }
+
+  page({ cursor, limit }: PageOptions): Promise<Page<IndexedRecord>> {
+    const listing = {
+      scope: this.scope,
+      list: (after: string | null, count: number) =>
+        this.list(this.sliceOf(after, count), 'items', 'page'),
+      positionOf: (found: IndexedRecord) => this.positionOf(found),
+    };
+    // Without alternatives, the scope is unknown, and nothing follows any cursor.
+    return readPage(listing, { cursor: this.plan.selected.length > 0 ? cursor : null, limit });
+  }
+
+  /** Returns the number of items that {@link items} would yield. */
+  async count(limit: number): Promise<number> {
+    const { offset, onEmpty } = this.plan;
+    const isListed = !this.mayTrustEntries || limit !== Number.POSITIVE_INFINITY;
+    let total = isListed ? null : await this.countEntries();
+    if (total === 0) await onEmpty?.();
+    if (total === null) {
+      total = 0;
+      const slice = { after: null, offset: 0, limit: offset + limit };
+      for await (const batch of this.list(slice, 'keys', 'count')) for (const _ of batch) total++;
+    }
+    return Math.max(0, total - offset);
+  }
+
+  // ------------------------------------------------------------------------------- Bulk changes
+
+  /** True if the conditions cover all fields, so that an item's position is its key. */
+  get isInKeyOrder(): boolean {
+    return equalCountOf(this.plan.conditions) === this.plan.index.fields.length;
+  }
+
+  /** Yields the keys of the items that may match, without reading them. A key can appear several times. */
+  candidates(after: string | null): Batches<Pick<IndexedRecord, 'key'>> {
+    return this.scan(after, Number.POSITIVE_INFINITY, 'candidates');
+  }
+
+  matches(key: RecordKey, item: Item): boolean {
+    return this.recordsOf(key, item).length > 0;
+  }
+
+  // ---------------------------------------------------------------------------------- Positions
+
+  private sliceOf(after: string | null, limit: number): Slice {
+    return { after, offset: after === null ? this.plan.offset : 0, limit };
+  }
+
+  private positionOf({ entryKey }: Pick<IndexedRecord, 'entryKey'>): string {
+    const { selected, conditions, index } = this.plan;
+    if (selected.length === 1) return entryKey.slice(selected[0]!.start.length);
+    const { length } = indexPrefix(this.map.name, index.id);
+    return entryKey.slice(startLengthOf(entryKey, length, equalCountOf(conditions)));
+  }
+
+  /** Returns the results that an item contributes, with one for each of its positions. */
+  private recordsOf(key: RecordKey, item: Item): IndexedRecord[] {
+    const { map } = this;
+    const { index, selected, conditions } = this.plan;
+    const indexStart = indexPrefix(map.name, index.id);
+    const itemKey = key.slice(mapPrefix(map.name).length);
+    const byPosition = new Map<string, IndexedRecord>();
+    this.byStart ??= new Map(selected.map((one) => [one.start, one]));
+    for (const values of entriesOfItem(map, [index], key, item)) {
+      const entryKey = (indexStart + values + itemKey) as RecordKey;
+      const length = startLengthOf(entryKey, indexStart.length, equalCountOf(conditions));
+      if (isInRanges(this.byStart.get(entryKey.slice(0, length))?.ranges ?? [], entryKey))
+        byPosition.set(entryKey.slice(length), { key, item, decoded: null, entryKey });
+    }
+    return [...byPosition.values()];
+  }
+
+  private get scope(): CursorScope {
+    const { index, conditions, order } = this.plan;
+    // The cursor's scope omits the index ID, so that a cursor survives a rebuild of the index or a
+    // migration. It also omits the alternatives of `anyOf`, which may change between pages.
+    const definition = JSON.stringify([index.name, index.fields]);
+    const equal = conditions.isAnyOf
+      ? `any of ${equalCountOf(conditions)}`
+      : conditions.alternatives[0]!.join('');
+    return {
+      kind: 'map',
+      name: this.map.publicName,
+      selection: `index ${binaryKey(definition, Number.POSITIVE_INFINITY)}${equal}`,
+      order,
+      positionBytesMax: entryBytesMax(index, this.map.environment.limits.keyBytesMax),
+    };
+  }
+
+  // ------------------------------------------------------------------------------ Exact entries
+
+  private get mayTrustEntries(): boolean {
+    return this.map.trustsEntries && !this.plan.reader.mayBeStale;
+  }
+
+  private get selection(): EntrySelection {
+    const { index, selected } = this.plan;
+    const ranges = selected.flatMap((one) => one.ranges);
+    return { map: this.map.name, id: index.id, ranges, isMerged: selected.length > 1 };
+  }
+
+  /** Returns `null` if the store cannot count the entries without their items. */
+  private async countEntries(): Promise<number | null> {
+    const { selection, map } = this;
+    const indexer = bindContext(map.indexer);
+    for (let attempt = 0; attempt < COUNT_ATTEMPT_COUNT_MAX; attempt++) {
+      const count = await map.environment.items.indexes.count(
+        selection,
+        indexer,
+        this.plan.settings,
+      );
+      if (count !== 'retry') return count;
+    }
+    return null;
+  }
+
+  /** Returns the function that tells a scan of keys whether the entries it has listed are exact. */
+  private async watchExactness(): Promise<IndexReading['isExact']> {
+    const { indexes } = this.map.environment.items;
+    const { selection, plan } = this;
+    const version = await indexes.exactVersion(selection, plan.settings);
+    if (version === null) return undefined;
+    // The version covers all entries of the map, so the many ranges of a merge need not be sent again.
+    const again = selection.isMerged ? { ...selection, ranges: [] } : selection;
+    return async () => (await indexes.exactVersion(again, plan.settings)) === version;
+  }
+
+  // -------------------------------------------------------------------------------------- Reads
+
+  private list(slice: Slice, content: Content, use: ListingUse): Batches<IndexedRecord> {
+    const cached = this.readCached(slice, content);
+    return cached === null ? this.read(slice, content, use) : this.serve(slice, cached, content);
+  }
+
+  /** Returns the entire result if the row cache has it, and otherwise `null`. */
+  private readCached({ after, offset, limit }: Slice, content: Content): IndexedRecord[] | null {
+    const { map } = this;
+    const { index, selected, order, reader, settings } = this.plan;
+    const { cached, cachedIndexes } = map.environment.items;
+    const count = offset + (limit > LOOKUP_COUNT_MAX ? SHORT_COUNT_MAX : limit);
+    if (reader.mayBeStale || Math.max(count, selected.length) > LOOKUP_COUNT_MAX) return null;
+    const current = cachedIndexes?.indexesOf(map.name, settings)?.find(({ id }) => id === index.id);
+    if (current?.isWhole !== true) return null;
+    const cache = cached!.openEntries();
+    const merge = new EntryMerge(selected, order, after);
+    const listed = merge.take(count, cache);
+    if (listed.length < offset + limit && !merge.hasEnded) return null;
+    const isExact =
+      (content === 'keys' || offset > 0) &&
+      this.mayTrustEntries &&
+      cachedIndexes!.isExact(this.selection);
+    const entries = mapList(isExact ? listed.slice(offset) : listed, (one) =>
+      locateItem(map, index, one),
+    );
+    if (isExact && content === 'keys') return mapList(entries, unreadRecordOf);
+    const items = cached!.peekAll(
+      mapList(entries, itemOf),
+      cache.time.wallMs,
+      cached!.allowanceBytes,
+    );
+    if (items === null) return null;
+    const records: IndexedRecord[] = [];
+    for (let at = 0; at < entries.length; at++) {
+      const record = verifiedRecordOf(map, index, entries[at]!, items[at]!);
+      // A scan removes the stale entry.
+      if (record === null) return null;
+      if (isExact || at >= offset) records.push(record);
+    }
+    return records;
+  }
+
+  /** Reports the result of {@link readCached}. Returns a promise if the caller must wait. */
+  private finishCached(
+    { after, offset, limit }: Slice,
+    records: readonly IndexedRecord[],
+    content: Content,
+  ): Promise<unknown> | null {
+    const cached = this.map.environment.items.cached!;
+    const readCount = content === 'items' ? records.length : 0;
+    const scanPause = cached.onHit('scan', offset + records.length);
+    const pause = (readCount > 0 ? cached.onHit('get', readCount) : null) ?? scanPause;
+    const { onEmpty } = this.plan;
+    if (records.length > 0 || after !== null || limit === 0 || onEmpty === null) return pause;
+    return pause?.then(onEmpty) ?? onEmpty();
+  }
+
+  private async *serve(
+    slice: Slice,
+    records: readonly IndexedRecord[],
+    content: Content,
+  ): Batches<IndexedRecord> {
+    const pause = this.finishCached(slice, records, content);
+    if (pause !== null) await pause;
+    yield untilAborted(records, this.plan.settings.signal);
+  }
+
+  private read(slice: Slice, content: Content, use: ListingUse): Batches<IndexedRecord> {
+    const { environment, name } = this.map;
+    const { index, order, reader, settings } = this.plan;
+    const positionOf = (found: IndexedRecord) => this.positionOf(found);
+    const source: RowSource<IndexedRecord> = {
+      order,
+      items: mapRangeOf(indexPrefix(name, index.id) as RecordKey),
+      keyStart: null,
+      list: (after, limit) => this.scan(after, limit, content),
+      skip: (after, limit) => skippedRowsOf(this.scan(after, limit, 'keys'), positionOf),
+      positionOf,
+      rowsOf: ({ recordKey }, item) => this.recordsOf(recordKey, item),
+    };
+    if (reader.mayBeStale) return listSlice(source, slice);
+    return listInOneState(environment, source, slice, settings, use);
+  }
+
+  /** Yields the results after a position as the store returns them, which need not be one state. */
+  private async *scan(
+    after: string | null,
+    limit: number,
+    content: Content,
+  ): Batches<IndexedRecord> {
+    const { map } = this;
+    const { index, selected, order, reader, settings, onEmpty } = this.plan;
+    const { indexes } = map.environment.items;
+    const checkIndex = (): Promise<void> => map.checkUsable(index, settings);
+    const window = readWindowOf(map.environment, map.name);
+    let isExact: IndexReading['isExact'];
+    if (content === 'candidates') isExact = async () => true;
+    else if (content === 'keys' && this.mayTrustEntries) isExact = await this.watchExactness();
+    const reading = { indexes, map, index, reader, window, settings, checkIndex, isExact };
+    let foundCount = 0;
+    if (selected.length === 1) {
+      const { start, ranges } = selected[0]!;
+      for (const { from, to, partition } of order === 'ascending' ? ranges : ranges.toReversed()) {
+        const scan = { from, to, order, limit: limit - foundCount, isHomeOnly: partition !== null };
+        foundCount += yield* scanIndex(reading, rangeAfter(scan, start, after));
+        if (foundCount === limit) return;
+      }
+    } else {
+      const merge = new EntryMerge(selected, order, after);
+      const store = this.entryStore();
+      foundCount = yield* scanEntries(reading, (_, count) => merge.list(count, store), limit);
+      if (foundCount === limit) return;
+    }
+    // The scan may have ended early because the index was removed after the last batch.
+    await checkIndex();
+    if (foundCount === 0 && after === null) await onEmpty?.();
+  }
+
+  private entryStore(): EntryStore {
+    const { map } = this;
+    const { index, order, reader, settings } = this.plan;
+    const cached = reader.mayBeStale ? undefined : map.environment.items.cached;
+    const entriesOf = (key: RecordKey, item: Item) => locateEntriesOf(map, index, key, item);
+    return {
+      cache: () => (cached?.accepts(null, settings) ? cached.openEntries() : null),
+      onHit: (entryCount) => cached!.onHit('scan', entryCount),
+      list: ({ from, to, partition }, limit) =>
+        reader.keys({ from, to, order, limit, home: partition!, isHomeOnly: true, entriesOf }),
+    };
+  }
+}
