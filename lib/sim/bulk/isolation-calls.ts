@@ -6,6 +6,7 @@ import type { SnapshotMap, TransactionMap } from '../../api/map/isolation/views.
 import type { Prng } from '../../core/base/prng.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import type { ReadStep, SetStep, Step } from '../checkers/serial-model.ts';
+import { drawOffset, variedListOf, withAlternatives } from './query-variants.ts';
 import {
   COLOR_COUNT,
   countOf,
@@ -14,7 +15,6 @@ import {
   getOf,
   itemKeyOf,
   KEYS,
-  listOf,
   pageOf,
   type RangeQuery,
   type RangeValue,
@@ -29,13 +29,15 @@ const SHORT_TTL_MS = 60;
 export class IsolationCalls {
   readonly hasIndex: boolean;
   private readonly random: Prng;
+  private readonly variants: Prng | null;
   private readonly time: { readonly wallMs: number };
   private readonly hotKeys: readonly string[];
   private readonly hotRate: number;
   private readonly ttlRate: number;
   private lastId = 0;
 
-  constructor(random: Prng, time: IsolationCalls['time']) {
+  constructor(random: Prng, variants: Prng | null, time: IsolationCalls['time']) {
+    this.variants = variants;
     this.random = random;
     this.time = time;
     // Only a map without indexes has writes that do not read the value that they replace.
@@ -56,16 +58,17 @@ export class IsolationCalls {
 
   /** @param isInView True for a read in a snapshot or a transaction, where a listing needs no limit. */
   drawQuery(isInView: boolean): RangeQuery {
-    const { random } = this;
+    const { random, variants } = this;
     const kind = random.pick(['get', 'get', 'getMany', 'list', 'page', 'count', 'count']);
     if (kind === 'get') return getOf(this.drawKey());
     if (kind === 'getMany') return getManyOf(this.drawKeys(8));
-    const selection = this.drawSelection(this.hasIndex);
+    const selection = withAlternatives(this.drawSelection(this.hasIndex), variants);
     if (kind === 'count') return countOf(selection);
     const limit = random.pick([1, 2, 5, LIMIT_MAX, LIMIT_MAX]);
-    if (kind === 'page') return pageOf(selection, limit, random.chance(0.5));
+    if (kind === 'page') return pageOf(selection, limit, random.chance(0.5), drawOffset(variants));
     const isUnlimited = isInView && limit === LIMIT_MAX;
-    return listOf(
+    return variedListOf(
+      variants,
       selection,
       isUnlimited ? undefined : limit,
       random.chance(0.5),
@@ -91,10 +94,11 @@ export class IsolationCalls {
 
   /** Makes a write in a transaction. The more items its last read has found, the more likely it deletes. */
   async write(map: TransactionMap<RangeValue>, foundCount: number): Promise<Step[]> {
-    const { random } = this;
+    const { random, variants } = this;
     if (random.chance(0.1)) {
-      const { options, keys } = this.drawSelection(false);
-      return deletionOf(keys, await map.clear(options));
+      const selection = this.drawSelection(this.hasIndex && variants !== null);
+      const { options, keys, selects } = withAlternatives(selection, variants);
+      return deletionOf(keys, await map.clear(options), selects);
     }
     const key = this.drawKey();
     if (foundCount > random.int(KEYS.length))
@@ -111,16 +115,23 @@ export async function runQuery(query: RangeQuery, map: SnapshotMap<RangeValue>):
 }
 
 export function readStepOf(
-  { description, keys, limit, selects }: RangeQuery,
+  { description, keys, limit, offset = 0, selects }: RangeQuery,
   result: ReadStep['result'],
 ): ReadStep {
-  return { kind: 'read', description, keys, limit, selects, result };
+  return { kind: 'read', description, keys, limit, offset, selects, result };
 }
 
 /** A delete also reads, because it returns how many items existed. */
-export function deletionOf(keys: readonly string[], count: number): Step[] {
-  const read = { ...readStepOf(getManyOf(keys), count), description: `count ${keys.join(' ')}` };
-  return count === 0 ? [read] : [read, { kind: 'delete', keys }];
+export function deletionOf(
+  keys: readonly string[],
+  count: number,
+  selects: ReadStep['selects'] = () => true,
+): Step[] {
+  const read = readStepOf(
+    { ...getManyOf(keys), description: `count ${keys.join(' ')}`, selects },
+    count,
+  );
+  return count === 0 ? [read] : [read, { kind: 'delete', keys, selects }];
 }
 
 export function storedValueOf({ value }: SetStep): [RangeValue, { expiresMs: number | null }] {

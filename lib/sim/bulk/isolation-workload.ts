@@ -55,7 +55,7 @@ export class IsolationWorkload implements Workload {
 
   constructor(options: WorkloadOptions) {
     this.options = options;
-    this.calls = new IsolationCalls(options.random, options.time);
+    this.calls = new IsolationCalls(options.random, options.variants, options.time);
     this.process = this.startProcess();
   }
 

@@ -20,6 +20,8 @@ export interface RangeQuery {
   /** The keys that the read covers, in the order of its results. */
   readonly keys: readonly string[];
   readonly limit: number;
+  /** The number of items that the read skips. @default 0 */
+  readonly offset?: number;
   readonly selects: (id: number) => boolean;
   /** Returns a count, or the items that exist. The ID of a value is `null` if only keys are read. */
   readonly run: (map: SnapshotMap<RangeValue>) => Promise<number | [string, number | null][]>;
@@ -49,16 +51,6 @@ export interface Selection extends Pick<RangeQuery, 'keys' | 'selects'> {
 }
 
 const entireMap: Selection = { options: {}, keys: KEYS, selects: anything };
-
-export function drawQuery(random: Prng): RangeQuery {
-  const kind = random.pick(['get', 'get', 'getMany', 'list', 'list', 'list', 'count', 'count']);
-  if (kind === 'get') return getOf(random.pick(KEYS));
-  if (kind === 'getMany') return getManyOf(random.shuffle(KEYS).slice(0, 1 + random.int(6)));
-  const selection = drawSelection(random);
-  if (kind === 'count') return countOf(selection);
-  const limit = random.pick([1, 2, 5, unlimited, unlimited]);
-  return listOf(selection, limit, random.chance(0.5), random.chance(0.4));
-}
 
 export function drawSelection(random: Prng): Selection {
   const kind = random.pick(['map', 'bounds', 'group', 'index']);
@@ -101,12 +93,27 @@ export function countOf({ options, keys, selects }: Selection = entireMap): Rang
   return { kind, description, keys, limit: unlimited, selects, run: (map) => map.count(options) };
 }
 
-export function pageOf(selection: Selection, limit: number, reverse: boolean): RangeQuery {
-  const options = { ...selection.options, reverse, limit };
+export function pageOf(
+  selection: Selection,
+  limit: number,
+  reverse: boolean,
+  offset: number,
+): RangeQuery {
+  const options = { ...selection.options, reverse, limit, ...(offset > 0 && { offset }) };
   const run: RangeQuery['run'] = async (map) =>
     (await map.page(options)).items.map(({ key, value }) => [nameOf(key), value.id]);
   const description = `page ${JSON.stringify(options)}`;
-  return { ...listOf(selection, limit, reverse), description, run };
+  return { ...listOf(selection, limit, reverse, false, offset), description, run };
+}
+
+export function firstOf(selection: Selection, reverse: boolean, offset: number): RangeQuery {
+  const options = { ...selection.options, reverse, offset };
+  const run: RangeQuery['run'] = async (map) => {
+    const item = await map.first(options);
+    return item === undefined ? [] : [[nameOf(item.key), item.value.id]];
+  };
+  const description = `first ${JSON.stringify(options)}`;
+  return { ...listOf(selection, 1, reverse, false, offset), description, run };
 }
 
 export function listOf(
@@ -114,8 +121,14 @@ export function listOf(
   limit: number = unlimited,
   reverse = false,
   keysOnly = false,
+  offset = 0,
 ): RangeQuery {
-  const options = { ...range, reverse, ...(limit < unlimited && { limit }) };
+  const options = {
+    ...range,
+    reverse,
+    ...(limit < unlimited && { limit }),
+    ...(offset > 0 && { offset }),
+  };
   const run: RangeQuery['run'] = async (map) => {
     const found: [string, number | null][] = [];
     if (keysOnly) for await (const key of map.keys(options)) found.push([nameOf(key), null]);
@@ -127,6 +140,7 @@ export function listOf(
     description: `${keysOnly ? 'keys' : 'entries'} ${JSON.stringify(options)}`,
     keys: reverse ? keys.toReversed() : keys,
     limit,
+    offset,
     selects,
     run,
   };

@@ -14,11 +14,13 @@ import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { problemOf } from '../../core/errors.ts';
 import { RangeHistory, type WrittenValue } from '../checkers/range-history.ts';
 import { BulkProcess, type Outcome } from './bulk-process.ts';
+import { variedListOf, withAlternatives } from './query-variants.ts';
 import {
   COLOR_COUNT,
   countOf,
-  drawQuery,
+  drawSelection,
   getManyOf,
+  getOf,
   itemKeyOf,
   KEYS,
   listOf,
@@ -92,7 +94,7 @@ export class RangeWorkload implements Workload {
     const { queries, options } = this;
     const { random, time } = options;
     queries.splice(0, REPLACED_QUERY_COUNT);
-    while (queries.length < QUERY_COUNT) queries.push(drawQuery(random));
+    while (queries.length < QUERY_COUNT) queries.push(this.drawQuery());
     const play = async (count: number, pauseRate: number, act: () => Promise<unknown>) => {
       for (let done = 0; done < count; done++) {
         if (random.chance(pauseRate)) await time.sleep(random.int(10));
@@ -168,10 +170,24 @@ export class RangeWorkload implements Workload {
 
   // ----------------------------------------------------------------------------------------- Reads
 
+  private drawQuery(): RangeQuery {
+    const { random, variants } = this.options;
+    const kind = random.pick(['get', 'get', 'getMany', 'list', 'list', 'list', 'count', 'count']);
+    if (kind === 'get') return getOf(random.pick(KEYS));
+    if (kind === 'getMany') return getManyOf(random.shuffle(KEYS).slice(0, 1 + random.int(6)));
+    const selection = withAlternatives(drawSelection(random), variants);
+    if (kind === 'count') return countOf(selection);
+    // An item that moves to another alternative counts as deleted and added again, unless the listing has
+    // a limit and therefore sees one state.
+    const longest = 'anyOf' in selection.options ? KEYS.length : undefined;
+    const limit = random.pick([1, 2, 5, longest, longest]);
+    return variedListOf(variants, selection, limit, random.chance(0.5), random.chance(0.4));
+  }
+
   /** Records a read. Returns its result, or `undefined` if it has failed. */
   private async read(query: RangeQuery, map = this.map()) {
     const { time, recorded, report } = this.options;
-    const { kind, keys, limit, selects } = query;
+    const { kind, keys, limit, offset = 0, selects } = query;
     const own = this.process;
     const { nodeReadCount } = own;
     const expiredMs = Math.floor(time.wallMs);
@@ -193,7 +209,9 @@ export class RangeWorkload implements Workload {
     const positions = result.map(([key]) => keys.indexOf(key));
     if (result.length > limit || positions.some((at, index) => at <= (positions[index - 1] ?? -1)))
       report(`"${call.description}" returned the keys ${result.map(([key]) => key).join(', ')}`);
-    const covered = result.length === limit ? keys.slice(0, positions.at(-1)! + 1) : keys;
+    // The keys that an offset has skipped are unknown. The isolation workload checks their number.
+    const start = offset === 0 ? 0 : (positions[0] ?? keys.length);
+    const covered = keys.slice(start, result.length === limit ? positions.at(-1)! + 1 : undefined);
     this.history.reads.push({ ...read, keys: covered, result: new Map(result) });
     return result;
   }

@@ -135,6 +135,7 @@ async function runWorkload(
     recorded: new RecordedWorld(world, null, () => virtual.restartRounds(), true),
     time,
     random,
+    variants: plan.seed % 2 === 0 ? random.split('query variants') : null,
     requestTimeoutMs: mapTimeoutOf(plan, world),
     cache: itemCacheOf(plan),
     ignoresFaults: random.chance(0.75),

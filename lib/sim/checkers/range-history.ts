@@ -27,7 +27,7 @@ export interface WrittenValue {
 }
 
 export interface RangeRead extends Call {
-  /** The keys about which the result says something. A limit excludes those after the last result. */
+  /** The keys about which the result says something. A limit or an offset excludes others. */
   readonly keys: readonly string[];
   /** Returns true for the IDs of the values that the read selects. */
   readonly selects: (id: number) => boolean;

@@ -13,6 +13,8 @@ export interface ReadStep {
   /** The keys that the read covers, in the order of its results. */
   readonly keys: readonly string[];
   readonly limit: number;
+  /** The number of items that precede the result. @default 0 */
+  readonly offset?: number;
   readonly selects: (id: number) => boolean;
   /** A count, or the items in order. The ID of a value is `null` if only its key was read. */
   readonly result: number | readonly (readonly [key: string, id: number | null])[];
@@ -27,6 +29,8 @@ export interface SetStep {
 export interface DeleteStep {
   readonly kind: 'delete';
   readonly keys: readonly string[];
+  /** Returns true for the IDs of the values that are deleted. @default all values */
+  readonly selects?: (id: number) => boolean;
 }
 
 export type Step = ReadStep | SetStep | DeleteStep;
@@ -65,7 +69,10 @@ function applyAt(
   for (const step of steps) {
     if (step.kind === 'set') own.set(step.key, step.value);
     else if (step.kind === 'delete') {
-      for (const key of step.keys) if (liveValueOf(key) !== null) own.set(key, null);
+      for (const key of step.keys) {
+        const value = liveValueOf(key);
+        if (value !== null && (step.selects?.(value.id) ?? true)) own.set(key, null);
+      }
     } else if (!matches(step, liveValueOf, mayBeCollected)) return null;
   }
   if (own.size === 0) return state;
@@ -78,7 +85,7 @@ function applyAt(
 }
 
 function matches(
-  { keys, limit, selects, result }: ReadStep,
+  { keys, limit, offset = 0, selects, result }: ReadStep,
   liveValueOf: (key: string) => WrittenValue | null,
   mayBeCollected: (key: string) => boolean,
 ): boolean {
@@ -90,14 +97,22 @@ function matches(
     return (
       result <= selected.length && result >= selected.filter((key) => !mayBeCollected(key)).length
     );
-  let at = 0;
-  for (const key of selected) {
-    if (at === limit) break;
-    const [found, id] = result[at] ?? [];
-    if (found === key && (id === null || id === liveValueOf(key)!.id)) at++;
-    else if (!mayBeCollected(key)) return false;
+  const matchesFrom = (start: number): boolean => {
+    let at = 0;
+    for (const key of selected.slice(start)) {
+      if (at === limit) break;
+      const [found, id] = result[at] ?? [];
+      if (found === key && (id === null || id === liveValueOf(key)!.id)) at++;
+      else if (!mayBeCollected(key)) return false;
+    }
+    return at === result.length;
+  };
+  // An item that the nodes have collected does not count toward the offset.
+  for (let start = offset; !matchesFrom(start); start++) {
+    const skipped = selected.slice(0, start + 1).filter((key) => !mayBeCollected(key));
+    if (start >= selected.length || skipped.length > offset) return false;
   }
-  return at === result.length;
+  return true;
 }
 
 export function describeStep(step: Step): string {
