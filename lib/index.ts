@@ -108,6 +108,7 @@ export type { VerifyOptions, VerifyReport } from './api/cluster/verification.ts'
 export type { ClusterMap } from './api/map/cluster-map.ts';
 export { type ExpiryOptions, type ValueWithExpiry, withExpiry } from './api/map/format/expiry.ts';
 export type { KeyType } from './api/map/format/key-type.ts';
+export type { CheckedConditions } from './api/map/index/checked-conditions.ts';
 export type { CheckedIndexes, CheckedPath } from './api/map/index/checked-indexes.ts';
 export type { IndexDefinition, IndexOptions } from './api/map/index/map-index.ts';
 export type { IndexedValue } from './api/map/index/ordered-value.ts';
@@ -128,6 +129,7 @@ export type {
   ClearOptions,
   EntryTransactionOptions,
   EntryUpdateOptions,
+  IndexConditions,
   IndexFilter,
   IndexQuery,
   IndexUpdateOptions,
@@ -148,6 +150,7 @@ export type {
   UpdateManyItem,
   UpdateManyOptions,
   WatchOptions,
+  WithIndexesOptions,
   WithIndexName,
 } from './api/map/options.ts';
 export type {

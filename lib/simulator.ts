@@ -39,6 +39,7 @@ export type { Trace, TraceSpan, TraceSpanType } from './api/cluster/trace.ts';
 export type { TraceOptions } from './api/cluster/tracing.ts';
 export type { ClusterMap } from './api/map/cluster-map.ts';
 export { withExpiry } from './api/map/format/expiry.ts';
+export type { CheckedConditions } from './api/map/index/checked-conditions.ts';
 export type { CheckedIndexes, CheckedPath } from './api/map/index/checked-indexes.ts';
 export type { IndexDefinition, IndexOptions } from './api/map/index/map-index.ts';
 export type { IndexedValue } from './api/map/index/ordered-value.ts';
@@ -53,6 +54,7 @@ export type {
   TransactionMap,
 } from './api/map/isolation/views.ts';
 export type {
+  IndexConditions,
   IndexQuery,
   ItemListOptions,
   ListedItem,
@@ -60,6 +62,7 @@ export type {
   MapOptions,
   MapPageOptions,
   WatchOptions,
+  WithIndexesOptions,
   WithIndexName,
 } from './api/map/options.ts';
 export type { ItemChange, ItemChanges } from './api/map/watch/changes.ts';

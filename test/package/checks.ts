@@ -30,7 +30,13 @@ export const typeCheck: PackageCheck = {
   check: async (run) => {
     const compiler = path.join(projectFolder, 'node_modules/typescript-native/bin/tsc');
     const options = ['--strict', '--target', 'es2024', '--skipDefaultLibCheck', '--types', 'node'];
-    const sources = ['module.mts', 'commonjs.cts', 'index-types.mts', 'wrapper-types.mts'];
+    const sources = [
+      'module.mts',
+      'commonjs.cts',
+      'index-types.mts',
+      'condition-types.mts',
+      'wrapper-types.mts',
+    ];
     await run('node', compiler, ...options, '--module', 'nodenext', ...sources);
   },
 };

@@ -8,7 +8,7 @@
  * a majority of its replica nodes is up, whereas a bucket stays writable with fewer.
  */
 
-import { noOptions, readOptions } from '../../core/base/check.ts';
+import { checkBoolean, noOptions, readOptions } from '../../core/base/check.ts';
 import { inspect } from '../../core/base/console.ts';
 import type { GroupedKey, ItemKey } from '../../core/base/key.ts';
 import { checkEach } from '../../core/base/lists.ts';
@@ -19,6 +19,7 @@ import { clear, drop } from './bulk/clear.ts';
 import { setMany } from './bulk/set-many.ts';
 import { BulkUpdate } from './bulk/update-many.ts';
 import type { ValueWithExpiry } from './format/expiry.ts';
+import type { CheckedConditions } from './index/checked-conditions.ts';
 import type { CheckedIndexes } from './index/checked-indexes.ts';
 import type { IndexOptions } from './index/map-index.ts';
 import { createHandle, type ItemHandle } from './item-handle.ts';
@@ -29,6 +30,7 @@ import type {
   ClearOptions,
   EntryUpdateOptions,
   GroupOptions,
+  IndexConditions,
   IndexFilter,
   IndexQuery,
   IndexUpdateOptions,
@@ -46,6 +48,7 @@ import type {
   UpdateManyItem,
   UpdateManyOptions,
   WatchOptions,
+  WithIndexesOptions,
   WithIndexName,
 } from './options.ts';
 import {
@@ -77,7 +80,8 @@ export function handleOf<T>(map: ClusterMap<T>, key: ItemKey): ItemHandle<T> {
  *
  * An item is available as long as a majority of its replica nodes is up. `T` is the type of the
  * values, and `K` is the type of the keys, which the `keyType` option narrows. `I` is the type of
- * the index names, which `withIndexes()` narrows.
+ * the index names, which `withIndexes()` narrows. With `checkConditions`, it adds the valid queries of
+ * its indexes to `Q` instead.
  *
  * Callbacks, iterables and codecs run in the `AsyncLocalStorage` context of the call that needs
  * them. A backfill uses the context of the call that started it, which is normally `map()`.
@@ -86,7 +90,12 @@ export function handleOf<T>(map: ClusterMap<T>, key: ItemKey): ItemHandle<T> {
  * const users = cluster.map<User>('users');
  * await users.set('ann', { name: 'Ann' });
  */
-export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = string> {
+export class ClusterMap<
+  T,
+  K extends ItemKey = ItemKey,
+  I extends string = string,
+  Q extends IndexConditions = never,
+> {
   /** The map's name. */
   readonly name: string;
   private readonly parts: MapParts<T>;
@@ -117,7 +126,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
   // invariant in them.
   /**
    * Declares secondary indexes like the `indexes` option, and lets TypeScript check their field paths
-   * and the index names in queries.
+   * and the index names in queries. With `checkConditions`, it also checks the values in queries.
    *
    * Add `as const` to definitions or queries that you keep in a variable. Paths into `unknown` or
    * `any` are not checked. Use the `indexes` option if the stored fields differ from the value
@@ -133,14 +142,20 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
     Value,
     Known extends string,
     const Indexes extends IndexOptions & CheckedIndexes<Value, Indexes>,
+    IsChecked extends boolean = false,
   >(
-    this: ClusterMap<Value, K, Known>,
+    this: ClusterMap<Value, K, Known, Q>,
     indexes: Indexes,
+    options: WithIndexesOptions<IsChecked> = noOptions,
   ): ClusterMap<
     Value,
     K,
-    (string extends Known ? never : Known) | `${Exclude<keyof Indexes, symbol>}`
+    | (string extends Known ? never : Known)
+    | (IsChecked extends true ? never : `${Exclude<keyof Indexes, symbol>}`),
+    Q | (IsChecked extends true ? CheckedConditions<Value, Indexes> : never)
   > {
+    const given = readOptions('withIndexes option', options, { checkConditions: true });
+    checkBoolean('checkConditions', given.checkConditions ?? false);
     return new ClusterMap(this.name, this.parts.optionsWith(indexes), this.parts.environment);
   }
 
@@ -318,7 +333,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    */
   async updateMany(
     change: (value: T, item: UpdateManyItem<K>) => T | ValueWithExpiry<T> | undefined,
-    options: WithIndexName<UpdateManyOptions | IndexUpdateOptions, I> = noOptions,
+    options: WithIndexName<UpdateManyOptions | IndexUpdateOptions, I, Q> = noOptions,
   ): Promise<UpdateProgress> {
     return await new BulkUpdate(this.parts, change, options as UpdateManyOptions).run();
   }
@@ -359,7 +374,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    * @throws {RingletError} The iterator throws the same errors as {@link get}.
    */
   entries(
-    options?: WithIndexName<ItemListOptions | IndexQuery, I>,
+    options?: WithIndexName<ItemListOptions | IndexQuery, I, Q>,
   ): AsyncGenerator<[K, T], void, void>;
   entries(options: ItemListOptions | IndexQuery = noOptions): AsyncGenerator<[K, T], void, void> {
     return listItems(this.parts, 'map.entries()', options, (key: K, value) => [key, value]);
@@ -375,7 +390,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    * }
    */
   items(
-    options: WithIndexName<ItemListOptions | IndexQuery, I> = noOptions,
+    options: WithIndexName<ItemListOptions | IndexQuery, I, Q> = noOptions,
   ): AsyncGenerator<ListedItem<T, K>, void, void> {
     return listItems(this.parts, 'map.items()', options, listedItem<T, K>);
   }
@@ -388,7 +403,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    * @example const user = await users.first({ index: 'byEmail', equals: 'ann@example.com' });
    */
   first(
-    options: WithIndexName<ItemListOptions | IndexQuery, I> = noOptions,
+    options: WithIndexName<ItemListOptions | IndexQuery, I, Q> = noOptions,
   ): Promise<ListedItem<T, K> | undefined> {
     return firstItem(this.parts, options);
   }
@@ -412,7 +427,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    * const first = await orders.page({ index: 'byStatus', equals: 'open', limit: 20 });
    * const second = await orders.page({ index: 'byStatus', equals: 'open', cursor: first.cursor });
    */
-  page(options: WithIndexName<MapPageOptions, I> = noOptions): Promise<Page<ListedItem<T, K>>> {
+  page(options: WithIndexName<MapPageOptions, I, Q> = noOptions): Promise<Page<ListedItem<T, K>>> {
     return listPage(this.parts, options);
   }
 
@@ -430,7 +445,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    * @throws {RingletError} The same errors as {@link entries}.
    * @example for await (const key of users.keys({ prefix: 'a' })) console.log(key);
    */
-  keys(options?: WithIndexName<ItemListOptions | IndexQuery, I>): AsyncGenerator<K, void, void>;
+  keys(options?: WithIndexName<ItemListOptions | IndexQuery, I, Q>): AsyncGenerator<K, void, void>;
   keys(options: ItemListOptions | IndexQuery = noOptions): AsyncGenerator<K, void, void> {
     return listKeys(this.parts, options);
   }
@@ -442,7 +457,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    * @example for await (const order of orders.values({ group: 'ann' })) console.log(order);
    */
   values(
-    options: WithIndexName<ItemListOptions | IndexQuery, I> = noOptions,
+    options: WithIndexName<ItemListOptions | IndexQuery, I, Q> = noOptions,
   ): AsyncGenerator<T, void, void> {
     return listItems(this.parts, 'map.values()', options, (_, value) => value);
   }
@@ -467,7 +482,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    * @throws {RingletError} The same errors as {@link entries}.
    * @example const waiting = await jobs.count({ group: 'open' });
    */
-  count(options: WithIndexName<ClearOptions | IndexQuery, I> = noOptions): Promise<number> {
+  count(options: WithIndexName<ClearOptions | IndexQuery, I, Q> = noOptions): Promise<number> {
     return countItems(this.parts, options);
   }
 
@@ -515,7 +530,9 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
    * @throws {RingletError} The same errors as {@link entries} and {@link delete}.
    * @example await orders.clear({ group: 'ann' });
    */
-  async clear(options: WithIndexName<ClearOptions | IndexFilter, I> = noOptions): Promise<number> {
+  async clear(
+    options: WithIndexName<ClearOptions | IndexFilter, I, Q> = noOptions,
+  ): Promise<number> {
     return await clear(this.parts, options as ClearOptions);
   }
 

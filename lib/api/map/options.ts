@@ -317,11 +317,33 @@ export interface IndexQuery
   readonly timeoutMs?: number | undefined;
 }
 
-/** The options of a scan or an index query, in which `index` must be one of the given names. */
-export type WithIndexName<Options, Name extends string> = Options & {
-  /** The name of the index to query. */
-  readonly index?: Name | undefined;
-};
+/** The part of an index query that selects its items. */
+export type IndexConditions = Pick<
+  IndexQuery,
+  'index' | 'equals' | 'anyOf' | 'gt' | 'gte' | 'lt' | 'lte' | 'prefix' | 'mixedTypes'
+>;
+
+/**
+ * The options of a scan or an index query. A query must either have one of the given names as its
+ * `index`, or match one of the checked `Conditions`.
+ */
+export type WithIndexName<Options, Name extends string, Conditions = never> =
+  | (Options & {
+      /** The name of the index to query. */
+      readonly index?: Name | undefined;
+    })
+  | (Conditions & (Options extends IndexFilter ? Omit<Options, keyof IndexConditions> : never));
+
+/** The options of `map.withIndexes()`. */
+export interface WithIndexesOptions<IsChecked extends boolean = boolean> {
+  /**
+   * Lets TypeScript check the values in queries on these indexes against the types of their fields. A query
+   * with `mixedTypes: true` is exempt. The option has no effect at run time.
+   *
+   * @default false
+   */
+  readonly checkConditions?: IsChecked | undefined;
+}
 
 /** The options of `map.page()`: a scan or an index query, with a cursor and a page size. */
 export type MapPageOptions = (ItemListOptions | IndexQuery) & PageOptions;

@@ -73,6 +73,13 @@ export function checkPaths(store: MapStore): void {
   map.withIndexes({ a: 'a.b' });
   // @ts-expect-error: A path of type `string` cannot be checked.
   map.withIndexes({ a: String('status') });
+  map.withIndexes({ a: { fields: 'status', unique: true }, b: { fields: ['at', 'customer.id'] } });
+  // @ts-expect-error: The field of the unique index is misspelled.
+  map.withIndexes({ a: { fields: 'staus', unique: true } });
+  // @ts-expect-error: The second field of the unique index is misspelled.
+  map.withIndexes({ a: { fields: ['status', 'att'], unique: true } });
+  // @ts-expect-error: The option is misspelled.
+  map.withIndexes({ a: { fields: 'status', uniqe: true } });
   // @ts-expect-error: A path is a string.
   map.withIndexes({ a: 5 });
 }

@@ -10,7 +10,7 @@ export function testTypedIndexes(test: Suite): void {
     const orders = one
       .map<Order>(name, { keyType: 'bytes', ttlMs: 3_600_000 })
       .withIndexes({ byStatus: ['status', 'lines.length'] })
-      .withIndexes({ bySku: 'lines.0.sku' });
+      .withIndexes({ bySku: 'lines.0.sku' }, { checkConditions: true });
     const key = Uint8Array.of(65);
     await orders.set(key, { status: 'open', lines: [{ sku: 'tea' }] });
     const keys: Uint8Array[] = await listOf(orders.keys({ index: 'bySku', equals: 'tea' }));
@@ -38,6 +38,7 @@ export function testTypedIndexes(test: Suite): void {
   test('`withIndexes` rejects invalid definitions', async (t, { one, name }) => {
     for (const indexes of [undefined, null, 'status', ['status'], { a: [] }, { a: 'b..c' }])
       t.throws(() => one.map(name).withIndexes(indexes as never), invalid);
+    t.throws(() => one.map(name).withIndexes({}, { checkConditions: 1 } as never), invalid);
     t.throws(() => one.map<unknown>(name, { codec: string }).withIndexes({ a: 'a' }), invalid);
   });
 }

@@ -93,6 +93,18 @@ test.serial('web UI: requests through a forwarded local port are accepted', asyn
   }
 });
 
+test.serial('web UI: a write that violates a unique index gets the status 409', async (t) => {
+  const indexes = { byEmail: { fields: 'email', unique: true } };
+  await cluster.map('accounts', { indexes }).set('ann', { email: 'a' });
+  const save = (text: string) => {
+    const store = { kind: 'map', name: 'accounts' };
+    const argument = { store, key: '"eve"', version: null, value: { format: 'json', text } };
+    return send('/calls/saveItem', { ...kill, body: JSON.stringify({ argument }) });
+  };
+  t.is(await save('{"email":"a"}'), 409);
+  t.is(await save('{"email":"e"}'), 200);
+});
+
 test.serial('openPage() rejects a port that is in use or out of range', async (t) => {
   const port = Number(new URL(page.url).port);
   await t.throwsAsync(openPage(cluster, { port }), { code: 'EADDRINUSE' });

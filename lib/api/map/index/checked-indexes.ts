@@ -2,6 +2,7 @@
  * The types with which `map.withIndexes()` checks field paths at compile time. They follow the given
  * path instead of listing all paths of a value, so recursive types need no depth limit.
  */
+import type { IndexDefinition } from './map-index.ts';
 import type { IndexedValue } from './ordered-value.ts';
 
 /**
@@ -11,7 +12,18 @@ import type { IndexedValue } from './ordered-value.ts';
 export type CheckedIndexes<T, Indexes> = {
   readonly [Name in keyof Indexes]: Indexes[Name] extends string
     ? CheckedPath<T, Indexes[Name]>
-    : CheckedIndexes<T, Indexes[Name]>;
+    : Indexes[Name] extends readonly unknown[]
+      ? CheckedIndexes<T, Indexes[Name]>
+      : CheckedDefinition<T, Indexes[Name]>;
+};
+
+/** A definition with options, in which an unknown option is an error. */
+type CheckedDefinition<T, Definition> = {
+  readonly [Option in keyof Definition]: Option extends 'fields'
+    ? CheckedIndexes<T, Definition>[Option]
+    : Option extends keyof IndexDefinition
+      ? Definition[Option]
+      : never;
 };
 
 /**
@@ -43,7 +55,7 @@ type FieldName<T> = T extends IndexedValue | ReadonlyMap<unknown, unknown> | Rea
     : Exclude<`${Exclude<keyof T, symbol>}`, `${string}.${string}`>;
 
 /** The type of a field in those members of the union `T` that have it. */
-type FieldType<T, Name> = T extends unknown
+export type FieldType<T, Name> = T extends unknown
   ? Name extends FieldName<T>
     ? T[keyof T &
         (Name extends keyof T ? Name : Name extends `${infer N extends number}` ? N : never)]

@@ -1,9 +1,11 @@
 /** The objects that the callbacks of `snapshot()` and `transaction()` receive. */
+
 import { invalidOption, show } from '../../../core/base/check.ts';
 import type { ItemKey } from '../../../core/base/key.ts';
 import { RingletError } from '../../../core/errors.ts';
 import { ClusterMap, partsOf } from '../cluster-map.ts';
 import type { MapParts } from '../map-parts.ts';
+import type { IndexConditions } from '../options.ts';
 import type { StoreEnvironment } from '../store/map-environment.ts';
 import { viewItemsOf } from './view-items.ts';
 import { ViewMap } from './view-map.ts';
@@ -11,8 +13,13 @@ import { ViewReads } from './view-reader.ts';
 import type { ViewState } from './view-state.ts';
 
 /** A map as of a snapshot. It has the read methods of {@link ClusterMap}, without the option `copy`. */
-export type SnapshotMap<T, K extends ItemKey = ItemKey, I extends string = string> = Pick<
-  ClusterMap<T, K, I>,
+export type SnapshotMap<
+  T,
+  K extends ItemKey = ItemKey,
+  I extends string = string,
+  Q extends IndexConditions = never,
+> = Pick<
+  ClusterMap<T, K, I, Q>,
   | 'name'
   | 'get'
   | 'getMany'
@@ -31,26 +38,31 @@ export type SnapshotMap<T, K extends ItemKey = ItemKey, I extends string = strin
  * A map inside a transaction. Its reads see the transaction's own writes, which take effect at the commit.
  * The version of an item that the transaction has written is valid only inside the transaction.
  */
-export type TransactionMap<T, K extends ItemKey = ItemKey, I extends string = string> = SnapshotMap<
+export type TransactionMap<
   T,
-  K,
-  I
-> &
+  K extends ItemKey = ItemKey,
+  I extends string = string,
+  Q extends IndexConditions = never,
+> = SnapshotMap<T, K, I, Q> &
   Pick<
-    ClusterMap<T, K, I>,
+    ClusterMap<T, K, I, Q>,
     'set' | 'setMany' | 'add' | 'update' | 'updateMany' | 'delete' | 'clear'
   >;
 
 /** All maps as of one moment. It can be used only until the callback of `snapshot()` has ended. */
 export interface Snapshot {
   /** Returns a read-only view of a map, with the map's codec, key type and indexes. */
-  map<T, K extends ItemKey, I extends string>(map: ClusterMap<T, K, I>): SnapshotMap<T, K, I>;
+  map<T, K extends ItemKey, I extends string, Q extends IndexConditions>(
+    map: ClusterMap<T, K, I, Q>,
+  ): SnapshotMap<T, K, I, Q>;
 }
 
 /** One attempt of a transaction. It can be used only until the callback of `transaction()` has ended. */
 export interface Transaction {
   /** Returns a map whose reads and writes are part of the transaction. */
-  map<T, K extends ItemKey, I extends string>(map: ClusterMap<T, K, I>): TransactionMap<T, K, I>;
+  map<T, K extends ItemKey, I extends string, Q extends IndexConditions>(
+    map: ClusterMap<T, K, I, Q>,
+  ): TransactionMap<T, K, I, Q>;
 }
 
 const statesByView = new WeakMap<Transaction, ViewState>();
@@ -60,14 +72,16 @@ export function viewOf(state: ViewState, store: StoreEnvironment): Transaction {
   const items = viewItemsOf(state, store.items);
   const views = new Map<object, unknown>();
   const view: Transaction = {
-    map<T, K extends ItemKey, I extends string>(map: ClusterMap<T, K, I>) {
+    map<T, K extends ItemKey, I extends string, Q extends IndexConditions>(
+      map: ClusterMap<T, K, I, Q>,
+    ) {
       state.checkActive();
       if (!views.has(map)) {
         const parts = checkedPartsOf(map, state, store);
         const reads = new ViewReads(state, parts.reads.store);
         views.set(map, new ViewMap(parts.inView({ ...parts.environment, items, reads }), state));
       }
-      return views.get(map) as TransactionMap<T, K, I>;
+      return views.get(map) as TransactionMap<T, K, I, Q>;
     },
   };
   statesByView.set(view, state);
