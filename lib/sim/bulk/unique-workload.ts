@@ -113,7 +113,7 @@ export class UniqueWorkload implements Workload {
       ...Array.from({ length: WRITER_COUNT }, () => play(WRITES_PER_SESSION, () => this.write())),
       play(READS_PER_SESSION, () => this.read()),
     ]);
-    if (this.isDeclared && this.options.random.chance(0.3)) await this.query();
+    if (this.isDeclared && this.options.random.chance(0.4)) await this.query();
   }
 
   private async pause(): Promise<void> {
@@ -252,12 +252,12 @@ export class UniqueWorkload implements Workload {
     return state;
   }
 
-  /** Queries the index, which resumes its backfill, or checks it again if it has failed. */
-  private async query(): Promise<Outcome<number>> {
+  /** Queries the index, which resumes its backfill or checks it again, and caches its entries. */
+  private async query(): Promise<Outcome<unknown>> {
     const { history, options } = this;
     const { isSettled } = this.process.items;
-    const count = this.map(false).count({ index: 'byName', timeoutMs: options.requestTimeoutMs });
-    const outcome = await this.outcomeOf('query', history.tick(), count);
+    const page = this.map(false).page({ index: 'byName', timeoutMs: options.requestTimeoutMs });
+    const outcome = await this.outcomeOf('query', history.tick(), page);
     if (outcome.status === 'completed' && isSettled)
       history.verified = Math.min(history.verified, history.tick());
     const hasFailed = isRingletError(outcome.error, 'RINGLET_UNIQUE_VIOLATION');

@@ -17,8 +17,8 @@ const uniqueRun: Detector = {
   plan: { ...busyMap, syncMs: 4, buggify: false, durationMs: 4000, latencyMs: 1, jitterMs: 4 },
 };
 
-function byTest(title: string): Detector {
-  return { checkers: ['test'], test: { file: 'test/sim/unique-races.test.ts', title } };
+function byTest(title: string, file = 'test/sim/unique-races.test.ts'): Detector {
+  return { checkers: ['test'], test: { file, title } };
 }
 
 function mutant(
@@ -49,6 +49,16 @@ export const uniqueMutants: readonly Mutant[] = [
     holders,
     'yield* deleteExpired(location, found, settings);',
   ]),
+  mutant(
+    'cache-hides-expired',
+    'a claim overlooks the cached entry of an expired item',
+    byTest('is cached', 'test/threads/requests/unique.test.ts'),
+    [
+      `${sequencer}/cache/cached-reads.ts`,
+      'const first = cursor.next(BEFORE_EXPIRY);',
+      'const first = cursor.next(this.options.time);',
+    ],
+  ),
   mutant('no-search', 'a write trusts the entries of an incomplete index', uniqueRun, [
     search,
     'if (claims.length === 0) return NOTHING;',

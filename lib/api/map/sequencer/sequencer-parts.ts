@@ -260,6 +260,7 @@ export function createSequencerParts(
     indexes,
     itemIndexes,
     holders,
+    cached,
     settings,
     scanRecords: environment.scanRecords!,
   });

@@ -55,6 +55,7 @@ const BATCH_COUNT_MAX = 256;
 const POINT_READ_COUNT_MAX = 4;
 /** A batched read loads groups only if it has at least this many misses for each one beyond the first. */
 const GROUP_MISS_COUNT_MIN = 8;
+const BEFORE_EXPIRY = { wallMs: 0 };
 
 export class CachedReads {
   readonly counts: CountCache;
@@ -163,6 +164,24 @@ export class CachedReads {
   }
 
   /**
+   * Lists the entries of one value for a write that claims it, including the expired ones. Returns `null` if
+   * the caller must read the nodes.
+   */
+  entriesOfValue({ from, to, home }: Scan, settings: RequestSettings): ListedRow[] | null {
+    const { rows, tracker } = this.options;
+    if (!this.accepts(home!, settings)) return null;
+    tracker.checkLosses();
+    const cursor = rows.openCursor({ from, to, order: 'ascending', keysOnly: true }, true);
+    const first = cursor.next(BEFORE_EXPIRY);
+    // A value with several entries is rare, and may have any number of them.
+    if (first === null || cursor.next(BEFORE_EXPIRY) === null) {
+      if (cursor.isComplete && cursor.unknown === null) return first === null ? [] : [first];
+      this.maps.onEntryMiss(from, settings);
+    }
+    return null;
+  }
+
+  /**
    * Yields cached rows up to the first gap that is not complete, and then the rest from the nodes.
    *
    * @param readNodes Scans the nodes.
@@ -208,6 +227,8 @@ export class CachedReads {
     // Index entries have empty values, so removing those would cost time and save nothing.
     const keysOnly = scan.keysOnly && !isIndexKey(from);
     const rest = { ...scan, from, to, limit: progress.leftCount, keysOnly };
+    if (isIndexKey(from) && home !== null && scan.limit === 1)
+      this.maps.onEntryMiss(from, settings);
     const filler = rows.admitsMiss('read') ? new RangeFiller(rows, rest) : undefined;
     try {
       yield* mapBatches(readNodes({ ...rest, listener: filler }), convert);

@@ -1,11 +1,13 @@
 /**
  * Loads a map of small items into the row cache in the background, once its gets keep missing. Lookup
- * tables, such as one from names to IDs, would otherwise miss once for each of their keys.
+ * tables, such as one from names to IDs, would otherwise miss once for each of their keys. The same
+ * applies to an index in which single values are looked up or claimed.
  *
  * Invariant: each miss pays for a few rows, which together cost a fraction of that miss. Loading
  * therefore adds little to the cost of a map that is too large to cache.
  */
 import {
+  indexPrefix,
   keyAfter,
   mapPrefix,
   type RecordKey,
@@ -43,14 +45,24 @@ export class MapLoader {
 
   /** Records a single get that had to read the nodes, and what it has found. */
   onMiss(key: RecordKey, { value }: ItemWrite, settings: RequestSettings): void {
-    const { rows, maps } = this;
     if ((value?.length ?? 0) > VALUE_BYTES_MAX || key.includes(GROUP_SEPARATOR)) return;
     const { kind, name } = splitRecordKey(key);
-    if (kind !== 'map' || !rows.admitsMiss('stream')) return;
-    const start = mapPrefix(name) as RecordKey;
+    if (kind === 'map') this.count(mapPrefix(name) as RecordKey, settings);
+  }
+
+  /** Records that the entries of one value had to be read from the nodes. */
+  onEntryMiss(from: RecordKey, settings: RequestSettings): void {
+    const { length } = indexPrefix(splitRecordKey(from).name, 0);
+    this.count(from.slice(0, length) as RecordKey, settings);
+  }
+
+  /** @param start The prefix of the map or the index. */
+  private count(start: RecordKey, settings: RequestSettings): void {
+    const { rows, maps } = this;
+    if (!rows.admitsMiss('stream')) return;
     if (maps.size >= MAP_COUNT_MAX) maps.clear();
-    const progress = maps.get(name) ?? { missCount: 0, from: start };
-    maps.set(name, progress);
+    const progress = maps.get(start) ?? { missCount: 0, from: start };
+    maps.set(start, progress);
     const { from } = progress;
     if (++progress.missCount < MISS_COUNT || from === null) return;
     progress.missCount = 0;

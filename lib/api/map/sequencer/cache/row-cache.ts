@@ -155,8 +155,9 @@ export class RowCache implements WriteObserver {
     return (table.flagsOf(position) & (STATE_MASK | COMPLETE)) === (UNKNOWN | COMPLETE);
   }
 
-  openCursor(scan: ConstructorParameters<typeof RowCursor>[2]): RowCursor {
-    this.bulkBytes = 0;
+  /** @param isOfWrite True if the cursor serves a write, so that it does not renew the allowance of bulk writes. */
+  openCursor(scan: ConstructorParameters<typeof RowCursor>[2], isOfWrite = false): RowCursor {
+    if (!isOfWrite) this.bulkBytes = 0;
     this.budget.wasUsed = true;
     return new RowCursor(this.rows, this.options.tracker, scan);
   }

@@ -11,6 +11,7 @@
  *    again after a backoff. Writers that swap values therefore cannot deadlock.
  * 3. While an index may lack entries, the items of the map are searched as well (`value-search.ts`).
  */
+
 import {
   keyAfter,
   mapPrefix,
@@ -27,15 +28,17 @@ import { NO_EXPIRY } from '../../../../core/clock/version-set.ts';
 import { asDefinite, RingletError } from '../../../../core/errors.ts';
 import { partitionOfItem } from '../../../../core/ring/item-locations.ts';
 import type { Ring } from '../../../../core/ring/ring.ts';
-import { keyAfterPrefix } from '../../../bucket/scan.ts';
+import { keyAfterPrefix, type Scan } from '../../../bucket/scan.ts';
 import { TIMEOUT_ADVICE } from '../../../client/request-errors.ts';
 import { entryPartition } from '../../index/entry-keys.ts';
 import type { IndexDefinitions } from '../../index/index-definitions.ts';
 import type { EntryChange, Indexer, ItemIndexes } from '../../index/item-indexes.ts';
 import { hasUniqueIndex } from '../../index/map-index.ts';
 import { type Claim, claimsOf, violationError } from '../../index/unique-values.ts';
+import type { Row } from '../../isolation/one-state.ts';
 import { findItem } from '../../store/item.ts';
 import { BULK_UPDATE } from '../../store/item-change.ts';
+import type { CachedReads } from '../cache/cached-reads.ts';
 import type { Commit, WriteTracker, WrittenItem } from '../commit/write-tracker.ts';
 import type { ItemRequests, TimedSettings } from '../item-requests.ts';
 import { all, awaited, type Steps, sleep, wait } from '../steps.ts';
@@ -87,6 +90,7 @@ interface UniqueClaimsOptions {
   readonly tracker: WriteTracker;
   readonly itemIndexes: ItemIndexes;
   readonly holders: ValueHolders;
+  readonly cached: Pick<CachedReads, 'entriesOfValue'> | undefined;
 }
 
 const PARALLEL_COUNT = 64;
@@ -223,7 +227,7 @@ export class UniqueClaims {
   private *checkAll(claims: readonly OwnClaim[], attempt: Attempt): Steps<boolean> {
     const { searched, settings } = attempt;
     const list = (claim: Claim, after: RecordKey | null) =>
-      awaited(this.listEntries(claim, after, settings));
+      this.listEntries(claim, after, settings);
     for (let at = 0; at < claims.length; at += PARALLEL_COUNT) {
       const group = claims.slice(at, at + PARALLEL_COUNT);
       // A commit in doubt can complete at any time, and the listing may then have missed its entry.
@@ -252,12 +256,12 @@ export class UniqueClaims {
   }
 
   /** Lists the next items that have an entry for a claim's value, even an expired one. */
-  private async listEntries(
+  private *listEntries(
     { item, index, prefix }: Claim,
     after: RecordKey | null,
     settings: TimedSettings,
-  ): Promise<Candidate[]> {
-    const { ring, requests, scanRecords } = this.options;
+  ): Steps<Candidate[]> {
+    const { ring, cached } = this.options;
     const { name } = splitRecordKey(item);
     const scan = {
       from: after === null ? prefix : keyAfter((prefix + splitRecordKey(after).key) as RecordKey),
@@ -269,17 +273,24 @@ export class UniqueClaims {
       isHomeOnly: true,
       includesExpired: true,
     } as const;
-    const candidates: Candidate[] = [];
+    const entries =
+      cached?.entriesOfValue(scan, settings) ?? (yield* awaited(this.readEntries(scan, settings)));
+    return entries.map(({ key, expiresMs }) => ({
+      key: recordKey(mapPrefix(name), key.slice(prefix.length)),
+      mayExpire: expiresMs !== NO_EXPIRY,
+    }));
+  }
+
+  private async readEntries(scan: Scan, settings: TimedSettings): Promise<Row[]> {
+    const { requests, scanRecords } = this.options;
+    const entries: Row[] = [];
     for await (const batch of scanRecords(scan, requests.remaining(settings))) {
       for (const { key, record } of batch) {
         const { value, expiresMs } = findItem(record, false);
-        if (value === null) continue;
-        const itemKey = recordKey(mapPrefix(name), key.slice(prefix.length));
-        if (candidates.push({ key: itemKey, mayExpire: expiresMs !== NO_EXPIRY }) === PAGE_COUNT)
-          return candidates;
+        if (value !== null && entries.push({ key, expiresMs }) === PAGE_COUNT) return entries;
       }
     }
-    return candidates;
+    return entries;
   }
 
   private *checkItem(claim: OwnClaim, candidate: Candidate, attempt: Attempt): Steps<boolean> {
