@@ -3,10 +3,17 @@
  * job queue, `ringlet move` and `ringlet bench` need. It also re-exports the public declarations
  * that the job queue uses, because `lib/index.ts` loads the queue's service and is in a higher layer.
  */
-import { keyAfter, type RecordKey } from '../../core/base/address.ts';
+import {
+  INDEXED_PREFIX,
+  keyAfter,
+  type PartitionId,
+  type RecordKey,
+} from '../../core/base/address.ts';
+import { flatten } from '../../core/base/batches.ts';
 import { noOptions } from '../../core/base/check.ts';
-import type { ItemKey } from '../../core/base/key.ts';
+import { type ItemKey, publicKey } from '../../core/base/key.ts';
 import { runOutsideTransaction } from '../bucket/nested-writes.ts';
+import { keyAfterPrefix } from '../bucket/scan.ts';
 import { ClusterMap, environmentOfMap, handleOf, partsOf } from './cluster-map.ts';
 import { MapFormat } from './format/map-format.ts';
 import type { MapIndex, WantedIndex } from './index/map-index.ts';
@@ -231,6 +238,21 @@ export function keyTextsOf<T>(map: ClusterMap<T>): (key: ItemKey) => string {
 export function indexesOf<T>(map: ClusterMap<T>): Promise<readonly MapIndex[]> {
   const { items, settingsOf } = handleOf(map, 'k');
   return items.indexes.define(formatOf(map).name, [], settingsOf(noOptions));
+}
+
+/** Yields the names of all maps in a map's store that may have index definitions, even if they are empty. */
+export async function* definedMapsOf<T>(map: ClusterMap<T>): AsyncGenerator<string, void, void> {
+  const { reads, environment } = partsOf(map);
+  const keys = reads.readerOf(undefined, reads.settingsOf(noOptions)).keys({
+    from: INDEXED_PREFIX as RecordKey,
+    to: keyAfterPrefix(INDEXED_PREFIX) as RecordKey,
+    order: 'ascending',
+    limit: Number.POSITIVE_INFINITY,
+    // A table stores all of these records under one partition key.
+    ...(environment.isTable && { home: 0 as PartitionId, isHomeOnly: true }),
+  });
+  for await (const { key } of flatten(keys))
+    yield publicKey(key.slice(INDEXED_PREFIX.length)) as string;
 }
 
 /** Declares the indexes that a map was opened with. Returns `null` if it has already done so. */

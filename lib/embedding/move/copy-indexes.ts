@@ -2,6 +2,7 @@
 
 import {
   declareIndexes,
+  definedMapsOf,
   indexesOf,
   type MapIndex,
   type WantedIndex,
@@ -21,6 +22,16 @@ export interface CopiedIndexes {
   readonly missingSettings: readonly string[];
   /** The names of the source's unique indexes that the target does not enforce. */
   readonly missingConstraints: readonly string[];
+}
+
+/** Returns the names of the maps that have items or a unique index. */
+export async function mapsToCopy(source: MapStore): Promise<string[]> {
+  const names = new Set(await source.maps());
+  for await (const name of definedMapsOf(source.map('any'))) {
+    if (!names.has(name) && (await indexesOf(source.map(name))).some(({ unique }) => unique))
+      names.add(name);
+  }
+  return [...names];
 }
 
 /**

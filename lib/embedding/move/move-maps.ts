@@ -9,6 +9,7 @@
 import { setTimeout } from 'node:timers/promises';
 import { isTransient } from '../../core/base/transient.ts';
 import { problemOf } from '../../core/errors.ts';
+import { mapsToCopy } from './copy-indexes.ts';
 import { MapMove, type MapMoveContext, type MapResult } from './map-move.ts';
 
 /** The longest interval between polls for changes. */
@@ -91,7 +92,7 @@ class MapsMover implements Disposable {
     const { from, to } = this.options.stores();
     // The target's maps are listed too. A map disappears from the source when its last item is
     // deleted, and that deletion must still reach the target.
-    const names = this.options.names ?? (await Promise.all([from.maps(), to.maps()])).flat();
+    const names = this.options.names ?? (await Promise.all([mapsToCopy(from), to.maps()])).flat();
     for (const name of names) {
       if (!this.moves.has(name)) this.moves.set(name, new MapMove(name, this.options));
     }

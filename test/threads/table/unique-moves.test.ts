@@ -81,6 +81,14 @@ for (const target of ['table', 'cluster']) {
     await t.throwsAsync(to.map('users').set('e', { email: 'z' }), { code });
   });
 
+  test(`to a ${target}: the unique index of an empty map is migrated`, async (t) => {
+    const { from, to, move } = await routeOf(t, target);
+    await from.map('users', { indexes }).indexNames();
+    t.like(await move(), { ...complete, itemCount: 0 });
+    await to.map('users').set('a', { email: 'same' });
+    await t.throwsAsync(to.map('users').set('b', { email: 'same' }), { code });
+  });
+
   test(`to a ${target}: a failed unique index arrives with its duplicates, and rejects new ones`, async (t) => {
     const { from, to, move } = await routeOf(t, target);
     await from.map('users').setMany(['a', 'b'].map((key) => [key, { email: 'same' }]));

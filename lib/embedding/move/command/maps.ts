@@ -9,6 +9,7 @@ import { type Output, round } from '../../../terminal/output.ts';
 import { showProgress } from '../../../terminal/progress.ts';
 import type { Terminal } from '../../../terminal/with-cluster.ts';
 import type { Sides } from '../comparison.ts';
+import { mapsToCopy } from '../copy-indexes.ts';
 import type { MapDifference, MapResult } from '../map-move.ts';
 import { type MapsMoveOptions, moveMaps } from '../move-maps.ts';
 import { ProgressFile, ProgressFileError } from '../progress-file.ts';
@@ -88,7 +89,7 @@ async function run(
  * @throws {InputError}
  */
 async function checkNames(names: readonly string[], { store }: OpenedStore): Promise<void> {
-  const present = await store.maps();
+  const present = await mapsToCopy(store);
   if (present.length === 0)
     throw new InputError('The source has no maps to migrate. Check the value of --from.');
   const unknown = names.find((name) => !present.includes(name));
