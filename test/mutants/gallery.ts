@@ -35,6 +35,7 @@ import { requestMutants } from './gallery/requests.ts';
 import { ringMutants } from './gallery/ring.ts';
 import { rowCacheMutants } from './gallery/row-cache.ts';
 import { storeMutants } from './gallery/stores.ts';
+import { tableMutants } from './gallery/tables.ts';
 import { transactionMutants } from './gallery/transactions.ts';
 import { uniqueMutants } from './gallery/unique.ts';
 import { versionMutants } from './gallery/versions.ts';
@@ -76,4 +77,5 @@ export const gallery: readonly Mutant[] = [
   ...diskMutants,
   ...zoneMutants,
   ...jobMutants,
+  ...tableMutants,
 ];

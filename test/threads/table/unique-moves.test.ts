@@ -50,7 +50,7 @@ async function routeOf(t: ExecutionContext, target: string) {
 const complete = { differences: [], missingSettings: [], missingConstraints: [] };
 
 for (const target of ['table', 'cluster']) {
-  test(`to a ${target}: values are swapped and reused while a migration runs, and before it resumes`, async (t) => {
+  test(`to a ${target}: values are swapped and reused before a migration resumes, and while it runs`, async (t) => {
     const { from, to, context, remarks, move } = await routeOf(t, target);
     const users = from.map('users', { indexes });
     const keys = ['a', 'b', 'c'];
@@ -60,6 +60,12 @@ for (const target of ['table', 'cluster']) {
         ([a, b, c]) => [b, c, a],
       );
     await users.setMany([...keys, 'z'].map((key) => [key, { email: key }]));
+    await move();
+    await rotate();
+    await users.delete('z');
+    await users.set('d', { email: 'z' });
+    t.like(await move(), { ...complete, itemCount: 4 });
+
     const running = new MapMove('users', context);
     t.teardown(() => running.close());
     await running.catchUp();
@@ -71,12 +77,6 @@ for (const target of ['table', 'cluster']) {
         JSON.stringify(await users.getMany(keys))
       );
     });
-    running.close();
-
-    await rotate();
-    await users.delete('z');
-    await users.set('d', { email: 'z' });
-    t.like(await move(), { ...complete, itemCount: 4 });
     t.deepEqual(remarks, []);
     await t.throwsAsync(to.map('users').set('e', { email: 'z' }), { code });
   });

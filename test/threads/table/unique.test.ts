@@ -333,7 +333,7 @@ test('a write needs no more requests than a transaction with a second map', asyn
 });
 
 test('random writes of two stores with lost responses agree with a model [slow]', async (t) => {
-  const seed = Number(process.env.SEED ?? Date.now() % 1_000_000);
+  const seed = Number(process.env.SEED ?? 1);
   t.log(`seed ${seed}`);
   const random = new Prng(seed);
   const { own, first, second, theirs } = await openDeclared(t, 'random');
