@@ -31,6 +31,8 @@ const expectedRows = [
   '| A `transaction` that reads 2 items | 4 | 0 |',
   '| A `transaction` that writes 2 items | 4 | 4 |',
   '| A write that changes an indexed field | 1 | 6 |',
+  '| A write of a new item with a unique value | 1 | 6 |',
+  '| The same if another item gave up that value in the last two hours | 3 | 12 |',
   '| An index query with `equals` that finds 1 item | 2 | 0 |',
   '| Adding a job | 2 | 4 |',
   '| `add` with an `id`, a delay or a priority, or the first `repeat` | 2 | 6 |',
@@ -95,6 +97,8 @@ test('each map operation consumes the expected capacity units [slow]', async (t)
   await teas.set('first', { color: 'red' });
   await other.map('m').setMany(['a', 'b', 'c', 'd', 'shared'].map((key) => [key, 0]));
   await other.map('teas').set('tea', { color: 'black' });
+  const users = store.map('users', { indexes: { email: { fields: 'email', unique: true } } });
+  for (const email of ['freed', 'kept']) await users.set('first', { email });
   const pair = [
     [map, 'a'],
     [map, 'd'],
@@ -125,6 +129,10 @@ test('each map operation consumes the expected capacity units [slow]', async (t)
     'A `transaction` that reads 2 items': [() => store.transaction(pair)],
     'A `transaction` that writes 2 items': [() => store.transaction(pair, () => [2, 2])],
     'A write that changes an indexed field': [() => teas.set('tea', { color: 'green' })],
+    'A write of a new item with a unique value': [() => users.set('ann', { email: 'new' })],
+    'The same if another item gave up that value in the last two hours': [
+      () => users.set('bob', { email: 'freed' }),
+    ],
     'An index query with `equals` that finds 1 item': [
       () => listOf(teas.entries({ index: 'color', equals: 'green' })),
     ],
