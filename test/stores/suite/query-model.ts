@@ -1,7 +1,7 @@
 /** Compares index queries, offsets and bulk changes with a model that filters and sorts all items. */
 import type { ExecutionContext } from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
-import type { Cluster, ClusterMap, TransactionMap } from '../../../lib/index.ts';
+import type { Cluster, ClusterMap, SnapshotMap, TransactionMap } from '../../../lib/index.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { keyAt, type Suite, upTo } from './fixture.ts';
@@ -71,7 +71,12 @@ function expectedKeys(model: Model, { index, equals, anyOf, gte = 0, lt = 10 }: 
   return [...positions].sort().map((position) => position.split(' ')[1]!);
 }
 
-async function checkReads(t: ExecutionContext, random: Prng, posts: Posts, model: Model) {
+async function checkReads(
+  t: ExecutionContext,
+  random: Prng,
+  posts: SnapshotMap<Post>,
+  model: Model,
+) {
   const filter = random.chance(0.2) ? {} : drawFilter(random);
   const [reverse, offset, limit] = [
     random.chance(0.5),
@@ -171,5 +176,21 @@ export function testQueryModel(test: Suite): void {
       });
     }
     t.deepEqual(Object.fromEntries(await listOf(maps[1].entries())), Object.fromEntries(model));
+  });
+
+  test('random queries in a snapshot ignore later writes [slow]', async (t, stores) => {
+    if (!stores.traits.hasNodes) return void t.pass('A snapshot of a table cannot read ranges.');
+    const maps = stores.both<Post>({ indexes });
+    const { random, model } = await load(t, maps[0], 'snapshots');
+    for (const [at, store] of ([stores.one, stores.other] as Cluster[]).entries()) {
+      const before = new Map(model);
+      await store.snapshot(async (view) => {
+        for (let round = 0; round < 3; round++) {
+          for (let count = 0; count < 5; count++)
+            await checkReads(t, random, view.map(maps[at]!), before);
+          await change(t, random, maps[0], model);
+        }
+      });
+    }
   });
 }

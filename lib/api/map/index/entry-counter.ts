@@ -45,6 +45,8 @@ export interface EntrySelection {
   readonly ranges: readonly EntryRange[];
   /** True if the ranges belong to several alternatives, and an item that matches several counts once. */
   readonly isMerged?: boolean;
+  /** The Unix time as of which entries count as expired. @default now */
+  readonly asOfMs?: number | undefined;
 }
 
 /** A number, `'retry'` if another attempt may succeed, or `null` if the caller must read the items. */
@@ -132,14 +134,14 @@ export class EntryCounter {
 
   /** Returns the sum of the cached counts, and the ranges that have none. */
   private recall(
-    { ranges }: EntrySelection,
+    { ranges, asOfMs }: EntrySelection,
     tracked: TrackedMap,
     settings: RequestSettings,
   ): { readonly count: number; readonly missing: EntryRange[] } {
     let count = 0;
     const missing: EntryRange[] = [];
     for (const range of ranges) {
-      const known = this.countCacheOf(range, settings)?.get(range, tracked) ?? null;
+      const known = this.countCacheOf(range, settings)?.get(range, tracked, asOfMs) ?? null;
       if (known === null) missing.push(range);
       else count += known;
     }
@@ -154,7 +156,7 @@ export class EntryCounter {
     const measuring = missing.map((one) => this.countCacheOf(one, settings)?.begin(one, tracked));
     let tallies: Tally[] | 'retry' | null = null;
     try {
-      tallies = yield* this.countExact({ ...attempt, ranges: missing });
+      tallies = yield* this.countExact({ ...attempt, ranges: missing }, selection.asOfMs);
     } finally {
       const results = tallies === 'retry' ? null : tallies;
       for (const [at, one] of measuring.entries())
@@ -172,7 +174,7 @@ export class EntryCounter {
     if (!cached?.accepts(null, settings) || indexes.tracker.versionOf(map, id, ranges) === null)
       return;
     for (const range of this.recall(selection, tracked, settings).missing)
-      cached.countRows(range, tracked, CACHED_ROW_COUNT_MAX);
+      cached.countRows(range, tracked, CACHED_ROW_COUNT_MAX, selection.asOfMs);
   }
 
   private completeIndex({ map, id, ranges }: EntrySelection): CountAttempt['index'] | undefined {
@@ -185,14 +187,17 @@ export class EntryCounter {
   }
 
   /** Returns the tally of each range. */
-  private *countExact(attempt: CountAttempt): Steps<Tally[] | 'retry' | null> {
+  private *countExact(
+    attempt: CountAttempt,
+    asOfMs: number | undefined,
+  ): Steps<Tally[] | 'retry' | null> {
     const { ranges } = attempt;
     if (ranges.length === 0) return [];
     const { tracker } = this.sequencer.indexes;
     const { time, client } = this.environment;
     const included = tracker.pendingIn(ranges);
     if (included.some(hasFailed)) return 'retry';
-    const validFromMs = Math.floor(time.wallMs);
+    const validFromMs = Math.floor(asOfMs ?? time.wallMs);
     const overrides: RunningTally['overrides'] = new Map();
     const tallies = ranges.map(() => ({
       count: 0,

@@ -1,6 +1,7 @@
 /**
  * A validated query on a complete index. On the sequencer's thread, it first tries to read its entire result
  * from the row cache. That read is synchronous and fails at any pending key, so it sees one state.
+ * A snapshot keeps that result unless one of the items that have been written since can affect it.
  * Otherwise, the query scans the index, and `one-state.ts` applies the commits that overlap the scan.
  */
 import {
@@ -23,7 +24,7 @@ import { readWindowOf } from '../reads/read-window.ts';
 import { listSlice, type Slice, skippedRowsOf } from '../reads/slices.ts';
 import { LOOKUP_COUNT_MAX } from '../sequencer/cache/cached-reads.ts';
 import type { Item } from '../store/item.ts';
-import type { ItemReader } from '../store/item-reads.ts';
+import type { ItemReader, SnapshotReads } from '../store/item-reads.ts';
 import type { MapServices } from '../store/map-environment.ts';
 import type { EntrySelection } from './entry-counter.ts';
 import { entryBytesMax } from './entry-keys.ts';
@@ -34,12 +35,13 @@ import {
   type SelectedEntries,
   startLengthOf,
 } from './entry-ranges.ts';
-import { isInRanges } from './exact-ranges.ts';
+import { type EntryRange, entireIndex, isInRanges } from './exact-ranges.ts';
 import {
   entriesOfItem,
   type IndexedRecord,
   type IndexReading,
   itemOf,
+  type ListedEntry,
   locateEntriesOf,
   locateItem,
   type ScannedMap,
@@ -78,6 +80,12 @@ export interface QueryPlan {
  */
 type Content = 'items' | 'keys' | 'candidates';
 
+/** A result from the row cache, and the entries that it has used or skipped. */
+interface CachedResult {
+  readonly records: readonly IndexedRecord[];
+  readonly listed: readonly ListedEntry[];
+}
+
 /** After this many attempts to count entries, a count lists them instead. */
 const COUNT_ATTEMPT_COUNT_MAX = 8;
 /** A listing with a higher limit is read from the cache at once only if it has fewer results than this. */
@@ -107,10 +115,11 @@ export class PreparedQuery {
   async first(limit: number): Promise<IndexedRecord | undefined> {
     const slice = this.sliceOf(null, limit);
     const cached = this.readCached(slice, 'items');
-    if (cached !== null) {
-      const pause = this.finishCached(slice, cached, 'items');
+    const { snapshot } = this.plan.reader;
+    if (cached !== null && (snapshot === undefined || (await this.holdsIn(snapshot, cached)))) {
+      const pause = this.finishCached(slice, cached.records, 'items');
       if (pause !== null) await pause;
-      return cached[0];
+      return cached.records[0];
     }
     let first: IndexedRecord | undefined;
     for await (const batch of this.read(slice, 'items', 'iterator'))
@@ -132,8 +141,7 @@ export class PreparedQuery {
   /** Returns the number of items that {@link items} would yield. */
   async count(limit: number): Promise<number> {
     const { offset, onEmpty } = this.plan;
-    const isListed = !this.mayTrustEntries || limit !== Number.POSITIVE_INFINITY;
-    let total = isListed ? null : await this.countEntries();
+    let total = limit === Number.POSITIVE_INFINITY ? await this.countUnlisted() : null;
     if (total === 0) await onEmpty?.();
     if (total === null) {
       total = 0;
@@ -213,9 +221,25 @@ export class PreparedQuery {
   }
 
   private get selection(): EntrySelection {
-    const { index, selected } = this.plan;
-    const ranges = selected.flatMap((one) => one.ranges);
-    return { map: this.map.name, id: index.id, ranges, isMerged: selected.length > 1 };
+    const { index, selected, reader } = this.plan;
+    const ranges: EntryRange[] = [];
+    for (const one of selected) ranges.push(...one.ranges);
+    const asOfMs = reader.snapshot?.wallMs;
+    return { map: this.map.name, id: index.id, ranges, isMerged: selected.length > 1, asOfMs };
+  }
+
+  /** Returns `null` if the results must be listed. */
+  private countUnlisted(): Promise<number | null> | null {
+    const { index, reader } = this.plan;
+    if (this.mayTrustEntries) return this.countEntries();
+    if (reader.snapshot === undefined || !this.map.trustsEntries) return null;
+    const scanned = entireIndex(this.map.name, index.id);
+    return reader.snapshot.count({
+      scanned,
+      items: mapRangeOf(scanned.from),
+      countCurrent: () => this.countEntries(),
+      rowCountOf: (key, item) => this.recordsOf(key, item).length,
+    });
   }
 
   /** Returns `null` if the store cannot count the entries without their items. */
@@ -248,30 +272,33 @@ export class PreparedQuery {
 
   private list(slice: Slice, content: Content, use: ListingUse): Batches<IndexedRecord> {
     const cached = this.readCached(slice, content);
-    return cached === null ? this.read(slice, content, use) : this.serve(slice, cached, content);
+    return cached === null
+      ? this.read(slice, content, use)
+      : this.serve(slice, cached, content, use);
   }
 
   /** Returns the entire result if the row cache has it, and otherwise `null`. */
-  private readCached({ after, offset, limit }: Slice, content: Content): IndexedRecord[] | null {
+  private readCached({ after, offset, limit }: Slice, content: Content): CachedResult | null {
     const { map } = this;
     const { index, selected, order, reader, settings } = this.plan;
     const { cached, cachedIndexes } = map.environment.items;
     const count = offset + (limit > LOOKUP_COUNT_MAX ? SHORT_COUNT_MAX : limit);
-    if (reader.mayBeStale || Math.max(count, selected.length) > LOOKUP_COUNT_MAX) return null;
+    if (reader.mayBeStale && reader.snapshot === undefined) return null;
+    if (Math.max(count, selected.length) > LOOKUP_COUNT_MAX) return null;
     const current = cachedIndexes?.indexesOf(map.name, settings)?.find(({ id }) => id === index.id);
     if (current?.isWhole !== true) return null;
-    const cache = cached!.openEntries();
+    const cache = cached!.openEntries(reader.snapshot?.wallMs);
     const merge = new EntryMerge(selected, order, after);
     const listed = merge.take(count, cache);
     if (listed.length < offset + limit && !merge.hasEnded) return null;
     const isExact =
       (content === 'keys' || offset > 0) &&
-      this.mayTrustEntries &&
+      map.trustsEntries &&
       cachedIndexes!.isExact(this.selection);
     const entries = mapList(isExact ? listed.slice(offset) : listed, (one) =>
       locateItem(map, index, one),
     );
-    if (isExact && content === 'keys') return mapList(entries, unreadRecordOf);
+    if (isExact && content === 'keys') return { records: mapList(entries, unreadRecordOf), listed };
     const items = cached!.peekAll(
       mapList(entries, itemOf),
       cache.time.wallMs,
@@ -285,7 +312,20 @@ export class PreparedQuery {
       if (record === null) return null;
       if (isExact || at >= offset) records.push(record);
     }
-    return records;
+    return { records, listed };
+  }
+
+  /** True if no item that has been written since a snapshot matches the query, either then or in the result. */
+  private async holdsIn(snapshot: SnapshotReads, { listed }: CachedResult): Promise<boolean> {
+    const { map } = this;
+    const { index } = this.plan;
+    const differences = await snapshot.differencesIn(entireIndex(map.name, index.id));
+    if (differences.length === 0) return true;
+    const used = new Set(listed.map((one) => locateItem(map, index, one).location.recordKey));
+    return differences.every(
+      ({ location: { recordKey: key }, item }) =>
+        !used.has(key) && (item!.expiresMs <= snapshot.wallMs || !this.matches(key, item!)),
+    );
   }
 
   /** Reports the result of {@link readCached}. Returns a promise if the caller must wait. */
@@ -305,12 +345,18 @@ export class PreparedQuery {
 
   private async *serve(
     slice: Slice,
-    records: readonly IndexedRecord[],
+    cached: CachedResult,
     content: Content,
+    use: ListingUse,
   ): Batches<IndexedRecord> {
-    const pause = this.finishCached(slice, records, content);
+    const { reader, settings } = this.plan;
+    const { snapshot } = reader;
+    if (snapshot !== undefined && !(await this.holdsIn(snapshot, cached)))
+      return yield* this.read(slice, content, use);
+    const pause = this.finishCached(slice, cached.records, content);
     if (pause !== null) await pause;
-    yield untilAborted(records, this.plan.settings.signal);
+    const records = untilAborted(cached.records, settings.signal);
+    yield snapshot === undefined ? records : whileActive(records, snapshot);
   }
 
   private read(slice: Slice, content: Content, use: ListingUse): Batches<IndexedRecord> {
@@ -375,5 +421,12 @@ export class PreparedQuery {
       list: ({ from, to, partition }, limit) =>
         reader.keys({ from, to, order, limit, home: partition!, isHomeOnly: true, entriesOf }),
     };
+  }
+}
+
+function* whileActive<Found>(rows: Iterable<Found>, snapshot: SnapshotReads): Iterable<Found> {
+  for (const row of rows) {
+    snapshot.checkActive();
+    yield row;
   }
 }

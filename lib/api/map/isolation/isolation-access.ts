@@ -24,7 +24,12 @@ export interface ItemState {
 /** A key range, and its only partition or `null` if it spans all of them. */
 export interface CountedRange extends KeyRange {
   readonly partition: PartitionId | null;
+  /** The Unix time as of which items count as expired. @default now */
+  readonly asOfMs?: number;
 }
+
+/** The result of a count that had to read items, which does not show what has expired since `asOfMs`. */
+export const UNKNOWN_COUNT = -1;
 
 /** The result of work that can outlast one call. While it is `null`, the caller must poll the session. */
 export interface Progress<Result> {

@@ -9,17 +9,21 @@ import { isIndexKey, keyAfter, type RecordKey } from '../../../core/base/address
 import type { Batches } from '../../../core/base/batches.ts';
 import { checkAborted, RingletError } from '../../../core/errors.ts';
 import type { RequestSettings } from '../../client/client.ts';
+import { countAsOf } from '../reads/item-count.ts';
 import { isInRange, type KeyRange } from '../sequencer/commit/write-tracker.ts';
 import type { ItemLocation } from '../sequencer/item-requests.ts';
 import type { Item } from '../store/item.ts';
+import type { ItemAccess } from '../store/item-access.ts';
 import type {
   ItemReader,
   ItemReads,
   ItemScan,
   ListedKey,
   ListedRecord,
+  SnapshotReads,
 } from '../store/item-reads.ts';
 import { ownCopy, type Row } from './one-state.ts';
+import { SnapshotShortcuts } from './snapshot-shortcuts.ts';
 import type { ViewState } from './view-state.ts';
 
 /** A scan without a limit starts with the first of these page sizes, and doubles it up to the second. */
@@ -31,8 +35,10 @@ export class ViewReads implements ItemReads {
   readonly settings: RequestSettings;
   private readonly view: ViewState;
   private readonly store: ItemReads;
+  private readonly items: ItemAccess;
 
-  constructor(view: ViewState, store: ItemReads) {
+  constructor(view: ViewState, store: ItemReads, items: ItemAccess) {
+    this.items = items;
     this.view = view;
     this.store = store;
     this.settings = store.settings;
@@ -40,7 +46,7 @@ export class ViewReads implements ItemReads {
 
   readerOf(copy: unknown, settings: RequestSettings): ItemReader {
     this.view.checkActive();
-    if (copy === undefined) return new ViewReader(this.view, this.store, settings);
+    if (copy === undefined) return this.viewReaderOf(settings);
     const problem = `A read in a ${this.view.kind} cannot use \`copy\`, because a single replica may be stale`;
     throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice: 'Omit `copy`.' });
   }
@@ -50,21 +56,44 @@ export class ViewReads implements ItemReads {
   }
 
   async count(scan: ItemScan, settings: RequestSettings): Promise<number> {
+    const reader = this.viewReaderOf(settings);
+    this.view.checkRanges();
+    const range = { from: scan.from, to: scan.to };
+    const counted = await reader.snapshot?.count({
+      scanned: range,
+      items: range,
+      countCurrent: () => countAsOf(this.items, scan, this.view.source.wallMs, settings),
+      rowCountOf: () => 1,
+    });
+    if (typeof counted === 'number') return counted;
     let count = 0;
-    for await (const batch of new ViewReader(this.view, this.store, settings).keys(scan))
-      for (const _ of batch) count++;
+    for await (const batch of reader.keys(scan)) for (const _ of batch) count++;
     return count;
+  }
+
+  private viewReaderOf(settings: RequestSettings): ViewReader {
+    const { view, items } = this;
+    const hasShortcuts = view.kind === 'snapshot' && items.isolation !== undefined;
+    const snapshot = hasShortcuts ? new SnapshotShortcuts(view, items, settings) : undefined;
+    return new ViewReader(view, this.store, settings, snapshot);
   }
 }
 
 class ViewReader implements ItemReader {
   /** The view differs from the current state, so it must not trust or repair the current index entries. */
   readonly mayBeStale = true;
+  readonly snapshot: SnapshotReads | undefined;
   private readonly view: ViewState;
   private readonly store: ItemReads;
   private readonly settings: RequestSettings;
 
-  constructor(view: ViewState, store: ItemReads, settings: RequestSettings) {
+  constructor(
+    view: ViewState,
+    store: ItemReads,
+    settings: RequestSettings,
+    snapshot: SnapshotReads | undefined,
+  ) {
+    this.snapshot = snapshot;
     this.view = view;
     this.store = store;
     this.settings = settings;

@@ -78,7 +78,7 @@ export function viewOf(state: ViewState, store: StoreEnvironment): Transaction {
       state.checkActive();
       if (!views.has(map)) {
         const parts = checkedPartsOf(map, state, store);
-        const reads = new ViewReads(state, parts.reads.store);
+        const reads = new ViewReads(state, parts.reads.store, store.items);
         views.set(map, new ViewMap(parts.inView({ ...parts.environment, items, reads }), state));
       }
       return views.get(map) as TransactionMap<T, K, I, Q>;

@@ -6,7 +6,12 @@ import { checkAborted } from '../../../core/errors.ts';
 import type { ScannedRecord } from '../../bucket/live-records.ts';
 import { rangeAfter } from '../../bucket/page.ts';
 import type { RequestSettings } from '../../client/client.ts';
-import { pollSession } from '../isolation/isolation-access.ts';
+import {
+  type CountedRange,
+  type IsolationAccess,
+  pollSession,
+  UNKNOWN_COUNT,
+} from '../isolation/isolation-access.ts';
 import {
   listInOneState,
   type Row,
@@ -15,6 +20,7 @@ import {
   unlessWritten,
 } from '../isolation/one-state.ts';
 import { currentItem } from '../store/item.ts';
+import type { ItemAccess } from '../store/item-access.ts';
 import type { ItemScan } from '../store/item-reads.ts';
 import type { MapEnvironment } from '../store/map-environment.ts';
 import { countOnNodes } from './count-slices.ts';
@@ -29,13 +35,36 @@ export async function countItems(
   const { items } = environment;
   if (!(await items.ready(settings))) return countInDoubt(environment, scan, settings);
   if (scan.from >= scan.to) return 0;
-  const range = { from: scan.from, to: scan.to, partition: scan.isHomeOnly ? scan.home! : null };
+  const range = rangeOf(scan);
   const countHere = () => countOnNodes(environment, range, settings, null);
   const { isolation } = items;
   if (isolation === undefined) return (await countHere()).count;
   const undisturbed =
     items.writeStamps && (await unlessWritten(items, [stampNameOf(scan)], countHere));
-  if (undisturbed) return undisturbed.count;
+  return undisturbed ? undisturbed.count : await countOnSequencer(isolation, range, settings);
+}
+
+/** Counts the committed items that are live at a recent time. Returns `null` if they must be listed. */
+export async function countAsOf(
+  items: ItemAccess,
+  scan: ItemScan,
+  asOfMs: number,
+  settings: RequestSettings,
+): Promise<number | null> {
+  if (scan.from >= scan.to || !(await items.ready(settings))) return null;
+  const count = await countOnSequencer(items.isolation!, { ...rangeOf(scan), asOfMs }, settings);
+  return count === UNKNOWN_COUNT ? null : count;
+}
+
+function rangeOf({ from, to, isHomeOnly, home }: ItemScan): CountedRange {
+  return { from, to, partition: isHomeOnly ? home! : null };
+}
+
+async function countOnSequencer(
+  isolation: IsolationAccess,
+  range: CountedRange,
+  settings: RequestSettings,
+): Promise<number> {
   const { result } = await pollSession(isolation, settings, (session) => {
     checkAborted('Count', settings.signal);
     return isolation.count(range, session, settings);

@@ -212,7 +212,8 @@ function sourceOf<Found extends Row>(
   const restOf = (after: string | null, limit: number) =>
     rangeAfter({ ...scan, limit }, keyStart, after);
   // The `copy` option compares replicas, which requires the values.
-  const listSkipped: ListRows<Row> = reader.mayBeStale ? scanItems : scanKeys;
+  const listSkipped: ListRows<Row> =
+    reader.mayBeStale && reader.snapshot === undefined ? scanItems : scanKeys;
   return {
     order: scan.order,
     items: scan,

@@ -6,7 +6,9 @@ import type { PartitionId, RecordKey } from '../../../core/base/address.ts';
 import type { Batches } from '../../../core/base/batches.ts';
 import type { Scan } from '../../bucket/scan.ts';
 import type { RequestSettings } from '../../client/client.ts';
+import type { ItemState } from '../isolation/isolation-access.ts';
 import type { CopyChoice } from '../reads/single-replica-reads.ts';
+import type { KeyRange } from '../sequencer/commit/write-tracker.ts';
 import type { ItemLocation } from '../sequencer/item-requests.ts';
 import type { Item } from './item.ts';
 
@@ -42,6 +44,30 @@ export interface ItemReader {
   readMany(locations: readonly ItemLocation[], name: string | null): Promise<Item[]>;
   /** True if the reader uses eventually consistent reads, whose results may be stale. */
   readonly mayBeStale: boolean;
+  /** Only the reader of a cluster's snapshot has this. */
+  readonly snapshot?: SnapshotReads | undefined;
+}
+
+/** Relates a snapshot to the store's current state. */
+export interface SnapshotReads {
+  /** The Unix time as of which items count as expired. */
+  readonly wallMs: number;
+  /** Throws if the snapshot has ended. */
+  checkActive(): void;
+  /** Returns the items of a scanned map that have been written since the snapshot, as they were in it. */
+  differencesIn(scanned: KeyRange): Promise<readonly ItemState[]>;
+  /** Derives a count from that of the current state. Returns `null` if the caller must list the rows. */
+  count(count: SnapshotCount): Promise<number | null>;
+}
+
+export interface SnapshotCount {
+  /** The counted items or index entries, and the items that they can belong to. */
+  readonly scanned: KeyRange;
+  readonly items: KeyRange;
+  /** Counts the committed rows that are live at the time of the snapshot, or returns `null`. */
+  countCurrent(): Promise<number | null>;
+  /** Returns the number of rows that an existing item has. */
+  rowCountOf(key: RecordKey, item: Item): number;
 }
 
 export interface ListedRecord {

@@ -143,15 +143,15 @@ export class CachedReads {
   // -------------------------------------------------------------------------------------- Scans
 
   /** Returns the cursors for one synchronous read. The caller must first call {@link accepts}. */
-  openEntries(): CachedEntries {
+  openEntries(asOfMs?: number): CachedEntries {
     const { rows, tracker, time } = this.options;
     tracker.checkLosses();
-    return { time: { wallMs: time.wallMs }, rows };
+    return { time: { wallMs: asOfMs ?? time.wallMs }, rows };
   }
 
   /** Caches the count of a range if all of its rows are cached, unless it has more than `countMax`. */
-  countRows({ from, to }: KeyRange, basis: object, countMax: number): void {
-    const { rows, time } = this.openEntries();
+  countRows({ from, to }: KeyRange, basis: object, countMax: number, asOfMs?: number): void {
+    const { rows, time } = this.openEntries(asOfMs);
     const cursor = rows.openCursor({ from, to, order: 'descending', keysOnly: true });
     const tally = { count: 0, validFromMs: time.wallMs, validUntilMs: NO_EXPIRY };
     for (let row = cursor.next(time); row !== null; row = cursor.next(time)) {
@@ -159,7 +159,7 @@ export class CachedReads {
       tally.validUntilMs = Math.min(tally.validUntilMs, row.expiresMs!);
     }
     if (!cursor.isComplete || cursor.unknown !== null) return;
-    const measuring = this.counts.begin({ from, to }, basis);
+    const measuring = this.counts.begin({ from, to }, basis, time.wallMs);
     if (measuring !== null) this.counts.end(measuring, tally);
   }
 

@@ -76,8 +76,12 @@ export class CountCache implements WriteObserver {
     this.options = options;
   }
 
-  /** Returns the count of a range, or `null` if the nodes must count it. */
-  get(range: KeyRange, basis: object | null): number | null {
+  /**
+   * Returns the count of a range, or `null` if the nodes must count it.
+   *
+   * @param asOfMs The time as of which keys count as expired, if it is not the current one.
+   */
+  get(range: KeyRange, basis: object | null, asOfMs?: number): number | null {
     const { tracker, time } = this.options;
     tracker.checkLosses();
     const cached = this.find(range);
@@ -86,6 +90,7 @@ export class CountCache implements WriteObserver {
       this.drop(cached);
       return null;
     }
+    if (asOfMs !== undefined && !this.isValidAt(cached, asOfMs)) return null;
     this.counts.delete(cached);
     this.counts.add(cached);
     return cached.count;
@@ -95,12 +100,12 @@ export class CountCache implements WriteObserver {
    * Call this before the nodes count a range. The caller must pass a result to {@link end}, which includes
    * exactly the writes that are committed now.
    */
-  begin({ from, to }: KeyRange, basis: object | null): CachedCount | null {
+  begin({ from, to }: KeyRange, basis: object | null, asOfMs?: number): CachedCount | null {
     const { tracker, time, bytesMax } = this.options;
     tracker.checkLosses();
     if (this.find({ from, to }) !== undefined) return null;
     const prefix = prefixOf({ from, to });
-    const validity = { validFromMs: time.wallMs, validUntilMs: NO_EXPIRY };
+    const validity = { validFromMs: Math.floor(asOfMs ?? time.wallMs), validUntilMs: NO_EXPIRY };
     const cached = { from, to, prefix, basis, count: 0, ...validity, isMeasuring: true };
     const others = this.byPrefix.get(prefix) ?? [];
     this.byPrefix.set(prefix, [...others, cached]);
@@ -190,7 +195,8 @@ export class CountCache implements WriteObserver {
         continue;
       }
       cached.count += Number(afterMs > wallMs) - Number(beforeMs > wallMs);
-      cached.validFromMs = wallMs;
+      // Before a value that has already expired did so, it would have been counted.
+      if (afterMs <= wallMs) cached.validFromMs = Math.max(cached.validFromMs, afterMs);
       if (afterMs > wallMs) cached.validUntilMs = Math.min(cached.validUntilMs, afterMs);
     }
   }

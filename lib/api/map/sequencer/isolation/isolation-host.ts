@@ -1,14 +1,16 @@
 /** Implements {@link IsolationAccess} on a sequencer, and owns the sessions of all of its callers. */
 import type { HostTime } from '../../../../core/base/time.ts';
+import { NO_EXPIRY } from '../../../../core/clock/version-set.ts';
 import { checkAborted } from '../../../../core/errors.ts';
 import type { RequestSettings } from '../../../client/client.ts';
 import { closedError } from '../../../client/request-errors.ts';
-import type {
-  CountedRange,
-  IsolationAccess,
-  ItemState,
-  Progress,
-  SnapshotRequest,
+import {
+  type CountedRange,
+  type IsolationAccess,
+  type ItemState,
+  type Progress,
+  type SnapshotRequest,
+  UNKNOWN_COUNT,
 } from '../../isolation/isolation-access.ts';
 import { type CountEnvironment, countOnNodes } from '../../reads/count-slices.ts';
 import type { Item } from '../../store/item.ts';
@@ -100,7 +102,7 @@ export class IsolationHost implements IsolationAccess {
     const { tracker, cached } = sequencer;
     const cacheOf = () =>
       cached?.accepts(range.partition, settings) === true ? cached.counts : null;
-    const known = cacheOf()?.get(range, null) ?? null;
+    const known = cacheOf()?.get(range, null, range.asOfMs) ?? null;
     if (known !== null) {
       const pause = cached!.onHit('scan', 0);
       if (pause !== null) yield* awaited(pause);
@@ -110,12 +112,12 @@ export class IsolationHost implements IsolationAccess {
     try {
       yield* this.awaitBlindWrites(range, settings);
       const counts = cacheOf();
-      overrides.begin(Math.floor(time.wallMs));
+      overrides.begin(Math.floor(range.asOfMs ?? time.wallMs));
       const measuring = counts?.begin(range, null) ?? null;
       let tally: Tally | null = null;
       try {
         tally = yield* awaited(countOnNodes(countEnvironment(), range, settings, overrides));
-        return tally.count;
+        return tally.validFromMs > (range.asOfMs ?? NO_EXPIRY) ? UNKNOWN_COUNT : tally.count;
       } finally {
         if (measuring !== null) counts!.end(measuring, overrides.isComplete ? tally : null);
       }
