@@ -18,7 +18,7 @@ import { bulkRows, rows as queryRows } from '../bench/queries/catalog.ts';
 import { phases as scalePhases } from '../bench/scale/workload.ts';
 import { rows as shopRows } from '../bench/shop/catalog.ts';
 import { readInvoiceOrders } from '../bench/shop/invoices.ts';
-import { Report } from '../bench/shop/report.ts';
+import { Report } from '../bench/stages/report.ts';
 import { fullSize, stores } from '../bench/ycsb/catalog.ts';
 import { hasPackages } from '../bench/ycsb/prerequisites.ts';
 import type { Run } from '../bench/ycsb/runs.ts';

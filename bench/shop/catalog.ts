@@ -1,5 +1,4 @@
 /** The rows of the shop benchmark, and its stages. A stage runs its rows in a new process. */
-import type { Checkout } from '../scale/workload.ts';
 
 export const rows = {
   load: 'open an empty store, load the orders and the stock, and close it',
@@ -32,39 +31,6 @@ export const stages = {
 } as const satisfies Record<string, readonly RowName[]>;
 
 export type Stage = keyof typeof stages;
-
-export interface StageSetup {
-  readonly rows: readonly RowName[];
-  /** The checkout to measure, or `null` for plain SQLite. */
-  readonly checkout: Checkout | null;
-  /** The directory of the files that `writeWorkload` has written. */
-  readonly workloadDir: string;
-  /** The directory that holds the stores of one side. */
-  readonly sideDir: string;
-  /** Options for `Cluster.open`. */
-  readonly options: object;
-  /** The memory limit that the process reports, or 0 for none. */
-  readonly containerMiB: number;
-  /** The factor for the number of operations in a round. */
-  readonly scale: number;
-  readonly sqliteUrl: string;
-}
-
-/** A period of the system's monotonic clock, which CPU profiles also use. */
-export type Period = readonly [startMicros: number, endMicros: number];
-
-export interface RowResult {
-  /** The CPU time per operation in each measured round. A row that only checks data has none. */
-  readonly cpuMs: readonly number[];
-  readonly periods: readonly Period[];
-  /** The results or their checksums, which must be the same on all sides. */
-  readonly answer: unknown;
-}
-
-export interface StageResult {
-  readonly rows: Partial<Record<RowName, RowResult>>;
-  readonly peakMiB: number;
-}
 
 /** Returns the named rows, the rows of the named stages, and the rows whose data those need. */
 export function selectRows(names: readonly string[]): Set<RowName> {

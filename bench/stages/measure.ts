@@ -1,6 +1,6 @@
-/** Measures the CPU time of the shop's operations, and collects their answers. */
+/** Measures the CPU time of a row's operations, and collects their answers. */
 import { generateLoad, type Load } from '../cost/load.ts';
-import type { RowResult } from './catalog.ts';
+import type { RowResult } from './stage.ts';
 
 /** Performs the operation with this number. A numeric result is added to the row's answer. */
 type Operation = (index: number) => Promise<unknown>;

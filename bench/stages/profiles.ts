@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import type { Profiler } from 'node:inspector';
 import path from 'node:path';
-import type { Period, StageResult } from './catalog.ts';
+import type { Period, StageResult } from './stage.ts';
 
 /**
  * Writes `ROW.main.cpuprofile` and `ROW.worker-N.cpuprofile` to the target directory.

@@ -1,4 +1,4 @@
-/** Collects the figures of the shop's trials, and reports their medians and ratios. */
+/** Collects the figures of a benchmark's trials, and reports their medians and ratios. */
 import { formatTable } from '../../lib/terminal/output.ts';
 import { labels } from '../cost/sides.ts';
 import { formatFigure, median } from '../harness/measurement.ts';

@@ -1,0 +1,94 @@
+/** Runs a stage on each side in turn, checks the answers against SQLite, and reports the figures. */
+import { fork } from 'node:child_process';
+import fs from 'node:fs';
+import path from 'node:path';
+import { labels } from '../cost/sides.ts';
+import { SMALL_HEAP_FLAGS } from '../footprint/container.ts';
+import { median } from '../harness/measurement.ts';
+import { splitProfiles } from './profiles.ts';
+import type { Report } from './report.ts';
+import type { StageResult, StageSetup } from './stage.ts';
+
+export interface Side extends Omit<StageSetup, 'rows'> {
+  readonly label: string;
+  /** The directory for this side's CPU profiles. */
+  readonly profileDir: string | undefined;
+}
+
+export interface Run<Stage extends string = string> {
+  /** The bundled program of a stage. */
+  readonly program: string;
+  readonly sides: readonly Side[];
+  /** The rows of each stage. */
+  readonly stages: Readonly<Record<Stage, readonly string[]>>;
+  readonly selected: ReadonlySet<string>;
+  readonly trials: number;
+  readonly report: Report;
+  readonly signal: AbortSignal;
+  readonly onProgress: (message: string) => void;
+}
+
+/** Rotates the sides, so that another one goes first in each trial. */
+export function sidesOfTrial({ sides }: Pick<Run, 'sides'>, trial: number): Side[] {
+  return sides.map((_, index) => sides[(index + trial) % sides.length]!);
+}
+
+/** @throws {Error} if the stage fails, or if an answer differs from that of SQLite */
+export async function compareStage<Stage extends string>(
+  run: Run<Stage>,
+  stage: Stage,
+  sides: readonly Side[],
+  title: string,
+): Promise<void> {
+  const rows = run.stages[stage].filter((name) => run.selected.has(name));
+  if (rows.length === 0) return;
+  run.onProgress(`${title}: ${rows.join(', ')}`);
+  const results = new Map<string, StageResult>();
+  for (const side of sides) results.set(side.label, await runStage(run, side, rows));
+  for (const [label, result] of results) {
+    for (const name of rows) {
+      const { answer, cpuMs } = result.rows[name]!;
+      const actual = JSON.stringify(answer);
+      const expected = JSON.stringify(results.get(labels.sqlite)!.rows[name]!.answer);
+      if (actual !== expected) {
+        throw new Error(
+          `In the row ${name}, ${label} returned ${actual}, but SQLite returned ${expected}.`,
+        );
+      }
+      if (cpuMs.length > 0) run.report.add('cpuMs', name, label, median(cpuMs));
+    }
+    run.report.add('peakMiB', stage, label, result.peakMiB);
+  }
+}
+
+async function runStage(
+  { program, signal }: Pick<Run, 'program' | 'signal'>,
+  side: Side,
+  rows: readonly string[],
+): Promise<StageResult> {
+  signal.throwIfAborted();
+  fs.mkdirSync(side.sideDir, { recursive: true });
+  const rawDir = path.join(side.sideDir, `profiles-${rows[0]}`);
+  const execArgv = [
+    ...(side.containerMiB > 0 ? SMALL_HEAP_FLAGS : []),
+    ...(side.profileDir === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${rawDir}`]),
+  ];
+  const child = fork(program, [JSON.stringify({ ...side, rows })], { execArgv, signal });
+  let result: StageResult | undefined;
+  child.once('message', (message) => {
+    result = message as StageResult;
+  });
+  // An interrupted child must have exited before its directory is removed.
+  const status = await new Promise((resolve, reject) => {
+    child.on('error', (error) => signal.aborted || reject(error));
+    child.once('close', (code, signalName) => resolve(code ?? signalName));
+  });
+  signal.throwIfAborted();
+  if (status !== 0 || result === undefined) {
+    throw new Error(
+      `The process that ran ${rows.join(', ')} on ${side.label} exited with ${status}.`,
+    );
+  }
+  if (side.profileDir !== undefined) splitProfiles(rawDir, side.profileDir, result);
+  return result;
+}
