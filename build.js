@@ -352,18 +352,21 @@ async function buildPage() {
  * its name.
  */
 function buildExamples() {
-  // The examples in subdirectories import nothing from this project, and ship unchanged.
+  // These examples import nothing from this project, and ship unchanged.
   for (const name of ['shop', 'limits']) fs.rmSync(`dist/examples/${name}`, { recursive: true });
-  for (const source of fs.readdirSync('examples').filter((name) => name.endsWith('.ts'))) {
-    const name = path.parse(source).name;
+  for (const source of fs.globSync(['*.ts', 'blog/*.ts'], { cwd: 'examples' })) {
+    const name = source.replaceAll('\\', '/').replace(/\.ts$/, '');
     const program = `dist/examples/${name}.js`;
-    for (const file of [`examples/${source}`, program]) {
+    for (const file of [`examples/${name}.ts`, program]) {
       const text = fs
         .readFileSync(file, 'utf8')
-        .replace(/['"]\.\.\/(lib\/.*?)\.[jt]s['"];.*/g, (_, module) => `'${entryNameOf(module)}';`)
-        .replace(`--workload examples/${source}`, `--workload node_modules/ringlet/${program}`)
-        .replace(`npx node examples/${source}`, `node node_modules/ringlet/${program}`);
-      write(`dist/examples/${path.basename(file)}`, text);
+        .replace(
+          /['"](?:\.\.\/)+(lib\/.*?)\.[jt]s['"];.*/g,
+          (_, module) => `'${entryNameOf(module)}';`,
+        )
+        .replace(`--workload examples/${name}.ts`, `--workload node_modules/ringlet/${program}`)
+        .replace(`npx node examples/${name}.ts`, `node node_modules/ringlet/${program}`);
+      write(`dist/examples/${name}${path.extname(file)}`, text);
     }
     fs.rmSync(`dist/examples/${name}.d.ts`);
   }

@@ -9,7 +9,7 @@ import { predictedLines } from '../../helpers/docs/markdown.ts';
 import { projectFolder, readText } from '../../helpers/project/project-files.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
-const examples = fs.readdirSync(path.join(projectFolder, 'examples'));
+const examples = [...fs.readdirSync(path.join(projectFolder, 'examples')), 'blog/main.ts'];
 // A workload is not a program, and runs in the tests of `ringlet bench`.
 for (const name of examples.filter((one) => /(?<!-workload)\.ts$/.test(one))) {
   test.serial(`examples/${name} runs and prints the output that its comments show`, async (t) => {
