@@ -9,6 +9,7 @@ export const suites: readonly (readonly [name: string, description: string, file
   ['restore-kills', 'kill processes while they restore a backup', './restore/suite.ts'],
   ['migration-kills', 'kill processes during a store migration', './migration/suite.ts'],
   ['schema-kills', 'kill processes during a schema migration', './schema/suite.ts'],
+  ['blog-kills', 'kill the processes of the blogging site in examples/', './blog/suite.ts'],
   ['zone-kills', 'kill and restart the zones of a cluster with 1,024 nodes', './zones/suite.ts'],
   ['soak', 'check that memory levels off within its budget (30 minutes)', './soak/suite.ts'],
   ['damage', 'corrupt files and inject I/O errors (needs a C compiler)', './damage/suite.ts'],
