@@ -6,6 +6,7 @@ import path from 'node:path';
 import { promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import test from 'ava';
+import { rowNames as blogRows } from '../bench/blog/catalog.ts';
 import { caseNames, cases } from '../bench/cost/cases.ts';
 import { generateLoad } from '../bench/cost/load.ts';
 import { summarizeCost, verdictOf } from '../bench/cost/summary.ts';
@@ -486,6 +487,14 @@ test.serial('a wrong stock level fails the shop', async (t) => {
   const { code, stderr } = await fail('shop/main.ts', ...options);
   t.is(code, 1);
   t.regex(stderr, /In the row contents, .*checkout-\w+ returned .*, but SQLite returned/);
+});
+
+test.serial('the blog gets the responses of SQLite in every row', async (t) => {
+  t.timeout(300_000);
+  const options = ['--articles', '200', '--scale', '0.02', '--trials', '1', '--json'];
+  const result = JSON.parse(await run('run.ts', 'blog', ...options));
+  t.deepEqual(Object.keys(result.cpuMs), blogRows);
+  t.true(result.cpuMs['steady-feed'].Ringlet[0] > 0 && result.diskMiB.load.SQLite[0] > 0);
 });
 
 test('the shop reports medians, a range and the ratio to each other side', (t) => {

@@ -37,6 +37,16 @@ export function importJobs(isBuilt: boolean, checkout = OWN_CHECKOUT): Promise<t
   return importEntry('./jobs', isBuilt, checkout);
 }
 
+/** Imports a module of `examples/`, such as `blog/schema`, which uses the same copy of the package. */
+export function importExample<Module>(
+  name: string,
+  isBuilt: boolean,
+  checkout: string,
+): Promise<Module> {
+  const file = isBuilt ? `dist/examples/${name}.js` : `examples/${name}.ts`;
+  return import(pathToFileURL(`${checkout}/${file}`).href);
+}
+
 /** Finds the file in the checkout's `exports`, because another commit may have another layout. */
 function importEntry<Entry>(subpath: string, isBuilt: boolean, checkout: string): Promise<Entry> {
   const { exports } = JSON.parse(fs.readFileSync(`${checkout}/package.json`, 'utf8'));

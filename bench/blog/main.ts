@@ -1,0 +1,70 @@
+/** `npm run bench -- blog`: measures the site of `examples/blog/` on Ringlet and on plain SQLite. */
+import fs from 'node:fs';
+import path from 'node:path';
+import { Command } from 'commander';
+import { integer } from '../../lib/terminal/options.ts';
+import { formatCount } from '../../lib/terminal/output.ts';
+import { diskMiB } from '../footprint/usage.ts';
+import { runCommand } from '../harness/command.ts';
+import { listPhases } from '../scale/arguments.ts';
+import { compareStage, type Run, sidesOfTrial } from '../stages/compare-stage.ts';
+import {
+  addComparisonOptions,
+  type ComparisonArguments,
+  createRoot,
+  runComparison,
+} from '../stages/comparison.ts';
+import { measured, otherRows, rowNames, type Stage, selectRows, stages } from './catalog.ts';
+import { SIZE_FILE } from './site.ts';
+
+interface BlogArguments extends ComparisonArguments {
+  readonly articles: number;
+}
+
+const help = `
+The stage "cold" sends requests right after opening the store, and the stage
+"steady" after 30,000 requests. Each has a row, such as steady-feed, for:
+${listPhases(measured)}
+
+Other rows:
+${listPhases(otherRows)}
+
+Examples:
+  npm run bench -- blog --checkout ../before
+  npm run bench -- blog --articles 3000 --trials 1 --only cold
+  npm run bench -- blog --trials 1 --only steady-mix --profile ../profiles`;
+
+/** A trial starts with empty stores, and all sides finish a stage before the next stage starts. */
+async function runTrials(run: Run<Stage>): Promise<void> {
+  for (let trial = 0; trial < run.trials; trial++) {
+    const sides = sidesOfTrial(run, trial);
+    for (const stage of Object.keys(stages) as Stage[]) {
+      await compareStage(run, stage, sides, `Trial ${trial + 1} of ${run.trials}`);
+    }
+    for (const { label, sideDir } of sides) {
+      run.report.add('diskMiB', 'load', label, diskMiB(path.join(sideDir, 'loaded')));
+      fs.rmSync(sideDir, { recursive: true });
+    }
+  }
+}
+
+function runBlog(given: BlogArguments, signal: AbortSignal): Promise<void> {
+  const { articles } = given;
+  const root = createRoot('blog');
+  fs.writeFileSync(path.join(root, SIZE_FILE), String(articles));
+  const title = `The blog has ${formatCount(articles)} articles.`;
+  const program = new URL('stage-process.ts', import.meta.url);
+  const selected = selectRows(given.only ?? []);
+  const size = { articles };
+  return runComparison({ title, size, root, program, stages, selected, runTrials }, given, signal);
+}
+
+await runCommand((signal) =>
+  addComparisonOptions(new Command('npm run bench -- blog'), [
+    ...new Set([...Object.keys(stages), ...rowNames]),
+  ])
+    .description('Measure a blogging site on Ringlet and on plain SQLite.')
+    .option('--articles <count>', 'number of articles', integer(10, 1_000_000), 30_000)
+    .addHelpText('after', help)
+    .action((given: BlogArguments) => runBlog(given, signal)),
+);
