@@ -23,9 +23,11 @@ import { stampOf } from '../../lib/api/map/sequencer/commit/write-stamps.ts';
 import type { ItemLocation } from '../../lib/api/map/sequencer/item-requests.ts';
 import { findItem, type Item, itemAt } from '../../lib/api/map/store/item.ts';
 import type { ItemAccess } from '../../lib/api/map/store/item-access.ts';
+import type { Decision } from '../../lib/api/map/store/item-change.ts';
 import { serviceCodec } from '../../lib/api/map/store/services.ts';
 import { callName } from '../../lib/core/base/check.ts';
 import { withStrictMode } from '../../lib/core/base/suspicious-call.ts';
+import { currentMeter } from '../../lib/core/base/work-counts.ts';
 import { decodeWrites } from '../../lib/core/clock/intent-writes.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import { abortError, isRingletError, RingletError, withCaller } from '../../lib/core/errors.ts';
@@ -207,6 +209,7 @@ export class RemoteItems implements ItemAccess {
 
   private deliverCached(item: Item): Promise<Item> {
     this.options.latencies.record('get', 0, false);
+    currentMeter()?.addCacheHits(1);
     if (++this.cachedReadCount < CACHED_READ_COUNT_MAX) return Promise.resolve(item);
     if (this.cachedReadCount === CACHED_READ_COUNT_MAX) {
       this.nextRound = new Promise<void>((resolve) => setImmediate(resolve)).then(() => {
@@ -238,7 +241,7 @@ export class RemoteItems implements ItemAccess {
     const sent = callbacks.send(next);
     this.sentBytes += bytes;
     try {
-      return await this.callSequencer(
+      const sequenceNumber = await this.callSequencer(
         'set',
         operation,
         [location],
@@ -247,6 +250,8 @@ export class RemoteItems implements ItemAccess {
         callbacks,
         bytes,
       );
+      if (sequenceNumber !== 0) countWrites(settings, [next]);
+      return sequenceNumber;
     } finally {
       this.sentBytes -= bytes;
     }
@@ -262,11 +267,21 @@ export class RemoteItems implements ItemAccess {
       const bytes = bytesOf(part);
       index += part.length;
       await this.callSequencer('setMany', 'setMany', locations, body, settings, callbacks, bytes);
+      if (settings.meter !== undefined)
+        countWrites(
+          settings,
+          part.map(({ next }) => next),
+        );
     }
   };
 
   readonly change: ItemAccess['change'] = async (operation, locations, decide, settings) => {
-    const callbacks = new RequestCallbacks(decide);
+    let decision: ReturnType<typeof decide> = [];
+    const recordDecision: typeof decide = (items) => {
+      decision = decide(items);
+      return decision;
+    };
+    const callbacks = new RequestCallbacks(settings.meter === undefined ? decide : recordDecision);
     const isOptimistic = optimisticOperations.has(operation);
     const cached = isOptimistic ? this.findCached(locations[0]!, settings) : null;
     const startMs = hostTime.nowMs;
@@ -283,8 +298,9 @@ export class RemoteItems implements ItemAccess {
     );
     // The callback's error may depend on the values that it saw. It is therefore reported only after
     // the sequencer has confirmed that they are current and stored on a majority.
-    if (callbacks.thrown === null) return tickets;
-    throw callbacks.thrown.error;
+    if (callbacks.thrown !== null) throw callbacks.thrown.error;
+    if (settings.meter !== undefined) countWrites(settings, await decision);
+    return tickets;
   };
 
   async ready(settings: RequestSettings): Promise<boolean> {
@@ -586,4 +602,9 @@ function requestOf<Body>(
  */
 function plain({ partition, recordKey }: ItemLocation): ItemLocation {
   return { partition, recordKey };
+}
+
+/** Counts the written items. Only the sequencer knows their index entries. */
+function countWrites({ meter, replication }: RequestSettings, decision: Decision): void {
+  for (const next of decision) if (next !== null) meter?.addWrite(next.value, replication.n);
 }

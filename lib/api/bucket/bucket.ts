@@ -22,6 +22,7 @@ import { inspect } from '../../core/base/console.ts';
 import { type Key, publicKey } from '../../core/base/key.ts';
 import { checkEach, requestEach, splitBySize } from '../../core/base/lists.ts';
 import { type CallPolicy, reportSuspicious } from '../../core/base/suspicious-call.ts';
+import { countCall, type WorkMeter, withMeter } from '../../core/base/work-counts.ts';
 import { decodeContextToken } from '../../core/clock/context-token.ts';
 import {
   contextOf,
@@ -231,6 +232,7 @@ export class Bucket<T> {
    * @example const { value, context } = await carts.get('cart:42');
    */
   get(key: Key, options: GetOptions = noOptions): Promise<Entry<T>> {
+    countCall();
     try {
       const given = readOptions('get option', options, getOptionNames);
       return this.read(this.format.locate(key), checkFanout(given.fanout), this.settingsOf(given));
@@ -247,12 +249,15 @@ export class Bucket<T> {
    * @example if (!(await carts.has('cart:42'))) console.log('empty');
    */
   async has(key: Key, options: GetOptions = noOptions): Promise<boolean> {
+    countCall();
     const given = readOptions('has option', options, getOptionNames);
     const fanout = checkFanout(given.fanout);
     const settings = this.settingsOf(given);
     try {
       return await this.requests.read(this.format.locate(key), fanout, settings, ({ record }) => {
-        return record !== null && expiryOf(decodeVersionSet(record)) > this.wallMs;
+        const exists = record !== null && expiryOf(decodeVersionSet(record)) > this.wallMs;
+        if (exists) settings.meter?.addRows(0, 1);
+        return exists;
       });
     } catch (error) {
       throw renameGet(error, 'has');
@@ -269,6 +274,7 @@ export class Bucket<T> {
    * @example const [first, second] = await carts.getMany(['cart:42', 'cart:43']);
    */
   async getMany(keys: readonly Key[], options: GetOptions = noOptions): Promise<Entry<T>[]> {
+    countCall();
     const given = readOptions('getMany option', options, getOptionNames);
     const fanout = checkFanout(given.fanout);
     const settings = { ...this.settingsOf(given), isBatched: true };
@@ -296,6 +302,7 @@ export class Bucket<T> {
    * @example await carts.set('cart:42', { items: ['book'] });
    */
   async set(key: Key, value: T, options: SetOptions = noOptions): Promise<PutResult> {
+    countCall();
     const given = readOptions('set option', options, setOptionNames);
     const write = this.writeOf(key, this.valueFormat.encode(value), given);
     return this.requests.set(write, this.settingsOf(given));
@@ -317,6 +324,7 @@ export class Bucket<T> {
    * @example await carts.put('cart:42', cart, { context });
    */
   put(key: Key, value: T, options: PutOptions = noOptions): Promise<PutResult> {
+    countCall();
     try {
       const given = readOptions('put option', options, putOptionNames);
       this.reportIfUnconditional('bucket.put()', options, false);
@@ -338,6 +346,7 @@ export class Bucket<T> {
    * @example await carts.delete('cart:42');
    */
   async delete(key: Key, options: DeleteOptions = noOptions): Promise<void> {
+    countCall();
     const given = readOptions('delete option', options, deleteOptionNames);
     this.reportIfUnconditional('bucket.delete()', options, true);
     await this.requests.delete(this.writeOf(key, null, given), this.settingsOf(given));
@@ -364,6 +373,7 @@ export class Bucket<T> {
     operations: readonly BatchOperation<T>[],
     options: RequestOptions = noOptions,
   ): Promise<BatchOutcome[]> {
+    countCall();
     const settings = this.settingsOf(readOptions('batch option', options, requestOptionNames));
     const writes = checkEach('operations', operations, (operation) => {
       const { type, key, value, ...given } = readOperation(operation);
@@ -402,6 +412,7 @@ export class Bucket<T> {
     change: (value: T | undefined) => T,
     options: UpdateOptions = noOptions,
   ): Promise<T> {
+    countCall();
     const given = readOptions('update option', options, updateOptionNames);
     const { retries = 0, idempotent = false, ttlMs = this.ttlMs } = given;
     checkTtl(ttlMs);
@@ -527,6 +538,7 @@ export class Bucket<T> {
   async page(
     options: ScanOptions & PageOptions = noOptions,
   ): Promise<Page<{ readonly key: Key; readonly entry: Entry<T> }>> {
+    const meter = countCall();
     const names = { ...scanOptionNames, ...pageOptionNames };
     const { cursor, limit, ...others } = readOptions('page option', options, names);
     const { prefix } = this.format;
@@ -547,7 +559,9 @@ export class Bucket<T> {
       },
       { cursor, limit },
     );
+    meter?.addRows(page.items.length + (page.cursor === null ? 0 : 1));
     const items = page.items.map(({ key, partition, record, coordinator: preferred }) => {
+      if (meter !== undefined) countValues(meter, record, this.wallMs);
       const located = this.format.locateRecord(key, partition);
       return { key: located.key, entry: this.entryOf(located, { record, preferred }) };
     });
@@ -563,8 +577,11 @@ export class Bucket<T> {
     options: ScanOptions,
     view: (located: Located, found: ScannedRecord) => Listed | null,
   ): AsyncGenerator<Listed, void, void> {
+    const meter = countCall();
     for await (const batch of this.scan(options, false)) {
       for (const found of batch) {
+        meter?.addRows(1);
+        if (meter !== undefined) countValues(meter, found.record, this.wallMs);
         const listed = view(this.format.locateRecord(found.key, found.partition), found);
         if (listed !== null) yield listed;
       }
@@ -578,8 +595,12 @@ export class Bucket<T> {
    * @example for await (const key of carts.keys({ limit: 10 })) console.log(key);
    */
   async *keys(options: ScanOptions = noOptions): AsyncGenerator<Key, void, void> {
+    const meter = countCall();
     for await (const batch of this.scan(options, true)) {
-      for (const { key } of batch) yield publicKey(splitRecordKey(key).key);
+      for (const { key } of batch) {
+        meter?.addRows(1, 1);
+        yield publicKey(splitRecordKey(key).key);
+      }
     }
   }
 
@@ -602,7 +623,7 @@ export class Bucket<T> {
   }
 
   private settingsOf(given: RequestOptions): Settings {
-    if (given === noOptions) return this.settings;
+    if (given === noOptions) return withMeter(this.settings);
     return requestSettings(given, this.settings, this.environment.client.ring);
   }
 
@@ -651,7 +672,10 @@ export class Bucket<T> {
     settings: Settings,
     onExpiring?: () => void,
   ): Promise<Entry<T>> {
-    const view = (result: GetResult): Entry<T> => this.entryOf(located, result, onExpiring);
+    const view = (result: GetResult): Entry<T> => {
+      if (settings.meter !== undefined) countValues(settings.meter, result.record, this.wallMs);
+      return this.entryOf(located, result, onExpiring);
+    };
     const bound = hasCustomDecode(this.codec) ? bindContext(view) : view;
     return this.requests.read(located, fanout, settings, bound);
   }
@@ -711,4 +735,16 @@ export class Bucket<T> {
       tokenOf(contextOf(set), preferred, located.hash),
     );
   }
+}
+
+/** Counts a record that the application receives. Its version vector depends on timing, and is omitted. */
+function countValues(meter: WorkMeter, record: Uint8Array | null, wallMs: number): void {
+  if (record === null) return;
+  const siblings = siblingsOf(withoutExpired(decodeVersionSet(record), wallMs));
+  const values = siblings.flatMap(({ value }) => (value === null ? [] : [value]));
+  meter.addRows(
+    0,
+    Math.min(values.length, 1),
+    values.reduce((sum, { length }) => sum + length, 0),
+  );
 }

@@ -2,9 +2,11 @@
  * The options of buckets and of their requests. `readOptions` rejects any name that is not in the
  * tables at the end of this file.
  */
+
 import { checkSignal, invalidOption } from '../../core/base/check.ts';
 import type { Codec } from '../../core/base/codec.ts';
 import type { Key } from '../../core/base/key.ts';
+import { currentMeter } from '../../core/base/work-counts.ts';
 import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { checkTimeout } from '../../core/config/durations.ts';
 import type { Given } from '../../core/config/option-group.ts';
@@ -269,6 +271,7 @@ export function requestSettings(given: RequestOptions, defaults: Settings, ring:
     session: session ?? null,
     coordinatorId: checkCoordinator(coordinator),
     location: coordinator === undefined ? defaults.location : undefined,
+    meter: currentMeter(),
   };
 }
 

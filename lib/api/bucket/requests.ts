@@ -109,6 +109,7 @@ export class BucketRequests {
     return new Promise((resolve) => {
       const fail = (error: unknown) => resolve(rejected(error));
       const end = (result: GetResult) => {
+        settings.meter?.addRows(1);
         // A read that is part of a write names that write as its caller.
         if (settings.caller === undefined)
           client.readCounts?.add(result.isCached, result.record === null);
@@ -288,6 +289,7 @@ export class BucketRequests {
     };
     return new Promise((resolve) => {
       const end = (result: ClientPutResult) => {
+        settings.meter?.addWrite(value, settings.replication.n);
         if (isBlind) this.lastBlindWrite = { key, coordinator: result.coordinator };
         known?.onWritten(vector, result.context, result.dot);
         resolve(new StoredPut(result, located));

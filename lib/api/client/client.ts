@@ -17,6 +17,7 @@ import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../../core
 import { assert } from '../../core/base/assert.ts';
 import { copyBytes } from '../../core/base/bytes.ts';
 import type { Prng } from '../../core/base/prng.ts';
+import { currentMeter } from '../../core/base/work-counts.ts';
 import type { ZoneLatency } from '../../core/config/zone-latency.ts';
 import type { RingletError } from '../../core/errors.ts';
 import type { NetworkCommand } from '../../core/network/rules.ts';
@@ -310,6 +311,7 @@ export class Client {
   ): void {
     if (this.mayRecall(partition, settings)) {
       this.options.onEnded?.('get', 0, false, NOT_SENT, null);
+      settings.meter?.addCacheHits(1);
       this.sender.tracer?.onCachedRead(recordKey);
       this.gets.deliverCached(true, onDone);
     } else onDone(false);
@@ -333,6 +335,7 @@ export class Client {
    */
   countRecalled(kind: 'get' | 'scan', rowCount: number): Promise<void> | null {
     const { link, onEnded } = this.direct;
+    currentMeter()?.addCacheHits(Math.max(1, rowCount));
     for (let left = kind === 'get' ? rowCount : 1; left > 0; left--)
       onEnded(kind, 0, false, NOT_SENT, null);
     // A row of a batch costs much less than a single get.

@@ -76,6 +76,7 @@ export class DirectGets {
     const cached = this.readCached(partition, key, settings);
     if (cached !== null) {
       onEnded('get', link.nowMs() - beganMs, false, NOT_SENT, null);
+      settings.meter?.addCacheHits(1);
       this.deliverCached(agreedResult(cached.record, cached.owner, true), onDone);
       return true;
     }
@@ -177,6 +178,8 @@ export class DirectGets {
       const truncated: BatchedGet[] = [];
       for (const get of sent) {
         const readers = plan[get.partition]!;
+        if (get.settings.meter !== undefined)
+          get.settings.meter.counts.replicaReads += readers.length;
         let isTruncated = false;
         for (const node of readers) if (cursors[node]?.next() === false) isTruncated = true;
         if (isTruncated) truncated.push(get);

@@ -135,6 +135,7 @@ export class ReadExchanges {
     if (awaited.size === 0) return onEnd(new Map());
     const graceMs = QUEUED_READ_MS * Math.floor(awaited.size / READ_NODE_COUNT);
     this.exchanges.set(requestId, { sentMs, graceMs, callers, awaited, replies: new Map(), onEnd });
+    for (const caller of callers) caller.settings.meter?.beginRequest(caller);
     link.keepSweeping();
   }
 
@@ -149,6 +150,8 @@ export class ReadExchanges {
     if (reply !== null) exchange.replies.set(node, reply);
     if (exchange.awaited.size > 0) return;
     this.exchanges.delete(id);
+    for (const caller of exchange.callers)
+      caller.settings.meter?.endRequest(caller, listedCountOf(exchange.replies));
     exchange.onEnd(exchange.replies);
   }
 
@@ -175,4 +178,11 @@ export class ReadExchanges {
       }
     }
   }
+}
+
+/** Returns the number of rows that the nodes have listed for a range. It is 0 for a request of keys. */
+function listedCountOf(replies: Exchange['replies']): number {
+  let count = 0;
+  for (const { listedCount } of replies.values()) count += listedCount;
+  return count;
 }

@@ -10,6 +10,7 @@ import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../../core
 import { assert } from '../../core/base/assert.ts';
 import { NO_BYTES } from '../../core/base/bytes.ts';
 import { isRule, NO_RULE, type Quorum } from '../../core/base/quorum-size.ts';
+import type { WorkMeter } from '../../core/base/work-counts.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import {
   EMPTY_VECTOR,
@@ -54,7 +55,9 @@ export interface RequestTiming {
 }
 
 export type OpenSettings = RequestTiming &
-  Partial<Pick<RequestSettings, 'replication' | 'coordinatorId' | 'location' | 'mayRelocate'>>;
+  Partial<
+    Pick<RequestSettings, 'replication' | 'coordinatorId' | 'location' | 'mayRelocate' | 'meter'>
+  >;
 
 export const NO_NODES: readonly ActorAddress[] = [];
 
@@ -269,6 +272,8 @@ export interface RequestSettings extends RequestTiming {
   readonly isStreaming?: boolean;
   /** True if a scan returns the surviving records of a lost range instead of failing. @default false */
   readonly skipsLostKeys?: boolean;
+  /** Counts the work of the request. @default none */
+  readonly meter?: WorkMeter | undefined;
 }
 
 /** A request calls exactly one of these two callbacks, exactly once. */

@@ -141,6 +141,7 @@ export class ClientRequests {
     this.table.add(request);
     request.openedMs = nowMs;
     this.options.link.keepSweeping();
+    request.settings.meter?.beginRequest(request);
     this.sender.tracer?.onAsked(request.requestId, request.operation, repeatedId);
 
     // The request is sent only if the window has room and no earlier request is queued.
@@ -491,6 +492,7 @@ export class ClientRequests {
       request.settings.signal?.removeEventListener('abort', request.onAbort);
     }
     const { operation, requestId, openedMs } = request;
+    request.settings.meter?.endRequest(request, replicaReadCountOf(end));
     this.options.onEnded(operation, nowMs - openedMs, hasFailed, requestId, end);
     this.sender.tracer?.onEnded(operation, nowMs - openedMs, hasFailed, requestId, end);
     return true;
@@ -504,6 +506,13 @@ export class ClientRequests {
 /** Returns true if the reply says that a withdrawn write was removed from the mailbox unprocessed. */
 function confirmsWithdrawal({ withdrawnMs }: ClientRequest, { status }: Reply): boolean {
   return withdrawnMs !== null && status === 'moved';
+}
+
+/** Returns the number of records and digests that replica nodes have supplied for a reply. */
+function replicaReadCountOf(end: Reply | RingletError): number {
+  if (!('kind' in end)) return 0;
+  if (end.kind === MessageKind.ClientGetReply) return end.received;
+  return end.kind === MessageKind.ClientScanReply ? end.received * end.page.keys.length : 0;
 }
 
 /** Returns true if the reply reports that a get, scan or put failed. */

@@ -12,6 +12,7 @@ import { checkBoolean, noOptions, readOptions } from '../../core/base/check.ts';
 import { inspect } from '../../core/base/console.ts';
 import type { GroupedKey, ItemKey } from '../../core/base/key.ts';
 import { checkEach } from '../../core/base/lists.ts';
+import { countCall, runUncounted } from '../../core/base/work-counts.ts';
 import { renameGet, type UpdateProgress } from '../../core/errors.ts';
 import { guardWrites } from '../bucket/nested-writes.ts';
 import type { Page } from '../bucket/page.ts';
@@ -168,7 +169,9 @@ export class ClusterMap<
    */
   async get(key: K, options: ReadOptions = noOptions): Promise<T | undefined> {
     const { reads, values } = this.parts;
+    const meter = countCall();
     const { value } = await reads.read('get option', key, options);
+    meter?.addLookup(value);
     return values.decode(key, value);
   }
 
@@ -183,9 +186,11 @@ export class ClusterMap<
    */
   async getMany(keys: readonly K[], options: ReadOptions = noOptions): Promise<(T | undefined)[]> {
     const { format, reads, values } = this.parts;
+    const meter = countCall();
     const locations = checkEach('keys', keys, (key) => format.locate(key));
     try {
       const items = await reads.readMany(locations, options);
+      if (meter !== undefined) for (const { value } of items) meter.addLookup(value);
       return checkEach('keys', items, ({ value }, index) => values.decode(keys[index]!, value));
     } catch (error) {
       throw renameGet(error, 'getMany');
@@ -199,7 +204,7 @@ export class ClusterMap<
    * @example if (await users.has('ann')) console.log('taken');
    */
   has(key: K, options: ReadOptions = noOptions): Promise<boolean> {
-    return this.parts.reads.has(key, options);
+    return this.parts.reads.has(key, options, countCall());
   }
 
   /**
@@ -213,8 +218,11 @@ export class ClusterMap<
    */
   async entry(key: K, options: ReadOptions = noOptions): Promise<ItemEntry<T>> {
     const { reads, values } = this.parts;
+    const meter = countCall();
     try {
-      return values.entryOf(key, await reads.read('entry option', key, options));
+      const item = await reads.read('entry option', key, options);
+      meter?.addLookup(item.value);
+      return values.entryOf(key, item);
     } catch (error) {
       throw renameGet(error, 'entry');
     }
@@ -377,6 +385,7 @@ export class ClusterMap<
     options?: WithIndexName<ItemListOptions | IndexQuery, I, Q>,
   ): AsyncGenerator<[K, T], void, void>;
   entries(options: ItemListOptions | IndexQuery = noOptions): AsyncGenerator<[K, T], void, void> {
+    countCall();
     return listItems(this.parts, 'map.entries()', options, (key: K, value) => [key, value]);
   }
 
@@ -392,6 +401,7 @@ export class ClusterMap<
   items(
     options: WithIndexName<ItemListOptions | IndexQuery, I, Q> = noOptions,
   ): AsyncGenerator<ListedItem<T, K>, void, void> {
+    countCall();
     return listItems(this.parts, 'map.items()', options, listedItem<T, K>);
   }
 
@@ -447,6 +457,7 @@ export class ClusterMap<
    */
   keys(options?: WithIndexName<ItemListOptions | IndexQuery, I, Q>): AsyncGenerator<K, void, void>;
   keys(options: ItemListOptions | IndexQuery = noOptions): AsyncGenerator<K, void, void> {
+    countCall();
     return listKeys(this.parts, options);
   }
 
@@ -459,6 +470,7 @@ export class ClusterMap<
   values(
     options: WithIndexName<ItemListOptions | IndexQuery, I, Q> = noOptions,
   ): AsyncGenerator<T, void, void> {
+    countCall();
     return listItems(this.parts, 'map.values()', options, (_, value) => value);
   }
 
@@ -496,6 +508,7 @@ export class ClusterMap<
   async indexNames(
     options: Pick<ItemOptions, 'timeoutMs' | 'signal'> = noOptions,
   ): Promise<string[]> {
+    countCall();
     const given = readOptions('indexNames option', options, { timeoutMs: true, signal: true });
     return this.parts.indexes.names(this.parts.reads.settingsOf(given));
   }
@@ -512,6 +525,7 @@ export class ClusterMap<
     name: string,
     options: Pick<ItemOptions, 'timeoutMs' | 'signal'> = noOptions,
   ): Promise<boolean> {
+    countCall();
     const given = readOptions('removeIndex option', options, { timeoutMs: true, signal: true });
     return this.parts.indexes.remove(name, this.parts.reads.settingsOf(given));
   }
@@ -548,6 +562,7 @@ export class ClusterMap<
    * @example await cluster.map('old-orders').drop();
    */
   async drop(options: Pick<ItemOptions, 'timeoutMs' | 'signal'> = noOptions): Promise<number> {
+    countCall();
     const given = readOptions('drop option', options, { timeoutMs: true, signal: true });
     return await drop(this.parts, given);
   }
@@ -567,7 +582,8 @@ export class ClusterMap<
    * }
    */
   watch(options: WatchOptions = noOptions): ItemChanges<T, K> {
-    return watchMap(this.parts, options);
+    countCall();
+    return runUncounted(() => watchMap(this.parts, options));
   }
 
   /** Returns the summary that `console.log()` prints for the map. */

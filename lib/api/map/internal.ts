@@ -3,6 +3,7 @@
  * job queue, `ringlet move` and `ringlet bench` need. It also re-exports the public declarations
  * that the job queue uses, because `lib/index.ts` loads the queue's service and is in a higher layer.
  */
+
 import {
   INDEXED_PREFIX,
   keyAfter,
@@ -12,6 +13,7 @@ import {
 import { flatten } from '../../core/base/batches.ts';
 import { noOptions } from '../../core/base/check.ts';
 import { type ItemKey, publicKey } from '../../core/base/key.ts';
+import { runUncounted } from '../../core/base/work-counts.ts';
 import { runOutsideTransaction } from '../bucket/nested-writes.ts';
 import { keyAfterPrefix } from '../bucket/scan.ts';
 import { ClusterMap, environmentOfMap, handleOf, partsOf } from './cluster-map.ts';
@@ -19,6 +21,7 @@ import { MapFormat } from './format/map-format.ts';
 import type { MapIndex, WantedIndex } from './index/map-index.ts';
 import { MapAccess, type MapStore } from './map-access.ts';
 import type { ItemOptions } from './options.ts';
+import { countedDecide } from './reads/counted-reads.ts';
 import type { SequencerEpoch } from './store/item-access.ts';
 import type { Decide } from './store/item-change.ts';
 import type { MapEnvironment, MapServices, StoreEnvironment } from './store/map-environment.ts';
@@ -117,7 +120,8 @@ export function changeItem<T>(
     const next = change(value);
     return [next === value ? null : encode(next, noOptions)];
   };
-  const write = () => items.change('transaction', [location], decide, settings);
+  const counted = countedDecide(settings.meter, 'items', decide);
+  const write = () => items.change('transaction', [location], counted, settings);
   return ensureIndexes(settings)?.then(write) ?? write();
 }
 
@@ -182,7 +186,8 @@ export function listenTo<T>(
       } catch {
         // The write of an undecodable value must not fail because the map has a listener.
       }
-      runOutsideTransaction(() => onChange({ key: format.keyOf(recordKey), value }));
+      const change = { key: format.keyOf(recordKey), value };
+      runUncounted(() => runOutsideTransaction(() => onChange(change)));
     },
   };
   changes.add(listener);

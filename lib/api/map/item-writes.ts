@@ -2,9 +2,11 @@
  * Implements the writes of a single map item: `set()`, `add()`, `update()` and `delete()`. Each one
  * validates its arguments and submits an atomic write to the store.
  */
+
 import { bindContext } from '../../core/base/async-context.ts';
 import { checkBoolean, checkFunction, readOptions } from '../../core/base/check.ts';
 import type { ItemKey } from '../../core/base/key.ts';
+import { countCall } from '../../core/base/work-counts.ts';
 import { isRingletError } from '../../core/errors.ts';
 import { nothingReturned } from '../bucket/entry.ts';
 import { runCallback } from '../bucket/nested-writes.ts';
@@ -31,6 +33,7 @@ import {
   storeOptionNames,
   updateOptionNames,
 } from './options.ts';
+import { countedDecide } from './reads/counted-reads.ts';
 import type { ItemLocation } from './sequencer/item-requests.ts';
 import type { Item } from './store/item.ts';
 import { expiringAt } from './store/item-change.ts';
@@ -41,6 +44,7 @@ export async function setItem<T>(
   value: T | ValueWithExpiry<T>,
   options: StoreOptions,
 ): Promise<string> {
+  countCall();
   const given = readOptions('set option', options, storeOptionNames);
   const next = map.values.encode(value, given);
   const { items } = map.environment;
@@ -59,7 +63,12 @@ export async function setItem<T>(
     }
     return [next];
   };
-  const [version] = await items.change('set', [location], decide, settings);
+  const [version] = await items.change(
+    'set',
+    [location],
+    countedDecide(settings.meter, 'keys', decide),
+    settings,
+  );
   return versionOf(version!);
 }
 
@@ -69,6 +78,7 @@ export async function addItem<T>(
   value: T | ValueWithExpiry<T>,
   options: ChangeOptions,
 ): Promise<boolean> {
+  countCall();
   const given = readOptions('add option', options, changeOptionNames);
   const [next, location] = [map.values.encode(value, given), map.format.locate(key)];
   let isAdded = false;
@@ -79,7 +89,12 @@ export async function addItem<T>(
   const settings = map.reads.settingsOf(given);
   const declaring = map.ensureIndexes(settings);
   if (declaring !== null) await declaring;
-  await map.environment.items.change('add', [location], decide, settings);
+  await map.environment.items.change(
+    'add',
+    [location],
+    countedDecide(settings.meter, 'keys', decide),
+    settings,
+  );
   return isAdded;
 }
 
@@ -89,6 +104,7 @@ export async function updateItem<T>(
   change: (value: T | undefined, ...entry: ItemEntry<T>[]) => T | ValueWithExpiry<T>,
   options: ItemUpdateOptions | EntryUpdateOptions,
 ): Promise<T> {
+  countCall();
   const given = readOptions('update option', options, updateOptionNames);
   const { withEntry = false } = given;
   const { time } = map.environment;
@@ -117,7 +133,12 @@ export async function updateItem<T>(
   const [location, settings] = [map.format.locate(key), map.reads.settingsOf(given)];
   const declaring = map.ensureIndexes(settings);
   if (declaring !== null) await declaring;
-  await map.environment.items.change('update', [location], decide, settings);
+  await map.environment.items.change(
+    'update',
+    [location],
+    countedDecide(settings.meter, 'items', decide),
+    settings,
+  );
   return changed;
 }
 
@@ -126,9 +147,12 @@ export async function deleteItem<T>(
   key: ItemKey,
   options: RemoveOptions,
 ): Promise<boolean> {
+  countCall();
   const given = readOptions('delete option', options, removeOptionNames);
   reportIfUndefined(map.environment.time, map.name, 'map.delete()', options, 'ifVersion');
-  return removeItem(map, map.format.locate(key), map.reads.settingsOf(given), given.ifVersion);
+  const [location, settings] = [map.format.locate(key), map.reads.settingsOf(given)];
+  settings.meter?.addRows(1);
+  return removeItem(map, location, settings, given.ifVersion);
 }
 
 /** Deletes an item whose key and options have been validated, and returns whether it existed. */

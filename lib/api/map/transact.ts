@@ -18,6 +18,7 @@ import {
 import type { ItemKey } from '../../core/base/key.ts';
 import { checkEach, withIndex } from '../../core/base/lists.ts';
 import type { CallPolicy } from '../../core/base/suspicious-call.ts';
+import { countCall } from '../../core/base/work-counts.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { RingletError } from '../../core/errors.ts';
 import { runCallback } from '../bucket/nested-writes.ts';
@@ -37,6 +38,7 @@ import {
   type TransactionOptions,
   transactionOptionNames,
 } from './options.ts';
+import { countedDecide } from './reads/counted-reads.ts';
 import {
   GROUP_COUNT_MAX,
   ITEM_COUNT_MAX,
@@ -99,6 +101,7 @@ export async function transact<Items extends readonly ItemOf[]>(
   change: ChangeEntries<Items> | undefined,
   options: TransactionOptions | EntryTransactionOptions = noOptions,
 ): Promise<ValuesOf<Items>> {
+  countCall();
   const given = readOptions('transaction option', options, transactionOptionNames);
   const { withEntries = false } = given;
   checkBoolean('withEntries', withEntries);
@@ -179,7 +182,8 @@ export async function transact<Items extends readonly ItemOf[]>(
     change === undefined ? [] : parts.flatMap((part) => part.ensureIndexes(settings) ?? []);
   if (missing.length > 0) await Promise.all(missing);
   try {
-    await access.change('transaction', locations, bindContext(decide), settings);
+    const counted = countedDecide(settings.meter, 'items', bindContext(decide));
+    await access.change('transaction', locations, counted, settings);
   } finally {
     sliced?.stop();
   }

@@ -35,6 +35,7 @@ import { inBatches, inParallel } from '../../core/base/parallel.ts';
 import { indefinite } from '../../core/errors.ts';
 import { handlerContext, type RunningJob } from './attempt.ts';
 import { Controls } from './controls.ts';
+import { asOneCall, countCalls } from './counted-calls.ts';
 import { type Draft, Enqueuer } from './enqueuer.ts';
 import { type DoneJob, isJob, type Job, type JobState, jobStates } from './job.ts';
 import { currentJob, type JobPageOptions, readJobPage, readJobRecords } from './job-pages.ts';
@@ -144,6 +145,8 @@ export class JobQueue<Task> {
       transactionOf(options) !== undefined;
     guardWrites(JobQueue.prototype, 'queue', writes, policyOf);
     guardWrites(JobQueue.prototype, 'queue', ['add', 'enqueue'], policyOf, hasTransaction);
+    const others = ['add', 'enqueue', 'isPaused', 'get', 'page', 'counts', 'stats'] as const;
+    countCalls(JobQueue.prototype, [...writes, ...others], ['work', 'drain', 'result']);
   }
 
   /**
@@ -371,7 +374,7 @@ export class JobQueue<Task> {
       Number.POSITIVE_INFINITY,
     );
     if (leftCount < 1) return;
-    for await (const job of listJobs(this.store, states)) {
+    for await (const job of asOneCall(listJobs(this.store, states))) {
       yield job;
       if (--leftCount < 1) return;
     }

@@ -2,11 +2,13 @@
  * Implements `map.clear()` and `map.drop()`, which scan the keys of a range or an index query and delete
  * their items. An index entry may be stale, so its item is compared with the query under its lock.
  */
+
 import type { RecordKey } from '../../../core/base/address.ts';
 import { bindContext } from '../../../core/base/async-context.ts';
 import { type Batches, flatten } from '../../../core/base/batches.ts';
-import { readOptions } from '../../../core/base/check.ts';
+import { noOptions, readOptions } from '../../../core/base/check.ts';
 import { runInWindow } from '../../../core/base/sliding-window.ts';
+import { countCall } from '../../../core/base/work-counts.ts';
 import { checkAborted, indefinite } from '../../../core/errors.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import { QUEUE_INDEX } from '../index/internal-indexes.ts';
@@ -18,6 +20,7 @@ import {
   filterOptionNames,
   type IndexFilter,
 } from '../options.ts';
+import { countedListing } from '../reads/counted-reads.ts';
 import { scanKeys } from '../reads/existing-rows.ts';
 import { isQuery } from '../reads/listings.ts';
 import { readCountMax } from '../reads/read-window.ts';
@@ -35,6 +38,7 @@ export async function clear<T>(
   target: MapParts<T>,
   options: ClearOptions | IndexFilter,
 ): Promise<number> {
+  countCall();
   if (isQuery(options)) return clearQueried(target, options);
   const given = readOptions('clear option', options, clearOptionNames);
   checkBoundsDefined('clear', options);
@@ -52,7 +56,16 @@ async function clearQueried<T>(target: MapParts<T>, options: IndexFilter): Promi
   const isOwn = await deleteFilterOf('clear', target, { timeoutMs, signal }, list);
   const filter: ItemFilter = (key, item) =>
     query.matches(key, item) && (isOwn?.(item.value!) ?? true);
-  return deleteKeys(target, query.candidates(null), bindContext(filter), checked.settings);
+  const { settings } = checked;
+  const deletedCount = await deleteKeys(
+    target,
+    query.candidates(null),
+    bindContext(filter),
+    settings,
+  );
+  // Stale candidates are not counted, because their removal depends on timing.
+  settings.meter?.addRows(2 * deletedCount);
+  return deletedCount;
 }
 
 export async function drop<T>(
@@ -88,7 +101,13 @@ function deleteRange<T>(
   const { timeoutMs, signal } = given;
   const filter: ItemFilter | null = isOwn && ((_, { value }) => isOwn(value!));
   const settings = reads.settingsOf({ timeoutMs, signal });
-  return deleteKeys(target, reads.scan(given, scanKeys), filter, settings);
+  const keys = countedListing(
+    target.environment,
+    noOptions,
+    'matches',
+    reads.scan(given, scanKeys),
+  );
+  return deleteKeys(target, keys, filter, settings);
 }
 
 async function deleteKeys<T>(

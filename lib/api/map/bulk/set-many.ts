@@ -15,6 +15,7 @@ import {
   type TaskSource,
 } from '../../../core/base/sliding-window.ts';
 import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
+import { countCall } from '../../../core/base/work-counts.ts';
 import { indefinite, isRingletError, typeName } from '../../../core/errors.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import type { ExpiryOptions, ValueWithExpiry } from '../format/expiry.ts';
@@ -41,6 +42,7 @@ export async function setMany<T>(
   entries: TaskSource<Entry<T>>,
   options: SetManyOptions,
 ): Promise<void> {
+  countCall();
   const given = readOptions('setMany option', options, setManyOptionNames);
   if (given.onProgress !== undefined) checkFunction('onProgress', given.onProgress);
   const settings = target.reads.settingsOf(given);

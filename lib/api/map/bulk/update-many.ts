@@ -18,6 +18,7 @@ import { hasCustomDecode } from '../../../core/base/codec.ts';
 import type { ItemKey } from '../../../core/base/key.ts';
 import { startInWindow } from '../../../core/base/sliding-window.ts';
 import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
+import { countCall } from '../../../core/base/work-counts.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { isRingletError, type RingletError, type UpdateProgress } from '../../../core/errors.ts';
 import { runCallback } from '../../bucket/nested-writes.ts';
@@ -82,6 +83,7 @@ export class BulkUpdate<T, K extends ItemKey> {
     change: Change<T, K>,
     options: UpdateManyOptions | IndexUpdateOptions,
   ) {
+    countCall();
     const given = isQuery(options)
       ? readOptions('updateMany option', options, indexUpdateOptionNames)
       : readOptions('updateMany option', options, updateManyOptionNames);
@@ -158,6 +160,8 @@ export class BulkUpdate<T, K extends ItemKey> {
     onFailed: (error: unknown) => void,
   ): number {
     const { environment, format } = this.target;
+    const examinedCount = this.source instanceof QuerySource ? 2 : 1;
+    this.settings.meter?.addRows(examinedCount, 1, scanned.value!.length);
     const proposed = this.propose(key, scanned);
     let next = proposed;
     const finish = (): void => {

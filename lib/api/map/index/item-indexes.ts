@@ -229,7 +229,7 @@ export class ItemIndexes {
   }
 
   /** Returns the entries that a write adds or removes, or whose expiry it changes. */
-  private changedEntries(
+  changedEntries(
     { map, entries, oldEntries }: EntryChange,
     item: ItemLocation,
     oldMs: number,

@@ -16,6 +16,7 @@ import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
 import type { HostTime } from '../../../core/base/time.ts';
 import { isTransient } from '../../../core/base/transient.ts';
 import { untilAborted } from '../../../core/base/until-aborted.ts';
+import { runUncounted } from '../../../core/base/work-counts.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { checkAborted, indefinite, RingletError } from '../../../core/errors.ts';
 import type { RequestSettings } from '../../client/client.ts';
@@ -180,7 +181,7 @@ export class MapIndexes {
     backfills.set(indexes, others);
     // The backfill is shared, so it uses default settings instead of one caller's timeout and
     // signal.
-    const settings = this.reads.settingsOf(noOptions);
+    const settings = runUncounted(() => this.reads.settingsOf(noOptions));
     const running = others.get(map.name);
     const reporter = running?.reporter ?? new BackfillReporter(environment.time);
     if (this.onProgress !== null) reporter.add(this.onProgress);

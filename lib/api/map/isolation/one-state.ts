@@ -35,7 +35,7 @@ import type { MapServices } from '../store/map-environment.ts';
 import { closeSession, type ItemState, mapRangeOf } from './isolation-access.ts';
 
 /** A listing with a higher limit is streamed instead, and so is one whose values exceed the fraction. */
-const LISTED_COUNT_MAX = 1000;
+export const LISTED_COUNT_MAX = 1000;
 const LISTED_FRACTION_MAX = 1 / 32;
 /** Only the last rows that a higher offset skips are counted in the state of the result. */
 const SKIPPED_COUNT_MAX = 10_000;

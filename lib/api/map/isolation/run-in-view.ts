@@ -12,6 +12,7 @@
 import type { RecordKey } from '../../../core/base/address.ts';
 import { checkFunction, checkSignal, noOptions, readOptions } from '../../../core/base/check.ts';
 import type { HostTime } from '../../../core/base/time.ts';
+import { countCall } from '../../../core/base/work-counts.ts';
 import { checkTimeout } from '../../../core/config/durations.ts';
 import {
   abortError,
@@ -77,6 +78,7 @@ export async function runSnapshot<Result>(
   callback: (view: Snapshot) => Result | Promise<Result>,
   options: SnapshotOptions = noOptions,
 ): Promise<Result> {
+  countCall();
   checkFunction('callback', callback);
   const { timeoutMs = SNAPSHOT_TIMEOUT_MS, signal: given } = readOptions(
     'snapshot option',
@@ -109,10 +111,11 @@ export async function runTransaction<Result>(
   callback: (tx: Transaction) => Result | Promise<Result>,
   options: InteractiveTransactionOptions = noOptions,
 ): Promise<Result> {
+  const meter = countCall();
   checkNotNested();
   const { time } = environment;
   const given = readOptions('transaction option', options, optionNames);
-  const settings = { ...readsOf(environment).settings, signal: checkSignal(given.signal) };
+  const settings = { ...readsOf(environment).settings, signal: checkSignal(given.signal), meter };
   const totalMs = given.timeoutMs === undefined ? null : checkTimeout('timeoutMs', given.timeoutMs);
   const endMs = time.nowMs + (totalMs ?? Number.POSITIVE_INFINITY);
   const checkWaiting = (): void => {
@@ -262,6 +265,8 @@ class Attempt {
     };
     const timeoutMs = this.endMs - time.nowMs;
     if (timeoutMs <= 0) throw timeoutError('its callback');
+    // The commit looks up each item that it writes.
+    this.settings.meter?.addRows(writes.length);
     try {
       await state.source.commit(writes, check, {
         ...this.settings,

@@ -6,6 +6,7 @@
 import type { Batches } from '../../../core/base/batches.ts';
 import { checkInteger, noOptions, readOptions } from '../../../core/base/check.ts';
 import type { ItemKey } from '../../../core/base/key.ts';
+import { countCall, currentMeter } from '../../../core/base/work-counts.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { withCaller } from '../../../core/errors.ts';
 import { type Page, readPage } from '../../bucket/page.ts';
@@ -27,6 +28,7 @@ import {
 import type { ItemLocation } from '../sequencer/item-requests.ts';
 import type { Item } from '../store/item.ts';
 import type { ListedKey, ListedRecord } from '../store/item-reads.ts';
+import { countedListing, countRows, countTotal } from './counted-reads.ts';
 import { scanItems, scanKeys } from './existing-rows.ts';
 import { recordsOf } from './map-reads.ts';
 
@@ -48,7 +50,7 @@ export async function* listItems<T, K extends ItemKey, Listed>(
   const batches = isQuery(options)
     ? queried(map, options, (query, limit) => query.items(limit))
     : map.reads.scan(options, scanItems, recordsOf);
-  for await (const batch of batches) {
+  for await (const batch of countedListing(map.environment, options, 'items', batches)) {
     for (const found of batch) if (found.item.value !== null) yield decodeListed(map, found, view);
   }
 }
@@ -58,7 +60,8 @@ export async function* listKeys<T, K extends ItemKey>(
   options: ItemListOptions | IndexQuery,
 ): AsyncGenerator<K, void, void> {
   if (isQuery(options)) {
-    for await (const batch of queried(map, options, (query, limit) => query.keys(limit)))
+    const batches = queried(map, options, (query, limit) => query.keys(limit));
+    for await (const batch of countedListing(map.environment, options, 'keys', batches))
       for (const { key } of batch) yield map.format.keyOf(key) as K;
     return;
   }
@@ -68,10 +71,12 @@ export async function* listKeys<T, K extends ItemKey>(
     return;
   }
   reportIfUnrestricted(map.environment.time, map.name, 'map.keys()', options);
-  for await (const batch of map.reads.scan(options, scanKeys, keysOf)) {
+  const batches = map.reads.scan(options, scanKeys, keysOf);
+  for await (const batch of countedListing(map.environment, options, 'keys', batches)) {
     for (const { key, isKnownToExist } of batch) {
       const itemKey = map.format.keyOf(key) as K;
-      if (isKnownToExist || (await map.reads.has(itemKey, noOptions))) yield itemKey;
+      if (isKnownToExist || (await map.reads.has(itemKey, noOptions, currentMeter())))
+        yield itemKey;
     }
   }
 }
@@ -80,10 +85,12 @@ export async function firstItem<T, K extends ItemKey>(
   map: MapParts<T>,
   options: ItemListOptions | IndexQuery,
 ): Promise<ListedItem<T, K> | undefined> {
+  const meter = countCall();
   try {
     const found = await (isQuery(options)
       ? firstQueried(map, options)
       : firstScanned(map, options));
+    if (meter !== undefined) countRows(meter, options, found === undefined ? [] : [found]);
     return found && decodeListed(map, found, listedItem<T, K>);
   } catch (error) {
     throw withCaller(error);
@@ -113,8 +120,10 @@ export async function listPage<T, K extends ItemKey>(
   map: MapParts<T>,
   options: MapPageOptions,
 ): Promise<Page<ListedItem<T, K>>> {
+  const meter = countCall();
   try {
     const page = await recordPage(map, options);
+    if (meter !== undefined) countRows(meter, options, page.items, page.cursor !== null);
     const items = page.items.map((found) => decodeListed(map, found, listedItem<T, K>));
     return { items, cursor: page.cursor };
   } catch (error) {
@@ -122,10 +131,20 @@ export async function listPage<T, K extends ItemKey>(
   }
 }
 
-export async function countItems<T>(
+export function countItems<T>(
   map: MapParts<T>,
   options: ClearOptions | IndexQuery,
 ): Promise<number> {
+  const meter = countCall();
+  const counting = totalOf(map, options);
+  if (meter === undefined) return counting;
+  return counting.then((total) => {
+    countTotal(meter, options as IndexQuery, total);
+    return total;
+  });
+}
+
+async function totalOf<T>(map: MapParts<T>, options: ClearOptions | IndexQuery): Promise<number> {
   if (!isQuery(options)) {
     reportIfUnrestricted(map.environment.time, map.name, 'map.count()', options);
     return await map.reads.count(options);

@@ -8,6 +8,7 @@ import {
   readOptions,
 } from '../../../core/base/check.ts';
 import { GROUP_SEPARATOR, type ItemKey, type Key } from '../../../core/base/key.ts';
+import { currentMeter, type WorkMeter, withMeter } from '../../../core/base/work-counts.ts';
 import { checkTimeout } from '../../../core/config/durations.ts';
 import { resolveLocation } from '../../../core/config/location.ts';
 import { RingletError, renameGet, withCaller } from '../../../core/errors.ts';
@@ -55,7 +56,7 @@ export class MapReads {
 
   settingsOf(given: ItemOptions): RequestSettings {
     const { settings } = this.store;
-    if (given === noOptions) return settings;
+    if (given === noOptions) return withMeter(settings);
     const { timeoutMs = settings.timeoutMs, signal, coordinator } = given;
     return {
       replication: settings.replication,
@@ -65,6 +66,7 @@ export class MapReads {
       required: settings.required,
       coordinatorId: checkCoordinator(coordinator),
       location: coordinator === undefined ? settings.location : undefined,
+      meter: currentMeter(),
     };
   }
 
@@ -178,9 +180,10 @@ export class MapReads {
   }
 
   /** Returns whether an item exists. */
-  async has(key: ItemKey, options: ReadOptions): Promise<boolean> {
+  async has(key: ItemKey, options: ReadOptions, meter?: WorkMeter): Promise<boolean> {
     try {
       const { value } = await this.read('has option', key, options);
+      meter?.addRows(1, value === null ? 0 : 1);
       return value !== null;
     } catch (error) {
       throw renameGet(error, 'has');

@@ -39,7 +39,9 @@ export class LockedReads {
   /** Returns a locked item from the cache, or `null` if {@link current} must read it. */
   cached(location: ItemLocation, settings: TimedSettings): FoundItem | null {
     const lookup = this.mayUseReads(location, settings) ? 'change' : 'take';
-    return this.options.rows.get(location.recordKey, lookup);
+    const found = this.options.rows.get(location.recordKey, lookup);
+    if (found !== null) settings.meter?.addCacheHits(1);
+    return found;
   }
 
   isCached(location: ItemLocation, settings: TimedSettings): boolean {

@@ -664,6 +664,7 @@ export class Sequencer {
       coordinatorId,
       location,
       onSharedName: settings.onSharedName,
+      meter: settings.meter,
       mayRelocate: true,
       // Batched reads override this property in a copy, which is much cheaper than adding it.
       isBatched:

@@ -162,6 +162,8 @@ export class CombinedWrite {
       for (const { change } of changes) change.rejectShared(error, settings.caller);
       return false;
     }
+    for (const { change, writes } of changes)
+      this.options.committer.countCombined(writes, change.request.settings);
     for (const decided of changes) report(decided);
     return true;
   }

@@ -21,7 +21,7 @@ import type { StepTime } from '../../../../core/base/time.ts';
 import { NO_EXPIRY } from '../../../../core/clock/version-set.ts';
 import { adviceOf, asDefinite, isRingletError, RingletError } from '../../../../core/errors.ts';
 import type { IndexDefinitions } from '../../index/index-definitions.ts';
-import type { EntryCleanup, ItemIndexes } from '../../index/item-indexes.ts';
+import type { EntryChange, EntryCleanup, ItemIndexes } from '../../index/item-indexes.ts';
 import type { ItemLocation, TimedSettings } from '../item-requests.ts';
 import type { LockedReads } from '../locked-reads.ts';
 import type { SequenceNumbers } from '../sequence-numbers.ts';
@@ -29,13 +29,14 @@ import { all, runInBackground, type Steps, Task } from '../steps.ts';
 import type { ClaimedWrites, StagedWrite, UniqueClaims } from '../unique/unique-claims.ts';
 import type { AppliedIntents } from './applied-intents.ts';
 import { CarriedEntries, type CarriedEntriesOptions } from './carried-entries.ts';
+import { countWrites } from './counted-writes.ts';
 import type { IntentRecords } from './intent-records.ts';
 import { ReadGuards, type ReadSet } from './read-guards.ts';
 import { TimeSlices } from './time-slices.ts';
 import { type LocatedWrite, Transaction } from './transaction.ts';
 import { GROUP_COUNT_MAX } from './transaction-limits.ts';
 import type { UnfinishedChanges } from './unfinished-changes.ts';
-import type { Commit, WriteTracker, WrittenItem } from './write-tracker.ts';
+import { ABSENT_MS, type Commit, type WriteTracker, type WrittenItem } from './write-tracker.ts';
 
 /** The additions to the commit of several changes. */
 export interface Combination {
@@ -124,6 +125,14 @@ export class Committer {
       yield* this.storeTransaction(commit, carried?.writes ?? [], cleanups, settings);
       return true;
     } finally {
+      // A combined write counts its changes itself, and the removal of an expired item belongs to no call.
+      if (
+        settings.meter !== undefined &&
+        commit.state === 'committed' &&
+        !combination &&
+        writes[0]!.entries !== null
+      )
+        countWrites(settings, writes, commit.entries);
       if (commit.state === 'writing') tracker.abort(commit);
       // The caller now releases its locks, which have protected the keys that it has only read.
       else if (commit.state === 'in-doubt' && reads === null) {
@@ -132,6 +141,26 @@ export class Committer {
       }
       if (claimed !== null) claims.release(claimed, commit);
     }
+  }
+
+  /** Counts the work of one change of a combined write. */
+  countCombined(
+    writes: readonly (WrittenItem & { readonly entries: EntryChange | null })[],
+    settings: TimedSettings,
+  ): void {
+    if (settings.meter === undefined) return;
+    const { itemIndexes } = this.options;
+    const entries = writes.flatMap(({ entries, location, before, write }) =>
+      entries === null
+        ? []
+        : itemIndexes.changedEntries(
+            entries,
+            location,
+            before?.expiresMs ?? ABSENT_MS,
+            write.expiresMs,
+          ),
+    );
+    countWrites(settings, writes, entries);
   }
 
   private *claim(
