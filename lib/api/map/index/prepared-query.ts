@@ -217,7 +217,8 @@ export class PreparedQuery {
   // ------------------------------------------------------------------------------ Exact entries
 
   private get mayTrustEntries(): boolean {
-    return this.map.trustsEntries && !this.plan.reader.mayBeStale;
+    const { mayBeStale, snapshot } = this.plan.reader;
+    return this.map.trustsEntries && (!mayBeStale || snapshot !== undefined);
   }
 
   private get selection(): EntrySelection {
@@ -231,8 +232,8 @@ export class PreparedQuery {
   /** Returns `null` if the results must be listed. */
   private countUnlisted(): Promise<number | null> | null {
     const { index, reader } = this.plan;
-    if (this.mayTrustEntries) return this.countEntries();
-    if (reader.snapshot === undefined || !this.map.trustsEntries) return null;
+    if (!this.mayTrustEntries) return null;
+    if (reader.snapshot === undefined) return this.countEntries();
     const scanned = entireIndex(this.map.name, index.id);
     return reader.snapshot.count({
       scanned,
@@ -265,7 +266,12 @@ export class PreparedQuery {
     if (version === null) return undefined;
     // The version covers all entries of the map, so the many ranges of a merge need not be sent again.
     const again = selection.isMerged ? { ...selection, ranges: [] } : selection;
-    return async () => (await indexes.exactVersion(again, plan.settings)) === version;
+    const isUnchanged = async () => (await indexes.exactVersion(again, plan.settings)) === version;
+    const { snapshot } = plan.reader;
+    if (snapshot === undefined) return isUnchanged;
+    const scanned = entireIndex(selection.map, selection.id);
+    return async () =>
+      (await isUnchanged()) && (await snapshot.differencesIn(scanned)).length === 0;
   }
 
   // -------------------------------------------------------------------------------------- Reads
