@@ -20,6 +20,7 @@ import { gossipMutants } from './gallery/gossip.ts';
 import { hintMutants } from './gallery/hints.ts';
 import { indexCountMutants } from './gallery/index-counts.ts';
 import { indexExpiryMutants } from './gallery/index-expiry.ts';
+import { indexQueryMutants } from './gallery/index-queries.ts';
 import { isolationMutants } from './gallery/isolation.ts';
 import { isolationRuleMutants } from './gallery/isolation-rules.ts';
 import { jobMutants } from './gallery/jobs.ts';
@@ -64,6 +65,7 @@ export const gallery: readonly Mutant[] = [
   ...isolationMutants,
   ...uniqueMutants,
   ...indexCountMutants,
+  ...indexQueryMutants,
   ...indexExpiryMutants,
   ...passMutants,
   ...bulkMutants,

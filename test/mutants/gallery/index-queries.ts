@@ -1,0 +1,77 @@
+/** Mutants of `anyOf`, `offset`, bulk changes by index query, and the shortcuts of snapshots. */
+import type { Mutant } from '../mutant.ts';
+
+const file = 'test/sim/index-queries.test.ts';
+const suite = 'test/stores/cluster.test.ts';
+const query = 'lib/api/map/index/prepared-query.ts';
+
+export const indexQueryMutants: readonly Mutant[] = [
+  {
+    id: 'any-of-counts-item-twice',
+    bug: 'the count of `anyOf` includes an item once for each alternative that its array matches',
+    checkers: ['test'],
+    changes: [{ file: query, replace: 'isMerged: selected.length > 1', by: 'isMerged: false' }],
+    test: { file, title: 'counts once' },
+  },
+  {
+    id: 'shutdown-forgets-array-field',
+    bug: 'after a clean shutdown, the count of `anyOf` assumes that each item has one entry',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/api/map/index/entry-tracker.ts',
+        replace: 'if (isMultiValued)',
+        by: 'if (false)',
+      },
+    ],
+    test: { file, title: 'counts once' },
+  },
+  {
+    id: 'offset-trusts-stale-entries',
+    bug: 'an offset skips index entries that may be stale',
+    checkers: ['test'],
+    changes: [
+      {
+        file: query,
+        replace: "this.scan(after, limit, 'keys')",
+        by: "this.scan(after, limit, 'candidates')",
+      },
+    ],
+    test: { file, title: 'a stale entry' },
+  },
+  {
+    id: 'offset-precedes-state',
+    bug: 'the rows that an offset skips belong to an earlier state than the result',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/api/map/isolation/one-state.ts',
+        replace: 'SKIPPED_COUNT_MAX = 10_000',
+        by: 'SKIPPED_COUNT_MAX = 0',
+      },
+    ],
+    test: { file, title: 'sees one state' },
+  },
+  {
+    id: 'update-many-ignores-query',
+    bug: '`updateMany` changes an item that has stopped matching its query',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/api/map/bulk/update-many.ts',
+        replace: 'this.source.matches(key, item)',
+        by: 'true',
+      },
+    ],
+    test: { file, title: 'has stopped matching' },
+  },
+  {
+    id: 'snapshot-keeps-cached-result',
+    bug: 'an index query in a snapshot returns the current state from the row cache',
+    checkers: ['test'],
+    changes: [
+      { file: query, replace: 'if (differences.length === 0) return true;', by: 'return true;' },
+    ],
+    test: { file: suite, title: 'random queries in a snapshot' },
+  },
+];
