@@ -48,8 +48,6 @@ const RESTART_COUNT_MAX = 1;
 
 type Environment = Pick<MapServices, 'items' | 'time' | 'limits'>;
 
-export type { Row };
-
 /** A listing to which commits can be applied. */
 export interface RowSource<Found extends Row> extends SlicedSource<Found> {
   readonly order: KeyOrder;

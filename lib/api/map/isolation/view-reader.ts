@@ -10,6 +10,7 @@ import type { Batches } from '../../../core/base/batches.ts';
 import { checkAborted, RingletError } from '../../../core/errors.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import { countAsOf } from '../reads/item-count.ts';
+import type { Row } from '../reads/slices.ts';
 import { isInRange, type KeyRange } from '../sequencer/commit/write-tracker.ts';
 import type { ItemLocation } from '../sequencer/item-requests.ts';
 import type { Item } from '../store/item.ts';
@@ -22,7 +23,7 @@ import type {
   ListedRecord,
   SnapshotReads,
 } from '../store/item-reads.ts';
-import { ownCopy, type Row } from './one-state.ts';
+import { ownCopy } from './one-state.ts';
 import { SnapshotShortcuts } from './snapshot-shortcuts.ts';
 import type { ViewState } from './view-state.ts';
 

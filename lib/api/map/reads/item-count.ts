@@ -14,7 +14,6 @@ import {
 } from '../isolation/isolation-access.ts';
 import {
   listInOneState,
-  type Row,
   type RowSource,
   stampNameOf,
   unlessWritten,
@@ -25,6 +24,7 @@ import type { ItemScan } from '../store/item-reads.ts';
 import type { MapEnvironment } from '../store/map-environment.ts';
 import { countOnNodes } from './count-slices.ts';
 import { scanItemBatches } from './item-scan.ts';
+import type { Row } from './slices.ts';
 
 /** @throws The same errors as {@link scanItemBatches}. */
 export async function countItems(

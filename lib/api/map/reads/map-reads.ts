@@ -17,12 +17,7 @@ import { type Listing, rangeAfter } from '../../bucket/page.ts';
 import { readScanOptions, type Scan } from '../../bucket/scan.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import type { Bounds, MapFormat } from '../format/map-format.ts';
-import {
-  listInOneState,
-  type Row,
-  type RowSource,
-  readInOneState,
-} from '../isolation/one-state.ts';
+import { listInOneState, type RowSource, readInOneState } from '../isolation/one-state.ts';
 import {
   type ClearOptions,
   clearOptionNames,
@@ -40,6 +35,7 @@ import type { ItemRange } from '../watch/change-source.ts';
 import { type ListRows, listExisting, scanItems, scanKeys } from './existing-rows.ts';
 import { NodeReads } from './node-reads.ts';
 import { type CopyChoice, checkCopy } from './single-replica-reads.ts';
+import type { Row } from './slices.ts';
 import { checkOffset, listSlice, skippedRowsOf } from './slices.ts';
 
 export class MapReads {

@@ -35,7 +35,7 @@ import type { IndexDefinitions } from '../../index/index-definitions.ts';
 import type { EntryChange, Indexer, ItemIndexes } from '../../index/item-indexes.ts';
 import { hasUniqueIndex } from '../../index/map-index.ts';
 import { type Claim, claimsOf, violationError } from '../../index/unique-values.ts';
-import type { Row } from '../../isolation/one-state.ts';
+import type { Row } from '../../reads/slices.ts';
 import { findItem } from '../../store/item.ts';
 import { BULK_UPDATE } from '../../store/item-change.ts';
 import type { CachedReads } from '../cache/cached-reads.ts';
