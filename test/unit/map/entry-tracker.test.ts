@@ -1,49 +1,76 @@
-/** Tests the form in which a clean shutdown stores the exact ranges of indexes. */
+/** Tests the limits and the stored format of the tracker of exact index ranges. */
+
 import test from 'ava';
 import { EntryTracker } from '../../../lib/api/map/index/entry-tracker.ts';
-import { entireIndex } from '../../../lib/api/map/index/exact-ranges.ts';
-import { WriteTracker } from '../../../lib/api/map/sequencer/commit/write-tracker.ts';
-import type { Clocks } from '../../../lib/core/base/time.ts';
+import {
+  type EntryRange,
+  entireIndex,
+  unverifiedPart,
+  withRange,
+} from '../../../lib/api/map/index/exact-ranges.ts';
+import {
+  type PendingEntry,
+  WriteTracker,
+} from '../../../lib/api/map/sequencer/commit/write-tracker.ts';
 import type { Ring } from '../../../lib/core/ring/ring.ts';
 
-const indexes = [1, 2].map((id) => ({
-  id,
-  name: `i${id}`,
-  fields: ['v'],
-  codec: 'json',
-  isWhole: true,
-}));
+const index = { name: 'v', id: 7, fields: ['v'], codec: 'json', isWhole: true };
+const rangeOf = (partition: number | null, from: string, to: string) =>
+  ({ partition, from, to }) as EntryRange;
 
-function openTracker(wallMs: number, saved?: Uint8Array): EntryTracker {
-  const client = { ring: { epoch: 1, partitionCount: 8 } as Ring };
-  const writes = new WriteTracker({ client, outages: { takePartitionsAtRisk: () => null } });
+function writesOf(epoch: number): WriteTracker {
+  const client = { ring: { epoch, partitionCount: 8 } as Ring };
+  return new WriteTracker({ client, outages: { takePartitionsAtRisk: () => null } });
+}
+
+function open(epoch = 1, wallMs = 1000, writes = writesOf(epoch)): EntryTracker {
   const tracker = new EntryTracker({
-    client,
-    time: { wallMs } as Clocks,
+    client: { ring: { epoch, partitionCount: 8 } as Ring },
+    time: { nowMs: 0, wallMs },
     writes,
     hasLostWrites: false,
   });
-  tracker.onDefined('m', indexes, saved === undefined ? indexes : []);
-  if (saved !== undefined) tracker.load(saved, () => indexes);
+  tracker.onDefined('m', [index], []);
   return tracker;
 }
 
-test('the next process knows which indexes are exact, and which are multi-valued', (t) => {
-  const first = openTracker(1000);
-  first.onIndexed('m', indexes, [['a'], ['a', 'b']]);
-  const next = openTracker(2000, first.save());
-  t.deepEqual([...next.of('m')!.ranges.keys()], [1, 2]);
-  t.deepEqual([next.isMultiValued('m', 1), next.isMultiValued('m', 2)], [false, true]);
+test('format 1 is loaded only with the same ring and a clock that is not behind', (t) => {
+  const saved =
+    '{"format":1,"ringEpoch":1,"validFromMs":1000,"indexes":[["m",7,[{"partition":null,"from":"a","to":"b"}]]]}';
+  const reload = (tracker: EntryTracker, text = saved): string => {
+    tracker.load(Buffer.from(text), () => [index]);
+    return Buffer.from(tracker.save()).toString();
+  };
+  t.is(reload(open()), saved);
+  t.deepEqual(JSON.parse(reload(open(2))).indexes, []);
+  t.deepEqual(JSON.parse(reload(open(1, 999))).indexes, []);
+  t.deepEqual(JSON.parse(reload(open(), saved.replace('1', '2'))).indexes, []);
 });
 
-test('format 1 reveals a clock that was set back, but its ranges must be verified again', (t) => {
-  const record = {
-    format: 1,
-    ringEpoch: 1,
-    validFromMs: 100_000,
-    indexes: [['m', 1, [entireIndex('m', 1)]]],
-  };
-  const saved = new TextEncoder().encode(JSON.stringify(record));
-  t.true(openTracker(1000).isClockSetBack(saved));
-  t.is(openTracker(200_000, saved).of('m')!.ranges.size, 0);
+test('a map with too many failed entries is no longer trusted', (t) => {
+  const writes = writesOf(1);
+  const tracker = open(1, 1000, writes);
+  const entire = entireIndex('m', 7);
+  for (let count = 0; count < 25_000; count++) {
+    const entry = { partition: 0, recordKey: entire.from + count };
+    writes.beginEntries(writes.begin([]), [
+      { entry, item: entry, state: 'failed' } as PendingEntry,
+    ]);
+  }
+  t.true(tracker.pendingIn([entire]).length <= 10_001);
+  t.is(tracker.of('m'), null);
+});
+
+test('exact ranges merge within a partition, and the oldest are forgotten', (t) => {
+  const added = [
+    rangeOf(2, 'a', 'z'),
+    rangeOf(1, 'a', 'c'),
+    rangeOf(1, 'c', 'e'),
+    rangeOf(null, 'd', 'g'),
+  ];
+  const exact = added.reduce<readonly EntryRange[]>((all, one) => withRange(all, one, 2), []);
+  t.is(unverifiedPart(exact, rangeOf(1, 'a', 'g')), null);
+  t.deepEqual(unverifiedPart(exact, rangeOf(1, 'b', 'h')), rangeOf(1, 'g', 'h'));
+  for (const range of [rangeOf(null, 'a', 'g'), rangeOf(2, 'a', 'g')])
+    t.deepEqual(unverifiedPart(exact, range), range);
 });
