@@ -24,7 +24,7 @@ export const indexQueryMutants: readonly Mutant[] = [
         by: 'if (false)',
       },
     ],
-    test: { file: 'test/unit/map/saved-ranges.test.ts', title: 'multi-valued' },
+    test: { file: 'test/unit/map/entry-tracker.test.ts', title: 'format 2' },
   },
   {
     id: 'offset-trusts-stale-entries',

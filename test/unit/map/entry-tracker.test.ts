@@ -34,9 +34,9 @@ function open(epoch = 1, wallMs = 1000, writes = writesOf(epoch)): EntryTracker 
   return tracker;
 }
 
-test('format 1 is loaded only with the same ring and a clock that is not behind', (t) => {
+test('format 2 is loaded only with the same ring and a clock that is not behind', (t) => {
   const saved =
-    '{"format":1,"ringEpoch":1,"validFromMs":1000,"indexes":[["m",7,[{"partition":null,"from":"a","to":"b"}]]]}';
+    '{"format":2,"ringEpoch":1,"validFromMs":1000,"indexes":[["m",7,[{"partition":null,"from":"a","to":"b"}],true]]}';
   const reload = (tracker: EntryTracker, text = saved): string => {
     tracker.load(Buffer.from(text), () => [index]);
     return Buffer.from(tracker.save()).toString();
@@ -44,7 +44,17 @@ test('format 1 is loaded only with the same ring and a clock that is not behind'
   t.is(reload(open()), saved);
   t.deepEqual(JSON.parse(reload(open(2))).indexes, []);
   t.deepEqual(JSON.parse(reload(open(1, 999))).indexes, []);
-  t.deepEqual(JSON.parse(reload(open(), saved.replace('1', '2'))).indexes, []);
+  t.deepEqual(JSON.parse(reload(open(), saved.replace('2', '3'))).indexes, []);
+});
+
+test('format 1 reveals a clock that was set back, but its ranges must be verified again', (t) => {
+  const saved = Buffer.from(
+    '{"format":1,"ringEpoch":1,"validFromMs":100000,"indexes":[["m",7,[{"partition":null,"from":"a","to":"b"}]]]}',
+  );
+  t.true(open().isClockSetBack(saved));
+  const tracker = open(1, 200_000);
+  tracker.load(saved, () => [index]);
+  t.is(tracker.of('m')!.ranges.size, 0);
 });
 
 test('a map with too many failed entries is no longer trusted', (t) => {
