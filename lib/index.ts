@@ -168,6 +168,7 @@ export { json } from './core/base/json.ts';
 export type { GroupedKey, ItemKey, Key } from './core/base/key.ts';
 export type { MemoryUse } from './core/base/memory-use.ts';
 export type { HistogramSample, MetricFamily, MetricSample } from './core/base/metric-text.ts';
+export type { LogicalWork, PhysicalWork, WorkCounts } from './core/base/work-counts.ts';
 export type { Background } from './core/config/background.ts';
 export type { ClusterConfig } from './core/config/cluster-config.ts';
 export type { ClusterOptions, MigrationProgress } from './core/config/cluster-options.ts';

@@ -71,6 +71,7 @@ export { bytes, string } from './core/base/codecs.ts';
 export { json } from './core/base/json.ts';
 export type { Key } from './core/base/key.ts';
 export { Prng } from './core/base/prng.ts';
+export type { LogicalWork, PhysicalWork, WorkCounts } from './core/base/work-counts.ts';
 export type { Background } from './core/config/background.ts';
 export type { ClusterConfig } from './core/config/cluster-config.ts';
 export type { ClusterOptions, MigrationProgress } from './core/config/cluster-options.ts';

@@ -124,14 +124,14 @@ export class RecordedClient {
     this.request(null, undefined, start, onDone, () => {});
   };
 
-  readonly countRecalled: Client['countRecalled'] = (kind, rowCount) => {
+  readonly countRecalled: Client['countRecalled'] = (...hits) => {
     const { recorded, index } = this;
     const { crashSignal, onEnded } = this.options;
     const { promise, resolve } = Promise.withResolvers<void>();
     if (crashSignal?.aborted) return promise;
     return recorded.act((target) => {
       const { world } = target;
-      if (world.clients[index]!.countRecalled(kind, rowCount) === null) return null;
+      if (world.clients[index]!.countRecalled(...hits) === null) return null;
       // The client's own promise would not pause the simulation when it resolves.
       world.at(world.nowMs, () => {
         if (target !== recorded.target || crashSignal?.aborted) return;

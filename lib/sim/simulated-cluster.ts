@@ -576,7 +576,7 @@ export class SimulatedCluster extends MapAccess implements MapStore {
         const end = this.world.observeNetwork(filter, (event) => {
           this.pendingEvents.push(() => listener(event));
         });
-        this.linkObservers.add(end);
+        if (filter.isTraced !== true) this.linkObservers.add(end);
         return async () => {
           this.linkObservers.delete(end);
           end();

@@ -25,6 +25,8 @@ interface SimulatedTracingOptions extends Pick<TracingOptions, 'host' | 'time' |
  * same trace IDs as the original, but records no spans.
  */
 const silentTracer: ClientTracer = {
+  needsCoordinators: false,
+  currentTraces: () => [],
   onAsked: () => {},
   onSend: (_target, message) =>
     isTraceable(message)
@@ -32,6 +34,7 @@ const silentTracer: ClientTracer = {
       : message,
   onDirectWrite: () => {},
   onDirectReply: () => {},
+  onDirectRead: () => {},
   onCachedRead: () => {},
   onEnded: () => {},
 };
@@ -44,11 +47,13 @@ export class SimulatedTracing {
    */
   private recorder: TraceRecorder | undefined;
   private isTracing = false;
+  private useCoordinators = false;
 
   constructor({ recorded, ...options }: SimulatedTracingOptions) {
     const trace = (tracer: ClientTracer | null): void => {
+      const silent = tracer && { ...silentTracer, needsCoordinators: this.useCoordinators };
       recorded.act((target) => {
-        const own = target === recorded.target ? tracer : tracer && silentTracer;
+        const own = target === recorded.target ? tracer : silent;
         for (const client of target.world.clients) client.trace(own);
       });
     };
@@ -73,6 +78,7 @@ export class SimulatedTracing {
       throw new RingletError('RINGLET_OVERLOADED', problem, { advice });
     }
     this.isTracing = true;
+    this.useCoordinators = options?.useCoordinators === true;
     try {
       return await this.tracing.trace(work, options);
     } finally {

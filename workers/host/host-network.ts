@@ -88,11 +88,12 @@ export class HostNetwork {
 
   /**
    * Tells clients whether links have faults, zone latency or observers, because direct requests
-   * bypass the links.
+   * bypass the links. Traces are not such observers, because the client reports its direct requests to them.
    */
   private updateMemory(): void {
     this.memory.setLinkFaults(!this.network.isFaultFree);
-    this.memory.setObserved(this.observers.size > 0);
+    const observers = [...this.observers.values()];
+    this.memory.setObserved(observers.some(({ filter }) => filter.isTraced !== true));
   }
 
   onVerdicts({ id, events }: Extract<ThreadNotice, { type: 'verdicts' }>): void {

@@ -2,7 +2,7 @@
  * The host's side of one client process's message observers and traces. `remote-observers.ts` is
  * the client's side.
  *
- * Invariant: a client's observers end when it disconnects, because they disable the read caches.
+ * Invariant: a client's observers end when it disconnects, because they can disable the read caches.
  */
 import type { Observation } from '../../lib/api/cluster/trace-spans.ts';
 import { TraceRecorder, Tracing } from '../../lib/api/cluster/tracing.ts';
@@ -45,8 +45,8 @@ const isFilter = struct({
 class ForwardingRecorder extends TraceRecorder {
   private readonly forward: Listener;
 
-  constructor(forward: Listener) {
-    super();
+  constructor(useCoordinators: boolean, forward: Listener) {
+    super(useCoordinators);
     this.forward = forward;
   }
 
@@ -71,7 +71,10 @@ export class ClientObservers {
       checkValid(isFilter(filter), 'message filter');
       await this.add(id, (host, listener) => host.observeNetwork(filter, listener));
     },
-    traceSequencer: (id) => this.add(id, (host, listener) => this.trace(id, host, listener)),
+    traceSequencer: ({ id, useCoordinators }) =>
+      this.add(id, (host, listener) =>
+        this.trace(id, host, new ForwardingRecorder(useCoordinators === true, listener)),
+      ),
     unobserve: (id) => this.remove(id),
   };
 
@@ -80,7 +83,7 @@ export class ClientObservers {
     return recorder === undefined ? work() : traceScope.run(recorder, work);
   };
 
-  private async trace(id: number, host: ThreadHost, listener: Listener): Promise<Stop> {
+  private async trace(id: number, host: ThreadHost, recorder: TraceRecorder): Promise<Stop> {
     const client = this.options.tracers().createSlot();
     const tracing = new Tracing({
       client,
@@ -89,7 +92,6 @@ export class ClientObservers {
       scope: traceScope,
       nameOf: String,
     });
-    const recorder = new ForwardingRecorder(listener);
     this.recorders.set(id, recorder);
     await tracing.begin(recorder);
     return () => tracing.end(recorder);

@@ -82,7 +82,10 @@ export interface ObserverMethods {
   readClock(request: null): Promise<number>;
   observeNetwork(request: { readonly id: number; readonly filter: VerdictFilter }): Promise<void>;
   /** Observes what the sequencer does for the map requests that carry this trace ID. */
-  traceSequencer(id: number): Promise<void>;
+  traceSequencer(request: {
+    readonly id: number;
+    readonly useCoordinators: boolean;
+  }): Promise<void>;
   unobserve(id: number): Promise<void>;
 }
 

@@ -87,7 +87,7 @@ export class ProcessClient implements CurrentHost {
   readonly observers = new RemoteObservers({
     readClock: () => this.call('readClock', null),
     observeNetwork: (request) => this.call('observeNetwork', request),
-    traceSequencer: (id) => this.call('traceSequencer', id),
+    traceSequencer: (request) => this.call('traceSequencer', request),
     unobserve: (id) => this.call('unobserve', id),
   });
   /** The notices after `open`, which are buffered until {@link listen} is called. */

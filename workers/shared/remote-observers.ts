@@ -37,7 +37,10 @@ export class RemoteObservers {
   async traceSequencer(recorder: TraceRecorder): Promise<Stop> {
     const id = ++this.lastId;
     const record: Listener = (observation) => recorder.add(observation);
-    const stop = await this.add(id, record, () => this.host.traceSequencer(id));
+    const { useCoordinators } = recorder;
+    const stop = await this.add(id, record, () =>
+      this.host.traceSequencer({ id, useCoordinators }),
+    );
     this.traces.set(recorder, id);
     return () => {
       this.traces.delete(recorder);

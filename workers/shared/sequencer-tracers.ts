@@ -3,9 +3,11 @@
  * number of cluster objects and client processes can trace their map requests at the same time.
  * Each tracer receives all events, and ignores those of other tracers' requests.
  */
+
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Client, ClientTracer } from '../../lib/api/client/client.ts';
 import type { TraceRecorder, TraceScope } from '../../lib/api/cluster/tracing.ts';
+import { tracesIn } from '../../lib/api/map/sequencer/steps.ts';
 
 const scope = new AsyncLocalStorage<TraceRecorder>();
 
@@ -39,6 +41,14 @@ export class SequencerTracers implements ClientTracer {
     return slot;
   }
 
+  get needsCoordinators(): boolean {
+    return [...this.tracers.values()].some(({ needsCoordinators }) => needsCoordinators);
+  }
+
+  currentTraces(): readonly unknown[] {
+    return tracesIn(traceScope);
+  }
+
   readonly onSend: ClientTracer['onSend'] = (target, message) => {
     let sent = message;
     for (const tracer of this.tracers.values()) sent = tracer.onSend(target, sent);
@@ -55,6 +65,10 @@ export class SequencerTracers implements ClientTracer {
 
   readonly onDirectReply: ClientTracer['onDirectReply'] = (...event) => {
     for (const tracer of this.tracers.values()) tracer.onDirectReply(...event);
+  };
+
+  readonly onDirectRead: ClientTracer['onDirectRead'] = (...event) => {
+    for (const tracer of this.tracers.values()) tracer.onDirectRead(...event);
   };
 
   readonly onCachedRead: ClientTracer['onCachedRead'] = (...event) => {

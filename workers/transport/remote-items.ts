@@ -27,7 +27,6 @@ import type { Decision } from '../../lib/api/map/store/item-change.ts';
 import { serviceCodec } from '../../lib/api/map/store/services.ts';
 import { callName } from '../../lib/core/base/check.ts';
 import { withStrictMode } from '../../lib/core/base/suspicious-call.ts';
-import { currentMeter } from '../../lib/core/base/work-counts.ts';
 import { decodeWrites } from '../../lib/core/clock/intent-writes.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import { abortError, isRingletError, RingletError, withCaller } from '../../lib/core/errors.ts';
@@ -54,7 +53,8 @@ import type { RequestLatencies } from './request-latencies.ts';
 interface RemoteItemsOptions {
   /** The client's side of the port to the host's thread. */
   readonly port: Pick<MessageLink, 'postMessage'>;
-  readonly client: Pick<Client, 'get'> & Partial<Pick<Client, 'shareItems'>>;
+  readonly client: Pick<Client, 'get'> &
+    Partial<Pick<Client, 'shareItems' | 'isObserved' | 'reportCached'>>;
   readonly latencies: RequestLatencies;
   readonly partitionCount: number;
   readonly strictMode?: boolean;
@@ -164,7 +164,10 @@ export class RemoteItems implements ItemAccess {
 
   read(location: ItemLocation, settings: RequestSettings): Promise<Item> {
     const cached = this.findCached(location, settings);
-    if (cached !== null) return this.deliverCached(cached);
+    if (cached !== null) {
+      this.options.client.reportCached?.('get', 1, location.recordKey);
+      return this.deliverCached(cached);
+    }
     const mayReadNodes = this.isSettled && this.hasNoPendingWrite(location);
     // The sequencer checks a location, because it is the first to know about a network partition.
     if (mayReadNodes && settings.location === undefined)
@@ -187,12 +190,13 @@ export class RemoteItems implements ItemAccess {
       if (cached === null) return null;
       items.push(cached);
     }
+    this.options.client.reportCached?.('get', items.length, locations[0]!.recordKey);
     return Promise.all(items.map((item) => this.deliverCached(item)));
   }
 
   /** Returns the current state of an item from the cache, or `null` if the request must be sent. */
   private findCached({ recordKey }: ItemLocation, settings: RequestSettings): Item | null {
-    if (settings.location !== undefined) return null;
+    if (settings.location !== undefined || this.options.client.isObserved === true) return null;
     if (this.needsCache) void this.openCache().catch(() => {});
     if (settings.signal?.aborted === true || settings.coordinatorId !== undefined) return null;
     return this.cache?.get(recordKey) ?? null;
@@ -209,7 +213,6 @@ export class RemoteItems implements ItemAccess {
 
   private deliverCached(item: Item): Promise<Item> {
     this.options.latencies.record('get', 0, false);
-    currentMeter()?.addCacheHits(1);
     if (++this.cachedReadCount < CACHED_READ_COUNT_MAX) return Promise.resolve(item);
     if (this.cachedReadCount === CACHED_READ_COUNT_MAX) {
       this.nextRound = new Promise<void>((resolve) => setImmediate(resolve)).then(() => {
@@ -449,6 +452,7 @@ export class RemoteItems implements ItemAccess {
     const { latencies } = this.options;
     const written = method === 'read' || method === 'isolation' ? NO_LOCATIONS : locations;
     cache?.countWrites(written, 1);
+    settings.meter?.beginRequest(request);
     try {
       this.checkMayCall(operation, signal);
       // A rejected close would leave its session open on the sequencer.
@@ -472,6 +476,7 @@ export class RemoteItems implements ItemAccess {
     } finally {
       this.inFlightCount -= count;
       cache?.countWrites(written, -1);
+      settings.meter?.endRequest(request);
       if (callbacks !== null) this.callbacks.delete(id);
     }
   }

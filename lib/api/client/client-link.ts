@@ -63,21 +63,61 @@ export type EndListener = (
   end: Reply | RingletError | null,
 ) => void;
 
+/** A read that a cache has served without a message. */
+export interface CachedRead {
+  readonly operation: 'get' | 'scan';
+  /** The first key, or the start of the range. */
+  readonly key: RecordKey;
+  readonly rowCount: number;
+  /** The replica nodes whose shared-memory caches agreed. @default none */
+  readonly owners?: readonly ActorAddress[] | undefined;
+}
+
+/** The outcome of a direct read on one node. */
+export interface NodeOutcome {
+  readonly node: ActorAddress;
+  /** It is `null` if the node did not reply. */
+  readonly status: 'read' | 'overloaded' | null;
+  readonly latencyMs: number;
+}
+
+/** A finished read that went to the replica nodes without a coordinator. */
+export interface DirectRead {
+  readonly operation: 'get' | 'scan';
+  /** The first key, or the start of the range. */
+  readonly key: RecordKey;
+  readonly keyCount: number;
+  readonly latencyMs: number;
+  readonly nodes: readonly NodeOutcome[];
+}
+
 /** Receives the events of a client's requests for tracing. */
 export interface ClientTracer {
+  /** True if the running code belongs to a trace with the `useCoordinators` option. */
+  readonly needsCoordinators: boolean;
+  /** Returns the traces of the running code, for a request that starts later in another context. */
+  currentTraces(): readonly unknown[];
   /**
    * Called when a request is created, which can be before it is sent.
    *
+   * @param traces The `traces` of the request's settings.
    * @param repeatedId The finished request that this one repeats, and whose trace it joins.
    */
-  onAsked(requestId: RequestId, operation: ClientOperation, repeatedId?: RequestId): void;
+  onAsked(
+    requestId: RequestId,
+    operation: ClientOperation,
+    traces: readonly unknown[] | undefined,
+    repeatedId?: RequestId,
+  ): void;
   /** Called before a message is sent. Returns the message to send in its place. */
   onSend(target: ActorAddress, message: Message): Message;
   /** Called when a write starts that goes to its replica nodes without a coordinator. */
   onDirectWrite(requestId: RequestId, key: RecordKey, owners: readonly ActorAddress[]): void;
   /** Called with the outcome of a direct write on one of its replica nodes. */
   onDirectReply(requestId: RequestId, node: ActorAddress, status: string): void;
-  /** Called when the sequencer serves a read from its row cache. */
-  onCachedRead(key: RecordKey): void;
+  /** Called once for each trace whose keys were part of a direct read. */
+  onDirectRead(trace: unknown, read: DirectRead): void;
+  /** Called in the async context of the read's caller. */
+  onCachedRead(read: CachedRead): void;
   readonly onEnded: EndListener;
 }

@@ -66,7 +66,13 @@ import {
 import type { RequestSender } from './request-sender.ts';
 import { type ClientLimits, ClientRequests } from './requests.ts';
 
-export type { ClientLink, ClientTracer, EndListener } from './client-link.ts';
+export type {
+  CachedRead,
+  ClientLink,
+  ClientTracer,
+  DirectRead,
+  EndListener,
+} from './client-link.ts';
 export type {
   ClientPutResult,
   ClientRepair,
@@ -219,7 +225,7 @@ export class Client {
     return this.gets.caches?.usedBytes ?? 0;
   }
 
-  /** True while a trace or an observer of the links must see the messages of each quorum read. */
+  /** True while an observer of the links or a trace with `useCoordinators` must see the messages of each quorum read. */
   get isObserved(): boolean {
     return !this.exchanges.mayReadReplicas;
   }
@@ -309,10 +315,11 @@ export class Client {
     settings: RequestSettings,
     onDone: (isRecalled: boolean) => void,
   ): void {
-    if (this.mayRecall(partition, settings)) {
+    const { tracer } = this.sender;
+    if (this.mayRecall(partition, settings) && tracer?.needsCoordinators !== true) {
       this.options.onEnded?.('get', 0, false, NOT_SENT, null);
       settings.meter?.addCacheHits(1);
-      this.sender.tracer?.onCachedRead(recordKey);
+      tracer?.onCachedRead({ operation: 'get', key: recordKey, rowCount: 1 });
       this.gets.deliverCached(true, onDone);
     } else onDone(false);
   }
@@ -332,10 +339,12 @@ export class Client {
   /**
    * Counts gets, or one page of a scan, that the caller has served from its own cache. It returns a
    * promise if the caller must let other work run first.
+   *
+   * @param key The first key, or the start of the range.
    */
-  countRecalled(kind: 'get' | 'scan', rowCount: number): Promise<void> | null {
+  countRecalled(kind: 'get' | 'scan', rowCount: number, key: RecordKey): Promise<void> | null {
     const { link, onEnded } = this.direct;
-    currentMeter()?.addCacheHits(Math.max(1, rowCount));
+    if (kind === 'scan' || rowCount > 0) this.reportCached(kind, rowCount, key);
     for (let left = kind === 'get' ? rowCount : 1; left > 0; left--)
       onEnded(kind, 0, false, NOT_SENT, null);
     // A row of a batch costs much less than a single get.
@@ -343,8 +352,15 @@ export class Client {
     return new Promise((resolve) => link.inNextRound(resolve));
   }
 
+  /** Reports a cache hit to the meter and the trace of the running code. An empty range is one hit. */
+  reportCached(operation: 'get' | 'scan', rowCount: number, key: RecordKey): void {
+    currentMeter()?.addCacheHits(Math.max(1, rowCount));
+    this.sender.tracer?.onCachedRead({ operation, key, rowCount });
+  }
+
   /** Counts a get that the caller has served from a page, because the latency of pages is not measured. */
-  countLoaded(latencyMs: number): void {
+  countLoaded(latencyMs: number, key: RecordKey): void {
+    this.sender.tracer?.onCachedRead({ operation: 'get', key, rowCount: 1 });
     this.direct.onEnded('get', latencyMs, false, NOT_SENT, null);
   }
 

@@ -73,8 +73,11 @@ export class DirectGets {
     const { link, requests, limits, onEnded } = this.options;
     if (!this.exchanges.mayReadReplicas) return false;
     const beganMs = link.nowMs();
-    const cached = this.readCached(partition, key, settings);
+    const { tracer } = requests.sender;
+    const owners = tracer === null ? undefined : [];
+    const cached = this.readCached(partition, key, settings, owners);
     if (cached !== null) {
+      tracer?.onCachedRead({ operation: 'get', key, rowCount: 1, owners });
       onEnded('get', link.nowMs() - beganMs, false, NOT_SENT, null);
       settings.meter?.addCacheHits(1);
       this.deliverCached(agreedResult(cached.record, cached.owner, true), onDone);
@@ -85,7 +88,12 @@ export class DirectGets {
     const countMax = Math.min(BATCHED_COUNT_MAX, limits.clientCountMax);
     if (this.pendingCount + requests.table.count >= countMax) return false;
     this.pendingCount++;
-    this.enqueue({ partition, key, settings, beganMs, onDone, onFailed });
+    // The batch is sent in the async context of its first get.
+    const own =
+      tracer === null
+        ? settings
+        : { ...settings, traces: settings.traces ?? tracer.currentTraces() };
+    this.enqueue({ partition, key, settings: own, beganMs, onDone, onFailed });
     return true;
   }
 
@@ -93,6 +101,7 @@ export class DirectGets {
     partition: PartitionId,
     key: RecordKey,
     settings: RequestSettings,
+    agreeing: ActorAddress[] | undefined,
   ): ReturnType<DirectReads['read']> {
     const { nodes, requests, shortcuts } = this.options;
     const replicas = shortcuts.replicasOf(partition, settings);
@@ -107,6 +116,7 @@ export class DirectGets {
       replicas,
       shortcuts.quorumOf(partition, settings),
       disks,
+      agreeing,
     );
   }
 

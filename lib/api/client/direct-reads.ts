@@ -64,6 +64,7 @@ export class DirectReads {
    *
    * @param needed The number of replica nodes that must have cached the same digest (R).
    * @param disks If given, a quorum of several replicas must span more than one disk.
+   * @param agreeing Receives the nodes whose caches were compared.
    */
   read(
     partition: PartitionId,
@@ -71,6 +72,7 @@ export class DirectReads {
     owners: readonly ActorAddress[],
     needed: number,
     disks: RingDisks | null = null,
+    agreeing?: ActorAddress[],
   ): DirectResult | null {
     const hash = hashCacheKey(partition, key);
     // `source` is the first cache that has the record, or the latest one with a digest until then.
@@ -99,6 +101,7 @@ export class DirectReads {
         sourcePosition = position;
         owner = node;
       }
+      agreeing?.push(node);
       if (++count < needed || needsOtherDisk || !source.hasRecord) continue;
       const record = source.read();
       return source.isIntact(sourcePosition) ? { record, owner } : null;

@@ -4,6 +4,7 @@
  *
  * Invariant: an exchange ends exactly once, no later than the first sweep after its deadline or abort.
  */
+
 import type { ActorAddress, RequestId } from '../../core/base/address.ts';
 import { type NodeRead, type NodeReadReply, nodeRead } from '../../core/protocol/messages.ts';
 import type { Probe } from '../../core/runtime/actor.ts';
@@ -14,6 +15,7 @@ import type { ReadPlans } from './read-plans.ts';
 import { needsCoordinator, type ReadShortcuts } from './read-shortcuts.ts';
 import type { RequestSettings } from './request.ts';
 import type { ClientLimits, ClientRequests } from './requests.ts';
+import { TracedExchange } from './traced-exchange.ts';
 
 /**
  * An exchange stops waiting for a silent node after this time, if its other nodes have replied. It allows
@@ -56,6 +58,7 @@ interface Exchange {
   /** The replies that have rows. */
   readonly replies: Map<ActorAddress, NodeReadReply>;
   readonly onEnd: (replies: Exchange['replies']) => void;
+  readonly traced: TracedExchange | null;
 }
 
 /** True if a read is aborted or has used a quarter of its timeout. The rest is for a coordinator. */
@@ -91,11 +94,13 @@ export class ReadExchanges {
     return this.exchanges.size + this.options.requests.table.count;
   }
 
-  /** False while a trace or an observer of the links must see the messages of each quorum read. */
+  /** False while an observer of the links or a trace with `useCoordinators` must see the messages of each quorum read. */
   get mayReadReplicas(): boolean {
     const { nodes, requests } = this.options;
     return (
-      !this.isClosed && nodes.health.gate?.isObserved !== true && requests.sender.tracer === null
+      !this.isClosed &&
+      nodes.health.gate?.isObserved !== true &&
+      requests.sender.tracer?.needsCoordinators !== true
     );
   }
 
@@ -134,13 +139,17 @@ export class ReadExchanges {
     }
     if (awaited.size === 0) return onEnd(new Map());
     const graceMs = QUEUED_READ_MS * Math.floor(awaited.size / READ_NODE_COUNT);
-    this.exchanges.set(requestId, { sentMs, graceMs, callers, awaited, replies: new Map(), onEnd });
+    const { tracer } = requests.sender;
+    const traced = tracer && new TracedExchange(tracer, wanted, callers, sentMs);
+    const replies = new Map<ActorAddress, NodeReadReply>();
+    this.exchanges.set(requestId, { sentMs, graceMs, callers, awaited, replies, onEnd, traced });
     for (const caller of callers) caller.settings.meter?.beginRequest(caller);
     link.keepSweeping();
   }
 
   receive(node: ActorAddress, reply: NodeReadReply): void {
     this.options.nodes.health.onMessage(node);
+    this.exchanges.get(reply.requestId)?.traced?.onReply(node, reply, this.options.link.nowMs());
     this.stopAwaiting(reply.requestId, node, reply.rows === null ? null : reply);
   }
 
@@ -150,6 +159,7 @@ export class ReadExchanges {
     if (reply !== null) exchange.replies.set(node, reply);
     if (exchange.awaited.size > 0) return;
     this.exchanges.delete(id);
+    exchange.traced?.end(this.options.link.nowMs());
     for (const caller of exchange.callers)
       caller.settings.meter?.endRequest(caller, listedCountOf(exchange.replies));
     exchange.onEnd(exchange.replies);

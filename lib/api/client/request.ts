@@ -56,7 +56,10 @@ export interface RequestTiming {
 
 export type OpenSettings = RequestTiming &
   Partial<
-    Pick<RequestSettings, 'replication' | 'coordinatorId' | 'location' | 'mayRelocate' | 'meter'>
+    Pick<
+      RequestSettings,
+      'replication' | 'coordinatorId' | 'location' | 'mayRelocate' | 'meter' | 'traces'
+    >
   >;
 
 export const NO_NODES: readonly ActorAddress[] = [];
@@ -274,6 +277,8 @@ export interface RequestSettings extends RequestTiming {
   readonly skipsLostKeys?: boolean;
   /** Counts the work of the request. @default none */
   readonly meter?: WorkMeter | undefined;
+  /** The traces that record the request. @default the trace of the code that starts it */
+  readonly traces?: readonly unknown[] | undefined;
 }
 
 /** A request calls exactly one of these two callbacks, exactly once. */

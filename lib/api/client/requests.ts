@@ -142,7 +142,12 @@ export class ClientRequests {
     request.openedMs = nowMs;
     this.options.link.keepSweeping();
     request.settings.meter?.beginRequest(request);
-    this.sender.tracer?.onAsked(request.requestId, request.operation, repeatedId);
+    this.sender.tracer?.onAsked(
+      request.requestId,
+      request.operation,
+      request.settings.traces,
+      repeatedId,
+    );
 
     // The request is sent only if the window has room and no earlier request is queued.
     const { bytes, isThrottled, settings } = request;

@@ -490,11 +490,12 @@ export class RunningCluster<NodeStats> extends MapAccess {
   }
 
   /**
-   * Runs a function and records the messages that its requests cause between nodes, with their
-   * timing and outcome. The trace includes read repairs and hinted handoffs.
+   * Runs a function and records the messages and cache hits of its requests, with their timing and
+   * outcome, and counts their work. The trace includes read repairs and hinted handoffs. Tracing does
+   * not change the path of a request, unless you pass `useCoordinators`.
    *
-   * Concurrent requests from other code are not recorded. Requests from a client in another thread
-   * cannot be traced.
+   * Concurrent requests from other code are not recorded, but a combined write appears in the traces of
+   * all its callers. Requests from a client in another thread cannot be traced.
    *
    * @param work The function to trace. If it throws, reading the trace's `result` throws that
    * error.

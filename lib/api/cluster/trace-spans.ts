@@ -1,10 +1,12 @@
 /** Builds the spans of a trace from the events that the client and the links recorded. */
+
 import type { ActorAddress, RequestId } from '../../core/base/address.ts';
 import type { Verdict, VerdictEvent } from '../../core/network/observers.ts';
 import { MessageKind } from '../../core/protocol/messages.ts';
 import { traceIdOfRequest } from '../../core/protocol/trace-ids.ts';
 import type { TracedMessage } from '../../core/protocol/traced-message.ts';
-import type { TraceSpan, TraceSpanType } from './trace.ts';
+import type { NodeOutcome } from '../client/client-link.ts';
+import { CACHE_HIT, type TraceSpan, type TraceSpanType } from './trace.ts';
 
 type TracedOperation = 'get' | 'put' | 'scan';
 
@@ -33,7 +35,21 @@ type ClientObservation =
       readonly node: ActorAddress;
       readonly status: string;
     }
-  | { readonly type: 'cached-read'; readonly timeMs: number; readonly about: string }
+  | {
+      readonly type: 'direct-read';
+      readonly timeMs: number;
+      readonly operation: TracedOperation;
+      readonly about: string;
+      readonly latencyMs: number;
+      readonly nodes: readonly NodeOutcome[];
+    }
+  | {
+      readonly type: 'cached-read';
+      readonly timeMs: number;
+      readonly operation: TracedOperation;
+      readonly about: string;
+      readonly owners: readonly ActorAddress[];
+    }
   | {
       readonly type: 'ended';
       readonly timeMs: number;
@@ -128,6 +144,7 @@ class SpanBuilder {
     if (observation.type === 'sent') this.addRequest(observation);
     else if (observation.type === 'direct-write') this.addDirectWrite(observation);
     else if (observation.type === 'direct-reply') this.addDirectReply(observation);
+    else if (observation.type === 'direct-read') this.addDirectRead(observation);
     else if (observation.type === 'cached-read') this.addCachedRead(observation);
     else if (observation.type === 'ended') this.endRequest(observation);
     else if (observation.type === 'refused') this.addRefused(observation);
@@ -190,17 +207,36 @@ class SpanBuilder {
     Object.assign(draft, { endMs: timeMs, status, hasFailed });
   }
 
-  private addCachedRead({ about, timeMs }: ObservationOf<'cached-read'>): void {
-    this.push({
-      type: 'get',
-      traceId: -1,
+  private addDirectRead(read: ObservationOf<'direct-read'>): void {
+    const { operation, about, timeMs: startMs, nodes } = read;
+    const readCount = nodes.filter(({ status }) => status === 'read').length;
+    const ended = { traceId: -1, startMs, isOpen: false };
+    const parent = this.push({
+      ...ended,
+      type: operation,
       about,
-      startMs: timeMs,
-      endMs: timeMs,
-      status: 'read directly',
-      hasFailed: false,
-      isOpen: false,
+      endMs: startMs + read.latencyMs,
+      status: `read, ${readCount} of ${nodes.length}`,
+      hasFailed: readCount === 0,
     });
+    for (const { node, status, latencyMs } of nodes) {
+      this.push({
+        ...ended,
+        type: 'read',
+        parent,
+        target: node,
+        endMs: status === null ? null : startMs + latencyMs,
+        status: status ?? NO_ANSWER,
+        hasFailed: status !== 'read',
+      });
+    }
+  }
+
+  private addCachedRead({ operation, about, owners, timeMs }: ObservationOf<'cached-read'>): void {
+    const ended = { traceId: -1, startMs: timeMs, endMs: timeMs, hasFailed: false, isOpen: false };
+    const parent = this.push({ ...ended, type: operation, about, status: CACHE_HIT });
+    for (const target of owners)
+      this.push({ ...ended, type: 'read', parent, target, status: 'cached' });
   }
 
   private endRequest({ requestId, timeMs, status, hasFailed }: ObservationOf<'ended'>): void {

@@ -1,17 +1,22 @@
 /**
- * The result of `cluster.trace`: the messages that nodes exchanged for some requests, with their
- * timing and outcome.
+ * The result of `cluster.trace`: the messages and cache hits of some requests, with their timing and
+ * outcome, and the total of their work.
  *
- * A trace contains only messages. Local work, such as a node's write to its own store, appears in
- * the response times, because a write is acknowledged only once it is durable.
+ * The local work of a node, such as a write to its own store, appears in the response times, because a
+ * write is acknowledged only once it is durable.
  */
+
 import { inspect } from '../../core/base/console.ts';
+import { emptyWorkCounts, type WorkCounts } from '../../core/base/work-counts.ts';
+
+/** The status of a read that a cache has served. Released programs may compare with this text. */
+export const CACHE_HIT = 'read directly';
 
 /**
  * The kind of request that a trace span represents.
  *
  * - `get`, `put`, `scan`: the application's request, which goes to a coordinator node if it needs one.
- * - `read`: the coordinator reads from a replica.
+ * - `read`: the coordinator or the client reads from a replica.
  * - `copy`: the coordinator sends a written record to a replica. For a map, the client normally does.
  * - `hint`: the coordinator sends the record to a fallback node, which holds it for an unreachable
  *   replica node.
@@ -46,12 +51,12 @@ export interface TraceSpan {
   readonly from: string | null;
   /**
    * The id of the receiving node. It is `null` if the request was rejected before it was sent, or
-   * needed no coordinator, like most map writes and cached map reads.
+   * needed no coordinator, like cached reads, pages and most map writes.
    */
   readonly to: string | null;
   /**
-   * The subject of the request: the bucket or map and the key for a get or put, the partition for a
-   * scan, or the intended replica node for a hint. Empty for other spans.
+   * The subject of the request: the bucket or map and the key for a get or put, the map, bucket or
+   * partitions for a scan, or the intended replica node for a hint. Empty for other spans.
    */
   readonly about: string;
   /** The time at which the request was sent. */
@@ -66,7 +71,7 @@ export interface TraceSpan {
    * to the message, such as `dropped: partition` or `no answer`.
    *
    * `asked as well` marks a request that the client also sent to another node. `read directly`
-   * marks a map read that was served from the cache without a message.
+   * marks a read that a cache served without a message, and `cached` marks each replica whose cache it used.
    */
   readonly status: string;
   /** True if the request was rejected or got no response. */
@@ -74,7 +79,7 @@ export interface TraceSpan {
 }
 
 /**
- * The result of `cluster.trace`. Converting it to a string shows its spans as a tree.
+ * The result of `cluster.trace`. Converting it to a string shows its spans as a tree, followed by its counts.
  *
  * @example console.log(String(trace));
  */
@@ -83,10 +88,18 @@ export class Trace<T> {
   readonly spans: readonly TraceSpan[];
   /** The number of messages that were not recorded because the trace reached its size limit. */
   readonly omittedCount: number;
+  /** The work that the function caused until it returned. It includes messages that were not recorded. */
+  readonly counts: Readonly<WorkCounts>;
   private readonly outcome: PromiseSettledResult<T>;
 
   /** For internal use. Get a trace from `cluster.trace`. */
-  constructor(outcome: PromiseSettledResult<T>, spans: readonly TraceSpan[], omittedCount: number) {
+  constructor(
+    outcome: PromiseSettledResult<T>,
+    spans: readonly TraceSpan[],
+    omittedCount: number,
+    counts: WorkCounts = emptyWorkCounts(),
+  ) {
+    this.counts = counts;
     this.outcome = outcome;
     this.spans = spans;
     this.omittedCount = omittedCount;
@@ -103,7 +116,7 @@ export class Trace<T> {
 
   /**
    * Formats the spans as a tree, with the sender, receiver, type, start time, duration and outcome
-   * of each. Times are relative to the first span.
+   * of each. Times are relative to the first span. The last line sums up the work.
    */
   toString(): string {
     const { spans, omittedCount } = this;
@@ -111,7 +124,7 @@ export class Trace<T> {
       omittedCount === 0
         ? []
         : [`(${omittedCount} more messages were not recorded because the trace is full)`];
-    return [...formatSpans(spans), ...omitted].join('\n');
+    return [...formatSpans(spans), ...omitted, formatCounts(this.counts)].join('\n');
   }
 
   [inspect](): string {
@@ -130,13 +143,36 @@ function formatSpans(spans: readonly TraceSpan[]): string[] {
       const { startMs, endMs, status } = span;
       const duration = endMs === null ? '' : `+${(endMs - startMs).toFixed(2)}`;
       const when = `${(startMs - firstMs).toFixed(2).padStart(9)} ms ${duration.padStart(9)}`;
-      rows.push([`${indent}${branch}${describeSpan(span)}`, when, status]);
+      rows.push([
+        `${indent}${branch}${describeSpan(span)}`,
+        when,
+        status === CACHE_HIT ? `${status} from the cache` : status,
+      ]);
       visit(span.id, parent === null ? '' : `${indent}${isLast ? '   ' : '│  '}`);
     }
   };
   visit(null, '');
   const width = Math.max(0, ...rows.map(([what]) => what.length));
   return rows.map(([what, when, status]) => `${what.padEnd(width)} ${when}  ${status}`);
+}
+
+/** Formats the counts in one line. It omits those that are zero, except for calls and round trips. */
+function formatCounts(counts: WorkCounts): string {
+  const phrase = (count: number, noun: string, verb = '') =>
+    `${count} ${noun}${count === 1 ? '' : 's'} ${verb}`.trimEnd();
+  const details = [
+    phrase(counts.rowsExamined, 'row', 'examined'),
+    phrase(counts.rowsReturned, 'row', 'returned'),
+    phrase(counts.bytesRead, 'byte', 'read'),
+    phrase(counts.rowsWritten, 'row', 'written'),
+    phrase(counts.bytesWritten, 'byte', 'written'),
+    phrase(counts.cacheHits, 'cache hit'),
+    phrase(counts.replicaReads, 'replica read'),
+    phrase(counts.replicaWrites, 'replica write'),
+  ].filter((text) => !text.startsWith('0 '));
+  return [phrase(counts.calls, 'call'), ...details, phrase(counts.roundTrips, 'round trip')].join(
+    ', ',
+  );
 }
 
 function describeSpan({ type, from, to, about }: TraceSpan): string {

@@ -1,11 +1,26 @@
 /**
- * `cluster.trace`: records the messages of traced requests. Tracing costs nothing while it is off,
- * because the client adds a trace ID only to traced requests, and links report only messages with
- * one.
+ * `cluster.trace`: records the messages and cache hits of traced requests. Tracing costs nothing while
+ * it is off, because the client adds a trace ID only to traced requests, and links report only messages
+ * with one.
+ *
+ * Invariant: a traced request takes the same path as any other, unless the trace has `useCoordinators`.
  */
-import type { ActorAddress, RecordKey, RequestId } from '../../core/base/address.ts';
-import { checkFunction, checkNumber, checkSignal, readOptions } from '../../core/base/check.ts';
+
+import {
+  type ActorAddress,
+  type RecordKey,
+  type RequestId,
+  splitRecordKey,
+} from '../../core/base/address.ts';
+import {
+  checkBoolean,
+  checkFunction,
+  checkNumber,
+  checkSignal,
+  readOptions,
+} from '../../core/base/check.ts';
 import type { HostTime } from '../../core/base/time.ts';
+import { countWork, emptyWorkCounts } from '../../core/base/work-counts.ts';
 import { RingletError } from '../../core/errors.ts';
 import type { VerdictEvent } from '../../core/network/observers.ts';
 import { describeKey } from '../../core/protocol/describe.ts';
@@ -17,9 +32,15 @@ import {
 } from '../../core/protocol/messages.ts';
 import { traceIdOfRequest } from '../../core/protocol/trace-ids.ts';
 import type { ClusterHost } from '../../core/runtime/host.ts';
-import type { Client, ClientTracer, EndListener } from '../client/client.ts';
+import type {
+  CachedRead,
+  Client,
+  ClientTracer,
+  DirectRead,
+  EndListener,
+} from '../client/client.ts';
 import type { ClientOperation, Reply } from '../client/client-link.ts';
-import { Trace, type TraceSpan } from './trace.ts';
+import { CACHE_HIT, Trace, type TraceSpan } from './trace.ts';
 import { createSpans, type Observation } from './trace-spans.ts';
 
 /** Options for `cluster.trace`. */
@@ -39,9 +60,21 @@ export interface TraceOptions {
   readonly onProgress?: ((spans: readonly TraceSpan[]) => void) | undefined;
   /** Stops waiting for messages in flight. The trace contains what was recorded until then. */
   readonly signal?: AbortSignal | undefined;
+  /**
+   * Sends the function's reads to coordinators, instead of serving them from caches or directly from the
+   * replica nodes. The trace then shows a quorum at work, but more messages than the reads normally need.
+   *
+   * @default false
+   */
+  readonly useCoordinators?: boolean | undefined;
 }
 
-const optionNames = { waitMs: true, onProgress: true, signal: true } as const;
+const optionNames = {
+  waitMs: true,
+  onProgress: true,
+  signal: true,
+  useCoordinators: true,
+} as const;
 
 /**
  * Tracks which trace the running code belongs to, across `await`. `AsyncLocalStorage` implements
@@ -90,6 +123,11 @@ const OBSERVATION_COUNT_MAX = 3000;
 export class TraceRecorder {
   readonly observations: Observation[] = [];
   omittedCount = 0;
+  readonly useCoordinators: boolean;
+
+  constructor(useCoordinators: boolean) {
+    this.useCoordinators = useCoordinators;
+  }
 
   get isFull(): boolean {
     return this.observations.length >= OBSERVATION_COUNT_MAX;
@@ -103,7 +141,8 @@ export class TraceRecorder {
 
 interface RecordedRequest {
   readonly requestId: RequestId;
-  readonly recorder: TraceRecorder;
+  /** A combined write belongs to the traces of all its changes. */
+  readonly recorders: readonly TraceRecorder[];
   isSent: boolean;
 }
 
@@ -126,19 +165,22 @@ export class Tracing implements ClientTracer {
   /** Implements `cluster.trace`. */
   async trace<T>(work: () => T | Promise<T>, options: TraceOptions): Promise<Trace<T>> {
     const given = readOptions('trace option', options, optionNames);
-    const { waitMs = WAIT_MS, onProgress } = given;
+    const { waitMs = WAIT_MS, onProgress, useCoordinators = false } = given;
     checkNumber('waitMs', waitMs, 0, WAIT_MS_MAX);
     const signal = checkSignal(given.signal);
     if (onProgress !== undefined) checkFunction('onProgress', onProgress);
     checkFunction('trace', work);
-    const recorder = new TraceRecorder();
+    const recorder = new TraceRecorder(checkBoolean('useCoordinators', useCoordinators));
+    const counts = emptyWorkCounts();
     const { scope, traceSequencer } = this.options;
     const stopRemote = traceSequencer && (await traceSequencer(recorder));
     try {
       await this.begin(recorder);
-      const [outcome] = await Promise.allSettled([scope.run(recorder, async () => work())]);
+      const [outcome] = await Promise.allSettled([
+        scope.run(recorder, () => countWork(counts, work)),
+      ]);
       const spans = await this.waitForLateSpans(recorder, { waitMs, onProgress, signal });
-      return new Trace(outcome, spans, recorder.omittedCount);
+      return new Trace(outcome, spans, recorder.omittedCount, counts);
     } finally {
       await this.end(recorder);
       if (stopRemote) await stopRemote();
@@ -166,7 +208,7 @@ export class Tracing implements ClientTracer {
   async end(recorder: TraceRecorder): Promise<void> {
     this.recorders.delete(recorder);
     for (const [traceId, request] of this.requests) {
-      if (request.recorder === recorder) this.requests.delete(traceId);
+      if (!request.recorders.some((one) => this.recorders.has(one))) this.requests.delete(traceId);
     }
     if (this.recorders.size > 0) return;
     const { client, scope } = this.options;
@@ -200,38 +242,49 @@ export class Tracing implements ClientTracer {
     }
   }
 
-  /** The recorder of the running code, unless it belongs to another tracer that shares the scope. */
-  private get currentRecorder(): TraceRecorder | undefined {
-    const recorder = this.options.scope.getStore();
-    return recorder !== undefined && this.recorders.has(recorder) ? recorder : undefined;
+  get needsCoordinators(): boolean {
+    return this.recordersOf().some(({ useCoordinators }) => useCoordinators);
   }
 
-  onAsked(requestId: RequestId, operation: ClientOperation, repeatedId?: RequestId): void {
+  currentTraces(): readonly unknown[] {
+    const recorder = this.options.scope.getStore();
+    return recorder === undefined ? [] : [recorder];
+  }
+
+  /** Omits the traces that have ended, and those of other tracers that share the scope. */
+  private recordersOf(traces = this.currentTraces()): TraceRecorder[] {
+    return (traces as readonly TraceRecorder[]).filter((trace) => this.recorders.has(trace));
+  }
+
+  onAsked(
+    requestId: RequestId,
+    operation: ClientOperation,
+    traces: readonly unknown[] | undefined,
+    repeatedId?: RequestId,
+  ): void {
     if (operation === 'repair' || operation === 'change') return;
-    const recorder =
-      repeatedId === undefined ? this.currentRecorder : this.requestOf(repeatedId)?.recorder;
-    if (recorder === undefined) return;
-    this.requests.set(traceIdOfRequest(requestId), { requestId, recorder, isSent: false });
+    const recorders =
+      repeatedId === undefined ? this.recordersOf(traces) : this.requestOf(repeatedId)?.recorders;
+    if (recorders === undefined || recorders.length === 0) return;
+    this.requests.set(traceIdOfRequest(requestId), { requestId, recorders, isSent: false });
   }
 
   onSend(target: ActorAddress, message: Message): Message {
-    if (!isTraceable(message)) return message;
-    const { requestId } = message;
+    // Another tracer has already added the trace ID if it shares a combined write with this one.
+    const sent = message.kind === MessageKind.TracedRequest ? message.request : message;
+    if (!isTraceable(sent)) return message;
+    const { requestId } = sent;
     const request = this.requestOf(requestId);
     if (request === undefined) return message;
-    const { recorder } = request;
-    if (recorder.isFull) {
-      recorder.omittedCount++;
-      return message;
-    }
-    const traceId = traceIdOfRequest(requestId);
-    request.isSent = true;
-    const isScan = message.kind === MessageKind.ClientScan;
-    const about = isScan ? describePartitions(message.wanted.partitions) : describeKey(message.key);
-    const operation = isScan ? 'scan' : message.kind === MessageKind.ClientGet ? 'get' : 'put';
+    const isRecorded = request.recorders.some(({ isFull }) => !isFull);
+    const isScan = sent.kind === MessageKind.ClientScan;
+    const about = isScan ? describePartitions(sent.wanted.partitions) : describeKey(sent.key);
+    const operation = isScan ? 'scan' : sent.kind === MessageKind.ClientGet ? 'get' : 'put';
     const { nowMs: timeMs } = this.options.time;
-    recorder.add({ type: 'sent', timeMs, requestId, operation, target, about });
-    return tracedRequest({ traceId, request: message });
+    record(request.recorders, { type: 'sent', timeMs, requestId, operation, target, about });
+    if (!isRecorded) return message;
+    request.isSent = true;
+    return tracedRequest({ traceId: traceIdOfRequest(requestId), request: sent });
   }
 
   onDirectWrite(requestId: RequestId, key: RecordKey, owners: readonly ActorAddress[]): void {
@@ -239,43 +292,52 @@ export class Tracing implements ClientTracer {
     if (request === undefined) return;
     request.isSent = true;
     const { nowMs: timeMs } = this.options.time;
-    request.recorder.add({
-      type: 'direct-write',
-      timeMs,
-      requestId,
-      owners,
-      about: describeKey(key),
-    });
+    const about = describeKey(key);
+    record(request.recorders, { type: 'direct-write', timeMs, requestId, owners, about });
   }
 
   onDirectReply(requestId: RequestId, node: ActorAddress, status: string): void {
+    const request = this.requestOf(requestId);
+    if (request === undefined) return;
     const { nowMs: timeMs } = this.options.time;
-    this.requestOf(requestId)?.recorder.add({
-      type: 'direct-reply',
+    record(request.recorders, { type: 'direct-reply', timeMs, requestId, node, status });
+  }
+
+  onDirectRead(trace: unknown, { operation, key, keyCount, latencyMs, nodes }: DirectRead): void {
+    const timeMs = this.options.time.nowMs - latencyMs;
+    const about = operation === 'get' ? describeKeys(key, keyCount) : describeRange(key);
+    record(this.recordersOf([trace]), {
+      type: 'direct-read',
       timeMs,
-      requestId,
-      node,
-      status,
+      operation,
+      about,
+      latencyMs,
+      nodes,
     });
   }
 
-  onCachedRead(key: RecordKey): void {
-    const { time } = this.options;
-    this.currentRecorder?.add({ type: 'cached-read', timeMs: time.nowMs, about: describeKey(key) });
+  onCachedRead({ operation, key, rowCount, owners = [] }: CachedRead): void {
+    const recorders = this.recordersOf();
+    if (recorders.length === 0) return;
+    const { nowMs: timeMs } = this.options.time;
+    const about = operation === 'get' ? describeKeys(key, rowCount) : describeRange(key);
+    record(recorders, { type: 'cached-read', timeMs, operation, about, owners });
   }
 
   readonly onEnded: EndListener = (operation, _latencyMs, hasFailed, requestId, end) => {
-    const { time } = this.options;
-    const { nowMs: timeMs } = time;
+    if (operation === 'repair' || operation === 'change') return;
+    const { nowMs: timeMs } = this.options.time;
     const status = describeEnd(end);
     const request = this.requestOf(requestId);
-    if (request?.isSent === true) {
-      request.recorder.add({ type: 'ended', timeMs, requestId, status, hasFailed });
-    } else if (request !== undefined && operation !== 'repair' && operation !== 'change') {
-      request.recorder.add({ type: 'refused', timeMs, operation, status });
-    } else if (requestId === 0 && operation !== 'repair' && operation !== 'change') {
-      this.currentRecorder?.add({ type: 'refused', timeMs, operation, status });
-    }
+    if (request?.isSent === true)
+      record(request.recorders, { type: 'ended', timeMs, requestId, status, hasFailed });
+    else if (request !== undefined || requestId === 0)
+      record(request?.recorders ?? this.recordersOf(), {
+        type: 'refused',
+        timeMs,
+        operation,
+        status,
+      });
   };
 
   private requestOf(requestId: RequestId): RecordedRequest | undefined {
@@ -284,12 +346,27 @@ export class Tracing implements ClientTracer {
   }
 
   private onVerdict(event: VerdictEvent): void {
-    if (event.traced !== undefined) this.requests.get(event.traced.traceId)?.recorder.add(event);
+    if (event.traced !== undefined)
+      record(this.requests.get(event.traced.traceId)?.recorders ?? [], event);
   }
 }
 
+function record(recorders: readonly TraceRecorder[], observation: Observation): void {
+  for (const recorder of recorders) recorder.add(observation);
+}
+
+function describeKeys(first: RecordKey, count: number): string {
+  return count > 1 ? `${describeKey(first)} and ${count - 1} more` : describeKey(first);
+}
+
+/** Names the bucket, map or index in which a range starts. */
+function describeRange(from: RecordKey): string {
+  const { length } = splitRecordKey(from).key;
+  return describeKey(from.slice(0, from.length - length) as RecordKey).replace(/(\/|, )$/, '');
+}
+
 function describeEnd(end: Reply | RingletError | null): string {
-  if (end === null) return 'read directly';
+  if (end === null) return CACHE_HIT;
   if (end instanceof RingletError) return end.code;
   if (!('status' in end)) return 'done';
   return 'needed' in end ? `${end.status}, ${end.received} of ${end.needed}` : end.status;

@@ -124,6 +124,24 @@ export class WorkMeter {
   }
 }
 
+/** Passes the requests of a combined write on to the meters of all its changes. */
+export class SharedMeter extends WorkMeter {
+  private readonly meters: ReadonlySet<WorkMeter>;
+
+  constructor(meters: Iterable<WorkMeter>) {
+    super();
+    this.meters = new Set(meters);
+  }
+
+  override beginRequest(request: object): void {
+    for (const meter of this.meters) meter.beginRequest(request);
+  }
+
+  override endRequest(request: object, replicaReadCount = 0): void {
+    for (const meter of this.meters) meter.endRequest(request, replicaReadCount);
+  }
+}
+
 interface CountingScope {
   readonly meter: WorkMeter;
   /** True inside a public method that is built on others, whose calls do not count again. */

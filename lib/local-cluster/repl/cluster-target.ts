@@ -55,7 +55,7 @@ export function replTargetOf(
     stats: () => cluster.stats(),
     verify: (options) => cluster.verify(options),
     repair: (options) => cluster.repair(options),
-    trace: (work) => cluster.trace(work),
+    trace: (work) => cluster.trace(work, { useCoordinators: true }),
     backup: (directory) => cluster.backup(directory),
   };
 }

@@ -191,7 +191,7 @@ test('the requests of a map update appear only in the trace of its caller', asyn
   t.is(await counts.get('k'), 24);
 });
 
-test.serial('a coalesced write appears only in the traces of its own updates', async (t) => {
+test.serial('a combined write appears in the traces of all its updates', async (t) => {
   await using cluster = await Cluster.open({
     nodes: 3,
     threads: 1,
@@ -213,6 +213,8 @@ test.serial('a coalesced write appears only in the traces of its own updates', a
   t.is(await countWrites([add, untraced, untraced]), 1);
   t.is(await countWrites([untraced, untraced, add, untraced]), 1);
   t.is(await countWrites([untraced, add, add, add]), 1);
+  // The first update runs alone, and the other three share one write.
+  t.is(await countWrites([add, add, untraced, add]), 2);
 });
 
 test('closing the cluster resolves a trace that is waiting for hinted handoff', async (t) => {

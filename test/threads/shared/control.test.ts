@@ -112,6 +112,22 @@ for (const zoneLatencyMs of [0, 5]) {
   });
 }
 
+test('a client process traces cache hits, and can ask for coordinators instead', async (t) => {
+  const cluster = await (await start(t)).connect();
+  const items = cluster.map('items');
+  const write = await cluster.trace(() => items.set('tea', 1), { waitMs: 0 });
+  t.like(write.counts, { calls: 1, rowsWritten: 1, bytesWritten: 1 });
+  t.true(write.counts.roundTrips > 0);
+  const get = (options = {}) => cluster.trace(() => items.get('tea'), options);
+  await askUntil(async () => (await get()).counts.cacheHits === 1);
+  t.like((await get()).spans, [{ type: 'get', about: 'map items/tea', status: 'read directly' }]);
+  const { spans } = await get({ useCoordinators: true });
+  t.true(spans.some(({ type, to }) => type === 'get' && to !== null));
+  const page = await cluster.trace(() => items.page());
+  t.like(page.counts, { calls: 1, rowsReturned: 1 });
+  t.true(page.spans.some(({ type }) => type === 'scan'));
+});
+
 test('a trace does not confuse the request IDs of a client process with those of the host', async (t) => {
   const cluster = await (await start(t)).connect();
   const items = cluster.map('items');

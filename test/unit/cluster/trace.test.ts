@@ -1,4 +1,5 @@
 /** Tests the spans of request traces in virtual time, and that other requests are not traced. */
+
 import test from 'ava';
 import type { Trace } from '../../../lib/api/cluster/trace.ts';
 import type { TraceOptions } from '../../../lib/api/cluster/tracing.ts';
@@ -41,6 +42,7 @@ test('the trace of a read shows the coordinator querying only as many replicas a
     [
       'client > b  get carts/k      0.00 ms     +4.00  found, 2 of 2',
       '└─ b > a  read               0.00 ms     +4.00  found',
+      '1 call, 1 row examined, 1 row returned, 1 byte read, 2 replica reads, 1 round trip',
     ].join('\n'),
   );
   t.deepEqual(
@@ -153,7 +155,10 @@ test('requests that fail are traced too', async (t) => {
   await cluster.run(100);
   const trace = await cluster.settle(cluster.trace(() => bucket.get('k')));
   t.throws(() => trace.result, { code: 'RINGLET_UNAVAILABLE' });
-  t.is(String(trace), 'client  get      0.00 ms            RINGLET_UNAVAILABLE');
+  t.is(
+    String(trace),
+    'client  get      0.00 ms            RINGLET_UNAVAILABLE\n1 call, 0 round trips',
+  );
   await t.throwsAsync(cluster.trace(null as never), { code: 'RINGLET_OPTION_INVALID' });
   const first = cluster.trace(() => {});
   await t.throwsAsync(
@@ -161,6 +166,93 @@ test('requests that fail are traced too', async (t) => {
     { code: 'RINGLET_OVERLOADED' },
   );
   await cluster.settle(first);
+});
+
+/** Opens a cluster with caches, a map of 30 items and a bucket. */
+async function openFilled() {
+  const cluster = SimulatedCluster.open({ seed: 3, nodes: 5, readsDirectly: true });
+  const orders = cluster.map<{ c: number }>('orders', { indexes: { byC: 'c' } });
+  const carts = cluster.bucket('carts', { codec: string });
+  const items = Array.from({ length: 30 }, (_, at) => [`k${at}`, { c: at % 3 }] as const);
+  await cluster.settle(orders.setMany(items));
+  await cluster.settle(carts.put('k', 'v', { w: 3 }));
+  await cluster.run(1000);
+  return { cluster, orders, carts };
+}
+
+function rootsOf({ spans }: Trace<unknown>): string[] {
+  const roots = spans.filter(({ parent }) => parent === null);
+  return roots.map(({ type, to, about, status }) => `${type} ${to} ${about}: ${status}`);
+}
+
+test('traced calls send the same messages as untraced ones', async (t) => {
+  const messagesOf = async (isTraced: boolean): Promise<string[]> => {
+    const { cluster, orders, carts } = await openFilled();
+    const messages: string[] = [];
+    for (const client of cluster.world.clients) {
+      const receive = client.receive.bind(client);
+      client.receive = (source, message) => {
+        messages.push(`${cluster.nowMs} ${source} ${message.kind}`);
+        receive(source, message);
+      };
+    }
+    const work = async () => {
+      for (let round = 0; round < 2; round++) {
+        await orders.page({ limit: 5 });
+        await orders.page({ index: 'byC', equals: 1 });
+        await orders.getMany(['k8', 'k9', 'none']);
+        await orders.count();
+        await carts.get('k');
+        await Promise.all([1, 2, 3].map((c) => orders.update('k1', () => ({ c }))));
+      }
+    };
+    await cluster.settle<unknown>(isTraced ? cluster.trace(work, { waitMs: 0 }) : work());
+    return messages;
+  };
+  const untraced = await messagesOf(false);
+  t.true(untraced.length > 20);
+  t.deepEqual(await messagesOf(true), untraced);
+});
+
+test('a trace shows direct reads and cache hits, or coordinators on request', async (t) => {
+  const { cluster, orders, carts } = await openFilled();
+  const trace = (work: () => unknown, options?: TraceOptions) =>
+    cluster.settle(cluster.trace(work, options));
+  const page = () => orders.page({ limit: 5 });
+  const cold = await trace(page);
+  const [, ...reads] = cold.spans;
+  t.deepEqual(rootsOf(cold), [`scan null map orders: read, ${reads.length} of ${reads.length}`]);
+  t.true(reads.every(({ type, from, to }) => type === 'read' && from === null && to !== null));
+  t.like(cold.counts, { calls: 1, rowsExamined: 6, cacheHits: 0, roundTrips: 1 });
+  t.is(
+    String(await trace(page)),
+    [
+      'client  scan map orders      0.00 ms     +0.00  read directly from the cache',
+      '1 call, 6 rows examined, 5 rows returned, 35 bytes read, 6 cache hits, 0 round trips',
+    ].join('\n'),
+  );
+  const query = () => orders.page({ index: 'byC', equals: 1 });
+  await trace(query);
+  t.deepEqual(rootsOf(await trace(query)), [
+    'scan null index of map orders: read directly',
+    'get null map orders/k1 and 9 more: read directly',
+  ]);
+  const [batch] = rootsOf(await trace(() => carts.getMany(['x', 'y'])));
+  t.regex(batch!, /^get null carts\/x and 1 more: read, /);
+
+  await trace(() => carts.get('k', { fanout: 'all' }));
+  const cached = await trace(() => carts.get('k'));
+  t.like(cached.spans, [
+    { type: 'get', about: 'carts/k', status: 'read directly' },
+    { type: 'read', parent: 0, status: 'cached' },
+    { type: 'read', parent: 0, status: 'cached' },
+  ]);
+  for (const work of [page, () => orders.get('k1'), () => carts.get('k')]) {
+    const { spans, counts } = await trace(work, { useCoordinators: true });
+    t.true(spans.every(({ to }) => to !== null) && spans.some(({ from }) => from !== null));
+    t.is(counts.cacheHits, 0);
+  }
+  t.is(cluster.fork().fingerprint, cluster.fingerprint);
 });
 
 test('all simulator invariants hold with tracing enabled under random faults [slow]', async (t) => {

@@ -9,7 +9,12 @@
  * its own cached count, so queries with different alternatives share them.
  */
 
-import { keyAfter, type PartitionId, type RecordKey } from '../../../core/base/address.ts';
+import {
+  indexPrefix,
+  keyAfter,
+  type PartitionId,
+  type RecordKey,
+} from '../../../core/base/address.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { countRequest } from '../../bucket/scan.ts';
 import type { RequestSettings, ScanResult } from '../../client/client.ts';
@@ -104,7 +109,8 @@ export class EntryCounter {
     if (index === undefined || tracked === null || this.mayRepeatItems(selection)) return null;
     const known = this.recall(selection, tracked, settings);
     if (known.missing.length === 0) {
-      const pause = this.sequencer.cached?.onHit('scan', ranges.length - 1) ?? null;
+      const start = indexPrefix(map, index.id) as RecordKey;
+      const pause = this.sequencer.cached?.onHit('scan', ranges.length - 1, start) ?? null;
       if (pause !== null) yield* awaited(pause);
       return known.count;
     }

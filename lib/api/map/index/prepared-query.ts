@@ -169,6 +169,10 @@ export class PreparedQuery {
 
   // ---------------------------------------------------------------------------------- Positions
 
+  private get indexStart(): RecordKey {
+    return indexPrefix(this.map.name, this.plan.index.id) as RecordKey;
+  }
+
   private sliceOf(after: string | null, limit: number): Slice {
     return { after, offset: after === null ? this.plan.offset : 0, limit };
   }
@@ -342,8 +346,9 @@ export class PreparedQuery {
   ): Promise<unknown> | null {
     const cached = this.map.environment.items.cached!;
     const readCount = content === 'items' ? records.length : 0;
-    const scanPause = cached.onHit('scan', offset + records.length);
-    const pause = (readCount > 0 ? cached.onHit('get', readCount) : null) ?? scanPause;
+    const scanPause = cached.onHit('scan', offset + records.length, this.indexStart);
+    const pause =
+      (readCount > 0 ? cached.onHit('get', readCount, records[0]!.key) : null) ?? scanPause;
     const { onEmpty } = this.plan;
     if (records.length > 0 || after !== null || limit === 0 || onEmpty === null) return pause;
     return pause?.then(onEmpty) ?? onEmpty();
@@ -423,7 +428,7 @@ export class PreparedQuery {
     const entriesOf = (key: RecordKey, item: Item) => locateEntriesOf(map, index, key, item);
     return {
       cache: () => (cached?.accepts(null, settings) ? cached.openEntries() : null),
-      onHit: (entryCount) => cached!.onHit('scan', entryCount),
+      onHit: (entryCount) => cached!.onHit('scan', entryCount, this.indexStart),
       list: ({ from, to, partition }, limit) =>
         reader.keys({ from, to, order, limit, home: partition!, isHomeOnly: true, entriesOf }),
     };

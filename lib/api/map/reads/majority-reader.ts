@@ -81,7 +81,8 @@ export class MajorityReader implements ItemReader {
     else if (locations.length > 0 && cached?.accepts(null, this.settings)) {
       const known = cached.getMany(locations, this.isStreaming(cached) ? 'stream' : 'read');
       const missed = locations.filter((_, at) => known[at] === null);
-      const pause = cached.onHit('get', known.length - missed.length);
+      const first = locations.find((_, at) => known[at] !== null) ?? locations[0]!;
+      const pause = cached.onHit('get', known.length - missed.length, first.recordKey);
       if (pause !== null) await pause;
       if (missed.length === 0) return this.measure(known as Item[]);
       // The items of a listing exist, so the rest of their groups would not be needed.

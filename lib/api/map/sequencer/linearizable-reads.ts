@@ -3,7 +3,7 @@
  * applies:
  *
  * 1. The row cache, if a majority of the item's replica nodes would respond. A miss in a small group
- *    loads that group first. A traced or observed read uses only the rows of writes.
+ *    loads that group first. An observed read uses only the rows of writes.
  * 2. A majority of the replicas, if they agree. Their record then fills the cache.
  * 3. A change that writes nothing. It locks the item and completes the write that is in flight or
  *    in doubt.
@@ -118,10 +118,12 @@ export class LinearizableReads {
           return;
         }
         client.readCounts?.add(false, found.value === null);
-        client.countLoaded?.(time.nowMs - beganMs);
+        client.countLoaded?.(time.nowMs - beganMs, location.recordKey);
         caller.onDone(itemAt(found, time.wallMs));
       };
-      if (loaders?.groups.load(location, settings, onLoaded) === true) return;
+      const { resume } = caller;
+      const onEnd = resume === undefined ? onLoaded : () => resume(onLoaded);
+      if (loaders?.groups.load(location, settings, onEnd) === true) return;
     }
     this.readFromNodes(location, settings, caller, isAdmitted);
   }

@@ -4,7 +4,7 @@
  * Invariants:
  *
  * 1. An earlier write whose outcome is unknown is completed before its item is returned.
- * 2. While a fault or a trace rules out the cache for gets, a change uses only the row of the item's last
+ * 2. While a fault or an observer rules out the cache for gets, a change uses only the row of the item's last
  *    write, and only once. A repeated change that writes nothing therefore cannot hide the fault.
  */
 

@@ -301,7 +301,6 @@ export function createSequencerParts(
     current: (location, settings) => lockedReads.current(location, settings),
     nextSequenceNumber,
     watchBytesMax: limits.watchBytesMax,
-    traceScope: environment.traceScope,
     onCombinedWrite: environment.onCombinedWrite,
   });
   const recovery = new Recovery({

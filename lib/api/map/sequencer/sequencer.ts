@@ -83,7 +83,7 @@ import {
   type SequencerEnvironment,
   type SequencerParts,
 } from './sequencer-parts.ts';
-import { all, awaited, type Steps, sleep, wait } from './steps.ts';
+import { all, awaited, type Steps, sleep, tracesIn, wait } from './steps.ts';
 import type { StagedWrite } from './unique/unique-claims.ts';
 import type { ValueHolders } from './unique/value-holders.ts';
 
@@ -655,7 +655,8 @@ export class Sequencer {
    */
   withDeadline(caller: string, settings: RequestSettings, countsWaiting = false): TimedSettings {
     const { replication, timeoutMs, signal, required, coordinatorId, location } = settings;
-    const endMs = this.environment.time.nowMs + timeoutMs;
+    const { time, traceScope } = this.environment;
+    const endMs = time.nowMs + timeoutMs;
     return {
       replication,
       timeoutMs,
@@ -665,6 +666,7 @@ export class Sequencer {
       location,
       onSharedName: settings.onSharedName,
       meter: settings.meter,
+      traces: settings.traces ?? (traceScope && tracesIn(traceScope)),
       mayRelocate: true,
       // Batched reads override this property in a copy, which is much cheaper than adding it.
       isBatched:

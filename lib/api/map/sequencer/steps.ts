@@ -54,6 +54,14 @@ export function resumeIn(scope: Scope<unknown>): Resume {
   return (work) => (scope.getStore() === store ? work() : scope.run(store, work));
 }
 
+const NO_TRACES: readonly unknown[] = [];
+
+/** Returns the trace of the running code, if any, for the settings of its requests. */
+export function tracesIn(scope: Scope<unknown>): readonly unknown[] {
+  const trace = scope.getStore();
+  return trace === undefined ? NO_TRACES : [trace];
+}
+
 /**
  * Runs a coroutine, and calls exactly one of the callbacks once.
  *

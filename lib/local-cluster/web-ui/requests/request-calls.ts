@@ -150,7 +150,12 @@ export function createRequestCalls(cluster: RequestTarget): RequestCalls {
         own.spans = spans;
       };
       const trace = () =>
-        cluster.trace(work, { waitMs: FOLLOW_MS, signal: own.end.signal, onProgress });
+        cluster.trace(work, {
+          waitMs: FOLLOW_MS,
+          signal: own.end.signal,
+          onProgress,
+          useCoordinators: true,
+        });
       const record = async (): Promise<void> => {
         try {
           await trace();

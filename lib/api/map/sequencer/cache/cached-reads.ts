@@ -3,7 +3,7 @@
  * caches with what it has to read from the nodes.
  *
  * Invariant: a cache hides no fault. It is used only while a majority of each partition would respond
- * (`read-shortcuts.ts`), and while no trace or observer must see the messages of the read.
+ * (`read-shortcuts.ts`), and while no observer must see the messages of the read.
  */
 
 import { isIndexKey, type PartitionId, type RecordKey } from '../../../../core/base/address.ts';
@@ -83,8 +83,8 @@ export class CachedReads {
   }
 
   /** Counts a request that needed no message. Returns a promise if other work must run first. */
-  onHit(kind: 'get' | 'scan', rowCount: number): Promise<void> | null {
-    return this.options.client.countRecalled(kind, rowCount);
+  onHit(kind: 'get' | 'scan', rowCount: number, key: RecordKey): Promise<void> | null {
+    return this.options.client.countRecalled(kind, rowCount, key);
   }
 
   // ------------------------------------------------------------------------------ Batched reads
@@ -106,7 +106,11 @@ export class CachedReads {
   getAll(locations: readonly ItemLocation[], settings: RequestSettings): Promise<Item[]> | null {
     if (locations.length > LOOKUP_COUNT_MAX || !this.accepts(null, settings)) return null;
     const items = this.peekAll(locations, this.options.time.wallMs, Number.POSITIVE_INFINITY);
-    return items && (this.onHit('get', items.length)?.then(() => items) ?? Promise.resolve(items));
+    if (items === null) return null;
+    return (
+      this.onHit('get', items.length, locations[0]!.recordKey)?.then(() => items) ??
+      Promise.resolve(items)
+    );
   }
 
   /**
@@ -203,7 +207,9 @@ export class CachedReads {
       yield this.batchOf(cursor, progress, time, settings.signal);
       const isDone = progress.leftCount === 0 || (cursor.isComplete && cursor.unknown === null);
       const pause =
-        isDone || progress.batchCount > 0 ? this.onHit('scan', progress.batchCount) : null;
+        isDone || progress.batchCount > 0
+          ? this.onHit('scan', progress.batchCount, scan.from)
+          : null;
       if (pause !== null) await pause;
       if (isDone) return;
       const { unknown } = cursor;

@@ -93,7 +93,7 @@ export class ChangeBatch {
   };
 
   private startSlice(): void {
-    if (this.first.trace === undefined) this.prefetcher.start();
+    this.prefetcher.start();
     this.sliceEndMs = this.options.time.nowMs + SLICE_MS;
     this.sliceChangeCount = 0;
   }

@@ -6,14 +6,12 @@
  * Invariant: a batch has the changes of each key in the order of that key's queue.
  */
 import { Alarm } from '../../../../core/base/alarm.ts';
-import { type Resume, resumeIn, run, type Scope, type Steps, wait } from '../steps.ts';
+import { run, type Steps, wait } from '../steps.ts';
 import { ChangeBatch, type ChangeBatchOptions } from './change-batch.ts';
 import { Prefetcher, type PrefetcherOptions } from './prefetcher.ts';
 import { type ChangeRequest, WaitingChange } from './waiting-change.ts';
 
-interface CombinerOptions extends ChangeBatchOptions, PrefetcherOptions {
-  readonly traceScope: Scope<unknown> | undefined;
-}
+type CombinerOptions = ChangeBatchOptions & PrefetcherOptions;
 
 export class ChangeCombiner {
   private readonly options: CombinerOptions;
@@ -38,22 +36,21 @@ export class ChangeCombiner {
    */
   lockOrApply(request: ChangeRequest): Steps<readonly number[] | null> {
     return wait((onDone, onFailed) => {
-      const { traceScope, queue } = this.options;
-      const resume: Resume = traceScope ? resumeIn(traceScope) : (work) => work();
-      const change = new WaitingChange(request, traceScope?.getStore(), onDone, onFailed);
+      const { queue } = this.options;
+      const change = new WaitingChange(request, onDone, onFailed);
       const begin = () => {
         const held = new Set(request.keys);
         if (
           change.isCombinable &&
           request.keys.some((key) => change.combinesWith(queue.nextOf(key, held)))
         ) {
-          resume(() => this.start(change, resume));
+          this.start(change);
         } else {
           this.prefetcher.remove(request);
           change.continueAlone();
         }
       };
-      if (change.isCombinable && change.trace === undefined) this.prefetcher.add(request);
+      if (change.isCombinable) this.prefetcher.add(request);
       queue.acquire(request.keys, change, begin, (error) => {
         this.prefetcher.remove(request);
         onFailed(error);
@@ -61,13 +58,13 @@ export class ChangeCombiner {
     });
   }
 
-  private start(first: WaitingChange, resume: Resume): void {
+  private start(first: WaitingChange): void {
     const batch = new ChangeBatch(this.options, first, this.prefetcher, this.deadlines);
     const fail = (error: unknown) => {
       // A batch passes all expected errors to its members, so this one is a bug.
       throw error;
     };
     this.running.add(batch);
-    run(batch.apply(), () => this.running.delete(batch), fail, resume);
+    run(batch.apply(), () => this.running.delete(batch), fail);
   }
 }

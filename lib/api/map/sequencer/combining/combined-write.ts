@@ -17,6 +17,7 @@
 
 import { type PartitionId, type RecordKey, SEQUENCE_KEY } from '../../../../core/base/address.ts';
 import type { StepTime } from '../../../../core/base/time.ts';
+import { SharedMeter, type WorkMeter } from '../../../../core/base/work-counts.ts';
 import { NO_EXPIRY } from '../../../../core/clock/version-set.ts';
 import { isRingletError } from '../../../../core/errors.ts';
 import type { EntryChange } from '../../index/item-indexes.ts';
@@ -146,7 +147,13 @@ export class CombinedWrite {
     const own = request.settings.location;
     const isMixed = changes.some(({ change }) => change.request.settings.location !== own);
     const location = isMixed ? undefined : own;
-    const settings = { ...request.settings, signal: null, endMs, location };
+    const settings = {
+      ...request.settings,
+      signal: null,
+      endMs,
+      location,
+      ...observersOf(changes),
+    };
     if (changes.length > 1) this.options.onCombinedWrite?.(this.items.size);
     const writes = Array.from(this.items.values(), ({ first, last }) => merge(first, last));
     const combination = {
@@ -218,6 +225,22 @@ function merge(first: DecidedWrite, last: DecidedWrite): DecidedWrite {
   const oldEntries = first.entries?.map === last.entries?.map ? first.entries?.oldEntries : null;
   const entries = last.entries && { ...last.entries, oldEntries: oldEntries ?? null };
   return { ...first, write: last.write, entries };
+}
+
+/** Returns the settings with which the requests of a write count for each of its changes. */
+function observersOf(changes: readonly DecidedChange[]): Pick<TimedSettings, 'meter' | 'traces'> {
+  const meters: WorkMeter[] = [];
+  const traces = new Set<unknown>();
+  for (const { change } of changes) {
+    const { settings } = change.request;
+    if (settings.meter !== undefined) meters.push(settings.meter);
+    for (const trace of settings.traces ?? []) traces.add(trace);
+  }
+  return {
+    meter: meters.length === 0 ? undefined : new SharedMeter(meters),
+    // The simulator lists no traces, because its only trace records every request.
+    traces: changes[0]!.change.request.settings.traces && [...traces],
+  };
 }
 
 function hasClaims({ writes }: DecidedChange): boolean {

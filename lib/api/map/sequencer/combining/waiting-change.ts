@@ -36,8 +36,6 @@ export class WaitingChange implements Caller {
   readonly signal: AbortSignal | null;
   readonly bytes: number;
   readonly skipsQueue: boolean;
-  /** The trace that records the change's requests, if any. */
-  readonly trace: unknown;
   endMs: number;
   /** True once the change's writes are part of a combined write. */
   mayBeStored = false;
@@ -48,13 +46,11 @@ export class WaitingChange implements Caller {
 
   constructor(
     request: ChangeRequest,
-    trace: unknown,
     onDone: WaitingChange['onDone'],
     onFailed: WaitingChange['onFailed'],
   ) {
     const { action, settings } = request;
     this.request = request;
-    this.trace = trace;
     this.operation = settings.caller;
     this.signal = settings.signal;
     this.bytes = typeof action === 'function' ? 0 : (action.value?.length ?? 0);
@@ -73,8 +69,7 @@ export class WaitingChange implements Caller {
   /** True if another waiter is a change that may be in the same batch. */
   combinesWith(other: Caller | null): other is WaitingChange {
     if (!(other instanceof WaitingChange && other.isCombinable && this.isCombinable)) return false;
-    // A trace records all requests of its own changes, and no others.
-    return other.trace === this.trace && haveSameRoute(this.request, other.request);
+    return haveSameRoute(this.request, other.request);
   }
 
   /** Passes the change's locks to its caller, which then applies it without combining. */

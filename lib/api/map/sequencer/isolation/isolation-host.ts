@@ -104,7 +104,7 @@ export class IsolationHost implements IsolationAccess {
       cached?.accepts(range.partition, settings) === true ? cached.counts : null;
     const known = cacheOf()?.get(range, null, range.asOfMs) ?? null;
     if (known !== null) {
-      const pause = cached!.onHit('scan', 0);
+      const pause = cached!.onHit('scan', 0, range.from);
       if (pause !== null) yield* awaited(pause);
       return known;
     }
