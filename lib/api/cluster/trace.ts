@@ -119,12 +119,13 @@ export class Trace<T> {
    * of each. Times are relative to the first span. The last line sums up the work.
    */
   toString(): string {
-    const { spans, omittedCount } = this;
+    const { spans, omittedCount, counts } = this;
     const omitted =
       omittedCount === 0
         ? []
         : [`(${omittedCount} more messages were not recorded because the trace is full)`];
-    return [...formatSpans(spans), ...omitted, formatCounts(this.counts)].join('\n');
+    const summary = counts.calls + counts.roundTrips === 0 ? [] : [formatCounts(counts)];
+    return [...formatSpans(spans), ...omitted, ...summary].join('\n');
   }
 
   [inspect](): string {

@@ -118,11 +118,19 @@ test('a client process traces cache hits, and can ask for coordinators instead',
   const write = await cluster.trace(() => items.set('tea', 1), { waitMs: 0 });
   t.like(write.counts, { calls: 1, rowsWritten: 1, bytesWritten: 1 });
   t.true(write.counts.roundTrips > 0);
-  const get = (options = {}) => cluster.trace(() => items.get('tea'), options);
-  await askUntil(async () => (await get()).counts.cacheHits === 1);
-  t.like((await get()).spans, [{ type: 'get', about: 'map items/tea', status: 'read directly' }]);
-  const { spans } = await get({ useCoordinators: true });
-  t.true(spans.some(({ type, to }) => type === 'get' && to !== null));
+  // The first get renews the lease of the client's cache, so that the others can use it.
+  const read = async () => {
+    for (let count = 0; count < 3; count++) await items.get('tea');
+  };
+  let cached!: Trace<void>;
+  await askUntil(async () => {
+    cached = await cluster.trace(read, { waitMs: 0 });
+    return cached.counts.cacheHits > 0;
+  });
+  t.like(cached.spans.at(-1), { type: 'get', about: 'map items/tea', status: 'read directly' });
+  const { spans, counts } = await cluster.trace(read, { useCoordinators: true });
+  t.is(spans.filter(({ parent, to }) => parent === null && to !== null).length, 3);
+  t.is(counts.cacheHits, 0);
   const page = await cluster.trace(() => items.page());
   t.like(page.counts, { calls: 1, rowsReturned: 1 });
   t.true(page.spans.some(({ type }) => type === 'scan'));
