@@ -1,3 +1,4 @@
+/** Tests the work counters on threads: their exact values, and their attribution to concurrent callers. */
 import type { ExecutionContext } from 'ava';
 import {
   countWork,
