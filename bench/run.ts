@@ -12,6 +12,7 @@ const rows: readonly (readonly [name: string, file: string, description: string]
   ['nodes', 'bench/nodes/main.ts', 'measure clusters of 3 to 1,024 nodes'],
   ['ycsb', 'bench/ycsb/main.ts', 'run YCSB on Ringlet, SQLite, Redis and etcd'],
   ['verdicts', 'bench/verdicts/main.ts', 'measure how often the baseline check is right'],
+  ['count-verdicts', 'bench/verdicts/counts.ts', 'measure how often the count check is right'],
   ['micro', 'bench/micro/main.ts', 'time single functions'],
   ['failover', 'bench/failover.ts', 'count the requests that fail when a node is killed or frozen'],
   ['hot-key', 'bench/hot-key.ts', 'measure concurrent updates of one key'],

@@ -38,13 +38,16 @@ export interface WorkloadContext<State> extends SetupContext {
 
 /** One kind of operation, whose throughput and latency are reported under its name. */
 export interface WorkloadOperation<State> {
-  /** How often the operation runs, relative to the others. Zero disables it. @default 1 */
+  /**
+   * How often the operation runs, relative to the others. Zero disables it. With `--counts`, all enabled
+   * operations run equally often. @default 1
+   */
   readonly weight?: number | undefined;
   /**
    * Performs the operation once. A `RingletError`, or an error that was caused by one, counts as a
    * failed operation, and so does a failed write in `bucket.batch()`. Any other error ends the
    * benchmark. If it returns an iterator such as a scan, the benchmark reads it to its end, so do not
-   * return a watch. Each operation also runs once before the warm-up, to detect a broken one.
+   * return a watch. Each operation also runs once before a warm-up, to detect a broken one.
    */
   readonly run: (context: WorkloadContext<State>) => unknown;
 }

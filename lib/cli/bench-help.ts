@@ -9,7 +9,7 @@ import { exitStatuses } from '../terminal/help-format.ts';
 export const benchHelp = {
   summary: 'Measure throughput and latency with YCSB or your own workload',
   description:
-    'Benchmark a local cluster with a workload of the Yahoo! Cloud Serving Benchmark (YCSB), or with your own. The command loads the records, warms up, and measures for a fixed time. It prints the throughput (ops/s), latency percentiles and errors of each operation type, the CPU time per operation, and the shares of cached and of stale reads.',
+    'Benchmark a local cluster with a workload of the Yahoo! Cloud Serving Benchmark (YCSB), or with your own. The command loads the records, warms up, and measures for a fixed time. It prints the throughput (ops/s), latency percentiles and errors of each operation type, the rows, bytes and replicas that it reads and writes, the CPU time per operation, and the shares of cached and of stale reads.',
   details: `
 Built-in workloads for -P:
   workloada  50% reads, 50% updates
@@ -31,6 +31,12 @@ workloads set none of these properties. Ctrl-C prints the results so far.
 
 --compare, --slo, --target, --at, --node-capacity and --workload can be combined
 with each other. --against works with --compare, --slo and --target.
+
+--counts is a check for CI that does not depend on the speed of the machine. It
+runs each operation equally often, one at a time and with seed 1, and fails if
+one makes more calls, reads or writes more rows, bytes or replicas, fails or
+finds nothing more often, or stops writing. It cannot see the CPU time of your
+own code. Create the file with --accept, and commit it.
 
 With --slo, the benchmark runs about ten open-loop steps at different rates, and
 --duration is the length of each step. A step passes if it meets the objective,
@@ -81,10 +87,11 @@ Examples:
   ringlet bench -P workloada --against sqlite --against redis://localhost
   ringlet bench --slo "p99<50ms" --target 2000 --compare "3,1,1 3,2,2"
   ringlet bench --node-capacity 500 --compare "nodes=3 nodes=6 nodes=12"
+  ringlet bench --workload shop.mts --counts counts.json
   ringlet bench --workload shop.mts --baseline main.json --fail-on-inconclusive
 
 ${exitStatuses({
   0: 'the benchmark finished, possibly with warnings, or with an\ninconclusive baseline check unless --fail-on-inconclusive is given',
-  1: 'a record failed to load, an operation always failed, most reads found\nno record (only a warning for a workload module), a target of\n--against stopped, filled up or could not be cleaned up, no side meets\nthe SLO, a timeline had a lost write, a failed event or replicas that\ndid not converge, or the check of --baseline, --max-errors,\n--max-stale or a workload module failed',
+  1: 'a record failed to load, an operation always failed, most reads found\nno record (only a warning for a workload module), a target of\n--against stopped, filled up or could not be cleaned up, no side meets\nthe SLO, a timeline had a lost write, a failed event or replicas that\ndid not converge, the check of --counts, --baseline, --max-errors,\n--max-stale or a workload module failed, or the workload of --counts\nis not repeatable',
 })}`,
 };

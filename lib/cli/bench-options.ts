@@ -3,7 +3,7 @@
  * benchmark's implementation.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import type { ComparedSetting } from '../benchmarking/engine/arguments.ts';
+import type { ComparedSetting, OptionName } from '../benchmarking/engine/arguments.ts';
 import { benchDefaults, parseSeconds } from '../benchmarking/engine/defaults.ts';
 import { parseSlo } from '../benchmarking/engine/slo/objective.ts';
 import { durationSeconds } from '../terminal/duration.ts';
@@ -25,6 +25,13 @@ function percentage(max: number): (text: string) => number {
 function runOption(flags: string, description: string): Option {
   return new Option(flags, description).conflicts('loadOnly');
 }
+
+/** The options that have no meaning in the serial run of `--counts`, which also needs an empty cluster. */
+const timedOptions: OptionName[] = [
+  ...(['duration', 'warmup', 'clients', 'target', 'arrivals', 'nodeCapacity'] as const),
+  ...(['compare', 'against', 'slo', 'at', 'timeline', 'maxErrors', 'maxStale'] as const),
+  ...(['baseline', 'saveBaseline', 'threshold', 'failOnInconclusive', 'out', 'data'] as const),
+];
 
 /** Adds the options of `ringlet bench`, except for the cluster options. */
 export function addBenchOptions(command: Command): Command {
@@ -144,12 +151,24 @@ export function addBenchOptions(command: Command): Command {
       ).argParser(percentage(100)),
     )
     .addOption(
+      runOption(
+        '--counts <file>',
+        'count the work of a fixed sequence of operations instead of timing them, and fail if it exceeds the counts in this file (see below)',
+      ).conflicts(timedOptions),
+    )
+    .option('--accept', 'create or replace the file of --counts')
+    .option(
+      '--executions <count>',
+      `how often each operation runs with --counts (default: ${benchDefaults.executions})`,
+      integer(1, 10_000),
+    )
+    .addOption(
       runOption('--save-baseline <file>', 'save the results as JSON, for a later --baseline'),
     )
     .addOption(
       runOption(
         '--baseline <file>',
-        'compare with saved results, and fail if this run is slower, uses more CPU time, does less work or has more errors',
+        'compare with saved results, and fail if this run is slower, uses more CPU time, does clearly more work or has more errors',
       ),
     )
     .option(

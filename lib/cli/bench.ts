@@ -1,6 +1,9 @@
 /** `ringlet bench`: measures throughput and latency with `lib/benchmarking/engine/`. */
+import { fileURLToPath } from 'node:url';
 import type { BenchArguments } from '../benchmarking/engine/arguments.ts';
 import { runBenchmark } from '../benchmarking/engine/benchmark.ts';
+import { runCountGate } from '../benchmarking/engine/counts/gate.ts';
+import { isSecondRun, serveSecondRun } from '../benchmarking/engine/counts/second-run.ts';
 import type { ExitStatus } from '../terminal/exit.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 
@@ -8,7 +11,12 @@ import type { Terminal } from '../terminal/with-cluster.ts';
 const INTERRUPT_GRACE_MS = 5000;
 
 export async function bench(given: BenchArguments, terminal: Terminal): Promise<ExitStatus> {
-  const status = await runBenchmark(given, { ...terminal, interruptGraceMs: INTERRUPT_GRACE_MS });
+  const patient = { ...terminal, interruptGraceMs: INTERRUPT_GRACE_MS };
+  if (isSecondRun()) return serveSecondRun(patient);
+  const main = fileURLToPath(new URL('./main.ts', import.meta.url));
+  const status = await (given.counts === undefined
+    ? runBenchmark(given, patient)
+    : runCountGate(main, given, patient));
   terminal.signal.throwIfAborted();
   return status;
 }

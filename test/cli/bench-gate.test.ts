@@ -1,65 +1,187 @@
-/** The script in docs/benchmarking.md repeats a baseline check, but no other kind of failure. */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
+/** `ringlet bench --counts` fails for more work, passes for less, and reports a workload that is not repeatable. */
 import fs from 'node:fs';
+import os from 'node:os';
 import path from 'node:path';
-import { text } from 'node:stream/consumers';
-import test, { type ExecutionContext } from 'ava';
-import { commandLine } from '../helpers/command/command.ts';
-import { codeBlocks } from '../helpers/docs/markdown.ts';
-import { readText } from '../helpers/project/project-files.ts';
-import { quickFolder } from '../helpers/store/quick-folder.ts';
+import test from 'ava';
+import { CHANGES_VARIABLE, improvements, regressions } from '../../bench/verdicts/count-changes.ts';
+import { runBriefly, runCommand } from '../helpers/command/command.ts';
+import { projectFolder } from '../helpers/project/project-files.ts';
 
-const BASE =
-  "operations: { a: { run: ({ cluster }) => cluster.map('m').getMany([...'abcdefghijkl']) } }";
-/** The operation skips its work, which fails the check at any speed. */
-const REGRESSED = 'operations: { a: { run() {} } }';
-const SHORT = [
-  '--durability=memory',
-  '--threads=0',
-  '--warmup=0',
-  '--duration=500ms',
-  '--target=10',
-];
+const SMALL = ['bench', '--durability=memory', '--threads=0', '--records=200', '--executions=10'];
+const shop = `--workload=${path.join(projectFolder, 'bench/verdicts/count-workload.ts')}`;
+const archive = path.join(projectFolder, 'test/data/bench-counts-format-1.json');
+const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-counts-'));
+const shopCounts = path.join(folder, 'shop.json');
 
-/** The directory `base` stands in for the base commit, and `npx ringlet` runs the sources. */
-const COMMANDS = `git() { tar -c -C ../base .; }; npm() { :; }; npx() { shift; "$node" "$main" "$@"; }`;
+test.after.always(() => fs.rmSync(folder, { recursive: true, force: true }));
 
-/** Runs the gate on a workload with these members. Returns its exit status and its failed results. */
-async function runGate(t: ExecutionContext, members: string) {
-  const root = quickFolder(t);
-  for (const [name, own] of Object.entries({ base: BASE, project: members })) {
-    fs.mkdirSync(path.join(root, name));
-    fs.writeFileSync(path.join(root, name, 'workload.ts'), `export default { ${own} };`);
-  }
-  const blocks = codeBlocks(readText('docs/benchmarking.md'));
-  const script = blocks.find(({ fence }) => fence === 'sh file=bench-gate.sh')!.text;
-  const [node, main] = commandLine([]);
-  const child = spawn(
-    'bash',
-    ['-c', `exec 2>&1\n${COMMANDS}\n${script}`, 'gate', 'HEAD', ...SHORT],
-    {
-      cwd: path.join(root, 'project'),
-      env: { ...process.env, node, main },
-    },
+async function gate(file: string, flags: string[], changes: string[] = []) {
+  const env = { [CHANGES_VARIABLE]: changes.join() };
+  const { status, stdout, stderr } = await runCommand(
+    [...SMALL, `--counts=${file}`, '--json', ...flags],
+    { env },
   );
-  const [output, [status]] = await Promise.all([text(child.stdout), once(child, 'close')]);
-  return { status, failures: output.match(/(?<= fail \().*(?=\)$)/gm) ?? output };
+  return { status, stderr, ...JSON.parse(stdout || '{}') };
 }
 
-test.serial("the manual's CI gate fails if a run is too short to judge", async (t) => {
-  const { status, failures } = await runGate(t, BASE);
-  t.is(status, 1);
-  t.regex(failures.at(-1)!, /too few samples/);
+function save(name: string, text: string): string {
+  fs.writeFileSync(path.join(folder, name), text);
+  return path.join(folder, name);
+}
+
+const found = ({ changes }: { changes: Record<string, unknown>[] }) =>
+  changes.map(({ operation, counter, verdict }) => [operation, counter, verdict].join());
+
+test.serial('counts do not depend on the caches, the nodes or the threads', async (t) => {
+  t.like(await gate(shopCounts, [shop, '--accept']), { status: 0, outcome: 'saved' });
+  const other = await gate(shopCounts, [shop, '--no-cache', '--nodes=7', '--threads=1']);
+  t.like(other, { status: 0, outcome: 'passed' });
+  t.deepEqual(other.changes, []);
 });
 
-test.serial("the manual's CI gate confirms a regression with three pairs of runs", async (t) => {
-  t.deepEqual(await runGate(t, REGRESSED), { status: 1, failures: Array(3).fill('baseline') });
+test.serial('each regression fails the check with its operation and its counter', async (t) => {
+  const result = await gate(shopCounts, [shop], Object.keys(regressions));
+  t.like(result, { status: 1, outcome: 'failed' });
+  for (const [name, expected] of Object.entries(regressions))
+    t.true(found(result).includes(expected.join()), name);
+  t.false(found(result).some((change) => /^(wishlist|invoice|login),/.test(change)));
 });
 
-test.serial("the manual's CI gate does not repeat a failed verification", async (t) => {
-  t.deepEqual(await runGate(t, `${REGRESSED}, verify: () => false`), {
-    status: 1,
-    failures: ['baseline, verification'],
+test.serial('the fixes of N+1 queries pass, and the report says so', async (t) => {
+  const result = await gate(shopCounts, [shop], Object.keys(improvements));
+  t.like(result, { status: 0, outcome: 'passed' });
+  t.regex(result.summary, /passed with improvements: invoice calls \(less work\)/);
+  for (const [name, expected] of Object.entries(improvements))
+    t.true(found(result).includes(expected.join()), name);
+});
+
+test.serial(
+  'a YCSB workload matches the archived baseline, and --accept replaces it',
+  async (t) => {
+    const file = save('ycsb.json', fs.readFileSync(archive, 'utf8'));
+    const ycsb = ['-P', 'workloada', '-p', 'scanproportion=0.001', '--api=map'];
+    t.like(await gate(file, [...ycsb, '--accept']), { status: 0 });
+    t.is(fs.readFileSync(file, 'utf8'), fs.readFileSync(archive, 'utf8'));
+
+    const larger = [...SMALL, `--counts=${file}`, ...ycsb, '-p', 'fieldlength=120'];
+    const { status, stdout } = await runCommand(larger);
+    t.is(status, 1);
+    t.regex(stdout, /^update +bytes written +[\d,]+ +[\d,]+ +more work$/m);
+    t.is((await runCommand([...larger, '--accept'])).status, 0);
+    t.not(fs.readFileSync(file, 'utf8'), fs.readFileSync(archive, 'utf8'));
+  },
+);
+
+test.serial(
+  'new, removed and reweighted operations do not change the counts of the others',
+  async (t) => {
+    const file = path.join(folder, 'names.json');
+    const moduleOf = (names: string[], weight: number) => `let count = 0;
+    const size = Math.floor(1000 * Math.random());
+    const run = ({ cluster, random }) =>
+      cluster.map('m').set('k', 'x'.repeat(size + random.int(5000) + 5000 * Math.random()));
+    export default { operations: {
+      stateful: { run: ({ cluster }) => cluster.map('m').set('k', 'x'.repeat(count++)) },
+      ...Object.fromEntries(${JSON.stringify(names)}.map((name) => [name, { weight: ${weight}, run }])),
+    } };`;
+    const first = `--workload=${save('first.mjs', moduleOf(['__proto__', 'c', 'b'], 1))}`;
+    t.like(await gate(file, [first, '--accept']), { status: 0 });
+    const second = `--workload=${save('second.mjs', moduleOf(['b', 'a', '__proto__'], 5))}`;
+    const result = await gate(file, [second]);
+    t.is(result.status, 1);
+    t.deepEqual(found(result), ['a,calls,new operation', 'c,calls,missing operation']);
+  },
+);
+
+test.serial(
+  'a workload that is not repeatable is neither saved nor called a regression',
+  async (t) => {
+    // Each process writes a longer value than the previous one.
+    const text = `import fs from 'node:fs';
+    const log = new URL('runs', import.meta.url);
+    fs.appendFileSync(log, 'one more run');
+    export default { operations: {
+      a: { run: ({ cluster }) => cluster.map('m').set('k', fs.readFileSync(log, 'utf8')) },
+    } };`;
+    const workload = `--workload=${save('unsteady.mjs', text)}`;
+    const saved = JSON.parse(fs.readFileSync(archive, 'utf8'));
+    const before = JSON.stringify({ ...saved, setup: {}, operations: { a: { calls: 10 } } });
+    const file = save('unsteady.json', before);
+    for (const flags of [[workload], [workload, '--accept']]) {
+      const instabilities = [{ operation: 'a', counter: 'bytesWritten' }];
+      t.like(await gate(file, flags), { status: 1, outcome: 'not repeatable', instabilities });
+    }
+    t.is(fs.readFileSync(file, 'utf8'), before);
+  },
+);
+
+test.serial(
+  'job workers catch up between operations, and a failed verify() is not saved',
+  async (t) => {
+    const text = `import { JobQueue } from 'ringlet/jobs';
+    let doneCount = 0;
+    export default {
+      setup({ cluster, signal }) {
+        const queue = new JobQueue(cluster, 'q');
+        const handle = () => new Promise((resolve) => setTimeout(resolve, 20)).then(() => void doneCount++);
+        return { queue, worker: queue.work(handle, { signal }) };
+      },
+      operations: { add: { run: ({ state }) => state.queue.add(1, { id: 'same' }) } },
+      verify: () => doneCount + ' jobs ran',
+      teardown: ({ state }) => state.worker,
+    };`;
+    const file = path.join(folder, 'jobs.json');
+    const result = await gate(file, [`--workload=${save('jobs.mjs', text)}`, '--accept']);
+    t.like(result, { status: 1, outcome: 'failed', failure: 'verify() failed: 10 jobs ran.' });
+    t.false(fs.existsSync(file));
+  },
+);
+
+test.serial(
+  'a missing, damaged or foreign baseline and other settings are input errors',
+  async (t) => {
+    const text = fs.readFileSync(archive, 'utf8');
+    const foreign = save('package.json', '{ "name": "app" }');
+    for (const [file, flags, message] of [
+      [path.join(folder, 'absent.json'), [], /does not exist\. .*--accept/],
+      [save('conflict.json', `<<<<<<< HEAD\n${text}`), [], /merge conflict/],
+      [save('newer.json', text.replace('"format": 1', '"format": 2')), [], /newer release/],
+      [
+        save('damaged.json', text.replace('"calls"', '"call"')),
+        [],
+        /"setup" is missing or damaged/,
+      ],
+      [foreign, [], /not a baseline of "ringlet bench --counts"/],
+      [foreign, ['--accept'], /exists and is not a baseline/],
+      [archive, ['--duration=1s'], /cannot be used with/],
+    ] as const) {
+      const { status, stderr } = await runBriefly([...SMALL, `--counts=${file}`, ...flags]);
+      t.regex(stderr, message);
+      t.is(status, 2);
+    }
+    t.regex((await runBriefly(['bench', '--accept'])).stderr, /need --counts/);
+    const other = await gate(archive, ['--records=20']);
+    t.regex(other.stderr, /records was 200 and is now 20/);
+    t.is(other.status, 2);
+  },
+);
+
+test.serial('a timed run reports the work of each operation in all outputs', async (t) => {
+  const out = path.join(folder, 'report.html');
+  const flags = [
+    'bench',
+    '--threads=0',
+    '--durability=memory',
+    '--records=20',
+    '--api=map',
+    '--seed=1',
+  ];
+  const run = [...flags, '-P', 'workloada', '-p', 'operationcount=100'];
+  const { stdout } = await runBriefly([...run, `--out=${out}`]);
+  t.regex(stdout, /^per operation +calls +rows examined.*\nread +1 +1 +1 /m);
+  t.regex(fs.readFileSync(out, 'utf8'), /Work of each operation.*replica writes/s);
+  t.like(JSON.parse((await runBriefly([...run, '--json'])).stdout).work, {
+    READ: { calls: 1, rowsReturned: 1, replicaWrites: 0 },
+    UPDATE: { calls: 1, rowsWritten: 1, replicaWrites: 3 },
   });
 });

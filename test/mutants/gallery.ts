@@ -7,6 +7,7 @@
 
 import { antiEntropyMutants } from './gallery/anti-entropy.ts';
 import { availabilityMutants } from './gallery/availability.ts';
+import { benchmarkMutants } from './gallery/benchmarks.ts';
 import { bulkMutants } from './gallery/bulk.ts';
 import { cacheMutants } from './gallery/caches.ts';
 import { codecMutants } from './gallery/codecs.ts';
@@ -68,6 +69,7 @@ export const gallery: readonly Mutant[] = [
   ...indexQueryMutants,
   ...indexExpiryMutants,
   ...passMutants,
+  ...benchmarkMutants,
   ...bulkMutants,
   ...cacheMutants,
   ...rowCacheMutants,

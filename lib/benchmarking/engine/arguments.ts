@@ -41,6 +41,10 @@ export interface BenchArguments extends ClusterArguments {
   readonly cache?: boolean;
   /** The modeled limit of each node, in operations per second. */
   readonly nodeCapacity?: number;
+  /** The path of the counts to compare with, or with `accept`, to save. */
+  readonly counts?: string;
+  readonly accept?: boolean;
+  readonly executions?: number;
   /** The path of a saved result to compare with. */
   readonly baseline?: string;
   readonly saveBaseline?: string;
@@ -98,6 +102,10 @@ export function checkArguments(given: BenchArguments): void {
     [
       workload !== undefined && given.location === ALL_ZONES,
       '--location all cannot be used with --workload, because a module opens its own maps and buckets. Name one zone, or give them a `location` in the module.',
+    ],
+    [
+      (given.accept ?? given.executions) !== undefined && given.counts === undefined,
+      '--accept and --executions need --counts. Add the name of a baseline, as in --counts counts.json.',
     ],
     [
       given.threshold !== undefined && given.baseline === undefined,

@@ -8,6 +8,8 @@ export const benchDefaults = {
   records: 10_000,
   /** The slowdown that a baseline check tolerates, as a fraction. */
   threshold: 0.3,
+  /** How often each operation runs with `--counts`. */
+  executions: 100,
 } as const;
 
 /** Parses a warm-up period or the time of an event into seconds. */

@@ -66,6 +66,8 @@ export interface BenchPlan {
   /** The spacing of operations in an open loop. A closed loop ignores it. */
   readonly arrivals: Arrivals;
   readonly events: readonly TimelineEvent[] | null;
+  /** How often each operation runs with `--counts`, or `null` in a timed run. */
+  readonly executions: number | null;
 
   readonly objectives: readonly Objective[] | null;
   readonly errorShareMax: number | null;
@@ -150,6 +152,7 @@ function planSide(
     targetPerSecond: given.target ?? (objectives === null ? workload.targetPerSecond : null),
     arrivals: given.arrivals ?? (objectives || isModeled ? 'poisson' : 'uniform'),
     events,
+    executions: given.counts === undefined ? null : (given.executions ?? benchDefaults.executions),
     objectives:
       objectives &&
       resolveObjectives(
@@ -214,7 +217,7 @@ function checkWorkload(
   const { compare, against, slo, at, timeline, out, baseline, saveBaseline } = given;
   if (
     isLoadOnly &&
-    (compare ?? against ?? slo ?? at ?? timeline ?? out ?? baseline ?? saveBaseline)
+    (compare ?? against ?? slo ?? at ?? timeline ?? out ?? baseline ?? saveBaseline ?? given.counts)
   ) {
     throw new InputError(
       'dotransactions=false only loads the records, but the other options need a measured run. Add -p dotransactions=true.',

@@ -4,6 +4,7 @@ import { round } from '../../terminal/output.ts';
 import type { Markup } from '../charts/markup.ts';
 import {
   errorMetricsOf,
+  isSampledWork,
   isWork,
   type Metric,
   percents,
@@ -116,6 +117,8 @@ function operationMetricsOf(side: string, measurement: Measurement, run: PhaseRe
         (part) => part.get(operation)?.get(name) ?? [],
       );
       const metric = { side, operation, name, value, operations, samples };
+      if (isSampledWork(metric))
+        return { ...metric, operations: measurement.meanWorkOf(operation)!.samples };
       if (isWork(metric)) return { ...metric, operations: measurement.countedOf(operation) };
       if (!(name in percents)) return metric;
       const percent = upperPercentOf(percents[name as keyof typeof percents], operations);

@@ -105,8 +105,26 @@ const cases: [title: string, before: Metric, after: Metric | null, verdict: stri
   ['a mean with two stalls', metric('mean', 20), metric('mean', 60, twoSpikes), 'too noisy'],
   ['a noisy p90', metric('p90', 20, twoSpikes), metric('p90', 20, twoSpikes), 'ok'],
   ['a p95 that crosses a step', { ...metric('p95', 2), stepRatio: 10 }, metric('p95', 20), 'ok'],
-  ['four writes instead of five', work('writes', 5), work('writes', 4), 'regressed'],
-  ['more reads', work('reads', 1), work('reads', 2), 'ok'],
+  ['four writes instead of five', work('writes', 5), work('writes', 4), 'improved'],
+  ['more reads', work('reads', 1), work('reads', 2), 'regressed'],
+  [
+    'a write in an operation that had none',
+    work('rowsWritten', 0),
+    work('rowsWritten', 1),
+    'regressed',
+  ],
+  [
+    'more rows in a small sample',
+    metric('rowsExamined', 50, [], 20),
+    metric('rowsExamined', 70, [], 20),
+    'ok',
+  ],
+  [
+    'more rows in two periods',
+    work('rowsExamined', 1),
+    metric('rowsExamined', 5, twoSpikes),
+    'transient',
+  ],
   ['a scan that finds nothing', work('items', 20), work('items', 0), 'regressed'],
   ['fewer misses of a cache', metric('reads', 0.3, uneven), metric('reads', 0.2), 'ok'],
   ['no misses of a cache', metric('reads', 0.3, noisy), metric('reads', 0), 'regressed'],
@@ -151,15 +169,32 @@ test('a side with new errors is never reported as improved', (t) => {
   t.is(describeCheck(check).table[2]!.join(), 'read error rate,0%,50%,-,0.1%,regressed');
 });
 
-test('a side that does less work is never reported as improved', (t) => {
+test('a side that has stopped writing is never reported as improved', (t) => {
   const baseline = baselineOf(rate(1000), work('writes', 2));
-  const check = compareWithBaseline(baseline, [rate(3000), work('writes', 1)]);
+  const check = compareWithBaseline(baseline, [rate(3000), work('writes', 0)]);
   t.like(check, { outcome: 'failed', metrics: [{ verdict: 'ok' }, { verdict: 'regressed' }] });
   t.is(
     describeCheck(check).table[2]!.join(),
-    'read keys written,2 per op,1 per op,-,≥ 1.82 per op,regressed',
+    'read keys written,2 per op,0 per op,-,≤ 2.2 per op,regressed',
   );
-  t.regex(JSON.stringify(drawCheck(check)), /Work lost/);
+  t.regex(JSON.stringify(drawCheck(check)), /Work relative/);
+});
+
+test('fewer calls pay for a few more rows, but not for a scan', (t) => {
+  const outcomeOf = (
+    calls: number,
+    rows: number,
+    names = ['calls', 'rowsExamined'] as Metric['name'][],
+  ) =>
+    compareWithBaseline(baselineOf(...names.map((name) => work(name, 20))), [
+      work(names[0]!, calls),
+      work(names[1]!, rows),
+    ]).outcome;
+  t.deepEqual(
+    [outcomeOf(1, 40), outcomeOf(1, 200), outcomeOf(20, 40)],
+    ['passed', 'failed', 'failed'],
+  );
+  t.is(outcomeOf(1, 40, ['reads', 'items']), 'passed');
 });
 
 test('against a baseline without counts of work, only a faster operation without calls fails', (t) => {

@@ -65,7 +65,14 @@ test('the archived baseline of the current format is read with all its metrics',
   const { metrics } = await readBaseline(fileWith(t, current));
   t.like(JSON.parse(current), { format: RESULT_FORMAT, metrics });
   // Earlier releases cannot read a new metric, so it requires a new format and a new archive.
-  t.deepEqual([RESULT_FORMAT, Object.keys(metricLabels).length], [3, 17]);
+  t.deepEqual([RESULT_FORMAT, Object.keys(metricLabels).length], [4, 24]);
+});
+
+test('a baseline of format 3 is compared without the counters that it lacks', async (t) => {
+  const baseline = await readBaseline(fileWith(t, archived(3)));
+  const calls = { ...baseline.metrics[0]!, operation: 'READ', name: 'calls', value: 1 } as const;
+  const { passed, metrics } = compareWithBaseline(baseline, [...baseline.metrics, calls]);
+  t.like([passed, metrics.at(-1)], [true, { name: 'calls', verdict: 'not compared' }]);
 });
 
 test('an unusable baseline is rejected with the reason', async (t) => {
@@ -74,7 +81,7 @@ test('an unusable baseline is rejected with the reason', async (t) => {
     [text.slice(0, 200), /truncated/],
     ['{"format":1,"settings":{}}', /not a result/],
     [JSON.stringify({ settings: sample.settings }), /earlier release/],
-    [changed({ format: 4, settings: 0 }), /format 4.*newer release/],
+    [changed({ format: 5, settings: 0 }), /format 5.*newer release/],
     [changed({ failure: 'The load failed.' }), /results are invalid/],
     [changed({ interrupted: true }), /interrupted/],
     [changed({ metrics: undefined }), /no measurements/],

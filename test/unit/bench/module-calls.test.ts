@@ -43,6 +43,8 @@ test('concurrent operations each count their own reads, writes and items', async
     [() => [map.page({ limit: 2 }), map.count()], 2, 0, 5],
     [() => other.setMany(['x', 'y'].map((key) => [key, 1])), 0, 2, 0],
     [() => cluster.transaction([[other, 't']], () => [1]), 0, 1, 0],
+    [() => cluster.transaction(async (tx) => void (await tx.map(other).set('i', 1))), 0, 1, 0],
+    [() => map.first(), 1, 0, 1],
     [() => bucket.getMany(['a', 'absent']), 2, 0, 1],
     [() => bucket.update('u', () => 1), 0, 1, 0],
     [() => bucket.batch(['x', 'y'].map((key) => ({ type: 'set', key, value: 1 }))), 0, 2, 0],

@@ -9,9 +9,10 @@ const ROW_COUNT_MAX = 6;
 
 const formatPercent = (percent: number): string => formatShare(percent / 100);
 
-/** Returns the percentage by which a count is below the baseline's. */
-function lossOf(count: number | null, { baseline }: MetricCheck): number | null {
-  return count === null || !baseline ? null : Math.max(0, 100 - (100 * count) / baseline);
+const formatRatio = (ratio: number): string => `${ratio.toFixed(2)}×`;
+
+function ratioOf(count: number | null, { baseline }: MetricCheck): number | null {
+  return count === null || !baseline ? null : count / baseline;
 }
 
 /** The kinds of chart. The first one that has a regression is drawn, or else the last. */
@@ -23,16 +24,16 @@ const charts = [
     format: formatPercent,
   },
   {
-    title: 'Work lost relative to the baseline (%)',
+    title: 'Work relative to the baseline',
     includes: isWork,
-    barOf: (metric: MetricCheck) => [metric.value, metric.allowed].map((n) => lossOf(n, metric)),
-    format: formatPercent,
+    barOf: (metric: MetricCheck) => [metric.value, metric.allowed].map((n) => ratioOf(n, metric)),
+    format: formatRatio,
   },
   {
     title: 'Slowdown relative to the baseline',
     includes: () => true,
     barOf: ({ slowdown, allowed }: MetricCheck) => [slowdown, allowed],
-    format: (ratio: number) => `${ratio.toFixed(2)}×`,
+    format: formatRatio,
   },
 ];
 

@@ -6,6 +6,7 @@ import { type Environment, environmentOf } from './environment.ts';
 import type { Baseline } from './file.ts';
 import {
   isLatency,
+  isSampledWork,
   isShare,
   isWork,
   type Metric,
@@ -16,6 +17,7 @@ import {
 } from './metric.ts';
 import { differencesOf } from './settings.ts';
 import { type Judgment, judge, SAMPLES_MIN } from './verdict.ts';
+import type { WorkFigures } from './work.ts';
 
 export interface MetricCheck extends MetricId, Judgment {
   readonly baseline: number | null;
@@ -46,17 +48,22 @@ export function compareWithBaseline(
 ): BaselineCheck {
   const { threshold = benchDefaults.threshold, environment = environmentOf() } = options;
   const [old, current] = [byId(baseline.metrics), byId(metrics)];
+  const [oldWork, currentWork] = [baseline.metrics.filter(isWork), metrics.filter(isWork)];
   const judged = [...new Map([...old, ...current])].map(([id, { side, operation, name }]) => {
     const [before, after] = [old.get(id), current.get(id)];
     const values = { baseline: before?.value ?? null, value: after?.value ?? null };
-    return { side, operation, name, ...values, ...judge(before, after, threshold) };
+    const related = [
+      workOf(oldWork, side, operation),
+      workOf(currentWork, side, operation),
+    ] as const;
+    return { side, operation, name, ...values, ...judge(before, after, threshold, related) };
   });
   const verified = judged.map(
     (one): MetricCheck => (hasStoppedWorking(one, judged) ? { ...one, verdict: 'regressed' } : one),
   );
-  // Operations that fail or do less leave more capacity for the others, which is no improvement.
+  // Operations that fail or do nothing leave more capacity for the others, which is no improvement.
   const shortfalls = verified.filter(
-    (one) => hasFailed(one) && (isShare(one) || isWork(one) || one.verdict === 'missing'),
+    (one) => hasFailed(one) && (isShare(one) || isLostWork(one) || one.verdict === 'missing'),
   );
   const checks = verified.map(
     (one): MetricCheck =>
@@ -86,6 +93,15 @@ function hasStoppedWorking(metric: MetricCheck, all: readonly MetricCheck[]): bo
     scope.every((one) => !isWork(one) || one.value === 0) &&
     scope.some(({ name, verdict }) => name === speed && verdict === 'improved');
   return isIdleAndFaster(own, 'p50') || isIdleAndFaster(side, 'opsPerSecond');
+}
+
+function workOf(work: readonly Metric[], side: string, operation: string | null): WorkFigures {
+  const own = work.filter((one) => one.side === side && one.operation === operation);
+  return Object.fromEntries(own.map(({ name, value }) => [name, value]));
+}
+
+function isLostWork(metric: MetricCheck): boolean {
+  return isWork(metric) && metric.value === 0;
 }
 
 function byId(metrics: readonly Metric[]): Map<string, Metric> {
@@ -128,9 +144,10 @@ export function describeCheck(check: BaselineCheck): {
   return { headline, table: [header, ...rows], notes: notesOf(check) };
 }
 
-/** The table omits what only one run has measured, and the kinds of work that neither has done. */
+/** The table omits what only one run has measured, work that neither has done, and unchanged counters. */
 function isListed(metric: MetricCheck): boolean {
   if (metric.verdict === 'not compared') return false;
+  if (isSampledWork(metric)) return metric.verdict !== 'ok';
   return !isWork(metric) || metric.baseline !== 0 || metric.value !== 0;
 }
 
@@ -146,11 +163,19 @@ function notesOf({ metrics, environmentChanges }: BaselineCheck): string[] {
   const notes: string[] = [];
   const having = (...verdicts: Judgment['verdict'][]) =>
     metrics.filter(({ verdict }) => verdicts.includes(verdict));
-  if (having('regressed').some(isWork)) {
+  if (having('regressed').some(isLostWork)) {
     notes.push(
-      'An operation did less work than in the baseline, so their speeds are not comparable. If that is intended, save a new baseline.',
+      'An operation no longer reads, writes or finds anything, so its speed is not comparable. If that is intended, save a new baseline.',
     );
   }
+  if (having('regressed').some((one) => isWork(one) && !isLostWork(one)))
+    notes.push(
+      'An operation did more work than in the baseline. If that is intended, save a new baseline.',
+    );
+  if (having('improved').some(isWork))
+    notes.push(
+      `There is less work than in the baseline: ${firstLabelsOf(having('improved').filter(isWork))}.`,
+    );
   if (having('too few samples').length > 0) {
     notes.push(
       `Both runs need ${SAMPLES_MIN.total} successful operations, and ${SAMPLES_MIN.operation} of each type. Use a longer --duration, also for the baseline.`,
@@ -195,7 +220,7 @@ export function labelsOf(metrics: readonly MetricId[]): string {
 function formatAllowance(metric: MetricCheck): string {
   const { allowed } = metric;
   if (allowed === null) return '-';
-  if (isWork(metric)) return `≥ ${formatValue(metric, allowed)}`;
+  if (isWork(metric)) return `≤ ${formatValue(metric, allowed)}`;
   return isShare(metric) ? formatShare(allowed) : `${allowed.toFixed(2)}×`;
 }
 

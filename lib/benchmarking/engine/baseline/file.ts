@@ -16,10 +16,11 @@ import { type ErrorCounts, errorMetricsOf, type Metric, metricLabels } from './m
 
 /**
  * Format 2 added the metrics `errorShare` and `stall`, and the setting `arrivals`. Format 3 added
- * more percentiles, the mean, the CPU time, the work done and further settings. Metrics and settings
- * are compared only if the baseline has them.
+ * more percentiles, the mean, the CPU time, the work done and further settings. Format 4 added the
+ * counters of calls, rows, bytes and replica writes. Metrics and settings are compared only if the
+ * baseline has them.
  */
-export const RESULT_FORMAT = 3;
+export const RESULT_FORMAT = 4;
 
 export type Fields = Readonly<Record<string, unknown>>;
 
@@ -137,11 +138,12 @@ function hasErrorCounts(byOperation: unknown): byOperation is Record<string, Err
   );
 }
 
-function invalidField(name: string): Error {
+export function invalidField(name: string): Error {
   return new Error(`the field "${name}" is missing or damaged`);
 }
 
-function jsonOf(text: string): unknown {
+/** Returns `undefined` if the text is not JSON. */
+export function jsonOf(text: string): unknown {
   checkJsonLimits('the file', text);
   try {
     return JSON.parse(text);

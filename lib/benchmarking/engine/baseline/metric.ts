@@ -1,4 +1,5 @@
 /** The figures of a benchmark that a baseline stores. */
+import { logicalCounters } from '../../../core/base/work-counts.ts';
 
 export const metricLabels = {
   opsPerSecond: 'throughput',
@@ -16,6 +17,13 @@ export const metricLabels = {
   reads: 'keys read',
   writes: 'keys written',
   items: 'items found',
+  calls: 'calls',
+  rowsExamined: 'rows examined',
+  rowsReturned: 'rows returned',
+  bytesRead: 'bytes read',
+  rowsWritten: 'rows written',
+  bytesWritten: 'bytes written',
+  replicaWrites: 'replica writes',
   errorShare: 'error rate',
   notFoundShare: 'not-found rate',
 } as const;
@@ -58,8 +66,13 @@ export function isLatency({ name }: MetricId): boolean {
   return name in percents || name === 'mean' || name === 'stall';
 }
 
-export function isWork({ name }: MetricId): boolean {
-  return name === 'reads' || name === 'writes' || name === 'items';
+export function isWork(metric: MetricId): boolean {
+  return isSampledWork(metric) || ['reads', 'writes', 'items'].includes(metric.name);
+}
+
+/** True for the counters that come from the cluster, and cover only a sample of the operations. */
+export function isSampledWork({ name }: MetricId): boolean {
+  return logicalCounters.some((counter) => counter === name);
 }
 
 export function isShare({ name }: MetricId): boolean {

@@ -115,6 +115,19 @@ export function isUnsteady(metric: SpeedMetric): boolean {
   return ratioOf(high, low) > spreadMax && high - low > increase;
 }
 
+/** The range of the factor by which a count per operation may differ between unchanged runs. */
+const WORK_MARGIN = { min: 1.1, max: 4 } as const;
+
+/** Returns the factor by which a count per operation varies by chance, in a sample of `operations`. */
+export function workMarginOf(baseline: Metric, operations: number): number {
+  const [low, high] = rangeOf(baseline);
+  // A count that depends on timing, such as the misses of an application's cache, varies much more
+  // between runs than between periods. A constant count has no spread, and gets the minimum.
+  const spread = high === low ? 1 : (high / low) ** 3;
+  const samplingError = Math.exp(5 / Math.sqrt(Math.min(1, baseline.value) * operations));
+  return Math.min(WORK_MARGIN.max, Math.max(WORK_MARGIN.min, spread, samplingError));
+}
+
 /** Returns the lowest and the highest sample that are not outliers. */
 export function rangeOf(metric: Metric): [low: number, high: number] {
   // A period without operations has a throughput of zero, but no latency.

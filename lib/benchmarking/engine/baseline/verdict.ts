@@ -7,16 +7,18 @@ import {
   isSpeed,
   isTransient,
   isUnsteady,
+  rangeOf,
   type SpeedMetric,
   slowdownOf,
+  workMarginOf,
 } from './noise.ts';
-import { workMinOf } from './work.ts';
+import { compareWork, type WorkFigures, type WorkName } from './work.ts';
 
 export interface Judgment {
   /** The slowdown and the noise are ratios. They are `null` unless a speed was compared. */
   readonly slowdown: number | null;
   readonly noise: number | null;
-  /** The highest slowdown or rate that passes, or the lowest amount of work. */
+  /** The highest slowdown, rate or amount of work that passes. */
   readonly allowed: number | null;
   readonly verdict:
     | 'ok'
@@ -49,13 +51,20 @@ const ERROR_MARGIN = { min: 0.001, max: 0.02, count: 5 };
 /** Reads of new records race with their replication, so this rate depends on timing. */
 const NOT_FOUND_MARGIN = { min: 0.02, max: 0.05, count: 5 };
 
+/** Work that fewer operations do can be absent from a run by chance. */
+const WORKING_OPERATIONS_MIN = 10;
+
+/** All counts of the work of a metric's operation, in the baseline and in the run. */
+type RelatedWork = readonly [before: WorkFigures, after: WorkFigures];
+
 /** @param threshold The tolerated slowdown as a fraction: 0.3 allows a ratio of 1.3. */
 export function judge(
   before: Metric | undefined,
   after: Metric | undefined,
   threshold: number,
+  related: RelatedWork = [{}, {}],
 ): Judgment {
-  const judgment = compare(before, after, threshold);
+  const judgment = compare(before, after, threshold, related);
   const hasPassed = judgment.verdict !== 'regressed' && judgment.verdict !== 'missing';
   const isTooFew = hasPassed && [before, after].some(hasTooFewSamples);
   return isTooFew ? { ...judgment, verdict: 'too few samples' } : judgment;
@@ -71,6 +80,7 @@ function compare(
   before: Metric | undefined,
   after: Metric | undefined,
   threshold: number,
+  related: RelatedWork,
 ): Judgment {
   if (before === undefined || !isMeasured(before))
     return { ...NO_FIGURES, verdict: 'not compared' };
@@ -85,7 +95,7 @@ function compare(
     };
   }
   if (isSpeed(before) && isSpeed(after)) return judgeSpeed(before, after, threshold);
-  return isWork(before) ? judgeWork(before, after) : judgeShare(before, after);
+  return isWork(before) ? judgeWork(before, after, related) : judgeShare(before, after);
 }
 
 function isMeasured(metric: Metric): boolean {
@@ -122,10 +132,25 @@ function judgeSpeed(before: SpeedMetric, after: SpeedMetric, threshold: number):
   return { ...figures, verdict: isFaster ? 'improved' : 'ok' };
 }
 
-/** More work is no regression in itself. Its cost appears in the other metrics. */
-function judgeWork(before: Metric, after: Metric): Judgment {
-  const allowed = round(workMinOf(before, after.operations), 6);
-  return { ...NO_FIGURES, allowed, verdict: after.value < allowed ? 'regressed' : 'ok' };
+/** A rare execution with many rows can dominate a mean, so a regression must also show in most periods. */
+function judgeWork(before: Metric, after: Metric, [old, current]: RelatedWork): Judgment {
+  const name = before.name as WorkName;
+  const operations = Math.min(before.operations, after.operations);
+  const { change, allowed } = compareWork(
+    name,
+    { ...old, [name]: before.value },
+    { ...current, [name]: after.value },
+    workMarginOf(before, operations),
+  );
+  const figures = { ...NO_FIGURES, allowed: round(allowed, 6) };
+  const workingCount = Math.min(1, Math.max(before.value, after.value)) * operations;
+  if (change === 'same' || workingCount < WORKING_OPERATIONS_MIN)
+    return { ...figures, verdict: 'ok' };
+  if (change === 'less work') return { ...figures, verdict: 'improved' };
+  if (change !== 'more work')
+    return { ...figures, verdict: rangeOf(before)[0] > 0 ? 'regressed' : 'ok' };
+  const highCount = after.samples.filter((sample) => sample > allowed).length;
+  return { ...figures, verdict: highCount < after.samples.length / 2 ? 'transient' : 'regressed' };
 }
 
 function judgeShare({ name, value, operations }: Metric, after: Metric): Judgment {

@@ -97,7 +97,7 @@ export function figuresOf(plan: BenchPlan, sides: readonly SideRounds[]): Settin
   };
   return sides.map((own, index) => {
     const first = index === 0 ? undefined : sides[0];
-    const { notStarted, notFound, errorsByCode, cache, consistency, nodeLoad } = own.run;
+    const { notStarted, notFound, errorsByCode, cache, consistency, nodeLoad, work } = own.run;
     const cpuTimes = own.rounds.flatMap(({ cpuMicrosPerOperation }) => cpuMicrosPerOperation ?? []);
     // The CPU time of an open loop is an estimate, which is too rough to rank the sides.
     const hasCpuTime = cpuTimes.length > 0 && plan.targetPerSecond === null;
@@ -109,7 +109,7 @@ export function figuresOf(plan: BenchPlan, sides: readonly SideRounds[]): Settin
       ...summarize(own, first, measureOf(plan)),
       cpuMicrosPerOperation: hasCpuTime ? spreadOf(cpuTimes) : null,
       byOperation: Object.fromEntries(byOperation),
-      ...{ notStarted, notFound, errorsByCode, cache, consistency, nodeLoad },
+      ...{ notStarted, notFound, errorsByCode, cache, consistency, nodeLoad, work },
     };
   });
 }

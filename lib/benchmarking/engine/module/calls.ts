@@ -113,6 +113,7 @@ const mapCounters: Record<string, Counter> = {
   get: read((value) => Number(isDefined(value))),
   getMany: read((values: unknown[]) => values.filter(isDefined).length),
   entry: read(({ value }: { value: unknown }) => Number(isDefined(value))),
+  first: read((item) => Number(isDefined(item))),
   has: read(Number),
   count: read(Number),
   ...{ set: plainWrite, add: plainWrite, update: plainWrite },
@@ -149,8 +150,9 @@ const queueCounters: Record<string, Counter> = Object.fromEntries([
 ]);
 
 const clusterCounters: Record<string, Counter> = {
-  transaction(calls, values: unknown[]) {
-    calls.writes += values.length;
+  // A transaction that reads as it goes can resolve to anything, and counts as one write.
+  transaction(calls, _, items: unknown) {
+    calls.writes += sizeOf(items);
   },
   import(calls, { writtenCount, unchangedCount, badCount }: ImportResult) {
     calls.writes += writtenCount + unchangedCount;

@@ -25,6 +25,8 @@ export interface StartOptions {
   readonly records: number;
   /** True with `--no-load`. */
   readonly isLoaded: boolean;
+  /** True if each operation runs once after `setup`, so that a broken one fails before the measurement. */
+  readonly hasTrials: boolean;
   readonly signal: AbortSignal;
 }
 
@@ -34,6 +36,8 @@ export interface RunningWorkload {
    * or with an `InputError`, which must end the benchmark.
    */
   next(): Task;
+  /** Returns one execution of the named operation, which draws from `random`. */
+  taskOf(name: string, random: Prng): Task;
   /** Returns the names of the operations that have never waited for a request. */
   idleOperations(): string[];
   /** The module's check after the run, if it has one. It resolves to the problem, or to `null`. */
@@ -42,12 +46,12 @@ export interface RunningWorkload {
   close(): Promise<void>;
 }
 
-/** Runs `setup`, and then tries each operation, so that a broken one fails before the measurement. */
+/** Runs `setup`, and then the trials of the operations. */
 export async function startWorkload(
   { hooks, operations }: Definition,
   supervisor: Supervisor,
   cluster: Cluster,
-  { seed, records, isLoaded, signal }: StartOptions,
+  { seed, records, isLoaded, hasTrials, signal }: StartOptions,
 ): Promise<RunningWorkload> {
   const call: Supervisor['call'] = (step, work, expectedOf) => {
     signal.throwIfAborted();
@@ -79,9 +83,9 @@ export async function startWorkload(
       upperBound: weightSum,
       // A RingletError may be transient, so it is fatal only if the second attempt fails too.
       trial: () => call(step, work, ringletErrorIn).catch(() => call(step, work)),
-      next(): Task {
+      next(own = context): Task {
         const [calls, isCounted] = [new Calls(), sampler.isNextCounted()];
-        const start = () => complete(run(context), calls);
+        const start = () => complete(run(own), calls);
         const counted = () => detector.observe(isCounted ? calls.record(start) : start());
         return {
           kind: name,
@@ -119,7 +123,8 @@ export async function startWorkload(
   }
 
   try {
-    for (const { detector, trial } of choices) await detector.observeAlone(cluster, trial);
+    for (const { detector, trial } of hasTrials ? choices : [])
+      await detector.observeAlone(cluster, trial);
     // Node.js reports unhandled rejections before the next turn of the event loop.
     await setImmediate();
     supervisor.throwIfFailed();
@@ -132,6 +137,8 @@ export async function startWorkload(
       const draw = mix.float();
       return (choices.find(({ upperBound }) => draw < upperBound) ?? choices.at(-1)!).next();
     },
+    taskOf: (name, own) =>
+      choices.find(({ kind }) => kind === name)!.next({ ...context, random: own }),
     idleOperations: () => choices.filter(({ detector }) => detector.isIdle).map(({ kind }) => kind),
     verify: hooks.verify === undefined ? null : async () => call(hookStep('verify'), check),
     close,

@@ -1,4 +1,4 @@
-/** The tables that every mode reports: cache hits, stale reads and siblings, and the load of the nodes. */
+/** The tables that every mode reports: work, cache hits, stale reads, siblings and the load of the nodes. */
 import { formatCount, formatMs } from '../../../terminal/output.ts';
 import { type BenchPlan, hasCapacity } from '../plan.ts';
 import type { NodeLoadReport } from '../probes/node-load.ts';
@@ -6,10 +6,15 @@ import type { SideRun } from '../results.ts';
 import type { Observations } from '../run/measurement.ts';
 import { formatCapacity, formatShare, UNKNOWN } from './descriptions.ts';
 import type { ReportTable, TableSection } from './page.ts';
+import { workSectionsOf } from './work-tables.ts';
 
 export function observationsOf(plan: BenchPlan, runs: readonly SideRun[]): TableSection[] {
   if (runs.length === 0) return [];
-  return [readSection(plan, runs), ...(hasCapacity(plan) ? [loadSection(plan, runs)] : [])];
+  return [
+    ...workSectionsOf(plan, runs),
+    readSection(plan, runs),
+    ...(hasCapacity(plan) ? [loadSection(plan, runs)] : []),
+  ];
 }
 
 export function formatStaleShare({ consistency }: Observations): string {

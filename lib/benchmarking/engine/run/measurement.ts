@@ -4,6 +4,7 @@
  *
  * Invariant: memory does not depend on the number of operations.
  */
+import { logicalCounters, type WorkCounts } from '../../../core/base/work-counts.ts';
 import type { Cluster } from '../../../index.ts';
 import { addCounts, Latencies, type OperationSummary } from '../../../terminal/latencies.ts';
 import { round } from '../../../terminal/output.ts';
@@ -24,7 +25,12 @@ export interface Observations {
   readonly cache: { readonly reads: number; readonly hits: number; readonly share: number } | null;
   readonly consistency: ConsistencyReport | null;
   readonly nodeLoad: NodeLoadReport | null;
+  /** The mean work of each type of operation in a cluster. */
+  readonly work: Record<string, SampledWork> | null;
 }
+
+/** The counters of the successful operations in a sample, and the size of that sample. */
+export type SampledWork = Record<keyof WorkCounts | 'samples', number>;
 
 /** The results of a phase, such as the load, the warm-up or the run. */
 export interface PhaseReport extends OperationSummary, Observations {
@@ -80,13 +86,16 @@ export class Measurement {
   absentKeyReads = 0;
   readonly latencies: Latencies = new Latencies();
   private readonly sums = new Map<string, Sums>();
+  private readonly sampled = new Map<string, SampledWork>();
   private readonly readCounts = new ReadCounts();
   private readonly cache = { reads: 0, hits: 0 };
   private nodeLoad: NodeLoad | null = null;
   private nodeCapacity: number | null = null;
 
-  record({ kind, latencyMs, errorCode, result, work }: Sample): void {
+  record({ kind, latencyMs, errorCode, result, work, counts }: Sample): void {
     this.latencies.recordOutcome(kind, latencyMs, errorCode);
+    if (counts !== undefined && errorCode === null)
+      this.addSampled(kind, { samples: 1, ...counts });
     if (work !== undefined && errorCode === null) {
       const sums = this.sumsOf(kind);
       sums.count = (sums.count ?? 0) + 1;
@@ -108,6 +117,18 @@ export class Measurement {
     return this.sumsOf(kind).count ?? 0;
   }
 
+  private addSampled(kind: string, added: SampledWork): void {
+    this.sampled.set(kind, addCounts([this.sampled.get(kind) ?? {}, added]) as SampledWork);
+  }
+
+  /** Returns the mean counters of one type of operation, if its sample is not empty. */
+  meanWorkOf(kind: string): SampledWork | undefined {
+    const sums = this.sampled.get(kind);
+    if (sums === undefined) return undefined;
+    const means = Object.entries(sums).map(([name, sum]) => [name, round(sum / sums.samples, 3)]);
+    return { ...Object.fromEntries(means), samples: sums.samples };
+  }
+
   private sumsOf(kind: string): Sums {
     return this.sums.get(kind) ?? this.sums.set(kind, {}).get(kind)!;
   }
@@ -126,6 +147,7 @@ export class Measurement {
     this.parts.push(part.report());
     this.partProfiles.push(part.profiles());
     for (const [kind, sums] of part.sums) this.sums.set(kind, addCounts([this.sumsOf(kind), sums]));
+    for (const [kind, sums] of part.sampled) this.addSampled(kind, sums);
     this.seconds += part.seconds;
     this.drainSeconds += part.drainSeconds;
     this.notStarted += part.notStarted;
@@ -153,6 +175,8 @@ export class Measurement {
         figures.set(name, round(this.latencies.percentileMs(kind, percent), 3));
       const { count = 0, ...sums } = this.sumsOf(kind);
       for (const [name, sum] of Object.entries(sums)) figures.set(name, round(sum / count, 6));
+      const means = this.meanWorkOf(kind);
+      if (means !== undefined) for (const name of logicalCounters) figures.set(name, means[name]);
       profiles.set(kind, figures as Map<MetricName, number>);
     }
     return profiles;
@@ -164,6 +188,7 @@ export class Measurement {
     const total = latencies.total(loadedSeconds);
     const succeeded = total.operations - total.errors;
     const hasCpuTime = succeeded > 0 && cpuMicros > 0;
+    const work = [...this.sampled.keys()].map((kind) => [kind, this.meanWorkOf(kind)!] as const);
     return {
       seconds: round(this.seconds, 3),
       ...total,
@@ -175,6 +200,7 @@ export class Measurement {
       cache: cache.reads === 0 ? null : { ...cache, share: cache.hits / cache.reads },
       consistency: this.readCounts.report(),
       nodeLoad: this.nodeLoad?.report(this.nodeCapacity) ?? null,
+      work: work.length === 0 ? null : Object.fromEntries(work),
     };
   }
 }

@@ -56,7 +56,7 @@ interface Started {
 /** Runs a phase. If the signal aborts, it resolves to the measurements so far. */
 export async function runPhase(
   phase: Phase,
-  nextTask: () => Task,
+  nextTask: (nowMs: number) => Task,
   signal: AbortSignal,
 ): Promise<Measurement> {
   const { clients, targetPerSecond, partCount = 1, arrivalRandom = null } = phase;
@@ -102,7 +102,7 @@ export async function runPhase(
         nextPart = Math.floor(progress * partCount) + 1;
         parts.push({ measurement: new Measurement(), startMs: evenMs, startCpu: cpuMicros() });
       }
-      return { task: nextTask(), index: startedCount++, result: undefined };
+      return { task: nextTask(nowMs), index: startedCount++, result: undefined };
     },
     async perform(started) {
       started.result = await started.task.run();
@@ -115,6 +115,7 @@ export async function runPhase(
         errorCode: codeOf(error),
         result,
         work: task.work,
+        counts: task.counts,
       };
       parts.at(-1)!.measurement.record(sample);
       fullLoad.onFinished?.(index, latencyMs);

@@ -11,8 +11,11 @@ import type { BenchPlan } from '../plan.ts';
 import { setNodeCapacity } from '../probes/node-load.ts';
 import type { Target } from '../targets/target.ts';
 import { CoreWorkload } from '../workload/core-workload.ts';
+import { operationKinds, type WorkloadSettings } from '../workload/settings.ts';
 import { Measurement, type PhaseReport, sampleCluster } from './measurement.ts';
 import { type Phase, runPhase } from './phase.ts';
+import type { Task } from './task.ts';
+import { WorkSampler } from './work-sampler.ts';
 import { YcsbTasks } from './ycsb-tasks.ts';
 
 /** The number of periods into which a run is divided to measure its noise. */
@@ -86,6 +89,7 @@ export class Session {
         seed,
         records: count,
         isLoaded,
+        hasTrials: plan.executions === null,
         signal,
       });
     } else if (!isLoaded) {
@@ -131,10 +135,26 @@ export class Session {
     const { ringlet } = this.target;
     await this.setCapacity(nodeCapacity);
     const before = ringlet && (await sampleCluster(ringlet));
-    const measurement = await runPhase(phase, () => tasks.next(), signal);
+    const sampler = ringlet && new WorkSampler();
+    const nextTask = (nowMs: number) => sampler?.select(tasks.next(), nowMs) ?? tasks.next();
+    const measurement = await runPhase(phase, nextTask, signal);
     if (before) measurement.recordCluster(before, await sampleCluster(ringlet), nodeCapacity);
     this.measured.merge(measurement);
     return measurement;
+  }
+
+  /** Returns a source of the tasks of one type, whose random choices do not depend on the other types. */
+  serialTasksOf(kind: string): () => Task {
+    const { plan, target, module, ycsb } = this;
+    const random = new Prng(this.seed).split('serial').split(kind);
+    let index = 0;
+    if (ycsb === null) return () => module!.taskOf(kind, random.split(`${index++}`));
+    const proportions = Object.fromEntries(
+      operationKinds.map((one) => [one, Number(one === kind)]),
+    ) as WorkloadSettings['proportions'];
+    const source = new CoreWorkload({ ...plan.workload, proportions }, random.uint32());
+    const tasks = new YcsbTasks(source, target.store, ycsb.tracker);
+    return () => tasks.next();
   }
 
   /** Returns the names of a module's operations that have never waited for a request. */

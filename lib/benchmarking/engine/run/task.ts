@@ -1,4 +1,5 @@
 /** The unit of work that a workload hands to the load generator, and the record of its outcome. */
+import type { WorkCounts } from '../../../core/base/work-counts.ts';
 
 /** One operation of a workload, bound to a target. */
 export interface Task {
@@ -6,6 +7,8 @@ export interface Task {
   readonly kind: string;
   /** The work that `run` has done. Only a workload module counts it, and may do so for a sample. */
   readonly work?: Work | undefined;
+  /** The cluster's counters of the work that `run` has caused, if the task is part of the sample. */
+  readonly counts?: WorkCounts | undefined;
   /** Rejects with a RingletError or a StoreError if the operation fails. Other errors end the run. */
   run(): Promise<TaskResult | undefined>;
 }
@@ -33,4 +36,5 @@ export interface Sample {
   readonly errorCode: string | null;
   readonly result: TaskResult | undefined;
   readonly work?: Work | undefined;
+  readonly counts?: WorkCounts | undefined;
 }

@@ -64,14 +64,15 @@ export function prepareStep(
     },
     judge(run) {
       const { byOperation, operations, errors, errorsByCode, notStarted } = run;
-      const { cache, consistency, nodeLoad } = run;
+      const { cache, consistency, nodeLoad, work } = run;
       const failures: Failure[] = [];
       if ((consistency?.staleShare ?? 0) > (plan.staleShareMax ?? 1)) failures.push('stale');
       if (hasSaturatedNode(plan, run)) failures.push('saturated');
       return {
         targetPerSecond: rate,
         ...recorder.verdict(run, plan.errorShareMax, failures),
-        ...{ operations, errors, errorsByCode, notStarted, clients, cache, consistency, nodeLoad },
+        ...{ operations, errors, errorsByCode, notStarted, clients },
+        ...{ cache, consistency, nodeLoad, work },
         byOperation,
         throttled: hasReachedLimit && clients < clientsNeeded,
       };
