@@ -289,6 +289,7 @@ export abstract class NodeParts {
       onHandoffDue: (context) => tasks.wake(context, 'handoff'),
     });
     this.nodeReads = new NodeReadServer({
+      countIndex: parts.countIndex,
       pages,
       ring,
       store,

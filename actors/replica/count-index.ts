@@ -5,8 +5,10 @@
  *
  * A count covers one partition, or a group of partitions that have the same replica nodes. A partition
  * can have summaries of both kinds, but belongs only to the group with which it was last counted.
- * Groups that have begun to count the same range read the rest of it together (`count-pass.ts`).
- * Until that pass ends, each of their requests advances it and reports an empty slice.
+ * A direct count names all of its groups in one request, and they read the range together
+ * (`count-walk.ts`). Coordinators send a request for each group, so the groups that have begun to count
+ * the same range share a pass (`count-pass.ts`). Until it ends, each of their requests advances it and
+ * reports an empty slice.
  *
  * Invariants:
  * 1. The segments of a group are sorted, do not overlap, and match the store.
@@ -16,10 +18,11 @@
  */
 import { keyAfter, type PartitionId, type RecordKey } from '../../lib/core/base/address.ts';
 import { firstIndexOf } from '../../lib/core/base/search.ts';
-import type { CountDigest } from '../../lib/core/protocol/messages.ts';
+import type { CountDigest, CountedSlice, SliceCount } from '../../lib/core/protocol/messages.ts';
 import type { PartitionStore, StoredRecord } from '../../lib/core/store/partition-store.ts';
 import { type CountGroup, CountPass } from './count-pass.ts';
 import { CountSegment } from './count-segment.ts';
+import { type Summaries, walkSlices } from './count-walk.ts';
 
 interface CountedRange {
   readonly partitions: readonly PartitionId[];
@@ -102,6 +105,39 @@ export class CountIndex {
     if (group.segments.length === 0) this.discard(group);
     if (this.usedBytes > this.limits.bytesMax) this.shrink();
     return digest;
+  }
+
+  /**
+   * Counts as much of each slice as `countMax` outlines allow in total.
+   * @returns `null` for a slice in which it has found a record that is corrupt or has siblings
+   */
+  readAll(slices: readonly CountedSlice[], countMax: number): Map<CountedSlice, SliceCount | null> {
+    const summaries: Summaries = {
+      segmentLength: this.limits.segmentLength,
+      next: (slice, start) => {
+        const { segments } = this.groupOf(slice.partitions);
+        return (
+          this.find(segments, { ...slice, countMax }, start) ??
+          boundAfter(segments, start, slice.to)
+        );
+      },
+      keep: (partitions, segment) => this.add(this.groupOf(partitions).segments, segment, true),
+    };
+    const found = new Map<CountedSlice, SliceCount | null>();
+    const ranges = [...Map.groupBy(slices, ({ to, wallMs }) => `${wallMs} ${to}`).values()];
+    let leftCount = countMax;
+    for (const [index, range] of ranges.entries()) {
+      const share = Math.max(1, Math.floor(leftCount / (ranges.length - index)));
+      const { counts, readCount } = walkSlices(this.store, summaries, range, share);
+      leftCount -= readCount;
+      for (const [at, slice] of range.entries()) {
+        found.set(slice, counts[at]!);
+        const group = this.groupOf(slice.partitions);
+        if (group.segments.length === 0) this.discard(group);
+      }
+      if (this.usedBytes > this.limits.bytesMax) this.shrink();
+    }
+    return found;
   }
 
   /** Returns an empty slice if the request was used to advance a shared pass. */
@@ -224,8 +260,7 @@ export class CountIndex {
     const index = indexAt(segments, start);
     const next = segments[index];
     const isInside = next !== undefined && next.from <= start;
-    const bound = (isInside ? next.to : next?.from) ?? range.to;
-    const to = bound < range.to ? bound : range.to;
+    const to = boundAfter(segments, start, range.to);
     const part = this.summarize({ ...range, from: start, to, countMax });
     if (part === null || isInside || isLookup(range)) return part;
     segments.splice(index, 0, part);
@@ -295,6 +330,13 @@ function isLookup({ countMax }: CountedRange): boolean {
 /** Returns the index of the segment that contains `key`, or else of the first segment after it. */
 function indexAt(segments: readonly CountSegment[], key: RecordKey): number {
   return firstIndexOf(segments, ({ to }) => to > key);
+}
+
+/** Returns the first bound of a segment after `start`, or `to` if that comes first. */
+function boundAfter(segments: readonly CountSegment[], start: RecordKey, to: RecordKey): RecordKey {
+  const next = segments[indexAt(segments, start)];
+  const bound = next === undefined ? to : next.from <= start ? next.to : next.from;
+  return bound < to ? bound : to;
 }
 
 function bytesOf({ from, to }: CountSegment): number {

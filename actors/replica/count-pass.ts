@@ -1,6 +1,6 @@
 /**
- * Summarizes the rest of a key range for several groups of partitions at once. A count sends separate
- * requests for each group, which would otherwise each pass all rows of the range.
+ * Summarizes the rest of a key range for several groups of partitions at once. A coordinated count sends
+ * separate requests for each group, which would otherwise each pass all rows of the range.
  *
  * Invariant: the position only advances, so a pass ends even if groups keep joining it.
  */

@@ -94,7 +94,8 @@ export class ReadCachePublisher {
   /** Checks the gate for a client in another process. Unlike a scan, a get can find any node's hints. */
   allowsDirectRead(ringEpoch: number, partition: PartitionId, isGet: boolean): boolean {
     const { gate, self } = this.options;
-    if (gate.hasLinkFaults || gate.isObserved || !gate.isSettledAt(self, ringEpoch)) return false;
+    if (gate.hasInjectedFaults || gate.isObserved || !gate.isSettledAt(self, ringEpoch))
+      return false;
     return !isGet || !gate.hasHints(partition, null);
   }
 

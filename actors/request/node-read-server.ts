@@ -1,15 +1,16 @@
 /**
  * The node's side of direct reads. It reads the outlines of the requested keys or range, and then the
- * values that it must supply. Records are copied into the reply as they are stored.
+ * values that it must supply. Records are copied into the reply as they are stored. A count needs only
+ * outlines, or the summaries of earlier counts.
  *
  * Invariants:
  * 1. The node declines a key or partition unless it is one of its replica nodes in the client's ring,
  *    and has neither lost data nor stored hints there.
  * 2. A reply shows only durable writes. A requested key with a pending fsync is declined, so that it
- *    does not delay the others, whereas the reply for a range waits.
+ *    does not delay the others, whereas the reply for a range or a count waits.
  */
 import type { ActorAddress, PartitionId } from '../../lib/core/base/address.ts';
-import { ByteWriter, copyBytes } from '../../lib/core/base/bytes.ts';
+import { ByteWriter, copyBytes, NO_BYTES } from '../../lib/core/base/bytes.ts';
 import {
   type NodeRead,
   nodeReadReply,
@@ -26,6 +27,7 @@ import {
   CORRUPT,
   type PartitionEntry,
 } from '../../lib/core/store/partition-store.ts';
+import type { CountIndex } from '../replica/count-index.ts';
 import type { HintTable } from '../replica/hint-table.ts';
 import { isTombstone, type PageReader } from '../replica/page-reader.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
@@ -37,12 +39,17 @@ import type { CoordinatorCounters } from './request-services.ts';
 /** A larger record needs a get of its own. A reply for keys ends once its records reach this size. */
 const RECORD_BYTES_MAX = 64 * 1024;
 
+/** The number of outlines that a count may read for each slice, and for all slices of a request. */
+const SLICE_COUNT_MAX = 1024;
+const SLICES_COUNT_MAX = 4096;
+
 const writer = new ByteWriter();
 
 interface NodeReadServerOptions {
   readonly ring: RingView;
   readonly store: BatchReader;
   readonly pages: PageReader;
+  readonly countIndex: CountIndex;
   readonly hints: HintTable;
   readonly metadata: PartitionMetadata;
   readonly pending: PendingWrites;
@@ -62,15 +69,16 @@ export class NodeReadServer {
   onNodeRead(context: Context, client: ActorAddress, message: NodeRead): void {
     this.options.ownLoad.add(context.nowMs, costOfReceiving(message) * REPLICA_WORK);
     writer.reset();
-    if (message.range === null) this.readKeys(context, client, message);
+    if (message.slices.length > 0) this.count(context, client, message);
+    else if (message.range === null) this.readKeys(context, client, message);
     else this.readRange(context, client, message, message.range);
   }
 
   private serves({ self }: Context, message: NodeRead, partition: PartitionId): boolean {
     const { ring, gossip, hints, readCache } = this.options;
-    const { ringEpoch, replicationFactor, checksGate, range } = message;
+    const { ringEpoch, replicationFactor, checksGate, keys } = message;
     if (ringEpoch !== ring.current.settled.epoch || !gossip.isCoordinating) return false;
-    if (checksGate && !readCache?.allowsDirectRead(ringEpoch, partition, range === null))
+    if (checksGate && !readCache?.allowsDirectRead(ringEpoch, partition, keys.length > 0))
       return false;
     return ring.readers(partition, replicationFactor).includes(self) && !hints.hasAny(partition);
   }
@@ -113,8 +121,45 @@ export class NodeReadServer {
     const records = read.filter((record) => record !== CORRUPT);
     context.send(
       client,
-      nodeReadReply({ requestId, rows, records, listedCount: 0, through: null, declined: [] }),
+      nodeReadReply({
+        requestId,
+        rows,
+        records,
+        listedCount: 0,
+        through: null,
+        declined: [],
+        counts: [],
+      }),
       0,
+    );
+  }
+
+  private count(context: Context, client: ActorAddress, message: NodeRead): void {
+    const { countIndex, metadata, counters } = this.options;
+    const { requestId, slices } = message;
+    counters.scanCount++;
+    const served = slices.filter(({ partitions, from, to }) =>
+      partitions.every(
+        (id) =>
+          this.serves(context, message, id) && !metadata.isBehindIn({ partition: id, from, to }),
+      ),
+    );
+    const countMax = context.probe.buggify('node: end a direct count early')
+      ? 2
+      : Math.min(SLICES_COUNT_MAX, SLICE_COUNT_MAX * served.length);
+    const found = countIndex.readAll(served, countMax);
+    const counts = slices.map((slice) => found.get(slice) ?? null);
+    context.send(
+      client,
+      nodeReadReply({
+        requestId,
+        rows: NO_BYTES,
+        records: [],
+        listedCount: 0,
+        through: null,
+        declined: [],
+        counts,
+      }),
     );
   }
 
@@ -169,6 +214,7 @@ export class NodeReadServer {
       listedCount: listed.length,
       through,
       declined,
+      counts: [],
     });
     // Skipped tombstones may belong to any commit, so such a reply waits for all of them.
     context.send(client, reply, begin === null ? pending.lastAwaitedCommit(entries) : undefined);

@@ -17,6 +17,7 @@ import type {
   GetResult,
   ScanResult,
 } from '../api/client/client.ts';
+import type { DirectCount } from '../api/client/direct-counts.ts';
 import { NOT_SENT } from '../api/client/request.ts';
 import { queueMicrotask } from '../core/base/time.ts';
 import type { RingletError } from '../core/errors.ts';
@@ -162,6 +163,12 @@ export class RecordedClient {
   readonly startRange: Client['startRange'] = (wanted, settings, onDone, onFailed) => {
     const start: Start<DirectPage | null> = (client, signal, onDone, onFailed) =>
       client.startRange(wanted, { ...settings, signal }, onDone, onFailed);
+    this.request(settings.signal, undefined, start, onDone, onFailed);
+  };
+
+  readonly startCount: Client['startCount'] = (wanted, settings, onDone, onFailed) => {
+    const start: Start<DirectCount> = (client, signal, onDone, onFailed) =>
+      client.startCount(wanted, { ...settings, signal }, onDone, onFailed);
     this.request(settings.signal, undefined, start, onDone, onFailed);
   };
 

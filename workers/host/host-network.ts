@@ -91,7 +91,7 @@ export class HostNetwork {
    * bypass the links. Traces are not such observers, because the client reports its direct requests to them.
    */
   private updateMemory(): void {
-    this.memory.setLinkFaults(!this.network.isFaultFree);
+    this.memory.setLinkState(this.network.linkState);
     const observers = [...this.observers.values()];
     this.memory.setObserved(observers.some(({ filter }) => filter.isTraced !== true));
   }

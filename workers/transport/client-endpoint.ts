@@ -168,6 +168,10 @@ export class ClientEndpoint implements ClientLink {
     this.scheduleRound();
   }
 
+  setTimer(delayMs: number, callback: () => void): void {
+    setDeadline(callback, Math.ceil(delayMs)).unref();
+  }
+
   private scheduleRound(): void {
     if (this.isRoundScheduled) return;
     this.isRoundScheduled = true;

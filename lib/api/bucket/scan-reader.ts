@@ -40,7 +40,7 @@ const KEY_COUNT_MAX = 16_384;
 /** A direct page has the limits of one coordinated page for each partition, up to this many. */
 const DIRECT_PAGES_MAX = 8;
 /** A direct page costs a request to most nodes, so in a large cluster it has this many keys for each. */
-const NODE_KEY_COUNT = 16;
+export const NODE_KEY_COUNT = 16;
 
 /** After this many rounds through coordinators, a scan tries the replica nodes again. */
 const COORDINATED_ROUNDS_MAX = 16;

@@ -40,6 +40,8 @@ export interface ClientLink {
   threadOf(node: ActorAddress): number | undefined;
   /** Runs the callback in the next iteration of the event loop. */
   inNextRound(callback: () => void): void;
+  /** Runs the callback after a delay. The timer does not keep the process alive. */
+  setTimer(delayMs: number, callback: () => void): void;
 }
 
 /** Returns the kind of request as which metrics count the map operation with this name. */
@@ -88,6 +90,8 @@ export interface DirectRead {
   readonly key: RecordKey;
   readonly keyCount: number;
   readonly latencyMs: number;
+  /** The latency between zones, for which the client still holds the result. */
+  readonly delayMs: number;
   readonly nodes: readonly NodeOutcome[];
 }
 

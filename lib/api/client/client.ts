@@ -38,12 +38,14 @@ import {
   type EndListener,
   kindOfMapCall,
 } from './client-link.ts';
+import { type CountRequest, type DirectCount, DirectCounts } from './direct-counts.ts';
 import { DirectGets } from './direct-gets.ts';
 import { type RangeRequest, readRange } from './direct-ranges.ts';
 import type { DirectReads } from './direct-reads.ts';
 import type { NodeStatus } from './node-health.ts';
 import { NodeSelector } from './node-selector.ts';
 import { ReadCounts } from './read-counts.ts';
+import { ReadDelays } from './read-delays.ts';
 import { type DirectReadOptions, ReadExchanges } from './read-exchanges.ts';
 import { ReadPlans } from './read-plans.ts';
 import { ReadShortcuts } from './read-shortcuts.ts';
@@ -115,6 +117,7 @@ export class Client {
   private readonly direct: DirectReadOptions;
   private readonly exchanges: ReadExchanges;
   private readonly gets: DirectGets;
+  private readonly counts: DirectCounts;
   /** The encoded membership state that the client last received from a node. */
   private heardState: Uint8Array | null = null;
 
@@ -139,9 +142,22 @@ export class Client {
     this.sender = this.requests.sender;
     const { requests, shortcuts } = this;
     const plans = new ReadPlans(nodes, shortcuts, link);
-    this.direct = { link, nodes, requests, shortcuts, plans, limits, firstId, probe, onEnded };
+    const delays = new ReadDelays(link);
+    this.direct = {
+      link,
+      nodes,
+      requests,
+      shortcuts,
+      plans,
+      delays,
+      limits,
+      firstId,
+      probe,
+      onEnded,
+    };
     this.exchanges = new ReadExchanges(this.direct);
     this.gets = new DirectGets(this.direct, this.exchanges);
+    this.counts = new DirectCounts(this.direct, this.exchanges);
     this.useMemory(options.direct ?? null);
   }
 
@@ -251,7 +267,11 @@ export class Client {
    */
   get pendingCount(): number {
     return (
-      this.exchanges.pendingCount + this.gets.pendingCount + this.sender.directWrites.pendingCount
+      this.exchanges.pendingCount +
+      this.gets.pendingCount +
+      this.counts.pendingCount +
+      this.direct.delays.count +
+      this.sender.directWrites.pendingCount
     );
   }
 
@@ -301,6 +321,19 @@ export class Client {
     onFailed: (error: RingletError) => void,
   ): void {
     readRange(this.direct, this.exchanges, wanted, settings, onDone, onFailed);
+  }
+
+  /**
+   * Counts a range of a map directly on the replica nodes. The caller must count the groups of partitions
+   * that remain with {@link scan}.
+   */
+  startCount(
+    wanted: CountRequest,
+    settings: RequestSettings,
+    onDone: (result: DirectCount) => void,
+    onFailed: (error: RingletError) => void,
+  ): void {
+    this.counts.start(wanted, settings, onDone, onFailed);
   }
 
   /**
@@ -581,6 +614,7 @@ export class Client {
    */
   sweep(): void {
     this.exchanges.sweep();
+    this.direct.delays.sweep();
     this.requests.sweep();
   }
 
@@ -588,6 +622,8 @@ export class Client {
     this.exchanges.isClosed = true;
     // Batched gets become ordinary requests, which then fail as interrupted.
     this.gets.sendAll();
+    this.counts.sendAll();
+    this.direct.delays.close();
     this.exchanges.sweep();
     this.requests.close();
   }

@@ -20,6 +20,7 @@ import {
   type ReadExchanges,
   remainingSettings,
 } from './read-exchanges.ts';
+import { pathOf, type ReadPlan, sharePlan } from './read-plans.ts';
 import { GetRequest, type GetResult, NOT_SENT, type RequestSettings } from './request.ts';
 
 /**
@@ -48,7 +49,7 @@ interface BatchedGet extends ReadCaller {
 export class DirectGets {
   private readonly options: DirectReadOptions;
   private readonly exchanges: ReadExchanges;
-  /** The batched gets of this iteration of the event loop, grouped by their quorum. */
+  /** The batched gets of this iteration of the event loop, grouped by their plan. */
   private readonly batches: BatchedGet[][] = [];
   /** The number of keys that wait for replies. */
   pendingCount = 0;
@@ -141,10 +142,8 @@ export class DirectGets {
   };
 
   private enqueue(get: BatchedGet): void {
-    const { n, r, strict } = get.settings.replication;
     for (const batch of this.batches) {
-      const other = batch[0]!.settings.replication;
-      if (other.n === n && other.r === r && other.strict === strict) return void batch.push(get);
+      if (sharePlan(batch[0]!.settings, get.settings)) return void batch.push(get);
     }
     if (this.batches.push([get]) === 1) this.options.link.inNextRound(this.sendAll);
   }
@@ -159,7 +158,7 @@ export class DirectGets {
     const { link, plans } = this.options;
     const nowMs = link.nowMs();
     const isSpread = this.pendingCount > LIGHT_COUNT_MAX || exchanges.pendingCount > 0;
-    const plan = plans.planFor(gets[0]!.settings.replication, isSpread, nowMs, gets);
+    const plan = plans.planFor(gets[0]!.settings, isSpread, nowMs, gets);
     const wanted = new Map<ActorAddress, NodeRequest & { keys: WantedKey[] }>();
     const sent: BatchedGet[] = [];
     const waiting: BatchedGet[] = [];
@@ -175,13 +174,16 @@ export class DirectGets {
         bytes += key.length;
         for (let rank = 0; rank < readers.length; rank++) {
           const node = readers[rank]!;
-          if (!wanted.has(node)) wanted.set(node, { keys: [], range: null, supplied: [] });
+          if (!wanted.has(node))
+            wanted.set(node, { keys: [], range: null, supplied: [], slices: [] });
           wanted.get(node)!.keys.push({ partition, key, needsRecord: rank === 0 });
         }
       }
     }
     if (sent.length === 0) return;
-    exchanges.start(wanted, sent.concat(waiting), nowMs, (replies) => {
+    const paths =
+      plan.paths === undefined ? [] : sent.map(({ partition }) => pathOf(plan, [partition]));
+    exchanges.start(paths, wanted, sent.concat(waiting), nowMs, (replies) => {
       const endMs = link.nowMs();
       const cursors: RowCursor[] = [];
       for (const [node, reply] of replies) cursors[node] = new RowCursor(reply);
@@ -193,12 +195,23 @@ export class DirectGets {
         let isTruncated = false;
         for (const node of readers) if (cursors[node]?.next() === false) isTruncated = true;
         if (isTruncated) truncated.push(get);
-        else this.finish(get, agreedRecord(cursors, readers), readers[0]!, endMs);
+        else this.finishAfter(plan, get, agreedRecord(cursors, readers), endMs);
       }
       // Requests shrink while replies are truncated, so that nodes repeat few lookups.
       const nextCount = Math.min(KEY_COUNT_MAX, 2 * (sent.length - truncated.length));
       if (truncated.length + waiting.length > 0) this.send(truncated.concat(waiting), nextCount);
     });
+  }
+
+  /** Finishes a get once the latency between zones has passed. A coordinator pays that latency itself. */
+  private finishAfter(plan: ReadPlan, get: BatchedGet, agreed: Uint8Array | null, nowMs: number): void {
+    const { link, delays } = this.options;
+    const node = plan[get.partition]![0]!;
+    const delayMs = plan.paths?.[get.partition]?.delayMs ?? 0;
+    if (agreed === null || delayMs === 0) return this.finish(get, agreed, node, nowMs);
+    delays.hold(delayMs, nowMs, get.settings, () =>
+      this.finish(get, this.exchanges.isClosed ? null : agreed, node, link.nowMs()),
+    );
   }
 
   private finish(

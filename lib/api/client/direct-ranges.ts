@@ -7,7 +7,7 @@ import type { RingletError } from '../../core/errors.ts';
 import type { PageRequest } from '../../core/protocol/messages.ts';
 import { compareRows, type DirectPage } from '../../core/scan/compare-rows.ts';
 import type { DirectReadOptions, NodeRequest, ReadExchanges } from './read-exchanges.ts';
-import type { ReadPlan } from './read-plans.ts';
+import { pathOf, type ReadPlan } from './read-plans.ts';
 import { NOT_SENT, type RequestSettings } from './request.ts';
 import { interruptedError } from './request-errors.ts';
 
@@ -37,7 +37,7 @@ const assignments = new WeakMap<ReadPlan, Assignment>();
 
 /** @param onDone Receives `null` if no request was sent, because the range needs coordinators. */
 export function readRange(
-  { link, nodes, plans, probe, onEnded }: DirectReadOptions,
+  { link, nodes, plans, delays, probe, onEnded }: DirectReadOptions,
   exchanges: ReadExchanges,
   { home, from, to, order, countMax: count, bytesMax: pageBytes, content }: RangeRequest,
   settings: RequestSettings,
@@ -51,7 +51,7 @@ export function readRange(
   const beganMs = link.nowMs();
   const isSpread = count > LIGHT_COUNT_MAX || exchanges.pendingCount > 0;
   const only = home === null ? null : [{ partition: home }];
-  const plan = plans.planFor(settings.replication, isSpread, beganMs, only);
+  const plan = plans.planFor(settings, isSpread, beganMs, only);
   if (home === null && !assignments.has(plan)) assignments.set(plan, assign(plan, plan.keys()));
   const { byNode, unplanned } = home === null ? assignments.get(plan)! : assign(plan, [home]);
   if (byNode.size === 0) return onDone(null);
@@ -69,11 +69,13 @@ export function readRange(
     const deviation = Math.sqrt(count * share * Math.max(0.25, 1 - share));
     const countMax = Math.ceil(count * share + 2 * deviation + extra * (deviation + 1));
     const range = { partitions, from, to, order, countMax, bytesMax, content, wallMs: 0 };
-    wanted.set(node, { keys: [], range, supplied });
+    wanted.set(node, { keys: [], range, supplied, slices: [] });
   }
-  exchanges.start(wanted, [{ settings, beganMs }], beganMs, (replies) => {
-    if (exchanges.isClosed)
-      return onFailed(interruptedError({ caller: settings.caller ?? 'scan' }, true));
+  const path = pathOf(plan, home === null ? plan.keys() : [home]);
+  const interrupt = () => onFailed(interruptedError({ caller: settings.caller ?? 'scan' }, true));
+  const caller = { settings, beganMs, from };
+  exchanges.start([path], wanted, [caller], beganMs, (replies) => {
+    if (exchanges.isClosed) return interrupt();
     const declined = new Set(unplanned);
     for (const [node, { partitions }] of byNode) {
       for (const partition of replies.get(node)?.declined ?? partitions) declined.add(partition);
@@ -82,9 +84,14 @@ export function readRange(
     probe.sometimes('client: a direct page has records', page.found.length > 0);
     probe.sometimes('client: a direct page lacks a partition', declined.size > unplanned.length);
     probe.sometimes('client: the replicas of a direct page differ', page.differing.size > 0);
-    if (declined.size < partitionCount)
+    if (declined.size === partitionCount) return onDone(page);
+    probe.sometimes('client: a direct page has a location', settings.location !== undefined);
+    probe.sometimes('client: a direct page waits for another zone', path.delayMs > 0);
+    delays.hold(path.delayMs, link.nowMs(), settings, () => {
+      if (exchanges.isClosed) return interrupt();
       onEnded('scan', link.nowMs() - beganMs, false, NOT_SENT, null);
-    onDone(page);
+      onDone(page);
+    });
   });
 }
 

@@ -9,7 +9,7 @@ import {
   ReadCache,
   readCacheUsedBytes,
 } from '../../core/runtime/read-cache.ts';
-import { createReadGate, ReadGate } from '../../core/runtime/read-gate.ts';
+import { createReadGate, type LinkState, ReadGate } from '../../core/runtime/read-gate.ts';
 import type { SharedMemory } from './direct-reads.ts';
 
 /** The total size of the read cache, and the initial nodes and threads that share it. */
@@ -72,8 +72,8 @@ export class HostReadCaches {
   }
 
   /** Records whether links have injected faults or zone latency, which direct requests would bypass. */
-  setLinkFaults(hasLinkFaults: boolean): void {
-    this.gate.setLinkFaults(hasLinkFaults);
+  setLinkState(state: LinkState): void {
+    this.gate.setLinkState(state);
   }
 
   /** Disables reads from the shared-memory caches while links have observers. Writes are unaffected. */

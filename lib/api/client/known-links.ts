@@ -52,6 +52,11 @@ export class KnownLinks {
     return faults.hasAny && !nodes.some(isAffected);
   }
 
+  /** Returns true if a fault or rule may apply to a message between two nodes, in either direction. */
+  isAffected(one: ActorAddress, other: ActorAddress): boolean {
+    return one !== other && (this.faults.affects(one, other) || this.faults.affects(other, one));
+  }
+
   /** Returns the latency that faults add to a round trip between two nodes. */
   roundTripMs(one: ActorAddress, other: ActorAddress): number {
     return this.faults.hasAny ? this.latencyMs(one, other) + this.latencyMs(other, one) : 0;

@@ -113,7 +113,7 @@ export class LocationRouter {
     return groups.sort(([oneMs], [otherMs]) => oneMs - otherMs).map(([, group]) => group);
   }
 
-  private zoneLatencyMs(one: ActorAddress, other: ActorAddress): number {
+  zoneLatencyMs(one: ActorAddress, other: ActorAddress): number {
     return latencyBetween(this.zoneLatency, this.rackOf(one), this.rackOf(other));
   }
 
@@ -220,7 +220,7 @@ export class LocationRouter {
     return nodes.filter((node) => health.isUp(node) || health.isReturning(node));
   }
 
-  private addressesAt(location: string): Nodes {
+  addressesAt(location: string): Nodes {
     const { lists } = this.nodes;
     if (!this.located.has(lists)) this.located.set(lists, new Map());
     const known = this.located.get(lists)!;

@@ -169,7 +169,7 @@ export class NodeSelector {
    * Chooses the zone of a local quorum for a client without a location, and returns its live nodes among
    * `owners`. The first healthy zone with a quorum wins, so a key's reads and writes normally meet.
    */
-  private localVotersOf(
+  localVotersOf(
     operation: 'get' | 'put',
     owners: readonly ActorAddress[],
     quorum: Quorum,

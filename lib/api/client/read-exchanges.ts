@@ -9,8 +9,10 @@ import type { ActorAddress, RequestId } from '../../core/base/address.ts';
 import { type NodeRead, type NodeReadReply, nodeRead } from '../../core/protocol/messages.ts';
 import type { Probe } from '../../core/runtime/actor.ts';
 import type { ClientLink, EndListener } from './client-link.ts';
+import type { ReadPath } from './nearest-quorums.ts';
 import { UNRESPONSIVE_MS } from './node-health.ts';
 import type { NodeSelector } from './node-selector.ts';
+import type { ReadDelays } from './read-delays.ts';
 import type { ReadPlans } from './read-plans.ts';
 import { needsCoordinator, type ReadShortcuts } from './read-shortcuts.ts';
 import type { RequestSettings } from './request.ts';
@@ -25,6 +27,8 @@ const SILENCE_MS_MAX = 100;
 const QUEUED_READ_MS = 10;
 /** The nodes of a thread reply together, so each group of this many requests counts as another read. */
 const READ_NODE_COUNT = 8;
+/** A count reads more keys than a page, and repeating it through coordinators costs far more. */
+const COUNTING_NODE_COUNT = 1;
 
 /** Each exchange is assumed to use this much of a link's credit. Further reads go to coordinators. */
 const EXCHANGE_BYTES = 32 * 1024;
@@ -36,6 +40,7 @@ export interface DirectReadOptions {
   readonly requests: ClientRequests;
   readonly shortcuts: ReadShortcuts;
   readonly plans: ReadPlans;
+  readonly delays: ReadDelays;
   readonly limits: ClientLimits;
   readonly firstId: number;
   readonly onEnded: EndListener;
@@ -47,12 +52,17 @@ export interface ReadCaller {
   readonly beganMs: number;
 }
 
-export type NodeRequest = Pick<NodeRead, 'keys' | 'range' | 'supplied'>;
+export type NodeRequest = Pick<NodeRead, 'keys' | 'range' | 'supplied' | 'slices'>;
+
+/** The request with which a read checks that a node at its location responds. */
+const EMPTY_REQUEST: NodeRequest = { keys: [], range: null, supplied: [], slices: [] };
 
 interface Exchange {
   readonly sentMs: number;
   /** The additional time that the exchange gets for its number of nodes. */
   readonly graceMs: number;
+  /** The longest time for which a caller holds its result afterward (`read-delays.ts`). */
+  readonly delayMs: number;
   readonly callers: readonly ReadCaller[];
   readonly awaited: Set<ActorAddress>;
   /** The replies that have rows. */
@@ -110,17 +120,38 @@ export class ReadExchanges {
     if (settings.reader !== undefined || needsCoordinator(settings)) return false;
     // A short timeout leaves no time to notice a silent node and then ask a coordinator.
     if (settings.timeoutMs < SILENCE_MS_MAX) return false;
+    // A coordinator reports the timeout of a read that the latency between zones may cause.
+    if (settings.timeoutMs < 2 * this.options.nodes.health.zoneRoundTripMs) return false;
     // An exchange bypasses the send window, so it would overtake queued writes.
     if (requests.queue.next !== null || this.pendingCount >= limits.clientCountMax) return false;
     const { size } = this.exchanges;
     return size < limits.clientSentCountMax && size * EXCHANGE_BYTES < limits.linkCreditBytes;
   }
 
-  /** Sends requests that were just planned. All callers must have the same replication factor. */
+  /**
+   * Sends requests that were just planned. All callers must have the same plan. If the entry node of a
+   * path does not reply, the other replies are discarded.
+   */
   start(
+    paths: readonly ReadPath[],
     wanted: ReadonlyMap<ActorAddress, NodeRequest>,
     callers: readonly ReadCaller[],
     sentMs: number,
+    onEnd: Exchange['onEnd'],
+  ): void {
+    const entry = paths.find((path) => path.entry !== null)?.entry ?? null;
+    const delayMs = paths.reduce((longest, path) => Math.max(longest, path.delayMs), 0);
+    if (entry === null) return this.send(wanted, callers, sentMs, delayMs, onEnd);
+    this.send(new Map([[entry, EMPTY_REQUEST], ...wanted]), callers, sentMs, delayMs, (replies) =>
+      onEnd(replies.has(entry) ? replies : new Map()),
+    );
+  }
+
+  private send(
+    wanted: ReadonlyMap<ActorAddress, NodeRequest>,
+    callers: readonly ReadCaller[],
+    sentMs: number,
+    delayMs: number,
     onEnd: Exchange['onEnd'],
   ): void {
     const { link, nodes, requests } = this.options;
@@ -131,18 +162,38 @@ export class ReadExchanges {
     const awaited = new Set<ActorAddress>();
     // Queued writes leave first, so that a read does not find replicas that differ.
     requests.sender.directWrites.sendAll();
-    for (const [node, { keys, range, supplied }] of wanted) {
-      const read = { requestId, ringEpoch, replicationFactor, checksGate, keys, range, supplied };
+    for (const [node, { keys, range, supplied, slices }] of wanted) {
+      const read = {
+        requestId,
+        ringEpoch,
+        replicationFactor,
+        checksGate,
+        keys,
+        range,
+        supplied,
+        slices,
+      };
       if (!link.send(requests.sender.address, node, nodeRead(read))) continue;
       nodes.health.onSent(node, sentMs);
       awaited.add(node);
     }
     if (awaited.size === 0) return onEnd(new Map());
-    const graceMs = QUEUED_READ_MS * Math.floor(awaited.size / READ_NODE_COUNT);
+    const isCount = [...wanted.values()].some(({ slices }) => slices.length > 0);
+    const graceMs =
+      QUEUED_READ_MS * Math.floor(awaited.size / (isCount ? COUNTING_NODE_COUNT : READ_NODE_COUNT));
     const { tracer } = requests.sender;
     const traced = tracer && new TracedExchange(tracer, wanted, callers, sentMs);
     const replies = new Map<ActorAddress, NodeReadReply>();
-    this.exchanges.set(requestId, { sentMs, graceMs, callers, awaited, replies, onEnd, traced });
+    this.exchanges.set(requestId, {
+      sentMs,
+      graceMs,
+      delayMs,
+      callers,
+      awaited,
+      replies,
+      onEnd,
+      traced,
+    });
     for (const caller of callers) caller.settings.meter?.beginRequest(caller);
     link.keepSweeping();
   }
@@ -159,7 +210,10 @@ export class ReadExchanges {
     if (reply !== null) exchange.replies.set(node, reply);
     if (exchange.awaited.size > 0) return;
     this.exchanges.delete(id);
-    exchange.traced?.end(this.options.link.nowMs());
+    exchange.traced?.end(
+      this.options.link.nowMs(),
+      exchange.replies.size > 0 ? exchange.delayMs : 0,
+    );
     for (const caller of exchange.callers)
       caller.settings.meter?.endRequest(caller, listedCountOf(exchange.replies));
     exchange.onEnd(exchange.replies);

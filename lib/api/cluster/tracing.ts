@@ -303,7 +303,10 @@ export class Tracing implements ClientTracer {
     record(request.recorders, { type: 'direct-reply', timeMs, requestId, node, status });
   }
 
-  onDirectRead(trace: unknown, { operation, key, keyCount, latencyMs, nodes }: DirectRead): void {
+  onDirectRead(
+    trace: unknown,
+    { operation, key, keyCount, latencyMs, delayMs, nodes }: DirectRead,
+  ): void {
     const timeMs = this.options.time.nowMs - latencyMs;
     const about = operation === 'get' ? describeKeys(key, keyCount) : describeRange(key);
     record(this.recordersOf([trace]), {
@@ -311,7 +314,7 @@ export class Tracing implements ClientTracer {
       timeMs,
       operation,
       about,
-      latencyMs,
+      latencyMs: latencyMs + delayMs,
       nodes,
     });
   }

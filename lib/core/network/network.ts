@@ -366,6 +366,12 @@ export class Network {
     return this.delayed.size + this.held.length < this.heldCountMax;
   }
 
+  /** The state of the links as the read gate publishes it. */
+  get linkState(): 'intact' | 'faulty' | 'zone-latency' {
+    if (this.isFaultFree) return 'intact';
+    return this.faults.hasAny || this.zoneLatency.zoneLatencyMs === 0 ? 'faulty' : 'zone-latency';
+  }
+
   /**
    * Recomputes the fast-path flags. It must be called after each command, after delayed messages
    * are delivered, and when an observer is added or removed. Held messages need no check, because

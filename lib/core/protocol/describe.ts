@@ -102,10 +102,13 @@ function contentOf(message: Message): string {
       return `${idOf(requestId)} ${outcome}`;
     }
     case MessageKind.NodeRead: {
-      const { requestId, keys, range } = message;
+      const { requestId, keys, range, slices } = message;
+      if (slices.length > 0) return `${idOf(requestId)} ${slices.length} slices to count`;
       return `${idOf(requestId)} ${range ? describePageRequest(range) : keys.map(describePartitionAndKey).join(', ')}`;
     }
     case MessageKind.NodeReadReply:
+      if (message.counts.length > 0)
+        return `${idOf(message.requestId)} ${message.counts.length} counts`;
       return `${idOf(message.requestId)} ${message.rows ? `${message.records.length} records` : 'overloaded'}`;
     case MessageKind.ReplicaPut:
     case MessageKind.DirectPut:

@@ -375,6 +375,29 @@ export const pageRequest = structOf((from) => ({
   wallMs: from.read(unixTime),
 }));
 
+/** A key range that a node counts in a group of partitions, for a direct count. */
+export type CountedSlice = TypeOf<typeof countedSlice>;
+export const countedSlice = structOf((from) => ({
+  partitions: from.read(partitionIds),
+  from: from.read(recordKey),
+  /** The exclusive upper bound of the key range. */
+  to: from.read(recordKey),
+  /** The client's Unix time, which decides what has expired. */
+  wallMs: from.read(unixTime),
+}));
+
+/** The number and the combined digest of the keys at the start of a {@link CountedSlice}. */
+export type SliceCount = TypeOf<typeof sliceCount>;
+export const sliceCount = structOf((from) => ({
+  /** The start of the part that is not counted yet, or `null` if the slice is complete. */
+  rest: from.read(optionalKey),
+  count: from.read(varint),
+  /** No counted item expires before this time. It is 0 if none expires at all. */
+  nextExpiryMs: from.read(unixTime),
+  high: from.read(digestHalf),
+  low: from.read(digestHalf),
+}));
+
 /** The number and the combined digest of the keys that a node has counted. */
 export type CountDigest = TypeOf<typeof countDigest>;
 export const countDigest = structOf((from) => ({

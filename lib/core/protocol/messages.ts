@@ -27,11 +27,13 @@ export * from './direct-messages.ts';
 export {
   type CollectionEpoch,
   type CountDigest,
+  type CountedSlice,
   emptyPage,
   type LossReport,
   type PageOf,
   type PageRequest,
   type RecordPage,
+  type SliceCount,
   type StoreProgress,
 } from './field-types.ts';
 export * from './maintenance-messages.ts';

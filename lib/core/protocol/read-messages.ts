@@ -3,6 +3,7 @@
 import type { PartitionId, RecordKey } from '../base/address.ts';
 import {
   bytes,
+  countedSlice,
   flag,
   idOfRequest,
   listOf,
@@ -13,6 +14,7 @@ import {
   partitionId,
   partitionIds,
   recordKey,
+  sliceCount,
   uint8,
   varint,
 } from './field-types.ts';
@@ -43,8 +45,10 @@ const wantedKey: FieldType<WantedKey> = {
 const wantedKeys = listOf(wantedKey, 4, 5);
 const suppliedRecords = listOf(bytes, 1, 3);
 const wantedRange = optional(pageRequest);
+const countedSlices = listOf(countedSlice, 4, 12);
+const sliceCounts = listOf(optional(sliceCount), 1, 12);
 
-/** A client's request for a node's own records, either of some keys or in a range. */
+/** A client's request for a node's own records, either of some keys or in a range, or for their counts. */
 export type NodeRead = MessageOf<typeof nodeRead>;
 export const nodeRead = message('client', 'replica', 'data', (from) => ({
   kind: MessageKind.NodeRead,
@@ -58,6 +62,7 @@ export const nodeRead = message('client', 'replica', 'data', (from) => ({
   range: from.read(wantedRange),
   /** The partitions of the range whose records the node supplies. For the others, it sends digests. */
   supplied: from.read(partitionIds),
+  slices: from.read(countedSlices),
 }));
 
 /** The reply to {@link NodeRead}. */
@@ -75,4 +80,6 @@ export const nodeReadReply = message('replica', 'client', 'data', (from) => ({
   through: from.read(optionalKey),
   /** The partitions of the range in which the node does not count toward a quorum. */
   declined: from.read(partitionIds),
+  /** The count of each requested slice, or `null` if the node declines it. */
+  counts: from.read(sliceCounts),
 }));

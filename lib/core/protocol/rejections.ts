@@ -77,6 +77,7 @@ function rejectionOfNodeRead(requestId: RequestId): Message {
     listedCount: 0,
     through: null,
     declined: [],
+    counts: [],
   });
 }
 

@@ -9,8 +9,12 @@
 import { type ActorAddress, NODE_COUNT_MAX, type PartitionId } from '../base/address.ts';
 import { shareMemory } from '../base/bytes.ts';
 
-/** The offset of the flag that is 1 while links have faults or zone latency. */
-const LINK_FAULTS = 0;
+/** The offset of the state of the links. */
+const LINKS = 0;
+const linkStates = { intact: 0, faulty: 1, 'zone-latency': 2 } as const;
+
+/** The state of the links between nodes. It is `zone-latency` only while they have no injected fault. */
+export type LinkState = keyof typeof linkStates;
 
 /**
  * The offset of the node states. The state of a node that serves requests is its ring epoch plus 1,
@@ -76,11 +80,16 @@ export class ReadGate {
    * load makes all earlier changes visible to plain loads, which are much cheaper.
    */
   get hasLinkFaults(): boolean {
-    return Atomics.load(this.words, LINK_FAULTS) === 1;
+    return Atomics.load(this.words, LINKS) !== linkStates.intact;
   }
 
-  setLinkFaults(hasLinkFaults: boolean): void {
-    this.publish(LINK_FAULTS, Number(hasLinkFaults));
+  /** Works like {@link hasLinkFaults}, but ignores zone latency. */
+  get hasInjectedFaults(): boolean {
+    return Atomics.load(this.words, LINKS) === linkStates.faulty;
+  }
+
+  setLinkState(state: LinkState): void {
+    this.publish(LINKS, linkStates[state]);
   }
 
   /** Returns the epoch of the ring that a node reads from, or `null` if it serves no requests yet. */

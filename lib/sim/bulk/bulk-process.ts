@@ -173,6 +173,7 @@ function countReads(client: RecordedClient): { readonly count: number } {
   Object.assign(client, {
     startGet: counted(client.startGet),
     startRange: counted(client.startRange),
+    startCount: counted(client.startCount),
     startScan: counted(client.startScan),
   });
   return reads;

@@ -11,6 +11,7 @@ import { latencyBetween } from '../../core/config/zone-latency.ts';
 import type { RingletError } from '../../core/errors.ts';
 import { describeKey } from '../../core/protocol/describe.ts';
 import { MessageKind, type PageRequest } from '../../core/protocol/messages.ts';
+import type { DirectPage } from '../../core/scan/compare-rows.ts';
 import type { SharedRun } from '../checkers/checked-run.ts';
 import type { LocatedKey } from '../plan/buckets.ts';
 import { clusterOptionsOf } from '../plan/plan.ts';
@@ -42,6 +43,7 @@ class HealthyZones {
       ...zoneOptionsOf(plan),
       seed: plan.seed,
       limits: {},
+      readsDirectly: true,
       observer: { onMessage: (envelope) => this.count(envelope) },
     });
   }
@@ -59,6 +61,7 @@ class HealthyZones {
       this.checkAcrossZones(located);
       for (const zone of zones.keys()) {
         this.checkNearest(located, zone);
+        this.checkDirectPage(located, zone);
         this.checkWithinZone(located, zone, false);
         this.checkWithinZone(located, zone, true);
       }
@@ -99,6 +102,30 @@ class HealthyZones {
       'I26 nearest replicas',
       `a get of ${describeKey(located.key)} in ${location} took ${tookMs} ms, although enough replicas are within ${nearestMs} ms`,
     );
+  }
+
+  /** Reads a direct page from a zone with each quorum. It must take the round trip to the nearest replicas. */
+  private checkDirectPage(located: LocatedKey, location: string): void {
+    const { world, run } = this;
+    const client = world.clients[0]!;
+    const latencies = this.ownersOf(located)
+      .map((node) => latencyBetween(world.config, location, world.preferenceLists.rackOf(node)))
+      .sort((a, b) => a - b);
+    for (const [index, latencyMs] of latencies.entries()) {
+      const wanted = { ...pageOf(located), home: located.partition };
+      const beganMs = world.nowMs;
+      const onDone = (page: DirectPage | null): void => {
+        const tookMs = world.nowMs - beganMs;
+        if (page === null || page.declined.size > 0) return;
+        const name = `a page of ${describeKey(located.key)} in ${location} took ${tookMs} ms`;
+        const farthest = `although the farthest replica that it needs is ${latencyMs} ms away`;
+        if (tookMs < 2 * latencyMs - 1) run.report('I25 zone latency', `${name}, ${farthest}`);
+        if (latencies.some((other) => other > latencyMs && tookMs >= 2 * other))
+          run.report('I26 nearest replicas', `${name}, ${farthest}`);
+      };
+      client.startRange(wanted, { ...settingsOf(located, index + 1), location }, onDone, () => {});
+      world.runUntil(beganMs + 2 * TIMEOUT_MS, () => client.pendingCount === 0);
+    }
   }
 
   /** Sends requests from a zone, with a quorum of all replicas in that zone. */

@@ -5,6 +5,7 @@
 
 import { countRequest, keyAfterPrefix } from '../../api/bucket/scan.ts';
 import type { Client, RequestSettings, ScanResult } from '../../api/client/client.ts';
+import type { DirectCount } from '../../api/client/direct-counts.ts';
 import type { ItemLocation } from '../../api/map/sequencer/item-requests.ts';
 import { type Steps, wait } from '../../api/map/sequencer/steps.ts';
 import { keyAfter, keyOrders, type RecordKey, splitRecordKey } from '../../core/base/address.ts';
@@ -90,15 +91,23 @@ function* readCoordinated(
 }
 
 /**
- * Counts one item of a map, ignoring its expiry.
+ * Counts one item of a map, directly or through a coordinator, ignoring its expiry.
  *
  * @returns `null` if the item is not counted, and otherwise `'omitted'`, because a count has no record
  */
 export function* countedRecord(
-  client: Pick<Client, 'startScan'>,
+  client: Pick<Client, 'startScan' | 'startCount'>,
   { partition, recordKey }: ItemLocation,
   settings: RequestSettings,
+  random: Prng,
 ): Steps<null | 'omitted'> {
+  if (random.chance(0.5)) {
+    const range = { home: partition, from: recordKey, to: keyAfter(recordKey) };
+    const direct = yield* wait<DirectCount>((onDone, onFailed) =>
+      client.startCount({ ...range, wallMs: 0, overrides: new Map() }, settings, onDone, onFailed),
+    );
+    if (direct.remaining.length === 0) return direct.count === 0 ? null : 'omitted';
+  }
   // With a limit above 1, the nodes keep a summary of the range, so later counts check that too.
   const wanted = countRequest(
     { partitions: [partition], from: recordKey, to: keyAfter(recordKey), countMax: 2 },

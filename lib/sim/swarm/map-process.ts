@@ -28,7 +28,7 @@ const CLOCK_LAG_MS = 120_000;
 export class MapProcess {
   readonly sequencer: Sequencer;
   readonly counter: EntryCounter;
-  readonly client: SequencerEnvironment['client'] & Pick<Client, 'startRange'>;
+  readonly client: SequencerEnvironment['client'] & Pick<Client, 'startRange' | 'startCount'>;
   /**
    * One callback for each operation in flight, which abandons the operation if the process crashes.
    */
@@ -83,6 +83,13 @@ export class MapProcess {
         ),
       startRange: (wanted, settings, onDone, onFailed) =>
         client.startRange(
+          wanted,
+          { ...settings, signal },
+          whileAlive(onDone),
+          whileAlive(onFailed),
+        ),
+      startCount: (wanted, settings, onDone, onFailed) =>
+        client.startCount(
           wanted,
           { ...settings, signal },
           whileAlive(onDone),

@@ -469,7 +469,8 @@ export class MapSessions {
     const operation = this.begin([location.recordKey]);
     function* steps(): ReturnType<typeof listedRecord> {
       yield* sequencer.ready(settings);
-      if (random.chance(COUNT_RATE)) return yield* countedRecord(client, location, settings);
+      if (random.chance(COUNT_RATE))
+        return yield* countedRecord(client, location, settings, random);
       return yield* listedRecord(client, location, settings, random);
     }
     this.follow(operation, steps(), (record) => {

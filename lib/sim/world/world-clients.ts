@@ -66,6 +66,7 @@ export class WorldClients {
         nowMs: () => clock.nowMs,
         threadOf,
         inNextRound: (callback) => schedule(clock.nowMs, callback),
+        setTimer: (delayMs, callback) => schedule(clock.nowMs + delayMs, callback),
       },
       ring,
       random: random.split(`client ${index}`),

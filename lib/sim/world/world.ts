@@ -221,7 +221,7 @@ export class World {
       this.observeNetwork(everything, (event) => observer.onVerdict?.(event));
     }
     this.memory = new HostReadCaches(readsDirectly ? READ_CACHE_SIZE : null);
-    if (zoneLatencyMs > 0) this.memory.setLinkFaults(true);
+    if (zoneLatencyMs > 0) this.memory.setLinkState('zone-latency');
     this.router = this.createRouter(clients);
     this.threads = Array.from({ length: threadCountOf(config) }, (_, index) =>
       this.createThread(index),
@@ -788,7 +788,7 @@ export class World {
     // run.
     const isOff =
       !this.network.isFaultFree && !this.probe.buggify('host: read directly despite link faults');
-    this.memory.setLinkFaults(isOff);
+    this.memory.setLinkState(isOff ? this.network.linkState : 'intact');
     for (const client of this.clients) client.onNetworkCommands([resolved]);
     this.router.deliverLocally();
   }

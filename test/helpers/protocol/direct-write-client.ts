@@ -81,6 +81,7 @@ export class DirectWriteClient {
         send: (_source, node, message) => this.onSend(node, message),
         flush: () => {},
         keepSweeping: () => {},
+        setTimer: () => {},
         nowMs: () => this.nowMs,
         threadOf: () => 0,
         inNextRound: (callback) => this.nextRound.push(callback),

@@ -173,6 +173,7 @@ export const samples = {
     keys: [{ partition, key, needsRecord: true }],
     range: null,
     supplied: [],
+    slices: [],
   }),
   NodeReadReply: messages.nodeReadReply({
     requestId,
@@ -181,6 +182,7 @@ export const samples = {
     listedCount: 0,
     through: null,
     declined: [],
+    counts: [],
   }),
   DirectPut: messages.directPut({
     requestId,

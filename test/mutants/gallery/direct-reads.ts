@@ -4,7 +4,10 @@ import type { Mutant } from '../mutant.ts';
 const server = 'actors/request/node-read-server.ts';
 const rows = 'lib/core/scan/read-rows.ts';
 const compare = 'lib/core/scan/compare-rows.ts';
+const counts = 'lib/api/client/direct-counts.ts';
+const nearest = 'lib/api/client/nearest-quorums.ts';
 
+const plans = 'test/sim/reads/read-plans.test.ts';
 const faults = 'test/sim/reads/faults.test.ts';
 const listings = 'test/sim/reads/listings.test.ts';
 const scope = 'test/sim/reads/fault-scope.test.ts';
@@ -258,7 +261,7 @@ export const directReadMutants: readonly Mutant[] = [
     bug: 'injected link faults do not affect the reads of another process',
     checkers: ['test'],
     changes: [
-      { file: 'actors/replica/read-cache-publisher.ts', replace: 'gate.hasLinkFaults || ', by: '' },
+      { file: 'actors/replica/read-cache-publisher.ts', replace: 'gate.hasInjectedFaults || ', by: '' },
     ],
     test: { file: 'test/unit/client/direct-pages.test.ts', title: 'a client in another process' },
   },
@@ -300,5 +303,55 @@ export const directReadMutants: readonly Mutant[] = [
       },
     ],
     test: { file: 'test/sim/slow-listings.test.ts', title: 'with slow links' },
+  },
+  {
+    id: 'direct-count-ignores-digests',
+    bug: 'a direct count accepts replicas that have as many keys, but different ones',
+    checkers: ['test'],
+    changes: [{ file: counts, replace: ' && isEqualDigest(sum, first)', by: '' }],
+    test: { file: plans, title: 'a replica has other keys' },
+  },
+  {
+    id: 'direct-count-trusts-racing-reply',
+    bug: 'a direct count includes a group that was written while its requests were in flight',
+    checkers: ['test'],
+    changes: [{ file: counts, replace: 'written.has(id)', by: 'false' }],
+    test: { file: plans, title: 'while its requests are in flight' },
+  },
+  {
+    id: 'direct-read-hides-zone-latency',
+    bug: 'a direct read does not wait for the round trip between zones',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/api/client/read-delays.ts',
+        replace: 'delayMs === 0 || this.isClosed',
+        by: 'true',
+      },
+    ],
+    test: { file: plans, title: 'one round trip on 9 nodes' },
+  },
+  {
+    id: 'direct-read-hides-slow-link',
+    bug: 'a read with a location bypasses the faults of its links',
+    checkers: ['test'],
+    changes: [{ file: nearest, replace: ' || this.wouldHideFault(origins, up)', by: '' }],
+    test: { file: plans, title: 'the faults of its location' },
+  },
+  {
+    id: 'direct-read-crosses-partition',
+    bug: 'a read with a location asks the nodes that a network partition has cut off',
+    checkers: ['test'],
+    changes: [{ file: nearest, replace: 'locations.links.reachedFrom(origin, up)', by: 'up' }],
+    test: { file: plans, title: 'the faults of its location' },
+  },
+  {
+    id: 'direct-read-hides-stalled-location',
+    bug: 'a read succeeds although the node at its location does not respond',
+    checkers: ['test'],
+    changes: [
+      { file: 'lib/api/client/read-exchanges.ts', replace: 'replies.has(entry) ?', by: 'true ?' },
+    ],
+    test: { file: plans, title: 'a stalled location' },
   },
 ];

@@ -287,6 +287,9 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       keys: fc.array(fc.record({ partition, key, needsRecord: fc.boolean() })),
       range: fc.option(pageRequest),
       supplied: fc.array(partition),
+      slices: fc.array(
+        fc.record({ partitions: fc.array(partition), from: key, to: key, wallMs: fewer }),
+      ),
     })
     .map(messages.nodeRead),
   NodeReadReply: fc
@@ -297,6 +300,17 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       listedCount: fewer,
       through: fc.option(key),
       declined: fc.array(partition),
+      counts: fc.array(
+        fc.option(
+          fc.record({
+            rest: fc.option(key),
+            count: fewer,
+            nextExpiryMs: fewer,
+            high: fc.nat(),
+            low: fc.nat(),
+          }),
+        ),
+      ),
     })
     .map(messages.nodeReadReply),
   DirectPut: fc

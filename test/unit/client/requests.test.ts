@@ -86,6 +86,7 @@ class Fixture {
           this.flushCount++;
         },
         keepSweeping: () => {},
+        setTimer: () => {},
         nowMs: () => this.nowMs,
         threadOf: () => 0,
         inNextRound: (callback) => callback(),

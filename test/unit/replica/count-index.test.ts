@@ -139,6 +139,43 @@ test('counts of overlapping groups of partitions see every write', (t) => {
   }
 });
 
+test('groups that are counted together match a model during writes and clock steps', (t) => {
+  t.log(`seed ${seed}`);
+  const random = new Prng(seed);
+  const groups = [[0, 1], [2, 3], [4]] as PartitionId[][];
+  for (const bytesMax of [500, 3000, 100_000]) {
+    const { index, write, count } = open(0, bytesMax);
+    const expiries = new Map<number, number>();
+    for (let step = 0; step < 400; step++) {
+      const item = random.int(KEY_COUNT);
+      expiries.set(item, random.pick([0, 1 + random.int(10), NO_EXPIRY, NO_EXPIRY]));
+      const record = expiries.get(item) === 0 ? null : recordOf(ItemTag.held, expiries.get(item));
+      write(keyOf(item), record, (item % 5) as PartitionId);
+      const wallMs = random.int(12);
+      if (random.chance(0.2)) count({ partitions: random.pick(groups), countMax: 9, wallMs });
+      const slices = [...groups, random.pick(groups)].map((partitions) => {
+        const from = keyOf(random.pick([0, random.int(100)]));
+        return { partitions, from, to: keyOf(random.pick([150, 8000])), wallMs };
+      });
+      const found = index.readAll(slices, random.pick([1, 7, 1000]));
+      for (const [{ partitions, from, to }, slice] of found) {
+        const digests = [...expiries]
+          .filter(
+            ([one, expiresMs]) =>
+              partitions.includes((one % 5) as PartitionId) && expiresMs > wallMs,
+          )
+          .map(([one]) => keyOf(one))
+          .filter((key) => from <= key && key < (slice!.rest ?? to))
+          .map((key) => recordDigest(key, NO_BYTES));
+        const high = digests.reduce((sum, one) => sum + one.high, 0) >>> 0;
+        t.like(slice, { count: digests.length, high });
+      }
+      t.true(found.size === slices.length && index.bytes >= 0 && index.bytes <= bytesMax);
+      t.true(slices.some((slice) => found.get(slice)!.rest !== slice.from));
+    }
+  }
+});
+
 test('slices of groups that share a pass match a model during writes', (t) => {
   t.log(`seed ${seed}`);
   const random = new Prng(seed);

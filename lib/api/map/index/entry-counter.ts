@@ -4,7 +4,8 @@
  * Invariant: the result includes exactly the writes that were committed when the count started. An item
  * that moves within the ranges is therefore counted once.
  *
- * The nodes count only slices in which no entry has been pending since the start. Other slices are
+ * A direct count normally covers a range, and coordinators count the groups of partitions that it leaves
+ * out. The nodes count only slices in which no entry has been pending since the start. Other slices are
  * listed, and what the sequencer knows about their pending entries overrides the listing. Each range has
  * its own cached count, so queries with different alternatives share them.
  */
@@ -18,6 +19,7 @@ import {
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { countRequest } from '../../bucket/scan.ts';
 import type { RequestSettings, ScanResult } from '../../client/client.ts';
+import { countDirectly, type DirectCount } from '../../client/direct-counts.ts';
 import { FIRST_PARALLEL_COUNT, firstSliceLength } from '../reads/first-slices.ts';
 import { LOOKUP_COUNT_MAX } from '../sequencer/cache/cached-reads.ts';
 import type { CountCache, Tally } from '../sequencer/cache/count-cache.ts';
@@ -30,13 +32,7 @@ import {
 import type { Sequencer } from '../sequencer/sequencer.ts';
 import type { SequencerEnvironment } from '../sequencer/sequencer-parts.ts';
 import { awaited, type Steps, wait } from '../sequencer/steps.ts';
-import {
-  everyInParallel,
-  everyPartition,
-  type GroupRange,
-  listEntries,
-  splitByGroup,
-} from './entry-pages.ts';
+import { everyInParallel, everyPartition, type GroupRange, listEntries } from './entry-pages.ts';
 import type { TrackedMap } from './entry-tracker.ts';
 import { type CountAttempt, EntryVerifier } from './entry-verifier.ts';
 import { type EntryRange, entireIndex, isInRanges } from './exact-ranges.ts';
@@ -76,6 +72,8 @@ const TIMEOUT_FRACTION = 0.25;
 const OVERRIDE_COUNT_MAX = 16_384;
 const SLICE_LENGTH = 1024;
 const PARALLEL_COUNT = 8;
+/** The number of ranges whose direct counts share their requests. */
+const DIRECT_RANGE_COUNT = 64;
 /** A merged count takes a range from the row cache if it has up to this many entries. */
 const CACHED_ROW_COUNT_MAX = 256;
 
@@ -200,7 +198,7 @@ export class EntryCounter {
     const { ranges } = attempt;
     if (ranges.length === 0) return [];
     const { tracker } = this.sequencer.indexes;
-    const { time, client } = this.environment;
+    const { time } = this.environment;
     const included = tracker.pendingIn(ranges);
     if (included.some(hasFailed)) return 'retry';
     const validFromMs = Math.floor(asOfMs ?? time.wallMs);
@@ -232,14 +230,12 @@ export class EntryCounter {
     };
     this.sequencer.tracker.add(observer);
     try {
-      const parts = ranges.flatMap((range, at) =>
-        splitByGroup(client, range, attempt.settings).map((part) => ({
-          ...part,
-          tally: tallies[at]!,
-        })),
+      const parts: CountedPart[] = [];
+      yield* everyInParallel([...ranges.keys()], DIRECT_RANGE_COUNT, (at) =>
+        this.countRange(attempt, ranges[at]!, tallies[at]!, parts),
       );
       // A range in a single partition needs no small first slice.
-      const isSplit = parts.length > ranges.length;
+      const isSplit = ranges.some(({ partition }) => partition === null) && parts.length > 1;
       const rest: CountedPart[] = isSplit ? [] : parts.splice(0);
       const begin = (part: CountedPart) => this.countPart(attempt, part, part.tally, rest);
       if (!(yield* everyInParallel(parts, FIRST_PARALLEL_COUNT, begin))) return 'retry';
@@ -249,6 +245,24 @@ export class EntryCounter {
       this.sequencer.tracker.remove(observer);
     }
     return overrides.size > OVERRIDE_COUNT_MAX ? null : tallies;
+  }
+
+  /** Counts a range directly, and adds the groups that this leaves out to `remaining`. */
+  private *countRange(
+    { settings, endMs }: CountAttempt,
+    { partition: home, from, to }: EntryRange,
+    tally: RunningTally,
+    remaining: CountedPart[],
+  ): Steps<boolean> {
+    const { overrides, validFromMs: wallMs } = tally;
+    const wanted = { home, from, to, wallMs, overrides, endMs };
+    const direct = yield* wait<DirectCount>((onDone, onFailed) =>
+      countDirectly(this.environment.client, wanted, settings, onDone, onFailed),
+    );
+    tally.count += direct.count;
+    tally.validUntilMs = Math.min(tally.validUntilMs, direct.validUntilMs);
+    for (const partitions of direct.remaining) remaining.push({ partitions, from, to, tally });
+    return true;
   }
 
   /**

@@ -1,7 +1,9 @@
-/** Reads ranges of index entries on the sequencer, one group of partitions at a time. */
+/** Reads ranges of index entries on the sequencer, directly or one group of partitions at a time. */
 import { keyAfter, type PartitionId, type RecordKey } from '../../../core/base/address.ts';
+import type { DirectPage, FoundRecord } from '../../../core/scan/compare-rows.ts';
 import { type PartitionGroup, partitionGroups } from '../../../core/scan/partition-groups.ts';
 import { countRequest } from '../../bucket/scan.ts';
+import { NODE_KEY_COUNT } from '../../bucket/scan-reader.ts';
 import type { Client, RequestSettings, ScanResult } from '../../client/client.ts';
 import { all, type Steps, wait } from '../sequencer/steps.ts';
 import { findItem, type ItemWrite } from '../store/item.ts';
@@ -18,20 +20,54 @@ interface ListedEntry {
 }
 
 /** The first entries of a range. They cover the keys before `end`. */
-interface EntryPage {
+export interface EntryPage {
   readonly entries: ReadonlyMap<RecordKey, ListedEntry>;
   readonly end: RecordKey;
 }
 
 const PAGE_LENGTH = 256;
 
-export function splitByGroup(
-  { ring }: Pick<Client, 'ring'>,
-  { partition, from, to }: EntryRange,
-  { replication }: RequestSettings,
-): GroupRange[] {
-  const groups = partition === null ? partitionGroups(ring, replication) : [[partition]];
-  return groups.map((partitions) => ({ partitions, from, to }));
+/**
+ * Lists the first entries of a range that are live at a time, without a coordinator.
+ * @returns the page and the parts before its end that it leaves out, or `null` if the nodes could not
+ * read an entry
+ */
+export function* listDirectly(
+  client: Pick<Client, 'ring'> & Partial<Pick<Client, 'startRange'>>,
+  { partition: home, from, to }: EntryRange,
+  wallMs: number,
+  settings: RequestSettings,
+): Steps<(EntryPage & { readonly omitted: readonly GroupRange[] }) | null> {
+  const nodeCount = home === null ? client.ring.members.length : 1;
+  const countMax = Math.max(PAGE_LENGTH, NODE_KEY_COUNT * nodeCount);
+  const wanted = { ...countRequest({ partitions: [], from, to, countMax }, 0), home };
+  const page = yield* wait<DirectPage | null>((onDone, onFailed) => {
+    if (client.startRange === undefined) onDone(null);
+    else client.startRange({ ...wanted, content: 'values' }, settings, onDone, onFailed);
+  });
+  const entries = liveEntries(page?.found ?? [], wallMs);
+  if (entries === null) return null;
+  const end = page === null || page.through === null ? to : keyAfter(page.through);
+  const isOmitted = (id: PartitionId) =>
+    page === null || page.declined.has(id) || page.differing.has(id);
+  const groups = home === null ? partitionGroups(client.ring, settings.replication) : [[home]];
+  const omitted = groups
+    .map((group) => ({ partitions: group.filter(isOmitted), from, to: end }))
+    .filter(({ partitions }) => partitions.length > 0);
+  return { entries, end, omitted };
+}
+
+function liveEntries(
+  found: readonly Omit<FoundRecord, 'coordinator'>[],
+  wallMs: number,
+): EntryPage['entries'] | null {
+  const entries = new Map<RecordKey, ListedEntry>();
+  for (const { key, partition, record } of found) {
+    if (record === null) return null;
+    const write = findItem(record, false);
+    if (write.value !== null && write.expiresMs > wallMs) entries.set(key, { partition, write });
+  }
+  return entries;
 }
 
 /** Runs `work` for one partition of a range after another, until a call returns false. */
@@ -58,13 +94,13 @@ export function* listEntries(
     client.startScan({ ...request, content: 'values' }, settings, onDone, onFailed),
   );
   if (mustSplit) return 'split';
-  const entries = new Map<RecordKey, ListedEntry>();
-  for (const [at, record] of page.records.entries()) {
-    if (record === null) return null;
-    const write = findItem(record, false);
-    if (write.value !== null && write.expiresMs > wallMs)
-      entries.set(page.keys[at]!, { partition: page.partitions[at]!, write });
-  }
+  const found = page.keys.map((key, at) => ({
+    key,
+    partition: page.partitions[at]!,
+    record: page.records[at]!,
+  }));
+  const entries = liveEntries(found, wallMs);
+  if (entries === null) return null;
   return { entries, end: page.through === null ? range.to : keyAfter(page.through) };
 }
 

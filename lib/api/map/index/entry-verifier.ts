@@ -7,7 +7,7 @@
  * equal. Later writes are tracked, so an entry that matches its item needs no lock.
  */
 
-import { allPartitions, mapPrefix, recordKey } from '../../../core/base/address.ts';
+import { allPartitions, mapPrefix, type RecordKey, recordKey } from '../../../core/base/address.ts';
 import { partitionOfItem } from '../../../core/ring/item-locations.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import { ReadWindow } from '../reads/read-window.ts';
@@ -18,7 +18,13 @@ import type { SequencerEnvironment } from '../sequencer/sequencer-parts.ts';
 import { all, awaited, type Steps, Task } from '../sequencer/steps.ts';
 import type { ItemWrite } from '../store/item.ts';
 import { splitEntry } from './entry-keys.ts';
-import { everyPartition, type GroupRange, listEntries, splitByGroup } from './entry-pages.ts';
+import {
+  type EntryPage,
+  everyPartition,
+  type GroupRange,
+  listDirectly,
+  listEntries,
+} from './entry-pages.ts';
 import type { TrackedMap } from './entry-tracker.ts';
 import { type EntryRange, unverifiedPart } from './exact-ranges.ts';
 import type { Indexer } from './item-indexes.ts';
@@ -88,12 +94,10 @@ export class EntryVerifier {
   *verify(attempt: CountAttempt): Steps<boolean> {
     const { tracked, index, ranges, endMs } = attempt;
     const { tracker } = this.sequencer.indexes;
-    const { client, time, limits } = this.environment;
+    const { time, limits } = this.environment;
     for (const range of ranges) {
       if (unverifiedPart(tracked.ranges.get(index.id) ?? [], range) === null) continue;
-      const window = new ReadWindow(limits);
-      for (const part of splitByGroup(client, range, attempt.settings))
-        if (!(yield* this.verifyPart(attempt, part, window))) return false;
+      if (!(yield* this.verifyRange(attempt, range, new ReadWindow(limits)))) return false;
       tracker.markExact(tracked, index.id, range);
     }
     const failed = tracker.pendingIn(ranges).filter(hasFailed);
@@ -104,6 +108,28 @@ export class EntryVerifier {
     return failed.length === 0;
   }
 
+  private *verifyRange(
+    attempt: CountAttempt,
+    range: EntryRange,
+    window: ReadWindow,
+  ): Steps<boolean> {
+    const { map, tracked, index, settings, endMs } = attempt;
+    const { client, time } = this.environment;
+    const { tracker } = this.sequencer.indexes;
+    for (;;) {
+      const rest = unverifiedPart(tracked.ranges.get(index.id) ?? [], range);
+      if (rest === null) return true;
+      if (time.nowMs >= endMs || tracker.of(map) !== tracked) return false;
+      const page = yield* listDirectly(client, rest, time.wallMs, settings);
+      if (page === null) return false;
+      for (const part of page.omitted)
+        if (!(yield* this.verifyPart(attempt, part, window))) return false;
+      const end = yield* this.verifyPage(attempt, page, window);
+      tracker.markExact(tracked, index.id, { ...rest, to: end });
+    }
+  }
+
+  /** Verifies a part that a direct page has left out. */
   private *verifyPart(attempt: CountAttempt, part: GroupRange, window: ReadWindow): Steps<boolean> {
     const { map, tracked, index, settings, endMs } = attempt;
     const { client, time } = this.environment;
@@ -121,19 +147,28 @@ export class EntryVerifier {
       if (page === 'split')
         return yield* everyPartition(part, (one) => this.verifyPart(attempt, one, window));
       if (page === null) return false;
-      const left = [...page.entries];
-      do {
-        const batch = left.splice(0, window.countMax);
-        yield* all(
-          batch.map(([key, { partition, write }]) =>
-            this.verifyEntry(attempt, { partition, recordKey: key }, write, window),
-          ),
-        );
-      } while (left.length > 0 && time.nowMs < endMs);
-      const end = left[0]?.[0] ?? page.end;
+      const end = yield* this.verifyPage(attempt, page, window);
       for (const partition of partitions)
         tracker.markExact(tracked, index.id, { partition, from, to: end });
     }
+  }
+
+  /** Returns the key before which all entries of the page are verified when the attempt's time ends. */
+  private *verifyPage(
+    attempt: CountAttempt,
+    page: EntryPage,
+    window: ReadWindow,
+  ): Steps<RecordKey> {
+    const left = [...page.entries];
+    do {
+      const batch = left.splice(0, window.countMax);
+      yield* all(
+        batch.map(([key, { partition, write }]) =>
+          this.verifyEntry(attempt, { partition, recordKey: key }, write, window),
+        ),
+      );
+    } while (left.length > 0 && this.environment.time.nowMs < attempt.endMs);
+    return left[0]?.[0] ?? page.end;
   }
 
   private *verifyEntry(

@@ -1,6 +1,7 @@
 /**
- * Counts the items of a key range on the nodes, in bounded slices of each group of partitions with the
- * same replica nodes. A slice whose replicas agree arrives as a number, and any other as a page of
+ * Counts the items of a key range on the nodes. A direct count normally covers all of them.
+ *
+ * Coordinators count the groups of partitions that it leaves out, in bounded slices. A slice whose replicas agree arrives as a number, and any other as a page of
  * merged keys. Slices that contain overridden keys are listed too (`count-overrides.ts`).
  *
  * Invariant: an item that exists throughout the call is counted exactly once, as in a scan.
@@ -9,16 +10,23 @@ import { keyAfter, type RecordKey } from '../../../core/base/address.ts';
 import { inParallel } from '../../../core/base/parallel.ts';
 import { expiryOfRecord, SiblingCursor } from '../../../core/clock/sibling-cursor.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
-import { type PartitionGroup, partitionGroups } from '../../../core/scan/partition-groups.ts';
+import type { PartitionGroup } from '../../../core/scan/partition-groups.ts';
 import { countRequest } from '../../bucket/scan.ts';
 import type { RequestSettings } from '../../client/client.ts';
+import {
+  type CountingClient,
+  countDirectly,
+  type DirectCount,
+} from '../../client/direct-counts.ts';
 import type { CountedRange } from '../isolation/isolation-access.ts';
 import type { Tally } from '../sequencer/cache/count-cache.ts';
 import type { CountOverrides, Override } from '../sequencer/isolation/count-overrides.ts';
 import { FIRST_PARALLEL_COUNT, firstSliceLength } from './first-slices.ts';
 import { type ItemScanEnvironment, readListedItem } from './item-scan.ts';
 
-export type CountEnvironment = ItemScanEnvironment;
+export interface CountEnvironment extends ItemScanEnvironment {
+  readonly client: ItemScanEnvironment['client'] & CountingClient;
+}
 
 /**
  * Few of the later slices are in flight at a time, because other requests wait behind them. `countMax`
@@ -37,17 +45,21 @@ interface Cursor {
 export async function countOnNodes(
   environment: CountEnvironment,
   range: CountedRange,
-  settings: RequestSettings,
+  given: RequestSettings,
   overrides: Pick<CountOverrides, 'byKey' | 'wallMs'> | null,
 ): Promise<Tally> {
   const { client, ring, time } = environment;
   const wallMs = overrides?.wallMs ?? Math.floor(time.wallMs);
   const byKey = overrides?.byKey ?? new Map<RecordKey, Override>();
-  const groups =
-    range.partition === null
-      ? partitionGroups(client.ring, settings.replication)
-      : [[range.partition]];
-  const waiting: Cursor[] = groups.map((partitions) => ({ partitions, from: range.from }));
+  const whole = { home: range.partition, from: range.from, to: range.to, wallMs, overrides: byKey };
+  const direct = await new Promise<DirectCount>((resolve, reject) =>
+    countDirectly(client, whole, given, resolve, reject),
+  );
+  const { settings } = direct;
+  const waiting: Cursor[] = direct.remaining.map((partitions) => ({
+    partitions,
+    from: range.from,
+  }));
   const tally = { count: 0, validFromMs: wallMs, validUntilMs: NO_EXPIRY };
 
   function add(count: number, validUntilMs: number): void {
@@ -102,6 +114,7 @@ export async function countOnNodes(
     cursor.from = end < range.to ? end : null;
   }
 
+  if (direct.count > 0) add(direct.count, Math.max(wallMs + 1, direct.validUntilMs));
   let hasEnded = false;
   try {
     while (waiting.length > 0) {

@@ -1,5 +1,5 @@
 /**
- * Sizes the first slices of a count. They are small and concurrent, so a small map takes one round
+ * Sizes the first slices of a coordinated count. They are small and concurrent, so a small map takes one round
  * trip, and a node learns which groups of partitions it can read together.
  */
 import type { PartitionGroup } from '../../../core/scan/partition-groups.ts';

@@ -56,6 +56,7 @@ export async function* scanItemByItem(
     ring: environment.client.ring,
     get: environment.client.get.bind(environment.client),
     scan: scanAllReplicas(environment.client),
+    startRange: listAllReplicas(environment.client),
   };
   const all = { ...scan, limit: Number.POSITIVE_INFINITY, keysOnly: true, listener: undefined };
   const readOne = (found: FoundRecord) =>
@@ -119,6 +120,15 @@ export function readListedItem(
 function ignoreFullDisk(error: unknown): null {
   if (!isRingletError(error, 'RINGLET_DISK_FULL')) throw error;
   return null;
+}
+
+/** Reads a direct page that leaves out the partitions in which not all replica nodes respond. */
+function listAllReplicas(client: ItemScanEnvironment['client']): Client['startRange'] {
+  return (wanted, settings, onDone, onFailed) => {
+    if (client.startRange === undefined) return onDone(null);
+    const replication = { ...settings.replication, r: ALL_REPLICAS };
+    client.startRange(wanted, { ...settings, replication }, onDone, onFailed);
+  };
 }
 
 /** Asks all replica nodes for a page, or only a quorum if some of them do not respond. */

@@ -11,6 +11,7 @@ import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { type Replication, resolveReplication } from '../../../core/config/replication.ts';
 import { emptyPage, type PageRequest } from '../../../core/protocol/messages.ts';
 import { PreferenceLists } from '../../../core/ring/preference-lists.ts';
+import type { PageClient } from '../../bucket/scan-reader.ts';
 import type { Client, GetResult, RequestSettings, ScanResult } from '../../client/client.ts';
 import { findItem } from '../store/item.ts';
 
@@ -26,7 +27,7 @@ export function checkCopy(copy: unknown): CopyChoice {
 }
 
 export class SingleReplicaReads {
-  private readonly client: Pick<Client, 'get' | 'scan' | 'ring'>;
+  private readonly client: Pick<Client, 'get'> & PageClient;
   private readonly random: Prng;
   private readonly replication: Replication;
   private lists: PreferenceLists;
@@ -38,12 +39,22 @@ export class SingleReplicaReads {
     this.lists = new PreferenceLists(client.ring);
   }
 
-  /** Returns versions of the {@link Client}'s `get` and `scan` that read a single replica. */
-  choose(choice: CopyChoice): Pick<Client, 'get' | 'scan' | 'ring'> {
+  /** Returns versions of the {@link Client}'s methods that read a single replica. */
+  choose(choice: CopyChoice): SingleReplicaReads['client'] {
+    const { client, replication } = this;
     return {
       ring: this.client.ring,
       get: (partition, key, _, settings) => this.get(choice, partition, key, settings),
       scan: (wanted, settings) => this.scan(choice, wanted, settings),
+      startRange: (wanted, settings, onDone, onFailed) => {
+        if (!isNearest(choice, settings) || client.startRange === undefined) return onDone(null);
+        client.startRange(
+          { ...wanted, content: 'values' },
+          { ...settings, replication },
+          onDone,
+          onFailed,
+        );
+      },
     };
   }
 

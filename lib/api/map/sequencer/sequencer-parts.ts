@@ -63,6 +63,7 @@ export interface SequencerEnvironment {
       Pick<
         Client,
         | 'recall'
+        | 'startCount'
         | 'mayRecall'
         | 'countLoaded'
         | 'isObserved'
