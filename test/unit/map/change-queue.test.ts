@@ -85,39 +85,44 @@ test('watch: a queued change does not retain a larger backing buffer', async (t)
   }
 });
 
-/** Returns a watch whose initial scan is in partition 1. */
+const locationOf = (key: string) => ({ partition: 1 as PartitionId, recordKey: key as RecordKey });
+
+/** Returns a watch whose initial scan is in its first step. */
 function openList() {
   const opened = open(1_000_000);
-  const watch = new ItemWatch('z' as RecordKey, opened.queue, false);
-  watch.enter(1 as PartitionId);
-  const change = (key: string, partition = 1) => {
-    const stored = changeOf(key, 1);
-    watch.onChange(stored, { partition: partition as PartitionId, recordKey: stored.recordKey });
-  };
-  return { ...opened, watch, change };
+  const range = { from: 'a' as RecordKey, to: 'z' as RecordKey };
+  const watch = new ItemWatch(range, opened.queue, false);
+  watch.beginStep();
+  const change = (key: string) => watch.onChange(changeOf(key, 1), locationOf(key));
+  const list = (key: string, isChanging: boolean) =>
+    watch.list(changeOf(key, 1), locationOf(key), isChanging);
+  return { ...opened, watch, change, list };
 }
 
 test('watch: a change during the initial scan is reported, skipped or reread, depending on the scan position', async (t) => {
-  const { watch, change, takeKeys } = openList();
-  watch.list(changeOf('b', 1), false);
-  change('earlier partition', 0);
-  change('later partition', 2);
-  watch.mayMiss('b' as RecordKey);
+  const { watch, change, list, takeKeys } = openList();
+  list('b', false);
+  change('a');
+  change('x');
+  watch.mayMiss(locationOf('b'));
   change('b');
   change('c');
-  watch.list(changeOf('c', 1), false);
-  watch.list(changeOf('d', 1), true);
+  list('c', false);
+  list('d', true);
   change('d');
-  t.deepEqual(await takeKeys(), ['b', 'earlier partition', 'b']);
-  t.deepEqual(watch.endPartition(), ['c', 'd']);
+  t.deepEqual(await takeKeys(), ['b', 'a', 'b']);
+  t.deepEqual(watch.endStep(false), ['c', 'd'].map(locationOf));
+  change('cc');
   change('e');
   watch.show(changeOf('c', 1));
   watch.show(changeOf('d', null));
   change('d');
-  t.deepEqual(await takeKeys(), ['e', 'c', 'd']);
-  watch.enter(2 as PartitionId);
-  change('a', 2);
-  t.deepEqual(watch.endPartition(), ['a']);
+  t.deepEqual(await takeKeys(), ['cc', 'c', 'd']);
+  watch.beginStep();
+  change('f');
+  t.deepEqual(watch.endStep(true), [locationOf('f')]);
+  change('y');
+  t.deepEqual(await takeKeys(), ['y']);
 });
 
 test('a watch fails if more than 100,000 items have to be reread', async (t) => {

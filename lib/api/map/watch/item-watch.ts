@@ -2,21 +2,23 @@
  * One watch of a cluster's map. It merges the optional initial scan with live changes, without a
  * gap or a duplicate.
  *
- * The scan proceeds partition by partition. A change in a partition that has not been scanned yet
- * is dropped, because the scan will include it. An item that changes while its own partition is
- * being scanned is reread under its lock at the end of that partition.
+ * The scan proceeds in key order, in steps that each read the nodes anew. An item that changes during a
+ * step, and before the step has passed it, is reread under its lock at the end of that step. A change
+ * beyond the step's last key is dropped, because a later step will include it.
  *
  * Invariant: each item is reported in a state that it had at some point, followed by all of its
  * later changes.
  */
-import type { PartitionId, RecordKey } from '../../../core/base/address.ts';
+import { keyAfter, type RecordKey } from '../../../core/base/address.ts';
 import { RingletError } from '../../../core/errors.ts';
 import type { ItemLocation } from '../sequencer/item-requests.ts';
 import type { StoredChange } from './change-feed.ts';
 import type { ChangeQueue } from './change-queue.ts';
+import type { WatchRequest } from './change-source.ts';
 
-/** The maximum number of items that may change in a partition while it is being scanned. */
+/** The maximum number of items that may change during one step of the scan. */
 const CHANGING_COUNT_MAX = 100_000;
+const WAITING_CHANGING_COUNT_MAX = 1000;
 
 /** A watch of more items than this does not look for the in-doubt items that it has missed. */
 const REPORTED_COUNT_MAX = 1_000_000;
@@ -24,39 +26,41 @@ const REPORTED_COUNT_MAX = 1_000_000;
 export class ItemWatch {
   private readonly to: RecordKey;
   private readonly queue: ChangeQueue;
-  /**
-   * The partition that is being scanned. All lower partitions are done, and `Infinity` means that
-   * the scan is complete.
-   */
-  private listedEnd: number;
-  /** The last key that the scan has returned in the current partition. */
-  private position = '' as RecordKey;
-  /** The keys in the current partition that changed during the scan, and must be reread. */
-  private readonly changing = new Set<RecordKey>();
+  /** The first key that the scan has not passed. It equals `to` once the scan is complete. */
+  unlisted: RecordKey;
+  private isInStep = false;
+  /** The keys that changed during the current step, and must be reread. */
+  private readonly changing = new Map<RecordKey, ItemLocation>();
   /** The existing items that have been reported, or `null` if they are not tracked. */
   private reported: Set<RecordKey> | null = null;
 
-  /**
-   * @param to The exclusive upper bound of the watched keys.
-   * @param isListed True if no initial scan is needed.
-   */
-  constructor(to: RecordKey, queue: ChangeQueue, isListed: boolean) {
+  /** @param isListed True if no initial scan is needed. */
+  constructor(
+    { from, to }: Pick<WatchRequest, 'from' | 'to'>,
+    queue: ChangeQueue,
+    isListed: boolean,
+  ) {
     this.to = to;
     this.queue = queue;
-    this.listedEnd = isListed ? Number.POSITIVE_INFINITY : 0;
+    this.unlisted = isListed ? to : from;
   }
 
-  onChange(change: StoredChange, { partition, recordKey }: ItemLocation): void {
-    if (partition > this.listedEnd) return;
-    const isUnlisted = partition === this.listedEnd && recordKey > this.position;
-    if (isUnlisted || this.changing.has(recordKey)) this.readAgain(recordKey);
+  onChange(change: StoredChange, location: ItemLocation): void {
+    const { recordKey } = location;
+    const isUnlisted = recordKey >= this.unlisted;
+    if (isUnlisted && !this.isInStep) return;
+    if (isUnlisted || this.changing.has(recordKey)) this.readAgain(location);
     else this.report(change);
   }
 
-  /** Starts the scan of a partition. All lower partitions must be done. */
-  enter(partition: PartitionId): void {
-    this.listedEnd = partition;
-    this.position = '' as RecordKey;
+  /** Call this before a step requests the keys from {@link unlisted} on. */
+  beginStep(): void {
+    this.isInStep = true;
+  }
+
+  /** True if so many items have changed that the step should end instead of waiting for the consumer. */
+  get shouldEndStep(): boolean {
+    return this.changing.size >= WAITING_CHANGING_COUNT_MAX;
   }
 
   /**
@@ -64,10 +68,10 @@ export class ItemWatch {
    *
    * @param isChanging True if a write to the item is in flight, so that it must be reread.
    */
-  list(change: StoredChange, isChanging: boolean): void {
+  list(change: StoredChange, location: ItemLocation, isChanging: boolean): void {
     const { recordKey } = change;
-    this.position = recordKey;
-    if (isChanging) this.readAgain(recordKey);
+    this.unlisted = keyAfter(recordKey);
+    if (isChanging) this.readAgain(location);
     else if (!this.changing.has(recordKey)) this.report(change);
   }
 
@@ -75,17 +79,21 @@ export class ItemWatch {
    * Handles an item that the watch's initial scan may miss because a delete is in flight. The item
    * is marked for rereading, unless the scan has already passed its key.
    */
-  mayMiss(key: RecordKey): void {
-    if (key > this.position) this.readAgain(key);
+  mayMiss(location: ItemLocation): void {
+    if (this.isInStep && location.recordKey >= this.unlisted) this.readAgain(location);
   }
 
   /**
-   * Ends the scan of a partition, and returns the keys that changed during it. The caller must
+   * Ends a step, and returns the items that it has passed and that changed during it. The caller must
    * reread each one and pass it to {@link show}.
+   *
+   * @param isLast True if the step has reached the end of the range.
    */
-  endPartition(): readonly RecordKey[] {
-    this.position = this.to;
-    return [...this.changing];
+  endStep(isLast: boolean): readonly ItemLocation[] {
+    this.isInStep = false;
+    if (isLast) this.unlisted = this.to;
+    for (const key of this.changing.keys()) if (key >= this.unlisted) this.changing.delete(key);
+    return [...this.changing.values()];
   }
 
   /**
@@ -95,10 +103,6 @@ export class ItemWatch {
   show(change: StoredChange): void {
     this.changing.delete(change.recordKey);
     if (change.item.value !== null) this.report(change);
-  }
-
-  endList(): void {
-    this.listedEnd = Number.POSITIVE_INFINITY;
   }
 
   /** Starts or stops tracking the reported items, which {@link mayHaveMissed} needs. */
@@ -122,8 +126,8 @@ export class ItemWatch {
     else if (this.reported.add(change.recordKey).size > REPORTED_COUNT_MAX) this.reported = null;
   }
 
-  private readAgain(key: RecordKey): void {
-    this.changing.add(key);
+  private readAgain(location: ItemLocation): void {
+    this.changing.set(location.recordKey, location);
     if (this.changing.size <= CHANGING_COUNT_MAX) return;
     const problem = `watch(): the consumer fell behind, because ${this.changing.size} items changed while it was reading the initial items`;
     const advice =

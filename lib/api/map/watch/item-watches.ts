@@ -7,19 +7,14 @@
  * skipped for ranges that are known to have no expiring items.
  */
 
-import {
-  allPartitions,
-  type PartitionId,
-  type RecordKey,
-  splitRecordKey,
-} from '../../../core/base/address.ts';
+import { type PartitionId, type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import { FailureStreak } from '../../../core/base/failure-streak.ts';
 import type { HostTime } from '../../../core/base/time.ts';
 import { decodeVersionSet, expiryOf, NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import type { Limits } from '../../../core/config/limits.ts';
 import type { Ring } from '../../../core/ring/ring.ts';
-import { allKeys, type Scan, scanRecords } from '../../bucket/scan.ts';
-import type { Client, RequestSettings } from '../../client/client.ts';
+import { allKeys, type Scan, type ScanEnvironment, scanRecords } from '../../bucket/scan.ts';
+import type { RequestSettings } from '../../client/client.ts';
 import { closedError } from '../../client/request-errors.ts';
 import { scanItems } from '../reads/item-scan.ts';
 import { rescanUntilSettled } from '../reads/rescan-until-settled.ts';
@@ -36,7 +31,7 @@ import { ExpiryQueue } from './expiry-queue.ts';
 import { ItemWatch } from './item-watch.ts';
 
 interface WatchesEnvironment {
-  readonly client: Pick<Client, 'get' | 'scan' | 'ring'>;
+  readonly client: ScanEnvironment['client'];
   readonly ring: Ring;
   /** `watchExpiryCountMax` lets tests lower the capacity of the {@link ExpiryQueue}. */
   readonly limits: Pick<Limits, 'watchBytesMax'> & { readonly watchExpiryCountMax?: number };
@@ -82,6 +77,9 @@ const EXPIRING_COUNT_MAX = 1024;
 const RETRY_DELAY_MS = 1000;
 /** How long the initial scan pauses while the consumer's queue is too full. */
 const BACKPRESSURE_DELAY_MS = 5;
+
+/** An initial scan rereads the items that have changed after at most this many items. */
+const STEP_COUNT_MAX = 16_384;
 
 export class ItemWatches {
   private readonly environment: WatchesEnvironment;
@@ -145,7 +143,7 @@ export class ItemWatches {
     const { from, to, partition, isInitial, isLatestOnly } = request;
     const onEnd = () => this.remove(open);
     const queue = new ChangeQueue({ bytesMax: limits.watchBytesMax, isLatestOnly, onEnd });
-    const watch = new ItemWatch(to, queue, !isInitial);
+    const watch = new ItemWatch(request, queue, !isInitial);
     const onChange: OpenWatch['onChange'] = (change, location, isExpiry) => {
       this.trackExpiry(location, change.item);
       // An item that expired before the watch was opened may be discovered only now, and is not
@@ -196,7 +194,7 @@ export class ItemWatches {
 
   private async listMissed(open: OpenWatch): Promise<void> {
     const { watch, queue, settings } = open;
-    const records = scanRecords(this.environment, keyScanOf(open), settings);
+    const records = scanRecords(this.environment, scanOf(open, true), settings);
     for await (const { key: recordKey, partition } of records) {
       if (queue.hasEnded) return;
       if (!watch.mayHaveMissed(recordKey)) continue;
@@ -219,57 +217,61 @@ export class ItemWatches {
   }
 
   private async list(open: OpenWatch): Promise<void> {
-    const { request, watch, queue } = open;
-    const all = allPartitions(this.environment.ring.partitionCount);
+    const { watch, queue } = open;
     try {
-      for (const partition of request.partition === null ? all : [request.partition]) {
-        watch.enter(partition);
-        await this.listPartition(open, partition);
-        for (const recordKey of watch.endPartition()) {
-          await this.reread({ partition, recordKey }, (item) =>
-            watch.show(initialChange(recordKey, item)),
+      while (watch.unlisted < open.to && !queue.hasEnded) {
+        watch.beginStep();
+        for (const location of watch.endStep(await this.listStep(open))) {
+          await this.reread(location, (item) =>
+            watch.show(initialChange(location.recordKey, item)),
           );
         }
-        if (queue.hasEnded) return;
+        while (watch.unlisted < open.to && !queue.hasRoom && !queue.hasEnded)
+          await this.environment.time.sleep(BACKPRESSURE_DELAY_MS);
       }
-      watch.endList();
     } catch (error) {
       queue.close(error);
     }
   }
 
-  private async listPartition(open: OpenWatch, home: PartitionId): Promise<void> {
+  /** Lists the next items. Returns true if it has reached the end of the range. */
+  private async listStep(open: OpenWatch): Promise<boolean> {
     const { settings, watch, queue, sinceMs } = open;
-    const scan = { ...scanOf(open, false), home, isHomeOnly: true };
+    const scan = { ...scanOf(open, false), from: watch.unlisted };
     // The scan lists every item that was live when the watch started. If such an item has expired
     // since, its expiry is reported afterward as a change.
     const time = { nowMs: 0, wallMs: sinceMs };
-    const environment = { ...this.environment, ...this.readerFor(open, home), time };
+    const environment = { ...this.environment, ...this.readerFor(open), time };
+    let count = 0;
     for await (const { key, partition, record } of scanItems(environment, scan, settings)) {
       const item = itemAt(findItem(record, true), sinceMs);
-      this.trackExpiry({ partition, recordKey: key }, item);
-      if (item.value !== null)
-        watch.list(initialChange(key, item), this.sequencer.tracker.isPending(key));
+      const location = { partition, recordKey: key };
+      this.trackExpiry(location, item);
+      if (item.value === null) continue;
+      count++;
+      watch.list(initialChange(key, item), location, this.sequencer.tracker.isPending(key));
       while (!queue.hasRoom && !queue.hasEnded) {
+        if (watch.shouldEndStep) return false;
         await this.environment.time.sleep(BACKPRESSURE_DELAY_MS);
       }
-      if (queue.hasEnded) return;
+      if (queue.hasEnded || count === STEP_COUNT_MAX) return false;
     }
+    return true;
   }
 
   /**
-   * Wraps the reads of a watch's initial scan of one partition. A response omits items whose delete
+   * Wraps the reads of a watch's initial scan. A response omits items whose delete
    * is stored but not yet published to the change feed. Those items are marked for rereading,
    * because the consumer would otherwise see the delete of an item that it never received.
    */
-  private readerFor(open: OpenWatch, home: PartitionId) {
+  private readerFor(open: OpenWatch) {
     const { client } = this.environment;
     const noteRemovals = () => {
       for (const { items } of new Set(this.sequencer.tracker.pendingItems.values())) {
         for (const { location, write } of items) {
-          const mayBeOmitted = write.expiresMs !== NO_EXPIRY && location.partition === home;
-          if (mayBeOmitted && isInRange(open, location.recordKey))
-            open.watch.mayMiss(location.recordKey);
+          const isWatched = open.partition === null || location.partition === open.partition;
+          if (write.expiresMs !== NO_EXPIRY && isWatched && isInRange(open, location.recordKey))
+            open.watch.mayMiss(location);
         }
       }
     };
@@ -277,6 +279,14 @@ export class ItemWatches {
       ring: client.ring,
       get: (...request) => client.get(...request).finally(noteRemovals),
       scan: (...request) => client.scan(...request).finally(noteRemovals),
+      startRange: (wanted, settings, onDone, onFailed) => {
+        if (client.startRange === undefined) return onDone(null);
+        const onPage: typeof onDone = (page) => {
+          noteRemovals();
+          onDone(page);
+        };
+        client.startRange(wanted, settings, onPage, onFailed);
+      },
     };
     const items: ItemWatches['items'] = {
       ready: (settings) => this.items.ready(settings),
@@ -323,7 +333,7 @@ export class ItemWatches {
       try {
         await this.items.ready(settings);
         if (this.sequencer.hasWrittenAll && this.expiring?.has(name) === false) return true;
-        const scan = keyScanOf(open);
+        const scan = scanOf(open, true);
         for await (const { key, partition, record } of scanRecords(environment, scan, settings)) {
           if (queue.hasEnded) return false;
           const expiresMs = expiryOf(decodeVersionSet(record));
@@ -365,13 +375,9 @@ function covers(range: Range, { from, to, partition }: Range): boolean {
   return hasPartition && range.from <= from && range.to >= to;
 }
 
-function scanOf({ from, to }: OpenWatch, keysOnly: boolean): Scan {
-  return { from, to, order: 'ascending', limit: Number.POSITIVE_INFINITY, keysOnly };
-}
-
-function keyScanOf(open: OpenWatch): Scan {
-  const { partition: home } = open;
-  return { ...scanOf(open, true), ...(home !== null && { home, isHomeOnly: true }) };
+function scanOf({ from, to, partition: home }: OpenWatch, keysOnly: boolean): Scan {
+  const scan = { from, to, order: 'ascending', limit: Number.POSITIVE_INFINITY, keysOnly } as const;
+  return { ...scan, ...(home !== null && { home, isHomeOnly: true }) };
 }
 
 function initialChange(recordKey: RecordKey, item: Item): StoredChange {
