@@ -204,7 +204,12 @@ export class DirectGets {
   }
 
   /** Finishes a get once the latency between zones has passed. A coordinator pays that latency itself. */
-  private finishAfter(plan: ReadPlan, get: BatchedGet, agreed: Uint8Array | null, nowMs: number): void {
+  private finishAfter(
+    plan: ReadPlan,
+    get: BatchedGet,
+    agreed: Uint8Array | null,
+    nowMs: number,
+  ): void {
     const { link, delays } = this.options;
     const node = plan[get.partition]![0]!;
     const delayMs = plan.paths?.[get.partition]?.delayMs ?? 0;

@@ -261,7 +261,11 @@ export const directReadMutants: readonly Mutant[] = [
     bug: 'injected link faults do not affect the reads of another process',
     checkers: ['test'],
     changes: [
-      { file: 'actors/replica/read-cache-publisher.ts', replace: 'gate.hasInjectedFaults || ', by: '' },
+      {
+        file: 'actors/replica/read-cache-publisher.ts',
+        replace: 'gate.hasInjectedFaults || ',
+        by: '',
+      },
     ],
     test: { file: 'test/unit/client/direct-pages.test.ts', title: 'a client in another process' },
   },
