@@ -12,7 +12,7 @@ import type { Task } from './task.ts';
 const FIRST_COUNT = 20;
 
 /** The pause after a counted execution, as a multiple of its latency and in milliseconds. */
-const PAUSE = { ratio: 20, msMin: 5 } as const;
+const PAUSE = { ratio: 20, msMin: 25 } as const;
 
 export class WorkSampler {
   private readonly states = new Map<string, { count: number; nextMs: number }>();
