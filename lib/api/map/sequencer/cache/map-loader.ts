@@ -22,6 +22,8 @@ import type { RowCache } from './row-cache.ts';
 
 /** A page is loaded after this many misses. */
 const MISS_COUNT = 64;
+/** A missed index entry counts as this many misses, because entries are small, and ranges cost more than gets. */
+const ENTRY_MISS_WEIGHT = 4;
 const PAGE_COUNT = 192;
 /** Only misses of values up to this size count, and a page of larger ones is cut short. */
 const VALUE_BYTES_MAX = 128;
@@ -47,24 +49,25 @@ export class MapLoader {
   onMiss(key: RecordKey, { value }: ItemWrite, settings: RequestSettings): void {
     if ((value?.length ?? 0) > VALUE_BYTES_MAX || key.includes(GROUP_SEPARATOR)) return;
     const { kind, name } = splitRecordKey(key);
-    if (kind === 'map') this.count(mapPrefix(name) as RecordKey, settings);
+    if (kind === 'map') this.count(mapPrefix(name) as RecordKey, 1, settings);
   }
 
   /** Records that the entries of one value had to be read from the nodes. */
   onEntryMiss(from: RecordKey, settings: RequestSettings): void {
     const { length } = indexPrefix(splitRecordKey(from).name, 0);
-    this.count(from.slice(0, length) as RecordKey, settings);
+    this.count(from.slice(0, length) as RecordKey, ENTRY_MISS_WEIGHT, settings);
   }
 
   /** @param start The prefix of the map or the index. */
-  private count(start: RecordKey, settings: RequestSettings): void {
+  private count(start: RecordKey, weight: number, settings: RequestSettings): void {
     const { rows, maps } = this;
     if (!rows.admitsMiss('stream')) return;
     if (maps.size >= MAP_COUNT_MAX) maps.clear();
     const progress = maps.get(start) ?? { missCount: 0, from: start };
     maps.set(start, progress);
     const { from } = progress;
-    if (++progress.missCount < MISS_COUNT || from === null) return;
+    progress.missCount += weight;
+    if (progress.missCount < MISS_COUNT || from === null) return;
     progress.missCount = 0;
     progress.from = null;
     const to = keyAfterPrefix(start) as RecordKey;

@@ -17,11 +17,12 @@ import {
 } from '../../isolation/isolation-access.ts';
 import { expiredError } from '../../isolation/isolation-errors.ts';
 import { type FoundItem, type Item, itemAt } from '../../store/item.ts';
+import type { CachedReads } from '../cache/cached-reads.ts';
 import { awaitCommits, blindCommits } from '../commit/pending-commits.ts';
 import type { ReadSet } from '../commit/read-guards.ts';
 import type { KeyRange, WriteTracker } from '../commit/write-tracker.ts';
 import type { ItemLocation } from '../item-requests.ts';
-import { all, type Steps, wait } from '../steps.ts';
+import { all, awaited, type Steps, wait } from '../steps.ts';
 import { RangeSet, rangeOfKey } from './range-set.ts';
 import { type Reservation, Reservations } from './reservations.ts';
 import { SnapshotSession } from './snapshot-session.ts';
@@ -43,6 +44,7 @@ interface Sequencer {
   readonly tracker: WriteTracker;
   readonly indexes: Pick<IndexDefinitions, 'of'>;
   readonly isRecovered: boolean;
+  readonly cached: Pick<CachedReads, 'accepts' | 'peekAll' | 'onHit'> | undefined;
   showUnapplied(): unknown;
   readyToRead(settings: RequestSettings): Steps<boolean>;
   awaitChanges(settings: RequestSettings, isAwaited: (key: RecordKey) => boolean): Steps<void>;
@@ -176,10 +178,29 @@ export class Snapshots {
 
   *read(id: number, locations: readonly ItemLocation[], settings: RequestSettings): Steps<Item[]> {
     const session = this.sessionOf(id);
-    const items = yield* all(
-      locations.map((location) => this.readItem(session, location, settings)),
-    );
+    const items =
+      (yield* this.readCached(session, locations, settings)) ??
+      (yield* all(locations.map((location) => this.readItem(session, location, settings))));
     this.sessionOf(id);
+    return items;
+  }
+
+  /** Returns the items if all of them are cached, which saves a coroutine for each. */
+  private *readCached(
+    session: SnapshotSession,
+    locations: readonly ItemLocation[],
+    settings: RequestSettings,
+  ): Steps<Item[] | null> {
+    const { cached } = this.sequencer;
+    if (cached?.accepts(null, settings) !== true) return null;
+    const current = cached.peekAll(locations, session.wallMs!, Number.POSITIVE_INFINITY);
+    if (current === null) return null;
+    const items = locations.map(({ recordKey }, at) => {
+      session.addReadKey(recordKey);
+      return session.replacedItem(recordKey) ?? current[at]!;
+    });
+    const pause = cached.onHit('get', items.length);
+    if (pause !== null) yield* awaited(pause);
     return items;
   }
 
