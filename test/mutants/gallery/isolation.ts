@@ -118,12 +118,12 @@ export const isolationMutants: readonly Mutant[] = [
     'item-count-includes-pending-writes',
     'a count shows a part of a transaction in flight',
     renaming,
-    [overrides, 'for (const written of pendingWrites(this.tracker, this)) this.add(written);'],
+    [overrides, 'for (const written of commit.items) this.add(commit, written);', ';'],
   ),
   mutant(
     'item-count-includes-later-writes',
     'a count shows some of the writes that overlap it',
     renaming,
-    [overrides, 'if (written !== null && this.wallMs !== null) this.add(written);'],
+    [overrides, 'if (written !== null && this.wallMs !== null) this.add(commit, written);'],
   ),
 ];

@@ -1,7 +1,11 @@
-/** Replays the seeds in which a read saw a torn state while a full disk left a commit pending. */
+/** Tests reads while a full disk leaves a commit pending. The seeds once showed a torn state. */
 import test from 'ava';
+import { RingletError } from '../../../lib/index.ts';
 import { runBulkSeed } from '../../../lib/sim/bulk/run-bulk-seed.ts';
 import { drawPlan } from '../../../lib/simulator.ts';
+import { openSmallCluster } from '../../helpers/cluster/interruptions.ts';
+import { replaceSequencer } from '../../helpers/cluster/replace-sequencer.ts';
+import { listOf } from '../../helpers/runner/list-of.ts';
 
 const seeds = {
   'an index count and a later snapshot agree on an unapplied transaction': 205,
@@ -15,3 +19,53 @@ for (const [title, seed] of Object.entries(seeds)) {
     t.is(violation, null);
   });
 }
+
+test('a count includes a transaction that a listing has shown, also once the disk has room', async (t) => {
+  const cluster = openSmallCluster();
+  const { client } = replaceSequencer(cluster).environment;
+  const map = cluster.map<number>('m');
+  await cluster.settle(map.set('a', 1));
+  const { startPut } = client;
+  let code: 'RINGLET_DISK_FULL' | 'RINGLET_OVERLOADED' = 'RINGLET_DISK_FULL';
+  Object.assign(client, {
+    startPut: (...put: Parameters<typeof startPut>) =>
+      put[1].endsWith('stuck')
+        ? put[5](new RingletError(code, 'The test rejects the write', { definite: true }))
+        : startPut(...put),
+  });
+  const both = cluster.transaction(
+    [
+      [map, 'b'],
+      [map, 'stuck'],
+    ],
+    () => [2, 3],
+  );
+  t.like(await t.throwsAsync(cluster.settle(both)), { definite: false });
+  t.deepEqual(await cluster.settle(listOf(map.keys())), ['a', 'b', 'stuck']);
+  code = 'RINGLET_OVERLOADED';
+  await cluster.run(3000);
+  // The count may fail, because the transaction still cannot be completed.
+  t.true([3, null].includes(await cluster.settle(map.count().catch(() => null))));
+});
+
+test('a count includes a write in doubt that a get has shown', async (t) => {
+  const cluster = openSmallCluster();
+  const { client } = replaceSequencer(cluster).environment;
+  const map = cluster.map<number>('m');
+  await cluster.settle(map.set('a', 1));
+  const { startPut } = client;
+  const cause = new RingletError('RINGLET_DISK_FULL', 'The disk is full');
+  Object.assign(client, { mayRecall: () => true, mayRecallRange: () => true });
+  t.is(await cluster.settle(map.count()), 1);
+  t.false(await cluster.settle(map.has('b')));
+  Object.assign(client, {
+    // The nodes store the write, but its acknowledgment is lost.
+    startPut: (...[partition, key, write, settings, , onFailed]: Parameters<typeof startPut>) => {
+      const fail = () => onFailed(new RingletError('RINGLET_TIMEOUT', 'No response', { cause }));
+      startPut(partition, key, write, settings, fail, fail);
+    },
+  });
+  t.like(await t.throwsAsync(cluster.settle(map.add('b', 2))), { definite: false });
+  t.is(await cluster.settle(map.get('b')), 2);
+  t.is(await cluster.settle(map.count()), 2);
+});

@@ -39,7 +39,7 @@ interface LinearizableReadsOptions {
   readonly requests: ItemRequests;
   readonly rows: RowCache;
   readonly loaders: Pick<CachedReads, 'groups' | 'maps'> | undefined;
-  readonly tracker: Pick<WriteTracker, 'pendingItems'>;
+  readonly tracker: Pick<WriteTracker, 'pendingItems' | 'show'>;
   readonly unfinished: UnfinishedChanges;
   readonly inDoubtWrites: InDoubtWrites;
   readonly inDoubtReads: InDoubtReadQueue;
@@ -243,8 +243,9 @@ export class LinearizableReads {
     const found = recovery.isDone ? yield* readEverywhere(requests, location, settings) : null;
     const write = decided(found, pendingNumber);
     if (write === null) throw undecidedError(settings);
-    const commit = this.options.tracker.pendingItems.get(location.recordKey);
-    if (commit !== undefined && write.sequenceNumber === pendingNumber) commit.isShown = true;
+    const { tracker } = this.options;
+    const commit = tracker.pendingItems.get(location.recordKey);
+    if (commit !== undefined && write.sequenceNumber === pendingNumber) tracker.show(commit);
     return itemAt(write, time.wallMs);
   }
 }

@@ -115,6 +115,7 @@ export class Sequencer {
   readonly itemIndexes: ItemIndexes;
   readonly holders: ValueHolders;
   isClosed = false;
+  private hasShownWrites = false;
 
   constructor(environment: SequencerEnvironment) {
     this.environment = environment;
@@ -526,13 +527,19 @@ export class Sequencer {
     return this.showUnapplied();
   }
 
-  /** Makes consistent reads and new snapshots include this process's unapplied writes, and returns those. */
+  /**
+   * Makes consistent reads and new snapshots include this process's unapplied writes, and returns those. A
+   * write that has been shown stays so until it is applied, even if the disk is no longer full.
+   */
   showUnapplied(): LocatedWrite[] {
-    const writes = this.isDiskFull ? this.unfinished.committedWrites() : [];
-    for (const { location } of writes) {
+    const { isDiskFull } = this;
+    if (!isDiskFull && !this.hasShownWrites) return [];
+    const writes = this.unfinished.committedWrites().filter(({ location }) => {
       const commit = this.tracker.pendingItems.get(location.recordKey);
-      if (commit !== undefined) commit.isShown = true;
-    }
+      if (commit !== undefined && isDiskFull) this.tracker.show(commit);
+      return isDiskFull || commit?.isShown === true;
+    });
+    this.hasShownWrites = writes.length > 0;
     return writes;
   }
 

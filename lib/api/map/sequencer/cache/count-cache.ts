@@ -187,6 +187,11 @@ export class CountCache implements WriteObserver {
     }
   }
 
+  onShown({ items, entries }: Commit): void {
+    for (const { location } of items) this.apply(location.recordKey, null, ABSENT_MS);
+    for (const { entry } of entries) this.apply(entry.recordKey, null, ABSENT_MS);
+  }
+
   private apply(key: RecordKey, beforeMs: number | null, afterMs: number): void {
     for (const cached of this.countsOf(key)) {
       const { wallMs } = this.options.time;

@@ -13,16 +13,6 @@ import {
   type WrittenItem,
 } from './write-tracker.ts';
 
-/** Returns the writes of the items in a range that are in flight or in doubt. */
-export function pendingWrites(tracker: WriteTracker, range: KeyRange): WrittenItem[] {
-  const writes: WrittenItem[] = [];
-  for (const { items } of tracker.pendingCommits) {
-    for (const written of items)
-      if (isInRange(range, written.location.recordKey)) writes.push(written);
-  }
-  return writes;
-}
-
 /** Returns the state that reads must show for a pending write, or `null` if it is unknown. */
 export function shownStateOf(
   { isShown }: Commit,

@@ -94,6 +94,8 @@ export interface WriteObserver extends KeyRange {
   onCommit?(commit: Commit): void;
   /** Works like {@link onCommit} for writes that have definitely failed. */
   onAbort?(commit: Commit): void;
+  /** Called when reads start to show a pending commit. */
+  onShown?(commit: Commit): void;
   onLoss?(loss: Loss): void;
 }
 
@@ -209,6 +211,13 @@ export class WriteTracker {
   /** Reports an indefinite error. The keys stay pending until {@link commit}. */
   doubt(commit: Commit): void {
     if (commit.state === 'writing') setState(commit, 'in-doubt');
+  }
+
+  /** Reports that a read has returned a pending write, which all later reads must then include. */
+  show(commit: Commit): void {
+    if (commit.isShown) return;
+    commit.isShown = true;
+    for (const observer of this.observers) observer.onShown?.(commit);
   }
 
   /** Reports that no item of a commit is stored, or ever will be. */

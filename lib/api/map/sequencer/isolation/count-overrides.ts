@@ -2,11 +2,12 @@
  * Records, for one count of items, whether the keys that are being added or removed existed when the
  * count began. The count uses these instead of what the nodes return, so it reflects that moment.
  *
- * Invariant: writes that are pending at that moment are excluded, together with all later ones.
+ * Invariant: writes that are pending at that moment are excluded, together with all later ones,
+ * unless a read has already shown them.
  */
 import type { PartitionId, RecordKey } from '../../../../core/base/address.ts';
 import type { ItemValue } from '../../store/item.ts';
-import { pendingWrites } from '../commit/pending-commits.ts';
+import { shownStateOf } from '../commit/pending-commits.ts';
 import {
   type Commit,
   isInRange,
@@ -48,23 +49,30 @@ export class CountOverrides implements WriteObserver {
 
   begin(wallMs: number): void {
     this.wallMs = wallMs;
-    for (const written of pendingWrites(this.tracker, this)) this.add(written);
+    for (const commit of this.tracker.pendingCommits)
+      for (const written of commit.items) this.add(commit, written);
   }
 
   onBegin(
     _: ItemLocation,
     __: PendingEntry | null,
-    ___: Commit,
+    commit: Commit,
     written: WrittenItem | null,
   ): void {
-    if (written !== null && this.wallMs !== null) this.add(written);
+    if (written !== null && this.wallMs !== null) this.add(commit, written);
   }
 
-  private add({ location: { recordKey, partition }, before, write }: WrittenItem): void {
+  private add(commit: Commit, written: WrittenItem): void {
+    const {
+      location: { recordKey, partition },
+      before,
+      write,
+    } = written;
     if (this.byKey.has(recordKey) || !isInRange(this, recordKey)) return;
     if (before !== null && this.expiryOf(before) === this.expiryOf(write)) return;
-    if (before === null || this.byKey.size >= KEY_COUNT_MAX) this.isComplete = false;
-    else this.byKey.set(recordKey, { partition, expiresMs: this.expiryOf(before) });
+    const state = shownStateOf(commit, written);
+    if (state === null || this.byKey.size >= KEY_COUNT_MAX) this.isComplete = false;
+    else this.byKey.set(recordKey, { partition, expiresMs: this.expiryOf(state) });
   }
 
   private expiryOf({ value, expiresMs }: ItemValue): number {
