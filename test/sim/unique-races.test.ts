@@ -53,6 +53,42 @@ test('an expired item that is renewed competes for its value like any other', as
   }, 1);
 });
 
+async function openExpired() {
+  const opened = await open();
+  const { cluster, users } = opened;
+  await cluster.settle(users.set('ann', { email: 'a' }, { ttlMs: 200 }));
+  await cluster.settle(users.set('bob', { email: 'b' }, { ttlMs: 200 }));
+  await cluster.run(400);
+  return opened;
+}
+
+for (const call of ['set', 'update', 'setMany', 'transaction'] as const) {
+  test(`concurrent calls of ${call} can swap the values of expired items`, async (t) => {
+    const { cluster, users, ends, emails } = await openExpired();
+    const write = (key: string, email: string): Promise<unknown> =>
+      ({
+        set: () => users.set(key, { email }),
+        update: () => users.update(key, () => ({ email })),
+        setMany: () => users.setMany([[key, { email }]]),
+        transaction: () => cluster.transaction((tx) => tx.map(users).set(key, { email })),
+      })[call]();
+    t.deepEqual(await ends(write('ann', 'b'), write('bob', 'a')), ['ok', 'ok']);
+    t.deepEqual(await emails(), ['b', 'a']);
+  });
+}
+
+test('a queued write of an expired item survives the reuse of its value', async (t) => {
+  const { cluster, users, ends, emails } = await openExpired();
+  const items = [[users, 'hot'] as const, [users, 'ann'] as const, [users, 'cy'] as const] as const;
+  const calls = [
+    cluster.transaction(items, () => [{ email: 'h' }, undefined, undefined]),
+    cluster.transaction(items, () => [{ email: 'h', visits: 1 }, undefined, { email: 'a' }]),
+    cluster.transaction(items, () => [{ email: 'h', visits: 2 }, { email: 'z' }, { email: 'a' }]),
+  ];
+  t.deepEqual(await ends(...calls), ['ok', 'ok', 'ok']);
+  t.deepEqual(await emails(), ['z', 'a', 'h']);
+});
+
 test('queued writes of one key are each checked, although a later one replaces the value', async (t) => {
   const { users, ends } = await open({ ann: { email: 'a' } });
   const writes = ['b', 'c', 'a', 'd'].map((email) => users.set('bob', { email }));

@@ -71,8 +71,21 @@ export const uniqueMutants: readonly Mutant[] = [
   ]),
   mutant('combined-claims', 'a shared write hides a duplicate', byTest('queued writes'), [
     `${sequencer}/combining/combined-write.ts`,
-    'if (hasClaims(decided) || hasClaims(this.changes[0]!)) return false;',
+    'return writes.some((one) => one.entries !== null && claimsOfWrite(one, one.entries).length > 0);',
+    'return false;',
   ]),
+  mutant(
+    'deletes-queued-write',
+    'a claim deletes an item after its next write',
+    byTest('survives the reuse'),
+    [`${sequencer}/combining/change-batch.ts`, 'if (this.write.isExclusive) return;'],
+  ),
+  mutant(
+    'expired-swap',
+    'writers of expired items wait for each other',
+    byTest('of set can swap'),
+    [claims, 'if (yield* holders.deleteReplaced(writes, settings)) return false;'],
+  ),
   mutant('forgets-doubt', 'the claim of a transaction in doubt is lost', byTest('in doubt'), [
     claims,
     "if (commit?.state === 'in-doubt') this.inDoubt.set(commit, claims);",

@@ -53,6 +53,7 @@ import type { IndexDefinitions } from '../index/index-definitions.ts';
 import type { ItemIndexes } from '../index/item-indexes.ts';
 import {
   type FoundItem,
+  hasExpired,
   type Item,
   itemAt,
   NO_ITEM,
@@ -207,6 +208,8 @@ export class Sequencer {
         // 5. Commit the write.
         if (yield* committer.commit([{ location, write, before: found, seenMs, entries }], timed))
           return sequenceNumber;
+        if (found !== null && hasExpired(found, seenMs))
+          found = yield* lockedReads.currentUnlessCorrupt(location, timed);
       }
     } finally {
       // 6. Release the lock, which starts the next change of the key.
@@ -306,7 +309,7 @@ export class Sequencer {
     }
     try {
       const confirmed = scanned?.written.confirm(this.tracker, keys[0]!, scanned.item) ?? null;
-      const found =
+      let found =
         confirmed === null ? yield* lockedReads.currentOfAll(locations, timed) : [confirmed];
       const seenMs = this.environment.time.wallMs;
       const items = mapList(found, (item) => itemAt(item, seenMs));
@@ -333,7 +336,11 @@ export class Sequencer {
           validate?.();
           return items.map((item) => item.ticket);
         }
-        if (!(yield* committer.commit(writes, timed, undefined, validate, keys))) continue;
+        if (!(yield* committer.commit(writes, timed, undefined, validate, keys))) {
+          if (found.some((item) => hasExpired(item, seenMs)))
+            found = yield* lockedReads.currentOfAll(locations, timed);
+          continue;
+        }
         const { sequenceNumber } = first.write;
         return mapList(items, (item, index) =>
           decision[index] === null ? item.ticket : sequenceNumber,
@@ -404,7 +411,7 @@ export class Sequencer {
     settings: TimedSettings,
   ): Steps<Item> {
     const { wallMs } = this.environment.time;
-    if (found.value === null || found.expiresMs > wallMs) return writeAsItem(found);
+    if (!hasExpired(found, wallMs)) return writeAsItem(found);
     return yield* this.deleteExpired(location, found, settings);
   }
 

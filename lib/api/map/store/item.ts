@@ -121,3 +121,8 @@ export function itemAt({ sequenceNumber, value, expiresMs }: ItemWrite, wallMs: 
 export function writeAsItem({ sequenceNumber, value, expiresMs }: ItemWrite): Item {
   return { ticket: sequenceNumber, value, expiresMs };
 }
+
+/** True if an item has expired, but its value is still stored. */
+export function hasExpired({ value, expiresMs }: ItemValue, wallMs: number): boolean {
+  return value !== null && expiresMs <= wallMs;
+}

@@ -101,6 +101,7 @@ export class ChangeBatch {
   /** Takes a change that waits only for this batch, if there is one. */
   private admitNext(): void {
     const { queue, mayBeInDoubt } = this.options;
+    if (this.write.isExclusive) return;
     while (this.unchecked.length > 0) {
       const key = this.unchecked.shift()!;
       const next = queue.nextOf(key, this.held);

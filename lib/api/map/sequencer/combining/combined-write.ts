@@ -12,7 +12,8 @@
  *    entry is either stored before the intent, or its partition has passed the same check.
  *    Transactions that share an intent still fail together if a partition fails after that check.
  * 4. A change that adds a value to a unique index is stored alone, because a commit checks only the
- *    last value of each item.
+ *    last value of each item. No other change may hold locks of the batch meanwhile, because the check
+ *    can delete an expired item, which would supersede a write that already has its sequence number.
  */
 
 import { type PartitionId, type RecordKey, SEQUENCE_KEY } from '../../../../core/base/address.ts';
@@ -20,6 +21,7 @@ import type { StepTime } from '../../../../core/base/time.ts';
 import { NO_EXPIRY } from '../../../../core/clock/version-set.ts';
 import { isRingletError } from '../../../../core/errors.ts';
 import type { EntryChange } from '../../index/item-indexes.ts';
+import { hasUniqueIndex } from '../../index/map-index.ts';
 import { CHANGE_BYTES } from '../../watch/change-queue.ts';
 import type { AppliedIntents } from '../commit/applied-intents.ts';
 import type { Committer } from '../commit/committer.ts';
@@ -86,6 +88,11 @@ export class CombinedWrite {
     return this.changes.map(({ change }) => change);
   }
 
+  /** True if the write must be stored before the batch takes another change. */
+  get isExclusive(): boolean {
+    return this.changes.length === 1 && hasClaims(this.changes[0]!);
+  }
+
   uses(key: RecordKey): boolean {
     return this.usedKeys.has(key);
   }
@@ -93,8 +100,8 @@ export class CombinedWrite {
   /** True if a change can be added. Otherwise this write has to be stored first. */
   accepts(decided: DecidedChange): boolean {
     if (this.isEmpty) return true;
-    if (hasClaims(decided) || hasClaims(this.changes[0]!)) return false;
     const { change, writes } = decided;
+    if (hasClaims(decided) || writes.some(this.mayClaimIfMerged)) return false;
     // A write of one item needs no intent record, so it never becomes a transaction. It joins a
     // transaction only if that writes the same item, because it then depends on the intent anyway.
     const addsItem = writes.some(({ location }) => !this.items.has(location.recordKey));
@@ -105,6 +112,13 @@ export class CombinedWrite {
     const bytesMax = Math.min(COMBINED_BYTES_MAX, this.options.watchBytesMax / 8);
     return keyCount <= GROUP_COUNT_MAX && this.bytes + bytesOf(decided) <= bytesMax;
   }
+
+  /** True if {@link merge} would forget an item's old unique values, so that the commit claims them again. */
+  private readonly mayClaimIfMerged = ({ location, entries }: DecidedWrite): boolean => {
+    const first = this.items.get(location.recordKey)?.first;
+    if (first === undefined || entries === null) return false;
+    return first.entries?.map !== entries.map && hasUniqueIndex(entries.map);
+  };
 
   /** Adds a change. If it writes nothing and saw only durable values, it is reported at once. */
   add(decided: DecidedChange): void {

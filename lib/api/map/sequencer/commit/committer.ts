@@ -82,9 +82,9 @@ export class Committer {
    *
    * @param validate Validates a transaction with a snapshot, and returns what it has read.
    * @param lockedKeys The keys that the changes have read or written under their locks.
-   * @returns `false` if nothing took effect. Either the combination has given up, or the item already
-   * had a higher sequence number, which is possible if the record of reserved numbers was lost. Later
-   * sequence numbers then exceed that one.
+   * @returns `false` if nothing took effect. Either the combination has given up, or an item already
+   * has a higher sequence number. That happens if the check of unique values has deleted an expired item,
+   * or if the record of reserved numbers was lost. Later sequence numbers then exceed that one.
    */
   *commit(
     staged: readonly StagedWrite[],
@@ -99,6 +99,7 @@ export class Committer {
       : staged;
     const mayClaim = !indexes.isEmpty && known.some(claims.concerns);
     const claimed = mayClaim ? yield* this.claim(known, lockedKeys, validate, settings) : null;
+    if (mayClaim && claimed === null) return false;
     const writes = claimed?.writes ?? known;
     let reads: ReadSet | null;
     try {
@@ -139,7 +140,7 @@ export class Committer {
     lockedKeys: Iterable<RecordKey>,
     validate: (() => unknown) | null,
     settings: TimedSettings,
-  ): Steps<ClaimedWrites> {
+  ): Steps<ClaimedWrites | null> {
     try {
       return yield* this.options.claims.acquire(writes, lockedKeys, settings);
     } catch (error) {

@@ -8,7 +8,8 @@
  * 1. A value stays locked from its check until the commit has ended. If the commit is in doubt, its entry
  *    may not be stored yet, so its item is remembered instead.
  * 2. A commit never waits for the lock of another item. If it needs one, it unlocks its values, and starts
- *    again after a backoff. Writers that swap values therefore cannot deadlock.
+ *    again after a backoff. It keeps the locks of its own items, so it first deletes those that have expired.
+ *    Writers that swap the values of expired items would otherwise wait for each other until they time out.
  * 3. While an index may lack entries, the items of the map are searched as well (`value-search.ts`).
  */
 
@@ -142,13 +143,14 @@ export class UniqueClaims {
    * Locks and checks the values that some writes add. The caller must {@link release} them.
    *
    * @param lockedKeys The keys of the items that the caller has locked, apart from the written ones.
+   * @returns `null` if some of the items had expired and were deleted, so that the writes must be staged again.
    * @throws {RingletError} Always definite: RINGLET_UNIQUE_VIOLATION, or the error of a read or an indexer.
    */
   *acquire(
     staged: readonly StagedWrite[],
     lockedKeys: Iterable<RecordKey>,
     settings: TimedSettings,
-  ): Steps<ClaimedWrites> {
+  ): Steps<ClaimedWrites | null> {
     const writes = [...staged];
     const claims = new Map<RecordKey, OwnClaim>();
     try {
@@ -163,8 +165,8 @@ export class UniqueClaims {
         }
       }
       const claimed = { writes, claims: [...claims.values()] };
-      if (claims.size > 0) yield* this.lockAndCheck(claimed, new Set(lockedKeys), settings);
-      return claimed;
+      if (claims.size === 0) return claimed;
+      return (yield* this.lockAndCheck(claimed, new Set(lockedKeys), settings)) ? claimed : null;
     } catch (error) {
       throw asDefinite(error);
     }
@@ -185,12 +187,13 @@ export class UniqueClaims {
     return yield* itemIndexes.compare(map, location, before, write, entries, settings);
   }
 
+  /** Returns false, without any locked value, if the writes must be staged again. */
   private *lockAndCheck(
     { writes, claims }: ClaimedWrites,
     lockedKeys: ReadonlySet<RecordKey>,
     settings: TimedSettings,
-  ): Steps<void> {
-    const { time } = this.options;
+  ): Steps<boolean> {
+    const { time, holders } = this.options;
     const { caller, endMs, signal } = settings;
     const prefixes = claims.map(({ prefix }) => prefix);
     const written = new Map(writes.map((one) => [one.location.recordKey, one]));
@@ -211,7 +214,8 @@ export class UniqueClaims {
       } finally {
         if (!isFree) this.locks.release(prefixes);
       }
-      if (isFree) return;
+      if (isFree) return true;
+      if (yield* holders.deleteReplaced(writes, settings)) return false;
       const delayMs = backoffMs(BACKOFF, retryCount);
       if (time.nowMs + delayMs >= endMs) throw timeoutError(caller, claims[0]!);
       yield* sleep(time, delayMs);

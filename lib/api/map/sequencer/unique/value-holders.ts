@@ -12,9 +12,10 @@ import type { StepTime } from '../../../../core/base/time.ts';
 import type { IndexDefinitions } from '../../index/index-definitions.ts';
 import { isValueError } from '../../index/index-failure.ts';
 import type { Indexer } from '../../index/item-indexes.ts';
-import type { FoundItem, ItemValue } from '../../store/item.ts';
+import { hasUniqueIndex } from '../../index/map-index.ts';
+import { type FoundItem, hasExpired, type ItemValue } from '../../store/item.ts';
 import { awaitCommits } from '../commit/pending-commits.ts';
-import type { WriteTracker } from '../commit/write-tracker.ts';
+import type { WriteTracker, WrittenItem } from '../commit/write-tracker.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from '../item-requests.ts';
 import type { LockedReads } from '../locked-reads.ts';
 import { awaited, type Steps } from '../steps.ts';
@@ -96,6 +97,23 @@ export class ValueHolders {
     }
     yield* requests.writeBack(location, found, settings);
     return yield* this.hasValues(location.recordKey, found, probe);
+  }
+
+  /**
+   * Deletes the expired items that a commit is about to replace, so that other commits can reuse their
+   * values without these locks. Returns false if there are none.
+   */
+  *deleteReplaced(writes: readonly WrittenItem[], settings: TimedSettings): Steps<boolean> {
+    const { indexes, deleteExpired } = this.options;
+    let hasDeleted = false;
+    for (const { location, before, seenMs } of writes) {
+      if (before === null || !hasExpired(before, seenMs)) continue;
+      const map = indexes.of(location.recordKey);
+      if (map === null || !hasUniqueIndex(map)) continue;
+      yield* deleteExpired(location, before, settings);
+      hasDeleted = true;
+    }
+    return hasDeleted;
   }
 
   /** Examines an item that another writer has locked, so that a hot item does not starve the caller. */
