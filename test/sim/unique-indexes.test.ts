@@ -161,6 +161,8 @@ test('an existing index becomes unique, and stays so until it is removed', async
   await t.throwsAsync(keys(), VIOLATION);
   const older = cluster.map<User>('users', { indexes: { byEmail: 'email' } });
   await t.throwsAsync(settle(older.set('c', { email: 1 })), VIOLATION);
+  t.deepEqual(await settle(listOf(older.keys({ index: 'byEmail', equals: 1 }))), ['a', 'b']);
+  t.is(await settle(older.count({ index: 'byEmail' })), 2);
   t.true(await settle(users.removeIndex('byEmail')));
   await settle(users.set('c', { email: 1 }));
 });
@@ -174,6 +176,16 @@ test('a corrected declaration replaces a failed unique index', async (t) => {
   await settle(users.set('c', { email: 1, team: 'green' }));
   await t.throwsAsync(settle(users.set('d', existing.a)), VIOLATION);
   t.deepEqual(await settle(listOf(users.keys({ index: 'byEmail' }))), ['b', 'c', 'a']);
+});
+
+test('a map object enforces its unique index again after the map was dropped', async (t) => {
+  const { plain, users, settle } = await open({ ann: { email: 'a' } });
+  for (const dropper of [users, plain]) {
+    await settle(dropper.drop());
+    t.deepEqual(await settle(plain.indexNames()), []);
+    await settle(users.set('bob', { email: 'a' }));
+    await t.throwsAsync(settle(users.set('cy', { email: 'a' })), VIOLATION);
+  }
 });
 
 test('a writer without the codec of a unique index can only delete', async (t) => {

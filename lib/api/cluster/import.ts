@@ -45,6 +45,7 @@ import { bulkWindowOf } from '../map/bulk/many-writes.ts';
 import { withCompletedCount } from '../map/bulk/stopped-error.ts';
 import { EXPIRES_MS_MIN } from '../map/format/expiry.ts';
 import { MapFormat } from '../map/format/map-format.ts';
+import { uniqueDeclarationsOf } from '../map/index/unique-declarations.ts';
 import { hasSameValue, type Item, itemAt } from '../map/store/item.ts';
 import type { ItemAccess } from '../map/store/item-access.ts';
 import type { MapEnvironment } from '../map/store/map-environment.ts';
@@ -373,6 +374,8 @@ class Importer {
         onWrite();
         return next;
       });
+    const declaring = uniqueDeclarationsOf(items.indexes)?.inFlight;
+    if (declaring?.size) await Promise.all(declaring.values());
     try {
       await items.change('import', locations, decide, settings);
     } catch (error) {

@@ -539,6 +539,7 @@ export class ClusterMap<
   /**
    * Deletes the map's secondary indexes, their definitions and all items. It is not atomic, so stop
    * the map's writers first. Map objects that are already open then see an empty map without indexes.
+   * As an exception, those of this client that declare a unique index create their indexes again.
    *
    * An index entry whose write had an unknown outcome can remain on disk, but no query reads it.
    *

@@ -7,6 +7,7 @@
  * Invariant: the parts reach the store only through `environment`, so the same name and options open
  * an equivalent map in any other environment.
  */
+
 import { checkFunction, noOptions, readOptions } from '../../core/base/check.ts';
 import type { Codec } from '../../core/base/codec.ts';
 import { json } from '../../core/base/json.ts';
@@ -22,6 +23,7 @@ import {
   type WantedIndex,
 } from './index/map-index.ts';
 import { MapIndexes } from './index/map-indexes.ts';
+import { uniqueDeclarationsOf } from './index/unique-declarations.ts';
 import { hasFields } from './index/value-indexer.ts';
 import { type MapOptions, mapOptionNames } from './options.ts';
 import { MapReads } from './reads/map-reads.ts';
@@ -107,9 +109,17 @@ export class MapParts<T> {
     return Object.assign(Object.create(MapParts.prototype) as MapParts<T>, this, own);
   }
 
-  /** Declares the indexes that the map was opened with. Returns `null` if they already exist. */
+  /**
+   * Declares the indexes that the map was opened with. Returns `null` if they already exist, and no
+   * other map object of this client is still declaring a unique one.
+   */
   ensureIndexes(settings: RequestSettings): Promise<void> | null {
-    return this.ownIndexes?.isMissing ? this.ownIndexes.ensureDefined(settings) : null;
+    const own = this.ownIndexes?.isMissing ? this.ownIndexes.ensureDefined(settings) : null;
+    const others = uniqueDeclarationsOf(this.environment.items.indexes)?.inFlight.get(
+      this.format.name,
+    );
+    if (others === undefined) return own;
+    return own === null ? others : own.then(() => others);
   }
 
   /**

@@ -1,8 +1,10 @@
 /** Tests unique indexes with the real client: its caches, and a second client of a shared directory. */
+
 import test from 'ava';
 import { structured } from '../../../lib/embedding/adapters/structured.ts';
 import { Cluster, json } from '../../../lib/index.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
+import { nextWarning } from '../../helpers/runner/next-warning.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
 type User = { email: string };
@@ -59,3 +61,27 @@ for (const codec of [json<User>(), structured<User>()]) {
     },
   );
 }
+
+test.serial(
+  'a declaration in flight binds the other map objects and the imports of its client',
+  async (t) => {
+    await using cluster = await Cluster.open({ ...options, durability: 'memory' });
+    const user = { email: 'a' };
+    await cluster.map('users').set('ann', user);
+    cluster.map('users', { indexes });
+    await t.throwsAsync(cluster.map('users').set('bob', user), {
+      code: 'RINGLET_UNIQUE_VIOLATION',
+    });
+    cluster.map('other', { indexes });
+    const lines = ['ann', 'bob'].map((key) => JSON.stringify({ map: 'other', key, json: user }));
+    await t.throwsAsync(cluster.import(lines), { code: 'RINGLET_UNIQUE_VIOLATION' });
+  },
+);
+
+test.serial('a backfill that finds duplicates emits a warning', async (t) => {
+  await using cluster = await Cluster.open({ ...options, durability: 'memory' });
+  await cluster.map('twins').setMany(['ann', 'bob'].map((key) => [key, { email: 'a' }]));
+  const warning = nextWarning(/RINGLET_INDEX_DUPLICATES.*twins/);
+  cluster.map('twins', { indexes });
+  t.regex((await warning)[0].message, /"ann" and "bob"/);
+});

@@ -8,6 +8,8 @@ import {
 } from '../../../core/base/address.ts';
 import { bindContext } from '../../../core/base/async-context.ts';
 import { flatten, mapBatches } from '../../../core/base/batches.ts';
+import { show } from '../../../core/base/check.ts';
+import { publicKey } from '../../../core/base/key.ts';
 import { runInWindow } from '../../../core/base/sliding-window.ts';
 import { keyAfterPrefix } from '../../bucket/scan.ts';
 import type { RequestSettings } from '../../client/client.ts';
@@ -117,7 +119,13 @@ async function findDuplicates(
       indexes.holds({ partition: partitionOf(key), recordKey: key }, id, values, indexer, settings);
     const entries = reader.keys(scanOf(indexPrefix(map, id)));
     const failure = await findDuplicate(map, index, entries, holds);
-    if (failure !== null) duplicates.push({ id, failure });
+    if (failure === null) continue;
+    duplicates.push({ id, failure });
+    // An application that only writes would never learn of the duplicates from a query.
+    environment.time.warn?.(
+      'RINGLET_INDEX_DUPLICATES',
+      `The unique index ${show(index.name)} of the map ${show(publicKey(map))} has failed. ${failure.problem}. Change or delete one of them, and query the index to check it again.`,
+    );
   }
   return duplicates;
 }

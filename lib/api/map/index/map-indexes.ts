@@ -40,6 +40,7 @@ import {
   type WantedIndex,
 } from './map-index.ts';
 import { declareQueue } from './queue-maps.ts';
+import { openUniqueDeclarations, type UniqueDeclarations } from './unique-declarations.ts';
 import { mustBeUnique } from './unique-values.ts';
 import { checkReadable, hasCustomFields, type LocalIndexer } from './value-indexer.ts';
 
@@ -69,6 +70,9 @@ export class MapIndexes {
    * The request in flight that declares the map's indexes. After a failure, the next call retries.
    */
   private defining: Promise<void> | null = null;
+  /** It is `null` unless this object declares a unique index. */
+  private readonly declarations: UniqueDeclarations | null;
+  private seenDropCount: number;
 
   constructor(
     environment: MapServices,
@@ -82,7 +86,10 @@ export class MapIndexes {
     this.environment = environment;
     this.codec = codec;
     this.wanted = wanted;
-    this.isMissing = wanted.length > 0;
+    this.isUndeclared = wanted.length > 0;
+    const isConstrained = wanted.some(({ unique }) => unique);
+    this.declarations = isConstrained ? openUniqueDeclarations(environment.items.indexes) : null;
+    this.seenDropCount = this.declarations?.dropCountOf(format.name) ?? 0;
     this.mapName = format.publicName;
     this.map = {
       name: format.name,
@@ -95,9 +102,23 @@ export class MapIndexes {
 
   /** True once the indexes that the map was opened with have been declared in the store. */
   private isDeclared = false;
-  /** True while writes must wait for {@link ensureDefined}. */
-  isMissing: boolean;
+  private isUndeclared: boolean;
   onProgress: BackfillListener | null = null;
+
+  /**
+   * True while writes must wait for {@link ensureDefined}. An object with a unique index declares its
+   * indexes again after a drop, because its writes would otherwise accept duplicates.
+   */
+  get isMissing(): boolean {
+    const dropCount = this.declarations?.dropCountOf(this.map.name) ?? 0;
+    if (dropCount !== this.seenDropCount && this.defining === null) {
+      this.seenDropCount = dropCount;
+      this.isUndeclared = true;
+      this.isDeclared = false;
+      this.queried = null;
+    }
+    return this.isUndeclared;
+  }
 
   /**
    * Declares the indexes that the map was opened with, and starts their backfill.
@@ -111,7 +132,7 @@ export class MapIndexes {
         this.startBackfill(indexes);
         if (pendingIds(indexes).length > 0) await this.awaitEmptyBackfill();
         this.defining = null;
-        this.isMissing = false;
+        this.isUndeclared = false;
       },
       (error: unknown) => {
         this.defining = null;
@@ -163,7 +184,11 @@ export class MapIndexes {
     const wanted = this.isMissing && !this.isDeclared ? this.wanted : [];
     const { indexes } = this.environment.items;
     const declare = () => indexes.define(this.map.name, wanted, settings, asked);
-    if (wanted.length !== 1 || !isQueueIndex(wanted[0]!)) return declare();
+    if (wanted.length !== 1 || !isQueueIndex(wanted[0]!)) {
+      const declaration = declare();
+      if (wanted.length > 0) this.declarations?.add(this.map.name, declaration);
+      return declaration;
+    }
     return declareQueue(this.map.name, {
       policy: this.environment.time,
       reader: this.reads.readerOf(undefined, settings),
@@ -236,7 +261,7 @@ export class MapIndexes {
         await this.environment.items.indexes.rebuild(this.map.name, index.id, settings);
         continue;
       }
-      if (index.isWhole) return index;
+      if (index.isWhole || this.toleratesFailure(index)) return index;
       if (index.failure !== undefined) {
         await this.checkFixed(index, index.failure, settings);
         if (isRebuilt) throw failureError(index, index.failure);
@@ -259,8 +284,18 @@ export class MapIndexes {
 
   /** Throws if an index was removed or has failed since {@link awaitComplete} returned it. */
   async checkUsable(index: MapIndex, settings: RequestSettings): Promise<void> {
-    const { failure } = find(await this.define(settings, index.name), index.name, index.id);
-    if (failure !== undefined) throw failureError(index, failure);
+    const current = find(await this.define(settings, index.name), index.name, index.id);
+    if (current.failure !== undefined && !this.toleratesFailure(current))
+      throw failureError(index, current.failure);
+  }
+
+  /**
+   * True if an index has all of its entries, and has failed only because of a constraint that this object's
+   * declaration lacks. The queries of older code thus survive an attempt to make the index unique.
+   */
+  private toleratesFailure({ name, isFilled, failure }: MapIndex): boolean {
+    if (isFilled !== true || failure?.otherKey === undefined) return false;
+    return this.wanted.some((index) => index.name === name && !index.unique);
   }
 
   /**
@@ -325,12 +360,12 @@ export class MapIndexes {
     return isRemoved;
   }
 
-  /** Removes all indexes like {@link remove}. This object does not declare its own again. */
+  /** Removes all indexes like {@link remove}. Only objects with a unique index declare theirs again. */
   async removeAll(settings: RequestSettings): Promise<boolean> {
     // A declaration that is still in flight would otherwise outlive the removal.
     await this.defining?.catch(() => {});
     const hadIndexes = await this.drop(null, settings);
-    this.isMissing = false;
+    this.isUndeclared = false;
     this.release(this.wanted);
     return hadIndexes;
   }
@@ -342,6 +377,8 @@ export class MapIndexes {
 
   private async drop(name: string | null, settings: RequestSettings): Promise<boolean> {
     const dropped = await this.environment.items.indexes.drop(this.map.name, name, settings);
+    if (name === null && dropped.some(({ unique }) => unique))
+      openUniqueDeclarations(this.environment.items.indexes).onDropped(this.map.name);
     try {
       for (const { id } of dropped) await purgeIndex(this.bulkTarget(settings), id);
     } catch (error) {
