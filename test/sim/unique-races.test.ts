@@ -89,6 +89,20 @@ test('a queued write of an expired item survives the reuse of its value', async 
   t.deepEqual(await emails(), ['z', 'a', 'h']);
 });
 
+test('a write reuses the value of an expired item that a transaction behind it has locked', async (t) => {
+  const { cluster, users, ends, emails } = await openExpired();
+  const first = users.set('hot', { email: 'a' });
+  const queued = cluster.transaction(
+    [
+      [users, 'hot'],
+      [users, 'ann'],
+    ],
+    ([hot]) => [hot, { email: 'z' }],
+  );
+  t.deepEqual(await ends(first, queued), ['ok', 'ok']);
+  t.deepEqual(await emails(), ['z', 'a']);
+});
+
 test('queued writes of one key are each checked, although a later one replaces the value', async (t) => {
   const { users, ends } = await open({ ann: { email: 'a' } });
   const writes = ['b', 'c', 'a', 'd'].map((email) => users.set('bob', { email }));
@@ -199,14 +213,17 @@ test('writes are checked, and continue, while a backfill has been abandoned', as
   t.is(await cluster.settle(users.count({ index: 'byEmail' })), 301);
 });
 
-test('a backfill that an outage interrupts resumes without a query', async (t) => {
+test('a backfill that an outage interrupts resumes with a later write', async (t) => {
   const cluster = openSmallCluster();
   const { items } = replaceSequencer(cluster);
   const existing = Array.from({ length: 50 }, (_, email) => [`k${email}`, { email }] as const);
   await cluster.settle(cluster.map<User>('users').setMany(existing));
-  await cluster.settle(cluster.map<User>('users', { indexes }).indexNames());
+  const users = cluster.map<User>('users', { indexes });
+  await cluster.settle(users.indexNames());
   await outage(cluster);
-  await cluster.run(30_000);
+  await cluster.run(10_000);
+  await cluster.settle(users.set('new', { email: 'a' }));
+  await cluster.run(1000);
   const stored = items.indexes.define('users', [], settingsOf({ n: 3, r: 2, w: 2 }));
   t.like((await cluster.settle(stored))[0], { isWhole: true });
 });

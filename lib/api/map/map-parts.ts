@@ -114,6 +114,7 @@ export class MapParts<T> {
    * other map object of this client is still declaring a unique one.
    */
   ensureIndexes(settings: RequestSettings): Promise<void> | null {
+    this.ownIndexes?.onWrite();
     const own = this.ownIndexes?.isMissing ? this.ownIndexes.ensureDefined(settings) : null;
     const others = uniqueDeclarationsOf(this.environment.items.indexes)?.inFlight.get(
       this.format.name,

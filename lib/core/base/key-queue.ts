@@ -4,7 +4,7 @@
  *
  * Invariants:
  * 1. A key is granted to its callers in the order in which they requested it, except for those with
- *    {@link Caller.skipsQueue}.
+ *    {@link Caller.skipsQueue} and those that {@link KeyQueue.borrow} it.
  * 2. A caller that needs several keys joins all their wait lists atomically, so deadlock is
  *    impossible.
  * 3. A waiting caller has not done anything yet, so an error that ends the wait is definite.
@@ -237,6 +237,23 @@ export class KeyQueue {
     reject: (error: unknown) => void,
   ): void {
     this.wait(keys, caller, begin, reject, true);
+  }
+
+  /**
+   * Takes a key from a caller with a deadline that holds it, but is still waiting for other keys. That caller
+   * gets it back when it is released, which must happen without waiting for any of those other keys.
+   *
+   * @returns The caller, or `null` if no such caller holds the key.
+   */
+  borrow(key: string): Caller | null {
+    for (const waiter of this.timed) {
+      const at = waiter.held.indexOf(key);
+      if (at < 0) continue;
+      waiter.held.splice(at, 1);
+      waiter.entries.add(this.enqueue(key, waiter, true));
+      return waiter.caller;
+    }
+    return null;
   }
 
   /**

@@ -36,9 +36,20 @@ const ALL_KEYS = [...KEYS, ...OLD_KEYS];
 const OLD_VALUE_COUNT = 3;
 const VALUE_COUNT = 7;
 const WRITER_COUNT = 4;
-const WRITES_PER_SESSION = 4;
+const WRITES_PER_SESSION = 3;
 const READS_PER_SESSION = 3;
-const KINDS = ['set', 'set', 'expiring', 'touch', 'delete', 'setMany', 'swap', 'pair', 'callback'];
+const KINDS = [
+  'set',
+  'set',
+  'expiring',
+  'touch',
+  'delete',
+  'setMany',
+  'swap',
+  'pair',
+  'queue',
+  'callback',
+];
 const TTL_MS_MAX = 150;
 /** The fraction of runs that declare the index only during one of the first rounds. */
 const LATE_RATE = 0.4;
@@ -123,10 +134,11 @@ export class UniqueWorkload implements Workload {
 
   // ---------------------------------------------------------------------------------------- Writes
 
-  private write(): Promise<boolean> {
+  private write(): Promise<unknown> {
     const { random } = this.options;
     const kind = random.pick(KINDS);
     const [key, other] = random.shuffle(KEYS) as [string, string];
+    if (kind === 'queue') return this.writeQueue(key, other);
     const [name, otherName] = [this.drawField(), this.drawField()];
     const { items, environment } = this.process;
     const map = this.map(this.isDeclared && random.chance(0.05));
@@ -166,6 +178,32 @@ export class UniqueWorkload implements Workload {
     });
   }
 
+  /** Queues transactions on an item that may expire meanwhile, of which one wants that item's value. */
+  private async writeQueue(key: string, other: string): Promise<unknown> {
+    const { random, time } = this.options;
+    const [name, ttlMs] = [random.int(VALUE_COUNT), 1 + random.int(PAUSE_MS_MAX)];
+    await this.call('expiring', (draft) =>
+      this.map(false).set(key, draft(key, name, ttlMs), { ttlMs }),
+    );
+    await time.sleep(ttlMs);
+    const map = this.map(false);
+    const pair = [
+      [map, key],
+      [map, other],
+    ] as const;
+    const change = (target: string, field: Field) =>
+      this.call('queued', (draft) =>
+        transact(
+          this.process.items,
+          pair,
+          ([own, next]) =>
+            target === key ? [draft(key, field), next] : [own, draft(other, field)],
+          { keepExpiry: false },
+        ),
+      );
+    return Promise.all([change(other, null), change(other, name), change(key, null)]);
+  }
+
   private writeOldItems(): Promise<unknown> {
     const { random } = this.options;
     const write = (key: string) =>
@@ -195,11 +233,13 @@ export class UniqueWorkload implements Workload {
       const replaced = drafts.get(key);
       if (replaced !== undefined) replaced.status = 'failed';
       const ended = Number.POSITIVE_INFINITY;
+      const mayLeaveNothing = kind === 'delete' || ttlMs !== undefined;
       const times = { began, ended, expiresMs: NO_EXPIRY };
       const write: UniqueWrite = {
         id,
         key,
         values: valuesOf(name),
+        mayLeaveNothing,
         ...times,
         status: 'unfinished',
       };

@@ -5,6 +5,7 @@
  *    write that was still unfinished then. Once a query has found the index intact, they never do.
  * 2. A violation names an item that may have had one of the write's values during the call.
  * 3. A write that has failed with a definite error, such as a violation, is never visible.
+ * 4. No acknowledged write is lost, although a claim deletes expired items.
  *
  * All times except `expiresMs` are ticks of a logical clock.
  */
@@ -16,6 +17,8 @@ export interface UniqueWrite {
   readonly values: readonly number[];
   /** No item of this write is live after this Unix time. */
   expiresMs: number;
+  /** True if the write deletes its item, or gives it an expiry time. */
+  readonly mayLeaveNothing: boolean;
   readonly began: number;
   /** The end of the call, which is `Infinity` while the write may still take effect. */
   ended: number;
@@ -54,7 +57,7 @@ export class UniqueHistory {
   /** Returns a description of the first problem, or `null` if there is none. */
   check(): string | null {
     for (const { began, state } of this.reads) {
-      const problem = this.checkState(state, began);
+      const problem = this.checkState(state, began) ?? this.findLoss(state, began);
       if (problem !== null) return `the read that began at ${began} shows ${problem}`;
     }
     const wrong = this.rejections.find((one) => !this.isJustified(one));
@@ -75,6 +78,22 @@ export class UniqueHistory {
         }
         holders.set(value, [...others, key]);
       }
+    }
+    return null;
+  }
+
+  private findLoss(state: UniqueState, began: number): string | null {
+    for (const [key, writes] of Map.groupBy(this.writes, (write) => write.key)) {
+      const acknowledged = writes.filter(
+        ({ status, ended }) => status === 'completed' && ended < began,
+      );
+      const id = state.get(key)?.id;
+      const explains = (write: UniqueWrite) =>
+        write.status !== 'failed' &&
+        (id === undefined ? write.mayLeaveNothing : write.id === id) &&
+        !acknowledged.some((later) => later.began > write.ended);
+      if (acknowledged.length > 0 && !writes.some(explains))
+        return `${id === undefined ? 'nothing' : `v${id}`} in ${key}, so an acknowledged write is lost`;
     }
     return null;
   }

@@ -59,6 +59,11 @@ export const uniqueMutants: readonly Mutant[] = [
       'const first = cursor.next(this.options.time);',
     ],
   ),
+  mutant('no-borrowing', 'a claim waits for a transaction behind it', byTest('behind it'), [
+    holders,
+    "verdict !== 'busy' || !borrow(location.recordKey)",
+    'true',
+  ]),
   mutant('no-search', 'a write trusts the entries of an incomplete index', uniqueRun, [
     search,
     'if (claims.length === 0) return NOTHING;',

@@ -7,14 +7,12 @@
 
 import { mapPrefix, recordKey } from '../../../core/base/address.ts';
 import { runDetached } from '../../../core/base/async-context.ts';
-import { type Backoff, backoffMs } from '../../../core/base/backoff.ts';
 import { NO_BYTES } from '../../../core/base/bytes.ts';
 import { invalidOption, noOptions, show } from '../../../core/base/check.ts';
 import type { Codec } from '../../../core/base/codec.ts';
 import { suggestion } from '../../../core/base/suggestion.ts';
 import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
 import type { HostTime } from '../../../core/base/time.ts';
-import { isTransient } from '../../../core/base/transient.ts';
 import { untilAborted } from '../../../core/base/until-aborted.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { checkAborted, indefinite, RingletError } from '../../../core/errors.ts';
@@ -36,7 +34,6 @@ import {
   isSameDefinition,
   type MapIndex,
   pendingIds,
-  pendingUniqueIndexes,
   type WantedIndex,
 } from './map-index.ts';
 import { declareQueue } from './queue-maps.ts';
@@ -52,7 +49,8 @@ interface Backfill {
 /** The longest time for which the first writes to a map wait for its backfill. */
 const HEAD_START_MS = 250;
 
-const BACKOFF: Backoff = { firstMs: 250, maxMs: 30_000 };
+/** The writes of an object with a unique index check this often whether it needs a backfill. */
+const CHECK_INTERVAL_MS = 10_000;
 
 /** The backfills in progress, by map name. All map objects of a cluster or client share them. */
 const backfills = new WeakMap<IndexAccess, Map<string, Backfill>>();
@@ -73,6 +71,7 @@ export class MapIndexes {
   /** It is `null` unless this object declares a unique index. */
   private readonly declarations: UniqueDeclarations | null;
   private seenDropCount: number;
+  private nextCheckMs: number;
 
   constructor(
     environment: MapServices,
@@ -89,6 +88,7 @@ export class MapIndexes {
     this.isUndeclared = wanted.length > 0;
     const isConstrained = wanted.some(({ unique }) => unique);
     this.declarations = isConstrained ? openUniqueDeclarations(environment.items.indexes) : null;
+    this.nextCheckMs = isConstrained ? environment.time.nowMs + CHECK_INTERVAL_MS : 0;
     this.seenDropCount = this.declarations?.dropCountOf(format.name) ?? 0;
     this.mapName = format.publicName;
     this.map = {
@@ -162,17 +162,24 @@ export class MapIndexes {
     );
   }
 
+  /** A failure of the backfill is ignored, because the next query restarts it and reports the error. */
+  private startBackfill(indexes: readonly MapIndex[]): void {
+    if (pendingIds(indexes).length > 0) this.backfill().catch(() => {});
+  }
+
   /**
-   * A failure of the backfill is ignored, because the next query restarts it and reports the error. A
-   * unique index may never be queried and slows writes until it is built, so its backfill is retried.
+   * Restarts a backfill that has failed or become necessary again. A unique index may never be queried, and
+   * its writes scan the map until it is complete.
    */
-  private startBackfill(indexes: readonly MapIndex[], retryCount = 0): void {
-    if (pendingIds(indexes).length === 0) return;
-    this.backfill().catch(async (error: unknown) => {
-      if (!isTransient(error) || pendingUniqueIndexes(indexes).length === 0) return;
-      await runDetached(() => this.environment.time.sleep(backoffMs(BACKOFF, retryCount), true));
-      this.startBackfill(indexes, retryCount + 1);
-    });
+  onWrite(): void {
+    if (this.declarations === null) return;
+    const { nowMs } = this.environment.time;
+    if (nowMs < this.nextCheckMs) return;
+    this.nextCheckMs = nowMs + CHECK_INTERVAL_MS;
+    this.define(this.reads.store.settings).then(
+      (indexes) => this.startBackfill(indexes),
+      () => {},
+    );
   }
 
   /**

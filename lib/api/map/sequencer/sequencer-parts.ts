@@ -242,7 +242,7 @@ export function createSequencerParts(
     time,
     nextSequenceNumber,
   });
-  const holders = new ValueHolders({
+  const holders: ValueHolders = new ValueHolders({
     time,
     queue,
     requests,
@@ -250,6 +250,7 @@ export function createSequencerParts(
     indexes,
     lockedReads,
     mayBeInDoubt: (partition) => inDoubtWrites.mayBeIn(partition),
+    borrow: (key) => combiner.borrow(key),
     deleteExpired: sequencer.deleteExpired,
   });
   const claims = new UniqueClaims({

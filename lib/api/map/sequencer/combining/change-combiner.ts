@@ -5,6 +5,7 @@
  *
  * Invariant: a batch has the changes of each key in the order of that key's queue.
  */
+import type { RecordKey } from '../../../../core/base/address.ts';
 import { Alarm } from '../../../../core/base/alarm.ts';
 import { type Resume, resumeIn, run, type Scope, type Steps, wait } from '../steps.ts';
 import { ChangeBatch, type ChangeBatchOptions } from './change-batch.ts';
@@ -59,6 +60,14 @@ export class ChangeCombiner {
         onFailed(error);
       });
     });
+  }
+
+  /** Takes the lock of a key from a change that has not started. The caller must release it. */
+  borrow(key: RecordKey): boolean {
+    const lender = this.options.queue.borrow(key);
+    // The borrower may write the item, so the lender must read it again.
+    if (lender instanceof WaitingChange) this.prefetcher.remove(lender.request);
+    return lender !== null;
   }
 
   private start(first: WaitingChange, resume: Resume): void {

@@ -42,6 +42,8 @@ type Verdict = 'holds' | 'free' | 'busy';
 interface ValueHoldersOptions {
   readonly time: StepTime;
   readonly queue: KeyQueue;
+  /** Takes the lock of a key from a change that is still queued, possibly behind the caller. */
+  readonly borrow: (key: RecordKey) => boolean;
   readonly requests: ItemRequests;
   readonly tracker: WriteTracker;
   readonly indexes: IndexDefinitions;
@@ -70,10 +72,13 @@ export class ValueHolders {
     { mayExpire, isLocked, isPatient }: Examination,
     settings: TimedSettings,
   ): Steps<Verdict> {
-    const { queue, lockedReads } = this.options;
+    const { queue, borrow, lockedReads } = this.options;
     const keys = isLocked ? [] : [location.recordKey];
-    if (!queue.tryAcquire(keys))
-      return isPatient ? 'busy' : yield* this.examineBusy(location, probe, mayExpire, settings);
+    if (!queue.tryAcquire(keys)) {
+      if (isPatient) return 'busy';
+      const verdict = yield* this.examineBusy(location, probe, mayExpire, settings);
+      if (verdict !== 'busy' || !borrow(location.recordKey)) return verdict;
+    }
     try {
       const found = yield* lockedReads.current(location, settings);
       return (yield* this.holds(location, found, probe, settings, mayExpire)) ? 'holds' : 'free';
