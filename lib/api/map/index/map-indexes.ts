@@ -7,14 +7,12 @@
 
 import { mapPrefix, recordKey } from '../../../core/base/address.ts';
 import { runDetached } from '../../../core/base/async-context.ts';
-import { type Backoff, backoffMs } from '../../../core/base/backoff.ts';
 import { NO_BYTES } from '../../../core/base/bytes.ts';
 import { invalidOption, noOptions, show } from '../../../core/base/check.ts';
 import type { Codec } from '../../../core/base/codec.ts';
 import { suggestion } from '../../../core/base/suggestion.ts';
 import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
 import type { HostTime } from '../../../core/base/time.ts';
-import { isTransient } from '../../../core/base/transient.ts';
 import { untilAborted } from '../../../core/base/until-aborted.ts';
 import { runUncounted } from '../../../core/base/work-counts.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
@@ -37,10 +35,10 @@ import {
   isSameDefinition,
   type MapIndex,
   pendingIds,
-  pendingUniqueIndexes,
   type WantedIndex,
 } from './map-index.ts';
 import { declareQueue } from './queue-maps.ts';
+import { openUniqueDeclarations, type UniqueDeclarations } from './unique-declarations.ts';
 import { mustBeUnique } from './unique-values.ts';
 import { checkReadable, hasCustomFields, type LocalIndexer } from './value-indexer.ts';
 
@@ -52,7 +50,8 @@ interface Backfill {
 /** The longest time for which the first writes to a map wait for its backfill. */
 const HEAD_START_MS = 250;
 
-const BACKOFF: Backoff = { firstMs: 250, maxMs: 30_000 };
+/** The writes of an object with a unique index check this often whether it needs a backfill. */
+const CHECK_INTERVAL_MS = 10_000;
 
 /** The backfills in progress, by map name. All map objects of a cluster or client share them. */
 const backfills = new WeakMap<IndexAccess, Map<string, Backfill>>();
@@ -70,6 +69,10 @@ export class MapIndexes {
    * The request in flight that declares the map's indexes. After a failure, the next call retries.
    */
   private defining: Promise<void> | null = null;
+  /** It is `null` unless this object declares a unique index. */
+  private readonly declarations: UniqueDeclarations | null;
+  private seenDropCount: number;
+  private nextCheckMs: number;
 
   constructor(
     environment: MapServices,
@@ -83,7 +86,11 @@ export class MapIndexes {
     this.environment = environment;
     this.codec = codec;
     this.wanted = wanted;
-    this.isMissing = wanted.length > 0;
+    this.isUndeclared = wanted.length > 0;
+    const isConstrained = wanted.some(({ unique }) => unique);
+    this.declarations = isConstrained ? openUniqueDeclarations(environment.items.indexes) : null;
+    this.nextCheckMs = isConstrained ? environment.time.nowMs + CHECK_INTERVAL_MS : 0;
+    this.seenDropCount = this.declarations?.dropCountOf(format.name) ?? 0;
     this.mapName = format.publicName;
     this.map = {
       name: format.name,
@@ -96,9 +103,23 @@ export class MapIndexes {
 
   /** True once the indexes that the map was opened with have been declared in the store. */
   private isDeclared = false;
-  /** True while writes must wait for {@link ensureDefined}. */
-  isMissing: boolean;
+  private isUndeclared: boolean;
   onProgress: BackfillListener | null = null;
+
+  /**
+   * True while writes must wait for {@link ensureDefined}. An object with a unique index declares its
+   * indexes again after a drop, because its writes would otherwise accept duplicates.
+   */
+  get isMissing(): boolean {
+    const dropCount = this.declarations?.dropCountOf(this.map.name) ?? 0;
+    if (dropCount !== this.seenDropCount && this.defining === null) {
+      this.seenDropCount = dropCount;
+      this.isUndeclared = true;
+      this.isDeclared = false;
+      this.queried = null;
+    }
+    return this.isUndeclared;
+  }
 
   /**
    * Declares the indexes that the map was opened with, and starts their backfill.
@@ -112,7 +133,7 @@ export class MapIndexes {
         this.startBackfill(indexes);
         if (pendingIds(indexes).length > 0) await this.awaitEmptyBackfill();
         this.defining = null;
-        this.isMissing = false;
+        this.isUndeclared = false;
       },
       (error: unknown) => {
         this.defining = null;
@@ -142,17 +163,24 @@ export class MapIndexes {
     );
   }
 
+  /** A failure of the backfill is ignored, because the next query restarts it and reports the error. */
+  private startBackfill(indexes: readonly MapIndex[]): void {
+    if (pendingIds(indexes).length > 0) this.backfill().catch(() => {});
+  }
+
   /**
-   * A failure of the backfill is ignored, because the next query restarts it and reports the error. A
-   * unique index may never be queried and slows writes until it is built, so its backfill is retried.
+   * Restarts a backfill that has failed or become necessary again. A unique index may never be queried, and
+   * its writes scan the map until it is complete.
    */
-  private startBackfill(indexes: readonly MapIndex[], retryCount = 0): void {
-    if (pendingIds(indexes).length === 0) return;
-    this.backfill().catch(async (error: unknown) => {
-      if (!isTransient(error) || pendingUniqueIndexes(indexes).length === 0) return;
-      await runDetached(() => this.environment.time.sleep(backoffMs(BACKOFF, retryCount), true));
-      this.startBackfill(indexes, retryCount + 1);
-    });
+  onWrite(): void {
+    if (this.declarations === null) return;
+    const { nowMs } = this.environment.time;
+    if (nowMs < this.nextCheckMs) return;
+    this.nextCheckMs = nowMs + CHECK_INTERVAL_MS;
+    this.define(this.reads.store.settings).then(
+      (indexes) => this.startBackfill(indexes),
+      () => {},
+    );
   }
 
   /**
@@ -164,7 +192,11 @@ export class MapIndexes {
     const wanted = this.isMissing && !this.isDeclared ? this.wanted : [];
     const { indexes } = this.environment.items;
     const declare = () => indexes.define(this.map.name, wanted, settings, asked);
-    if (wanted.length !== 1 || !isQueueIndex(wanted[0]!)) return declare();
+    if (wanted.length !== 1 || !isQueueIndex(wanted[0]!)) {
+      const declaration = declare();
+      if (wanted.length > 0) this.declarations?.add(this.map.name, declaration);
+      return declaration;
+    }
     return declareQueue(this.map.name, {
       policy: this.environment.time,
       reader: this.reads.readerOf(undefined, settings),
@@ -237,7 +269,7 @@ export class MapIndexes {
         await this.environment.items.indexes.rebuild(this.map.name, index.id, settings);
         continue;
       }
-      if (index.isWhole) return index;
+      if (index.isWhole || this.toleratesFailure(index)) return index;
       if (index.failure !== undefined) {
         await this.checkFixed(index, index.failure, settings);
         if (isRebuilt) throw failureError(index, index.failure);
@@ -260,8 +292,18 @@ export class MapIndexes {
 
   /** Throws if an index was removed or has failed since {@link awaitComplete} returned it. */
   async checkUsable(index: MapIndex, settings: RequestSettings): Promise<void> {
-    const { failure } = find(await this.define(settings, index.name), index.name, index.id);
-    if (failure !== undefined) throw failureError(index, failure);
+    const current = find(await this.define(settings, index.name), index.name, index.id);
+    if (current.failure !== undefined && !this.toleratesFailure(current))
+      throw failureError(index, current.failure);
+  }
+
+  /**
+   * True if an index has all of its entries, and has failed only because of a constraint that this object's
+   * declaration lacks. The queries of older code thus survive an attempt to make the index unique.
+   */
+  private toleratesFailure({ name, isFilled, failure }: MapIndex): boolean {
+    if (isFilled !== true || failure?.otherKey === undefined) return false;
+    return this.wanted.some((index) => index.name === name && !index.unique);
   }
 
   /**
@@ -326,12 +368,12 @@ export class MapIndexes {
     return isRemoved;
   }
 
-  /** Removes all indexes like {@link remove}. This object does not declare its own again. */
+  /** Removes all indexes like {@link remove}. Only objects with a unique index declare theirs again. */
   async removeAll(settings: RequestSettings): Promise<boolean> {
     // A declaration that is still in flight would otherwise outlive the removal.
     await this.defining?.catch(() => {});
     const hadIndexes = await this.drop(null, settings);
-    this.isMissing = false;
+    this.isUndeclared = false;
     this.release(this.wanted);
     return hadIndexes;
   }
@@ -343,6 +385,8 @@ export class MapIndexes {
 
   private async drop(name: string | null, settings: RequestSettings): Promise<boolean> {
     const dropped = await this.environment.items.indexes.drop(this.map.name, name, settings);
+    if (name === null && dropped.some(({ unique }) => unique))
+      openUniqueDeclarations(this.environment.items.indexes).onDropped(this.map.name);
     try {
       for (const { id } of dropped) await purgeIndex(this.bulkTarget(settings), id);
     } catch (error) {

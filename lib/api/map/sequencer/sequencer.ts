@@ -53,6 +53,7 @@ import type { IndexDefinitions } from '../index/index-definitions.ts';
 import type { ItemIndexes } from '../index/item-indexes.ts';
 import {
   type FoundItem,
+  hasExpired,
   type Item,
   itemAt,
   NO_ITEM,
@@ -115,6 +116,7 @@ export class Sequencer {
   readonly itemIndexes: ItemIndexes;
   readonly holders: ValueHolders;
   isClosed = false;
+  private hasShownWrites = false;
 
   constructor(environment: SequencerEnvironment) {
     this.environment = environment;
@@ -206,6 +208,8 @@ export class Sequencer {
         // 5. Commit the write.
         if (yield* committer.commit([{ location, write, before: found, seenMs, entries }], timed))
           return sequenceNumber;
+        if (found !== null && hasExpired(found, seenMs))
+          found = yield* lockedReads.currentUnlessCorrupt(location, timed);
       }
     } finally {
       // 6. Release the lock, which starts the next change of the key.
@@ -305,7 +309,7 @@ export class Sequencer {
     }
     try {
       const confirmed = scanned?.written.confirm(this.tracker, keys[0]!, scanned.item) ?? null;
-      const found =
+      let found =
         confirmed === null ? yield* lockedReads.currentOfAll(locations, timed) : [confirmed];
       const seenMs = this.environment.time.wallMs;
       const items = mapList(found, (item) => itemAt(item, seenMs));
@@ -332,7 +336,11 @@ export class Sequencer {
           validate?.();
           return items.map((item) => item.ticket);
         }
-        if (!(yield* committer.commit(writes, timed, undefined, validate, keys))) continue;
+        if (!(yield* committer.commit(writes, timed, undefined, validate, keys))) {
+          if (found.some((item) => hasExpired(item, seenMs)))
+            found = yield* lockedReads.currentOfAll(locations, timed);
+          continue;
+        }
         const { sequenceNumber } = first.write;
         return mapList(items, (item, index) =>
           decision[index] === null ? item.ticket : sequenceNumber,
@@ -403,7 +411,7 @@ export class Sequencer {
     settings: TimedSettings,
   ): Steps<Item> {
     const { wallMs } = this.environment.time;
-    if (found.value === null || found.expiresMs > wallMs) return writeAsItem(found);
+    if (!hasExpired(found, wallMs)) return writeAsItem(found);
     return yield* this.deleteExpired(location, found, settings);
   }
 
@@ -526,13 +534,19 @@ export class Sequencer {
     return this.showUnapplied();
   }
 
-  /** Makes consistent reads and new snapshots include this process's unapplied writes, and returns those. */
+  /**
+   * Makes consistent reads and new snapshots include this process's unapplied writes, and returns those. A
+   * write that has been shown stays so until it is applied, even if the disk is no longer full.
+   */
   showUnapplied(): LocatedWrite[] {
-    const writes = this.isDiskFull ? this.unfinished.committedWrites() : [];
-    for (const { location } of writes) {
+    const { isDiskFull } = this;
+    if (!isDiskFull && !this.hasShownWrites) return [];
+    const writes = this.unfinished.committedWrites().filter(({ location }) => {
       const commit = this.tracker.pendingItems.get(location.recordKey);
-      if (commit !== undefined) commit.isShown = true;
-    }
+      if (commit !== undefined && isDiskFull) this.tracker.show(commit);
+      return isDiskFull || commit?.isShown === true;
+    });
+    this.hasShownWrites = writes.length > 0;
     return writes;
   }
 

@@ -12,9 +12,10 @@ import type { StepTime } from '../../../../core/base/time.ts';
 import type { IndexDefinitions } from '../../index/index-definitions.ts';
 import { isValueError } from '../../index/index-failure.ts';
 import type { Indexer } from '../../index/item-indexes.ts';
-import type { FoundItem, ItemValue } from '../../store/item.ts';
+import { hasUniqueIndex } from '../../index/map-index.ts';
+import { type FoundItem, hasExpired, type ItemValue } from '../../store/item.ts';
 import { awaitCommits } from '../commit/pending-commits.ts';
-import type { WriteTracker } from '../commit/write-tracker.ts';
+import type { WriteTracker, WrittenItem } from '../commit/write-tracker.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from '../item-requests.ts';
 import type { LockedReads } from '../locked-reads.ts';
 import { awaited, type Steps } from '../steps.ts';
@@ -41,6 +42,8 @@ type Verdict = 'holds' | 'free' | 'busy';
 interface ValueHoldersOptions {
   readonly time: StepTime;
   readonly queue: KeyQueue;
+  /** Takes the lock of a key from a change that is still queued, possibly behind the caller. */
+  readonly borrow: (key: RecordKey) => boolean;
   readonly requests: ItemRequests;
   readonly tracker: WriteTracker;
   readonly indexes: IndexDefinitions;
@@ -69,10 +72,13 @@ export class ValueHolders {
     { mayExpire, isLocked, isPatient }: Examination,
     settings: TimedSettings,
   ): Steps<Verdict> {
-    const { queue, lockedReads } = this.options;
+    const { queue, borrow, lockedReads } = this.options;
     const keys = isLocked ? [] : [location.recordKey];
-    if (!queue.tryAcquire(keys))
-      return isPatient ? 'busy' : yield* this.examineBusy(location, probe, mayExpire, settings);
+    if (!queue.tryAcquire(keys)) {
+      if (isPatient) return 'busy';
+      const verdict = yield* this.examineBusy(location, probe, mayExpire, settings);
+      if (verdict !== 'busy' || !borrow(location.recordKey)) return verdict;
+    }
     try {
       const found = yield* lockedReads.current(location, settings);
       return (yield* this.holds(location, found, probe, settings, mayExpire)) ? 'holds' : 'free';
@@ -96,6 +102,23 @@ export class ValueHolders {
     }
     yield* requests.writeBack(location, found, settings);
     return yield* this.hasValues(location.recordKey, found, probe);
+  }
+
+  /**
+   * Deletes the expired items that a commit is about to replace, so that other commits can reuse their
+   * values without these locks. Returns false if there are none.
+   */
+  *deleteReplaced(writes: readonly WrittenItem[], settings: TimedSettings): Steps<boolean> {
+    const { indexes, deleteExpired } = this.options;
+    let hasDeleted = false;
+    for (const { location, before, seenMs } of writes) {
+      if (before === null || !hasExpired(before, seenMs)) continue;
+      const map = indexes.of(location.recordKey);
+      if (map === null || !hasUniqueIndex(map)) continue;
+      yield* deleteExpired(location, before, settings);
+      hasDeleted = true;
+    }
+    return hasDeleted;
   }
 
   /** Examines an item that another writer has locked, so that a hot item does not starve the caller. */
