@@ -192,14 +192,14 @@ export class Snapshots {
     settings: RequestSettings,
   ): Steps<Item[] | null> {
     const { cached } = this.sequencer;
-    if (cached?.accepts(null, settings) !== true) return null;
+    if (locations.length === 0 || cached?.accepts(null, settings) !== true) return null;
     const current = cached.peekAll(locations, session.wallMs!, Number.POSITIVE_INFINITY);
     if (current === null) return null;
     const items = locations.map(({ recordKey }, at) => {
       session.addReadKey(recordKey);
       return session.replacedItem(recordKey) ?? current[at]!;
     });
-    const pause = cached.onHit('get', items.length);
+    const pause = cached.onHit('get', items.length, locations[0]!.recordKey);
     if (pause !== null) yield* awaited(pause);
     return items;
   }
