@@ -30,7 +30,8 @@ import { openMaps, type StoredArticle, type StoredComment } from './schema.ts';
 
 type ArticleQuery =
   | { index?: never }
-  | { index: 'tagList' | 'authorId'; equals: string }
+  | { index: 'tagList'; equals: string }
+  | { index: 'authorId'; equals: Id }
   | { index: 'authorId'; anyOf: Id[] };
 
 export function createBlog(cluster: Cluster): Blog {

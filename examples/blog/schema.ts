@@ -14,16 +14,23 @@ export interface StoredComment extends Omit<Comment, 'author'> {
 export function openMaps(cluster: Cluster) {
   const single = { keyType: 'string' } as const;
   const pair = { keyType: ['string', 'string'] } as const;
+  const checked = { checkConditions: true } as const;
   return {
-    users: cluster.map<User>('users', single).withIndexes({
-      email: { fields: 'email', unique: true },
-      username: { fields: 'username', unique: true },
-    }),
-    articles: cluster.map<StoredArticle>('articles', single).withIndexes({
-      slug: { fields: 'slug', unique: true },
-      authorId: 'authorId',
-      tagList: 'tagList',
-    }),
+    users: cluster.map<User>('users', single).withIndexes(
+      {
+        email: { fields: 'email', unique: true },
+        username: { fields: 'username', unique: true },
+      },
+      checked,
+    ),
+    articles: cluster.map<StoredArticle>('articles', single).withIndexes(
+      {
+        slug: { fields: 'slug', unique: true },
+        authorId: 'authorId',
+        tagList: 'tagList',
+      },
+      checked,
+    ),
     /** The text of each article is stored apart from it, because listings do not show it. */
     bodies: cluster.map<string>('bodies', single),
     /** The key is [article ID, comment ID]. */
@@ -33,9 +40,9 @@ export function openMaps(cluster: Cluster) {
     /** The key is [user ID, article ID]. */
     favorites: cluster
       .map<{ articleId: Id }>('favorites', pair)
-      .withIndexes({ articleId: 'articleId' }),
+      .withIndexes({ articleId: 'articleId' }, checked),
     /** The number of articles that have each tag. */
-    tags: cluster.map<{ count: number }>('tags', single).withIndexes({ count: 'count' }),
+    tags: cluster.map<{ count: number }>('tags', single).withIndexes({ count: 'count' }, checked),
     /** The last sequence number of the users, the articles and the comments. */
     sequences: cluster.map<number>('sequences', single),
   };

@@ -44,6 +44,7 @@ test('invalid alternatives and offsets are rejected', async (t) => {
       anyOf,
     })),
     { anyOf: [1], equals: 1 },
+    { equals: [] },
     ...[-1, 0.5, '1', null, Number.POSITIVE_INFINITY].map((offset) => ({ offset })),
   ];
   await run(async () => {
@@ -54,6 +55,31 @@ test('invalid alternatives and offsets are rejected', async (t) => {
     await t.throwsAsync(posts.count({ index: 'by', anyOf: [undefined as never] }), {
       code: 'RINGLET_VALUE_TYPE',
     });
+  });
+});
+
+test('the error for a misplaced option says why the call does not accept it', async (t) => {
+  const { run, posts } = await open(3);
+  const code = 'RINGLET_OPTION_UNKNOWN';
+  const unsliced = [
+    (options: never) => posts.count(options),
+    (options: never) => posts.clear(options),
+    (options: never) => posts.updateMany((post) => post, options),
+  ];
+  const listings = [
+    (options: never) => posts.first(options),
+    (options: never) => posts.page(options),
+    (options: never) => listOf(posts.keys(options)),
+  ];
+  await run(async () => {
+    for (const call of [...unsliced, ...listings]) {
+      for (const options of [{ equals: 1 }, { anyOf: [1] }])
+        await t.throwsAsync(call(options as never), { code, message: /`index` is missing/ });
+    }
+    const message = /cannot skip items/;
+    for (const call of unsliced)
+      await t.throwsAsync(call({ offset: 1 } as never), { code, message });
+    await t.throwsAsync(posts.clear({ index: 'by', offset: 1 } as never), { code, message });
   });
 });
 

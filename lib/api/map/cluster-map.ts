@@ -363,7 +363,11 @@ export class ClusterMap<
    *   console.log(order, value);
    * }
    */
-  entries(options: GroupOptions): AsyncGenerator<[Extract<K, GroupedKey>, T], void, void>;
+  entries(
+    // The second member matches nothing. The compiler infers a nested call such as `anyOf: ids.map(…)` only
+    // against the first overload, so this one must also show the tuples that a query expects.
+    options: GroupOptions | (Q & { readonly group: never }),
+  ): AsyncGenerator<[Extract<K, GroupedKey>, T], void, void>;
   /**
    * Scans the map in key order, or a secondary index in its order, and yields `[key, value]` pairs.
    * A scan without `group` queries all nodes. To paginate, use {@link page}.
@@ -397,9 +401,11 @@ export class ClusterMap<
 
   /**
    * Returns the first item of a scan or an index query, as {@link items} yields it, or `undefined` if
-   * there is none. Use it to look up an item by a unique value.
+   * there is none. Use it to look up an item by a unique value. `null` is not unique, so looking it up
+   * with `equals` in a unique index is a [suspicious call](configuration.md#strict-mode).
    *
-   * @throws {RingletError} The same errors as {@link entries}.
+   * @throws {RingletError} The same errors as {@link entries}, and RINGLET_OPTION_INVALID if `equals` is
+   * an empty array.
    * @example const user = await users.first({ index: 'byEmail', equals: 'ann@example.com' });
    */
   first(
@@ -437,7 +443,9 @@ export class ClusterMap<
    * @throws {RingletError} The same errors as {@link entries}.
    * @example for await (const [, id] of orders.keys({ group: 'ann' })) console.log(id);
    */
-  keys(options: GroupOptions): AsyncGenerator<Extract<K, GroupedKey>, void, void>;
+  keys(
+    options: GroupOptions | (Q & { readonly group: never }),
+  ): AsyncGenerator<Extract<K, GroupedKey>, void, void>;
   /**
    * Scans the map like {@link entries}, and yields only the keys. Nodes do not read the values,
    * unless you pass `copy` or an index entry may be stale.

@@ -337,8 +337,8 @@ export type WithIndexName<Options, Name extends string, Conditions = never> =
 /** The options of `map.withIndexes()`. */
 export interface WithIndexesOptions<IsChecked extends boolean = boolean> {
   /**
-   * Lets TypeScript check the values in queries on these indexes against the types of their fields. A query
-   * with `mixedTypes: true` is exempt. The option has no effect at run time.
+   * Lets TypeScript check the values in queries on these indexes against the types of their fields. To query
+   * values of another type, assign the map to a `ClusterMap<T>`. The option has no effect at run time.
    *
    * @default false
    */

@@ -44,6 +44,8 @@ export interface Entries {
   findItems?(index: string, value: string | undefined, limit: number): AsyncIterable<ShownItem>;
   /** Counts the items that {@link find} would list without a limit. Only maps have this method. */
   countFound?(index: string, value: string | undefined): Promise<number>;
+  /** Returns the names of the secondary indexes. Only maps have this method. */
+  indexNames?(): Promise<readonly string[]>;
   /** Counts the items with a prefix or in a group. Only maps have this method. */
   count?(range: { readonly prefix: string } | { readonly group: string }): Promise<number>;
   /** Deletes all items and indexes, and returns their counts. Only maps have this method. */
@@ -176,6 +178,8 @@ export interface CommandOutput {
   readonly result: unknown;
   /** The error message, if the command failed but still has output. `text` includes it. */
   readonly error?: string;
+  /** Explains a result that is probably unintended. It is printed to stderr, so scripts do not parse it. */
+  readonly hint?: string;
 }
 
 export interface ReplCommand {

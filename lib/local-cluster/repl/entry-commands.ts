@@ -18,6 +18,7 @@ import {
   type ShownItem,
   type WatchedChange,
 } from './command.ts';
+import { withIndexHint, withValueHint } from './query-hints.ts';
 import { resolveCollection } from './resolve-collection.ts';
 import type { Selection } from './selection.ts';
 
@@ -109,7 +110,12 @@ export function entryCommands(
         'list the keys of a map in the order of a secondary index, optionally only those with this index value',
       async run(index, value) {
         const keys = selection.entries.find?.(index!, value, KEY_COUNT_MAX + 1);
-        return list(keys ?? rejectBucket('indexes'), showKey, '(more keys not shown)');
+        const output = await list(
+          keys ?? rejectBucket('indexes'),
+          showKey,
+          '(more keys not shown)',
+        );
+        return withValueHint(output, value);
       },
     },
     'find-values': {
@@ -117,7 +123,7 @@ export function entryCommands(
       about: 'like find, but also print the value of each key',
       async run(index, value) {
         const items = selection.entries.findItems?.(index!, value, KEY_COUNT_MAX + 1);
-        return listItems(items ?? rejectBucket('indexes'));
+        return withValueHint(await listItems(items ?? rejectBucket('indexes')), value);
       },
     },
     count: {
@@ -125,7 +131,8 @@ export function entryCommands(
       about: 'count the keys, optionally only those with a prefix',
       async run(prefix = '') {
         const { entries } = selection;
-        return counted(entries.count?.({ prefix }) ?? countKeys(entries, prefix));
+        const output = await counted(entries.count?.({ prefix }) ?? countKeys(entries, prefix));
+        return withIndexHint(output, entries, prefix);
       },
     },
     'count-group': {
@@ -137,9 +144,11 @@ export function entryCommands(
     },
     'count-index': {
       usage: 'INDEX [VALUE]',
-      about: 'count the items in a secondary index, optionally only those with this index value',
+      about:
+        'count the entries of a secondary index, optionally only those with this index value; an array field has one entry for each element',
       async run(index, value) {
-        return counted(selection.entries.countFound?.(index!, value) ?? rejectBucket('indexes'));
+        const counting = selection.entries.countFound?.(index!, value);
+        return withValueHint(await counted(counting ?? rejectBucket('indexes')), value);
       },
     },
     watch: {

@@ -102,6 +102,7 @@ export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
       for (const query of queriesOf(index, value)) count += await map.count(query);
       return count;
     },
+    indexNames: () => map.indexNames(),
     count: (range) => map.count(range),
     async drop() {
       const indexes = (await map.indexNames()).length;

@@ -148,8 +148,9 @@ async function runCommand(
 ): Promise<CommandRecord> {
   const command = shownLine(input);
   try {
-    const { text, ...outcome } = await repl.execute(input);
+    const { text, hint, ...outcome } = await repl.execute(input);
     for (const line of text) output.say(line);
+    if (hint !== undefined) output.remark(hint);
     return { command, ...outcome };
   } catch (error) {
     const advice = isRingletError(error, 'RINGLET_TIMEOUT') ? adviceOf(error) : undefined;

@@ -61,7 +61,10 @@ export function checkValidConditions(map: Orders, names: string[], from: Date | 
   void map.count({ index: 'byHash', prefix: Uint8Array.of(1) });
   void map.count({ index: 'byLink', equals: 'https://example.com/' });
   void map.count({ index: 'byExtra', equals: 5, gt: 'a' });
-  void map.count({ index: 'byTotal', equals: '5', mixedTypes: true });
+  void map.count({ index: 'byReference', gt: 5, lt: 'a', mixedTypes: true });
+  void map.count({ index: 'byCustomer', anyOf: names.map((name) => [name, null]) });
+  void map.keys({ index: 'byCustomer', anyOf: names.map((name) => [name, 'a']) });
+  void map.entries({ index: 'byStatus', anyOf: names.map((name) => ['open', name.length]) });
   void map.count({ index: 'byTotal', equals: 5, mixedTypes: names.length > 0 });
   void map.count({ index: from ? 'byDate' : 'byTotal', limit: 5 });
 }
@@ -103,8 +106,10 @@ export function checkInvalidConditions(map: Orders, from: Date | undefined): voi
   void map.count({ index: 'byTag', equals: 5 });
   // @ts-expect-error: The field has bytes.
   void map.count({ index: 'byHash', prefix: 'a' });
-  // @ts-expect-error: Only `mixedTypes: true` exempts a query.
-  void map.count({ index: 'byTotal', equals: '5', mixedTypes: false });
+  // @ts-expect-error: `mixedTypes` does not exempt a query.
+  void map.count({ index: 'byTotal', equals: '5', mixedTypes: true });
+  // @ts-expect-error: The values are in the wrong order.
+  void map.keys({ index: 'byStatus', anyOf: [5].map((total) => [total, 'open']) });
   // @ts-expect-error: The option is misspelled.
   void map.count({ index: 'byTotal', equal: 5 });
 }

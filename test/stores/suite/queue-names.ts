@@ -90,6 +90,21 @@ export function testQueueNames(suite: Suite): void {
     t.deepEqual([await posts.get('first'), await archive.get('old')], ['Hello', 'Bye']);
   });
 
+  test('clearing a shared map by an index query keeps the jobs', async (t, {
+    one,
+    other,
+    name,
+  }) => {
+    const queue = new JobQueue(other, name);
+    await queue.add('task', { id: 'job' });
+    const posts = one.map(name, { indexes: { state: 'state' } });
+    await posts.set('first', { state: 'waiting' });
+    const query = { index: 'state', equals: 'waiting' };
+    t.deepEqual(await listOf(posts.keys(query)), ['first', 'job']);
+    t.deepEqual([await posts.clear(query), await listOf(posts.keys())], [1, ['job']]);
+    t.is(await queue.cancel('job'), 1);
+  });
+
   test('clearing or dropping a shared map keeps the jobs', async (t, { one, other, name }) => {
     const queue = new JobQueue(other, name);
     await queue.add('task', { id: 'job' });

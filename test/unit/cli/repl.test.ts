@@ -288,6 +288,24 @@ test('REPL: counts keys, groups and index queries, and `find-values` prints valu
     await t.throwsAsync(openRepl()(line), { message: /^Buckets have no (groups|indexes)/ });
 });
 
+test('REPL: an empty result has a hint if its argument was probably misunderstood', async (t) => {
+  const cluster = SimulatedCluster.open({ seed: 3, nodes: 1 });
+  const orders = cluster.map('orders', { indexes: { st: ['status', 'total'] } });
+  await cluster.settle(orders.set('o1', { status: 'open', total: 30 }));
+  await cluster.settle(orders.set('o2', { status: 'on hold', total: 30 }));
+  const entries = mapEntries(cluster.map('orders', { codec: bytes }));
+  const repl = createRepl(createTarget({ entries }));
+  const hintOf = async (line: string) => (await cluster.settle(repl.execute(line))).hint ?? '';
+  t.regex(await hintOf('count st'), /use `count-index`/);
+  for (const command of ['find', 'find-values', 'count-index']) {
+    for (const value of ['open 30', `'["open",30]'`])
+      t.regex(await hintOf(`${command} st ${value}`), /JSON array/);
+    for (const value of ['["open",30]', '["open", 31]', 'paid', 'on hold'])
+      t.is(await hintOf(`${command} st ${value}`), '');
+  }
+  t.is(await hintOf('count x'), '');
+});
+
 test('REPL: `count` counts the keys of a bucket, and `find-values` limits its output', async (t) => {
   const { cluster, run } = await openReplCluster(t, { nodes: 1, threads: 0, durability: 'memory' });
   t.deepEqual(await run('set a 1', 'set ab 2', 'set b 3', 'count a'), ['2']);

@@ -117,6 +117,31 @@ for (const [code, cases] of Object.entries(calls)) {
   }
 }
 
+test('`first` with null in `equals` is suspicious only on a unique index', async (t) => {
+  for (const strictMode of [false, true]) {
+    const { cluster, codes } = await open(strictMode);
+    const indexes = { plain: 'email', unique: { fields: ['team', 'email'], unique: true } };
+    const users = cluster.map('users', { indexes });
+    await cluster.settle(users.set('ann', { team: 1, email: null }));
+    const first = async (query: IndexQuery) => (await cluster.settle(users.first(query)))?.key;
+    t.is(await first({ index: 'plain', equals: null }), 'ann');
+    t.is(await first({ index: 'unique', equals: 1 }), 'ann');
+    t.is(await first({ index: 'unique', anyOf: [[1, null]] }), 'ann');
+    t.deepEqual(codes, []);
+    const lookup = first({ index: 'unique', equals: [1, null] });
+    if (strictMode) await t.throwsAsync(lookup, { ...suspicious, message: /is not unique/ });
+    else t.deepEqual([await lookup, codes], ['ann', ['RINGLET_OPTION_SUSPICIOUS']]);
+  }
+});
+
+test('`updateMany` advises its cursor only after it has reached an item', async (t) => {
+  const { cluster, map } = await open(true);
+  const update = (equals: unknown) =>
+    cluster.settle(map.updateMany(() => JSON.parse('{'), { index: 'n', equals } as never));
+  t.notRegex((await t.throwsAsync(update('1'), suspicious)).message, /cursor/);
+  await t.throwsAsync(update(1), { message: /To continue, .*cursor/ });
+});
+
 test('a simulated cluster emits process warnings', async (t) => {
   const cluster = SimulatedCluster.open({ nodes: 1 });
   const map = cluster.map('simulated codes');

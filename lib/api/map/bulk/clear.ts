@@ -5,7 +5,6 @@
 import type { RecordKey } from '../../../core/base/address.ts';
 import { bindContext } from '../../../core/base/async-context.ts';
 import { type Batches, flatten } from '../../../core/base/batches.ts';
-import { readOptions } from '../../../core/base/check.ts';
 import { runInWindow } from '../../../core/base/sliding-window.ts';
 import { checkAborted, indefinite } from '../../../core/errors.ts';
 import type { RequestSettings } from '../../client/client.ts';
@@ -21,6 +20,7 @@ import {
 import { scanKeys } from '../reads/existing-rows.ts';
 import { isQuery } from '../reads/listings.ts';
 import { readCountMax } from '../reads/read-window.ts';
+import { readSelection } from '../selection-options.ts';
 import type { ItemLocation } from '../sequencer/item-requests.ts';
 import type { Item } from '../store/item.ts';
 import type { Decide, NewValue } from '../store/item-change.ts';
@@ -36,14 +36,14 @@ export async function clear<T>(
   options: ClearOptions | IndexFilter,
 ): Promise<number> {
   if (isQuery(options)) return clearQueried(target, options);
-  const given = readOptions('clear option', options, clearOptionNames);
+  const given = readSelection('clear option', options, clearOptionNames);
   checkBoundsDefined('clear', options);
   return deleteRange(target, given, await deleteFilterOf('clear', target, given));
 }
 
 async function clearQueried<T>(target: MapParts<T>, options: IndexFilter): Promise<number> {
   const { queries, reads } = target;
-  const given = readOptions('clear option', options, filterOptionNames);
+  const given = readSelection('clear option', options, filterOptionNames);
   checkBoundsDefined('clear', options);
   const checked = queries.check(given, reads);
   const query = await queries.prepare(checked);

@@ -13,7 +13,7 @@
 
 import type { RecordKey } from '../../../core/base/address.ts';
 import { bindContext } from '../../../core/base/async-context.ts';
-import { checkFunction, noOptions, readOptions, show } from '../../../core/base/check.ts';
+import { checkFunction, noOptions, show } from '../../../core/base/check.ts';
 import { hasCustomDecode } from '../../../core/base/codec.ts';
 import type { ItemKey } from '../../../core/base/key.ts';
 import { startInWindow } from '../../../core/base/sliding-window.ts';
@@ -36,6 +36,7 @@ import {
   updateManyOptionNames,
 } from '../options.ts';
 import { isQuery } from '../reads/listings.ts';
+import { readSelection } from '../selection-options.ts';
 import type { WrittenKeys } from '../sequencer/commit/written-keys.ts';
 import type { Item } from '../store/item.ts';
 import { BULK_UPDATE, type Decide, expiringAt, type NewValue } from '../store/item-change.ts';
@@ -83,8 +84,8 @@ export class BulkUpdate<T, K extends ItemKey> {
     options: UpdateManyOptions | IndexUpdateOptions,
   ) {
     const given = isQuery(options)
-      ? readOptions('updateMany option', options, indexUpdateOptionNames)
-      : readOptions('updateMany option', options, updateManyOptionNames);
+      ? readSelection('updateMany option', options, indexUpdateOptionNames)
+      : readSelection('updateMany option', options, updateManyOptionNames);
     const { cursor = null, onProgress, ...selection } = given;
     const { timeoutMs, signal } = selection;
     checkFunction('change', change);
@@ -266,11 +267,14 @@ export class BulkUpdate<T, K extends ItemKey> {
     const isOfItem = firstFailure !== null && firstFailure.error === error;
     const key = isOfItem ? firstFailure.key : undefined;
     const place = key === undefined ? '' : `at key ${showKey(key)} `;
+    const hasStarted = firstFailure !== null || updated + deleted + skipped > 0;
     const stopped = stoppedError(error, {
       thrower: `updateMany(): ${isOfItem ? 'the callback' : '`onProgress`'}`,
       position: `${place}with ${updated} updated, ${deleted} deleted and ${skipped} skipped`,
       definite: updated + deleted === 0 && !this.isInDoubt,
-      advice: 'To continue, repeat the call with `cursor: error.progress.cursor`.',
+      ...(hasStarted && {
+        advice: 'To continue, repeat the call with `cursor: error.progress.cursor`.',
+      }),
     });
     return Object.assign(stopped, { progress }, isOfItem && { key });
   }

@@ -1,6 +1,9 @@
 /**
  * The types with which the compiler checks the values of a query's conditions. The conditions of an index
  * form a union, which has members for each number of fields that `equals` or `anyOf` can cover.
+ *
+ * No member accepts every value, not even for `mixedTypes`. The compiler would choose that member to explain
+ * a wrong value, instead of naming the expected type.
  */
 import type { IndexConditions } from '../options.ts';
 import type { FieldType } from './checked-indexes.ts';
@@ -14,27 +17,14 @@ export type CheckedConditions<T, Indexes> = Extract<
   // A query without conditions can choose its index at run time.
   | ({ readonly index: NameOf<keyof Indexes> } & Equality<[]> & Bounds<never, never>)
   | {
-      [Name in keyof Indexes]-?: { readonly index: NameOf<Name> } & (
-        | ConditionsOn<ValuesAt<T, PathsOf<Indexes[Name]>>>
-        | ValuesOfOtherTypesThan<ValuesAt<T, PathsOf<Indexes[Name]>>>
-      );
+      [Name in keyof Indexes]-?: { readonly index: NameOf<Name> } & ConditionsOn<
+        ValuesAt<T, PathsOf<Indexes[Name]>>
+      >;
     }[keyof Indexes],
   IndexConditions
 >;
 
 type NameOf<Key> = `${Extract<Key, string | number>}`;
-
-/**
- * The conditions of a query with `mixedTypes`. The compiler reports a wrong value as a mismatch with this
- * type, so its name and its parameter show the expected types.
- */
-type ValuesOfOtherTypesThan<_Fields> = {
-  readonly [Option in keyof MixedConditions]: MixedConditions[Option];
-};
-
-type MixedConditions = Omit<IndexConditions, 'index' | 'mixedTypes'> & {
-  readonly mixedTypes: true;
-};
 
 type PathsOf<Definition> = Definition extends { readonly fields: infer Paths }
   ? PathsOf<Paths>
@@ -81,10 +71,10 @@ type Equals<Matched extends unknown[]> = { readonly equals: Tuple<Matched> };
 
 type AnyOf<Matched extends unknown[]> = { readonly anyOf: readonly Tuple<Matched>[] };
 
-/** A single value needs no array. */
-type Tuple<Values extends unknown[]> =
-  | Readonly<Values>
-  | (Values extends [infer Value] ? Value : never);
+/** A single value needs no array. As a conditional type, this appears in errors as its result, not by name. */
+type Tuple<Values extends unknown[]> = Values extends [infer Value]
+  ? Value | Readonly<Values>
+  : Readonly<Values>;
 
 type Bounds<Value, Prefix> = {
   readonly gt?: Value | undefined;

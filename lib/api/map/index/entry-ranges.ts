@@ -122,6 +122,11 @@ export function equalCountOf({ alternatives }: Conditions): number {
   return alternatives[0]?.length ?? 0;
 }
 
+/** True if one of the values of `equals` is `null`. */
+export function equalsNull({ alternatives, isAnyOf }: Conditions): boolean {
+  return !isAnyOf && alternatives[0]!.includes(ENCODED_NULL);
+}
+
 export function hasNullBound({ bounds }: Conditions): boolean {
   return bounds.some(({ values }) => values[0] === ENCODED_NULL);
 }

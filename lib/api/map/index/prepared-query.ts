@@ -12,9 +12,11 @@ import {
 } from '../../../core/base/address.ts';
 import { bindContext } from '../../../core/base/async-context.ts';
 import type { Batches } from '../../../core/base/batches.ts';
+import { show } from '../../../core/base/check.ts';
 import type { CursorScope } from '../../../core/base/cursor.ts';
 import { binaryKey } from '../../../core/base/key.ts';
 import { mapList } from '../../../core/base/map-list.ts';
+import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
 import { type Page, type PageOptions, rangeAfter, readPage } from '../../bucket/page.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import { mapRangeOf } from '../isolation/isolation-access.ts';
@@ -32,6 +34,7 @@ import { EntryMerge, type EntryStore } from './entry-merge.ts';
 import {
   type Conditions,
   equalCountOf,
+  equalsNull,
   type SelectedEntries,
   startLengthOf,
 } from './entry-ranges.ts';
@@ -113,6 +116,7 @@ export class PreparedQuery {
 
   /** @param limit 1, or 0 to read nothing. */
   async first(limit: number): Promise<IndexedRecord | undefined> {
+    if (this.plan.index.unique && equalsNull(this.plan.conditions)) this.reportNullLookup();
     const slice = this.sliceOf(null, limit);
     const cached = this.readCached(slice, 'items');
     const { snapshot } = this.plan.reader;
@@ -125,6 +129,16 @@ export class PreparedQuery {
     for await (const batch of this.read(slice, 'items', 'iterator'))
       for (const found of batch) first = found;
     return first;
+  }
+
+  private reportNullLookup(): void {
+    const { environment, publicName } = this.map;
+    reportSuspicious(
+      environment.time,
+      'RINGLET_OPTION_SUSPICIOUS',
+      `first(): \`equals\` has \`null\` for the unique index ${show(this.plan.index.name)} of the map ${show(publicName)}, but \`null\` is not unique, so the call can return an unrelated item`,
+      'Check for a missing value before the call. To get any item with `null`, use `anyOf` instead of `equals`.',
+    );
   }
 
   page({ cursor, limit }: PageOptions): Promise<Page<IndexedRecord>> {

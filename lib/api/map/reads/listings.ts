@@ -7,7 +7,7 @@ import type { Batches } from '../../../core/base/batches.ts';
 import { checkInteger, noOptions, readOptions } from '../../../core/base/check.ts';
 import type { ItemKey } from '../../../core/base/key.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
-import { withCaller } from '../../../core/errors.ts';
+import { RingletError, withCaller } from '../../../core/errors.ts';
 import { type Page, readPage } from '../../bucket/page.ts';
 import { reportIfUnrestricted } from '../../bucket/undefined-options.ts';
 import { versionOf } from '../format/item-version.ts';
@@ -24,6 +24,7 @@ import {
   queryOptionNames,
   queryPageOptionNames,
 } from '../options.ts';
+import { readSelection } from '../selection-options.ts';
 import type { ItemLocation } from '../sequencer/item-requests.ts';
 import type { Item } from '../store/item.ts';
 import type { ListedKey, ListedRecord } from '../store/item-reads.ts';
@@ -92,6 +93,13 @@ export async function firstItem<T, K extends ItemKey>(
 
 function firstQueried<T>(map: MapParts<T>, options: IndexQuery): Promise<ListedRecord | undefined> {
   const { given, limit } = readQuery(options);
+  if (Array.isArray(given.equals) && given.equals.length === 0) {
+    const problem = 'first(): `equals` is an empty array, which matches every item';
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+      advice:
+        'Pass the values of the leading fields, or omit `equals` to get the first item in the index.',
+    });
+  }
   const query = prepareQuery(map, given);
   const count = Math.min(limit, 1);
   return query instanceof Promise ? query.then((one) => one.first(count)) : query.first(count);
@@ -101,7 +109,7 @@ async function firstScanned<T>(
   map: MapParts<T>,
   options: ItemListOptions,
 ): Promise<ListedRecord | undefined> {
-  const { limit, ...scan } = readOptions('scan option', options, listOptionNames);
+  const { limit, ...scan } = readSelection('scan option', options, listOptionNames);
   reportIfUnrestricted(map.environment.time, map.name, 'map.first()', options);
   let first: ListedRecord | undefined;
   for await (const batch of map.reads.listing(scan).list(null, Math.min(checkLimit(limit), 1)))
@@ -146,7 +154,7 @@ async function recordPage<T>(
     const given = readOptions('page option', options, queryPageOptionNames);
     return (await prepareQuery(map, given)).page(given);
   }
-  const { cursor, limit, ...scan } = readOptions('page option', options, listPageOptionNames);
+  const { cursor, limit, ...scan } = readSelection('page option', options, listPageOptionNames);
   reportIfUnrestricted(map.environment.time, map.name, 'map.page()', options);
   return readPage(map.reads.listing(scan), { cursor, limit });
 }

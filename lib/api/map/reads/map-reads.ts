@@ -27,6 +27,7 @@ import {
   type ReadOptions,
   readOptionNames,
 } from '../options.ts';
+import { readSelection } from '../selection-options.ts';
 import type { ItemLocation } from '../sequencer/item-requests.ts';
 import type { Item } from '../store/item.ts';
 import type { ItemReader, ItemReads, ItemScan, ListedRecord } from '../store/item-reads.ts';
@@ -75,7 +76,7 @@ export class MapReads {
     list: ListRows<Found>,
     rowsOf?: RowSource<Found>['rowsOf'],
   ): Batches<Found> {
-    const given = readOptions('scan option', options, listOptionNames);
+    const given = readSelection('scan option', options, listOptionNames);
     const { group, timeoutMs, signal, copy, offset, ...bounds } = given;
     const settings = this.settingsOf({ timeoutMs, signal });
     const scan = this.withHome(this.rangeOf(group, bounds));
@@ -94,7 +95,7 @@ export class MapReads {
 
   /** Validates the options of a count and runs it. */
   async count(options: ClearOptions): Promise<number> {
-    const given = readOptions('count option', options, clearOptionNames);
+    const given = readSelection('count option', options, clearOptionNames);
     const { group, timeoutMs, signal, ...bounds } = given;
     const settings = this.settingsOf({ timeoutMs, signal });
     const scan = this.withHome(this.rangeOf(group, bounds));
