@@ -35,6 +35,12 @@ export const TIME_MS_MAX = 1e12;
 const SETTLE_MS = 600_000;
 
 /**
+ * If nothing completes for this long, {@link VirtualTime.settle} lets callers run again, because a long promise
+ * chain may not have sent its request yet. The interval then doubles, so that long sleeps stay cheap.
+ */
+const FIRST_SILENCE_MS = 1000;
+
+/**
  * The clusters that are advancing time, with one entry for each waiting caller. The most recently
  * opened cluster runs first. A workload may advance a copy from `fork()`, and the original cluster
  * must stay paused meanwhile.
@@ -103,8 +109,9 @@ export class VirtualTime {
     const endMs = world.nowMs + checkNumber('limitMs', limitMs, 0, TIME_MS_MAX);
     const isLate = () => world.nowMs >= endMs && !this.isBusy;
     const isOver = () => state.hasEnded || isLate() || world.isAtRest;
+    const isPause = () => this.hasCompletion || world.isAtRest;
     do {
-      await this.advance(endMs, isOver, () => this.hasCompletion || world.isAtRest);
+      await this.advance(endMs, isOver, isPause, FIRST_SILENCE_MS);
       // A caller with a long promise chain may need more yields to the microtask queue before it
       // starts its next request.
       for (let round = 0; round < LAST_ROUNDS && !state.hasEnded; round++) {
@@ -145,16 +152,18 @@ export class VirtualTime {
    * @param isOver Called after callers have run. It returns true to finish.
    * @param isPause Called after each step. It returns true to pause the world so that callers can
    * run.
+   * @param firstSilenceMs The time without a pause after which callers run anyway.
    */
   private async advance(
     endMs: number,
     isOver: () => boolean,
     isPause: () => boolean,
+    firstSilenceMs = Number.POSITIVE_INFINITY,
   ): Promise<void> {
     advancing.push(this);
     this.roundCount = 0;
     try {
-      for (;;) {
+      for (let silenceMs = firstSilenceMs; ; ) {
         while (this.roundCount++ < CALLER_ROUNDS) {
           await null;
           while (advancing.some(({ openingNumber }) => openingNumber > this.openingNumber)) {
@@ -164,7 +173,8 @@ export class VirtualTime {
         }
         if (isOver()) return;
         this.hasCompletion = false;
-        this.world.runUntil(endMs, isPause);
+        this.world.runUntil(Math.min(endMs, this.world.nowMs + silenceMs), isPause);
+        silenceMs = this.hasCompletion ? firstSilenceMs : 2 * silenceMs;
         this.onPassed();
       }
     } finally {

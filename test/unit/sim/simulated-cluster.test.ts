@@ -236,6 +236,18 @@ test('settle() times out on a promise that can never settle or exceeds the time 
   t.is(cluster.nowMs, startMs + 100);
 });
 
+test('settle() resumes a long promise chain although the cluster is never idle', async (t) => {
+  const { cluster, bucket } = open();
+  void cluster.sleep(1_000_000);
+  const chain = async () => {
+    for (let round = 0; round < 100; round++) await null;
+    await bucket.get('k');
+  };
+  const startMs = cluster.nowMs;
+  await cluster.settle(chain());
+  t.true(cluster.nowMs < startMs + 10_000);
+});
+
 test('runUntilQuiet() returns as soon as no request or replication is in flight', async (t) => {
   const { cluster, bucket, copies } = open({ links: { latencyMs: 30 } });
   await cluster.runUntilQuiet();
