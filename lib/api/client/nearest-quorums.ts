@@ -80,8 +80,10 @@ export class NearestQuorums {
     if (others.length < missingCount) return null;
     const fast = health.withoutSlow(others, nowMs);
     const latencyOf = (node: ActorAddress) => locations.zoneLatencyMs(origin, node);
-    const nearest = (fast.length >= missingCount ? fast : others)
-      .toSorted((a, b) => latencyOf(a) - latencyOf(b))
+    const rankOf = (node: ActorAddress) => Number(!fast.includes(node));
+    // Distance comes first, because a node also seems slow while it coordinates requests across zones.
+    const nearest = others
+      .toSorted((a, b) => latencyOf(a) - latencyOf(b) || rankOf(a) - rankOf(b))
       .slice(0, missingCount);
     return {
       readers: [...own, ...nearest],

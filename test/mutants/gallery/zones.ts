@@ -195,4 +195,13 @@ export const zoneMutants: readonly Mutant[] = [
       durationMs: 6_000,
     },
   },
+  {
+    id: 'direct-page-pays-one-way',
+    bug: 'a direct page waits for the latency to another zone instead of the round trip',
+    checkers: ['I25'],
+    changes: [
+      { file: 'lib/api/client/nearest-quorums.ts', replace: 'delayMs: 2 * ', by: 'delayMs: ' },
+    ],
+    plan: distantZones,
+  },
 ];
