@@ -395,10 +395,11 @@ export class NodeThread {
 
   /** Sends the messages that a turn or a slice has routed. */
   private sendOutput(): void {
-    this.router.flush();
     // Verdicts (whether each message was delivered, delayed or dropped) are sent to observers
     // only while the simulated network is in use. If it is bypassed, it has no observers.
+    // They leave first, because a trace can end soon after the reply to its request has arrived.
     if (!this.router.network.canBypass) this.verdicts.send(this.notifyVerdicts);
+    this.router.flush();
   }
 
   /**

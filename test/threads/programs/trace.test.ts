@@ -53,7 +53,7 @@ test('traces show replica requests and hinted handoff, and traces and metrics ar
     }
   })();
   const [write, read] = await Promise.all([
-    cluster.trace(() => bucket.put('k', 'v', { w: 3 })),
+    cluster.trace(() => bucket.put('k', 'v', { w: 3 }), { waitMs: 20_000 }),
     cluster.trace(async () => {
       await null;
       return bucket.get('k', { fanout: 'all' });
@@ -63,21 +63,24 @@ test('traces show replica requests and hinted handoff, and traces and metrics ar
   await others;
   t.log(inspect(write));
   t.log(String(read));
-  // On a busy machine fallbacks are asked too.
+  // On a busy machine, the client also sends a request to a second coordinator, and fallback nodes stand in
+  // for slow replica nodes. The order of the spans therefore varies.
   t.deepEqual(
-    [write, read].map(({ spans }) => spans.slice(0, 3).map(({ type }) => type)),
-    [
-      ['put', 'copy', 'copy'],
-      ['get', 'read', 'read'],
-    ],
+    [write, read].map(({ spans }) =>
+      spans.filter(({ parent }) => parent === null).map(({ type }) => type),
+    ),
+    [['put'], ['get']],
   );
-  const [request, ...copies] = write.spans;
-  for (const { parent, startMs, endMs, from, status } of copies.slice(0, 2)) {
-    t.is(parent, 0);
-    t.is(from, request!.to);
-    t.is(status, 'stored');
+  t.true(read.spans.filter(({ type }) => type === 'read').length >= 2);
+  const copies = write.spans.filter(
+    ({ type, status }) => (type === 'copy' || type === 'hint') && status === 'stored',
+  );
+  t.true(copies.length >= 2);
+  for (const { parent, startMs, endMs, from } of copies) {
+    const request = write.spans[parent!]!;
+    t.is(from, request.to);
     t.true(
-      request!.startMs < startMs && startMs < endMs!,
+      request.startMs < startMs && startMs < endMs!,
       'timestamps are comparable across threads',
     );
   }
