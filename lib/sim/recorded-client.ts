@@ -125,6 +125,8 @@ export class RecordedClient {
     this.request(null, undefined, start, onDone, () => {});
   };
 
+  readonly reportCached: Client['reportCached'] = (...hits) => this.client.reportCached(...hits);
+
   readonly countRecalled: Client['countRecalled'] = (...hits) => {
     const { recorded, index } = this;
     const { crashSignal, onEnded } = this.options;

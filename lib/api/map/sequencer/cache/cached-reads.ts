@@ -29,7 +29,8 @@ import type { ListedRow, RowCursor } from './row-cursor.ts';
 export type CachingClient = Pick<
   Client,
   'get' | 'startRange' | 'mayRecallRange' | 'countRecalled' | 'readCounts'
->;
+> &
+  Partial<Pick<Client, 'reportCached'>>;
 
 interface CachedReadsOptions {
   readonly rows: RowCache;
@@ -204,7 +205,15 @@ export class CachedReads {
     const progress = { leftCount: scan.limit, batchCount: 0 };
     for (let readCount = 0; ; ) {
       tracker.checkLosses();
-      yield this.batchOf(cursor, progress, time, settings.signal);
+      let isAbandoned = true;
+      try {
+        yield this.batchOf(cursor, progress, time, settings.signal);
+        isAbandoned = false;
+      } finally {
+        // A trace must also show the rows of a consumer that has stopped within the batch.
+        if (isAbandoned && progress.batchCount > 0)
+          this.options.client.reportCached?.('scan', progress.batchCount, scan.from);
+      }
       const isDone = progress.leftCount === 0 || (cursor.isComplete && cursor.unknown === null);
       const pause =
         isDone || progress.batchCount > 0
