@@ -1,8 +1,9 @@
 /**
  * Counts the items of a key range on the nodes. A direct count normally covers all of them.
  *
- * Coordinators count the groups of partitions that it leaves out, in bounded slices. A slice whose replicas agree arrives as a number, and any other as a page of
- * merged keys. Slices that contain overridden keys are listed too (`count-overrides.ts`).
+ * Coordinators count the groups of partitions that it leaves out, in bounded slices. A slice whose
+ * replicas agree arrives as a number, and any other as a page of merged keys. Slices that contain
+ * overridden keys are listed too (`count-overrides.ts`).
  *
  * Invariant: an item that exists throughout the call is counted exactly once, as in a scan.
  */
