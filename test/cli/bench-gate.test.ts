@@ -39,6 +39,15 @@ test.serial('counts do not depend on the caches, the nodes or the threads', asyn
   t.deepEqual(other.changes, []);
 });
 
+test.serial('both runs have a request timeout that outlasts a stalled machine', async (t) => {
+  const text = `export default {
+    operations: { get: { run: ({ cluster }) => cluster.map('m').get('k') } },
+    verify: ({ cluster }) => (cluster.config.requestTimeoutMs < 60_000 ? 'too short' : undefined),
+  };`;
+  const flags = [`--workload=${save('patient.mjs', text)}`, '--accept'];
+  t.like(await gate(path.join(folder, 'patient.json'), flags), { status: 0, failure: null });
+});
+
 test.serial('each regression fails the check with its operation and its counter', async (t) => {
   const result = await gate(shopCounts, [shop], Object.keys(regressions));
   t.like(result, { status: 1, outcome: 'failed' });

@@ -76,6 +76,9 @@ function clusterSettingOf(setting: ComparedSetting, plan: BenchPlan): ComparedSe
   return plan.api === 'map' || plan.module !== null || plan.events !== null ? setting : rest;
 }
 
+/** The request timeout of `--counts`. With the default, an overloaded machine could fail unchanged code. */
+const COUNTS_TIMEOUT_MS = 120_000;
+
 /** Returns the options with which to open the cluster of a side. */
 function optionsOf(given: BenchArguments, { hasCache, location }: BenchPlan): ClusterOptions {
   const isPlaced = location !== ALL_ZONES && location !== NO_LOCATION;
@@ -83,6 +86,7 @@ function optionsOf(given: BenchArguments, { hasCache, location }: BenchPlan): Cl
     ...clusterOptionsOf({ ...given, location: isPlaced ? location : undefined }),
     ...(given.strict && { replication: { ...given.replication, strict: true } }),
     ...(!hasCache && uncachedOptions),
+    ...(given.counts !== undefined && { requestTimeoutMs: COUNTS_TIMEOUT_MS }),
   };
 }
 
