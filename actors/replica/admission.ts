@@ -33,7 +33,7 @@ interface AdmissionOptions {
 }
 
 /** Counts how often admission control allowed or postponed one type of background work. */
-interface WorkCounts {
+interface AdmissionCounts {
   /** The number of times that a step of the work was accepted. */
   readonly grantedCount: number;
   /** The number of times that such a step had to wait, because the thread was serving requests. */
@@ -53,7 +53,7 @@ export interface AdmissionStats {
   /** The setting of the throttle, from 0.02 (fully throttled) to 1 (not throttled). */
   readonly share: number;
   /** How often each type of background work was allowed to run or postponed. */
-  readonly works: Readonly<Record<BackgroundWork, WorkCounts>>;
+  readonly works: Readonly<Record<BackgroundWork, AdmissionCounts>>;
 }
 
 /** At this fraction, background work is fully throttled. It still makes progress. */

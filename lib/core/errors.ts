@@ -19,7 +19,7 @@ interface RingletErrorOptions {
   readonly cause?: unknown;
   /** What to do in this case, as complete sentences. The message includes it after the problem. */
   readonly advice?: string | undefined;
-  /** The details of a RINGLET_UNIQUE_VIOLATION. */
+  /** For internal use. The details of a RINGLET_UNIQUE_VIOLATION. */
   readonly violation?: UniqueViolation | undefined;
 }
 

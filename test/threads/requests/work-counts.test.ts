@@ -62,6 +62,13 @@ const reads: [string, (opened: Opened) => unknown, number[]][] = [
     },
     [1, 16, 1, 56],
   ],
+  [
+    'abandoned listing without a limit',
+    async ({ orders }) => {
+      for await (const _ of orders.values()) break;
+    },
+    [1, 128, 1, 7],
+  ],
   ['count', ({ orders }) => orders.count(), [1, 40, 1, 0]],
   ['index count', ({ orders }) => orders.count(ONE), [1, 10, 1, 0]],
   [

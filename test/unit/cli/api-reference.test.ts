@@ -52,6 +52,7 @@ test('API reference: public signatures use only approved types that are not expo
   t.deepEqual(
     names.sort(),
     [
+      'AdmissionCounts',
       'BatchKey',
       'BatchValue',
       'EventOf',
@@ -66,7 +67,6 @@ test('API reference: public signatures use only approved types that are not expo
       'TestServer',
       'VersionVector',
       'VersionVectorEntry',
-      'WorkCounts',
     ],
     'Export the new type, or start the comment of the member that uses it with "For internal use".',
   );

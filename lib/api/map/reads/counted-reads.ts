@@ -22,6 +22,9 @@ interface ListingOptions {
 /** What a listing reads: `items`, only their `keys`, or the `matches` of a call that returns none. */
 type Content = 'items' | 'keys' | 'matches';
 
+/** A longer listing reads about this many rows ahead of its consumer. */
+const READ_AHEAD_COUNT = 128;
+
 /** Returns the rows that a listing examines before its first result. */
 function startCountOf({ anyOf, offset = 0, cursor }: ListingOptions): number {
   return (Array.isArray(anyOf) ? anyOf.length : 0) + (typeof cursor === 'string' ? 0 : offset);
@@ -49,7 +52,10 @@ export function countTotal(meter: WorkMeter, options: ListingOptions, total: num
   meter.addRows(startCountOf(options) + total, Math.min(total, 1));
 }
 
-/** Counts the rows of a listing as its consumer reaches them. */
+/**
+ * Counts the rows of a listing as its consumer reaches them. If the consumer stops early, the rows that
+ * the listing may have read ahead count too, so that a missing or higher limit shows as more work.
+ */
 export function countedListing<Found extends Row>(
   { items }: MapServices,
   options: ListingOptions,
@@ -61,15 +67,15 @@ export function countedListing<Found extends Row>(
   // Only a read can tell whether the item of an uncertain key exists.
   const exists = (row: Row & { readonly isKnownToExist?: boolean }) =>
     content === 'items' ? row.item!.value !== null : row.isKnownToExist !== false;
+  let reachedCount = 0;
+  let isWhole = false;
   function* counted(batch: Iterable<Found>, meter: WorkMeter): Iterable<Found> {
-    const { limit = Number.POSITIVE_INFINITY, copy } = options;
     // A short listing reads its entire result at once, even if the consumer stops early.
-    const isShort =
-      limit <= LISTED_COUNT_MAX && items.isolation !== undefined && copy === undefined;
-    const isWhole = isShort && Array.isArray(batch);
+    isWhole = isShort(items, options) && Array.isArray(batch);
     if (isWhole) for (const row of batch) if (exists(row)) examine(meter, row, options, content);
     for (const row of batch) {
       if (exists(row)) {
+        reachedCount++;
         if (!isWhole) examine(meter, row, options, content);
         if (content !== 'matches') meter.addRows(0, 1);
       }
@@ -82,12 +88,29 @@ export function countedListing<Found extends Row>(
       if (!hasStarted) meter.addRows(startCountOf(options));
       hasStarted = true;
     };
-    for await (const batch of batches) {
+    let isAbandoned = false;
+    try {
+      for await (const batch of batches) {
+        start();
+        isAbandoned = true;
+        yield counted(batch, meter);
+        isAbandoned = false;
+      }
       start();
-      yield counted(batch, meter);
+    } finally {
+      if (isAbandoned && !isWhole) {
+        const { limit = READ_AHEAD_COUNT, index } = options;
+        const aheadCount = isShort(items, options) ? limit : Math.min(limit, READ_AHEAD_COUNT);
+        const rowCount = content === 'items' && index !== undefined ? 2 : 1;
+        meter.addRows(rowCount * Math.max(0, aheadCount - reachedCount));
+      }
     }
-    start();
   })();
+}
+
+function isShort({ isolation }: MapServices['items'], options: ListingOptions): boolean {
+  const { limit = Number.POSITIVE_INFINITY, copy } = options;
+  return limit <= LISTED_COUNT_MAX && isolation !== undefined && copy === undefined;
 }
 
 /**
