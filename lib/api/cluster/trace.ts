@@ -8,6 +8,7 @@
 
 import { inspect } from '../../core/base/console.ts';
 import { emptyWorkCounts, type WorkCounts } from '../../core/base/work-counts.ts';
+import { messageOf } from '../../core/errors.ts';
 
 /** The status of a read that a cache has served. Released programs may compare with this text. */
 export const CACHE_HIT = 'read directly';
@@ -116,16 +117,19 @@ export class Trace<T> {
 
   /**
    * Formats the spans as a tree, with the sender, receiver, type, start time, duration and outcome
-   * of each. Times are relative to the first span. The last line sums up the work.
+   * of each. Times are relative to the first span. A line then sums up the work. If the function threw,
+   * the last line shows the error.
    */
   toString(): string {
-    const { spans, omittedCount, counts } = this;
+    const { spans, omittedCount, counts, outcome } = this;
     const omitted =
       omittedCount === 0
         ? []
         : [`(${omittedCount} more messages were not recorded because the trace is full)`];
     const summary = counts.calls + counts.roundTrips === 0 ? [] : [formatCounts(counts)];
-    return [...formatSpans(spans), ...omitted, ...summary].join('\n');
+    const failure =
+      outcome.status === 'rejected' ? [`The function failed: ${messageOf(outcome.reason)}`] : [];
+    return [...formatSpans(spans), ...omitted, ...summary, ...failure].join('\n');
   }
 
   [inspect](): string {

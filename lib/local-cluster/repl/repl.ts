@@ -95,11 +95,11 @@ export function createRepl(
       if (trace.spans.length === 0) return trace.result;
       const [text, result] = [String(trace).split('\n'), trace.spans];
       try {
-        // Reading `trace.result` throws if the traced command failed.
+        // Reading `trace.result` throws if the traced command failed. The text then ends with the error.
         const { error } = trace.result;
         return error === undefined ? { text, result } : { text: [...text, error], result, error };
       } catch (error) {
-        return { text: [...text, messageOf(error)], result, error: messageOf(error) };
+        return { text, result, error: messageOf(error) };
       }
     },
   };

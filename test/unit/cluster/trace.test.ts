@@ -154,10 +154,10 @@ test('requests that fail are traced too', async (t) => {
   for (const id of ['a', 'b', 'c', 'd']) cluster.node(id).crash();
   await cluster.run(100);
   const trace = await cluster.settle(cluster.trace(() => bucket.get('k')));
-  t.throws(() => trace.result, { code: 'RINGLET_UNAVAILABLE' });
+  const { message } = t.throws(() => trace.result, { code: 'RINGLET_UNAVAILABLE' });
   t.is(
     String(trace),
-    'client  get      0.00 ms            RINGLET_UNAVAILABLE\n1 call, 0 round trips',
+    `client  get      0.00 ms            RINGLET_UNAVAILABLE\n1 call, 0 round trips\nThe function failed: ${message}`,
   );
   await t.throwsAsync(cluster.trace(null as never), { code: 'RINGLET_OPTION_INVALID' });
   const first = cluster.trace(() => {});
