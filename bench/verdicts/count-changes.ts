@@ -26,6 +26,7 @@ export const regressions = {
 export const improvements = {
   'get-many': ['wishlist', 'calls', 'less work'],
   'index-query': ['invoice', 'calls', 'less work'],
+  'keys-for-scan': ['search', 'calls', 'offset by savings'],
   'blind-write': ['login', 'rowsExamined', 'less work'],
 } as const satisfies Record<string, Expectation>;
 

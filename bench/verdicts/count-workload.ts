@@ -129,6 +129,13 @@ const workload: Workload<Shop> = defineWorkload<Shop>({
           : getEach(state, keysFrom(seller * PRODUCTS_PER_SELLER));
       },
     },
+    search: {
+      async run({ state: { products }, random }) {
+        const query = { index: 'bySeller', equals: sellerOf(random) } as const;
+        if (!has('keys-for-scan')) return products.values();
+        return products.getMany(await Array.fromAsync(products.keys(query)));
+      },
+    },
     login: {
       run: ({ state }) =>
         has('blind-write') ? state.notes.set('login', 1) : state.notes.update('login', () => 1),

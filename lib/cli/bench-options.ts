@@ -21,6 +21,12 @@ function percentage(max: number): (text: string) => number {
   };
 }
 
+/** Rejects the next option as the name of the file, as in `--counts --accept`. */
+function countsFile(text: string): string {
+  if (!text.startsWith('--')) return text;
+  throw new InvalidArgumentError('Expected the name of a file, such as counts.json.');
+}
+
 /** Returns an option that applies to the measured run. */
 function runOption(flags: string, description: string): Option {
   return new Option(flags, description).conflicts('loadOnly');
@@ -154,7 +160,9 @@ export function addBenchOptions(command: Command): Command {
       runOption(
         '--counts <file>',
         'count the work of a fixed sequence of operations instead of timing them, and fail if it exceeds the counts in this file (see below)',
-      ).conflicts(timedOptions),
+      )
+        .argParser(countsFile)
+        .conflicts(timedOptions),
     )
     .option('--accept', 'create or replace the file of --counts')
     .option(

@@ -169,6 +169,7 @@ test.serial(
       t.is(status, 2);
     }
     t.regex((await runBriefly(['bench', '--accept'])).stderr, /need --counts/);
+    t.regex((await runBriefly(['bench', '--counts', '--accept'])).stderr, /name of a file/);
     const other = await gate(archive, ['--records=20']);
     t.regex(other.stderr, /records was 200 and is now 20/);
     t.is(other.status, 2);

@@ -24,6 +24,9 @@ export type WorkChange =
  */
 const ROWS_PER_CALL = 2;
 
+/** The rows that an operation must save for each call that it adds, as when two lookups replace a scan. */
+const SAVED_ROWS_PER_CALL = 20;
+
 /** A saved call is worth at least this many bytes for each of its rows, even if the values are smaller. */
 const ROW_BYTES_MIN = 100;
 
@@ -45,10 +48,14 @@ export function compareWork(
   return { change: (is === 0 ? lossOf(name, after) : null) ?? 'less work', allowed };
 }
 
-/** Returns the increase of a figure that the operation has paid for by making fewer calls. */
+/** Returns the increase of a figure that the operation has paid for by saving other work. */
 function creditOf(name: WorkName, before: WorkFigures, after: WorkFigures): number {
   const savedOf = (of: WorkName): number => Math.max(0, (before[of] ?? 0) - (after[of] ?? 0));
   switch (name) {
+    case 'calls':
+      return savedOf('rowsExamined') / SAVED_ROWS_PER_CALL;
+    case 'reads':
+      return savedOf('items') / SAVED_ROWS_PER_CALL;
     case 'items':
       return ROWS_PER_CALL * savedOf('reads');
     case 'rowsExamined':

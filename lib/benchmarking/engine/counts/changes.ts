@@ -14,7 +14,7 @@ export interface CountChange {
 
 type Verdict =
   | Exclude<WorkChange, 'same'>
-  | 'paid by fewer calls'
+  | 'offset by savings'
   | 'fails more often'
   | 'finds nothing more often'
   | 'improved'
@@ -30,7 +30,7 @@ function marginOf(counter: CountName): number {
 }
 
 export function isRegression({ verdict }: CountChange): boolean {
-  return !['less work', 'paid by fewer calls', 'improved', 'not repeatable'].includes(verdict);
+  return !['less work', 'offset by savings', 'improved', 'not repeatable'].includes(verdict);
 }
 
 /** Returns the counters that differ from the baseline. */
@@ -59,7 +59,7 @@ function verdictOf(counter: CountName, before: Totals, after: Totals): Verdict |
   }
   const { change } = compareWork(counter, before, after, margin);
   if (change !== 'same') return change;
-  return is > was * margin ? 'paid by fewer calls' : null;
+  return is > was * margin ? 'offset by savings' : null;
 }
 
 /** Returns the counters in which two runs of the same code differ. `baseline` is the first run's total. */

@@ -91,7 +91,7 @@ export function headlineOf(
     case 'passed':
       return changes.length === 0
         ? 'The count check passed: every operation does the same work as in the baseline.'
-        : `The count check passed with improvements: ${listOf(changes.filter(({ verdict }) => verdict !== 'paid by fewer calls'))}.`;
+        : `The count check passed with improvements: ${listOf(changes.filter(({ verdict }) => verdict !== 'offset by savings'))}.`;
     case 'not repeatable':
       return `The workload is not repeatable, so its counts were neither judged nor saved: ${listOf(instabilities, false)}.`;
     case 'failed': {
