@@ -31,7 +31,7 @@ export function connectToItems(sequencer: Partial<OwnItems>, limits: Partial<Lim
   const items = new RemoteItems({
     latencies: new RequestLatencies(),
     port: { postMessage },
-    client: null!,
+    client: {} as never,
     partitionCount: PARTITION_COUNT,
     limits: { ...defaultLimits, ...limits },
     writeStamps: null,

@@ -4,10 +4,11 @@ import { EntryTracker } from '../../../lib/api/map/index/entry-tracker.ts';
 import { entireIndex } from '../../../lib/api/map/index/exact-ranges.ts';
 import { WriteTracker } from '../../../lib/api/map/sequencer/commit/write-tracker.ts';
 
-/** The archive of format 1, in which index 7 of the map "m" is exact. Never regenerate it. */
+/** The archives of each format, in which index 7 of the map "m" is exact. Never regenerate them. */
 const FORMAT_1 = String.raw`{"format":1,"ringEpoch":1,"validFromMs":1000,"indexes":[["m",7,[{"partition":null,"from":"\u0001m\u0000\u0007","to":"\u0001m\u0000\b"}]]]}`;
+const FORMAT_2 = String.raw`{"format":2,"ringEpoch":1,"validFromMs":1000,"indexes":[["m",7,[{"partition":null,"from":"\u0001m\u0000\u0007","to":"\u0001m\u0000\b"}],true]]}`;
 
-function isExactAfterLoading(saved: string): boolean {
+function load(saved: string): EntryTracker {
   const client = { ring: { epoch: 1, partitionCount: 8 } };
   const tracker = new EntryTracker({
     client,
@@ -18,10 +19,23 @@ function isExactAfterLoading(saved: string): boolean {
   const indexes = [{ id: 7, name: 'v', fields: [['v']], isWhole: true }] as never;
   tracker.onDefined('m', indexes, []);
   tracker.load(Buffer.from(saved), () => indexes);
-  return tracker.versionOf('m', 7, [entireIndex('m', 7)]) !== null;
+  return tracker;
 }
 
-test('saved index ranges of format 1 are loaded, and those of an unknown format are ignored', (t) => {
-  t.true(isExactAfterLoading(FORMAT_1));
-  t.false(isExactAfterLoading(FORMAT_1.replace('"format":1', '"format":99')));
+const isExact = (tracker: EntryTracker) =>
+  tracker.versionOf('m', 7, [entireIndex('m', 7)]) !== null;
+
+test('saved index ranges of format 2 are loaded, and those of an unknown format are ignored', (t) => {
+  const tracker = load(FORMAT_2);
+  t.true(isExact(tracker));
+  t.true(tracker.isMultiValued('m', 7));
+  t.is(Buffer.from(tracker.save()).toString(), FORMAT_2);
+  t.false(isExact(load(FORMAT_2.replace('"format":2', '"format":99'))));
+});
+
+test('of format 1, the time is used and the ranges are verified again', (t) => {
+  const tracker = load(FORMAT_1);
+  t.false(isExact(tracker));
+  t.false(tracker.isClockSetBack(Buffer.from(FORMAT_1)));
+  t.true(tracker.isClockSetBack(Buffer.from(FORMAT_1.replace(':1000,', ':100000,'))));
 });
