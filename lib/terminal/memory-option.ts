@@ -10,7 +10,7 @@ export interface MemoryArguments {
 export function memoryBudgetOption(): Option {
   return new Option(
     '--memory-budget <size>',
-    "memory for the buffers, caches, queues and threads of all nodes, such as 256MiB (default: 60% of the container's limit, at most 1280MiB)",
+    "memory for the buffers, caches, queues and threads of all nodes, such as 256MiB (default: 60% of the container's limit, at most 1280MiB, or more if the nodes need it)",
   ).argParser(parseSize);
 }
 

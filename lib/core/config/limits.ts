@@ -13,7 +13,8 @@ export interface Limits {
    * with `durability: 'memory'`. A budget that is too small for the nodes or for `valueBytesMax` is
    * rejected with an error that names the minimum.
    *
-   * @default 1342177280 (1280 MiB), or 60% of the container's memory limit if that is less
+   * @default 1342177280 (1280 MiB), or 60% of the container's memory limit if that is less,
+   * but at least what the nodes and the other limits need
    */
   readonly memoryBytesMax: number;
   /**
