@@ -2,6 +2,15 @@
  * The fault matrix, which damages real files in every combination of place, fault, nodes and moment.
  * The seed determines the order of the cases, and no case repeats before all have run. Rounds are
  * independent and spend much of their time in backoffs, so several run concurrently.
+ *
+ * A place is a kind of file, one SQLite page or several. The faults corrupt bytes, redirect pointers to
+ * free pages, revert pages, fail system calls, or replace, truncate or delete entire files. A cluster has
+ * one, three or five nodes. One replica has often missed the latest writes, and always on five nodes
+ * unless the round needs its SQLite WAL. About half of the rounds that damage a closed cluster start with
+ * files in the format of release 0.6.0, and a quarter of all rounds close without a flush.
+ *
+ * A round parses the files before it damages them, and every item whose own pages are intact must survive.
+ * A node must also report a lost database file, and a complete repair must leave no page to salvage.
  */
 import fs from 'node:fs';
 import os from 'node:os';

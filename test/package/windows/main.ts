@@ -1,6 +1,13 @@
 /**
  * `npm run verify -- windows`: follows the README with the Windows builds of Node.js and npm under Wine.
  * It checks the last commit, and stops with status 1 at the first step that fails.
+ *
+ * The check works around these limits of Wine 8:
+ * - Node.js 24 does not start, so the clone uses Node.js 22, and its `using` declarations are compiled
+ *   before `npm start`.
+ * - esbuild and the TypeScript compiler need `bcryptprimitives.dll`, so the check generates one.
+ * - Wine's `cmd.exe` cannot run npm's shims for JavaScript programs, so the check starts `ringlet` with
+ *   `node`. It also mishandles percent signs, so those are not checked in arguments of batch files.
  */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
