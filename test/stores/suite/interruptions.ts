@@ -96,12 +96,15 @@ export function testInterruptions(test: Suite): void {
   test('an update whose callback runs past the deadline writes nothing', async (t, { both }) => {
     const [mine, theirs] = both<number>();
     const timeoutMs = 50;
+    let hasRun = false;
     const slowly = () => {
+      hasRun = true;
       for (const endMs = performance.now() + timeoutMs + 20; performance.now() < endMs; );
       return 1;
     };
     const error = await t.throwsAsync(mine.update('k', slowly, { timeoutMs }));
-    t.like(error, { code: 'RINGLET_TIMEOUT', definite: true });
+    // On a busy machine, the nodes can reject the read of the item before the callback runs.
+    t.like(error, { definite: true, ...(hasRun && { code: 'RINGLET_TIMEOUT' }) });
     t.true(await theirs.add('k', 2));
   });
 
