@@ -190,7 +190,11 @@ test.serial('a timed run reports the work of each operation in all outputs', asy
   const { stdout } = await runBriefly([...run, `--out=${out}`]);
   t.regex(stdout, /^per operation +calls +rows examined.*\nread +1 +1 +1 /m);
   t.regex(fs.readFileSync(out, 'utf8'), /Work of each operation.*replica writes/s);
-  t.like(JSON.parse((await runBriefly([...run, '--json'])).stdout).work, {
+  const { work, metrics, workMetrics } = JSON.parse((await runBriefly([...run, '--json'])).stdout);
+  // Scripts of earlier releases scale all entries of `metrics`, so the counters are separate.
+  const hasCalls = (all: { name: string }[]) => all.some(({ name }) => name === 'calls');
+  t.deepEqual([hasCalls(metrics), hasCalls(workMetrics)], [false, true]);
+  t.like(work, {
     READ: { calls: 1, rowsReturned: 1, replicaWrites: 0 },
     UPDATE: { calls: 1, rowsWritten: 1, replicaWrites: 3 },
   });

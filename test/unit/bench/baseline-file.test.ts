@@ -63,7 +63,9 @@ test('a baseline of format 2 has error rates, and those of format 1 come from it
 test('the archived baseline of the current format is read with all its metrics', async (t) => {
   const current = archived(RESULT_FORMAT);
   const { metrics } = await readBaseline(fileWith(t, current));
-  t.like(JSON.parse(current), { format: RESULT_FORMAT, metrics });
+  const stored = JSON.parse(current);
+  t.is(stored.format, RESULT_FORMAT);
+  t.deepEqual(metrics, [...stored.metrics, ...stored.workMetrics]);
   // Earlier releases cannot read a new metric, so it requires a new format and a new archive.
   t.deepEqual([RESULT_FORMAT, Object.keys(metricLabels).length], [4, 24]);
 });

@@ -12,13 +12,19 @@ import { asInput, InputError } from '../../../terminal/exit.ts';
 import { kindOf } from '../../../terminal/input/file-kind.ts';
 import { readText } from '../../../terminal/input/text-input.ts';
 import { checkOutputFile, writeOutputFile } from '../../../terminal/output-file.ts';
-import { type ErrorCounts, errorMetricsOf, type Metric, metricLabels } from './metric.ts';
+import {
+  type ErrorCounts,
+  errorMetricsOf,
+  isSampledWork,
+  type Metric,
+  metricLabels,
+} from './metric.ts';
 
 /**
  * Format 2 added the metrics `errorShare` and `stall`, and the setting `arrivals`. Format 3 added
  * more percentiles, the mean, the CPU time, the work done and further settings. Format 4 added the
- * counters of calls, rows, bytes and replica writes. Metrics and settings are compared only if the
- * baseline has them.
+ * counters of calls, rows, bytes and replica writes, in the member `workMetrics`. Metrics and settings
+ * are compared only if the baseline has them.
  */
 export const RESULT_FORMAT = 4;
 
@@ -34,6 +40,19 @@ export interface Baseline {
 const BYTES_MAX = 64 * 1024 * 1024;
 const ADVICE = 'Create a baseline with --save-baseline.';
 const TEXT_FORMAT = { what: 'the baseline', advice: ADVICE, lineBytesMax: BYTES_MAX };
+
+/**
+ * Returns the members of a result that hold its metrics. The counters have their own member, because
+ * existing scripts may treat every entry of `metrics` as a speed.
+ */
+export function metricMembersOf(
+  all: readonly Metric[],
+): Record<'metrics' | 'workMetrics', Metric[]> {
+  return {
+    metrics: all.filter((one) => !isSampledWork(one)),
+    workMetrics: all.filter(isSampledWork),
+  };
+}
 
 /** @throws {InputError} unless the file holds the result of a complete run */
 export async function readBaseline(file: string): Promise<Baseline> {
@@ -83,7 +102,7 @@ function parse(text: string): Omit<Baseline, 'file'> {
   const result = jsonOf(text);
   if (result === undefined) throw new Error('the file is not JSON, or is truncated or damaged');
   if (!isResult(result)) throw new Error('the file is not a result of "ringlet bench"');
-  const { format, environment, settings, metrics = [], interrupted } = result;
+  const { format, environment, settings, metrics = [], workMetrics = [], interrupted } = result;
   if (format === undefined)
     throw new Error('it is from an earlier release, which recorded no samples');
   if (isInteger(format, RESULT_FORMAT + 1, Number.MAX_SAFE_INTEGER)) {
@@ -96,8 +115,16 @@ function parse(text: string): Omit<Baseline, 'file'> {
   if (!isFields(environment)) throw invalidField('environment');
   if (!isFields(settings)) throw invalidField('settings');
   if (!Array.isArray(metrics) || !metrics.every(isMetric)) throw invalidField('metrics');
+  if (!Array.isArray(workMetrics) || !workMetrics.every(isMetric))
+    throw invalidField('workMetrics');
   if (!metrics.some(({ value }) => value > 0)) throw new Error('the run has no measurements');
-  if (format > 1) return { environment, settings: { ...budgetIn(result), ...settings }, metrics };
+  if (format > 1) {
+    return {
+      environment,
+      settings: { ...budgetIn(result), ...settings },
+      metrics: [...metrics, ...workMetrics],
+    };
+  }
   const hasFixedRate = typeof settings.target === 'number';
   const isOpenLoop = hasFixedRate || settings.slo !== undefined;
   return {

@@ -9,7 +9,13 @@ import type { Terminal } from '../../../terminal/with-cluster.ts';
 import type { BenchArguments } from '../arguments.ts';
 import { baselineWarningOf, compareWithBaseline, describeCheck } from '../baseline/check.ts';
 import type { Environment } from '../baseline/environment.ts';
-import { type Baseline, type Fields, RESULT_FORMAT, saveBaseline } from '../baseline/file.ts';
+import {
+  type Baseline,
+  type Fields,
+  metricMembersOf,
+  RESULT_FORMAT,
+  saveBaseline,
+} from '../baseline/file.ts';
 import { type Violation, violationsOf } from '../limits.ts';
 import type { BenchPlan } from '../plan.ts';
 import type { Results } from '../results.ts';
@@ -108,7 +114,7 @@ export async function publish(
     workload: plan.name,
     settings,
     command: command.join(' '),
-    ...{ format: RESULT_FORMAT, environment, metrics },
+    ...{ format: RESULT_FORMAT, environment, ...metricMembersOf(metrics) },
   };
   output.result(json);
   if (failure !== null) output.remark(`ringlet: ${failure}`);
