@@ -248,10 +248,11 @@ export class UniqueWorkload implements Workload {
       if (ttlMs !== undefined) ttls.set(write, ttlMs);
       return name === undefined ? { id } : { id, name };
     };
-    const { status, error } = await this.outcomeOf(kind, began, start(draft));
+    const { status, result, error } = await this.outcomeOf(kind, began, start(draft));
     const ended = history.tick();
     const writes = [...drafts.values()];
     if (status !== 'in doubt') for (const write of writes) Object.assign(write, { status, ended });
+    if (kind === 'delete') writes[0]!.hasFoundNothing = result === false;
     if (status === 'completed')
       for (const [write, ttlMs] of ttls) write.expiresMs = Math.ceil(clock.wallMs + ttlMs);
     const isViolation = isRingletError(error, 'RINGLET_UNIQUE_VIOLATION');

@@ -19,6 +19,8 @@ export interface UniqueWrite {
   expiresMs: number;
   /** True if the write deletes its item, or gives it an expiry time. */
   readonly mayLeaveNothing: boolean;
+  /** True if the write is a delete that has returned false. */
+  hasFoundNothing?: boolean;
   readonly began: number;
   /** The end of the call, which is `Infinity` while the write may still take effect. */
   ended: number;
@@ -39,6 +41,11 @@ export interface Rejection {
 }
 
 const NEVER = Number.POSITIVE_INFINITY;
+
+/** A delete does not write an item that has expired, so that item reappears if the clock is set back. */
+function replaces(later: UniqueWrite, write: UniqueWrite): boolean {
+  return later.began > write.ended && !(later.hasFoundNothing === true && write.mayLeaveNothing);
+}
 
 export class UniqueHistory {
   readonly writes: UniqueWrite[] = [];
@@ -91,7 +98,7 @@ export class UniqueHistory {
       const explains = (write: UniqueWrite) =>
         write.status !== 'failed' &&
         (id === undefined ? write.mayLeaveNothing : write.id === id) &&
-        !acknowledged.some((later) => later.began > write.ended);
+        !acknowledged.some((later) => replaces(later, write));
       if (acknowledged.length > 0 && !writes.some(explains))
         return `${id === undefined ? 'nothing' : `v${id}`} in ${key}, so an acknowledged write is lost`;
     }
@@ -117,7 +124,7 @@ export class UniqueHistory {
       (write) =>
         write.began < ended &&
         write.expiresMs > wallMs &&
-        !replacements.some((later) => later.began > write.ended),
+        !replacements.some((later) => replaces(later, write)),
     );
   }
 
