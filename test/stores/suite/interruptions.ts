@@ -104,7 +104,7 @@ export function testInterruptions(test: Suite): void {
     };
     const error = await t.throwsAsync(mine.update('k', slowly, { timeoutMs }));
     // On a busy machine, the nodes can reject the read of the item before the callback runs.
-    t.like(error, { definite: true, ...(hasRun && { code: 'RINGLET_TIMEOUT' }) });
+    t.like(error, hasRun ? { code: 'RINGLET_TIMEOUT', definite: true } : { definite: true });
     t.true(await theirs.add('k', 2));
   });
 

@@ -2,11 +2,14 @@
 import test from 'ava';
 import { UniqueHistory } from '../../../lib/sim/checkers/unique-history.ts';
 
-function checkReadAfterDelete({ hasTtl, hasFoundNothing }: Record<string, boolean>) {
+function checkReadAfterDelete({
+  hasTtl,
+  hasFoundNothing,
+}: Record<'hasTtl' | 'hasFoundNothing', boolean>) {
   const history = new UniqueHistory();
   const write = { key: 'k', values: [], expiresMs: 100, status: 'completed' } as const;
   history.writes.push(
-    { ...write, id: 1, began: 1, ended: 2, mayLeaveNothing: hasTtl! },
+    { ...write, id: 1, began: 1, ended: 2, mayLeaveNothing: hasTtl },
     { ...write, id: 2, began: 3, ended: 4, mayLeaveNothing: true, hasFoundNothing },
   );
   history.reads.push({ began: 5, state: new Map([['k', { id: 1, values: [] }]]) });
