@@ -20,6 +20,7 @@ const COMPLETE_LINES = [
   ...['verify', 'repair', 'stats a', 'trace get k', 'sleep 1ms', 'converge 1s', 'help', 'quit'],
   ...['assert converged', 'assert siblings k 0', 'assert missing k', 'assert fails get k'],
   ...['assert up a', 'assert down a', 'corrupt a', 'events', 'drop m'],
+  ...['count k', 'count-group g'],
 ];
 
 test('every REPL command rejects an extra word, unless it ends with a value', async (t) => {
