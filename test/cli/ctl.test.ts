@@ -44,6 +44,8 @@ const STEPS: readonly (readonly [commands: string, output: RegExp])[] = [
   ['keys', /^tea$/m],
   ['replicas tea', /white/],
   ['trace get tea', /get entries.tea.* read /s],
+  ['use map users\nfind-values city Ulm', /ann.*Ulm/],
+  ['use map users\ncount\ncount-index city Ulm\ncount-group none', /^1\b.*^1\b.*^0\b/ms],
   ['use map users\nfind city Ulm\ntrace delete ann', /^ann$.* put .*ann/ms],
   ['use map users\ntrace set bob 1', /^(?!.*scan).*\nclient[^\n]* put map users.bob/s],
   ['delete tea', /deleted/],
