@@ -1,4 +1,4 @@
-/** What the benchmark needs from each side in addition to the operations of the blog. */
+/** The interface through which the benchmark loads, queries and checks each implementation of the blog. */
 import type { Blog } from '../../examples/blog/model.ts';
 import type { Contents } from './site.ts';
 

@@ -19,7 +19,7 @@ type Nodes = readonly ActorAddress[];
 /** The settings that determine the nodes of a direct read. */
 export type PlanSettings = Pick<RequestSettings, 'replication' | 'location'>;
 
-/** What a direct read must wait for in addition to the replies of its quorums. */
+/** The delay and the extra node that a direct read waits for, besides the replies of its quorums. */
 export interface ReadPath {
   /** The round trip between zones that a coordinator would need. */
   readonly delayMs: number;

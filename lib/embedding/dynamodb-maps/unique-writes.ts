@@ -82,7 +82,7 @@ export const NO_CLAIMS: ClaimPlan = Object.freeze({ claims: [] });
 /** The encoded values to look for in an index, and the indexer that decodes items. */
 type ValueProbe = Pick<Claim, 'index' | 'values'> & { readonly indexer: Indexer };
 
-/** What one write does with a value that its item has before or after the write. */
+/** The effect of one write on a unique value that its item has before or after the write. */
 interface ValueUse extends Claim, ValueProbe {
   /** A write `renews` a value if it keeps it, but changes the item's expiry time. */
   readonly kind: 'adds' | 'keeps' | 'renews' | 'frees';

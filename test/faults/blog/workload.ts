@@ -49,7 +49,7 @@ async function ownArticle(): Promise<[me: Id, slug: string]> {
 const writes = {
   async register() {
     const { id } = await blog.register(accountOf(username(), email()));
-    // The new user releases both names, which would otherwise soon be taken for good.
+    // The new user releases both names, which would otherwise stay taken permanently.
     await blog.updateUser(id, { username: `former${id}`, email: `former${id}@example.com` });
   },
   'change email': () => blog.updateUser(member(), { email: email() }),

@@ -1,4 +1,4 @@
-/** What queries on the sequencer's thread can learn about indexes without waiting. */
+/** Synchronous access to cached index state, for queries on the sequencer's thread. */
 import type { RequestSettings } from '../../client/client.ts';
 import type { Sequencer } from '../sequencer/sequencer.ts';
 import type { EntryCounter, EntrySelection } from './entry-counter.ts';

@@ -55,7 +55,7 @@ import {
 } from './index-scan.ts';
 import type { MapIndex } from './map-index.ts';
 
-/** What all queries of a map object share. */
+/** The services and settings that all queries of a map object share. */
 export interface QueriedMap extends ScannedMap {
   readonly environment: MapServices;
   readonly publicName: string;

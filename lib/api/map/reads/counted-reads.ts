@@ -19,7 +19,7 @@ interface ListingOptions {
   readonly copy?: unknown;
 }
 
-/** What a listing reads: `items`, only their `keys`, or the `matches` of a call that returns none. */
+/** The content of a listing: `items`, only their `keys`, or the `matches` of a call that returns none. */
 type Content = 'items' | 'keys' | 'matches';
 
 /** A longer listing reads about this many rows ahead of its consumer. */

@@ -2,7 +2,7 @@
  * One watch of a cluster's map. It merges the optional initial scan with live changes, without a
  * gap or a duplicate.
  *
- * The scan proceeds in key order, in steps that each read the nodes anew. An item that changes during a
+ * The scan proceeds in key order, and each step reads from the nodes again. An item that changes during a
  * step, and before the step has passed it, is reread under its lock at the end of that step. A change
  * beyond the step's last key is dropped, because a later step will include it.
  *
