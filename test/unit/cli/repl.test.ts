@@ -472,7 +472,7 @@ test('REPL: `trace` prints the error of a failed request below the tree', async 
   );
   const { execute } = createRepl({ ...target, trace: async () => failed });
   t.deepEqual(await execute('trace set k 1'), {
-    text: [String(failed), 'No quorum.'],
+    text: [String(failed).split('\n')[0], 'The function failed: No quorum.'],
     error: 'No quorum.',
     result: spans,
   });
