@@ -275,6 +275,11 @@ export class Cluster extends RunningCluster<NodeStats> {
   /**
    * Restores a backup into a data directory that is not in use. The backup is copied and verified
    * first, and any existing data is then moved to the subdirectory `before-restore-TIME`.
+   * Unrelated files stay in place, and the directory can be a mount point. If the nodes are on several
+   * disks, each disk keeps its previous data in its own subdirectory.
+   *
+   * A backup that has lost records or has been opened is used only as a last resort. If the source has
+   * backups of several clusters, the newest one is restored with a warning.
    *
    * If the restore fails or is killed, the directory has the old data or the restored data, or it
    * does not open until you repeat the restore.

@@ -320,6 +320,17 @@ export class RunningCluster<NodeStats> extends MapAccess {
    * first query waits for that. If its codec is named `json` but has its own `decode` or `fieldAt`, items
    * that are imported into an existing index are indexed by their stored fields.
    *
+   * If the items have duplicates in a new unique index, they are still imported, but the index fails.
+   * The import then fails with RINGLET_LINE_INVALID, whose `cause` names two of the items. An export of
+   * a map that is being written can contain such a duplicate.
+   *
+   * Lines that conflict in an existing unique index are retried at the end, so values can move or be
+   * swapped between items. A line that still conflicts, for example with an item that the source has
+   * deleted, fails with RINGLET_UNIQUE_VIOLATION. The conflicting lines can use 1/16 of
+   * `limits.memoryBytesMax`, and a cycle of swapped values must fit in one transaction. An import also
+   * cannot write to a map that has a unique index and a custom codec. To avoid these limits, remove the
+   * index first, and the import restores it.
+   *
    * A key can have up to ten times `limits.siblingCountMax` siblings. A line is rejected if it is nested
    * deeper than 10,000 levels, or if parsing it would need more than a third of the heap limit.
    *

@@ -523,6 +523,7 @@ export class ClusterMap<
 
   /**
    * Removes a secondary index and its entries, regardless of which code or process declared it.
+   * On a DynamoDB table, another process's query of the index can miss recent writes during the removal.
    *
    * @returns `true` if the index was removed, or `false` if the map has no index of this name.
    * @throws {RingletError} The same errors as {@link clear}. After an error, call it again to

@@ -119,6 +119,9 @@ export abstract class MapAccess {
    * visible. A snapshot never blocks writes. While it is open, they read the values that they replace,
    * and keep them in memory.
    *
+   * If those values exceed their memory, the oldest snapshot ends first. A snapshot that is more than a
+   * minute old also ends if items that have expired since it was opened may have been garbage-collected.
+   *
    * On a DynamoDB table, a snapshot can read up to 100 named keys, but no ranges. A table keeps no earlier
    * versions, so a read of a new key fails if an item that was read before has since changed or expired.
    * The callback never runs twice. To avoid that error, read all keys at once, or use {@link transaction}.
@@ -149,6 +152,11 @@ export abstract class MapAccess {
    *
    * If another write has changed a key or range that it has read, the callback runs again, so it should
    * have no other side effects. It never runs again after a commit whose outcome is unknown.
+   *
+   * A retry first reserves the items that it wrote and conflicted on, and other writes of those items
+   * wait for it until their timeout. After a timeout in the callback, nothing is written. Expiry is
+   * checked when the commit begins, so an item that the transaction has read can expire during the
+   * commit.
    *
    * A transaction can write up to 5,000 items. On a DynamoDB table, it can use up to 100 named keys,
    * counting both reads and writes, and write up to 4 MB. A range fails there with RINGLET_OPTION_INVALID.
@@ -187,6 +195,9 @@ export abstract class MapAccess {
    *
    * Shortly after a transaction, deleting one of its items or giving it a TTL also needs a majority
    * of the replicas of the transaction's record.
+   *
+   * An item that the callback returns unmodified keeps its version and expiry. To remove only its
+   * expiry, return `withExpiry(value, { expiresMs: null })`.
    *
    * @param items From 1 to 5,000 `[map, key]` pairs, or up to 100 in a DynamoDB table.
    * @param change A synchronous callback that receives the items' values in the same order, with

@@ -340,6 +340,9 @@ export interface WithIndexesOptions<IsChecked extends boolean = boolean> {
    * Lets TypeScript check the values in queries on these indexes against the types of their fields. To query
    * values of another type, assign the map to a `ClusterMap<T>`. The option has no effect at run time.
    *
+   * A query with conditions must then name a single index. To keep the check in a function that takes
+   * the map, declare the parameter with `typeof`, because `ClusterMap<T>` accepts any query.
+   *
    * @default false
    */
   readonly checkConditions?: IsChecked | undefined;

@@ -8,7 +8,13 @@ import type { CallPolicy } from './suspicious-call.ts';
  * `bytes`, and `structured()` from `ringlet/structured`.
  */
 export interface Codec<T> {
-  /** The codec's name. It appears in error messages, and is stored with a map's indexes. */
+  /**
+   * The codec's name. It appears in error messages, and is stored with a map's indexes.
+   *
+   * A codec that changes indexed fields in `decode` needs its own name. Otherwise, writers that lack the
+   * codec, such as the REPL, index the stored fields instead. If you change that `decode`, rebuild the
+   * indexes. A map with a unique index accepts new values only from writers that have its codec.
+   */
   readonly name: string;
   /**
    * Serializes a value to bytes.

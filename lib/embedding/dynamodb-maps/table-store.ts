@@ -104,6 +104,9 @@ export interface TableOptions {
    * delay lets all processes discover the index: each one reloads the index definitions of the maps
    * that it writes twice in this period. The value is fixed when the table is first opened.
    *
+   * A backfill can miss a write that was never acknowledged and was in flight for over half of this
+   * delay.
+   *
    * @default 10000
    */
   readonly indexDelayMs?: number | undefined;
@@ -232,7 +235,17 @@ export async function openTable(options: TableOptions): Promise<TableStore> {
   return new TableStore(config, settings, requests, random);
 }
 
-/** A store of maps that is backed by a DynamoDB table. {@link openTable} returns one. */
+/**
+ * A store of maps that is backed by a DynamoDB table. {@link openTable} returns one.
+ *
+ * DynamoDB keeps no earlier versions, so each read of new keys in a snapshot or a transaction reads all
+ * earlier keys again. The commit of a transaction with several keys reads them once more.
+ *
+ * If an item that a snapshot has read changes or expires, its reads of new keys fail with
+ * RINGLET_SNAPSHOT_EXPIRED. If one key depends on the value of another, use a transaction, which does not
+ * need to write. It runs its callback again after a conflict, with a random backoff of up to one second,
+ * and fails after 100 attempts or when its `timeoutMs` has passed.
+ */
 export class TableStore extends MapAccess implements MapStore {
   /** The name or the ARN of the DynamoDB table, as it was passed to {@link openTable}. */
   readonly table: string;

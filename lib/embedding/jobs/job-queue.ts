@@ -325,6 +325,9 @@ export class JobQueue<Task> {
    * Waits until the queue is empty, including jobs that are delayed or awaiting a retry. It does
    * not wait for dead jobs or for recurring jobs from {@link repeat}, and it deletes nothing.
    *
+   * On a DynamoDB table, it returns after three empty scans. Scans are not snapshots, so it can return
+   * early if jobs in other processes keep adding successors.
+   *
    * @throws {RingletError} RINGLET_ABORTED, RINGLET_CLOSED
    * @example await mails.drain({ signal: AbortSignal.timeout(60_000) });
    */

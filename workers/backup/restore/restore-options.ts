@@ -5,6 +5,8 @@ import type { BackupProgress } from '../../transport/thread-messages.ts';
 export interface RestoreOptions {
   /**
    * Restores the last backup that was taken at or before this time.
+   * A backup of an earlier release, or one that took over an hour, is dated by its start, so it can have
+   * later writes.
    * @default the newest intact backup is restored
    */
   readonly at?: Date | undefined;

@@ -87,6 +87,9 @@ export interface IndexDefinition {
    * RINGLET_UNIQUE_VIOLATION. Values never conflict if one of the fields is missing or `null`. The
    * constraint is stored with the map, and binds all writers until you call `removeIndex()`.
    *
+   * If existing duplicates have failed the index, it still rejects new ones. A map object that declares
+   * it without `unique` can still query it, and thus list the duplicates, which are adjacent.
+   *
    * @default false
    */
   readonly unique?: boolean | undefined;

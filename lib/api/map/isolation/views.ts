@@ -37,6 +37,7 @@ export type SnapshotMap<
 /**
  * A map inside a transaction. Its reads see the transaction's own writes, which take effect at the commit.
  * The version of an item that the transaction has written is valid only inside the transaction.
+ * A bulk write that fails midway aborts the transaction, even if you catch its error.
  */
 export type TransactionMap<
   T,
