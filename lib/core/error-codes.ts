@@ -58,9 +58,8 @@ export const errorCodes = {
     advice: 'Change the part that the message reports, or use a codec that supports its type.',
   },
   /**
-   * The encoded value is larger than `limits.valueBytesMax`, or the values that a transaction writes
-   * exceed 1 GiB in total.
-   * A transaction with more than 256 items can read and write only 1/32 of `limits.memoryBytesMax`.
+   * The encoded value is larger than `limits.valueBytesMax`, or the values of a transaction exceed
+   * their [total limit](configuration.md#fixed-limits).
    */
   RINGLET_VALUE_TOO_LARGE: {
     definite: true,
@@ -285,10 +284,7 @@ export const errorCodes = {
     definite: true,
     advice: 'Use the same release in all processes that share the directory.',
   },
-  /**
-   * The operation is only available in the host process of a shared data directory, which is the
-   * process that runs the nodes.
-   */
+  /** The operation is only available in the host process of a shared data directory. */
   RINGLET_ELSEWHERE: {
     definite: true,
     advice: 'Call it in the host process, normally the one that opened the directory first.',
@@ -391,8 +387,8 @@ export const errorCodes = {
       'Correct the line and repeat the import. Values that were already imported are skipped.',
   },
   /**
-   * The latest write of a key, or of a key in a scanned range, may have been lost to corruption.
-   * `ringlet recover` lists such keys, and lets you accept the loss.
+   * The latest write of a key, or of a key in a scanned range, may have been
+   * [lost](troubleshooting.md#records-are-lost) to corruption.
    */
   RINGLET_RECORD_CORRUPT: {
     definite: 'reads',

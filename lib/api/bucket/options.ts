@@ -31,7 +31,8 @@ export interface BucketOptions<T> {
    *
    * If you increase N, reads can miss a key that was written with the lower N until it has been
    * read once with `r` set to the new N. `cluster.events` emits a `copies` event when a read finds
-   * such a key.
+   * such a key, and the read is a [suspicious call](configuration.md#strict-mode). Strict mode also
+   * samples 32 keys before the first read. A bucket that is opened with the cluster's N is not checked.
    *
    * @default the cluster's `replication`
    */

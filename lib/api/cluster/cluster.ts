@@ -261,6 +261,9 @@ export class RunningCluster<NodeStats> extends MapAccess {
    *
    * Unless the repair is limited to one `partition`, each node first checks its files, and restarts to
    * salvage them if they are corrupt. In a file above 8 MiB, it can miss corrupt pages that hold no data.
+   * Each node also compares its records with its Merkle trees, to find writes that its disk has lost, and
+   * counts such partitions in `scrubMismatchCount`. The trees identify groups of keys, so some current keys
+   * can be treated as corrupt too.
    *
    * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_DEADLINE,
    * RINGLET_ABORTED, RINGLET_CLOSED

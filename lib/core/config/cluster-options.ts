@@ -1,6 +1,7 @@
 /**
  * The public options of `Cluster.open()`. `resolve-config.ts` validates them and applies the
- * defaults.
+ * defaults. The configuration page shows the description of each option, and the API reference its
+ * remarks.
  */
 
 import type { Steward } from '../ring/steward.ts';
@@ -28,72 +29,68 @@ export interface MigrationProgress {
 /** The options of `Cluster.open()`. All of them are optional, and an unknown option is an error. */
 export interface ClusterOptions {
   /**
-   * The path of the data directory, which holds the files of all nodes that have no `folder`. It is
-   * created if it does not exist. If every node has a `folder`, it defaults to that of the first
-   * node.
+   * The path of the data directory, which is created if it does not exist.
+   *
+   * @remarks It holds the files of all nodes that have no `folder`. If every node has a `folder`, it
+   * defaults to that of the first node.
    *
    * @default a temporary directory that is deleted on close
    */
   readonly dataDir?: string | undefined;
   /**
    * Rejects [suspicious calls](configuration.md#strict-mode) with RINGLET_SUSPICIOUS_CALL instead of
-   * emitting a warning. It is recommended for new applications. It applies only to this client, and
-   * is not stored.
+   * emitting a warning. It applies only to this client.
    *
    * @default false
    */
   readonly strictMode?: boolean | undefined;
   /**
    * The number of nodes, from 1 to 1024, or an array of node options such as
-   * `[{ id: 'x' }, { id: 'y', weight: 2 }]`. With a number, the nodes are named `a` to `z`, then
-   * `n26`, `n27` and so on. An existing data directory keeps its nodes: use `cluster.plan()` to
-   * [add or remove nodes](operating.md#add-and-remove-nodes).
+   * `[{ id: 'x' }, { id: 'y', weight: 2 }]`. An existing data directory keeps its nodes until you
+   * [add or remove some](operating.md#add-and-remove-nodes).
    *
    * @default 5
    */
   readonly nodes?: number | readonly NodeOptions[] | undefined;
   /**
-   * The [zones](local-clusters.md#zones) to spread the nodes across, at most one per node: an array of names such as
-   * `['us', 'eu']`, or a number for `zone-1`, `zone-2` and so on. The replicas of a key are placed in
-   * different zones. An existing data directory keeps its zones.
+   * The [zones](local-clusters.md#zones) to spread the nodes across, at most one per node: a number, or
+   * an array of names such as `['us', 'eu']`. An existing data directory keeps its zones.
    *
    * @default no zones
    */
   readonly zones?: number | readonly string[] | undefined;
   /**
-   * The simulated one-way latency between nodes in different zones, from 0 to 250 milliseconds. An
-   * object such as `{ 'us:eu': 40, ap: 100, '*': 5 }` sets it for a pair of zones, for all links of one
-   * zone, and for the remaining pairs. The option
-   * requires at least two `zones`. Injected network faults add to it, and `network.heal()` does not
-   * remove it. A client without a `location` reaches every node without delay.
+   * The simulated one-way [latency between zones](local-clusters.md#set-the-latency), from 0 to 250
+   * milliseconds, as a number or as an object such as `{ 'us:eu': 40, ap: 100, '*': 5 }`. It requires at
+   * least two `zones`.
    *
    * @default 0
    */
   readonly zoneLatencyMs?: number | Readonly<Record<string, number>> | undefined;
   /**
-   * The zone or node at which this client is [located](local-clusters.md#give-a-client-a-location). Its buckets
-   * and maps reach only what that location reaches, and pay its latency. Each process that shares a
-   * data directory has its own location.
+   * The zone or node at which this client is [located](local-clusters.md#give-a-client-a-location).
    *
    * @default no location, so the client reaches every node
    */
   readonly location?: string | null | undefined;
   /**
-   * The number of worker threads that run the nodes, from 0 to 64 and at most one per node. With
-   * `durability: 'normal'`, two threads give higher write throughput than one, but use more memory,
-   * and more CPU time per write at low load. With 0, the nodes run on the application's thread: the
-   * cluster opens faster, but nodes cannot respond while the application is busy.
+   * The number of worker threads that run the nodes, from 0 to 64 and at most one per node. With 0,
+   * the nodes run on the application's thread: the cluster opens faster, but nodes cannot respond while
+   * the application is busy.
    *
+   * @remarks With `durability: 'normal'`, two threads give higher write throughput than one, but use
+   * more memory, and more CPU time per write at low load.
    * @default 1 per 8 nodes (at least 2 with durability `memory`), capped at 8 and at the number of
    * cores and nodes
    */
   readonly threads?: number | undefined;
   /**
    * The number of ring partitions (Q): a power of two from 8 to 65536, and at least the replication
-   * factor. More partitions spread data more evenly. Fewer partitions make counts cheaper, and also
-   * scans that need a coordinator. An existing data directory keeps its partition count, so allow
-   * [about four for each node](operating.md#many-nodes) that the cluster will ever have.
+   * factor. An existing data directory keeps its partition count, so
+   * [allow for growth](operating.md#many-nodes).
    *
+   * @remarks More partitions spread data more evenly. Fewer partitions make counts cheaper, and also
+   * scans that need a coordinator.
    * @default 32 for up to 8 nodes, otherwise 4 per node rounded up to a power of two
    */
   readonly partitions?: number | undefined;
@@ -105,9 +102,8 @@ export interface ClusterOptions {
    */
   readonly replication?: Given<Replication> | undefined;
   /**
-   * The [durability level](guarantees.md#durability). `'full'` fsyncs writes before acknowledging them, so
-   * they survive a power loss. `'normal'` survives a process crash, but a power loss can lose the
-   * latest writes. `'memory'` writes nothing to disk.
+   * The [durability level](guarantees.md#durability). Writes survive a power loss with `'full'`, and a
+   * process crash with `'normal'`. `'memory'` writes nothing to disk.
    *
    * @default 'full'
    */
@@ -123,55 +119,49 @@ export interface ClusterOptions {
   readonly requestTimeoutMs?: number | undefined;
   /**
    * The time in milliseconds that a worker thread may go without progress while it starts, stops or
-   * reconfigures its nodes, after which it is terminated. It must be greater than 0 and at most one
-   * hour. Increase it for very slow disks. While a thread is loading on a busy machine, the timeout
-   * counts the process's CPU time, and waits up to ten times this value in real time.
-   * With `shared: true`, it also limits the wait for the host process to accept a connection.
+   * reconfigures its nodes, after which it is terminated. Increase it for very slow disks.
    *
+   * @remarks It must be greater than 0 and at most one hour. While a thread is loading on a busy
+   * machine, the timeout counts the process's CPU time, and waits up to ten times this value in real
+   * time. With `shared: true`, it also limits the wait for the host process to accept a connection.
    * @default 20000
    */
   readonly controlTimeoutMs?: number | undefined;
   /**
-   * The time in milliseconds to wait for a data directory that is still open elsewhere, for example
-   * in a previous process that is shutting down. It can be at most one hour. After that,
-   * `Cluster.open()` fails with RINGLET_DATADIR_LOCKED.
+   * The time in milliseconds, up to one hour, to wait for a data directory that is still open elsewhere,
+   * for example in a previous process that is shutting down.
    *
    * @default 0
    */
   readonly lockTimeoutMs?: number | undefined;
   /**
-   * The longest time in milliseconds that `Cluster.open()` spends on a warm-up, in which it reads up
-   * to 256 records. The first requests then have a much lower latency. A program that makes
-   * only a few requests finishes sooner with 0, which disables the warm-up.
+   * The longest time in milliseconds that `Cluster.open()` spends on a warm-up, which lowers the latency
+   * of the first requests. A program that makes only a few requests finishes sooner with 0.
    *
-   * A cluster warms up only if a node's store is larger than `limits.bufferBytesMax`, and not with
-   * `shared: true`. The statistics of the nodes count these reads.
-   *
+   * @remarks The warm-up reads up to 256 records, which the statistics of the nodes count. It runs only
+   * if a node's store is larger than `limits.bufferBytesMax`, and not with `shared: true`.
    * @default 1000
    */
   readonly warmUpMs?: number | undefined;
   /**
-   * Whether closing the cluster flushes the write buffers, so that the `.db` files have all records.
-   * With `false`, it [closes quickly](operating.md#close-quickly): it only fsyncs the write-ahead logs, and
-   * the next open replays them. No write is lost in either case. In a shared data directory, the setting
-   * of the host applies.
+   * Whether closing the cluster flushes the write buffers. With `false`, it
+   * [closes quickly](operating.md#close-quickly). No write is lost in either case.
    *
    * @default true
    */
   readonly flushOnClose?: boolean | undefined;
   /**
-   * Confirms that `replication.n` may differ from the N with which the data directory was created,
-   * which is otherwise a [suspicious call](configuration.md#strict-mode). Use it to
-   * [raise the N of buckets](buckets.md#raise-the-replication-factor). Maps cannot change their N.
+   * Confirms that `replication.n` may differ from the N with which the data directory was created, so
+   * that you can [raise the N of buckets](buckets.md#raise-the-replication-factor).
    *
    * @default false
    */
   readonly allowReplicationChange?: boolean | undefined;
   /**
-   * Called repeatedly while this process migrates the stores of an earlier release, one node at a
-   * time. `Cluster.open()` resolves after the migration. It is also called while a node salvages a corrupt
-   * store, which can happen at any time.
+   * Called repeatedly while this process [migrates](upgrading.md#store-migration) or salvages a store.
    *
+   * @remarks Stores are migrated one node at a time, before `Cluster.open()` resolves. A node can salvage
+   * a corrupt store at any time.
    * @default none
    */
   readonly onMigrationProgress?: ((progress: MigrationProgress) => void) | undefined;
@@ -191,9 +181,8 @@ export interface ClusterOptions {
    */
   readonly shared?: boolean | undefined;
   /**
-   * Whether this process may become the host process, which runs the nodes of a shared data
-   * directory. With `false`, it is always a client process and waits for a host. `false` requires
-   * `shared: true`.
+   * Whether this process may become the [host](operating.md#choose-the-host) of a shared data directory.
+   * `false` requires `shared: true`.
    *
    * @default true
    */
@@ -208,37 +197,36 @@ export interface ClusterOptions {
   /** Whether to restart nodes automatically after their worker thread crashes. @default true */
   readonly restartNodes?: boolean | undefined;
   /**
-   * Whether reads may be served from caches, without a message to a node. That covers the gets of
-   * buckets, and the gets, listings, index queries and counts of maps. Set it to `false` to
-   * measure the nodes. Reads are then slower, including those of updates and transactions, and have
-   * the same guarantees. In a shared data directory, the setting of the host applies.
+   * Whether reads of maps and buckets may be served from [caches](maps.md#caching). Set it to `false` to
+   * measure the nodes. Reads are then slower, and have the same guarantees.
    *
    * @default true
    */
   readonly readCache?: boolean | undefined;
   /**
    * The fraction of reads, from 0 to 1, that query all N replicas instead of R, so that read repair
-   * finds stale replicas. It does not apply to cached reads, or to the batched reads of `getMany()`,
-   * scans and index queries.
+   * finds stale replicas.
    *
+   * @remarks It does not apply to cached reads, or to the batched reads of `getMany()`, scans and index
+   * queries.
    * @default 0.01
    */
   readonly readRepairSample?: number | undefined;
   /**
    * The delay in milliseconds after which a slow read is also sent to another replica (a hedged
-   * request), from 0.1 to one hour. `'auto'` adapts to recent response times. A read that waits for
-   * another zone also gets the round trip to that zone. The batched reads of `getMany()`, scans and
-   * index queries instead wait 100 to 500 ms for an unresponsive node, or longer in a large cluster,
-   * and then use a coordinator.
+   * request), from 0.1 to one hour. `'auto'` adapts to recent response times.
    *
+   * @remarks A read that waits for another zone also gets the round trip to that zone. The batched reads
+   * of `getMany()`, scans and index queries instead wait 100 to 500 ms for an unresponsive node, or
+   * longer in a large cluster, and then use a coordinator.
    * @default 'auto'
    */
   readonly hedgeAfterMs?: number | 'auto' | undefined;
   /**
-   * Selects the steward, the node that immediately broadcasts ring changes to all others. `'auto'`
-   * uses the first node that is up. `'pinned'` always uses the first node, even while it is down.
-   * `'off'` uses none, so that changes spread only by gossip.
+   * Selects the steward, the node that immediately broadcasts ring changes to all others.
    *
+   * @remarks `'auto'` uses the first node that is up. `'pinned'` always uses the first node, even while
+   * it is down. `'off'` uses none, so that changes spread only by gossip.
    * @default 'auto'
    */
   readonly steward?: Steward | undefined;

@@ -72,8 +72,9 @@ const removedKinds = { HeatReport: 38, HeatRequest: 39, BatchGet: 53, BatchGetRe
 
 /**
  * The name of a type of message between nodes, such as `'ReplicaPut'`, for use in network fault
- * rules and filters. Your editor suggests all names, and `cluster.network.observe()` shows the ones
- * that a request sends.
+ * rules and filters. The main kinds are `ReplicaGet`, `ReplicaPut` and `ReplicaScan`, whose responses
+ * end in `Reply`. Your editor suggests all names, and `cluster.network.observe()` shows the ones that a
+ * request sends.
  */
 export type MessageKindName = SentKindName | keyof typeof removedKinds;
 

@@ -65,6 +65,11 @@ export interface RingletStoreOptions {
  * Keyv's own stores, and their `delete` returns an array for an array of keys. Keyv 6 clears a
  * namespace one key at a time, so a separate bucket is much faster to clear.
  *
+ * A write through Keyv inside the callback of an update or a transaction is a
+ * [suspicious call](configuration.md#strict-mode), which is detected unless the write first waits for I/O,
+ * as with compression. Strict mode rejects it and emits a warning, but the enclosing change can still
+ * succeed. Without strict mode, only the first 1,000 callbacks are checked for it.
+ *
  * @example const sessions = new Keyv({ store: new RingletStore(cluster, 'sessions') });
  */
 export class RingletStore {

@@ -120,9 +120,21 @@ class Reference {
       `### ${symbol.name}`,
       ...symbol.declarations!.flatMap((node) => [this.code(node), commentOf(node)]),
       configurationTypes.includes(symbol.name)
-        ? 'See the [configuration reference](configuration.md).'
+        ? this.describeRemarks(symbol)
         : this.describeMembers(symbol, page),
     ]);
+  }
+
+  /** Links to the configuration page, and lists the remarks on options, which that page omits. */
+  private describeRemarks(symbol: ts.Symbol): string {
+    const remarks = this.declarations
+      .membersOf(symbol)
+      .flatMap((node) =>
+        tagsOf(node, 'remarks').map((text) => `- ${this.code(node)}  \n  ${text}`),
+      );
+    const link = 'See the [configuration reference](configuration.md).';
+    if (remarks.length === 0) return link;
+    return paragraphs([`${link} These remarks add to its descriptions:`, remarks.join('\n')]);
   }
 
   private describeMembers(symbol: ts.Symbol, page: string): string {
