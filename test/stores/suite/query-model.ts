@@ -13,6 +13,8 @@ interface Post {
   readonly visits: number;
 }
 
+const rangesRejected = { code: 'RINGLET_OPTION_INVALID', message: /DynamoDB table/ };
+
 type Model = Map<string, Post>;
 type Posts = TransactionMap<Post>;
 
@@ -163,8 +165,11 @@ export function testQueryModel(test: Suite): void {
   });
 
   test('random queries in a transaction see its own writes [slow]', async (t, stores) => {
-    if (!stores.traits.hasNodes) return void t.pass('A transaction on a table cannot read ranges.');
     const maps = stores.both<Post>({ indexes });
+    if (!stores.traits.hasNodes) {
+      const counted = (stores.one as Cluster).transaction((tx) => tx.map(maps[0]).count());
+      return void (await t.throwsAsync(counted, rangesRejected));
+    }
     const { random, model } = await load(t, maps[0], 'transactions');
     for (const [at, store] of ([stores.one, stores.other] as Cluster[]).entries()) {
       await store.transaction(async (tx) => {
@@ -179,8 +184,11 @@ export function testQueryModel(test: Suite): void {
   });
 
   test('random queries in a snapshot ignore later writes [slow]', async (t, stores) => {
-    if (!stores.traits.hasNodes) return void t.pass('A snapshot of a table cannot read ranges.');
     const maps = stores.both<Post>({ indexes });
+    if (!stores.traits.hasNodes) {
+      const counted = (stores.one as Cluster).snapshot((view) => view.map(maps[0]).count());
+      return void (await t.throwsAsync(counted, rangesRejected));
+    }
     const { random, model } = await load(t, maps[0], 'snapshots');
     for (const [at, store] of ([stores.one, stores.other] as Cluster[]).entries()) {
       const before = new Map(model);
