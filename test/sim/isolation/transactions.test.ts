@@ -83,6 +83,18 @@ test('a callback that hangs with a reservation blocks writes only until its dead
   });
 });
 
+test('the timeout of a transaction distinguishes slow nodes from a slow callback', async (t) => {
+  const { cluster, numbers, run } = openRows({ links: { latencyMs: 50 } });
+  const options = { timeoutMs: 20 };
+  await run(async () => {
+    await numbers.set('first', 1);
+    const reading = cluster.transaction((tx) => tx.map(numbers).get('a'), options);
+    await t.throwsAsync(reading, { code: 'RINGLET_TIMEOUT', message: /unreachable nodes/ });
+    const hanging = cluster.transaction(() => new Promise(() => {}), options);
+    await t.throwsAsync(hanging, { code: 'RINGLET_TIMEOUT', message: /slow work/ });
+  });
+});
+
 for (const state of ['pending', 'in doubt']) {
   test(`a transaction runs again if a write of a key that it has read is ${state}`, async (t) => {
     const { cluster, numbers, drop, run } = openRows({ links: { latencyMs: 10 } });

@@ -24,7 +24,7 @@ import {
 } from '../../../core/errors.ts';
 import { checkNotNested, endTransaction, runInTransaction } from '../../bucket/nested-writes.ts';
 import type { RequestSettings } from '../../client/client.ts';
-import { closedError } from '../../client/request-errors.ts';
+import { closedError, TIMEOUT_ADVICE } from '../../client/request-errors.ts';
 import { readsOf } from '../reads/map-reads.ts';
 import { TransactionSize } from '../sequencer/commit/transaction-limits.ts';
 import type { KeyRange } from '../sequencer/commit/write-tracker.ts';
@@ -70,6 +70,9 @@ const EXPIRY_COUNT_MAX = 3;
 /** After this many conflicts, or with more ranges than this, a retry reserves entire maps. */
 const NARROW_CONFLICT_COUNT_MAX = 3;
 const RESERVED_COUNT_MAX = 1024;
+
+const SLOW_CALLBACK_ADVICE =
+  'Raise `timeoutMs`, or do slow work such as network requests before the transaction.';
 
 const deadlinesByClock = new WeakMap<HostTime, Deadlines>();
 
@@ -213,7 +216,14 @@ class Attempt {
       state.end(reason);
       reject(reason());
     };
-    const deadline = deadlines.add(endMs, () => stop(() => timeoutError('its callback')));
+    const deadline = deadlines.add(endMs, () => {
+      const hasRequest = state.runningReadCount > 0 || state.running.size > 0;
+      stop(() =>
+        hasRequest
+          ? timeoutError('a request of its callback', TIMEOUT_ADVICE)
+          : timeoutError('its callback'),
+      );
+    });
     const onAbort = () => stop(() => abortError('transaction()', signal!, true));
     const onClosed = () => stop(() => closedError('transaction'));
     signal?.addEventListener('abort', onAbort);
@@ -282,9 +292,7 @@ class Attempt {
   }
 }
 
-function timeoutError(awaited: string): RingletError {
+function timeoutError(awaited: string, advice: string = SLOW_CALLBACK_ADVICE): RingletError {
   const problem = `transaction(): timed out waiting for ${awaited}, and nothing was written`;
-  const advice =
-    'Raise `timeoutMs`, or do slow work such as network requests before the transaction.';
   return new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice });
 }
