@@ -28,7 +28,7 @@ export interface Traits {
   readonly commitsAtOnce: boolean;
   /**
    * True if a watch receives all changes from its call on. Otherwise it is sure to receive those of
-   * other stores only after one of its items has been read.
+   * other stores only after it is `ready`, or after one of its items has been read.
    */
   readonly watchesAtOnce: boolean;
   /** True if `coordinator` must name a node. Otherwise the option has no effect. */
@@ -63,7 +63,7 @@ const client: Traits = {
   // A watch is opened by a message to the cluster's thread, which another thread's write can
   // overtake.
   watchesAtOnce: false,
-  // A client's watches end when its port is closed, regardless of when they were opened.
+  // Without `strictMode`, a watch on a closed client ends with a warning.
   refusesLateWatches: false,
 };
 

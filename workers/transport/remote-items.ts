@@ -8,7 +8,10 @@
  * conditional write. Otherwise, or if another write came first, the sequencer locks the items and
  * calls back. A change therefore never starves, however contended its key is.
  *
- * Invariant: a call that has failed with a definite error is never executed later.
+ * Invariants:
+ * 1. A call that has failed with a definite error is never executed later.
+ * 2. While a watch is starting, reads go through the sequencer, which receives them after the watch.
+ *    The watch therefore reports every change that a later read does not see.
  */
 
 import type { Client, RequestSettings } from '../../lib/api/client/client.ts';
@@ -25,8 +28,9 @@ import { findItem, type Item, itemAt } from '../../lib/api/map/store/item.ts';
 import type { ItemAccess } from '../../lib/api/map/store/item-access.ts';
 import type { Decision } from '../../lib/api/map/store/item-change.ts';
 import { serviceCodec } from '../../lib/api/map/store/services.ts';
+import type { ChangeSource } from '../../lib/api/map/watch/change-source.ts';
 import { callName } from '../../lib/core/base/check.ts';
-import { withStrictMode } from '../../lib/core/base/suspicious-call.ts';
+import { reportSuspicious, withStrictMode } from '../../lib/core/base/suspicious-call.ts';
 import { decodeWrites } from '../../lib/core/clock/intent-writes.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import { abortError, isRingletError, RingletError, withCaller } from '../../lib/core/errors.ts';
@@ -104,13 +108,14 @@ const measuredMethods: ReadonlySet<keyof ItemMethods> = new Set([
 
 export class RemoteItems implements ItemAccess {
   private readonly options: RemoteItemsOptions;
-  readonly writeStamps: Int32Array | undefined;
   private readonly link: ItemLink;
   private readonly calls: CallPort<ClientMethods, ServerMethods>;
   /** The callbacks of the requests in flight, by the ID that each request carries. */
   private readonly callbacks = new Map<number, RequestCallbacks>();
   private lastCallbacks = 0;
   private lastWatch = 0;
+  /** The number of watches whose start the sequencer has not confirmed yet. */
+  private startingWatchCount = 0;
   /** The total size of the values in single writes that are in flight. */
   private sentBytes = 0;
   /**
@@ -135,7 +140,6 @@ export class RemoteItems implements ItemAccess {
 
   constructor(options: RemoteItemsOptions) {
     this.options = options;
-    this.writeStamps = options.writeStamps ?? undefined;
     this.needsCache = options.writeStamps === null;
     this.link = new ItemLink(options.port, options.partitionCount);
     this.calls = new CallPort<ClientMethods, ServerMethods>(this.link, {
@@ -149,6 +153,11 @@ export class RemoteItems implements ItemAccess {
       readIndexed: async ({ callbacks, indexer, value, indexes }) =>
         this.callbacksOf(callbacks).indexers[indexer]!(value, indexes),
     });
+  }
+
+  /** The counters are withheld while a watch is starting, because they let reads bypass the sequencer. */
+  get writeStamps(): Int32Array | undefined {
+    return this.startingWatchCount > 0 ? undefined : (this.options.writeStamps ?? undefined);
   }
 
   /**
@@ -176,7 +185,8 @@ export class RemoteItems implements ItemAccess {
   }
 
   private hasNoPendingWrite({ recordKey }: ItemLocation): boolean {
-    return this.writeStamps !== undefined && stampOf(this.writeStamps, [recordKey]) !== null;
+    const { writeStamps } = this;
+    return writeStamps !== undefined && stampOf(writeStamps, [recordKey]) !== null;
   }
 
   /** Each item has been current since it was cached, so all were current when the first one was checked. */
@@ -199,7 +209,7 @@ export class RemoteItems implements ItemAccess {
     if (settings.location !== undefined || this.options.client.isObserved === true) return null;
     if (this.needsCache) void this.openCache().catch(() => {});
     if (settings.signal?.aborted === true || settings.coordinatorId !== undefined) return null;
-    return this.cache?.get(recordKey) ?? null;
+    return this.startingWatchCount > 0 ? null : (this.cache?.get(recordKey) ?? null);
   }
 
   private async openCache(): Promise<void> {
@@ -307,7 +317,8 @@ export class RemoteItems implements ItemAccess {
   };
 
   async ready(settings: RequestSettings): Promise<boolean> {
-    return this.isSettled || this.callSequencer('ready', 'scan', [], null, settings);
+    if (this.isSettled && this.startingWatchCount === 0) return true;
+    return this.callSequencer('ready', 'scan', [], null, settings);
   }
 
   async unappliedWrites(settings: RequestSettings): Promise<readonly LocatedWrite[]> {
@@ -358,13 +369,16 @@ export class RemoteItems implements ItemAccess {
    * them.
    */
   readonly watch: ItemAccess['watch'] = (wanted, settings) => {
+    if (this.isClosed) return this.watchAfterClose();
     const watch = ++this.lastWatch;
     const request = requestOf('watch', [], { watch, wanted }, settings);
     const begun = this.calls.call('watch', request, ENDLESS);
-    begun.catch(() => {});
+    this.startingWatchCount++;
+    const onStarted = () => void this.startingWatchCount--;
     // The call is sent now, because the application may tell another thread to start writing.
     this.link.flush();
     return {
+      started: begun.then(onStarted, onStarted),
       take: async () => {
         try {
           await begun;
@@ -377,6 +391,22 @@ export class RemoteItems implements ItemAccess {
       close: () => void this.calls.call('endWatch', watch, ENDLESS).catch(() => {}),
     };
   };
+
+  /**
+   * Returns a watch that fails in strict mode, as on a closed cluster. Otherwise it ends without an
+   * error, because a thread may rely on that to exit when the cluster's thread closes the cluster.
+   */
+  private watchAfterClose(): ChangeSource {
+    if (this.options.strictMode === true)
+      return { take: () => Promise.reject(closedError('watch')), close: () => {} };
+    reportSuspicious(
+      withStrictMode(hostTime, false),
+      'RINGLET_WATCH_CLOSED',
+      'watch(): the client or its cluster is closed, so the watch ends without reporting any changes',
+      'Start watches before you call close(), or connect again.',
+    );
+    return { take: async () => null, close: () => {} };
+  }
 
   readonly setEphemeral: ItemAccess['setEphemeral'] = async (location, isEphemeral, settings) => {
     const term = await this.callSequencer('setEphemeral', 'map', [location], isEphemeral, settings);

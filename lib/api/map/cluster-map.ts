@@ -582,10 +582,13 @@ export class ClusterMap<
    * and expirations from all writers. The changes of each item arrive in order.
    *
    * To avoid missing a change, call `watch()` before you read the current items, or pass
-   * `initial: true`.
+   * `initial: true`. Before you tell another thread or process to write, await the iterator's
+   * `ready` promise.
    *
-   * @throws {RingletError} The iterator throws RINGLET_WATCH_BEHIND if the consumer is too slow.
-   * With `initial`, it can also throw the same errors as {@link entries}.
+   * @throws {RingletError} The iterator throws RINGLET_WATCH_BEHIND if the consumer is too slow, and
+   * RINGLET_CLOSED if the cluster was already closed. A closed client from `connect()` only warns,
+   * unless it has `strictMode`. With `initial`, the iterator can also throw the same errors as
+   * {@link entries}.
    * @example
    * for await (const { key, value, before } of jobs.watch({ group: 'open' })) {
    *   console.log(key, before, value);

@@ -107,7 +107,7 @@ export class TableWatches {
     );
     this.wake.resolve();
     if (!this.isReading) void runDetached(() => this.keepReading());
-    return { take: () => queue.take(), close: () => queue.close(null) };
+    return { started: beginning.promise, take: () => queue.take(), close: () => queue.close(null) };
   }
 
   /**

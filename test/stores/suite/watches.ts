@@ -2,7 +2,7 @@
  * Tests `map.watch`. To show that nothing else was reported, a test makes a final change and
  * expects that change next.
  */
-import { type ClusterMap, type ItemChanges, type ItemKey, string } from '../../../lib/index.ts';
+import { type ItemChanges, type ItemKey, string } from '../../../lib/index.ts';
 import { within } from '../../helpers/runner/ask-until.ts';
 import { HOUR_MS, invalid, itemsOf, keyAt, numbered, type Suite, upTo } from './fixture.ts';
 
@@ -20,17 +20,6 @@ async function told<T>(changes: ItemChanges<T>, count: number): Promise<string[]
     texts.push(`${key} ${before}>${value}`);
   }
   return texts;
-}
-
-/**
- * Waits until watches are active on any kind of store. A table needs a read of the watched items. A client
- * needs a response from the host thread, which its reads may bypass.
- */
-async function untilBegun<T>(
-  map: ClusterMap<T>,
-  read: () => Promise<unknown> = () => map.count(),
-): Promise<void> {
-  await Promise.all([read(), map.indexNames()]);
 }
 
 export function testWatches(suite: Suite): void {
@@ -64,7 +53,7 @@ export function testWatches(suite: Suite): void {
     for (const read of [() => mine.has('a'), () => mine.getMany(['b']), () => mine.count()]) {
       await theirs.set('a', 'old');
       await using changes = mine.watch();
-      if (!traits.watchesAtOnce) await untilBegun(mine, read);
+      if (!traits.watchesAtOnce) await read();
       await theirs.set('a', '');
       await theirs.delete('a');
       t.deepEqual(await told(changes, 2), ['a old>', 'a >-']);
@@ -77,7 +66,7 @@ export function testWatches(suite: Suite): void {
       const [mine, theirs] = both<{ v: number }>({ indexes: { v: 'v' } });
       await mine.setMany(['a', 'b'].map((key) => [key, { v: 1 }] as const));
       await using changes = mine.watch();
-      await untilBegun(mine);
+      await changes.ready;
       const items = itemsOf(theirs, ['a', 'b', 'c', 'd']);
       await other.transaction(items, ([, b]) => [undefined, b, { v: 2 }, undefined]);
       const keys = [(await nextOf(changes)).key, (await nextOf(changes)).key];
@@ -188,7 +177,7 @@ export function testWatches(suite: Suite): void {
     await mine.set('a', 0);
     await using slow = mine.watch({ latestOnly: true });
     await using quick = mine.watch();
-    await untilBegun(mine);
+    await Promise.all([slow.ready, quick.ready]);
     await theirs.set('passing', 1);
     await theirs.delete('passing');
     for (const value of [1, 2, 3]) await theirs.set('a', value);
@@ -202,7 +191,7 @@ export function testWatches(suite: Suite): void {
     const [mine, theirs] = both<number>();
     await using own = mine.watch();
     await using others = theirs.watch();
-    await untilBegun(theirs);
+    await others.ready;
     await mine.set('a', 1, { ttlMs: 1 });
     for (const changes of [own, others]) t.deepEqual(await told(changes, 2), ['a ->1', 'a 1>-']);
     // The expiry of a value is reported before the write that replaces it.
@@ -223,7 +212,7 @@ export function testWatches(suite: Suite): void {
         const key = `${initial} ${ttlMs}`;
         await theirs.set(key, 1, { ttlMs });
         await using changes = mine.watch({ key, initial });
-        await untilBegun(mine, () => mine.has(key));
+        await changes.ready;
         if (!(await mine.has(key))) continue;
         const expected = [`${key} ->1`, `${key} 1>-`].slice(initial ? 0 : 1);
         t.deepEqual(await told(changes, expected.length), expected);

@@ -22,6 +22,11 @@ export interface WatchRequest extends ItemRange {
 /** The stream of changes for one watch. */
 export interface ChangeSource {
   /**
+   * Resolves when the watch has started or ended, and never rejects. It is absent if the watch
+   * starts synchronously.
+   */
+  readonly started?: Promise<void> | undefined;
+  /**
    * Waits for the next batch of changes. Calls must not overlap.
    *
    * @returns `null` if the source or the cluster was closed.

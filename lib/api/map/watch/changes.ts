@@ -14,7 +14,7 @@ export interface ItemChange<T, K extends ItemKey = ItemKey> extends ItemEntry<T>
   readonly key: K;
   /**
    * The item's previous value. It is `undefined` if the item did not exist, if that value was lost to
-   * corruption, or if the write started before `map.watch()` was called.
+   * corruption, or if the write was already in flight when the watch started.
    */
   readonly before: T | undefined;
   /**
@@ -29,6 +29,15 @@ export interface ItemChange<T, K extends ItemKey = ItemKey> extends ItemEntry<T>
  */
 export interface ItemChanges<T, K extends ItemKey = ItemKey>
   extends AsyncIteratorObject<ItemChange<T, K>, void, void> {
+  /**
+   * Resolves once the watch is sure to report all later writes of all clients. Await it before you
+   * tell another thread or process to write. Calls on the same map through the same client need no
+   * wait, because they run after the watch has started.
+   *
+   * It never rejects. If the watch ends or fails before it starts, the promise resolves, and the
+   * iterator reports the outcome.
+   */
+  readonly ready: Promise<void>;
   /** Stops watching and ends the iteration. */
   return(): Promise<IteratorReturnResult<void>>;
   /** Returns this iterator, so that it works with `for await`. */
@@ -67,6 +76,7 @@ export function readChanges<T, K extends ItemKey>(
   if (signal?.aborted === true) close();
   signal?.addEventListener('abort', close);
   const changes: ItemChanges<T, K> = {
+    ready: source.started ?? Promise.resolve(),
     next: async () => {
       while (part !== null && index === part.length) {
         taking ??= take();
