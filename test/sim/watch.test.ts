@@ -73,6 +73,29 @@ test('a watch reports a delete that happens in its first millisecond', async (t)
   t.like(value, { key: 'a', before: 1, value: undefined });
 });
 
+test('a watch that starts during `clear` reports the delete of each item that a later read finds', async (t) => {
+  const missed = [];
+  for (const latestOnly of [false, true]) {
+    for (let delayMs = 0; delayMs < 6; delayMs++) {
+      // Without a cache, `clear` asks the nodes whether an item exists, but does not read its value.
+      const cluster = SimulatedCluster.open({ seed: 3, links: { latencyMs: 1 }, readCache: false });
+      const map = cluster.map<number>('m');
+      const work = async () => {
+        await map.set('a', 1);
+        const cleared = map.clear();
+        await cluster.sleep(delayMs + 0.5);
+        const changes = map.watch({ latestOnly });
+        const isFound = await map.has('a');
+        await cleared;
+        await map.set('end', 1);
+        return isFound && (await changes.next()).value?.key !== 'a';
+      };
+      if (await cluster.settle(work())) missed.push({ latestOnly, delayMs });
+    }
+  }
+  t.deepEqual(missed, []);
+});
+
 test('a watch reports each expiry once, at the expiry time', async (t) => {
   const cluster = open();
   const map = cluster.map<number>('m');

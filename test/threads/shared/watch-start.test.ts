@@ -126,24 +126,20 @@ test('a cached read in a client process waits for the start of a watch', async (
   await using cluster = await Cluster.open({ ...sharedOptions, dataDir });
   const map = cluster.map('m');
   await map.set('a', 1);
-  for (let round = 0; round < 10; round++) await map.get('a');
-  await host.suspend();
-  // The item is cached, so a read does not need the host.
-  t.is(await map.get('a'), 1);
+  // A request is sent at the end of the event loop iteration, so only a cached read wins this race.
+  const isCached = async () => {
+    const reading = map.get('a');
+    const wasCached = await Promise.race([reading.then(() => true), setImmediate(false)]);
+    t.is(await reading, 1);
+    return wasCached;
+  };
+  await askUntil(isCached);
   const changes = map.watch();
-  const reading = map.get('a');
-  const first = await Promise.race([reading, changes.ready, setImmediate('waiting')]);
-  host.process.kill('SIGCONT');
-  t.is(first, 'waiting');
-  t.is(await reading, 1);
+  t.false(await isCached());
+  // The cache is used again once the watch has started.
+  await askUntil(isCached);
   await host.call((own) => own.map('m').delete('a'));
   t.like((await changes.next()).value, { key: 'a', before: 1, value: undefined });
-  // The cache is used again once the watch has started.
-  await map.set('b', 2);
-  await map.get('b');
-  await host.suspend();
-  t.is(await map.get('b'), 2);
-  host.process.kill('SIGCONT');
 });
 
 test('a watch that is opened during a failover is ready once the next host has it', async (t) => {

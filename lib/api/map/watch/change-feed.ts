@@ -25,12 +25,19 @@ export interface StoredChange {
   readonly before: Uint8Array | null;
   /** True if this is not a change, but an existing item from the initial scan. */
   readonly isInitial: boolean;
+  /** True if the previous value was not read, so the item may have existed although `before` is `null`. */
+  readonly isBeforeUnknown?: boolean | undefined;
 }
 
 /** A listener for the changes of the keys from `from` (inclusive) to `to` (exclusive). */
 export interface ChangeListener {
   readonly from: RecordKey;
   readonly to: RecordKey;
+  /**
+   * True to receive a delete even if its previous value was not read. A listener needs this if it
+   * may have read the item while that delete was in flight.
+   */
+  readonly wantsBlindDeletes?: boolean;
   /**
    * Receives a change. It must not throw.
    *
@@ -85,7 +92,9 @@ function publish(listener: ChangeListener, written: WrittenItem): void {
     listener.onChange({ recordKey, item, before, isInitial: false }, location, true);
     before = null;
   }
-  if (before === null && write.value === null) return;
-  const change = { recordKey, item: writeAsItem(write), before, isInitial: false };
+  const isBeforeUnknown = found === null && listener.wantsBlindDeletes === true;
+  if (before === null && write.value === null && !isBeforeUnknown) return;
+  const item = writeAsItem(write);
+  const change = { recordKey, item, before, isInitial: false, isBeforeUnknown };
   listener.onChange(change, location, false);
 }

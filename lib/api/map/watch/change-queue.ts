@@ -53,8 +53,7 @@ export class ChangeQueue {
       this.bytes += bytesOf(change);
     } else {
       const earlier = this.changes[position]!;
-      const { before, isInitial } = earlier;
-      const joined = { ...withOwnBytes(change), before, isInitial };
+      const joined = { ...earlier, item: { ...change.item, value: own(change.item.value) } };
       this.changes[position] = joined;
       this.bytes += bytesOf(joined) - bytesOf(earlier);
     }
@@ -111,8 +110,8 @@ export class ChangeQueue {
   }
 }
 
-function isChange({ before, item }: StoredChange): boolean {
-  return before !== null || item.value !== null;
+function isChange({ before, item, isBeforeUnknown }: StoredChange): boolean {
+  return before !== null || item.value !== null || isBeforeUnknown === true;
 }
 
 function bytesOf({ recordKey, item, before }: StoredChange): number {
@@ -123,8 +122,9 @@ function bytesOf({ recordKey, item, before }: StoredChange): number {
  * Copies values that are views into larger buffers, so that a queued change does not keep those
  * buffers alive.
  */
-function withOwnBytes({ recordKey, item, before, isInitial }: StoredChange): StoredChange {
-  return { recordKey, item: { ...item, value: own(item.value) }, before: own(before), isInitial };
+function withOwnBytes(change: StoredChange): StoredChange {
+  const { item, before } = change;
+  return { ...change, item: { ...item, value: own(item.value) }, before: own(before) };
 }
 
 function own(value: Uint8Array | null): Uint8Array | null {

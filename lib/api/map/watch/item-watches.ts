@@ -153,7 +153,7 @@ export class ItemWatches {
     const sinceMs = time.wallMs;
     const range = { from, to, partition };
     const own = { request, settings, watch, queue, sinceMs, areExpiriesLoaded: null };
-    const open: OpenWatch = { ...range, ...own, onChange };
+    const open: OpenWatch = { ...range, ...own, onChange, wantsBlindDeletes: true };
     this.all.add(open);
     this.sequencer.changes.add(open);
     if (this.sequencer.isClosed) queue.close(closedError('watch'));
