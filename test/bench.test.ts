@@ -306,6 +306,19 @@ if (turn === 3)
     t.regex(phases.map(({ label }) => label).join(), /slow-disk.*kill.*restart.*join/);
   });
 
+test.serial('every store begins the scans of YCSB E with only the loaded records', async (t) => {
+  t.timeout(120_000);
+  const results = path.join(folder, 'scans');
+  const selection = ['--stores', 'map,sqlite', '--workloads', 'd,e', '--duration', '0.5'];
+  await run('ycsb/main.ts', '--smoke', ...selection, '--results', results);
+  const text = fs.readFileSync(path.join(results, 'ycsb-1.json'), 'utf8');
+  const { rows, settings } = JSON.parse(text) as Run;
+  t.deepEqual(
+    rows.filter(({ labels }) => labels[0] === 'E').map(({ records }) => records),
+    [settings.records, settings.records],
+  );
+});
+
 test.serial('the YCSB comparison writes its table and its chart to a page', async (t) => {
   t.timeout(400_000);
   const page = path.join(folder, 'benchmark.md');

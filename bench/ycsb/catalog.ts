@@ -10,14 +10,19 @@ export const parts = {
 } as const;
 export type PartName = keyof typeof parts;
 
-/** The operation mix of each workload, in YCSB's order, in which those that insert come last. */
+/**
+ * The operation mix of each workload, in the order in which they run. Those that insert come last, and E
+ * precedes D, so that all stores begin their scans with the same records. In D, a faster store inserts
+ * many more records. Ringlet flushes them once it is idle, which would slow down the scans of whichever
+ * store is being measured then.
+ */
 export const workloads = {
   a: '50% reads, 50% updates',
   b: '95% reads, 5% updates',
   c: 'reads only',
   f: '50% reads, 50% read-modify-writes',
-  d: '95% reads of recent records, 5% inserts',
   e: '95% scans of up to 100 records, 5% inserts',
+  d: '95% reads of recent records, 5% inserts',
 } as const;
 export type WorkloadName = keyof typeof workloads;
 

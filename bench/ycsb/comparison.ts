@@ -62,6 +62,7 @@ async function compare(
     const seed = randomInt(2 ** 31);
     const warmup = given.warmup! * (workload === workloads[0] ? FIRST_WARMUP_FACTOR : 1);
     const sessions: Session[] = [];
+    const recordCounts = sides.map(({ records }) => records);
     for (const { target, records } of sides) {
       const plan = await planOf(workload, { ...given, warmup, records, clients: CLIENT_COUNT });
       sessions.push(...createSessions(plan, [target], seed, terminal.signal));
@@ -73,7 +74,8 @@ async function compare(
       const count = isWrite && session.target.isInProcess ? writeOperations : undefined;
       const report = interleaved[index]?.report() ?? (await measureAlone(session, count));
       checkSession(session, report);
-      rows.push({ labels: [workload.toUpperCase(), session.target.label], report });
+      const labels = [workload.toUpperCase(), session.target.label];
+      rows.push({ labels, report, records: recordCounts[index]! });
     }
   }
   return rows;

@@ -20,6 +20,8 @@ export interface Row {
   /** The first cells of the row, which identify it across runs. */
   readonly labels: readonly string[];
   readonly report: PhaseReport;
+  /** In a comparison, the number of records that the store had when the workload began. */
+  readonly records?: number;
 }
 
 export interface Outcome {

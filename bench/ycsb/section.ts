@@ -78,6 +78,8 @@ function ycsb(runs: readonly Run[]): string[] {
     '',
     ...(settings.workloads ?? []).map((name) => `- **${name.toUpperCase()}:** ${workloads[name]}`),
     '',
+    '"Cache hits" is the share of single-key reads that a cache served, so it does not cover the scans of E.',
+    '',
     ...comparisonTable(runs),
     '',
     ...markdownTable(['Store', 'Version', 'Replicas', 'Durability', 'Method'], stores),
