@@ -22,8 +22,9 @@ interface BlogArguments extends ComparisonArguments {
 }
 
 const help = `
-The stage "cold" sends requests right after opening the store, and the stage
-"steady" after 30,000 requests. Each has a row, such as steady-feed, for:
+The stage "cold" reopens the store for each row, and measures the first 50
+requests (1,000 for mix, and one for tags and home-page). The stage "steady"
+starts after 30,000 requests. Each stage has a row, such as steady-feed, for:
 ${listPhases(measured)}
 
 Other rows:

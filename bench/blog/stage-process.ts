@@ -27,6 +27,9 @@ const sizes = {
   warmUp: [15, 2000],
 } as const;
 
+/** These requests always read the same articles or tags, so only the first one is cold. */
+const UNIFORM_REQUESTS: readonly string[] = ['tags', 'home-page'];
+
 const setup = JSON.parse(process.argv[2]!) as StageSetup;
 const { checkout, workloadDir, sideDir } = setup;
 const site = new Site(Number(fs.readFileSync(path.join(workloadDir, SIZE_FILE), 'utf8')));
@@ -88,13 +91,20 @@ function checksumOf(value: unknown): number {
   return sum >>> 0;
 }
 
+function sizeOf(name: RequestName | 'mix', isCold: boolean): Size {
+  if (isCold && UNIFORM_REQUESTS.includes(name)) return [1, 1];
+  const { mix, request } = isCold ? sizes.cold : sizes.steady;
+  return name === 'mix' ? mix : request;
+}
+
 /** Runs the cold or the steady stage on a copy of the loaded store, so that both start from one state. */
 async function serve([first, ...rest]: readonly string[]): Promise<StageResult['rows']> {
   fs.rmSync(dataDir, { recursive: true, force: true });
   copyDurably(loadedDir, dataDir);
   const rows: StageResult['rows'] = {};
   let store!: BlogStore;
-  if (first === 'open') {
+  const isCold = first === 'open';
+  if (isCold) {
     rows[first] = await measureOnce(async () => {
       store = await open(dataDir);
       return (await store.blog.latest(undefined, { offset: 0, limit: 20 })).articlesCount;
@@ -103,10 +113,14 @@ async function serve([first, ...rest]: readonly string[]): Promise<StageResult['
     store = await open(dataDir);
     rows[first!] = await measureRequests(store, 'mix', sizes.warmUp);
   }
-  const { mix, request } = first === 'open' ? sizes.cold : sizes.steady;
   for (const row of rest) {
     const name = row.slice(row.indexOf('-') + 1) as RequestName | 'mix';
-    rows[row] = await measureRequests(store, name, name === 'mix' ? mix : request);
+    if (isCold) {
+      // The previous row has filled the caches.
+      await store.close();
+      store = await open(dataDir);
+    }
+    rows[row] = await measureRequests(store, name, sizeOf(name, isCold));
   }
   await store.close();
   return rows;

@@ -2,10 +2,14 @@
 
 export const rows = {
   load: 'open an empty store, load the orders and the stock, and close it',
-  get: 'get one order',
-  'customer-page': "list a customer's 20 newest orders",
-  'newest-page': 'list the 20 newest orders before a date',
-  revenue: "add up one month's orders",
+  'cold-get': 'get 2,000 different orders right after opening',
+  'cold-customer-page': 'list the 20 newest orders of 400 different customers right after opening',
+  'cold-newest-page': 'list the 20 newest orders before 300 random dates right after opening',
+  'cold-revenue': "add up the busiest month's orders right after opening",
+  get: 'repeat the gets of cold-get',
+  'customer-page': 'repeat the queries of cold-customer-page',
+  'newest-page': 'repeat the queries of cold-newest-page',
+  revenue: 'repeat the query of cold-revenue',
   checkout: 'store an order, reduce the stock and enqueue an email atomically',
   'first-count': "count the largest country's orders right after opening",
   count: 'repeat that count',
@@ -22,6 +26,10 @@ export type RowName = keyof typeof rows;
 
 export const stages = {
   load: ['load'],
+  'cold-get': ['cold-get'],
+  'cold-customer-page': ['cold-customer-page'],
+  'cold-newest-page': ['cold-newest-page'],
+  'cold-revenue': ['cold-revenue'],
   serve: ['get', 'customer-page', 'newest-page', 'revenue', 'checkout'],
   counts: ['first-count', 'count', 'count-writes'],
   evolve: ['migration', 'new-index', 'backup'],

@@ -23,6 +23,9 @@ interface ShopArguments extends ComparisonArguments {
 
 const groups = Object.entries(stages).filter(([, names]) => names.length > 1);
 const help = `
+The figures of reads and checkouts are for one operation. Each cold row runs in
+a new process, so Ringlet's caches are empty, but the operating system's are not.
+
 Rows (a selected row also runs the rows whose data it needs):
 ${listPhases(rows)}
 

@@ -13,6 +13,14 @@ import type { Order, Shop } from './shop.ts';
 import { importSqliteShop } from './sqlite-shop.ts';
 import { readWorkload, streamOrders } from './workload.ts';
 
+/** A series of reads with different arguments. */
+interface Reads {
+  readonly count: number;
+  perform(shop: Shop, index: number): Promise<unknown>;
+}
+
+/** A warm round repeats its series this many times, because a single pass is too short to time. */
+const WARM_PASS_COUNT = 3;
 const IN_FLIGHT = 8;
 const WRITES_BETWEEN_COUNTS = 100;
 
@@ -68,6 +76,30 @@ function revenueIn(shop: Shop, month: string): Promise<number> {
   return shop.revenue(new Date(month), end);
 }
 
+const reads = {
+  get: {
+    count: scaled(2000),
+    perform: (shop, index) =>
+      shop.get(cycle(targets, index).id).then((order) => order && checksumPage([order])),
+  },
+  customerPage: {
+    count: scaled(400),
+    perform: (shop, index) => shop.newestOf(cycle(customers, index)).then(checksumPage),
+  },
+  newestPage: {
+    count: scaled(300),
+    perform: (shop, index) => shop.newestBefore(cycle(targets, index).at).then(checksumPage),
+  },
+} satisfies Record<string, Reads>;
+
+function measureCold(shop: Shop, { count, perform }: Reads): Promise<RowResult> {
+  return measureOnce((index) => perform(shop, index), { first: 0, count, inFlight: 1 });
+}
+
+function measureWarm(shop: Shop, { count, perform }: Reads): Promise<RowResult> {
+  return measureRounds((index) => perform(shop, index % count), { count: WARM_PASS_COUNT * count });
+}
+
 /** Each of these rows is a stage of its own, which opens and closes its store. */
 const standaloneRows = {
   load: () =>
@@ -92,20 +124,14 @@ type StandaloneRow = keyof typeof standaloneRows;
 type OpenStoreRow = Exclude<RowName, StandaloneRow>;
 
 const openStoreRows: Record<OpenStoreRow, (shop: Shop) => Promise<RowResult>> = {
-  get: (shop) =>
-    measureRounds(
-      (index) => shop.get(cycle(targets, index).id).then((order) => order && checksumPage([order])),
-      { count: scaled(2000) },
-    ),
-  'customer-page': (shop) =>
-    measureRounds((index) => shop.newestOf(cycle(customers, index)).then(checksumPage), {
-      count: scaled(400),
-    }),
-  'newest-page': (shop) =>
-    measureRounds((index) => shop.newestBefore(cycle(targets, index).at).then(checksumPage), {
-      count: scaled(300),
-    }),
-  revenue: (shop) => measureRounds((index) => revenueIn(shop, cycle(months, index))),
+  'cold-get': (shop) => measureCold(shop, reads.get),
+  'cold-customer-page': (shop) => measureCold(shop, reads.customerPage),
+  'cold-newest-page': (shop) => measureCold(shop, reads.newestPage),
+  'cold-revenue': (shop) => measureOnce(() => revenueIn(shop, months[0]!)),
+  get: (shop) => measureWarm(shop, reads.get),
+  'customer-page': (shop) => measureWarm(shop, reads.customerPage),
+  'newest-page': (shop) => measureWarm(shop, reads.newestPage),
+  revenue: (shop) => measureRounds(() => revenueIn(shop, months[0]!)),
   checkout: (shop) =>
     measureRounds((index) => shop.checkOut(newOrder(`new-${index}`, index)), {
       count: scaled(250),

@@ -9,7 +9,17 @@ import { diskMiB } from '../footprint/usage.ts';
 import { compareStage, type Run, sidesOfTrial } from '../stages/compare-stage.ts';
 import type { Stage } from './catalog.ts';
 
-const REPEATED_STAGES: readonly Stage[] = ['load', 'serve', 'counts', 'evolve', 'restore'];
+const REPEATED_STAGES: readonly Stage[] = [
+  'load',
+  'cold-get',
+  'cold-customer-page',
+  'cold-newest-page',
+  'cold-revenue',
+  'serve',
+  'counts',
+  'evolve',
+  'restore',
+];
 
 /** @throws {Error} if a stage fails, or if an answer differs from that of SQLite */
 export async function runTrials(run: Run<Stage>): Promise<void> {

@@ -14,7 +14,7 @@ export interface Workload {
   readonly skus: readonly string[];
   /** The orders that queries refer to, in random order. */
   readonly targets: readonly Pick<Order, 'id' | 'at'>[];
-  /** A customer appears once for each order, so frequent buyers are queried more often. */
+  /** Distinct customers in random order, in which frequent buyers tend to come first. */
   readonly customers: readonly string[];
   readonly carts: readonly Order[];
   /** The country with the most orders. */
@@ -47,7 +47,10 @@ export function writeWorkload(directory: string, orders: readonly Order[]): void
     orderCount: orders.length,
     skus: [...new Set(orders.flatMap(({ lines }) => lines.map(({ sku }) => sku)))],
     targets: shuffled.slice(0, TARGET_COUNT).map(({ id, at }) => ({ id, at })),
-    customers: shuffled.flatMap(({ customer }) => customer ?? []).slice(0, TARGET_COUNT),
+    customers: [...new Set(shuffled.flatMap(({ customer }) => customer ?? []))].slice(
+      0,
+      TARGET_COUNT,
+    ),
     carts: shuffled.filter(({ lines }) => lines.length <= CART_LINES_MAX).slice(0, CART_COUNT),
     country: byFrequency(orders.map(({ country }) => country))[0]!,
     months: byFrequency(orders.map(monthOf)),

@@ -78,7 +78,8 @@ export async function runComparison<Stage extends string>(
     });
   } finally {
     // A late failure or an interrupt does not discard the figures of the finished stages.
-    for (const line of report.format(sides.map(({ label }) => label))) output.say(line);
+    const print = output.isJson ? output.remark : output.say;
+    for (const line of report.format(sides.map(({ label }) => label))) print(line);
   }
   const limit = containerMiB === undefined ? '' : `, with a limit of ${containerMiB} MiB`;
   output.say(`\nRinglet's highest memory usage was ${Math.ceil(report.peakMiB)} MiB${limit}.`);
