@@ -27,7 +27,6 @@ export async function measureBulkRows(
         side: side.label,
         variant,
         cpuMicros: turn.cpuMicros / records,
-        coldCpuMicros: turn.cpuMicros / records,
         perSecond: (1000 * records) / turn.elapsedMs,
         messages: turn.messages / records,
       });

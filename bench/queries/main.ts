@@ -24,7 +24,7 @@ import {
   type Variant,
   variants,
 } from './catalog.ts';
-import { type Figures, formatRow, measureRow, WARM_UP_ROUNDS } from './measure.ts';
+import { type Figures, formatRow, measureCold, measureRow, WARM_UP_ROUNDS } from './measure.ts';
 import { loadOnce, Side } from './side.ts';
 
 interface QueryArguments extends SideArguments {
@@ -41,8 +41,12 @@ const help = `
 The records are orders of about 370 bytes with three indexes, and one query runs
 at a time. The YCSB rows are concurrent, and have one record for every ten orders.
 SQLite and each variant of each checkout take turns, and must return the same
-results. Figures are medians for one call, after ${WARM_UP_ROUNDS} rounds of warm-up. "cold" is
-the CPU time in the first round, and "messages" are those that nodes receive.
+results. Figures are medians for one call, after ${WARM_UP_ROUNDS} rounds of warm-up. Each round
+draws new random arguments, and "messages" are those that nodes receive.
+
+"cold" is the CPU time in the first round of a new process, and "warm" is that of
+rounds that repeat the same queries. Neither includes the writes before a count.
+Only the variants healthy and large have a cold figure.
 
 The rows load and update-all run once on a healthy store, and include opening and
 closing it. Their figures are for one order.
@@ -100,7 +104,8 @@ const results: Record<string, Figures[]> = {};
 
 function report(row: string, figures: Figures[]): void {
   results[row] = figures;
-  for (const line of [...formatRow(row, figures), '']) output.say(line);
+  const print = output.isJson ? output.remark : output.say;
+  for (const line of [...formatRow(row, figures), '']) print(line);
 }
 
 const wantedBulk = wanted.filter((row): row is BulkRowName => row in bulkRows);
@@ -112,8 +117,11 @@ if (wantedQueries.length > 0) {
   // All loads come first, because an idle side would flush its write buffers during a later load.
   const loaded = new Map<Side, string>();
   for (const side of sides) loaded.set(side, await loadOnce(side.setup, given.data ?? root));
-  for (const [side, directory] of loaded) await side.start(directory, execArgvOf(side));
-  for (const row of wantedQueries) report(row, await measureRow(row, sides, given));
+  for (const [side, directory] of loaded) side.copy(directory);
+  const cold = new Map<RowName, Map<Side, number>>();
+  for (const row of wantedQueries) cold.set(row, await measureCold(row, sides, given));
+  for (const side of sides) await side.start(execArgvOf(side));
+  for (const row of wantedQueries) report(row, await measureRow(row, sides, given, cold.get(row)!));
   await Promise.all(sides.map((side) => side.close()));
 }
 output.result({ records: given.records, rows: results });

@@ -5,48 +5,117 @@ import { labels } from '../cost/sides.ts';
 import { formatFigure, median } from '../harness/measurement.ts';
 import { isYcsbRow, type RowName, rows, type Variant } from './catalog.ts';
 import type { Side, Turn } from './side.ts';
+import type { Series } from './side-process.ts';
 
 /** The figures of one side. CPU time and messages are those of one call. */
 export interface Figures {
   readonly side: string;
   readonly variant: Variant;
+  /** The CPU time of queries with new random arguments, in a process that has warmed up. */
   readonly cpuMicros: number;
-  /** The CPU time in the first round of the warm-up. */
-  readonly coldCpuMicros: number;
   readonly perSecond: number;
   readonly messages: number;
+  /** The CPU time of the first queries of a new process. */
+  readonly coldCpuMicros?: number | undefined;
+  /** The CPU time of queries that have run before with the same arguments. */
+  readonly warmCpuMicros?: number | undefined;
+  readonly warmMessages?: number | undefined;
+}
+
+interface Size {
+  readonly rounds: number;
+  readonly scale: number;
 }
 
 export const WARM_UP_ROUNDS = 2;
 
-/** @throws if two sides with the same records return different results */
-export async function measureRow(
+/** A warm turn repeats its queries this many times, because a single pass is too short to time. */
+const WARM_PASS_COUNT = 5;
+
+/** Returns a series whose arguments differ from those of all other rows and rounds. */
+function seriesOf(row: RowName, round: number, scale: number): Series {
+  const names = Object.keys(rows);
+  const seed = 1 + round * names.length + names.indexOf(row);
+  return { row, calls: Math.ceil(rows[row].calls * scale), passes: 1, seed };
+}
+
+/**
+ * Gives each side a turn in each round, and returns the turns by side.
+ * @throws if two sides with the same records return different results
+ */
+async function alternate(
   row: RowName,
-  allSides: readonly Side[],
-  { rounds, scale }: { readonly rounds: number; readonly scale: number },
-): Promise<Figures[]> {
-  const sides = allSides.filter(({ setup }) => setup.checkout !== null || !isYcsbRow(row));
-  const calls = Math.ceil(rows[row].calls * scale);
+  sides: readonly Side[],
+  roundCount: number,
+  takeTurn: (side: Side, round: number) => Promise<Turn>,
+): Promise<Map<Side, Turn[]>> {
   const turns = new Map<Side, Turn[]>(sides.map((side) => [side, []]));
-  for (let round = 0; round < WARM_UP_ROUNDS + rounds; round++) {
+  for (let round = 0; round < roundCount; round++) {
     for (const side of sides) {
-      const turn = await side.takeTurn(row, calls);
+      const turn = await takeTurn(side, round);
       turns.get(side)!.push(turn);
       const first = sides.find(({ setup }) => setup.records === side.setup.records)!;
       const mismatch = `${row}: the results of ${side.label} (${side.setup.variant}) differ from those of ${first.label}.`;
       assert.equal(turn.checksum, turns.get(first)![round]!.checksum, mismatch);
     }
   }
-  return [...turns].map(([{ label, setup }, own]) => {
-    const perCall = (name: 'cpuMicros' | 'elapsedMs' | 'messages') =>
-      median(own.slice(WARM_UP_ROUNDS).map((turn) => turn[name])) / calls;
+  return turns;
+}
+
+/**
+ * Returns the CPU time of one call right after opening, by side. The sides must not be running.
+ * Variants that change a running cluster and YCSB rows have no such figure.
+ */
+export async function measureCold(
+  row: RowName,
+  allSides: readonly Side[],
+  { scale }: Size,
+): Promise<Map<Side, number>> {
+  if (isYcsbRow(row)) return new Map();
+  const sides = allSides.filter(({ setup }) => ['healthy', 'large'].includes(setup.variant));
+  const series = seriesOf(row, 0, scale);
+  const turns = await alternate(row, sides, 1, async (side) => {
+    await side.start();
+    const turn = await side.takeTurn(series);
+    await side.close();
+    return turn;
+  });
+  return new Map([...turns].map(([side, [turn]]) => [side, turn!.cpuMicros / series.calls]));
+}
+
+/** @param cold The result of {@link measureCold} for this row. */
+export async function measureRow(
+  row: RowName,
+  allSides: readonly Side[],
+  { rounds, scale }: Size,
+  cold: ReadonlyMap<Side, number>,
+): Promise<Figures[]> {
+  const sides = allSides.filter(({ setup }) => setup.checkout !== null || !isYcsbRow(row));
+  const roundCount = WARM_UP_ROUNDS + rounds;
+  const fresh = await alternate(row, sides, roundCount, async (side, round) => {
+    if (row === 'count') await side.change();
+    return side.takeTurn(seriesOf(row, round, scale));
+  });
+  const series = seriesOf(row, 0, scale);
+  const { calls } = series;
+  const passes = calls > 1 ? WARM_PASS_COUNT : 1;
+  const warm = isYcsbRow(row)
+    ? undefined
+    : await alternate(row, sides, roundCount, (side) => side.takeTurn({ ...series, passes }));
+  return sides.map((side) => {
+    const perTurn = (turns: typeof fresh, name: 'cpuMicros' | 'elapsedMs' | 'messages') => {
+      const measured = turns.get(side)!.slice(WARM_UP_ROUNDS);
+      return median(measured.map((turn) => turn[name]));
+    };
     return {
-      side: label,
-      variant: setup.variant,
-      cpuMicros: perCall('cpuMicros'),
-      coldCpuMicros: own[0]!.cpuMicros / calls,
-      perSecond: 1000 / perCall('elapsedMs'),
-      messages: perCall('messages'),
+      side: side.label,
+      variant: side.setup.variant,
+      cpuMicros: perTurn(fresh, 'cpuMicros') / calls,
+      perSecond: (1000 * calls) / perTurn(fresh, 'elapsedMs'),
+      messages: perTurn(fresh, 'messages') / calls,
+      coldCpuMicros: cold.get(side),
+      warmCpuMicros: warm && perTurn(warm, 'cpuMicros') / (passes * calls),
+      warmMessages: warm && perTurn(warm, 'messages') / (passes * calls),
     };
   });
 }
@@ -62,7 +131,9 @@ export function formatRow(row: string, all: readonly Figures[]): string[] {
     };
     return [
       hasVariants ? `  ${own.side}, ${own.variant}` : `  ${own.side}`,
-      ...[own.cpuMicros, own.coldCpuMicros, own.perSecond, own.messages].map(formatFigure),
+      ...[own.cpuMicros, own.coldCpuMicros, own.warmCpuMicros, own.perSecond, own.messages].map(
+        (figure) => (figure === undefined ? '' : formatFigure(figure)),
+      ),
       ...others.map((side) =>
         own.side === labels.sqlite ? '' : ratio('cpuMicros', side, own.variant),
       ),
@@ -73,5 +144,5 @@ export function formatRow(row: string, all: readonly Figures[]): string[] {
   });
   const ratios = others.map((side) => `CPU vs ${side}`);
   if (hasVariants) ratios.push('CPU vs healthy', 'rate vs healthy');
-  return formatTable([[row, 'CPU µs', 'cold', 'calls/s', 'messages', ...ratios], ...lines]);
+  return formatTable([[row, 'CPU µs', 'cold', 'warm', 'calls/s', 'messages', ...ratios], ...lines]);
 }

@@ -40,7 +40,7 @@ const keysOf = (entries: readonly OrderEntry[]) => entries.map(([key]) => key);
 export class Orders {
   private readonly table: OrderTable;
   private readonly size: number;
-  private readonly random = new Prng(1);
+  private random = new Prng(1);
 
   constructor(table: OrderTable, size: number) {
     this.table = table;
@@ -78,6 +78,11 @@ export class Orders {
     await this.table.write(draw(40).map(([key, order]) => [`${key}-new`, order]));
     await this.table.write(draw(30));
     await this.table.delete(keysOf(draw(30)));
+  }
+
+  /** Restarts the random numbers. The same seed gives the following queries the same arguments. */
+  reseed(seed: number): void {
+    this.random = new Prng(seed);
   }
 
   query(row: OrderRowName): unknown {

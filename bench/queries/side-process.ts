@@ -16,8 +16,16 @@ import { Orders, type OrderTable } from './orders.ts';
 import { ringletTable, sqliteTable } from './tables.ts';
 import { Ycsb } from './ycsb.ts';
 
+/** The work of one turn: `passes` times the same `calls` queries, whose arguments depend on `seed`. */
+export interface Series {
+  readonly row: RowName;
+  readonly calls: number;
+  readonly passes: number;
+  readonly seed: number;
+}
+
 export type Command =
-  | { readonly kind: 'run'; readonly row: RowName; readonly calls: number }
+  | ({ readonly kind: 'run' } & Series)
   | { readonly kind: 'bulk'; readonly row: BulkRowName }
   | { readonly kind: 'load' | 'churn' | 'change' | 'kill' | 'cpu' | 'messages' | 'close' };
 
@@ -85,12 +93,15 @@ function readCpuMicros(): number {
   return user + system;
 }
 
-async function run(row: RowName, calls: number): Promise<RunResult> {
+async function run({ row, calls, passes, seed }: Series): Promise<RunResult> {
   const results: unknown[] = [];
   const startMs = performance.now();
   const startMicros = readCpuMicros();
-  if (isYcsbRow(row)) await ycsb![row].run(calls);
-  else while (results.length < calls) results.push(await orders.query(row));
+  for (let pass = 0; pass < passes; pass++) {
+    orders.reseed(seed);
+    if (isYcsbRow(row)) await ycsb![row].run(calls);
+    else for (let call = 0; call < calls; call++) results.push(await orders.query(row));
+  }
   return {
     cpuMicros: readCpuMicros() - startMicros,
     elapsedMs: performance.now() - startMs,
@@ -114,7 +125,7 @@ async function runBulk(row: BulkRowName): Promise<BulkResult> {
 async function execute(command: Command): Promise<unknown> {
   switch (command.kind) {
     case 'run':
-      return run(command.row, command.calls);
+      return run(command);
     case 'bulk':
       return runBulk(command.row);
     case 'load':

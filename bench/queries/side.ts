@@ -5,8 +5,8 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ask, closeChildren, startChild } from '../harness/children.ts';
-import type { BulkRowName, RowName, SideSetup } from './catalog.ts';
-import type { BulkResult, Command, RunResult } from './side-process.ts';
+import type { BulkRowName, SideSetup } from './catalog.ts';
+import type { BulkResult, Command, RunResult, Series } from './side-process.ts';
 
 export interface Turn extends RunResult {
   /** The number of messages that the nodes received. */
@@ -61,10 +61,14 @@ export class Side {
     this.setup = setup;
   }
 
-  /** Opens a copy of the directory `loaded`, and applies the side's variant to it. */
-  async start(loaded: string, execArgv: string[]): Promise<void> {
+  /** Gives the side its own copy of the directory `loaded`. */
+  copy(loaded: string): void {
+    fs.cpSync(loaded, this.setup.dataDir, { recursive: true, preserveTimestamps: true });
+  }
+
+  /** Opens the side's directory in new processes, and applies the side's variant to it. */
+  async start(execArgv: string[] = []): Promise<void> {
     const { setup, children } = this;
-    fs.cpSync(loaded, setup.dataDir, { recursive: true, preserveTimestamps: true });
     const host = await startProcess(setup, execArgv);
     children.push(host);
     if (setup.variant === 'remote') children.push(await startProcess(setup, execArgv));
@@ -72,17 +76,19 @@ export class Side {
     if (setup.variant === 'down') await send(host, { kind: 'kill' });
   }
 
-  async takeTurn(row: RowName, calls: number): Promise<Turn> {
+  /** Makes the writes that precede a count. */
+  async change(): Promise<void> {
+    await send(this.children.at(-1)!, { kind: 'change' });
+    await sleep(SETTLE_MS);
+  }
+
+  async takeTurn(series: Series): Promise<Turn> {
     const host = this.children[0]!;
     const client = this.children.at(-1)!;
-    if (row === 'count') {
-      await send(client, { kind: 'change' });
-      await sleep(SETTLE_MS);
-    }
     const readHostMicros = async () => (host === client ? 0 : send<number>(host, { kind: 'cpu' }));
     const messagesBefore = await send<number>(host, { kind: 'messages' });
     const microsBefore = await readHostMicros();
-    const result = await send<RunResult>(client, { kind: 'run', row, calls });
+    const result = await send<RunResult>(client, { kind: 'run', ...series });
     return {
       ...result,
       cpuMicros: result.cpuMicros + (await readHostMicros()) - microsBefore,
@@ -91,6 +97,6 @@ export class Side {
   }
 
   close(): Promise<void> {
-    return closeChildren(this.children);
+    return closeChildren(this.children.splice(0));
   }
 }
