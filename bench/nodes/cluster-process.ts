@@ -11,9 +11,13 @@ import type { ClusterSetup, NodeFigures, Step } from './catalog.ts';
 
 const SETTLE_MS = 2000;
 const IDLE_MS = 5000;
+const PAGE_LENGTH = 20;
+const QUERY_COUNT = 20;
 
 const { checkout, steps, options, requests, scale } = JSON.parse(process.argv[2]!) as ClusterSetup;
 const ringlet = await importPackage(checkout.isBuilt, checkout.directory);
+const requestCount = Math.ceil(requests * scale);
+const warmUpCount = Math.ceil(requestCount / 2);
 const value = new Uint8Array(100);
 let cluster: Cluster;
 let items: ClusterMap<Uint8Array>;
@@ -24,10 +28,27 @@ async function cpuSecondsOf(work: () => unknown): Promise<number> {
 
 /** Returns the CPU time of a request in microseconds, after a warm-up of half as many requests. */
 async function measureRequests(perform: Perform): Promise<number> {
-  const count = Math.ceil(requests * scale);
-  const load = { first: 0, count, inFlight: IN_FLIGHT };
-  await generateLoad({ ...load, first: count, count: count / 2 }, perform);
-  return (1e6 * (await cpuSecondsOf(() => generateLoad(load, perform)))) / count;
+  const load = { first: 0, count: requestCount, inFlight: IN_FLIGHT };
+  await generateLoad({ ...load, first: requestCount, count: warmUpCount }, perform);
+  return (1e6 * (await cpuSecondsOf(() => generateLoad(load, perform)))) / requestCount;
+}
+
+/** Returns the CPU time of a query in milliseconds, after a warm-up of as many queries. */
+async function measureQueries(perform: Perform): Promise<number> {
+  const count = Math.ceil(QUERY_COUNT * scale);
+  const load = { first: 0, count, inFlight: 1 };
+  await generateLoad({ ...load, first: count }, perform);
+  return (1000 * (await cpuSecondsOf(() => generateLoad(load, perform)))) / count;
+}
+
+async function listPage(index: number): Promise<void> {
+  const gte = `key${index % requestCount}`;
+  assert.equal((await items.page({ gte, limit: PAGE_LENGTH })).items[0]?.key, gte);
+}
+
+async function countItems(): Promise<void> {
+  // The step `open` has written one more item.
+  assert.equal(await items.count(), requestCount + warmUpCount + 1);
 }
 
 function measureChange(change: (plan: RingPlan) => RingPlan): Promise<number> {
@@ -58,6 +79,14 @@ const measurements: Record<Step, () => Promise<NodeFigures>> = {
     getMicros: await measureRequests(async (index) =>
       assert.equal((await items.get(`key${index}`))?.length, value.length),
     ),
+  }),
+  queries: async () => ({
+    pageMs: await measureQueries(listPage),
+    firstCountMs: 1000 * (await cpuSecondsOf(countItems)),
+    countMs: await measureQueries(countItems),
+  }),
+  repair: async () => ({
+    repairSeconds: await cpuSecondsOf(async () => assert.ok((await cluster.repair()).isComplete)),
   }),
   ring: async () => ({
     ringSeconds: await measureChange((plan) => plan.setWeight(cluster.nodeIds[0]!, 1.0001)),

@@ -47,7 +47,7 @@ const figureNames = Object.keys(figureLabels) as FigureName[];
 const help = `
 Each cluster runs in memory, in a new process. Times are the CPU time of all threads.
 
-Steps:
+Steps (open always runs, and queries and repair also run requests):
 ${listPhases(stepDescriptions)}
 
 Examples:
@@ -86,7 +86,11 @@ async function measureSize(label: string, nodes: number): Promise<NodeFigures> {
   if (nodes < NODE_COUNT_MAX || !wanted.includes('join')) return runCluster(label, nodes, wanted);
   const without = (...names: Step[]) => wanted.filter((name) => !names.includes(name));
   const figures = await runCluster(label, nodes, without('join'));
-  const { joinSeconds, peakMiB } = await runCluster(label, nodes - 1, without('idle', 'ring'));
+  const { joinSeconds, peakMiB } = await runCluster(
+    label,
+    nodes - 1,
+    without('idle', 'queries', 'repair', 'ring'),
+  );
   if (joinSeconds) figures.joinSeconds = joinSeconds;
   if (peakMiB) figures.peakMiB &&= Math.max(figures.peakMiB, peakMiB);
   return figures;
@@ -125,9 +129,9 @@ const command = addCheckoutOptions(new Command('npm run bench -- nodes'))
   .option('--markdown', 'print the tables as Markdown')
   .addHelpText('after', help);
 const given = readArguments<NodeArguments>(command);
-const wanted = stepNames.filter(
-  (name) => name === 'open' || command.args.length === 0 || command.args.includes(name),
-);
+const named = new Set(['open', ...(command.args.length > 0 ? command.args : stepNames)]);
+if (named.has('queries') || named.has('repair')) named.add('requests');
+const wanted = stepNames.filter((name) => named.has(name));
 const output = createOutput(given.json ?? false);
 const checkouts = prepareCheckouts(given);
 
