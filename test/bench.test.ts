@@ -432,12 +432,39 @@ test.serial('the query benchmark gets the results of SQLite in every row', async
   );
 });
 
+test.serial('only the warm rounds of the query benchmark repeat their keys', async (t) => {
+  t.timeout(120_000);
+  const small = ['--records', '1000', '--scale', '0.005', '--rounds', '1', '--json'];
+  const { rows } = JSON.parse(await run('queries/main.ts', 'get', ...small));
+  const [sqlite, own] = rows.get;
+  t.true(sqlite.coldCpuMicros > 0 && own.coldCpuMicros > 0 && own.warmCpuMicros > 0);
+  t.true(own.messages > 0);
+  t.true(own.warmMessages < own.messages / 2);
+});
+
+test.serial('the unique index benchmark reports a ratio for each kind of write', async (t) => {
+  t.timeout(120_000);
+  const small = ['--writes', '4', '--rounds', '1', '--json'];
+  const { rows } = JSON.parse(await run('run.ts', 'unique', ...small));
+  t.is(rows.filter(({ ratio }: { ratio: number }) => ratio > 0).length, 6);
+});
+
 test.serial('the footprint benchmark runs every step in a simulated container', async (t) => {
   t.timeout(300_000);
   const { rows } = JSON.parse(
     await run(
       'footprint/main.ts',
-      ...['sessions', 'load', 'cycles', 'close', 'stream', 'growth', '--containers', '512'],
+      ...[
+        'sessions',
+        'load',
+        'cycles',
+        'close',
+        'stream',
+        'quick-restart',
+        'growth',
+        '--containers',
+        '512',
+      ],
       ...['--records', '100', '--sizes', '50,100', '--scale', '0.01', '--json'],
     ),
   );
@@ -447,6 +474,7 @@ test.serial('the footprint benchmark runs every step in a simulated container', 
     t.true(rows.close[side].closeSeconds > 0 && rows.growth[side]['insertsPerSecond at 100'] > 0);
   }
   t.true(rows.stream['Ringlet in 512 MiB'].insertsPerSecond > 0);
+  t.true(rows['quick-restart']['Ringlet in 512 MiB'].openSeconds > 0);
   const { budgetMiB } = rows.load['Ringlet in 512 MiB'];
   t.true(budgetMiB > 0 && budgetMiB < 512);
 });

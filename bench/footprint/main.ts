@@ -33,7 +33,7 @@ interface FootprintArguments extends SizeArguments, Pick<StepSetup, 'idleSeconds
 }
 
 const help = `
-Rows (with 64 operations in flight, except for stream):
+Rows (with 64 operations in flight, except in setMany):
 ${listPhases(Object.fromEntries(Object.entries(rows).map(([name, row]) => [name, row.description])))}
 
 Memory is the resident set size of the whole process. A container's limit is reported to the
@@ -42,6 +42,7 @@ cluster, but not enforced. The application's thread has the heap of a 512 MiB co
 Examples:
   npm run bench -- footprint --checkout ../before
   npm run bench -- footprint load --containers 256,512,1024,2048,0
+  npm run bench -- footprint upgrade --records 100000 --checkout ../earlier-release
   npm run bench -- footprint growth --sizes 10000,100000 --containers 512,0`;
 
 async function runStep(setup: StepSetup): Promise<Figures> {
@@ -64,7 +65,10 @@ async function runRow(row: Row, checkout: Checkout | null, containerMiB: number)
   const sqliteUrl = import.meta.resolve('better-sqlite3');
   const setup = { ...given, checkout, dataDir, options, containerMiB, sqliteUrl };
   const figures: Figures = {};
-  for (const step of row.steps) Object.assign(figures, await runStep({ ...setup, step }));
+  for (const step of row.steps) {
+    if (row.isUpgrade && step === row.steps.at(-1)) setup.checkout = checkouts.get(labels.own)!;
+    Object.assign(figures, await runStep({ ...setup, step }));
+  }
   fs.rmSync(dataDir, { recursive: true });
   return figures;
 }
@@ -84,7 +88,9 @@ const rowNames = Object.keys(rows);
 const command = addSizeOptions(new Command('npm run bench -- footprint'), 200_000)
   .description('Measure the memory and disk usage of a cluster.')
   .addArgument(
-    new Argument('[rows...]', 'the rows to run (default: all but growth)').choices(rowNames),
+    new Argument('[rows...]', 'the rows to run (default: all but upgrade and growth)').choices(
+      rowNames,
+    ),
   )
   .option('--containers <list>', 'container sizes in MiB, with 0 for no limit', integers(0))
   .option(
@@ -99,7 +105,9 @@ const command = addSizeOptions(new Command('npm run bench -- footprint'), 200_00
   .addHelpText('after', help);
 const given = readArguments<FootprintArguments>(command);
 const wanted =
-  command.args.length > 0 ? command.args : rowNames.filter((name) => name !== 'growth');
+  command.args.length > 0
+    ? command.args
+    : rowNames.filter((name) => name !== 'upgrade' && name !== 'growth');
 const output = createOutput(given.json ?? false);
 const checkouts = prepareCheckouts(given);
 
@@ -120,6 +128,7 @@ for (const name of wanted) {
     }
   }
   results[name] = bySide;
-  for (const line of [...formatRow(name, bySide), '']) output.say(line);
+  const print = output.isJson ? output.remark : output.say;
+  for (const line of [...formatRow(name, bySide), '']) print(line);
 }
 output.result({ records: given.records, valueBytes: given.valueBytes, rows: results });

@@ -1,7 +1,16 @@
 /** The rows of the footprint benchmark, and the settings of the process that measures one. */
 import type { SideSetup } from '../scale/workload.ts';
 
-export type Step = 'sessions' | 'recover' | 'load' | 'cycles' | 'close' | 'stream' | 'growth';
+export type Step =
+  | 'sessions'
+  | 'recover'
+  | 'load'
+  | 'cycles'
+  | 'close'
+  | 'stream'
+  | 'fill'
+  | 'reopen'
+  | 'growth';
 
 export interface Row {
   readonly description: string;
@@ -11,6 +20,8 @@ export interface Row {
   readonly containers: readonly number[];
   /** Options for `Cluster.open`. SQLite is not measured in a row that has them. */
   readonly options?: object;
+  /** If true, the last step runs on this checkout, whichever checkout has written the data. */
+  readonly isUpgrade?: boolean;
 }
 
 export const rows: Readonly<Record<string, Row>> = {
@@ -45,6 +56,25 @@ export const rows: Readonly<Record<string, Row>> = {
     steps: ['stream'],
     containers: [512],
     options: {},
+  },
+  restart: {
+    description: 'pass the records to one setMany call, close, and open in a new process',
+    steps: ['fill', 'reopen'],
+    containers: [0],
+    options: {},
+  },
+  'quick-restart': {
+    description: 'the same, but close without flushing the write buffers',
+    steps: ['fill', 'reopen'],
+    containers: [0],
+    options: { flushOnClose: false },
+  },
+  upgrade: {
+    description: 'the same as restart, but this checkout opens the data of each --checkout',
+    steps: ['fill', 'reopen'],
+    containers: [0],
+    options: {},
+    isUpgrade: true,
   },
   growth: {
     description: 'insert records up to each of --sizes, and close and reopen at each size',

@@ -92,6 +92,10 @@ async function insertAndClose(
   };
 }
 
+function streamAndClose(count: number): Promise<Figures> {
+  return insertAndClose(0, count, () => measure(() => store.setMany!(entries(count))));
+}
+
 const steps: Record<Step, () => Promise<Figures>> = {
   /** Leaves the store open, so that the next step has to recover it. */
   async sessions() {
@@ -153,9 +157,14 @@ const steps: Record<Step, () => Promise<Figures>> = {
 
   close: () => insertAndClose(0, records),
 
-  stream() {
-    const count = 5 * records;
-    return insertAndClose(0, count, () => measure(() => store.setMany!(entries(count))));
+  stream: () => streamAndClose(5 * records),
+
+  fill: () => streamAndClose(records),
+
+  async reopen() {
+    const { seconds, cpuSeconds } = await measure(open);
+    await get(workload.keyAt(records - 1));
+    return { openSeconds: seconds, openCpuSeconds: cpuSeconds };
   },
 
   async growth() {
