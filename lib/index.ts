@@ -485,8 +485,8 @@ export function connect(
  * Connects to a cluster that was opened in another thread of this process, and returns a client
  * with its own maps, buckets and sessions.
  *
- * The client talks to the nodes directly. Only writes to maps go through the thread that opened the
- * cluster.
+ * The client talks to the nodes directly. Writes to maps go through the thread that opened the
+ * cluster, and so do reads of maps while one of the client's watches is starting.
  *
  * @param port A port from `cluster.client()`, usually transferred to this thread.
  * @throws {RingletError} RINGLET_OPTION_INVALID if `port` is not such a port or was already used,

@@ -41,6 +41,7 @@ import { tableMutants } from './gallery/tables.ts';
 import { transactionMutants } from './gallery/transactions.ts';
 import { uniqueMutants } from './gallery/unique.ts';
 import { versionMutants } from './gallery/versions.ts';
+import { watchMutants } from './gallery/watches.ts';
 import { zoneMutants } from './gallery/zones.ts';
 import type { Mutant } from './mutant.ts';
 
@@ -80,6 +81,7 @@ export const gallery: readonly Mutant[] = [
   ...directWriteMutants,
   ...diskMutants,
   ...zoneMutants,
+  ...watchMutants,
   ...jobMutants,
   ...tableMutants,
 ];

@@ -417,3 +417,14 @@ for (const [kind, options] of [
     await cluster.settle(working);
   });
 }
+
+test('a watch reports the delete of a lost item without a previous value', async (t) => {
+  const { cluster, world, map, get, salvage, range } = await open();
+  const lost = range('k2');
+  for (const node of world.nodes) salvage(node, lost);
+  await t.throwsAsync(get('k2'), { code: 'RINGLET_RECORD_CORRUPT' });
+  const changes = map.watch({ group: 'g' });
+  await cluster.settle(map.delete(['g', 'k2']));
+  const { value } = await cluster.settle(changes.next());
+  t.like(value, { key: ['g', 'k2'], before: undefined, value: undefined });
+});

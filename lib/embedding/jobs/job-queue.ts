@@ -116,6 +116,10 @@ const PARALLEL_COUNT = 64;
  * A durable job queue that any thread or process of the cluster can add jobs to and process.
  * Delivery is at least once, so make handlers idempotent.
  *
+ * Without `strictMode`, a queue can share its name with a map, which emits a warning. The map's reads
+ * then include the jobs, and a write fails if it would replace a job with an item, or an item with a
+ * job. The map's `clear()` and `drop()` delete the jobs, unless they also find other items.
+ *
  * @example
  * const mails = new JobQueue<string>(cluster, 'mails');
  * await mails.add('ann@example.org', { delayMs: 5000 });

@@ -2,7 +2,7 @@
  * Type tests of an application's own stores and wrappers, which have `transaction()` only in the form
  * that lists its items. This file is only compiled.
  */
-import type { Cluster, ItemOf, MapStore } from 'ringlet';
+import type { Cluster, ItemChanges, ItemOf, MapStore } from 'ringlet';
 import { JobQueue, type JobSource } from 'ringlet/jobs';
 import type { SimulatedCluster } from 'ringlet/simulator';
 
@@ -29,6 +29,11 @@ export function checkMethods(store: MapStore, untyped: Untyped, simulated: Simul
   store satisfies Pick<Cluster, 'map' | 'transaction'>;
   simulated.transaction = store.transaction;
   simulated.transaction = untyped;
+}
+
+export function checkWatchWrapper(changes: ItemChanges<number>): ItemChanges<number> {
+  const wrapper: Omit<ItemChanges<number>, 'ready'> = changes;
+  return wrapper;
 }
 
 export async function checkCallback(cluster: Cluster, queue: JobQueue<string>): Promise<void> {

@@ -87,16 +87,19 @@ test('`ready` resolves only when the cluster has received the watch, or the watc
   await own.set('a', 1);
   const release = hold();
   const changes = client.map('m').watch();
-  const deleted = changes.ready.then(() => own.delete('a'));
+  const deleted = changes.ready!.then(() => own.delete('a'));
   for (let round = 0; round < 5; round++) await own.set('end', round);
   t.true(await own.has('a'));
   release();
   await deleted;
   t.like((await changes.next()).value, { key: 'a', before: 1, value: undefined });
   hold();
+  const abandoned = client.map('m').watch();
+  await abandoned.return();
+  await within(abandoned.ready!, () => 'the end of the abandoned watch');
   const { ready } = client.map('m').watch();
   client.close();
-  await within(ready, () => 'the end of the watch');
+  await within(ready!, () => 'the end of the watch');
 });
 
 test('a watch in a worker thread reports the deletes that follow `ready`', async (t) => {
@@ -155,11 +158,11 @@ test('a watch that is opened during a failover is ready once the next host has i
   await t.throwsAsync(lost.next(), { code: 'RINGLET_WATCH_BEHIND' });
   const [changes, abandoned] = [map.watch(), map.watch()];
   let isReady = false;
-  void changes.ready.then(() => {
+  void changes.ready!.then(() => {
     isReady = true;
   });
   await abandoned.return();
-  await within(abandoned.ready, () => 'the end of the watch');
+  await within(abandoned.ready!, () => 'the end of the watch');
   t.false(isReady);
   const second = await SharedProcess.start(t, { dataDir });
   await askUntil(() => isReady);

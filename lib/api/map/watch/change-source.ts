@@ -22,7 +22,7 @@ export interface WatchRequest extends ItemRange {
 /** The stream of changes for one watch. */
 export interface ChangeSource {
   /**
-   * Resolves when the watch has started or ended, and never rejects. It is absent if the watch
+   * Resolves when the watch has started or failed, and never rejects. It is absent if the watch
    * starts synchronously.
    */
   readonly started?: Promise<void> | undefined;

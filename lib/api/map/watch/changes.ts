@@ -31,13 +31,14 @@ export interface ItemChanges<T, K extends ItemKey = ItemKey>
   extends AsyncIteratorObject<ItemChange<T, K>, void, void> {
   /**
    * Resolves once the watch is sure to report all later writes of all clients. Await it before you
-   * tell another thread or process to write. Calls on the same map through the same client need no
-   * wait, because they run after the watch has started.
+   * tell another thread or process to write. Calls on the watched items through the same client need no
+   * wait, because they run after the watch has started, except for reads with `copy`.
    *
-   * It never rejects. If the watch ends or fails before it starts, the promise resolves, and the
-   * iterator reports the outcome.
+   * It never rejects and has no timeout. If the watch ends or fails before it starts, the promise
+   * resolves, and the iterator reports the outcome. `watch()` always provides it, but your own
+   * implementations of this interface may omit it.
    */
-  readonly ready: Promise<void>;
+  readonly ready?: Promise<void>;
   /** Stops watching and ends the iteration. */
   return(): Promise<IteratorReturnResult<void>>;
   /** Returns this iterator, so that it works with `for await`. */
@@ -66,7 +67,12 @@ export function readChanges<T, K extends ItemKey>(
     index = 0;
     taking = null;
   };
-  const close = () => source.close();
+  const ready = Promise.withResolvers<void>();
+  void Promise.resolve(source.started).then(ready.resolve);
+  const close = () => {
+    ready.resolve();
+    source.close();
+  };
   const end = async () => {
     part = null;
     signal?.removeEventListener('abort', close);
@@ -76,7 +82,7 @@ export function readChanges<T, K extends ItemKey>(
   if (signal?.aborted === true) close();
   signal?.addEventListener('abort', close);
   const changes: ItemChanges<T, K> = {
-    ready: source.started ?? Promise.resolve(),
+    ready: ready.promise,
     next: async () => {
       while (part !== null && index === part.length) {
         taking ??= take();
