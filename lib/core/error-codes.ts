@@ -284,7 +284,7 @@ export const errorCodes = {
     definite: true,
     advice: 'Use the same release in all processes that share the directory.',
   },
-  /** The operation is only available in the host process of a shared data directory. */
+  /** `cluster.client()` is only available in the host process of a shared data directory. */
   RINGLET_ELSEWHERE: {
     definite: true,
     advice: 'Call it in the host process, normally the one that opened the directory first.',
@@ -460,7 +460,7 @@ export const errorCodes = {
   },
   /**
    * Backpressure: more requests are queued in the client than `limits.clientHeldCountMax` or
-   * `limits.clientHeldBytesMax` allows.
+   * `limits.clientHeldBytesMax` allows. `backup()` also fails with this code while another backup runs.
    */
   RINGLET_OVERLOADED: {
     definite: true,

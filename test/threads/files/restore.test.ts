@@ -60,7 +60,7 @@ test('the newest intact backup is chosen, or the last one before a time [slow]',
   await Cluster.restore(source, dataDir, { at: new Date(backup.time.getTime() - 1) });
   t.is(await readVersion(dataDir), '1');
   await t.throwsAsync(Cluster.restore(source, dataDir, { at: new Date(0) }), {
-    message: /no backup from 1970/,
+    message: /no backup from 1970.*oldest backup is from 2/,
   });
 });
 
@@ -85,6 +85,11 @@ test('directories in use, swapped arguments and invalid times are rejected', asy
   await t.throwsAsync(Cluster.restore(dataDir, dataDir), { message: /both the source/ });
   await t.throwsAsync(Cluster.restore(source, dataDir, { at: new Date('?') }), {
     code: 'RINGLET_OPTION_INVALID',
+  });
+  const tomorrow = new Date(Date.now() + 86_400_000);
+  await t.throwsAsync(Cluster.restore(source, dataDir, { at: tomorrow }), {
+    code: 'RINGLET_OPTION_INVALID',
+    message: /in the future/,
   });
   await using _cluster = await openVersioned(dataDir);
   await t.throwsAsync(Cluster.restore(source, dataDir), { code: 'RINGLET_DATADIR_LOCKED' });

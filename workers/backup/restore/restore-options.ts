@@ -4,7 +4,7 @@ import type { BackupProgress } from '../../transport/thread-messages.ts';
 /** Options for `Cluster.restore`. */
 export interface RestoreOptions {
   /**
-   * Restores the last backup that was taken at or before this time.
+   * Restores the last backup that was taken at or before this time, which must not be in the future.
    * A backup of an earlier release, or one that took over an hour, is dated by its start, so it can have
    * later writes.
    * @default the newest intact backup is restored

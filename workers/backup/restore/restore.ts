@@ -20,10 +20,14 @@ import { directoryError } from '../../directory/directory-error.ts';
 import { checkName } from '../../directory/directory-names.ts';
 import { isSameDirectory } from '../../directory/real-paths.ts';
 import { fileError, isDiskFull } from '../../store/store-errors.ts';
+import { hostTime } from '../../system/host-time.ts';
 import { describeBackup, findBackups, UNFINISHED } from './backup-list.ts';
 import type { BackupInfo, RestoreOptions, RestoreResult } from './restore-options.ts';
 import { RestoreTarget } from './restore-target.ts';
 import { stageBackup } from './stage-backup.ts';
+
+/** How far `at` may be in the future, because it can come from another machine's clock. */
+const CLOCK_SKEW_MS_MAX = 60_000;
 
 export function listBackups(source: string, at?: Date): BackupInfo[] {
   checkPath('source', source);
@@ -45,8 +49,10 @@ export async function restoreBackup(
   }
   checkDirection(backups[0]!, dataDir);
   const isSingle = backups[0]!.path === path.resolve(source);
-  const eligible = backups.filter((one) => (isSingle || one.kind !== 'saved') && isDue(one, at));
-  if (eligible.length === 0) throw noBackupError(source, at);
+  const selectable = backups.filter((one) => isSingle || one.kind !== 'saved');
+  if (at !== undefined) checkNotFuture(at, selectable);
+  const eligible = selectable.filter((one) => isDue(one, at));
+  if (eligible.length === 0) throw noBackupError(source, at, selectable.at(-1));
   const problems = new Map(eligible.map((one) => [one, one.problem ?? drawbackOf(one)]));
   const finished = eligible.filter(({ problem }) => problem !== UNFINISHED);
   // Only the verification shows whether a continuous backup still has the loss that it has recorded.
@@ -96,7 +102,7 @@ function readRestoreOptions(options: RestoreOptions): RestoreOptions {
   const own = readOptions('restore option', options, { at: true, signal: true, onProgress: true });
   const { at, signal, onProgress } = own;
   if (at !== undefined && (!types.isDate(at) || Number.isNaN(at.getTime())))
-    throw invalidOption('at', at, 'a valid Date');
+    throw invalidOption('at', types.isDate(at) ? String(at) : at, 'a valid Date');
   if (signal !== undefined && typeof signal?.aborted !== 'boolean')
     throw invalidOption('signal', signal, 'an AbortSignal');
   if (onProgress !== undefined && typeof onProgress !== 'function')
@@ -114,6 +120,19 @@ function checkDirection(source: BackupInfo, dataDir: string): void {
   const advice =
     'Pass the backup first, and the data directory second. To replace this directory anyway, move its files elsewhere first.';
   throw directoryError('RINGLET_DATADIR', dataDir, 'it is a backup, not a data directory', advice);
+}
+
+/**
+ * Rejects a future time, which would select the newest backup instead of an earlier state. If backups
+ * are dated in the future too, the clock is wrong instead.
+ */
+function checkNotFuture(at: Date, backups: readonly BackupInfo[]): void {
+  const nowMs = hostTime.wallMs;
+  if (at.getTime() <= nowMs + CLOCK_SKEW_MS_MAX) return;
+  if (backups.some(({ time }) => time.getTime() > nowMs + CLOCK_SKEW_MS_MAX)) return;
+  const problem = `Cannot restore to ${at.toISOString()}, because that time is in the future`;
+  const advice = 'Check the date and its time zone, or omit the time to restore the newest backup.';
+  throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
 }
 
 function isDue(backup: BackupInfo, at: Date | undefined): boolean {
@@ -162,12 +181,15 @@ function warningsOf(
   return warnings;
 }
 
-function noBackupError(source: string, at: Date | undefined): RingletError {
+function noBackupError(source: string, at?: Date, oldest?: BackupInfo): RingletError {
   const wanted =
     at === undefined
       ? 'scheduled or continuous backup'
       : `backup from ${at.toISOString()} or earlier`;
-  const advice = 'List its backups with `ringlet restore SOURCE --list`, and pass the path of one.';
+  const advice =
+    oldest === undefined
+      ? 'List its backups with `ringlet restore SOURCE --list`, and pass the path of one.'
+      : `Its oldest backup is from ${oldest.time.toISOString()}.`;
   return directoryError('RINGLET_DATADIR', source, `it has no ${wanted}`, advice);
 }
 
