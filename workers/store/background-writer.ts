@@ -161,9 +161,14 @@ export class BackgroundWriter {
     this.pacedCount = Math.ceil(fraction * this.frozen.buffer.count);
   }
 
-  /** The number of records by which the flush is behind its schedule. */
+  /** The number of records of average size by which the flush is behind its schedule. */
   get dueCount(): number {
-    return this.frozen === null ? 0 : this.pacedCount - this.frozen.writtenCount;
+    const { frozen, pacedCount } = this;
+    if (frozen === null) return 0;
+    const dueCount = pacedCount - frozen.weightedCount;
+    // At the end of the schedule, all remaining records are due, however small they are.
+    const { count } = frozen.buffer;
+    return pacedCount < count ? dueCount : Math.max(dueCount, count - frozen.writtenCount);
   }
 
   get isFarBehind(): boolean {

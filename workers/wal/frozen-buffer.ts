@@ -16,6 +16,9 @@ import type { WriteBuffer } from './write-buffer.ts';
  */
 export const SLICE_BYTES_MAX = 1024 * 1024;
 
+/** Flushing a record costs about as much as flushing this many further bytes. */
+const RECORD_COST_BYTES = 256;
+
 /** The memory for the records of a slice, which all stores of a thread reuse. */
 let sliceMemory: ArrayBuffer | null = null;
 
@@ -31,12 +34,24 @@ export class FrozenBuffer {
   readonly lastNumber: number;
   /** The number of records that have been flushed. */
   writtenCount = 0;
+  private writtenBytes = 0;
   /** The position of the next record in the buffer's sorted index. */
   private position = 0;
 
   constructor(buffer: WriteBuffer, lastNumber: number) {
     this.buffer = buffer;
     this.lastNumber = lastNumber;
+  }
+
+  /**
+   * The progress of the flush, as a number of records of average size. Records are flushed in key
+   * order, so a map with large values can make up most of the work in a small part of the count.
+   */
+  get weightedCount(): number {
+    const { count, bytes } = this.buffer;
+    if (count === 0) return 0;
+    const work = this.writtenBytes + RECORD_COST_BYTES * this.writtenCount;
+    return Math.round(work / (bytes / count + RECORD_COST_BYTES));
   }
 
   /**
@@ -64,7 +79,8 @@ export class FrozenBuffer {
   advance(slice: readonly LogRecord[]): void {
     assert(this.writtenCount + slice.length <= this.buffer.count, 'more written than held');
     this.writtenCount += slice.length;
-    for (const { record } of slice) {
+    for (const { key, record } of slice) {
+      this.writtenBytes += key.length + record.length;
       if (record.length >= LARGE_VALUE_BYTES && record.buffer !== sliceMemory) freeBlock(record);
       this.position = this.buffer.sorted.next(this.position);
     }
