@@ -815,4 +815,17 @@ export const storeMutants: readonly Mutant[] = [
     ],
     test: { file: 'test/threads/files/log-gap.test.ts', title: 'an interrupted replay' },
   },
+  {
+    id: 'flush-paced-by-count',
+    bug: 'a flush ignores the size of its records, so writes stall while it reaches the large ones',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'workers/store/background-writer.ts',
+        replace: 'frozen.weightedCount',
+        by: 'frozen.writtenCount',
+      },
+    ],
+    test: { file: 'test/unit/store/buffer-policy.test.ts', title: 'small and large records' },
+  },
 ];

@@ -59,6 +59,31 @@ test('a store that does not flush applies backpressure within its share', (t) =>
   t.true(store.memoryUse.writeBufferBytes < 1.02 * MIB);
 });
 
+test('a flush of small and large records keeps pace with the bytes that are written', (t) => {
+  const { store } = openStore(t, { memory, nodeCount: () => 1 });
+  store.workInBackground(() => {});
+  // The large records come first in key order, and hold most of the bytes.
+  for (let index = 0; index < 2000; index++) store.put(p0, keyOf(`z${index}`), new Uint8Array(1));
+  const writer = store['writer'];
+  const large = new Uint8Array(8000);
+  let flushedCountMax = 0;
+  let wasFlushing = false;
+  for (let index = 0; !wasFlushing || writer.frozen !== null; index++) {
+    store.put(p0, keyOf(`k${index}`), large);
+    store.commit();
+    const { frozen } = writer;
+    if (frozen === null) continue;
+    // The schedule of a flush starts when its log is durable.
+    if (!wasFlushing) store['log'].sync();
+    wasFlushing = true;
+    const countLarge = () => Math.min(frozen.writtenCount, frozen.buffer.count - 2000);
+    const before = countLarge();
+    while (writer.dueCount > 0) writer.flushUpTo(1);
+    flushedCountMax = Math.max(flushedCountMax, countLarge() - before);
+  }
+  t.true(flushedCountMax > 0 && flushedCountMax < 10, `${flushedCountMax}`);
+});
+
 test('a smaller share does not stall a store before its next commit', (t) => {
   let nodeCount = 1;
   const { store } = openStore(t, { memory, nodeCount: () => nodeCount });
