@@ -21,6 +21,7 @@ import { ExitStatus, InputError } from '../../terminal/exit.ts';
 import { formatCount, formatTable, type Output, plural, round } from '../../terminal/output.ts';
 import { showProgress } from '../../terminal/progress.ts';
 import type { Terminal } from '../../terminal/with-cluster.ts';
+import { CpuTimeouts } from './cpu-timeouts.ts';
 import {
   failureOf,
   LOST_IN_VIOLATION,
@@ -45,10 +46,10 @@ interface SeedSweepOptions {
 }
 
 /**
- * The timeout of one run. A run that takes longer than ten minutes is assumed to hang, and counts
- * as a failure.
+ * A run that uses more than ten minutes of CPU time is assumed to be in an endless loop, and counts as
+ * a failure. The simulator itself detects a run that waits forever.
  */
-const RUN_MS_MAX = 600_000;
+const RUN_CPU_MS_MAX = 600_000;
 
 /**
  * The maximum number of failures that are printed in detail, and the maximum number that `--json`
@@ -152,6 +153,7 @@ async function runAll(
   signal: AbortSignal,
 ): Promise<void> {
   const runCount = options.seeds * (options.lastWriterWins ? 2 : 1);
+  const timeouts = new CpuTimeouts(RUN_CPU_MS_MAX);
   let doneCount = 0;
   using _progress = showProgress(
     'sim',
@@ -162,7 +164,8 @@ async function runAll(
   // Concurrency is limited to the number of threads. Further runs would only wait in the pool's
   // queue, and that wait would count toward their time.
   await inParallel(runsOf(options, outcome, signal), options.jobs, async (run) => {
-    await runOne(runner, run, outcome, signal);
+    using timeout = timeouts.start();
+    await runOne(runner, run, outcome, signal, timeout.signal);
     if (!signal.aborted) doneCount += 1;
   });
 }
@@ -201,8 +204,8 @@ async function runOne(
   run: SweepRun,
   outcome: SweepOutcome,
   signal: AbortSignal,
+  limit: AbortSignal,
 ): Promise<void> {
-  const limit = AbortSignal.timeout(RUN_MS_MAX);
   try {
     outcome.add(run, await runner.run(run.plan, AbortSignal.any([signal, limit])));
   } catch (error) {
@@ -210,7 +213,7 @@ async function runOne(
     // A run returns the violations that it finds, so an exception means a timeout or a bug in the
     // simulator itself.
     const message = limit.aborted
-      ? `The simulation did not finish within ${RUN_MS_MAX} ms`
+      ? `The simulation did not finish within ${RUN_CPU_MS_MAX} ms of CPU time`
       : messageOf(error);
     const violation = { checker: 'simulator', message, step: 0, timeMs: 0, story: [] };
     outcome.fail(failureOf(run.plan, violation, ''), []);
