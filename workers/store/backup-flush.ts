@@ -58,8 +58,7 @@ export class BackupFlush implements RunningFlush {
     const isActive = buffer === this.parts.activeBuffer();
     const activeBytes = isActive ? buffer.bytes : 0;
     if (frozen === null || !(isActive || frozen.buffer === buffer)) return activeBytes;
-    const { bytes, count } = frozen.buffer;
-    return activeBytes + bytes * (1 - frozen.writtenCount / Math.max(1, count));
+    return activeBytes + frozen.unwrittenBytes;
   }
 
   get flushedBytes(): number {

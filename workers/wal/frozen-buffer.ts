@@ -43,6 +43,11 @@ export class FrozenBuffer {
     this.lastNumber = lastNumber;
   }
 
+  /** The size of the keys and records that have not been flushed yet. */
+  get unwrittenBytes(): number {
+    return this.buffer.bytes - this.writtenBytes;
+  }
+
   /**
    * The progress of the flush, as a number of records of average size. Records are flushed in key
    * order, so a map with large values can make up most of the work in a small part of the count.

@@ -30,3 +30,18 @@ test('a frozen write buffer yields records by key, and then hints and metadata b
   ]);
   t.deepEqual(frozen.slice(1), []);
 });
+
+test('a frozen write buffer reports the exact size of the records that remain to be flushed', (t) => {
+  const buffer = new WriteBuffer();
+  const id = 0 as KeyspaceId;
+  buffer.put(id, keyOf('a'), new Uint8Array(7));
+  buffer.put(id, keyOf('a'), new Uint8Array(10));
+  buffer.put(id, keyOf('b'), new Uint8Array(5000));
+  buffer.endRow();
+
+  const frozen = new FrozenBuffer(buffer, 1);
+  frozen.advance(frozen.slice(1));
+  t.is(frozen.unwrittenBytes, keyOf('b').length + 5000);
+  frozen.advance(frozen.slice(1));
+  t.is(frozen.unwrittenBytes, 0);
+});
