@@ -79,6 +79,16 @@ test('a failed restore leaves the old data, or a directory that does not open', 
   t.is(await readVersion(dataDir), 'old');
 });
 
+test('a future time is accepted if the backups show that the clock was set back', async (t) => {
+  const { dataDir, source, backups } = await setUp(t, ['1', '2']);
+  const rename = (backup: string, year: string) =>
+    fs.renameSync(backup, path.join(source, path.basename(backup).replace(/^\d{4}/, year)));
+  rename(backups[0]!, '2900');
+  rename(backups[1]!, '2904');
+  await Cluster.restore(source, dataDir, { at: new Date('2902-01-01') });
+  t.is(await readVersion(dataDir), '1');
+});
+
 test('directories in use, swapped arguments and invalid times are rejected', async (t) => {
   const { at, dataDir, source } = await setUp(t);
   await t.throwsAsync(Cluster.restore(dataDir, source), { message: /holds 1 backup/ });
