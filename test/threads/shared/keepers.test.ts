@@ -45,3 +45,19 @@ test('a watch does not retain delivered changes in memory', async (t) => {
   changes.close();
   t.is(await changes.take(), null);
 });
+
+test('a watch that a closing host rejects reports that it may have missed changes', async (t) => {
+  const take = async () => {
+    source.items = null;
+    throw new RingletError('RINGLET_CLOSED', 'the host is closing');
+  };
+  const items = { watch: () => ({ take, close() {} }) } as unknown as ItemAccess;
+  const source = {
+    isClosed: false,
+    hasNodes: false,
+    items: items as ItemAccess | null,
+    nextItems: async () => items,
+  };
+  const changes = new SharedItems(source).watch({} as never, {} as RequestSettings);
+  await t.throwsAsync(changes.take(), { code: 'RINGLET_WATCH_BEHIND' });
+});
