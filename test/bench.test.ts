@@ -338,13 +338,16 @@ test.serial('the YCSB comparison writes its table and its chart to a page', asyn
   const installed = { bucket: true, map: true, sqlite: true, redis: hasRedis, etcd: etcd !== null };
   for (const [name, isInstalled] of Object.entries(installed)) {
     const { label } = stores[name as keyof typeof installed];
-    const rows = text.match(new RegExp(`\\| [A-F] \\| ${label} \\| [1-9][\\d,]* ops/s`, 'g'));
+    const rows = text.match(new RegExp(`\\| ${label} \\| ops/s \\|.*`, 'g')) ?? [];
     const largeCount = name === 'map' || name === 'sqlite' ? 3 : 0;
-    t.is(rows?.length ?? 0, isInstalled ? 6 + largeCount : 0, name);
+    const rates = rows.join().match(/ [1-9][\d,]* ±/g) ?? [];
+    t.is(rates.length, isInstalled ? 6 + largeCount : 0, name);
     t.is(stderr.includes(`Skipping ${name}.`), !isInstalled, name);
   }
   if (hasRedis) t.regex(text, /\| Redis \| \d.*2 replicas.*WAIT 1.*appendfsync always/);
-  t.regex(text, /\| C \| Ringlet map, cache off \|.* 0\.0% /);
+  const cacheHitsOf = (label: string) => new RegExp(`\\| ${label} \\| ops/s.*\n.*\n.*Cache hits`);
+  t.regex(text, cacheHitsOf('Ringlet map'));
+  t.notRegex(text, cacheHitsOf('Ringlet map, cache off'));
   t.regex(text, /The rebalancing ended \d+ s after the join/);
   t.regex(text, /\| One hot key \| 12 \|/);
   const chart = fs.readFileSync(path.join(folder, /!\[.*\]\((.*)\)/.exec(text)![1]!), 'utf8');
@@ -368,7 +371,9 @@ const costReport = (trials: number) => ({
 
 test('the benchmark page has medians and total errors, and keeps no earlier figures', (t) => {
   const text = withFigures(fs.readFileSync(pageFile, 'utf8'), [...pageRuns, costReport(3)]);
-  t.true(text.includes('| B | SQLite | 2,350 ops/s | 1,000 to 9,000 | 2.00 ms | 5.00 ms |  | 2 |'));
+  const rows = ['| SQLite | ops/s | 2,350 ±284% |', '|  | p99 | 5.00 ms |', '|  | Errors | 2 |'];
+  t.true(text.includes(rows.join('\n')));
+  t.notRegex(text, /No operation failed/);
   t.true(text.includes('| Job, one at a time | 400 µs | 3× | 4.5× | 3 | `job-1` |'));
   t.notRegex(withFigures(text, [{ ...costReport(3), commit: 'd' }]), /ops\/s|commit c /);
 });

@@ -65,8 +65,37 @@ function table(
   );
 }
 
+/** The median throughput, and how far the most distant run is from it. */
+const rateWithSpread: Column = [
+  'ops/s',
+  (all) => {
+    const rate = medianOf(all, rateOf);
+    const distance = Math.max(...all.map((report) => Math.abs(rateOf(report) - rate)));
+    return `${formatRate(rate)} ±${formatCount((100 * distance) / (rate || 1))}%`;
+  },
+];
+
+/** Returns a table with a column for each workload, and a few rows for each store. */
 function comparisonTable(runs: readonly Run[]): string[] {
-  return table(runs, ['Workload', 'Store'], [...throughput, ...percentiles, cacheHits, errors]);
+  const rows = runs.flatMap((run) => run.rows);
+  const names = [...new Set(rows.map(({ labels }) => labels[0]!))];
+  const lines = [...Map.groupBy(rows, ({ labels }) => labels[1]!)].flatMap(([store, own]) => {
+    const reportsOf = (name: string) =>
+      own.filter(({ labels }) => labels[0] === name).map(({ report }) => report);
+    const figures = [rateWithSpread, latency('p99')];
+    if (own.some(({ report }) => report.cache?.share)) figures.push(cacheHits);
+    if (own.some(({ report }) => report.errors > 0)) figures.push(errors);
+    return figures.map(([figure, cell], index) => [
+      index === 0 ? store : '',
+      figure,
+      ...names.map(reportsOf).map((reports) => (reports.length > 0 ? cell(reports) : '')),
+    ]);
+  });
+  const hasErrors = rows.some(({ report }) => report.errors > 0);
+  return [
+    ...markdownTable(['Store', 'Figure', ...names], lines),
+    ...(hasErrors ? [] : ['', 'No operation failed.']),
+  ];
 }
 
 function ycsb(runs: readonly Run[]): string[] {
@@ -78,6 +107,7 @@ function ycsb(runs: readonly Run[]): string[] {
     '',
     ...(settings.workloads ?? []).map((name) => `- **${name.toUpperCase()}:** ${workloads[name]}`),
     '',
+    'The percentage after a throughput is the largest difference between a run and the median.',
     '"Cache hits" is the share of single-key reads that a cache served, so it does not cover the scans of E.',
     '',
     ...comparisonTable(runs),
