@@ -21,7 +21,6 @@ import { ExitStatus, InputError } from '../../terminal/exit.ts';
 import { formatCount, formatTable, type Output, plural, round } from '../../terminal/output.ts';
 import { showProgress } from '../../terminal/progress.ts';
 import type { Terminal } from '../../terminal/with-cluster.ts';
-import { CpuTimeouts } from './cpu-timeouts.ts';
 import {
   failureOf,
   LOST_IN_VIOLATION,
@@ -31,6 +30,7 @@ import {
   type SeedFailure,
   sayFaults,
 } from './report.ts';
+import { RunTimeouts } from './run-timeouts.ts';
 import type { RunResult } from './worker.ts';
 
 interface SeedSweepOptions {
@@ -46,10 +46,10 @@ interface SeedSweepOptions {
 }
 
 /**
- * A run that uses more than ten minutes of CPU time is assumed to be in an endless loop, and counts as
- * a failure. The simulator itself detects a run that waits forever.
+ * A run normally takes seconds. It counts as a failure after ten minutes of CPU time or an hour of
+ * elapsed time. The simulator itself detects a run that waits forever in virtual time.
  */
-const RUN_CPU_MS_MAX = 600_000;
+const runLimits = { cpuMsMax: 600_000, elapsedMsMax: 3_600_000 };
 
 /**
  * The maximum number of failures that are printed in detail, and the maximum number that `--json`
@@ -153,7 +153,7 @@ async function runAll(
   signal: AbortSignal,
 ): Promise<void> {
   const runCount = options.seeds * (options.lastWriterWins ? 2 : 1);
-  const timeouts = new CpuTimeouts(RUN_CPU_MS_MAX);
+  const timeouts = new RunTimeouts(runLimits);
   let doneCount = 0;
   using _progress = showProgress(
     'sim',
@@ -212,9 +212,7 @@ async function runOne(
     if (signal.aborted) return;
     // A run returns the violations that it finds, so an exception means a timeout or a bug in the
     // simulator itself.
-    const message = limit.aborted
-      ? `The simulation did not finish within ${RUN_CPU_MS_MAX} ms of CPU time`
-      : messageOf(error);
+    const message = messageOf(limit.aborted ? limit.reason : error);
     const violation = { checker: 'simulator', message, step: 0, timeMs: 0, story: [] };
     outcome.fail(failureOf(run.plan, violation, ''), []);
   }

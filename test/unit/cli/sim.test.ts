@@ -1,4 +1,5 @@
 /** Tests the plans, totals, sweeps and replays of `ringlet sim`, using fake simulation runs. */
+import { mock } from 'node:test';
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import { replay } from '../../../lib/cli/seed-runner/replay.ts';
@@ -240,7 +241,7 @@ interface SweepCase {
   readonly changes?: typeof unchanged;
   readonly signal?: AbortSignal;
   readonly isJson?: boolean;
-  readonly run: (plan: Plan) => SeedReport | Promise<SeedReport>;
+  readonly run: (plan: Plan, signal: AbortSignal) => SeedReport | Promise<SeedReport>;
 }
 
 async function runSweep(given: SweepCase) {
@@ -249,12 +250,12 @@ async function runSweep(given: SweepCase) {
   const plans: Plan[] = [];
   let [running, runningMax, closeCount] = [0, 0, 0];
   const openRunner = (): Runner => ({
-    run: async (plan) => {
+    run: async (plan, runSignal) => {
       plans.push(plan);
       runningMax = Math.max(runningMax, ++running);
       try {
         await null;
-        return { report: await run(plan), messages: 1000, busySeconds: 0.25 };
+        return { report: await run(plan, runSignal), messages: 1000, busySeconds: 0.25 };
       } finally {
         running--;
       }
@@ -281,6 +282,23 @@ async function runSweep(given: SweepCase) {
     result: recorded.results[0]!,
   };
 }
+
+test.serial('sim: a sweep fails a seed that is blocked for an hour, and continues', async (t) => {
+  mock.timers.enable({ apis: ['setInterval'] });
+  t.teardown(() => mock.timers.reset());
+  const { status, result } = await runSweep({
+    seeds: 3,
+    jobs: 1,
+    run: (plan, signal) => {
+      mock.timers.tick((plan.seed === 1 ? 61 : 59) * 60_000);
+      if (signal.aborted) throw new Error('The task has been aborted');
+      return reportOf(plan);
+    },
+  });
+  t.is(status, ExitStatus.Failed);
+  t.like(result, { seeds: 2, failures: 1, failed: [{ seed: 1 }] });
+  t.regex(JSON.stringify(result), /within 3600000 ms of elapsed time/);
+});
 
 test('sim: a sweep runs every seed once, using all its threads', async (t) => {
   const { status, plans, runningMax, closeCount, result, lines } = await runSweep({

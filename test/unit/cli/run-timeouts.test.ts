@@ -1,7 +1,7 @@
 /** A seed's timeout counts its share of the CPU time, so a starved simulation is not reported as hung. */
 import { mock } from 'node:test';
 import test from 'ava';
-import { CpuTimeouts } from '../../../lib/cli/seed-runner/cpu-timeouts.ts';
+import { RunTimeouts } from '../../../lib/cli/seed-runner/run-timeouts.ts';
 
 test('a timeout ignores elapsed time, and the CPU time of other tasks', (t) => {
   mock.timers.enable({ apis: ['setInterval', 'setTimeout'] });
@@ -11,7 +11,7 @@ test('a timeout ignores elapsed time, and the CPU time of other tasks', (t) => {
       cpuMs += usedMs;
       mock.timers.tick(elapsedMs);
     };
-    const timeouts = new CpuTimeouts(100, () => cpuMs);
+    const timeouts = new RunTimeouts({ cpuMsMax: 100, elapsedMsMax: Infinity }, () => cpuMs);
     using first = timeouts.start();
     use(40, 3_600_000);
     {
@@ -20,7 +20,7 @@ test('a timeout ignores elapsed time, and the CPU time of other tasks', (t) => {
     }
     t.false(first.signal.aborted);
     use(20, 10_000);
-    t.true(first.signal.aborted);
+    t.regex(first.signal.reason.message, /within 100 ms of CPU time/);
   } finally {
     mock.timers.reset();
   }
