@@ -2,22 +2,27 @@
 import { Command } from 'commander';
 import { runBulkSeed } from '../../lib/sim/bulk/run-bulk-seed.ts';
 import { drawPlan } from '../../lib/simulator.ts';
+import { integer } from '../../lib/terminal/options.ts';
+import { startWatchdog } from '../helpers/runner/watchdog.ts';
 
 const { from, seeds, only, story } = new Command('npm run verify -- bulk-sweep')
   .description(
     'Check bulk calls, range reads, isolation and unique indexes under the faults of many seeds.',
   )
-  .option('--from <seed>', 'the first seed', Number, 1)
-  .option('--seeds <count>', 'the number of seeds', Number, 100)
+  .option('--from <seed>', 'the first seed', integer(0, 2 ** 52), 1)
+  .option('--seeds <count>', 'the number of seeds', integer(1, 1e9), 100)
   .option('--only <invariants...>', 'run only the workloads of these invariants, such as I34')
   .option('--story', 'print the events that led to each violation')
   .parse()
   .opts<{ from: number; seeds: number; only?: string[]; story?: true }>();
 
+const reportProgress = startWatchdog();
 const reached = new Map<string, number>();
 let failedCount = 0;
 for (let seed = from; seed < from + seeds; seed++) {
-  const { violation, sometimes } = await runBulkSeed(drawPlan(seed), {}, only);
+  const { violation, sometimes, fingerprint } = await runBulkSeed(drawPlan(seed), {}, only);
+  reportProgress();
+  if (fingerprint === '') throw new Error(`No workload checks ${only?.join(' or ')}.`);
   for (const [id, count] of Object.entries(sometimes))
     reached.set(id, (reached.get(id) ?? 0) + Number(count > 0));
   if (violation === null) continue;

@@ -4,15 +4,20 @@
  */
 import fs from 'node:fs';
 import { Command } from 'commander';
+import { integer } from '../../../lib/terminal/options.ts';
+import { STALL_MS_MAX, startWatchdog } from '../runner/watchdog.ts';
 import { openQuickFolder } from '../store/quick-folder.ts';
 import { runFlips } from './byte-flips.ts';
 import type { FlipCounts } from './store-flips.ts';
+
+/** The time limit of the run grows by this much for each corrupted byte. */
+const FLIP_MS_MAX = 2000;
 
 const { count, seed } = new Command('npm run verify -- flips')
   .description(
     'Corrupt bytes in the files of stores and clusters, and check that this is detected.',
   )
-  .option('--count <count>', 'number of bytes to corrupt', Number, 500)
+  .option('--count <count>', 'number of bytes to corrupt', integer(1, 1e6), 500)
   .option('--seed <number>', 'random seed', Number, Date.now() % 1e9)
   .parse()
   .opts<{ count: number; seed: number }>();
@@ -21,6 +26,7 @@ console.log(
   `seed ${seed}: corrupting ${count} bytes, ${clusterCount} of them in the files of a cluster`,
 );
 
+startWatchdog(STALL_MS_MAX + count * FLIP_MS_MAX);
 const folder = openQuickFolder();
 try {
   const { flips, losses } = await runFlips(folder, {

@@ -112,9 +112,13 @@ async function checkLiveness(cluster: SimulatedCluster, random: Prng): Promise<v
   await Promise.all(workers);
 }
 
-export function sweepJobLiveness(from: number, seeds: number): Promise<SimulateReport> {
+export function sweepJobLiveness(
+  from: number,
+  seeds: number,
+  onSeed?: () => void,
+): Promise<SimulateReport> {
   return simulate({
-    ...{ from, seeds, nodes: 3, partitions: 8, requestTimeoutMs: 1000 },
+    ...{ from, seeds, onSeed, nodes: 3, partitions: 8, requestTimeoutMs: 1000 },
     workload: (cluster, { random }) => checkLiveness(cluster, random),
   });
 }

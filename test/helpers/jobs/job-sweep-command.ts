@@ -5,6 +5,7 @@
 
 import { Command } from 'commander';
 import { describeFailure } from '../../../lib/simulator.ts';
+import { startWatchdog } from '../runner/watchdog.ts';
 import { sweepJobLiveness } from './job-liveness.ts';
 import { sweepJobs } from './job-sweep.ts';
 
@@ -17,9 +18,10 @@ const options = new Command('npm run verify -- job-sweep')
   .parse()
   .opts<{ seeds: number; from: number }>();
 
+const reportProgress = startWatchdog();
 console.log(`seeds from ${options.from}`);
 for (const [name, sweep] of Object.entries({ safety: sweepJobs, liveness: sweepJobLiveness })) {
-  const { seeds, failures, faults } = await sweep(options.from, options.seeds);
+  const { seeds, failures, faults } = await sweep(options.from, options.seeds, reportProgress);
   for (const failure of failures) console.log(describeFailure(failure));
   console.log(`${name}: ${seeds} seeds, ${failures.length} failed; faults:`, faults);
   if (failures.length > 0) process.exitCode = 1;

@@ -224,9 +224,13 @@ class JobRun {
   }
 }
 
-export function sweepJobs(from: number, seeds: number): Promise<SimulateReport> {
+export function sweepJobs(
+  from: number,
+  seeds: number,
+  onSeed?: () => void,
+): Promise<SimulateReport> {
   return simulate({
-    ...{ from, seeds, nodes: 5, partitions: 8, requestTimeoutMs: 1000 },
+    ...{ from, seeds, onSeed, nodes: 5, partitions: 8, requestTimeoutMs: 1000 },
     workload: async (cluster, { random }) => {
       const run = new JobRun(cluster, random);
       await run.play();

@@ -4,17 +4,26 @@
  */
 import fs from 'node:fs';
 import { Command } from 'commander';
+import { number } from '../../../lib/terminal/options.ts';
+import { STALL_MS_MAX, startWatchdog } from '../runner/watchdog.ts';
 import { openQuickFolder } from '../store/quick-folder.ts';
 import { describeOverload, runOverload } from './overload.ts';
 
 const { seconds, factor, json } = new Command('npm run verify -- overload')
   .description('Overload a cluster, and report its throughput, memory use and recovery.')
-  .option('--seconds <count>', 'duration of the overload', Number, 10)
-  .option('--factor <number>', 'offered load, as a multiple of the peak throughput', Number, 10)
+  .option('--seconds <count>', 'duration of the overload', number(0.1, 86_400), 10)
+  .option(
+    '--factor <number>',
+    'offered load, as a multiple of the peak throughput',
+    number(0.01, 1000),
+    10,
+  )
   .option('--json', 'print one JSON object and nothing else')
   .parse()
   .opts<{ seconds: number; factor: number; json?: true }>();
 
+// The measurement has five phases of the given duration.
+startWatchdog(STALL_MS_MAX + 5 * seconds * 1000);
 const dataDir = openQuickFolder();
 const ends: (() => Promise<void>)[] = [];
 try {
