@@ -109,8 +109,7 @@ test('`backup --follow` reports invalid options and unusable directories', async
 });
 
 test('the backup is a consistent snapshot after the application and its directory are destroyed under load [slow]', async (t) => {
-  // The age of the backup is not checked, because it depends on the load of the machine.
-  const options = { seed: 27, rounds: 1, ageMsMax: Number.POSITIVE_INFINITY };
+  const options = { seed: 27, rounds: 1 };
   const { problems, counts } = await runSuite(suite, options, t.log);
   t.deepEqual(problems, []);
   t.truthy(counts.get('links restored'));

@@ -9,7 +9,6 @@ import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { MountedDisk } from '../../helpers/disks/mounted-disk.ts';
-import { WAIT_MS_MAX } from '../../helpers/runner/ask-until.ts';
 import type { Entry } from '../supervisor/ack-log.ts';
 import type { Scenario } from '../supervisor/suite.ts';
 import type { Supervisor } from '../supervisor/supervisor.ts';
@@ -31,12 +30,12 @@ const commandFile = fileURLToPath(new URL('../../../lib/cli/main.ts', import.met
 /** The maximum random time for which the process writes between two steps of a round. */
 const LIFE_MS_MAX = 600;
 /**
- * The time after a fault within which requests for all keys must succeed. A hung disk takes longest
+ * The net time after a fault within which requests for all keys must succeed. A hung disk takes longest
  * to detect.
  */
 const OUTAGE_MS_MAX = 20_000;
 /**
- * A longer gap between heartbeats means that the main thread blocked on a disk. A disk stays frozen
+ * More net time between heartbeats means that the main thread blocked on a disk. A disk stays frozen
  * for longer than this.
  */
 const BLOCKED_MS_MAX = 4000;
@@ -115,8 +114,11 @@ export class DiskFaults {
 
   private onBeat(process: string, wallMs: number): void {
     if (!this.beatsMs.has(process)) return;
-    const gapMs = wallMs - this.beatsMs.get(process)!;
+    const lastMs = this.beatsMs.get(process)!;
     this.beatsMs.set(process, wallMs);
+    if (wallMs - lastMs <= BLOCKED_MS_MAX) return;
+    const pid = this.run.children.find(({ name }) => name === process)?.pid;
+    const gapMs = this.run.clock.between(lastMs, wallMs, ({ threadId }) => threadId === pid);
     if (gapMs > BLOCKED_MS_MAX) this.run.report.fail(`${process} was blocked for ${gapMs} ms`);
   }
 
@@ -162,23 +164,27 @@ export class DiskFaults {
     if (plan.stopBefore !== null) await this.start();
     const startMs = performance.now();
     const elapsedMs = () => Math.round(performance.now() - startMs);
+    const isOverdue = this.run.clock.deadline(OUTAGE_MS_MAX);
     if (plan.fault === 'frozen') {
       for (const { name } of this.run.children) this.beatsMs.set(name, Date.now());
     }
     if (isAvailable) {
       await this.ask('probe');
       report.time(`${plan.fault}, time until all keys are available`, elapsedMs());
-      if (elapsedMs() > OUTAGE_MS_MAX) report.fail(`requests failed for ${elapsedMs()} ms`);
+      if (isOverdue()) report.fail(`requests failed for ${elapsedMs()} ms`);
     }
     const isReported = () => this.events.some((line) => reportsFolder(line, folder));
-    await this.run.until(() => isReported() || elapsedMs() > OUTAGE_MS_MAX, 'an event', POLL_MS);
+    await this.run.until(() => isReported() || isOverdue(), 'an event', POLL_MS);
     if (!isReported()) report.fail(`no event reported the failure of ${folder}`);
     await this.runLoad();
     await this.restart(plan.stopDuring, plan);
     if (plan.stopDuring !== null) await this.ask('probe');
     if (isAvailable) await this.askWithoutLoad(this.workload.duringFault(this.round));
     await setTimeout(Math.max(0, plan.lastingMs - elapsedMs()));
-    for (const name of this.beatsMs.keys()) this.onBeat(name, Date.now());
+    // Heartbeats that this process has not read yet must not count as a gap.
+    const endMs = Date.now();
+    this.run.readLog();
+    for (const name of this.beatsMs.keys()) this.onBeat(name, endMs);
     this.beatsMs.clear();
   }
 
@@ -203,9 +209,9 @@ export class DiskFaults {
     } else if (plan.usesRecover) {
       await this.stop('close');
       const words = ['--no-warnings', commandFile, 'recover', this.healthyFolder(plan), '--yes'];
-      const { stdout } = await promisify(execFile)(process.execPath, words, {
-        timeout: WAIT_MS_MAX,
-      });
+      const recovery = promisify(execFile)(process.execPath, words);
+      run.resources.defer(() => void recovery.child.kill('SIGKILL'));
+      const { stdout } = await run.wait(recovery, '`ringlet recover` to finish');
       run.report.trace(stdout.replaceAll(/\s+/g, ' '));
       await this.start();
     } else {

@@ -26,16 +26,17 @@ import { readLedger } from './ledger.ts';
 /** The maximum time for which the application writes between two steps of a round. */
 const STEP_MS_MAX = 1500;
 
+/** The maximum age of the backup, without the time that the follower has waited for a CPU. */
 const AGE_MS_MAX = 5000;
 
 const allSteps = ['kill application', 'close application', 'kill follower', 'close follower'];
 
-export const suite: Suite<BudgetOptions & { ageMsMax?: number }> = {
+export const suite: Suite<BudgetOptions> = {
   workload: new URL('./workload.ts', import.meta.url),
   rounds: 50,
   roundsPerCluster: 1,
   flags: addBudgetFlag,
-  setUp(run, { ageMsMax = AGE_MS_MAX, ...given }, round) {
+  setUp(run, given, round) {
     const { dataDir, random, report } = run;
     const target = path.join(run.directory, 'backup');
     const isSmall = hasSmallBudget(given, round);
@@ -85,7 +86,8 @@ export const suite: Suite<BudgetOptions & { ageMsMax?: number }> = {
           await application.stop(step.startsWith('kill') ? 'kill' : 'close');
           application = await run.spawn(options);
           const startedMs = Date.now();
-          await follower.events.next((event) => momentOf(event) > startedMs);
+          const caughtUp = follower.events.next((event) => momentOf(event) > startedMs);
+          await run.wait(caughtUp, 'the follower to catch up');
         } else {
           await follower.end(step.startsWith('kill') ? 'SIGKILL' : 'SIGTERM');
           follower = await startFollower();
@@ -115,7 +117,9 @@ export const suite: Suite<BudgetOptions & { ageMsMax?: number }> = {
       if (events.some((event) => momentOf(event) > missingMs)) {
         report.fail(`the backup is missing ${missing}, which was acknowledged before its snapshot`);
       }
-      if (ageMs > ageMsMax) report.fail(`the backup is ${ageMs} ms old`);
+      const pids = followers.map(({ pid }) => pid);
+      const netAgeMs = run.clock.between(missingMs, destroyedMs, ({ pid }) => pids.includes(pid));
+      if (netAgeMs > AGE_MS_MAX) report.fail(`the backup is ${ageMs} ms old`);
       report.fail(followers.map(({ stderr }) => stderr).filter((text) => text !== ''));
       report.time('age of the backup', ageMs);
       report.count('links restored', links.size);

@@ -8,6 +8,7 @@ import { importJobs, importPackage } from '../../../bench/harness/package.ts';
 import type { AddOptions, RunningJob } from '../../../lib/embedding/adapters/jobs.ts';
 import type { ClusterOptions } from '../../../lib/index.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
+import { NetClock } from '../../helpers/runner/net-clock.ts';
 import { clusterCommands, retry } from '../disks/cluster-commands.ts';
 import type { Outcome } from '../supervisor/ack-log.ts';
 import { record, serveCommands, workloadContext } from '../supervisor/workload.ts';
@@ -175,7 +176,10 @@ serveCommands({
     working ??= Promise.all([queue.work(handle, options), noteStoredEnds()]);
   },
   async drain() {
-    const signal = AbortSignal.timeout(DRAIN_MS_MAX);
+    const overdue = new AbortController();
+    const { signal } = overdue;
+    using clock = new NetClock(process.ppid);
+    using _timeout = clock.timeout(DRAIN_MS_MAX, () => overdue.abort());
     await queue.drain({ signal }).catch((error: unknown) => {
       if (!signal.aborted) throw error;
     });

@@ -13,6 +13,7 @@ import { Redis } from 'ioredis';
 import type { ClusterOptions } from '../../../lib/core/config/cluster-options.ts';
 import { Cluster, type ClusterMap } from '../../../lib/index.ts';
 import { serve } from '../../../lib/testing/serve/serve.ts';
+import { NetClock } from '../../helpers/runner/net-clock.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
 
 /** The number of keys that all rounds share, and also the number of new keys in each round. */
@@ -165,10 +166,11 @@ async function readTables(client: DynamoDBClient): Promise<{ items: Values }> {
     return items;
   };
   const items = await list();
-  const endMs = performance.now() + INDEX_MS_MAX;
+  using clock = new NetClock();
+  const isOver = clock.deadline(INDEX_MS_MAX);
   for (const name of INDEXED) {
     for (let found = await list(name); !isDeepStrictEqual(found, items); found = await list(name)) {
-      if (performance.now() < endMs) continue;
+      if (!isOver()) continue;
       throw new Error(
         `the index ${name} differs from its table: ${differences(items, found).slice(0, 5).join('; ')}`,
       );

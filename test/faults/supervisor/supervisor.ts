@@ -1,8 +1,8 @@
 /**
  * Supervises the workload processes of one cluster, and passes their log entries to the checker.
  *
- * Invariants: every wait fails after `waitMsMax`, or as soon as a process exits unexpectedly. No
- * process outlives the supervisor.
+ * Invariants: every wait fails after `waitMsMax` of net time (see `NetClock`), or as soon as a process
+ * exits unexpectedly. No process outlives the supervisor.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -10,6 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Prng } from '../../../lib/core/base/prng.ts';
 import { findOwner } from '../../../workers/directory/directory-lock.ts';
 import { WAIT_MS_MAX } from '../../helpers/runner/ask-until.ts';
+import { NetClock } from '../../helpers/runner/net-clock.ts';
 import { AckLog, type Entry } from './ack-log.ts';
 import { Child } from './child.ts';
 import type { Report } from './report.ts';
@@ -27,6 +28,7 @@ export class Supervisor implements AsyncDisposable {
   readonly listeners: ((entry: Entry) => void)[] = [];
   /** The resources to release at the end, after all processes have been sent SIGKILL. */
   readonly resources = new AsyncDisposableStack();
+  readonly clock: NetClock = this.resources.use(new NetClock());
   waitMsMax: number = WAIT_MS_MAX;
   private readonly workload: URL;
   private readonly unreaped = new Set<Child>();
@@ -92,11 +94,11 @@ export class Supervisor implements AsyncDisposable {
   /** Waits for a promise, and then brings the checker up to date. */
   wait<Result>(promise: Promise<Result>, what: string): Promise<Result> {
     const { promise: failed, reject } = Promise.withResolvers<never>();
-    const timer = setTimeout(() => reject(timeoutOf(what, this.waitMsMax)), this.waitMsMax);
+    const timer = this.clock.timeout(this.waitMsMax, () => reject(timeoutOf(what, this.waitMsMax)));
     this.waits.add(reject);
     if (this.failure.signal.aborted) reject(this.failure.signal.reason);
     const result = Promise.race([failed, promise]).finally(() => {
-      clearTimeout(timer);
+      timer[Symbol.dispose]();
       this.waits.delete(reject);
       this.readLog();
       this.failure.signal.throwIfAborted();
@@ -112,7 +114,7 @@ export class Supervisor implements AsyncDisposable {
     what: string,
     pollMs = POLL_MS,
   ): Promise<Found> {
-    for (const endMs = performance.now() + this.waitMsMax; performance.now() < endMs; ) {
+    for (const isOver = this.clock.deadline(this.waitMsMax); !isOver(); ) {
       this.readLog();
       this.failure.signal.throwIfAborted();
       const found = find();

@@ -7,6 +7,7 @@ import { setTimeout } from 'node:timers/promises';
 import type { Prng } from '../../../lib/core/base/prng.ts';
 import type { ItemOptions, MapStore } from '../../../lib/index.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
+import { NetClock } from '../../helpers/runner/net-clock.ts';
 import type { ListWriter } from '../lists/list-writer.ts';
 import { record } from '../supervisor/workload.ts';
 import { type Found, nowUs, printNote, type Value } from './item-notes.ts';
@@ -25,7 +26,7 @@ const SHADE_COUNT = 2;
 /** The maximum timeout of the one change in eight that is abandoned early, at any stage. */
 const IMPATIENT_MS_MAX = 150;
 
-/** The time that a watch gets to catch up, after which the checker reports the missing changes. */
+/** The net time that a watch gets to catch up, after which the checker reports the missing changes. */
 const CATCH_UP_MS_MAX = 30_000;
 
 /**
@@ -237,8 +238,10 @@ export class ItemWriter {
     const { watched } = this;
     const hasCaughtUp = () =>
       watched.size === all.length && all.every(([key, { id }]) => watched.get(key)?.id === id);
-    const endMs = performance.now() + CATCH_UP_MS_MAX;
-    while (this.isWatching && !hasCaughtUp() && performance.now() < endMs) await setTimeout(10);
+    // The server runs in the parent process.
+    using clock = new NetClock(process.ppid);
+    const isOver = clock.deadline(CATCH_UP_MS_MAX);
+    while (this.isWatching && !hasCaughtUp() && !isOver()) await setTimeout(10);
     return Object.fromEntries(all);
   }
 }

@@ -35,6 +35,10 @@ export class FollowerProcess {
     });
   }
 
+  get pid(): number | undefined {
+    return this.child.pid;
+  }
+
   next(type: string): Promise<PrintedEvent> {
     return this.events.next((event) => event.type === type);
   }
