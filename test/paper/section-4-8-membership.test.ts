@@ -12,7 +12,6 @@ interface Times {
 }
 
 test('gossip: "each node contacts a peer chosen at random every second", and a change reaches all nodes in a few rounds', async (t) => {
-  t.timeout(60_000);
   const shares: number[] = [];
   const { signal } = new AbortController();
   const options = { seed: 1, signal, onProgress: (share: number) => void shares.push(share) };

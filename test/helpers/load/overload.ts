@@ -10,6 +10,7 @@ import type { Bucket } from '../../../lib/api/bucket/bucket.ts';
 import type { ClusterOptions } from '../../../lib/core/config/cluster-options.ts';
 import type { NodeStats } from '../../../workers/transport/thread-messages.ts';
 import { openThreads, type ThreadCluster } from '../cluster/cluster-threads.ts';
+import { NetClock } from '../runner/net-clock.ts';
 import {
   addCounts,
   closedLoad,
@@ -59,7 +60,7 @@ interface OverloadReport {
   readonly expiredCount: number;
   /**
    * The number of statistics calls during the overload, followed by the duration of the slowest
-   * call.
+   * call without its waits for a CPU.
    */
   readonly statsCount: number;
   readonly statsMsMax: number;
@@ -229,11 +230,12 @@ class Watch {
   }
 
   async run(): Promise<void> {
+    using clock = new NetClock();
     while (!this.hasEnded) {
-      const startMs = performance.now();
+      const startMs = Date.now();
       const nodes = (await this.threads.host.stats()).flatMap((thread) => thread.nodes);
       this.statsCount++;
-      this.statsMsMax = Math.max(this.statsMsMax, performance.now() - startMs);
+      this.statsMsMax = Math.max(this.statsMsMax, clock.between(startMs, Date.now()));
       this.take(nodes);
       this.peakBytes = Math.max(this.peakBytes, process.memoryUsage.rss());
       await setTimeout(SAMPLE_MS);

@@ -11,6 +11,7 @@ import type {
 import type { Path } from '../../../lib/testing/serve/dynamo/expressions/paths.ts';
 import { readStatement } from '../../../lib/testing/serve/dynamo/partiql/statement.ts';
 import type { AttributeValue } from '../../../lib/testing/serve/dynamo/values/attribute-value.ts';
+import { cpuTimeMs } from '../../../workers/system/processes.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const name = fc.oneof(
@@ -176,9 +177,8 @@ testProp(
   'PartiQL: a repetitive statement of the maximum length is parsed or rejected within a second',
   [beginning, fc.constantFrom(...fragments, "'a", '"a', 'NOT ', '- ', '1 ', 'a=1 OR ', 'a[')],
   (t, start, part) => {
-    const began = performance.now();
+    const startMs = cpuTimeMs();
     t.true(isAnswered((start + part.repeat(8192)).slice(0, 8192)));
-    // It takes some milliseconds, but other tests run at the same time.
-    t.true(performance.now() - began < 1000);
+    t.true(cpuTimeMs() - startMs < 1000);
   },
 );

@@ -174,7 +174,6 @@ test.serial(
 test.serial(
   'a backup includes a node that is down, with the records that only that node has',
   async (t) => {
-    t.timeout(60_000);
     const threads = await openThreads(t, { ...options, dataDir: quickFolder(t) });
     const { cluster, host } = threads;
     const [owner = ''] = threads.replicasOf('b', 'k');
@@ -205,7 +204,6 @@ test.serial(
 test.serial(
   'a failed or aborted backup reports the cause and leaves no files in the target',
   async (t) => {
-    t.timeout(60_000);
     const threads = await openThreads(t, { ...options, dataDir: quickFolder(t) });
     const { cluster, host } = threads;
     const bucket = cluster.bucket('b', { codec: string });

@@ -74,7 +74,6 @@ test.serial(
 test.serial(
   'a killed node detects that its write-ahead log was deleted, and recovers its records from the other replicas',
   async (t) => {
-    t.timeout(60_000);
     const dataDir = quickFolder(t);
     // With the default limits the log has everything until the store is closed.
     const background = { ...eagerOptions.background, ...neverIdle.background };
@@ -97,7 +96,6 @@ test.serial(
 test.serial(
   'a node whose files were deleted recovers all its records while the cluster keeps accepting writes',
   async (t) => {
-    t.timeout(60_000);
     const dataDir = quickFolder(t);
     const threads = await openThreads(t, { ...eagerOptions, dataDir });
     const { cluster, replicasOf } = threads;
@@ -131,7 +129,6 @@ test.serial(
 test.serial(
   'a node with a full disk becomes read-only, and catches up once space is available',
   async (t) => {
-    t.timeout(60_000);
     const dataDir = quickFolder(t);
     const threads = await openThreads(t, { ...eagerOptions, dataDir }, faultyThreads);
     const { cluster, host, replicasOf } = threads;

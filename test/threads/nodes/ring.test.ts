@@ -221,7 +221,6 @@ test.serial('a join that timed out succeeds when it is retried [slow]', async (t
 test.serial(
   'rebalancing: partition transfers to a new node can be paused, resumed and cancelled individually [slow]',
   async (t) => {
-    t.timeout(60_000);
     const { cluster } = await openThreads(t, options);
     const bucket = cluster.bucket('b', { codec: string });
     await Promise.all(keys.map((key) => bucket.put(key, key)));

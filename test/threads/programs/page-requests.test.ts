@@ -10,7 +10,6 @@ const command = findBrowser();
 const testWithBrowser = needing('chromium', command !== null, test.serial);
 
 test.serial('web UI: request tracing stops when the last browser tab disconnects', async (t) => {
-  t.timeout(30_000, 'a trace makes reads slower');
   await using cluster = await Cluster.open({ threads: 1, durability: 'memory' });
   await using page = await PageServer.open(cluster);
   const call = async (name: string, argument: unknown) => {

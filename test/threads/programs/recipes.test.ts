@@ -4,6 +4,7 @@ import path from 'node:path';
 import test from 'ava';
 import { Cluster, connect } from '../../../lib/index.ts';
 import { loadRecipe } from '../../helpers/project/recipes.ts';
+import { NetClock } from '../../helpers/runner/net-clock.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
 let cluster: Cluster;
@@ -18,9 +19,10 @@ test('rate limit recipe: a client that retries constantly is not starved', async
     'rate-limit',
   );
   const limit = new RateLimit(cluster, 'requests', 1, 50);
-  const endMs = Date.now() + 5000;
+  using clock = new NetClock();
+  const isOver = clock.deadline(5000);
   let count = 0;
-  while (count < 4 && Date.now() < endMs) {
+  while (count < 4 && !isOver()) {
     if (await limit.allows('ann')) count++;
   }
   t.is(count, 4);

@@ -43,7 +43,7 @@ test('the shared-memory cache serves most repeated reads, and sharedBytesMax: 0 
 for (const name of ['linkBacklogBytes', 'mailboxBytesMax'] as const) {
   test(`backpressure: concurrent reads all succeed although their responses exceed ${name}`, async (t) => {
     const limits = { [name]: 500_000, linkCreditBytes: 100_000, sharedBytesMax: 0 };
-    const { cluster } = await openThreads(t, { ...options, requestTimeoutMs: 5000, limits });
+    const { cluster } = await openThreads(t, { ...options, limits });
     const bucket = cluster.bucket('b', { codec: string });
     const keys = keysOf('k', 60);
     const value = 'v'.repeat(100_000);

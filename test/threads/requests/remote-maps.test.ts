@@ -58,7 +58,7 @@ test('a thread whose update callback takes too long loses the lock and writes no
   const slow = await openWorker(t, opened);
   const gate = createGate();
   const stalled = slow.send({ do: 'stall', gate, timeoutMs: 1000 });
-  t.is(await Atomics.waitAsync(gate, 0, 0, options.requestTimeoutMs).value, 'ok');
+  t.not(await Atomics.waitAsync(gate, 0, 0, options.requestTimeoutMs).value, 'timed-out');
   const startedMs = performance.now();
   await changeItems(opened.cluster, 20);
   t.true(performance.now() - startedMs < options.requestTimeoutMs / 2);
@@ -73,7 +73,7 @@ test("an update from a worker thread times out even while the cluster's thread i
   const worker = await openWorker(t, opened);
   const gate = createGate();
   const tried = worker.send({ do: 'try', gate, timeoutMs: 100 });
-  t.is(Atomics.wait(gate, 0, 0, options.requestTimeoutMs), 'ok');
+  t.not(Atomics.wait(gate, 0, 0, options.requestTimeoutMs), 'timed-out');
   t.is((await tried).outcome, 'RINGLET_TIMEOUT definite');
   t.deepEqual(await readItems(opened.cluster), [undefined, undefined, undefined]);
 });

@@ -125,7 +125,7 @@ test('after node kills and network partitions, the stream has each change once a
 
   // The next process completes the work that was in flight.
   await close();
-  cluster = await Cluster.open({ ...options, dataDir, limits });
+  cluster = await Cluster.open({ ...options, dataDir, limits, requestTimeoutMs: WAIT_MS_MAX });
   server = await serve(cluster, { port: 0 });
   ({ db, streams } = clientsOf(server));
 

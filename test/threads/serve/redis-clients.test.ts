@@ -145,16 +145,15 @@ test.serial('INCR and APPEND preserve the TTL of a key, which then expires [slow
   const { port } = await emptied();
   const redis = new Redis(port, '127.0.0.1');
   t.teardown(async () => redis.disconnect());
-  const endMs = Date.now() + 1000;
-  await redis.set('tries', 1, 'PXAT', endMs);
+  const distantMs = Date.now() + 3_600_000;
+  await redis.set('tries', 1, 'PXAT', distantMs);
   t.deepEqual(await Promise.all([redis.incr('tries'), redis.incr('tries')]), [2, 3]);
   await redis.multi().incr('tries').append('tries', '0').exec();
-  const seen = new Set<string | null>();
-  await askUntil(async () => {
-    seen.add(await redis.get('tries'));
-    return seen.has(null);
-  });
-  t.deepEqual([...seen], ['40', null]);
+  t.is(await redis.get('tries'), '40');
+  t.is(await redis.pexpiretime('tries'), distantMs);
+  const endMs = Date.now() + 100;
+  await redis.pexpireat('tries', endMs);
+  await askUntil(async () => (await redis.get('tries')) === null);
   t.true(Date.now() >= endMs);
   t.is(await redis.set('tries', 'x', 'NX'), 'OK');
   t.is(await redis.ttl('tries'), -1);
