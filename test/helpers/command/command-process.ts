@@ -12,8 +12,10 @@ process.on('message', async ({ args, input }: SentCommand) => {
   Object.defineProperty(process, 'stdin', { configurable: true, value: stdin });
   const printed = { stdout: '', stderr: '' };
   for (const name of ['stdout', 'stderr'] as const) {
-    process[name].write = (text: unknown) => {
+    process[name].write = (text: unknown, ...rest: unknown[]) => {
       printed[name] += text;
+      const onWritten = rest.at(-1);
+      if (typeof onWritten === 'function') process.nextTick(onWritten);
       return true;
     };
   }
