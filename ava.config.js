@@ -1,6 +1,6 @@
 /**
- * The base configuration for AVA, which runs individual test files. `test/full.config.js` extends
- * it for runs of the whole suite.
+ * The base configuration for AVA, which runs individual test files. `test/together/ava.config.js`
+ * extends it for the batches of the check runner.
  */
 import fs from 'node:fs';
 import os from 'node:os';
@@ -22,12 +22,13 @@ function temporaryFolder() {
 
 export default {
   extensions: ['ts'],
-  files: ['test/**/*.test.ts', '!test/together/**', '!test/bench.test.ts'],
+  files: ['test/**/*.test.ts'],
   workerThreads: false,
   // Some test files mostly wait for their child processes, so running one more file than there are
   // cores keeps all cores busy.
   concurrency: os.availableParallelism() + 1,
-  timeout: '4m',
+  // AVA fails a run in which no test finishes for this long. Some take minutes on a busy machine.
+  timeout: '10m',
   environmentVariables: {
     TMPDIR: temporaryFolder(),
     // Each test file runs in its own process, and many spawn more processes. The compile cache lets

@@ -1,115 +1,15 @@
-/** `npm run verify -- NAME`: runs one of the checks that are too slow for the test suite. */
+/** `npm run verify -- NAME`: runs one suite or sweep with the caller's options. */
+import { listSubcommands, runNode } from '../bench/harness/subcommands.ts';
+import { programs } from './checks/programs.ts';
 
-import { listSubcommands, runNode, type Subcommand } from '../bench/harness/subcommands.ts';
-import { FULL_SWEEP_SEED_COUNT } from '../lib/sim/swarm/sometimes.ts';
-import { suites } from './faults/suites.ts';
+const usage = `Usage: npm run verify -- NAME [options]
 
-const AVA = 'node_modules/ava/entrypoints/cli.js';
-const RINGLET = 'lib/cli/main.ts';
+Run one suite or sweep. Most list their options with NAME --help.
 
-/** A plan in which nodes join and leave all the time, and every read must see every acknowledged write. */
-const churnPlan = {
-  nodes: 5,
-  n: 3,
-  r: 2,
-  w: 2,
-  strict: true,
-  lastWriterWins: false,
-  buckets: 1,
-  ownQuorumShare: 0,
-  keys: 10,
-  sessions: 40,
-  blindShare: 0,
-  staleShare: 0,
-  faults: 'join,leave',
-  faultsPerSecond: 0.5,
-  durationMs: 8000,
-  latencyMsMax: 1,
-};
-const churnFlags = Object.entries(churnPlan).flatMap((field) => ['--set', field.join('=')]);
-
-const rows: readonly (readonly [name: string, description: string, ...program: string[]])[] = [
-  [
-    'slow-tests',
-    'run the `[slow]` tests in the files of `npm test`',
-    AVA,
-    '--config',
-    'test/slow-tests.config.js',
-  ],
-  [
-    'slow-files',
-    'run the test files that `npm test` leaves out',
-    AVA,
-    '--config',
-    'test/slow-files.config.js',
-  ],
-  ['package', 'install and use the packed package', 'test/package/main.ts'],
-  ['windows', 'build, install and use the package under Wine', 'test/package/windows/main.ts'],
-  ['redis', 'compare packages on Redis and on Ringlet', 'test/redis-packages/main.ts'],
-  ['bench', 'check that every benchmark still runs', AVA, '--config', 'test/bench.config.js'],
-  ['mutants', 'check that the simulator finds known bugs', 'test/mutants/main.ts'],
-  ...suites.map(([name, description]) => [name, description, 'test/faults/main.ts', name] as const),
-  ['flips', 'corrupt the files of stores and clusters', 'test/helpers/flips/flips-command.ts'],
-  [
-    'overload',
-    'send ten times the load that a cluster can handle',
-    'test/helpers/load/overload-command.ts',
-  ],
-  [
-    'job-sweep',
-    'simulate the job queue under all faults',
-    'test/helpers/jobs/job-sweep-command.ts',
-  ],
-  [
-    'bulk-sweep',
-    'simulate only bulk calls, range reads and transactions under all faults',
-    'test/sim/bulk-sweep.ts',
-  ],
-  [
-    'rare-conditions',
-    'check that a full sweep of the simulator reaches every required rare condition',
-    RINGLET,
-    'sim',
-    '--seeds',
-    String(FULL_SWEEP_SEED_COUNT),
-  ],
-  [
-    'churn',
-    'simulate 1,000 seeds in which nodes join and leave',
-    RINGLET,
-    'sim',
-    '--seeds',
-    '1000',
-    ...churnFlags,
-  ],
-  [
-    'ring-crashes',
-    'simulate a crash at every step of a ring change',
-    AVA,
-    '--timeout=60m',
-    'test/sim/ring-crashes.test.ts',
-    '--',
-    '--all',
-  ],
-  [
-    'try-table',
-    'run the tests of maps on a table under `ringlet try`',
-    RINGLET,
-    'try',
-    '--port',
-    '0',
-    '--',
-    'ava',
-    'test/stores/table.test.ts',
-  ],
-];
-const checks = new Map<string, Subcommand>(
-  rows.map(([name, description, ...program]) => [name, { description, program }]),
-);
-const usage = `Usage: npm run verify -- NAME [options]\n\n${listSubcommands(checks)}`;
+${listSubcommands(programs)}`;
 
 const [name = '--help', ...options] = process.argv.slice(2);
-const check = checks.get(name);
+const check = programs.get(name);
 if (check !== undefined) {
   process.exitCode = runNode([...check.program, ...options]);
 } else if (name === '--help' || name === '-h') {

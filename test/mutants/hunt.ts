@@ -1,14 +1,13 @@
 /**
- * Runs the simulator against mutants, with one worker thread per core. One such search for a
- * violation is called a hunt. Each hunt needs a new thread, because a thread caches the mutated
- * modules that it has loaded.
+ * Runs the simulator against mutants. One such search for a violation is called a hunt. Each hunt
+ * needs a new thread or process, because those cache the mutated modules that they have loaded.
  */
-import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';
 import { inParallel } from '../../lib/core/base/parallel.ts';
 import type { Plan } from '../../lib/sim/plan/plan.ts';
 import type { Change } from './loader.ts';
 import { invariantOf, type Mutant, type NamedTest } from './mutant.ts';
+import { runTest } from './run-test.ts';
 
 /**
  * The number of seeds within which every mutant must be detected. Any change to the protocol gives
@@ -23,6 +22,8 @@ export interface Search {
   readonly seedCount: number;
   /** If true, the search continues after the first detection, to count the seeds that detect it. */
   readonly isExhaustive: boolean;
+  /** The number of concurrent hunts. */
+  readonly jobs: number;
 }
 
 /** One run of the simulator. */
@@ -35,7 +36,7 @@ export interface HuntRun {
 }
 
 /**
- * The input of a worker thread: the source changes, and the seeds, scenario or test to
+ * The input of a hunt: the source changes, and the seeds, scenario or test to
  * run against them.
  */
 export interface Hunt {
@@ -87,10 +88,10 @@ const short: Partial<Plan> = {
  */
 export async function huntMutants(
   mutants: readonly Mutant[],
-  { firstSeed, seedCount, isExhaustive }: Search,
+  { firstSeed, seedCount, isExhaustive, jobs }: Search,
   onOutcome: (outcome: Outcome) => void,
 ): Promise<Outcome[]> {
-  return huntEach(mutants, async (mutant) => {
+  return huntEach(mutants, jobs, async (mutant) => {
     const { changes, scenario = null, powerCuts = null, test = null } = mutant;
     const runs = Array.from({ length: seedCount }, (_, index) => runOf(mutant, firstSeed + index));
     const checkers = isExhaustive ? [] : mutant.checkers;
@@ -108,12 +109,12 @@ export async function huntMutants(
  * Runs the unmodified code with the seeds and tests that detected mutants. A violation there is a real
  * bug, and may be the actual reason why a mutant seemed to be detected.
  */
-export async function huntSound(outcomes: readonly Outcome[]): Promise<Found[]> {
+export async function huntSound(outcomes: readonly Outcome[], jobs: number): Promise<Found[]> {
   const runs = outcomes.flatMap(({ mutant, findings }) =>
     findings.flatMap(({ seed }) => (seed === null ? [] : [runOf(mutant, seed)])),
   );
-  const shares = Array.from({ length: availableParallelism() }, (_, core) =>
-    runs.filter((_run, index) => index % availableParallelism() === core),
+  const shares = Array.from({ length: Math.min(jobs, runs.length) }, (_, core) =>
+    runs.filter((_run, index) => index % jobs === core),
   );
   const tests = new Set(outcomes.flatMap(({ mutant }) => mutant.test ?? []));
   const unmodified: Hunt = {
@@ -128,7 +129,7 @@ export async function huntSound(outcomes: readonly Outcome[]): Promise<Found[]> 
     ...shares.map((share) => ({ ...unmodified, runs: share })),
     ...[...tests].map((test) => ({ ...unmodified, test })),
   ];
-  const results = await huntEach(hunts, hunt);
+  const results = await huntEach(hunts, jobs, hunt);
   return results.flatMap(({ findings }) => findings);
 }
 
@@ -141,7 +142,15 @@ function runOf({ plan, checkers, isRunTwice = false, isBulk }: Mutant, seed: num
   };
 }
 
+async function huntWithTest(test: NamedTest, changes: readonly Change[]): Promise<HuntResult> {
+  const startedMs = performance.now();
+  const message = await runTest(test, changes);
+  const findings = message === null ? [] : [{ seed: null, checker: 'test', message, step: 0 }];
+  return { findings, seedCount: 0, wallMs: performance.now() - startedMs };
+}
+
 function hunt(workerData: Hunt): Promise<HuntResult> {
+  if (workerData.test !== null) return huntWithTest(workerData.test, workerData.changes);
   const worker = new Worker(new URL('./worker.ts', import.meta.url), { workerData });
   return new Promise((resolve, reject) => {
     worker.once('message', resolve);
@@ -153,12 +162,16 @@ function hunt(workerData: Hunt): Promise<HuntResult> {
 }
 
 /**
- * Calls `run` for each item, one per core at a time, and returns the results in the order of the
+ * Calls `run` for each item, `jobs` at a time, and returns the results in the order of the
  * items.
  */
-async function huntEach<T, U>(items: readonly T[], run: (item: T) => Promise<U>): Promise<U[]> {
+async function huntEach<T, U>(
+  items: readonly T[],
+  jobs: number,
+  run: (item: T) => Promise<U>,
+): Promise<U[]> {
   const results: U[] = [];
-  await inParallel(items, availableParallelism(), async (item, index) => {
+  await inParallel(items, jobs, async (item, index) => {
     results[index] = await run(item);
   });
   return results;

@@ -3,9 +3,11 @@
  * detected it and after how many seeds. It exits with status 1 if a mutant survives, if only an
  * unexpected checker detects it, or if the unmodified code violates an invariant.
  */
+import { availableParallelism } from 'node:os';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { suggestion } from '../../lib/core/base/suggestion.ts';
 import { formatTable } from '../../lib/terminal/output.ts';
+import { CpuMeter } from '../checks/cpu-time.ts';
 import { gallery } from './gallery.ts';
 import { huntMutants, huntSound, type Outcome, SEED_COUNT } from './hunt.ts';
 import { invariantOf, type Mutant } from './mutant.ts';
@@ -30,6 +32,7 @@ const command = new Command('npm run verify -- mutants')
     ]),
   )
   .option('--assume-tests-pass', 'do not rerun the named tests on the unmodified code')
+  .option('--jobs <count>', 'the number of concurrent mutants', parseCount, availableParallelism())
   .option('--from <seed>', 'the first seed', parseCount, 1)
   .option('--seeds <count>', 'the number of seeds for each mutant', parseCount, SEED_COUNT)
   .option(
@@ -42,6 +45,7 @@ const command = new Command('npm run verify -- mutants')
 const options = command.opts<{
   only?: Detector;
   assumeTestsPass?: true;
+  jobs: number;
   from: number;
   seeds: number;
   rates?: true;
@@ -53,16 +57,23 @@ const mutants = chooseMutants(command.args).filter(
 );
 if (mutants.length === 0) command.error('None of these mutants matches --only.');
 
-const { from: firstSeed, seeds: seedCount, rates: isExhaustive = false } = options;
-const outcomes = await huntMutants(mutants, { firstSeed, seedCount, isExhaustive }, (outcome) => {
-  const message =
-    outcome.detections[0]?.message ?? 'survived (no expected checker detected the bug)';
-  if (!options.json) console.error(`${outcome.mutant.id}: ${message}`);
-});
+const { from: firstSeed, seeds: seedCount, rates: isExhaustive = false, jobs } = options;
+const meter = new CpuMeter();
+const outcomes = await huntMutants(
+  mutants,
+  { firstSeed, seedCount, isExhaustive, jobs },
+  (outcome) => {
+    meter.charge(`mutant:${outcome.mutant.id}`);
+    const message =
+      outcome.detections[0]?.message ?? 'survived (no expected checker detected the bug)';
+    if (!options.json) console.error(`${outcome.mutant.id}: ${message}`);
+  },
+);
 const findings = isExhaustive
   ? []
   : await huntSound(
       outcomes.filter(({ mutant }) => !options.assumeTestsPass || mutant.test === undefined),
+      jobs,
     );
 
 const detectedCount = outcomes.filter(({ detections }) => detections.length > 0).length;

@@ -1,16 +1,16 @@
 /**
- * The worker thread for one mutant. It applies the source changes, and then runs seeds, a scenario
- * or a test until the bug is detected.
+ * The worker thread for one mutant. It applies the source changes, and then runs seeds or a
+ * scenario until the bug is detected.
  */
 
+import '../together/quick-modules.js';
 import { parentPort, workerData } from 'node:worker_threads';
 import { readText } from '../helpers/project/project-files.ts';
 import type { Found, Hunt, HuntResult, HuntRun } from './hunt.ts';
 import { installChanges } from './loader.ts';
 import { invariantOf } from './mutant.ts';
-import { runTest } from './run-test.ts';
 
-const { changes, runs, checkers, scenario, powerCuts, test }: Hunt = workerData;
+const { changes, runs, checkers, scenario, powerCuts }: Hunt = workerData;
 
 installChanges(changes);
 const startedMs = performance.now();
@@ -19,7 +19,6 @@ parentPort!.postMessage(result);
 
 async function search(): Promise<Omit<HuntResult, 'wallMs'>> {
   if (scenario !== null) return { findings: await runScenario(scenario), seedCount: 0 };
-  if (test !== null) return { findings: findingsOf('test', runTest(test, changes)), seedCount: 0 };
   const findings: Found[] = [];
   let seedCount = 0;
   for (const run of runs) {

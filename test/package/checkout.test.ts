@@ -33,7 +33,7 @@ test('Git for Windows checks out text with LF and leaves fixtures unchanged', (t
 });
 
 test('the build and the test runner do not execute the shell scripts in node_modules/.bin', (t) => {
-  const files = [...fs.globSync('*.js', { cwd: projectFolder }), 'test/quick.config.js'];
+  const files = fs.globSync(['*.js', 'test/{checks,together}/*.{js,ts}'], { cwd: projectFolder });
   t.true(files.includes('build.js'));
   t.deepEqual(
     files.filter((file) => readText(file).includes('node_modules/.bin')),

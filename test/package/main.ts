@@ -26,7 +26,7 @@ import {
 import { installPackage, obtainTarball } from './packed.ts';
 import { createRun, type Run } from './run.ts';
 
-const usage = `Usage: npm run verify -- package [--node 22,24,26]
+const usage = `Usage: npm run verify -- package [--node 22,24,26] [--no-git]
 
 Pack the package, install it into an empty project, and check that it works
 there. Then install the last commit from its git URL, and check that too.
@@ -34,6 +34,7 @@ there. Then install the last commit from its git URL, and check that too.
 Options:
   --node <versions>  comma-separated Node.js versions to test, installed from the
                      npm package \`node\` (default: the running version)
+  --no-git           skip the installation from git, which builds the package again
   -h, --help         show this help
 
 Exit status:
@@ -41,7 +42,11 @@ Exit status:
   1    a check failed`;
 
 const { values } = parseArgs({
-  options: { node: { type: 'string' }, help: { type: 'boolean', short: 'h', default: false } },
+  options: {
+    node: { type: 'string' },
+    'no-git': { type: 'boolean' },
+    help: { type: 'boolean', short: 'h', default: false },
+  },
 });
 
 const signal = listenForInterrupts();
@@ -81,7 +86,7 @@ async function checkPackage(folder: string, versions: readonly string[]): Promis
     if (nodeFolder === null) results.push(false);
     else results.push(await checkOnNode(createRun(consumer, { nodeFolder, signal }), tarball));
   }
-  results.push(await checkGitInstall(path.join(folder, 'from-git')));
+  if (!values['no-git']) results.push(await checkGitInstall(path.join(folder, 'from-git')));
   return results.every((isGood) => isGood);
 }
 

@@ -3,7 +3,8 @@
  * suite.
  *
  * - Worker threads load their code from one bundle, as in the published package, instead of about a
- *   hundred files. `full.config.js` rebuilds the bundle for each run.
+ *   hundred files. The check runner rebuilds it for each run. A mutant does not use the bundle,
+ *   which has the unmodified code.
  * - Relative imports within the project are resolved without file system access, because they
  *   always name the exact file. Node.js would make several file system calls for each import.
  */
@@ -14,8 +15,8 @@ import { isMainThread } from 'node:worker_threads';
 const projectUrl = new URL('../../', import.meta.url).href;
 const threadUrl = new URL('../../workers/thread/node-thread.ts', import.meta.url).href;
 
-/** The location of the bundled code for worker threads. */
-export const bundle = new URL('../../node_modules/.cache/node-thread.js', import.meta.url);
+/** `thread-bundle.ts` writes this file. */
+const bundle = new URL('../../node_modules/.cache/node-thread.js', import.meta.url);
 
 registerHooks({
   resolve(name, context, nextResolve) {
@@ -26,7 +27,7 @@ registerHooks({
   },
 });
 
-if (!isMainThread) {
+if (!isMainThread && process.env.MUTANT_CHANGES === undefined) {
   registerHooks({
     load(url, context, nextLoad) {
       if (url !== threadUrl) return nextLoad(url, context);

@@ -27,6 +27,8 @@ const entries: Readonly<Record<string, string>> = {
   'lib/cli/main.ts': 'package.json',
   'bench/run.ts': 'package.json',
   'test/verify.ts': 'package.json',
+  'test/checks/main.ts': 'package.json',
+  'test/together/load.ts': 'test/together/ava.config.js',
   'workers/thread/thread-entry.ts':
     'workers/host/thread-worker.ts, by an address that it puts together',
   'test/helpers/browser/page-pictures.ts': 'a person',

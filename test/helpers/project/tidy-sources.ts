@@ -60,7 +60,7 @@ function listFiles(folder: string): string[] {
     .filter((entry) => entry.isFile())
     .map((entry) => path.relative(projectFolder, path.join(entry.parentPath, entry.name)))
     .map((file) => file.replaceAll('\\', '/'))
-    .filter((file) => !file.includes('/node_modules/'))
+    .filter((file) => !file.includes('/node_modules/') && !file.startsWith('.ci/results/'))
     .sort();
 }
 

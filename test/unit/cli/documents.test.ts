@@ -7,6 +7,7 @@ import test from 'ava';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { errorCodes } from '../../../lib/core/error-codes.ts';
 import { type ErrorCode, RingletError } from '../../../lib/core/errors.ts';
+import { commandChecks } from '../../checks/commands.ts';
 import { helpScreens } from '../../helpers/docs/command-help.ts';
 import { configMembers, regenerate } from '../../helpers/docs/generated-parts.ts';
 import { anchorsOf, codeBlocks, documents } from '../../helpers/docs/markdown.ts';
@@ -103,7 +104,10 @@ test('every written page links to the guarantees', (t) => {
 });
 
 test('commands that the docs show for a checkout are run by CI', (t) => {
-  const ci = ['.ci/run', '.ci/released'].map(readText).join('\n');
+  const ci = [
+    readText('.ci/prepare.sh'),
+    ...commandChecks(1).map(({ argv }) => argv.join(' ')),
+  ].join('\n');
   const commands = documents
     .flatMap((name) => codeBlocks(readText(name)))
     .filter(({ fence }) => fence === 'sh checkout')

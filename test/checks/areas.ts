@@ -1,0 +1,103 @@
+/**
+ * The table from which `.ci/run` selects the checks of a change. Both columns list prefixes: `paths` of
+ * files, and `checks` of the names that `.ci/release --list` prints.
+ *
+ * - A file belongs to the area with the longest matching path. A file in no area affects every check.
+ * - Test files, pages, fault suites and mutants need no row, because each affects its own check.
+ */
+export interface Area {
+  readonly paths: string;
+  readonly checks: string;
+}
+
+export const areas: Readonly<Record<string, Area>> = {
+  core: {
+    paths: 'lib/core/',
+    checks: 'unit/ property/ contract/ scenario/ threads/requests/ simulator:more-1',
+  },
+  replication: {
+    paths: `actors/ lib/core/clock/ lib/core/network/ lib/core/protocol/ lib/core/ring/
+      lib/core/runtime/ test/scenario/ test/helpers/scenario/ test/helpers/protocol/`,
+    checks: `sim/ scenario/ paper/ property/cluster/ property/ring/ unit/maintenance/ unit/re
+      threads/nodes/ring simulator: zone-kills`,
+  },
+  client: {
+    paths: 'lib/api/ lib/index.ts test/helpers/cluster/',
+    checks: `unit/bucket/ unit/client/ unit/cluster/ sim/ threads/requests/ threads/loca
+      threads/compatibility threads/ignored-arguments package/ simulator:more-1`,
+  },
+  maps: {
+    paths: 'lib/api/map/ lib/core/scan/ test/stores/ test/helpers/isolation/',
+    checks: `unit/map/ property/values/ sim/ stores/ threads/requests/ threads/shared/isolation
+      threads/shared/hermitage bulk-sweep schema-kills blog-kills`,
+  },
+  storage: {
+    paths: `workers/store/ workers/wal/ workers/inspect/ workers/recover/ lib/core/store/
+      lib/recovery/ lib/cli/inspect lib/cli/recover test/contract/ test/data/ test/helpers/store/
+      test/helpers/crash/ test/helpers/flips/ test/helpers/migration/`,
+    checks: `unit/store/ unit/inspect/ contract/ property/store/ threads/files/ cli/inspect
+      cli/recover damage: migration-kills`,
+  },
+  hosts: {
+    paths: 'workers/ test/helpers/disks/',
+    checks: `unit/directory/ unit/host/ unit/thread/ threads/nodes/ threads/disks/ threads/files/
+      disk-faults soak`,
+  },
+  processes: {
+    paths: 'workers/shared/ workers/transport/ test/helpers/shared/',
+    checks:
+      'unit/thread/ threads/shared/ threads/requests/ stores/client stores/guest shared-kills',
+  },
+  backups: {
+    paths: `workers/backup/ workers/directory/manifest/ lib/cli/backup lib/cli/continuous-backup/
+      lib/cli/restore lib/cli/take-backup test/helpers/follow/ test/helpers/restore/`,
+    checks: `unit/host/ threads/follow/ threads/files/backup threads/files/restore
+      threads/files/incomplete threads/files/directory cli/backup cli/restore cli/copy
+      cli/documents:docs/backups backups follow-kills restore-kills`,
+  },
+  jobs: {
+    paths: 'lib/embedding/jobs/ lib/embedding/adapters/jobs test/helpers/jobs/',
+    checks: `sim/jobs/ threads/shared/jobs threads/requests/queue threads/table/workers
+      cli/repl-jobs cli/documents:docs/jobs job-`,
+  },
+  'adapters and examples': {
+    paths: 'lib/embedding/adapters/ examples/',
+    checks: 'threads/programs/ cli/documents:docs/recipes package/ bench/blog blog-kills',
+  },
+  'maps on DynamoDB': {
+    paths: `lib/embedding/dynamodb-maps/ lib/embedding/move/ lib/cli/move test/helpers/table/
+      test/helpers/move/`,
+    checks: 'threads/table/ stores/ cli/move bench/move table-kills try-table',
+  },
+  servers: {
+    paths: 'lib/testing/ lib/cli/serve test/helpers/serve/ test/redis-packages/',
+    checks:
+      'unit/serve/ property/serve/ threads/serve/ cli/serve cli/import-tables stores/table redis',
+  },
+  'ringlet try': {
+    paths: 'lib/testing/try/ lib/cli/try',
+    checks: 'unit/cli/ cli/try cli/documents:docs/tutorial-testing try-table',
+  },
+  simulator: {
+    paths: 'lib/sim lib/cli/sim lib/cli/seed-runner/ test/sim/',
+    checks: 'unit/sim/ sim/ property/cluster/ cli/sim simulator: bulk-sweep',
+  },
+  'REPL and web UI': {
+    paths: 'lib/local-cluster/ test/helpers/browser/',
+    checks: 'unit/page/ unit/cli/ threads/programs/page cli/repl cli/ctl cli/start cli/background',
+  },
+  'ringlet bench': {
+    paths: 'lib/benchmarking/ lib/cli/bench lib/cli/paper test/helpers/load/',
+    checks: 'unit/bench/ unit/cli/ cli/bench cli/paper bench/timelines',
+  },
+  commands: { paths: 'lib/cli/ lib/terminal/ test/helpers/command/', checks: 'unit/cli/ cli/' },
+  benchmarks: { paths: 'bench/ test/bench/', checks: 'bench/' },
+  package: {
+    paths: 'build.js tsconfig.build.json test/package/ test/helpers/docs/',
+    checks: 'package cli/documents',
+  },
+  'covered by every run': {
+    paths: '.ci/ docs/ LICENSE biome.json test/checks/ test/helpers/project/',
+    checks: '',
+  },
+};

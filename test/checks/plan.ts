@@ -1,0 +1,121 @@
+/** Decides which checks a run includes, from its tier, its options and the earlier results. */
+import { suggestion } from '../../lib/core/base/suggestion.ts';
+import { nameOfPath } from './catalog.ts';
+import type { Check, Tier } from './check.ts';
+import type { Checkout } from './checkout.ts';
+import { PACK } from './commands.ts';
+import type { Results } from './results.ts';
+import { selectRotating } from './selection.ts';
+
+export interface PlanOptions {
+  readonly tier: Exclude<Tier, 'rotating'>;
+  readonly only?: readonly string[];
+  readonly failed?: boolean;
+}
+
+/** Groups of checks, by the reason why they are included or omitted. */
+export type Groups = Record<string, readonly Check[]>;
+
+export interface Plan {
+  readonly included: Groups;
+  readonly omitted: Groups;
+  /** A sentence that says what the selection is based on. */
+  readonly basis?: string;
+}
+
+export interface State {
+  readonly checks: readonly Check[];
+  readonly checkout: Pick<Checkout, 'round' | 'changesSince'>;
+  readonly results: Results;
+  readonly tree: string | null;
+}
+
+/** Returns the checks that a release needs. One of them runs all checks of the quick tier. */
+export function releaseChecks(checks: readonly Check[]): Check[] {
+  return checks.filter(({ tier }) => tier !== 'quick');
+}
+
+/** @throws {Error} if a name in `only` matches no check */
+export function planRun(options: PlanOptions, state: State): Plan {
+  const { checks, results, tree } = state;
+  const plan =
+    options.only || options.failed
+      ? { included: { Requested: requested(options, state) }, omitted: {} }
+      : planTier(options.tier, state);
+  const included = new Set(Object.values(plan.included).flat());
+  const needs = [...included].flatMap((check) => (check.kind === 'command' && check.needs) || []);
+  // The package is always packed again, because another build may have replaced its files.
+  const dependencies = checks
+    .filter((check) => needs.includes(check.name) && !included.has(check))
+    .filter(({ name }) => name === PACK || !results.hasPassed(name, tree));
+  return { ...plan, included: { ...plan.included, 'Needed by other checks': dependencies } };
+}
+
+function requested(
+  { tier, only = [''], failed }: PlanOptions,
+  { checks, results }: State,
+): Check[] {
+  const named = new Set(only.flatMap((name) => findChecks(nameOfPath(name), checks)));
+  const hasFailed = ({ name }: Check) =>
+    results.statusOf(name) === 'failed' ||
+    (tier === 'release' && results.statusOf(name) === 'skipped');
+  return checks.filter((check) => named.has(check) && (!failed || hasFailed(check)));
+}
+
+/** Returns the check with this name and its parts, or else the checks whose names start with it. */
+function findChecks(wanted: string, checks: readonly Check[]): Check[] {
+  const names = checks.map(({ name }) => name);
+  const isExact = names.includes(wanted);
+  const found = checks.filter(({ name }) => `${name}:`.startsWith(isExact ? `${wanted}:` : wanted));
+  if (found.length > 0) return found;
+  const advice = suggestion(wanted, names) || '--list prints the names of a tier.';
+  throw new Error(`No check has a name that starts with "${wanted}". ${advice}`);
+}
+
+function planTier(tier: PlanOptions['tier'], state: State): Plan {
+  const { checks, checkout, results, tree } = state;
+  const inTier = (wanted: Tier) => checks.filter((check) => check.tier === wanted);
+  switch (tier) {
+    case 'quick': {
+      const changed = checkout.changesSince('HEAD') ?? [];
+      const edited = releaseChecks(checks).filter(
+        (check) => check.kind === 'tests' && changed.includes(check.tests.file),
+      );
+      return {
+        included: { 'Quick checks': inTier('quick'), 'Uncommitted test files': edited },
+        omitted: {},
+      };
+    }
+    case 'ci': {
+      const { number, base } = checkout.round;
+      const changed = checkout.changesSince(base);
+      const selection = selectRotating(checks, changed, number);
+      const changes =
+        changed === null
+          ? `This clone lacks the base commit ${base}, so every check counts as affected.`
+          : `Files changed since ${base.slice(0, 9)}: ${changed.length}. Areas: ${selection.changedAreas.join(', ') || 'none'}.`;
+      return {
+        basis: `This is round ${number}. ${changes}`,
+        included: {
+          'Part of every run': inTier('ci'),
+          'Selected by the rotation': selection.rotation,
+          'Affected by the changes': selection.affected,
+        },
+        omitted: {
+          'affected, but over the budget': selection.overBudget,
+          'not affected': selection.unaffected,
+          'only for releases': inTier('release'),
+        },
+      };
+    }
+    case 'release': {
+      const all = releaseChecks(checks);
+      const remaining = all.filter(({ name }) => !results.hasPassed(name, tree));
+      return {
+        basis: `${all.length - remaining.length} of ${all.length} checks have already passed on this tree.`,
+        included: { Remaining: remaining },
+        omitted: {},
+      };
+    }
+  }
+}
