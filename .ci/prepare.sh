@@ -22,8 +22,8 @@ install_programs() {
   if [ "$tier" = release ]; then command -v wine > /dev/null || missing+=(wine wine64); fi
   if [ ${#missing[@]} = 0 ]; then return; fi
   if [ "$(id -u)" != 0 ] || ! command -v apt-get > /dev/null; then
-    echo "Installing these packages needs root and apt-get: ${missing[*]}."
-    return
+    echo "Install ${missing[*]}, or skip their tests by running: npm test -- --tier $tier" >&2
+    return 1
   fi
   echo "Installing ${missing[*]}."
   limited apt-get update -qq > /dev/null

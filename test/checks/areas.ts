@@ -18,25 +18,25 @@ export const areas: Readonly<Record<string, Area>> = {
   replication: {
     paths: `actors/ lib/core/clock/ lib/core/network/ lib/core/protocol/ lib/core/ring/
       lib/core/runtime/ test/scenario/ test/helpers/scenario/ test/helpers/protocol/`,
-    checks: `sim/ scenario/ paper/ property/cluster/ property/ring/ unit/maintenance/ unit/re
-      threads/nodes/ring simulator: zone-kills`,
+    checks: `sim/ scenario/ paper/ property/cluster/ property/ring/ unit/maintenance/
+      unit/replica/ unit/request/ threads/nodes/ring simulator: zone-kills`,
   },
   client: {
     paths: 'lib/api/ lib/index.ts test/helpers/cluster/',
-    checks: `unit/bucket/ unit/client/ unit/cluster/ sim/ threads/requests/ threads/loca
-      threads/compatibility threads/ignored-arguments package/ simulator:more-1`,
+    checks: `unit/bucket/ unit/client/ unit/cluster/ sim/ threads/requests/ threads/locations
+      threads/local-quorums threads/compatibility threads/ignored-arguments package/ simulator:more-1`,
   },
   maps: {
     paths: 'lib/api/map/ lib/core/scan/ test/stores/ test/helpers/isolation/',
-    checks: `unit/map/ property/values/ sim/ stores/ threads/requests/ threads/shared/isolation
-      threads/shared/hermitage bulk-sweep schema-kills blog-kills`,
+    checks: `unit/map/ property/values/ sim/ stores/ threads/requests/ threads/shared/
+      bulk-sweep simulator:more-1 shared-kills job-kills schema-kills blog-kills`,
   },
   storage: {
     paths: `workers/store/ workers/wal/ workers/inspect/ workers/recover/ lib/core/store/
       lib/recovery/ lib/cli/inspect lib/cli/recover test/contract/ test/data/ test/helpers/store/
       test/helpers/crash/ test/helpers/flips/ test/helpers/migration/`,
     checks: `unit/store/ unit/inspect/ contract/ property/store/ threads/files/ cli/inspect
-      cli/recover damage: migration-kills`,
+      cli/recover damage: migration-kills disk-faults`,
   },
   hosts: {
     paths: 'workers/ test/helpers/disks/',

@@ -9,7 +9,7 @@ import { programs } from './programs.ts';
 
 const TSC = 'node node_modules/typescript-native/bin/tsc';
 
-/** The check with which the later tiers run the first one. */
+/** The check that runs `npm test` in the later tiers. */
 export const QUICK_TIER = 'npm-test';
 
 /** The check that builds `dist/` and the tarball. No other check may build in the checkout. */
@@ -27,7 +27,7 @@ export const sweepShards = Array.from(
 
 type Extras = Pick<CommandCheck, 'lock' | 'needs' | 'env'>;
 
-/** Returns the commands of a round. Each round has other seeds. */
+/** Returns the commands of a round. Each round uses different seeds. */
 export function commandChecks(round: number): CommandCheck[] {
   const seed = 10_000 + round * 100;
   const packed = { needs: [PACK] };
@@ -57,7 +57,7 @@ export function commandChecks(round: number): CommandCheck[] {
       'node node_modules/@biomejs/biome/bin/biome check --diagnostic-level=error',
     ),
 
-    command('ci', QUICK_TIER, 'npm test'),
+    command('ci', QUICK_TIER, 'npm test -- --no-uncommitted'),
     command('ci', 'tour', 'npm start'),
     command('ci', PACK, 'npm pack'),
     released('ci', 'released:data', 'data'),
@@ -91,9 +91,13 @@ export function commandChecks(round: number): CommandCheck[] {
 
     released('release', 'released:all-data', 'data', { ALL: '1' }),
     released('release', 'released:all-programs', 'programs', { ALL: '1' }),
-    command('release', 'committed', 'git diff --exit-code --stat HEAD'),
-    verify('release', 'package:versions', '--node 22,24,26', packed),
-    verify('release', 'windows'),
+    // The installation from git and the check under Wine see only committed files.
+    {
+      ...command('release', 'committed', ''),
+      argv: ['sh', '-c', '! git status --porcelain | grep .'],
+    },
+    verify('release', 'package:versions', '--node 22,24,26', { needs: [PACK, 'committed'] }),
+    verify('release', 'windows', '', { needs: ['committed'] }),
     verify('release', 'flips', `--seed ${seed} --count 100`),
     verify('release', 'overload'),
     verify('release', 'ring-crashes'),

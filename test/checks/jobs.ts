@@ -77,7 +77,7 @@ function createJob(batch: readonly Check[], isPacked: boolean): Job {
     argv,
     env: usesTarball ? { ...env, RINGLET_TARBALL: tarball } : env,
     limitSeconds: Math.round(LIMIT_SECONDS_MIN + LIMIT_FACTOR * totalSecondsOf(batch)),
-    needs: usesTarball ? [PACK] : needs,
+    needs: usesTarball ? [PACK, ...needs] : needs,
     lock: first.lock,
     isExclusive: first.name === QUICK_TIER,
   };
@@ -90,6 +90,7 @@ function commandOf(
   if (first.kind === 'command') return first;
   if (first.kind === 'mutant') {
     const ids = batch.flatMap((check) => (check.kind === 'mutant' ? check.id : []));
+    // A test that fails without its mutant is reported by its own check, which every release runs.
     return { argv: ['node', 'test/mutants/main.ts', '--jobs', '1', '--assume-tests-pass', ...ids] };
   }
   const selections = batch.flatMap((check) =>

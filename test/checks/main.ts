@@ -25,6 +25,9 @@ import { runJobs } from './scheduler.ts';
 
 const commands = { quick: 'npm test --', ci: '.ci/run', release: '.ci/release' };
 
+/** `.ci/run` stops after this time, so that it can report its failures before CI cancels it. */
+const CI_MINUTES_MAX = 80;
+
 const help = `
 Tiers:
   npm test      types, lint, the fastest tests, a test of each feature, and the
@@ -63,6 +66,7 @@ const options = new Command('npm test --')
     'run only these checks of any tier: names, their prefixes or test files',
   )
   .option('--failed', "repeat the checks whose job failed in the tier's earlier runs")
+  .option('--no-uncommitted', 'do not add uncommitted test files to the quick tier')
   .option('--list', 'print the selected and the omitted checks, and run nothing')
   // Some jobs mostly wait, so one more job than there are cores keeps all cores busy.
   .option('--jobs <count>', 'the number of concurrent jobs', parseCount, availableParallelism() + 1)
@@ -118,11 +122,17 @@ async function main(): Promise<number> {
   printPlan(plan, options.list === true);
   if (options.list) return ExitStatus.Ok;
 
-  const signal = listenForInterrupts();
+  const interrupt = listenForInterrupts();
+  const hasLimit = options.tier === 'ci' && options.only === undefined;
+  const signal = hasLimit
+    ? AbortSignal.any([interrupt, AbortSignal.timeout(CI_MINUTES_MAX * 60_000)])
+    : interrupt;
   const outcomes = await run(plan, state, signal);
   if (signal.aborted) {
-    console.log('The run was interrupted. The results of its finished jobs are saved.');
-    return ExitStatus.Interrupted;
+    const reason = interrupt.aborted ? 'was interrupted' : `exceeded ${CI_MINUTES_MAX} minutes`;
+    const resume = options.tier === 'release' ? '' : ' --failed';
+    console.log(`The run ${reason}. To continue it, run: ${commands[options.tier]}${resume}`);
+    return interrupt.aborted ? ExitStatus.Interrupted : ExitStatus.Failed;
   }
   return isSuccess(outcomes, state) ? ExitStatus.Ok : ExitStatus.Failed;
 }
@@ -147,13 +157,18 @@ async function run(
   }
   fs.mkdirSync(directory, { recursive: true });
   bundleThread();
+  if (options.tier !== 'release') {
+    results.add(
+      [...included].map(({ name }) => ({ name, status: 'unfinished', tree, cpuSeconds: 0 })),
+    );
+  }
   printTableHead(directory);
   const outcomes: Outcome[] = [];
   let testedTree = tree;
   await runJobs(jobs, { concurrency: options.jobs, directory, signal }, (outcome) => {
     const { job, status, cpuSecondsByCheck } = outcome;
     if (testedTree !== null && currentTree() !== testedTree) {
-      console.log('The checkout has changed, so the following results do not count for any tree.');
+      console.log('The files changed during the run, so the remaining checks must run again.');
       testedTree = null;
     }
     results.add(

@@ -11,6 +11,7 @@ export interface PlanOptions {
   readonly tier: Exclude<Tier, 'rotating'>;
   readonly only?: readonly string[];
   readonly failed?: boolean;
+  readonly uncommitted?: boolean;
 }
 
 /** Groups of checks, by the reason why they are included or omitted. */
@@ -41,7 +42,7 @@ export function planRun(options: PlanOptions, state: State): Plan {
   const plan =
     options.only || options.failed
       ? { included: { Requested: requested(options, state) }, omitted: {} }
-      : planTier(options.tier, state);
+      : planTier(options, state);
   const included = new Set(Object.values(plan.included).flat());
   const needs = [...included].flatMap((check) => (check.kind === 'command' && check.needs) || []);
   // The package is always packed again, because another build may have replaced its files.
@@ -58,7 +59,8 @@ function requested(
   const named = new Set(only.flatMap((name) => findChecks(nameOfPath(name), checks)));
   const hasFailed = ({ name }: Check) =>
     results.statusOf(name) === 'failed' ||
-    (tier === 'release' && results.statusOf(name) === 'skipped');
+    // A release resumes its unfinished checks by default, and does not accept skipped ones.
+    results.statusOf(name) === (tier === 'release' ? 'skipped' : 'unfinished');
   return checks.filter((check) => named.has(check) && (!failed || hasFailed(check)));
 }
 
@@ -72,12 +74,12 @@ function findChecks(wanted: string, checks: readonly Check[]): Check[] {
   throw new Error(`No check has a name that starts with "${wanted}". ${advice}`);
 }
 
-function planTier(tier: PlanOptions['tier'], state: State): Plan {
+function planTier({ tier, uncommitted }: PlanOptions, state: State): Plan {
   const { checks, checkout, results, tree } = state;
   const inTier = (wanted: Tier) => checks.filter((check) => check.tier === wanted);
   switch (tier) {
     case 'quick': {
-      const changed = checkout.changesSince('HEAD') ?? [];
+      const changed = (uncommitted && checkout.changesSince('HEAD')) || [];
       const edited = releaseChecks(checks).filter(
         (check) => check.kind === 'tests' && changed.includes(check.tests.file),
       );
@@ -95,7 +97,7 @@ function planTier(tier: PlanOptions['tier'], state: State): Plan {
           ? `This clone lacks the base commit ${base}, so every check counts as affected.`
           : `Files changed since ${base.slice(0, 9)}: ${changed.length}. Areas: ${selection.changedAreas.join(', ') || 'none'}.`;
       return {
-        basis: `This is round ${number}. ${changes}`,
+        basis: `This is round ${number}. ${changes}\nIf that includes earlier work, start a new round with .ci/run --next-round.`,
         included: {
           'Part of every run': inTier('ci'),
           'Selected by the rotation': selection.rotation,
@@ -104,7 +106,7 @@ function planTier(tier: PlanOptions['tier'], state: State): Plan {
         omitted: {
           'affected, but over the budget': selection.overBudget,
           'not affected': selection.unaffected,
-          'only for releases': inTier('release'),
+          'release only': inTier('release'),
         },
       };
     }

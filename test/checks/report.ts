@@ -26,7 +26,7 @@ const summarize: Describe = (checks) => {
   const names = checks.map(({ name }) => name);
   const groups = Map.groupBy(names, (name) => /^[^/:]*[/:]?/.exec(name)![0]);
   const parts = [...groups].flatMap(([prefix, own]) =>
-    own.length > NAMED_COUNT_MAX ? `${own.length} of ${prefix}*` : own,
+    own.length > NAMED_COUNT_MAX ? `${prefix}* (${own.length})` : own,
   );
   return [parts.join(', ')];
 };
@@ -43,7 +43,7 @@ function printGroups(groups: Groups, describe: Describe, prefix = ''): void {
 export function printPlan({ basis, included, omitted }: Plan, isDetailed: boolean): void {
   if (basis !== undefined) console.log(basis);
   printGroups(included, isDetailed ? listEach : summarize);
-  if (isDetailed) printGroups(omitted, listEach, 'Omitted as ');
+  if (isDetailed) printGroups(omitted, listEach, 'Omitted, ');
 }
 
 function printRow(job: string, elapsed: string, cpu: string, result: string, name: string): void {
@@ -58,8 +58,14 @@ export function printTableHead(directory: string): void {
 
 export function printOutcome(outcome: Outcome, position: string): void {
   const { job, status, elapsedSeconds, cpuSeconds } = outcome;
-  const result = { passed: 'passed', failed: 'FAILED', skipped: 'partial' }[status];
+  const result = status === 'failed' ? 'FAILED' : status;
   printRow(position, clock(elapsedSeconds), clock(cpuSeconds), result, job.name);
+}
+
+function printFailure({ job, logFile }: Outcome): void {
+  console.log(`== FAILED: ${job.name}. ${path.relative('.', logFile)} ends with:`);
+  const lines = readLines(logFile).filter((line) => !/^(Checks: | {2}✔ )/.test(line));
+  console.log(`${lines.slice(-FAILURE_LINE_COUNT).join('\n')}\n`);
 }
 
 /** @param command The command that runs the tier, to which options can be appended. */
@@ -69,14 +75,10 @@ export function printSummary(
   command: string,
 ): void {
   console.log();
-  printGroups(omitted, summarize, 'Omitted as ');
+  printGroups(omitted, summarize, 'Omitted, ');
   if (Object.keys(omitted).length > 0) console.log(`${command} --list names each of them.\n`);
   const failed = outcomes.filter(({ status }) => status === 'failed');
-  for (const { job, logFile } of failed) {
-    console.log(`== FAILED: ${job.name}. ${path.relative('.', logFile)} ends with:`);
-    const lines = readLines(logFile).filter((line) => !/^(Checks: | {2}✔ )/.test(line));
-    console.log(`${lines.slice(-FAILURE_LINE_COUNT).join('\n')}\n`);
-  }
+  for (const outcome of failed) printFailure(outcome);
   // A runner that has started this one recognizes the prefix.
   const reasons = new Set(outcomes.flatMap(({ skipReasons }) => skipReasons));
   for (const reason of [...reasons].sort()) console.log(`skipped: ${reason}`);
@@ -107,13 +109,13 @@ export function printReleaseRecord({ checks, results, tree }: State): boolean {
   const labels = {
     passed: 'Passed only on another tree',
     failed: 'Failed',
-    skipped: 'Partly skipped',
-    none: 'Not run',
+    skipped: 'Skipped',
+    unfinished: 'Not run',
   };
   console.log(
     `The release record of tree ${tree} is ${open.length === 0 ? 'complete' : 'incomplete'}.`,
   );
-  const groups = Map.groupBy(open, ({ name }) => labels[results.statusOf(name) ?? 'none']);
+  const groups = Map.groupBy(open, ({ name }) => labels[results.statusOf(name) ?? 'unfinished']);
   printGroups(Object.fromEntries(groups), summarize);
   return open.length === 0;
 }

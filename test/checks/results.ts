@@ -6,8 +6,11 @@
 import fs from 'node:fs';
 import path from 'node:path';
 
-/** A check is `skipped` if it, or a test in its job, lacked a prerequisite. */
-export type Status = 'passed' | 'failed' | 'skipped';
+/**
+ * A check is `skipped` if it, or a test in its job, lacked a prerequisite. It is `unfinished` from
+ * the start of its run until its job ends.
+ */
+export type Status = 'passed' | 'failed' | 'skipped' | 'unfinished';
 
 export interface Result {
   readonly name: string;

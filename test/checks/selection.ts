@@ -98,11 +98,11 @@ function countByArea(changed: readonly string[], checks: readonly Check[]): Map<
   return counts;
 }
 
-const Rank = { ChangedInput: 0, Related: 1, Unrelated: 2 } as const;
+const Rank = { ChangedInput: 0, ChangedArea: 1, Mutant: 2, Unrelated: 3 } as const;
 
 /**
- * Ranks a check for the budget. Tests and suites whose own inputs have changed come first. Mutants and
- * the checks of changed areas follow, starting with those that cost the least for each changed file.
+ * Ranks a check for the budget. Mutants come after the other affected checks, because they find weak
+ * tests rather than bugs. Within a rank, the checks that cost the least for each changed file win.
  */
 function closenessOf(
   check: Check,
@@ -110,10 +110,11 @@ function closenessOf(
   fileCounts: ReadonlyMap<string, number>,
 ): { rank: number; secondsPerFile: number } {
   let fileCount = changed.filter((file) => startsWithAny(file, check.inputs)).length;
-  const hasChangedInput = fileCount > 0 && check.kind !== 'mutant';
+  const inputRank = check.kind === 'mutant' ? Rank.Mutant : Rank.ChangedInput;
+  const hasChangedInput = fileCount > 0;
   for (const [area, count] of fileCounts) {
     if (startsWithAny(check.name, words(areas[area]?.checks ?? ''))) fileCount += count;
   }
-  const rank = hasChangedInput ? Rank.ChangedInput : fileCount > 0 ? Rank.Related : Rank.Unrelated;
+  const rank = hasChangedInput ? inputRank : fileCount > 0 ? Rank.ChangedArea : Rank.Unrelated;
   return { rank, secondsPerFile: secondsOf(check) / Math.max(1, fileCount) };
 }

@@ -93,9 +93,10 @@ test('--failed repeats the failures after a fix, with the checks that they need'
   const { write, record, plan } = openRepository(t);
   record('failed', 'soak', 'kills');
   record('passed', 'kills', 'pack');
+  record('unfinished', 'tour');
   record('skipped', 'disk-faults');
   write('fix');
-  t.deepEqual(plan({ tier: 'ci', failed: true }), ['soak', 'pack']);
+  t.deepEqual(plan({ tier: 'ci', failed: true }), ['tour', 'soak', 'pack']);
   t.deepEqual(plan({ tier: 'release', failed: true }), ['disk-faults', 'soak', 'pack']);
 });
 
