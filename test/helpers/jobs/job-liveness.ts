@@ -5,12 +5,16 @@
  *
  * Invariant: once the faults have healed, every stored job runs within {@link BOUND_MS}, without a
  * new job or a new worker. By then `drain()` and `result()` have returned, and only live workers
- * have leases.
+ * have leases. A job that the crash has left on one node can be lost, and is then deleted.
  */
 
+import type { RecordKey } from '../../../lib/core/base/address.ts';
 import type { Prng } from '../../../lib/core/base/prng.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
+import { describeKey } from '../../../lib/core/protocol/describe.ts';
 import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
+import { storedKeys } from '../../../lib/sim/world/stored-keys.ts';
+import type { World } from '../../../lib/sim/world/world.ts';
 import { type SimulatedCluster, type SimulateReport, simulate } from '../../../lib/simulator.ts';
 import { replaceSequencer } from '../cluster/replace-sequencer.ts';
 import { listed, range, SimulatedProcess } from './simulated-process.ts';
@@ -66,6 +70,39 @@ async function crashWithWritesInDoubt(cluster: SimulatedCluster, random: Prng): 
   replaceSequencer(cluster);
 }
 
+/** Returns the records that only one node has, whose writes cannot have been acknowledged. */
+function keysWithOneReplica(cluster: SimulatedCluster): RecordKey[] {
+  const { world } = Reflect.get(cluster, 'recorded') as { world: World };
+  return storedKeys(world)
+    .filter(
+      ({ partition, key }) =>
+        world.nodes.filter((node) => world.store(node).get(partition, key) !== null).length === 1,
+    )
+    .map(({ key }) => key);
+}
+
+/**
+ * Drains a queue, and deletes the jobs that are reported as lost, as the error advises.
+ * @throws if a lost job had more than one replica before the faults
+ */
+async function drainWithoutLostJobs(
+  queue: JobQueue<Task>,
+  unreplicated: readonly RecordKey[],
+  signal: AbortSignal,
+): Promise<void> {
+  try {
+    await queue.drain({ signal });
+  } catch (error) {
+    if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
+    const id = /map jobs\/(\S+) may have been lost/.exec(error.message)?.[1];
+    if (id === undefined) throw error;
+    const others = unreplicated.filter((key) => describeKey(key) !== `map jobs/${id}`);
+    if (others.length === unreplicated.length) throw error;
+    await queue.jobs.delete(id);
+    await drainWithoutLostJobs(queue, others, signal);
+  }
+}
+
 async function checkLiveness(cluster: SimulatedCluster, random: Prng): Promise<void> {
   cluster.healFaults();
   await crashWithWritesInDoubt(cluster, random);
@@ -93,12 +130,13 @@ async function checkLiveness(cluster: SimulatedCluster, random: Prng): Promise<v
   track('drain() during the faults', queue.drain({ signal }));
   await cluster.sleep(random.int(8000));
   cluster.heal();
+  const unreplicated = keysWithOneReplica(cluster);
   cluster.startFaults();
   await Promise.all([addJobs(queue, random), cluster.sleep(random.int(3000))]);
   cluster.healFaults();
 
   await cluster.sleep(BOUND_MS / 2);
-  track('drain() after the faults', queue.drain({ signal }));
+  track('drain() after the faults', drainWithoutLostJobs(queue, unreplicated, signal));
   await cluster.sleep(BOUND_MS / 2);
   const problems = [...pending].map((name) => `${name} has not returned`);
   for (const { id, state } of await listed(queue.list()))
