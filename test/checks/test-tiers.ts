@@ -48,6 +48,7 @@ export const smokeTests: readonly (readonly [name: string, ...titles: string[]])
   ['mutants/mutants'],
   ['unit/checks/tiers'],
   // Replication, membership and the simulator.
+  ['property/values/clock'],
   ['scenario/scenario'],
   ['sim/simulate', 'injects only the requested kinds of faults'],
   // Maps with indexes, expiry and watches, transactions, snapshots, buckets and jobs.
@@ -59,6 +60,7 @@ export const smokeTests: readonly (readonly [name: string, ...titles: string[]])
   ['sim/map-expiry'],
   ['sim/watch'],
   ['unit/bucket/bucket'],
+  ['sim/jobs/order'],
   ['sim/jobs/time'],
   ['threads/requests/strict-mode'],
   // Files, threads, a second process and a kill.
@@ -66,12 +68,13 @@ export const smokeTests: readonly (readonly [name: string, ...titles: string[]])
   ['threads/nodes/life'],
   ['threads/requests/client', 'a client in a worker thread shares data'],
   ['threads/shared/takeover', 'a client process becomes the host when the host is killed'],
+  ['property/store/log-scanner'],
   ['unit/store/salvage-ranges'],
   // Adapters, maps on DynamoDB, the servers and the web UI.
   ['threads/programs/adapters', 'Keyv: ', 'abstract-level: '],
   ['threads/programs/metrics'],
   ['threads/programs/trace', 'traces and metrics are exported'],
-  ['threads/programs/session', 'a session keeps its data'],
+  ['threads/programs/session', 'a session keeps its data', 'Express on a cluster'],
   ['threads/programs/page-items'],
   ['threads/table/programs'],
   ['threads/serve/dynamo-faults', 'lost responses: '],

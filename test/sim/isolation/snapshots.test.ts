@@ -106,3 +106,17 @@ for (const fault of ['a failed read of the old value', 'an in-doubt write']) {
     });
   });
 }
+
+test('a snapshot still ignores later writes after an overlapping snapshot has ended', async (t) => {
+  const { cluster, numbers, run } = openRows();
+  await run(async () => {
+    await numbers.set('a', 1);
+    const seen = await Promise.all([
+      cluster.snapshot((view) => cluster.sleep(1000).then(() => view.map(numbers).get('a'))),
+      cluster
+        .snapshot((view) => view.map(numbers).get('a'))
+        .then(() => numbers.update('a', () => 2)),
+    ]);
+    t.deepEqual(seen, [1, 2]);
+  });
+});

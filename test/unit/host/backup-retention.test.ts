@@ -138,3 +138,10 @@ test('a backup that is opened while an older one is being deleted is kept', asyn
   fs.writeFileSync(path.join(backups[1]!, 'ringlet.lock'), '');
   t.like(await retention, { removed: [timedName(0)], modified: [timedName(1000)] });
 });
+
+test('retention keeps an old backup that is the source of the new one', async (t) => {
+  const target = quickFolder(t);
+  const [source, , newest] = [0, 1000, 2000].map((timeMs) => addBackup(target, timeMs, OWN));
+  await deleteOldBackups(newest!, 1, source);
+  t.deepEqual(timedNames(target), [timedName(0), timedName(2000)]);
+});
