@@ -1,3 +1,4 @@
+/** The benchmark scripts validate their arguments. */
 import test from 'ava';
 import { fail, folder, run } from './scripts.ts';
 

@@ -1,3 +1,4 @@
+/** The blog benchmark runs on a few articles. */
 import test from 'ava';
 import { rowNames as blogRows } from '../../bench/blog/catalog.ts';
 import { run } from './scripts.ts';

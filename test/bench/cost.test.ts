@@ -1,3 +1,4 @@
+/** The cost benchmark runs briefly, and detects wrong results. */
 import fs from 'node:fs';
 import test from 'ava';
 import { caseNames, cases } from '../../bench/cost/cases.ts';

@@ -1,3 +1,4 @@
+/** The footprint benchmark runs on a few records. */
 import test from 'ava';
 import { run } from './scripts.ts';
 

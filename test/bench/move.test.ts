@@ -1,3 +1,4 @@
+/** The migration benchmark runs on a small table. */
 import test from 'ava';
 import { run } from './scripts.ts';
 

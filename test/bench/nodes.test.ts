@@ -1,3 +1,4 @@
+/** The node count benchmark runs on small clusters. */
 import test from 'ava';
 import { figureLabels } from '../../bench/nodes/catalog.ts';
 import { createCheckout, fail } from './scripts.ts';

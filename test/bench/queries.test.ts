@@ -1,3 +1,4 @@
+/** The query benchmark runs on a few records. */
 import test from 'ava';
 import { bulkRows, rows as queryRows } from '../../bench/queries/catalog.ts';
 import { run } from './scripts.ts';

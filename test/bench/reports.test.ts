@@ -1,3 +1,4 @@
+/** The benchmarks read their input, and compute and publish their figures correctly. */
 import fs from 'node:fs';
 import path from 'node:path';
 import { gzipSync } from 'node:zlib';

@@ -1,3 +1,4 @@
+/** The scale benchmark runs on a few records. */
 import test from 'ava';
 import { phases as scalePhases } from '../../bench/scale/workload.ts';
 import { run } from './scripts.ts';

@@ -1,3 +1,4 @@
+/** The shop benchmark runs on a few orders, and detects wrong results. */
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';

@@ -1,3 +1,4 @@
+/** The microbenchmarks and the single-file benchmarks run briefly. */
 import test from 'ava';
 import { run } from './scripts.ts';
 

@@ -1,3 +1,4 @@
+/** The timeline benchmarks run briefly, and lose no write. */
 import test from 'ava';
 import type { TimelineResults } from '../../lib/benchmarking/engine/timeline/results.ts';
 import { run } from './scripts.ts';
