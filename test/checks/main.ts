@@ -36,6 +36,8 @@ Tiers:
                 the checks of what has changed, and a rotating share of the rest
   .ci/release   every check that has not yet passed on this tree
 
+A job is one process, which runs a command or a batch of tests or mutants.
+
 Examples:
   npm test -- --only threads/shared/ kills   run a directory and a fault suite
   npm test -- --only mutant:                 run all mutants
@@ -43,7 +45,7 @@ Examples:
   .ci/release --failed                       repeat the failures after a fix
 
 Exit status:
-  0    all checks passed
+  0    all selected checks passed
   1    a check failed, or a check of a release lacked a prerequisite
   2    the run could not start
   130  the run was interrupted`;
@@ -87,7 +89,7 @@ const options = new Command('npm test --')
     ).conflicts(['only', 'failed', 'list']),
   )
   .addHelpText('after', help)
-  .showHelpAfterError('To select checks, use --only. --help lists all options.')
+  .showHelpAfterError('--help lists the options.')
   .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2))
   .parse()
   .opts<Options>();

@@ -52,11 +52,8 @@ export function planRun(options: PlanOptions, state: State): Plan {
   return { ...plan, included: { ...plan.included, 'Needed by other checks': dependencies } };
 }
 
-function requested(
-  { tier, only = [''], failed }: PlanOptions,
-  { checks, results }: State,
-): Check[] {
-  const named = new Set(only.flatMap((name) => findChecks(nameOfPath(name), checks)));
+function requested({ tier, only, failed }: PlanOptions, { checks, results }: State): Check[] {
+  const named = new Set(only?.flatMap((name) => findChecks(nameOfPath(name), checks)) ?? checks);
   const hasFailed = ({ name }: Check) =>
     results.statusOf(name) === 'failed' ||
     // A release resumes its unfinished checks by default, and does not accept skipped ones.
@@ -66,6 +63,7 @@ function requested(
 
 /** Returns the check with this name and its parts, or else the checks whose names start with it. */
 function findChecks(wanted: string, checks: readonly Check[]): Check[] {
+  if (wanted === '') throw new Error('--only needs the name of a check, or the start of one.');
   const names = checks.map(({ name }) => name);
   const isExact = names.includes(wanted);
   const found = checks.filter(({ name }) => `${name}:`.startsWith(isExact ? `${wanted}:` : wanted));

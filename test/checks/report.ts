@@ -2,6 +2,7 @@
 import path from 'node:path';
 import { plural } from '../../lib/terminal/output.ts';
 import type { Check } from './check.ts';
+import { QUICK_TIER } from './commands.ts';
 import { secondsOf, totalSecondsOf } from './durations.ts';
 import { type Groups, type Plan, releaseChecks, type State } from './plan.ts';
 import { readLines } from './results.ts';
@@ -31,11 +32,15 @@ const summarize: Describe = (checks) => {
   return [parts.join(', ')];
 };
 
+function describeSize(checks: readonly Check[]): string {
+  const minutes = (totalSecondsOf(checks) / 60).toFixed(1);
+  return `${plural(checks.length, 'check')}, about ${minutes} minutes of CPU time`;
+}
+
 function printGroups(groups: Groups, describe: Describe, prefix = ''): void {
   for (const [reason, checks] of Object.entries(groups)) {
     if (checks.length === 0) continue;
-    const time = clock(totalSecondsOf(checks));
-    console.log(`${prefix}${reason}: ${plural(checks.length, 'check')}, about ${time} of CPU time`);
+    console.log(`${prefix}${reason}: ${describeSize(checks)}`);
     for (const line of describe(checks)) console.log(`  ${line}`);
   }
 }
@@ -43,7 +48,13 @@ function printGroups(groups: Groups, describe: Describe, prefix = ''): void {
 export function printPlan({ basis, included, omitted }: Plan, isDetailed: boolean): void {
   if (basis !== undefined) console.log(basis);
   printGroups(included, isDetailed ? listEach : summarize);
-  if (isDetailed) printGroups(omitted, listEach, 'Omitted, ');
+  if (!isDetailed) return;
+  printGroups(omitted, listEach, 'Omitted, ');
+  const all = Object.values(included).flat();
+  console.log(`The run would include ${describeSize(all)}.`);
+  if (all.some(({ name }) => name === QUICK_TIER)) {
+    console.log(`${QUICK_TIER} stands for the quick checks, which npm test -- --list names.`);
+  }
 }
 
 function printRow(job: string, elapsed: string, cpu: string, result: string, name: string): void {

@@ -108,6 +108,7 @@ test('--only accepts names and prefixes, and rejects a name that matches nothing
     'damage:more',
   ]);
   t.throws(() => plan({ tier: 'quick', only: ['pack', 'kils'] }), { message: /"kils".*kills/ });
+  t.throws(() => plan({ tier: 'quick', only: [''] }), { message: /needs the name/ });
   record('passed', ...sweepShards.slice(1));
   t.deepEqual(plan({ tier: 'release', only: ['rare'] }), ['rare-conditions', sweepShards[0]]);
 });
