@@ -113,7 +113,10 @@ function signalAll(targets: readonly number[], name: NodeJS.Signals): void {
   }
 }
 
-let reapedSeconds = 0;
+const readReapedSeconds = () => timesOf(process.pid)?.reapedSeconds ?? 0;
+
+// After an `exec`, the counter already includes the children of the shell.
+let reapedSeconds = readReapedSeconds();
 
 /**
  * Returns the CPU time of the job that has just exited. The time that it has not attributed to a
@@ -124,7 +127,7 @@ function divideCpuTime(
   cpuFile: string,
 ): Pick<Outcome, 'cpuSeconds' | 'cpuSecondsByCheck'> {
   const before = reapedSeconds;
-  reapedSeconds = timesOf(process.pid)?.reapedSeconds ?? 0;
+  reapedSeconds = readReapedSeconds();
   // Each check starts with one clock tick, which is the resolution of the measurement.
   const weights = new Map(job.checks.map((name) => [name, 0.01]));
   let reportedSeconds = 0;

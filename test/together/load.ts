@@ -50,7 +50,13 @@ test.serial('each selected title matches a test', (t) => {
   t.deepEqual(unmatched, []);
 });
 measureSelections();
-if (!isIsolated) checkProcessState();
+if (!isIsolated) {
+  checkProcessState();
+  // Without this timer, a test that awaits an unreferenced timer would pass only if another file of
+  // its batch happened to keep the event loop alive.
+  const keepAlive = setInterval(() => {}, 60_000);
+  test.after.always(() => clearInterval(keepAlive));
+}
 
 function declareFile(file: string, declared: readonly Declaration[]): void {
   const own = selections.filter((selection) => selection.file === file);

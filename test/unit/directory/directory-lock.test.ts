@@ -19,7 +19,7 @@ import {
 } from '../../../workers/directory/directory-lock.ts';
 import { awaitOwnerExit } from '../../../workers/directory/owner-exit.ts';
 import { startTimeOf } from '../../../workers/system/processes.ts';
-import { askUntil } from '../../helpers/runner/ask-until.ts';
+import { askUntil, within } from '../../helpers/runner/ask-until.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 import { hasContainers, inContainer } from '../../helpers/shared/containers.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
@@ -131,7 +131,7 @@ test('the lock holder detects that another process has taken over its data direc
   const program = `const database = new (require(${JSON.stringify(require.resolve('better-sqlite3'))}))(${JSON.stringify(file)});
     database.exec('DELETE FROM owner; INSERT INTO owner VALUES (7)')`;
   execFileSync(process.execPath, ['--eval', program]);
-  await lock.lost;
+  await within(lock.lost, () => findOwner(directory));
   lock.close();
   t.notThrows(() => lockDirectory(directory).close());
 });
