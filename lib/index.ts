@@ -30,6 +30,7 @@ import { bindContext, enableAsyncContext } from './core/base/async-context.ts';
 import { checkInteger, readOptions } from './core/base/check.ts';
 import { formatMetrics, type MetricFamily } from './core/base/metric-text.ts';
 import { reportSuspicious, withStrictMode } from './core/base/suspicious-call.ts';
+import { yieldBetweenCalls } from './core/base/yielding-calls.ts';
 import type { ClusterOptions } from './core/config/cluster-options.ts';
 import { resolveConfig } from './core/config/resolve-config.ts';
 import { RingletError } from './core/errors.ts';
@@ -308,6 +309,14 @@ export class Cluster extends RunningCluster<NodeStats> {
    */
   static async listBackups(source: string): Promise<BackupInfo[]> {
     return (await loadRestore()).listBackups(source);
+  }
+
+  static {
+    yieldBetweenCalls(
+      Cluster.prototype,
+      ['stats', 'disks', 'metrics', 'metricFamilies'],
+      () => hostTime,
+    );
   }
 
   private constructor(opened: OpenedHost, hostModule: HostModule) {

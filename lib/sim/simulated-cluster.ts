@@ -44,6 +44,7 @@ import { resolveLocation } from '../core/config/location.ts';
 import { clusterQuorums } from '../core/config/replication.ts';
 import { messageOf } from '../core/errors.ts';
 import type { LinkSettings, NetworkCommandOptions } from '../core/network/rules.ts';
+import { createInstantBudget } from './instant-budget.ts';
 import { RecordedClient } from './recorded-client.ts';
 import { type FaultSource, RecordedWorld } from './recorded-world.ts';
 import { repairReplicas } from './repair-replicas.ts';
@@ -257,7 +258,10 @@ export class SimulatedCluster extends MapAccess implements MapStore {
     const { isEndless } = company;
     this.recorded = new RecordedWorld(this.world, faults, () => this.onActed(), isEndless);
     const host = this.createNetworkHost();
-    this.clientTime = withStrictMode<HostTime>(this, this.config.strictMode);
+    const clock: HostTime = Object.create(this, {
+      yieldIfDue: { value: createInstantBudget(this) },
+    });
+    this.clientTime = withStrictMode(clock, this.config.strictMode);
     this.network = new ClusterNetwork(this.names, host, undefined, this.clientTime);
     const nameOf = (node: ActorAddress) => this.names.idOf(node);
     this.tracing = new SimulatedTracing({ recorded: this.recorded, host, time: this, nameOf });

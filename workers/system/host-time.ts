@@ -13,6 +13,7 @@ import { runInNewContext } from 'node:vm';
 import type { HostTime } from '../../lib/core/base/time.ts';
 import { warnOnce } from '../../lib/core/base/warn-once.ts';
 import { backgroundWarnings } from './background-warnings.ts';
+import { createLoopBudget } from './loop-budget.ts';
 
 /** The timer handle that this file's `setTimeout` returns. */
 export interface HostTimer {
@@ -78,6 +79,7 @@ export const hostTime: HostTime = {
       const timer = setTimeout(resolve, Math.max(0, durationMs));
       if (isIdle) timer.unref();
     }),
+  yieldIfDue: createLoopBudget(performance.now, setImmediate),
   onKeepsFailing: backgroundWarnings(performance.now),
   warn: warnOnce,
 };

@@ -3,6 +3,7 @@
  * and the cluster's thread (`item-server.ts`). `item-formats.ts` defines their encoding.
  */
 
+import type { Constraint, RemovalCause } from '../../lib/api/client/request.ts';
 import type { IndexAccess } from '../../lib/api/map/index/index-access.ts';
 import type { ItemEntries } from '../../lib/api/map/index/item-indexes.ts';
 import type { MapIndex } from '../../lib/api/map/index/map-index.ts';
@@ -37,6 +38,7 @@ export interface ItemRequest<Body = unknown> {
   readonly trace: number;
   /** The session of the snapshot against which a change is validated, or 0 if it has none. */
   readonly snapshot: number;
+  readonly constraints: readonly Pick<Constraint, 'map' | 'index'>[];
   readonly body: Body;
 }
 
@@ -179,6 +181,12 @@ export interface ClientMethods {
     readonly callbacks: readonly number[];
     readonly item: Item;
   }): Promise<SentDecision>;
+  /** Reports that the unique index of one of the request's constraints is missing. */
+  reportMissing(request: {
+    readonly callbacks: number;
+    readonly at: number;
+    readonly cause: RemovalCause;
+  }): Promise<void>;
   /** Warns about a write to a job queue's map, or rejects it if the client is in strict mode. */
   reportSharedName(shared: SharedName): Promise<void>;
   /** Extracts the index entries from a value, using one of the request's indexer functions. */

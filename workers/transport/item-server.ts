@@ -313,7 +313,7 @@ export class ItemServer {
   }
 
   private settingsOf(
-    { operation, replication, coordinator, clientLocation }: ItemRequest,
+    { operation, replication, coordinator, clientLocation, callbacks, constraints }: ItemRequest,
     timeoutMs: number,
     signal: AbortSignal | null,
   ): RequestSettings {
@@ -324,6 +324,16 @@ export class ItemServer {
       required: EMPTY_VECTOR,
       coordinatorId: coordinator,
       location: clientLocation,
+      constraints: constraints.map(({ map, index }, at) => ({
+        map,
+        index,
+        onMissing: (cause) =>
+          this.calls.call(
+            'reportMissing',
+            { callbacks, at, cause },
+            callbackWait(operation, timeoutMs, signal),
+          ),
+      })),
       onSharedName: (shared) =>
         this.calls.call('reportSharedName', shared, callbackWait(operation, timeoutMs, signal)),
     };

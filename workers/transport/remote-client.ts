@@ -20,6 +20,7 @@ import { inspect } from '../../lib/core/base/console.ts';
 import { reportIfNotOptions } from '../../lib/core/base/ignored-arguments.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
 import { withStrictMode } from '../../lib/core/base/suspicious-call.ts';
+import { withYield } from '../../lib/core/base/yielding-calls.ts';
 import { clusterQuorums } from '../../lib/core/config/replication.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 import {
@@ -205,7 +206,7 @@ export class RemoteClient extends MapAccess {
 
   /** Returns the sorted names of all maps that contain at least one item, like `cluster.maps`. */
   maps(options: BucketsOptions = {}): Promise<string[]> {
-    return listNames('maps', this.environment, options);
+    return withYield(hostTime, listNames('maps', this.environment, options));
   }
 
   /**

@@ -31,10 +31,11 @@ import { serviceCodec } from '../../lib/api/map/store/services.ts';
 import type { ChangeSource } from '../../lib/api/map/watch/change-source.ts';
 import { callName } from '../../lib/core/base/check.ts';
 import { reportSuspicious, withStrictMode } from '../../lib/core/base/suspicious-call.ts';
+import { withYield } from '../../lib/core/base/yielding-calls.ts';
 import { decodeWrites } from '../../lib/core/clock/intent-writes.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import { abortError, isRingletError, RingletError, withCaller } from '../../lib/core/errors.ts';
-import { hostTime, setImmediate } from '../system/host-time.ts';
+import { hostTime } from '../system/host-time.ts';
 import { ClientCache } from './cache/client-cache.ts';
 import { StampReader } from './cache/stamp-file.ts';
 import { CallPort } from './call-port.ts';
@@ -80,12 +81,6 @@ const ENDLESS: CallWait = {
   isCancelable: false,
 };
 
-/**
- * The number of cached reads after which the next ones wait for the event loop, so that a loop of
- * reads cannot starve other work.
- */
-const CACHED_READ_COUNT_MAX = 1024;
-
 /** The limits on the number of writes and on their value bytes in one call of `map.setMany`. */
 const PART_COUNT_MAX = 1024;
 const PART_BYTES_MAX = 1024 * 1024;
@@ -128,8 +123,7 @@ export class RemoteItems implements ItemAccess {
   private cache: ClientCache | null = null;
   /** True if this is a client process that has not tried to open its cache yet. */
   private needsCache: boolean;
-  private cachedReadCount = 0;
-  private nextRound = Promise.resolve();
+
   /**
    * The number of requests that are waiting for the sequencer. Calls that wait indefinitely, such
    * as those of watches, are not counted.
@@ -148,6 +142,8 @@ export class RemoteItems implements ItemAccess {
         const followers = others.map((id) => this.callbacks.get(id));
         return decideChain(this.callbacksOf(first!), followers, item);
       },
+      reportMissing: async ({ callbacks, at, cause }) =>
+        this.callbacksOf(callbacks).constraints![at]!.onMissing(cause),
       reportSharedName: async (shared) =>
         reportSharedName(withStrictMode(hostTime, options.strictMode === true), shared),
       readIndexed: async ({ callbacks, indexer, value, indexes }) =>
@@ -223,13 +219,7 @@ export class RemoteItems implements ItemAccess {
 
   private deliverCached(item: Item): Promise<Item> {
     this.options.latencies.record('get', 0, false);
-    if (++this.cachedReadCount < CACHED_READ_COUNT_MAX) return Promise.resolve(item);
-    if (this.cachedReadCount === CACHED_READ_COUNT_MAX) {
-      this.nextRound = new Promise<void>((resolve) => setImmediate(resolve)).then(() => {
-        this.cachedReadCount = 0;
-      });
-    }
-    return this.nextRound.then(() => item);
+    return withYield(hostTime, Promise.resolve(item));
   }
 
   /** Reads an item from a quorum of nodes, and asks the sequencer only if they disagree or may have an uncommitted write. */
@@ -476,7 +466,10 @@ export class RemoteItems implements ItemAccess {
     ) as RequestOf<Method>;
     // Calls without a deadline do not count toward the limits, and do not delay a failover.
     const count = Number.isFinite(timeoutMs) ? 1 : 0;
-    if (callbacks !== null) this.callbacks.set(id, callbacks);
+    if (callbacks !== null) {
+      callbacks.constraints = settings.constraints;
+      this.callbacks.set(id, callbacks);
+    }
     this.inFlightCount += count;
     const { cache } = this;
     const { latencies } = this.options;
@@ -611,6 +604,7 @@ function requestOf<Body>(
     coordinatorId: coordinator,
     location: clientLocation,
     snapshot = 0,
+    constraints = [],
   }: RequestSettings,
   callbacks = 0,
   trace = 0,
@@ -627,6 +621,7 @@ function requestOf<Body>(
     callbacks,
     trace,
     snapshot,
+    constraints,
     body,
   };
 }

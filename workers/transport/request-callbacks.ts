@@ -3,6 +3,7 @@
  * the callback of a change, and the indexers, which need the map's codec.
  */
 
+import type { Constraint } from '../../lib/api/client/request.ts';
 import { isExpiring, willExpire } from '../../lib/api/map/format/kept-expiry.ts';
 import type { Indexer } from '../../lib/api/map/index/item-indexes.ts';
 import { isDefaultIndexer } from '../../lib/api/map/index/value-indexer.ts';
@@ -22,6 +23,7 @@ export class RequestCallbacks {
   private readonly callback: Decide | null;
   /** The request's indexer functions, by their numbers. */
   readonly indexers: Indexer[] = [];
+  constraints: readonly Constraint[] | undefined;
   /** True if the sequencer has values that it may write, so that a failure is not definite. */
   mayWrite = false;
   /** True once the caller has been told whether the request may write. No new values may follow. */

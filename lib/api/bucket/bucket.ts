@@ -23,6 +23,7 @@ import { type Key, publicKey } from '../../core/base/key.ts';
 import { checkEach, requestEach, splitBySize } from '../../core/base/lists.ts';
 import { type CallPolicy, reportSuspicious } from '../../core/base/suspicious-call.ts';
 import { countCall, type WorkMeter, withMeter } from '../../core/base/work-counts.ts';
+import { yieldBetweenCalls } from '../../core/base/yielding-calls.ts';
 import { decodeContextToken } from '../../core/clock/context-token.ts';
 import {
   contextOf,
@@ -177,6 +178,8 @@ export class Bucket<T> {
 
   static {
     const writes = ['set', 'put', 'update', 'delete', 'batch'] as const;
+    const reads = ['get', 'getMany', 'has', 'page', 'entries', 'items', 'keys', 'values'] as const;
+    yieldBetweenCalls(Bucket.prototype, [...reads, ...writes], (bucket) => bucket.environment.time);
     guardWrites(Bucket.prototype, 'bucket', writes, (bucket) => bucket.environment.time);
   }
 

@@ -18,6 +18,7 @@ import { checkInteger, readOptions } from '../../core/base/check.ts';
 import type { Codec } from '../../core/base/codec.ts';
 import { inspect } from '../../core/base/console.ts';
 import { json } from '../../core/base/json.ts';
+import { yieldBetweenCalls } from '../../core/base/yielding-calls.ts';
 import { checkTimeout } from '../../core/config/durations.ts';
 import type { Given } from '../../core/config/option-group.ts';
 import type { Replication } from '../../core/config/replication.ts';
@@ -122,6 +123,7 @@ export class Counters {
   private readonly writers = new Map<string, CounterWriter>();
 
   static {
+    yieldBetweenCalls(Counters.prototype, ['get', 'add'], ({ bucket }) => policyOfBucket(bucket));
     guardWrites(Counters.prototype, 'counters', ['add'], ({ bucket }) => policyOfBucket(bucket));
   }
 

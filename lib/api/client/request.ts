@@ -269,6 +269,8 @@ export interface RequestSettings extends RequestTiming {
    * write fails if the Promise rejects. @default the sequencer's own client is notified
    */
   readonly onSharedName?: ((names: { queue: string; map: string }) => Promise<void>) | undefined;
+  /** The unique indexes on which a request for map items relies (`constraints.ts`). @default none */
+  readonly constraints?: readonly Constraint[] | undefined;
   /** True if a get is one of many, and may share its messages with the others. @default false */
   readonly isBatched?: boolean | undefined;
   /** True for the reads of a long listing, which must not displace cached map items. @default false */
@@ -280,6 +282,17 @@ export interface RequestSettings extends RequestTiming {
   /** The traces that record the request. @default the trace of the code that starts it */
   readonly traces?: readonly unknown[] | undefined;
 }
+
+/** A unique index that a map object has declared. */
+export interface Constraint {
+  /** The map's name as it is encoded in record keys. */
+  readonly map: string;
+  readonly index: string;
+  readonly onMissing: (cause: RemovalCause) => Promise<void>;
+}
+
+/** The call that has removed an index. It is unknown after a failover, and for other processes on a table. */
+export type RemovalCause = 'drop' | 'removeIndex' | 'unknown';
 
 /** A request calls exactly one of these two callbacks, exactly once. */
 type OnDone<Result> = (result: Result) => void;

@@ -9,6 +9,7 @@ import { reportIfIgnored } from '../../core/base/ignored-arguments.ts';
 import { guardListener, type OnListenerError } from '../../core/base/listener-guard.ts';
 import { suggestion } from '../../core/base/suggestion.ts';
 import type { CallPolicy } from '../../core/base/suspicious-call.ts';
+import { yieldBetweenCalls } from '../../core/base/yielding-calls.ts';
 import { RingletError } from '../../core/errors.ts';
 import type { LinkCounters } from '../../core/network/link.ts';
 import type { Verdict } from '../../core/network/observers.ts';
@@ -123,6 +124,10 @@ export class ClusterNetwork {
   private readonly host: NetworkHost;
   private readonly time: CallPolicy;
   private readonly onListenerError: OnListenerError | undefined;
+
+  static {
+    yieldBetweenCalls(ClusterNetwork.prototype, ['counters', 'faults'], (network) => network.time);
+  }
 
   /** For internal use. Get the instance from `cluster.network`. */
   constructor(

@@ -5,6 +5,7 @@ import { invalidOption } from '../../core/base/check.ts';
 import { inspect } from '../../core/base/console.ts';
 import { rejectRestriction, reportIfIgnored } from '../../core/base/ignored-arguments.ts';
 import type { CallPolicy } from '../../core/base/suspicious-call.ts';
+import { yieldBetweenCalls } from '../../core/base/yielding-calls.ts';
 import { checkDiskDelay } from '../../core/config/disk-delay.ts';
 import type { Durability } from '../../core/config/durability.ts';
 import type { ClusterHost } from '../../core/runtime/host.ts';
@@ -28,6 +29,10 @@ export class ClusterNode<NodeStats> {
   private readonly durability: Durability;
   private readonly time: CallPolicy;
   private readonly host: ClusterHost<readonly HostThreadStats<NodeStats>[]>;
+
+  static {
+    yieldBetweenCalls(ClusterNode.prototype, ['diskDelayMs', 'stats'], (node) => node.time);
+  }
 
   /** For internal use. Get an instance from `cluster.node(id)`. */
   constructor(

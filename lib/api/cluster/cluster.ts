@@ -11,6 +11,7 @@ import { inspect } from '../../core/base/console.ts';
 import { reportIfNotOptions } from '../../core/base/ignored-arguments.ts';
 import type { Key } from '../../core/base/key.ts';
 import { guardListener, type OnListenerError } from '../../core/base/listener-guard.ts';
+import { yieldBetweenCalls } from '../../core/base/yielding-calls.ts';
 import type { ClusterConfig } from '../../core/config/cluster-config.ts';
 import { clusterQuorums, currentQuorums } from '../../core/config/replication.ts';
 import { isRingletError } from '../../core/errors.ts';
@@ -162,6 +163,14 @@ export class RunningCluster<NodeStats> extends MapAccess {
 
   static {
     hostOf = (cluster) => cluster.host;
+  }
+
+  static {
+    yieldBetweenCalls(
+      RunningCluster.prototype,
+      ['buckets', 'maps', 'replicas', 'trace'],
+      (cluster) => cluster.mapEnvironment.time,
+    );
   }
 
   /** For internal use. Call `Cluster.open` to get a cluster. */

@@ -12,7 +12,9 @@ import { checkBoolean, noOptions, readOptions } from '../../core/base/check.ts';
 import { inspect } from '../../core/base/console.ts';
 import type { GroupedKey, ItemKey } from '../../core/base/key.ts';
 import { checkEach } from '../../core/base/lists.ts';
+import type { HostTime } from '../../core/base/time.ts';
 import { countCall, runUncounted } from '../../core/base/work-counts.ts';
+import { yieldBetweenCalls } from '../../core/base/yielding-calls.ts';
 import { renameGet, type UpdateProgress } from '../../core/errors.ts';
 import { guardWrites } from '../bucket/nested-writes.ts';
 import type { Page } from '../bucket/page.ts';
@@ -49,6 +51,7 @@ import type {
   UpdateManyItem,
   UpdateManyOptions,
   WatchOptions,
+  WithGroup,
   WithIndexesOptions,
   WithIndexName,
 } from './options.ts';
@@ -113,7 +116,20 @@ export class ClusterMap<
       'drop',
       'removeIndex',
     ] as const;
-    guardWrites(ClusterMap.prototype, 'map', writes, (map) => map.parts.environment.time);
+    const reads = [
+      'get',
+      'getMany',
+      'has',
+      'entry',
+      'first',
+      'page',
+      'count',
+      'indexNames',
+    ] as const;
+    const iterators = ['entries', 'items', 'keys', 'values'] as const;
+    const timeOf = (map: ClusterMap<unknown>): HostTime => map.parts.environment.time;
+    yieldBetweenCalls(ClusterMap.prototype, [...reads, ...iterators, ...writes], timeOf);
+    guardWrites(ClusterMap.prototype, 'map', writes, timeOf);
     partsOf = (map) => map.parts;
   }
 
@@ -341,7 +357,7 @@ export class ClusterMap<
    */
   async updateMany(
     change: (value: T, item: UpdateManyItem<K>) => T | ValueWithExpiry<T> | undefined,
-    options: WithIndexName<UpdateManyOptions | IndexUpdateOptions, I, Q> = noOptions,
+    options: WithGroup<WithIndexName<UpdateManyOptions | IndexUpdateOptions, I, Q>> = noOptions,
   ): Promise<UpdateProgress> {
     return await new BulkUpdate(this.parts, change, options as UpdateManyOptions).run();
   }
@@ -554,7 +570,7 @@ export class ClusterMap<
    * @example await orders.clear({ group: 'ann' });
    */
   async clear(
-    options: WithIndexName<ClearOptions | IndexFilter, I, Q> = noOptions,
+    options: WithGroup<WithIndexName<ClearOptions | IndexFilter, I, Q>> = noOptions,
   ): Promise<number> {
     return await clear(this.parts, options as ClearOptions);
   }
@@ -562,7 +578,8 @@ export class ClusterMap<
   /**
    * Deletes the map's secondary indexes, their definitions and all items. It is not atomic, so stop
    * the map's writers first. Map objects that are already open then see an empty map without indexes.
-   * As an exception, those of this client that declare a unique index create their indexes again.
+   * As an exception, those that declare a unique index create their indexes again at their next write or
+   * index query, in any process.
    *
    * An index entry whose write had an unknown outcome can remain on disk, but no query reads it.
    *

@@ -19,6 +19,7 @@ export interface ItemHandle<T> {
   readonly mapName: string;
   readonly codec: Codec<T>;
   settingsOf(options: ItemOptions): RequestSettings;
+  constrain(settings: RequestSettings): RequestSettings;
   /** Declares the indexes that the map was opened with. Returns `null` if they already exist. */
   ensureIndexes(settings: RequestSettings): Promise<void> | null;
   entryOf(item: Item): ItemEntry<T>;
@@ -39,6 +40,7 @@ export function createHandle<T>(map: MapParts<T>, key: ItemKey): ItemHandle<T> {
     mapName: map.name,
     codec: values.codec,
     settingsOf: (options) => map.reads.settingsOf(options),
+    constrain: (settings) => map.constrain(settings),
     ensureIndexes: (settings) => map.ensureIndexes(settings),
     entryOf: (item) => {
       const entry = values.entryOf(key, item);

@@ -48,7 +48,7 @@ export async function setItem<T>(
   const given = readOptions('set option', options, storeOptionNames);
   const next = map.values.encode(value, given);
   const { items } = map.environment;
-  const [location, settings] = [map.format.locate(key), map.reads.settingsOf(given)];
+  const [location, settings] = [map.format.locate(key), map.constrain(map.reads.settingsOf(given))];
   const { ifVersion } = given;
   reportIfUndefined(map.environment.time, map.name, 'map.set()', options, 'ifVersion');
   const declaring = map.ensureIndexes(settings);
@@ -86,7 +86,7 @@ export async function addItem<T>(
     isAdded = item!.value === null;
     return [isAdded ? next : null];
   };
-  const settings = map.reads.settingsOf(given);
+  const settings = map.constrain(map.reads.settingsOf(given));
   const declaring = map.ensureIndexes(settings);
   if (declaring !== null) await declaring;
   await map.environment.items.change(
@@ -130,7 +130,7 @@ export async function updateItem<T>(
       reportDroppedExpiry(time, 'map.update()', map.name);
     return [keptMs !== null && expiry === given ? expiringAt(next, keptMs) : next];
   });
-  const [location, settings] = [map.format.locate(key), map.reads.settingsOf(given)];
+  const [location, settings] = [map.format.locate(key), map.constrain(map.reads.settingsOf(given))];
   const declaring = map.ensureIndexes(settings);
   if (declaring !== null) await declaring;
   await map.environment.items.change(

@@ -4,6 +4,7 @@
  */
 
 import type { ItemKey } from '../../core/base/key.ts';
+import { withYield } from '../../core/base/yielding-calls.ts';
 import { startWrite } from '../bucket/nested-writes.ts';
 import { ClusterMap } from './cluster-map.ts';
 import {
@@ -140,9 +141,15 @@ export abstract class MapAccess {
     callback: (view: Snapshot) => Result | Promise<Result>,
     options?: SnapshotOptions,
   ): Promise<Result> {
-    return runSnapshot(this.mapEnvironment, callback, options);
+    return withYield(this.mapEnvironment.time, runSnapshot(this.mapEnvironment, callback, options));
   }
 
+  // Items of type `any` must select this overload instead of the next one.
+  /** Reads several map items as a consistent snapshot and updates them atomically, with the default options. */
+  transaction<const Items extends readonly ItemOf[]>(
+    items: Items,
+    change: ChangeItems<Items>,
+  ): Promise<ValuesOf<Items>>;
   // An application's wrapper that has only the signatures with `items` must be assignable to this overload.
   // TypeScript replaces `Any` with `any` when it compares overloads, and `object` matches `change`.
   /**
@@ -227,9 +234,12 @@ export abstract class MapAccess {
     const { mapEnvironment } = this;
     const { items: access, time } = mapEnvironment;
     if (typeof items === 'function')
-      return runTransaction(mapEnvironment, items, second as InteractiveTransactionOptions);
+      return withYield(
+        time,
+        runTransaction(mapEnvironment, items, second as InteractiveTransactionOptions),
+      );
     const change = second as ChangeEntries<Items> | undefined;
-    const start = () => transact(access, items, change, options);
+    const start = () => withYield(time, transact(access, items, change, options));
     return change === undefined ? start() : startWrite(time, 'transaction()', start);
   }
 }

@@ -15,6 +15,7 @@ import { RingletError } from '../../core/errors.ts';
 import type { RequestSettings } from '../client/client.ts';
 import { MapFormat } from './format/map-format.ts';
 import { MapValues } from './format/map-values.ts';
+import { withConstraints } from './index/constraints.ts';
 import { IndexQueries } from './index/index-queries.ts';
 import {
   checkIndexes,
@@ -107,6 +108,11 @@ export class MapParts<T> {
       ownQueries: this.queries,
     };
     return Object.assign(Object.create(MapParts.prototype) as MapParts<T>, this, own);
+  }
+
+  /** Returns the settings of a write that may add values to this object's unique indexes. */
+  constrain(settings: RequestSettings): RequestSettings {
+    return withConstraints(settings, this.ownIndexes?.constraints);
   }
 
   /**

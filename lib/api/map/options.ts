@@ -6,7 +6,6 @@
 import type { Codec } from '../../core/base/codec.ts';
 import type { ItemKey, Key } from '../../core/base/key.ts';
 import type { UpdateProgress } from '../../core/errors.ts';
-import type { RequestOptions } from '../bucket/options.ts';
 import { type PageOptions, pageOptionNames } from '../bucket/page.ts';
 import type { ScanOptions } from '../bucket/scan.ts';
 import { type ExpiryOptions, expiryOptionNames } from './format/expiry.ts';
@@ -368,6 +367,9 @@ export type ClearOptions = Omit<ItemListOptions, 'copy' | 'limit' | 'offset' | '
 
 /** The conditions of an index query, which select the items of `map.clear()` or `map.updateMany()`. */
 export type IndexFilter = Omit<IndexQuery, 'copy' | 'limit' | 'offset' | 'reverse'>;
+
+/** The options of `map.clear()` or `map.updateMany()`, in which a wrapper can always read `group`. */
+export type WithGroup<Options> = Options & Pick<ClearOptions, 'group'>;
 
 /** The options of `map.updateMany()`. */
 export interface UpdateManyOptions extends ClearOptions {

@@ -131,7 +131,8 @@ export async function transact<Items extends readonly ItemOf[]>(
     });
   }
   checkSameLocation(parts);
-  const settings = parts[0]!.settingsOf(given);
+  let settings = parts[0]!.settingsOf(given);
+  if (change !== undefined) for (const part of parts) settings = part.constrain(settings);
   if (change !== undefined) checkFunction('change', change);
   let values: unknown[] = [];
   /** Starts a run of the callback. A store can start several runs, and uses only the last one. */

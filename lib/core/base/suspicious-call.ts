@@ -10,8 +10,8 @@
 import { asSentence, RingletError } from '../errors.ts';
 import type { HostTime } from './time.ts';
 
-/** The members of a client's `time` that decide what happens to its suspicious calls. */
-export type CallPolicy = Pick<HostTime, 'warn' | 'strictMode'>;
+/** The members of a client's `time` that decide how its calls are checked, and when they yield. */
+export type CallPolicy = Pick<HostTime, 'warn' | 'strictMode' | 'yieldIfDue'>;
 
 /**
  * Emits a warning with the given code, or throws in strict mode.

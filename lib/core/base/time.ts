@@ -15,6 +15,11 @@ export interface HostTime {
    */
   sleep(durationMs: number, isIdle?: boolean): Promise<void>;
   /**
+   * Counts a call of the application. If such calls have kept the event loop waiting for too long, it returns
+   * a promise that resolves in the next iteration (see `yielding-calls.ts`).
+   */
+  yieldIfDue?(): Promise<void> | null;
+  /**
    * Warns the application of a background task that keeps failing (see `failure-streak.ts`). The
    * simulator omits it, because its failures are injected.
    */
@@ -41,7 +46,7 @@ export type Clocks = Pick<HostTime, 'nowMs' | 'wallMs'>;
  * simulator's `sleep` returns a thenable instead of a promise (see {@link sleepOf}), so that the
  * callback runs within the current simulation step.
  */
-export interface StepTime extends Clocks, Pick<HostTime, 'onKeepsFailing' | 'warn'> {
+export interface StepTime extends Clocks, Pick<HostTime, 'onKeepsFailing' | 'warn' | 'yieldIfDue'> {
   sleep(durationMs: number, isIdle?: boolean): { then(task: () => void): unknown };
 }
 

@@ -10,6 +10,8 @@
 
 import { hostTime } from '../../../workers/system/host-time.ts';
 import { keyAfterPrefix } from '../../api/bucket/scan.ts';
+import type { Constraint } from '../../api/client/request.ts';
+import { IndexRemovals, isInForce } from '../../api/map/index/constraints.ts';
 import { isQueueIndex } from '../../api/map/index/internal-indexes.ts';
 import { type DeclaredIndexes, hasUniqueIndex } from '../../api/map/index/map-index.ts';
 import { withoutQueueSuffix } from '../../api/map/index/queue-maps.ts';
@@ -104,6 +106,7 @@ export class MapCatalog {
   readonly leaseMs: number;
   /** The maps that this store has opened as parts of a job queue. */
   readonly queueMaps = new Set<string>();
+  readonly removals = new IndexRemovals();
   private readonly records: TableRecords;
   private readonly raiseFormat: (version: number, call: Call) => Promise<void>;
   private readonly known = new Map<string, CachedMap>();
@@ -141,6 +144,22 @@ export class MapCatalog {
     const ask = async () =>
       this.recent(name, untilMs) ?? this.changeLocked(name, call, (map) => map);
     return this.queue.run([name], call, ask);
+  }
+
+  /**
+   * Lets the sender of a request declare its missing unique indexes again.
+   *
+   * @throws {RingletError} Always definite.
+   */
+  async restoreConstraints(constraints: readonly Constraint[], call: Call): Promise<void> {
+    try {
+      for (const constraint of constraints) {
+        const { map } = await this.prepare(constraint.map, false, call);
+        if (!isInForce(constraint, map.indexes)) await this.removals.report(constraint);
+      }
+    } catch (error) {
+      throw asDefinite(error);
+    }
   }
 
   /**

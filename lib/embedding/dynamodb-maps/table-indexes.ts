@@ -63,6 +63,8 @@ export function openTableIndexes(options: TableIndexesOptions): IndexAccess {
       const { indexes = [] } = catalog.recent(name)?.map ?? {};
       const isKnown = indexes.some((index) => index.name === asked && index.isWhole);
       if (isKnown && wanted.length === 0) return indexes;
+      if (wanted.length === 0 && settings.constraints)
+        await catalog.restoreConstraints(settings.constraints, callOf('map', settings));
       const defined = await change(name, settings, (map) => {
         const next = withIndexes(map, wanted);
         const ids = next.indexes.map(({ id }) => id);
@@ -73,6 +75,7 @@ export function openTableIndexes(options: TableIndexesOptions): IndexAccess {
     async drop(name, index, settings) {
       const map = await change(name, settings, (found) => withoutIndex(found, index));
       const dropped = indexesNamed(map.dropped, index);
+      catalog.removals.add(name, index, dropped);
       if (dropped.length > 0) await awaitWriters(settings);
       return dropped;
     },

@@ -196,6 +196,8 @@ export class TableItems {
     requests.checkNotInterrupted(call);
     return this.queue.run(keys, { ...call, bytes }, async () => {
       onLocked?.();
+      if (settings.constraints)
+        await this.options.catalog.restoreConstraints(settings.constraints, call);
       for (const key of keys) await awaitWatches(key, call);
       const own = keys.length === 1 ? (this.written.get(keys[0]!) ?? guess) : undefined;
       for (const key of keys) this.written.delete(key);

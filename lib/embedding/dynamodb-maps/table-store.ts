@@ -68,6 +68,7 @@ import { UniqueWrites } from './unique-writes.ts';
 import '../../index.ts';
 import { runDetached } from '../../core/base/async-context.ts';
 import { withStrictMode } from '../../core/base/suspicious-call.ts';
+import { yieldBetweenCalls } from '../../core/base/yielding-calls.ts';
 
 /** Options for {@link openTable}. */
 export interface TableOptions {
@@ -247,6 +248,10 @@ export async function openTable(options: TableOptions): Promise<TableStore> {
  * and fails after 100 attempts or when its `timeoutMs` has passed.
  */
 export class TableStore extends MapAccess implements MapStore {
+  static {
+    yieldBetweenCalls(TableStore.prototype, ['maps'], () => hostTime);
+  }
+
   /** The name or the ARN of the DynamoDB table, as it was passed to {@link openTable}. */
   readonly table: string;
   protected readonly mapEnvironment: StoreEnvironment;

@@ -32,6 +32,8 @@ import {
 } from '../../core/base/check.ts';
 import { isRestrictingObject, rejectRestriction } from '../../core/base/ignored-arguments.ts';
 import { inBatches, inParallel } from '../../core/base/parallel.ts';
+import type { CallPolicy } from '../../core/base/suspicious-call.ts';
+import { withYield, yieldBetweenCalls } from '../../core/base/yielding-calls.ts';
 import { indefinite } from '../../core/errors.ts';
 import { handlerContext, type RunningJob } from './attempt.ts';
 import { Controls } from './controls.ts';
@@ -147,6 +149,17 @@ export class JobQueue<Task> {
     const policyOf = (queue: JobQueue<unknown>) => queue.store.environment.time;
     const hasTransaction = ([, options]: readonly unknown[]) =>
       transactionOf(options) !== undefined;
+    const reads = [
+      'isPaused',
+      'get',
+      'list',
+      'page',
+      'counts',
+      'stats',
+      'drain',
+      'result',
+    ] as const;
+    yieldBetweenCalls(JobQueue.prototype, [...reads, ...writes], policyOf);
     guardWrites(JobQueue.prototype, 'queue', writes, policyOf);
     guardWrites(JobQueue.prototype, 'queue', ['add', 'enqueue'], policyOf, hasTransaction);
     const others = ['add', 'enqueue', 'isPaused', 'get', 'page', 'counts', 'stats'] as const;
@@ -188,7 +201,7 @@ export class JobQueue<Task> {
    * @example await mails.add('ann@example.org', { id: 'welcome ann', delayMs: 60_000 });
    */
   add(task: Task, options: EnqueueOptions = noOptions): Promise<boolean> {
-    return inTransactionOf(options, async (open) =>
+    return inTransactionOf(this.store.environment.time, options, async (open) =>
       this.addDraft(this.enqueuer.draft(options, enqueueOptionNames), task, open),
     );
   }
@@ -202,7 +215,7 @@ export class JobQueue<Task> {
    * const report = await reports.result(id);
    */
   enqueue(task: Task, options: EnqueueOptions = noOptions): Promise<EnqueuedJob> {
-    return inTransactionOf(options, async (open) => {
+    return inTransactionOf(this.store.environment.time, options, async (open) => {
       const draft = this.enqueuer.draft(options, enqueueOptionNames);
       return { id: draft.id, isAdded: await this.addDraft(draft, task, open) };
     });
@@ -522,11 +535,14 @@ function transactionOf(options: unknown): Transaction | undefined {
 
 /** Runs `add` in the transaction that the options name. Without one, `add` receives `null`. */
 function inTransactionOf<Result>(
+  time: CallPolicy,
   options: EnqueueOptions,
   add: (open: OpenInTransaction | null) => Promise<Result>,
 ): Promise<Result> {
   const transaction = transactionOf(options);
-  return transaction === undefined ? add(null) : writeInTransaction(transaction, add);
+  return transaction === undefined
+    ? withYield(time, add(null))
+    : writeInTransaction(transaction, add);
 }
 
 /** Rejects a call such as `remove(id, { state })`, which would otherwise ignore the state. */

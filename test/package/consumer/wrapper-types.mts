@@ -2,7 +2,7 @@
  * Type tests of an application's own stores and wrappers, which have `transaction()` only in the form
  * that lists its items. This file is only compiled.
  */
-import type { Cluster, ItemChanges, ItemOf, MapStore } from 'ringlet';
+import type { Cluster, ClusterMap, ItemChanges, ItemOf, MapStore } from 'ringlet';
 import { JobQueue, type JobSource } from 'ringlet/jobs';
 import type { SimulatedCluster } from 'ringlet/simulator';
 
@@ -45,4 +45,21 @@ export async function checkCallback(cluster: Cluster, queue: JobQueue<string>): 
   await cluster.transaction(async () => 1, { timeoutMs: 1, withEntries: true });
   // @ts-expect-error A snapshot is not a transaction.
   await cluster.snapshot((view) => queue.add('a', { transaction: view }));
+}
+
+export function checkBulkWrappers(
+  map: ClusterMap<number>,
+): Pick<typeof map, 'clear' | 'updateMany'> {
+  return {
+    clear: (options) => map.clear(options?.group === undefined ? {} : options),
+    updateMany: (change, options) =>
+      map.updateMany(change, options?.group === undefined ? {} : options),
+  };
+}
+
+export async function checkUntypedItems(cluster: Cluster): Promise<unknown[]> {
+  const items = JSON.parse('[]');
+  const [first] = await cluster.transaction(items);
+  const [second] = await cluster.transaction(items, (values) => values);
+  return [first, second];
 }

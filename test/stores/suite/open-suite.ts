@@ -5,6 +5,8 @@
 import test from 'ava';
 import type { Ability } from '../exceptions.ts';
 import { testBulkUpdates } from './bulk-updates.ts';
+import { testConstraints } from './constraints.ts';
+import { testEventLoop } from './event-loop.ts';
 import { testExpiry } from './expiry.ts';
 import type { Declare, Fixture, Stores } from './fixture.ts';
 import { testIndexChanges } from './index-changes.ts';
@@ -45,6 +47,8 @@ const topics = [
   testQueryModel,
   testTransactions,
   testStrictMode,
+  testConstraints,
+  testEventLoop,
 ];
 
 export function openSuite(fixture: Fixture): void {

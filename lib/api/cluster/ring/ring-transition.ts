@@ -10,6 +10,7 @@ import type { ActorAddress, PartitionId } from '../../../core/base/address.ts';
 import { inspect } from '../../../core/base/console.ts';
 import { rejectRestriction } from '../../../core/base/ignored-arguments.ts';
 import type { StepTiming } from '../../../core/base/time.ts';
+import { yieldBetweenCalls } from '../../../core/base/yielding-calls.ts';
 import { isRingletError, problemOf, RingletError } from '../../../core/errors.ts';
 import type { ProposedChange } from '../../../core/protocol/messages.ts';
 import type { MembershipState } from '../../../core/ring/membership.ts';
@@ -57,6 +58,14 @@ const OBSTACLE_POLL_MS = 500;
  * await change.done;
  */
 export class RingTransition {
+  static {
+    yieldBetweenCalls(
+      RingTransition.prototype,
+      ['progress', 'transfers'],
+      ({ scope }) => scope.time,
+    );
+  }
+
   /**
    * Resolves when the change has taken effect, all data has moved and leaving nodes are gone. It
    * stays pending while a member is down.

@@ -45,7 +45,7 @@ export async function setMany<T>(
   countCall();
   const given = readOptions('setMany option', options, setManyOptionNames);
   if (given.onProgress !== undefined) checkFunction('onProgress', given.onProgress);
-  const settings = target.reads.settingsOf(given);
+  const settings = target.constrain(target.reads.settingsOf(given));
   const plan = plannerOf(target, given);
   if (isAsyncSource(entries)) return await writeStream(target, entries, plan, given, settings);
   if (!(Symbol.iterator in Object(entries)))

@@ -97,7 +97,7 @@ export class BulkUpdate<T, K extends ItemKey> {
     this.indexer = target.values.boundIndexer();
     this.change = change;
     this.onProgress = onProgress;
-    this.settings = target.reads.settingsOf({ timeoutMs, signal });
+    this.settings = target.constrain(target.reads.settingsOf({ timeoutMs, signal }));
     this.writeSettings = target.reads.settingsOf({ timeoutMs });
     this.source = isQuery(selection)
       ? new QuerySource(target, selection)

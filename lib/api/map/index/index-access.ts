@@ -201,6 +201,7 @@ function* define(
   if (wanted.length > 0) {
     yield* indexes.define(map, wanted, sequencer.withDeadline('map', settings));
   }
+  if (indexes.lacksConstraint(settings)) yield* indexes.restoreConstraints(settings);
   yield* indexes.invalidateIfCollectedEarly(map, () => sequencer.withDeadline('map', settings));
   return indexes.indexesOf(map);
 }

@@ -14,9 +14,11 @@ import {
 } from '../../../core/base/address.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { asDefinite, isRingletError } from '../../../core/errors.ts';
+import type { RequestSettings } from '../../client/request.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from '../sequencer/item-requests.ts';
 import { all, awaited, type Steps } from '../sequencer/steps.ts';
 import { type ItemWrite, removalWith } from '../store/item.ts';
+import { IndexRemovals, isInForce } from './constraints.ts';
 import { type CollectionSource, EarlyCollections } from './early-collections.ts';
 import type { EntryTracker } from './entry-tracker.ts';
 import { isQueueIndex } from './internal-indexes.ts';
@@ -98,6 +100,7 @@ export class IndexDefinitions {
   /** The number of calls of {@link onInDoubtResolved}. */
   private resolutionCount = 0;
   private readonly earlyCollections: EarlyCollections;
+  private readonly removals = new IndexRemovals();
   readonly tracker: EntryTracker;
 
   constructor(options: IndexDefinitionsOptions) {
@@ -133,6 +136,23 @@ export class IndexDefinitions {
     if (present === undefined) return [];
     const ids = this.provisional.get(map);
     return listIndexes(ids === undefined ? present : withCompleteIndexes(present, ids));
+  }
+
+  /** True if a unique index on which a request relies is missing. */
+  lacksConstraint({ constraints }: RequestSettings): boolean {
+    return constraints?.some((one) => !isInForce(one, this.indexesOf(one.map))) === true;
+  }
+
+  /** Lets the sender of a request declare its missing unique indexes again. */
+  *restoreConstraints({ constraints = [] }: RequestSettings): Steps<void> {
+    try {
+      for (const constraint of constraints) {
+        if (!isInForce(constraint, this.indexesOf(constraint.map)))
+          yield* awaited(this.removals.report(constraint));
+      }
+    } catch (error) {
+      throw asDefinite(error);
+    }
   }
 
   /** True if each item of a map that has a value in a unique index also has the entry for it. */
@@ -293,6 +313,7 @@ export class IndexDefinitions {
    * still have entries.
    */
   *drop(map: string, name: string | null, settings: TimedSettings): Steps<readonly MapIndex[]> {
+    this.removals.add(map, name, indexesNamed(this.indexesOf(map), name));
     yield* this.update(map, settings, (present) => withoutIndex(present, name));
     return indexesNamed(this.maps.get(map)?.dropped ?? [], name);
   }

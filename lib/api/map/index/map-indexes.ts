@@ -5,7 +5,7 @@
  * Invariant: a map object that has declared an index queries it only with the declared definition.
  */
 
-import { mapPrefix, recordKey } from '../../../core/base/address.ts';
+import { mapPrefix, type RecordKey, recordKey } from '../../../core/base/address.ts';
 import { runDetached } from '../../../core/base/async-context.ts';
 import { NO_BYTES } from '../../../core/base/bytes.ts';
 import { invalidOption, noOptions, show } from '../../../core/base/check.ts';
@@ -18,13 +18,17 @@ import { runUncounted } from '../../../core/base/work-counts.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { checkAborted, indefinite, RingletError } from '../../../core/errors.ts';
 import type { RequestSettings } from '../../client/client.ts';
+import type { Constraint, RemovalCause } from '../../client/request.ts';
 import type { MapFormat } from '../format/map-format.ts';
+import { mapRangeOf } from '../isolation/isolation-access.ts';
 import type { MapReads } from '../reads/map-reads.ts';
 import type { ItemLocation } from '../sequencer/item-requests.ts';
 import type { ItemAccess } from '../store/item-access.ts';
+import type { ItemScan } from '../store/item-reads.ts';
 import type { MapServices } from '../store/map-environment.ts';
 import { type BulkTarget, backfillIndexes, purgeIndex } from './backfill.ts';
 import { type BackfillListener, BackfillReporter } from './backfill-reporter.ts';
+import { isInForce } from './constraints.ts';
 import { entryPartition } from './entry-keys.ts';
 import type { IndexAccess } from './index-access.ts';
 import { failureError } from './index-failure.ts';
@@ -71,7 +75,9 @@ export class MapIndexes {
   private defining: Promise<void> | null = null;
   /** It is `null` unless this object declares a unique index. */
   private readonly declarations: UniqueDeclarations | null;
-  private seenDropCount: number;
+  /** The unique indexes that this object has declared, except those that were removed on purpose. */
+  constraints: readonly Constraint[];
+  private restoring: Promise<void> | null = null;
   private nextCheckMs: number;
 
   constructor(
@@ -86,11 +92,17 @@ export class MapIndexes {
     this.environment = environment;
     this.codec = codec;
     this.wanted = wanted;
-    this.isUndeclared = wanted.length > 0;
-    const isConstrained = wanted.some(({ unique }) => unique);
+    this.isMissing = wanted.length > 0;
+    this.constraints = wanted
+      .filter(({ unique }) => unique)
+      .map(({ name }) => ({
+        map: format.name,
+        index: name,
+        onMissing: (cause) => this.onMissing(name, cause),
+      }));
+    const isConstrained = this.constraints.length > 0;
     this.declarations = isConstrained ? openUniqueDeclarations(environment.items.indexes) : null;
     this.nextCheckMs = isConstrained ? environment.time.nowMs + CHECK_INTERVAL_MS : 0;
-    this.seenDropCount = this.declarations?.dropCountOf(format.name) ?? 0;
     this.mapName = format.publicName;
     this.map = {
       name: format.name,
@@ -103,22 +115,49 @@ export class MapIndexes {
 
   /** True once the indexes that the map was opened with have been declared in the store. */
   private isDeclared = false;
-  private isUndeclared: boolean;
+  /** True while writes must wait for {@link ensureDefined}. */
+  isMissing: boolean;
   onProgress: BackfillListener | null = null;
 
-  /**
-   * True while writes must wait for {@link ensureDefined}. An object with a unique index declares its
-   * indexes again after a drop, because its writes would otherwise accept duplicates.
-   */
-  get isMissing(): boolean {
-    const dropCount = this.declarations?.dropCountOf(this.map.name) ?? 0;
-    if (dropCount !== this.seenDropCount && this.defining === null) {
-      this.seenDropCount = dropCount;
-      this.isUndeclared = true;
-      this.isDeclared = false;
+  private async onMissing(name: string, cause: RemovalCause): Promise<void> {
+    if (cause !== 'removeIndex') {
+      this.restoring ??= this.restore(name, cause).finally(() => {
+        this.restoring = null;
+      });
+      await this.restoring;
+    } else this.constraints = this.constraints.filter(({ index }) => index !== name);
+  }
+
+  /** Declares the indexes again after a drop. If the cause is unknown, an empty map counts as dropped. */
+  private async restore(name: string, cause: RemovalCause): Promise<void> {
+    const { settings } = this.reads.store;
+    if (cause === 'drop' || (await this.isEmpty(settings))) {
       this.queried = null;
+      return this.add(this.wanted, settings);
     }
-    return this.isUndeclared;
+    // Another map object may have declared the index again in the meantime.
+    const indexes = await this.environment.items.indexes.define(this.map.name, [], settings);
+    const isLost = (constraint: Constraint) =>
+      constraint.index === name && !isInForce(constraint, indexes);
+    if (!this.constraints.some(isLost)) return;
+    this.constraints = this.constraints.filter((constraint) => !isLost(constraint));
+    this.environment.time.warn?.(
+      'RINGLET_INDEX_REMOVED',
+      `The unique index ${show(name)} of the map ${show(this.mapName)} is no longer enforced, because another process has removed it or dropped the map. Open the map again to declare the index, or remove it from your code.`,
+    );
+  }
+
+  private async isEmpty(settings: RequestSettings): Promise<boolean> {
+    const range = mapRangeOf(mapPrefix(this.map.name) as RecordKey);
+    const scan: ItemScan = {
+      ...range,
+      order: 'ascending',
+      limit: 1,
+      home: this.map.partitionOf(range.from),
+    };
+    for await (const batch of this.reads.readerOf(undefined, settings).keys(scan))
+      for (const _ of batch) return false;
+    return true;
   }
 
   /**
@@ -129,11 +168,12 @@ export class MapIndexes {
   ensureDefined(settings: RequestSettings): Promise<void> {
     this.defining ??= this.define(settings).then(
       async (indexes) => {
+        this.reportStillUnique(indexes);
         this.isDeclared = true;
         this.startBackfill(indexes);
         if (pendingIds(indexes).length > 0) await this.awaitEmptyBackfill();
         this.defining = null;
-        this.isUndeclared = false;
+        this.isMissing = false;
       },
       (error: unknown) => {
         this.defining = null;
@@ -141,6 +181,23 @@ export class MapIndexes {
       },
     );
     return this.defining;
+  }
+
+  /** A declaration never removes a constraint, because other code may rely on it. */
+  private reportStillUnique(indexes: readonly MapIndex[]): void {
+    for (const { name, unique, failure } of indexes) {
+      // Declaring a failed index without the constraint is the way to list its duplicates.
+      if (
+        !unique ||
+        failure !== undefined ||
+        !this.wanted.some((index) => index.name === name && !index.unique)
+      )
+        continue;
+      this.environment.time.warn?.(
+        'RINGLET_INDEX_STILL_UNIQUE',
+        `The index ${show(name)} of the map ${show(this.mapName)} is declared without \`unique: true\`, but the stored index is unique and still rejects duplicates. To allow them, call removeIndex(${show(name)}) once, and then open the map again.`,
+      );
+    }
   }
 
   /**
@@ -191,7 +248,9 @@ export class MapIndexes {
   private define(settings: RequestSettings, asked?: string): Promise<readonly MapIndex[]> {
     const wanted = this.isMissing && !this.isDeclared ? this.wanted : [];
     const { indexes } = this.environment.items;
-    const declare = () => indexes.define(this.map.name, wanted, settings, asked);
+    // The periodic check of `onWrite` must not undo a drop, so only a query names the constraints.
+    const own = { ...settings, constraints: asked === undefined ? undefined : this.constraints };
+    const declare = () => indexes.define(this.map.name, wanted, own, asked);
     if (wanted.length !== 1 || !isQueueIndex(wanted[0]!)) {
       const declaration = declare();
       if (wanted.length > 0) this.declarations?.add(this.map.name, declaration);
@@ -373,7 +432,7 @@ export class MapIndexes {
     // A declaration that is still in flight would otherwise outlive the removal.
     await this.defining?.catch(() => {});
     const hadIndexes = await this.drop(null, settings);
-    this.isUndeclared = false;
+    this.isMissing = false;
     this.release(this.wanted);
     return hadIndexes;
   }
@@ -385,8 +444,7 @@ export class MapIndexes {
 
   private async drop(name: string | null, settings: RequestSettings): Promise<boolean> {
     const dropped = await this.environment.items.indexes.drop(this.map.name, name, settings);
-    if (name === null && dropped.some(({ unique }) => unique))
-      openUniqueDeclarations(this.environment.items.indexes).onDropped(this.map.name);
+
     try {
       for (const { id } of dropped) await purgeIndex(this.bulkTarget(settings), id);
     } catch (error) {

@@ -15,13 +15,13 @@ export function viewItemsOf(view: ViewState, { indexes }: ItemAccess): ItemAcces
     read: async (location, settings) => (await view.read([location], settings))[0]!,
     set: async (operation, location, next, settings) => {
       checkAborted(operation, settings.signal);
-      return order.run([location], () => view.write(location, next));
+      return order.run([location], () => view.write(location, next, settings));
     },
     setMany: async (writes, settings) => {
       checkAborted('setMany', settings.signal);
       const delayed: Promise<number>[] = [];
       for (const { location, next } of writes) {
-        const version = order.run([location], () => view.write(location, next));
+        const version = order.run([location], () => view.write(location, next, settings));
         if (typeof version !== 'number') delayed.push(version);
       }
       await Promise.all(delayed);
@@ -33,7 +33,7 @@ export function viewItemsOf(view: ViewState, { indexes }: ItemAccess): ItemAcces
         const decided = decide(items);
         const decision = 'then' in decided ? await decided : decided;
         return decision.map((next, at) =>
-          next === null ? items[at]!.ticket : view.write(locations[at]!, next),
+          next === null ? items[at]!.ticket : view.write(locations[at]!, next, settings),
         );
       }),
     ready: async () => true,

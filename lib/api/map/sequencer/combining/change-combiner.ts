@@ -39,6 +39,7 @@ export class ChangeCombiner {
     return wait((onDone, onFailed) => {
       const { queue } = this.options;
       const change = new WaitingChange(request, onDone, onFailed);
+      if (this.options.indexes.lacksConstraint(request.settings)) change.isCombinable = false;
       const begin = () => {
         const held = new Set(request.keys);
         if (
