@@ -368,8 +368,9 @@ space for it next to the existing data. That data is then moved to
 is interrupted, run it again.
 
 --at takes a date and time with a time zone, the name of a timestamped backup,
-or a duration followed by "ago". The time zone is Z or UTC, an offset such as
-+01:00, or "local" for that of this machine.
+a Unix time, or a duration followed by "ago". The time zone is Z or UTC, an
+offset such as +01:00, a name such as Europe/Berlin or CET, or "local" for that
+of this machine.
 
 Examples:
   Restore the newest intact backup:

@@ -9,6 +9,8 @@ test('command-line options, SLOs, timelines and the REPL parse durations identic
   for (const text of [
     '90s',
     '90 s',
+    '90 seconds',
+    '1.5 min',
     '1.5m',
     '1m30s',
     '1m 30s',

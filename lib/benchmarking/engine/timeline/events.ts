@@ -84,7 +84,9 @@ function parseEvent(text: string, origin: string): TimelineEvent {
   try {
     // The time may contain spaces, as in `1m 30 s`, and no command starts with a digit.
     const [, time = '', command = ''] =
-      /^(\S+(?:\s+(?:\d\S*|[a-zµμ]s?)(?=\s))*)\s+(.+)$/s.exec(text.trim()) ?? [];
+      /^(\S+(?:\s+(?:\d\S*|[a-zµμ]s?|(?:m?sec|mi|hr|hour)[a-z]*)(?=\s))*)\s+(.+)$/s.exec(
+        text.trim(),
+      ) ?? [];
     const atSeconds = parseTime(time);
     checkName(command.split(/\s/, 1)[0]!);
     const parsed = parseCommand(command);
