@@ -12,6 +12,7 @@
 
 import { isBytes } from '../../core/base/bytes.ts';
 import { checkInteger, readOptions } from '../../core/base/check.ts';
+import { foreignFormatOf } from '../../core/base/foreign-format.ts';
 import {
   type ContentMembers,
   formatBytes,
@@ -226,6 +227,8 @@ function parseJson(line: string | Uint8Array, valueBytesMax: number): LineMember
 }
 
 const ONE_RECORD_A_LINE = 'Write each record as one JSON object on its own line.';
+const CONVERT_FILE =
+  'Convert the file to JSON Lines, with a line such as {"map":"users","key":"ann","json":{"name":"Ann"}} for each item.';
 
 function decodeLine(line: Uint8Array): string {
   try {
@@ -239,6 +242,9 @@ function parseText(text: string): unknown {
   try {
     return parsePlainJson(text);
   } catch (error) {
+    const format = foreignFormatOf(text);
+    if (format !== null)
+      throw invalidLine(`The line looks like ${format} instead of JSON`, CONVERT_FILE);
     const [reason, advice] = describeJsonError(text, messageOf(error));
     throw invalidLine(`The line is not valid JSON${reason}`, advice);
   }
@@ -250,6 +256,7 @@ function parseText(text: string): unknown {
  */
 function describeJsonError(text: string, message: string): [reason: string, advice?: string] {
   if (/^\s*\[/.test(text)) return [': it starts an array', ONE_RECORD_A_LINE];
+  if (!/^\s*[{}\]"]/.test(text)) return [': it does not start with "{"', CONVERT_FILE];
   const position = Number(/ position (\d+)/.exec(message)?.[1] ?? Number.NaN);
   if (position >= text.trimEnd().length || /end of JSON/.test(message)) {
     return [': it ends in the middle of a record', ONE_RECORD_A_LINE];

@@ -5,6 +5,7 @@
  * -c '.Items[]'`.
  */
 
+import { foreignFormatOf } from '../../core/base/foreign-format.ts';
 import { findExceededLimit } from '../../core/base/json-limits.ts';
 import { findJsonLoss } from '../../core/base/json-loss.ts';
 import { parsePlainJson } from '../../core/base/json-marks.ts';
@@ -100,6 +101,9 @@ function writeIn(text: string): Write | string {
   try {
     line = parsePlainJson(text);
   } catch {
+    const format = foreignFormatOf(text);
+    if (format !== null)
+      return `looks like ${format} instead of JSON. Convert the file to DynamoDB JSON, with a line such as {"Item":{"id":{"S":"ann"}}} for each item`;
     return text.trim() === '{'
       ? "starts a multi-line JSON document. To convert the output of a Scan to one item per line, use `jq -c '.Items[]'`"
       : 'is not valid JSON. Put each item on a line of its own';

@@ -149,6 +149,12 @@ test('the field `types` does not count toward the size limit of a value', (t) =>
 });
 
 const refused: [line: string | Uint8Array, message: RegExp][] = [
+  ['id,name', /looks like CSV.*Convert the file to JSON Lines/],
+  ['"id";"name"', /looks like CSV/],
+  ['id\tname', /looks like tab-separated/],
+  ['- id: 1', /looks like YAML/],
+  ['INSERT INTO users VALUES (1, 2);', /looks like SQL/],
+  ['"key": "a",', /^The line is not valid JSON/],
   ['{"bucket":"b"', /^The line is not valid JSON/],
   [
     '{"bucket":"b"}\n{"bucket":"b"}',
