@@ -13,7 +13,7 @@ limited() { if command -v timeout > /dev/null; then timeout --foreground 20m "$@
 # A test is skipped if a program that it needs is missing. In CI, that would hide failures.
 install_programs() {
   local tier=$1 missing=() program
-  for program in chromium rclone redis-server; do
+  for program in chromium rclone redis-server rsync zip unzip; do
     command -v "$program" > /dev/null || missing+=("$program")
   done
   command -v aws > /dev/null || missing+=(awscli)

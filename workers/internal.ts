@@ -41,6 +41,7 @@ export { acceptLosses } from './directory/accept-losses.ts';
 export {
   checkNotBackupTarget,
   completeBackups,
+  isContinuousTarget,
   timedNames,
   timeOfName,
 } from './directory/backup-target.ts';

@@ -49,8 +49,8 @@ export async function restore(
 
 function printBackups(backups: readonly BackupInfo[], output: Output): ExitStatus {
   const rows = backups.map((backup) => [
-    path.basename(backup.path),
-    backup.time.toISOString(),
+    backup.kind === 'continuous' ? 'latest' : path.basename(backup.path),
+    backup.time.toISOString() + (backup.isTimeEstimated ? ' (estimated)' : ''),
     backup.clusterId?.slice(0, 8) ?? '',
   ]);
   const states = ['state', ...backups.map(stateOf)];

@@ -8,6 +8,7 @@ import {
   completeBackups,
   type DirectorySurvey,
   inspectNode,
+  isContinuousTarget,
   type NodeReport,
   surveyDirectory,
 } from '../../workers/internal.ts';
@@ -28,6 +29,11 @@ export function surveyDataDirectory(directory: string): DirectorySurvey {
   if (fs.existsSync(path.join(latest, 'cluster.json'))) {
     throw new InputError(
       `${quote(directory)} is the target of a continuous backup, not a data directory. Use ${quote(latest)} instead.`,
+    );
+  }
+  if (isContinuousTarget(directory)) {
+    throw new InputError(
+      `${quote(directory)} is a continuous backup without its link \`latest\`. Restore it with \`ringlet restore BACKUP DATA\`, which does not need the link.`,
     );
   }
   const backups = completeBackups(directory);

@@ -4,7 +4,7 @@ import path from 'node:path';
 import { quote } from '../../lib/core/errors.ts';
 import { attempt, directoryError } from './directory-error.ts';
 import { findOwner } from './directory-lock.ts';
-import { CLUSTER_FILE, MARKS_DIRECTORY } from './directory-names.ts';
+import { CLUSTER_FILE, COPIES_DIRECTORY, MARKS_DIRECTORY } from './directory-names.ts';
 
 /** The link to the current copy in the target of a continuous backup. */
 export const LATEST = 'latest';
@@ -24,6 +24,11 @@ export const TIMED_NAME = /^(\d{4}-\d\d-\d\dT\d\d)-(\d\d)-(\d\d(?:\.\d{3})?Z)$/;
 /** Returns the time in the name of a backup, or `NaN` for any other name. */
 export function timeOfName(name: string): number {
   return Date.parse(TIMED_NAME.exec(name)?.slice(1).join(':') ?? '');
+}
+
+/** True for the target of a continuous backup, or for a file copy of it, which may lack some entries. */
+export function isContinuousTarget(directory: string): boolean {
+  return [LABEL_FILE, COPIES_DIRECTORY].some((name) => fs.existsSync(path.join(directory, name)));
 }
 
 /** Lists the timestamped entries of a directory, oldest first. */
@@ -52,7 +57,7 @@ export function checkNotBackupTarget(directory: string): void {
   if (has(CLUSTER_FILE) || has(MARKS_DIRECTORY) || !fs.existsSync(directory)) return;
   const adviceFor = (latest: string) =>
     `Choose another directory, or restore a backup with \`ringlet restore BACKUP DATA\`. The latest is ${quote(latest)}.`;
-  if (has(LABEL_FILE) && has(LATEST)) {
+  if (has(LABEL_FILE)) {
     // While the backup runs, the caller fails to take the lock, and reports the owner.
     if (findOwner(directory) !== null) return;
     const problem = 'it is the target of a continuous backup, not a data directory';

@@ -9,6 +9,7 @@ import path from 'node:path';
 import { crc32 } from 'node:zlib';
 import { createHashSeed } from '../../lib/core/base/hash.ts';
 import type { NodeConfig } from '../../lib/core/config/node-options.ts';
+import { defaultReplication } from '../../lib/core/config/replication.ts';
 import { codeOf } from '../../lib/core/errors.ts';
 import type { MembershipState } from '../../lib/core/ring/membership.ts';
 import {
@@ -17,6 +18,7 @@ import {
 } from '../../lib/core/ring/membership-codec.ts';
 import { createMembers, createRing, type Ring, type RingMember } from '../../lib/core/ring/ring.ts';
 import type { RedundancyState } from '../../lib/core/runtime/disk-redundancy.ts';
+import { haveAllWrites } from '../../lib/core/runtime/loss-tolerance.ts';
 import type { RecordedState } from '../../lib/core/store/opening.ts';
 import { isReadError } from '../store/store-errors.ts';
 import { randomBytes } from '../system/random.ts';
@@ -231,6 +233,14 @@ export function asCopy(cluster: ClusterFile): ClusterFile {
 }
 
 /**
+ * Like {@link asCopy}, but records that the backup has a manifest, which is lost together with `marks/`.
+ * Earlier releases ignore the field, so a restored directory still opens with them.
+ */
+export function asBackup(cluster: ClusterFile): ClusterFile & { readonly hasManifest: true } {
+  return { ...asCopy(cluster), hasManifest: true };
+}
+
+/**
  * Returns a node's entry in the `started` list of `cluster.json`, or `null` if the node has never
  * started. The entry records a recent commit of the node's store.
  */
@@ -425,7 +435,11 @@ function parseCluster(text: string): ClusterFile | null {
     return null;
   }
   if (typeof parsed !== 'object' || parsed === null) return null;
-  const { checksum: _, ...cluster } = parsed as Partial<ClusterFile> & { checksum?: unknown };
+  const {
+    checksum: _,
+    hasManifest: _flag,
+    ...cluster
+  } = parsed as Partial<ClusterFile> & { checksum?: unknown; hasManifest?: unknown };
   if (!isCount(cluster.format) || cluster.format < 1) return null;
   // A newer format is believed without its checksum, unless one flipped bit explains its number.
   const isNewer = cluster.format > UNIQUE_FORMAT_VERSION && !mayBeFlipped(cluster.format);
@@ -483,4 +497,14 @@ function isHistory(history: Partial<ClusterHistory>): boolean {
 
 function isCount(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0;
+}
+
+/**
+ * True if these nodes of a closed cluster together have every acknowledged write (see
+ * {@link haveAllWrites}). The write quorum W is not stored, so its default is assumed.
+ */
+export function canOpenWith(cluster: ClusterFile, ids: readonly string[]): boolean {
+  const { members, replicationFactor: n, cover } = cluster;
+  const addresses = members.filter(({ id }) => ids.includes(id)).map(({ address }) => address);
+  return haveAllWrites(addresses, ringOf(cluster), { n, w: defaultReplication(n).w }, cover);
 }

@@ -9,7 +9,7 @@
  */
 
 import type { ActorAddress } from '../../lib/core/base/address.ts';
-import { defaultReplication, type Replication } from '../../lib/core/config/replication.ts';
+import type { Replication } from '../../lib/core/config/replication.ts';
 import {
   adviceOf,
   asSentence,
@@ -22,7 +22,7 @@ import type { Ring } from '../../lib/core/ring/ring.ts';
 import type { RedundancyState } from '../../lib/core/runtime/disk-redundancy.ts';
 import { canServeRequests, haveAllWrites } from '../../lib/core/runtime/loss-tolerance.ts';
 import { MARK_MISSING, type OpenReport } from '../../lib/core/store/opening.ts';
-import { type ClusterFile, progressEntryOf, ringOf } from '../directory/cluster-file.ts';
+import { type ClusterFile, canOpenWith, progressEntryOf } from '../directory/cluster-file.ts';
 import { reportsFileLimit, reportsReadError } from '../store/store-errors.ts';
 import { hostTime } from '../system/host-time.ts';
 import { readRetryDelaysMs } from '../system/read-retries.ts';
@@ -186,14 +186,4 @@ function withDiskError(startupError: unknown, errors: readonly unknown[]): unkno
     cause: startupError,
     advice: advice.trimStart(),
   });
-}
-
-/**
- * True if these nodes of a closed cluster together have every acknowledged write (see
- * {@link haveAllWrites}). The write quorum W is not stored, so its default is assumed.
- */
-export function canOpenWith(cluster: ClusterFile, ids: readonly string[]): boolean {
-  const { members, replicationFactor: n, cover } = cluster;
-  const addresses = members.filter(({ id }) => ids.includes(id)).map(({ address }) => address);
-  return haveAllWrites(addresses, ringOf(cluster), { n, w: defaultReplication(n).w }, cover);
 }

@@ -33,7 +33,13 @@ import {
   type OpenReport,
   type RecordedState,
 } from '../../lib/core/store/opening.ts';
-import { type ClusterFile, findSpare, progressEntryOf, ringOf } from '../directory/cluster-file.ts';
+import {
+  type ClusterFile,
+  canOpenWith,
+  findSpare,
+  progressEntryOf,
+  ringOf,
+} from '../directory/cluster-file.ts';
 import {
   type FoundCluster,
   type FoundDirectory,
@@ -51,7 +57,6 @@ import { openTemporaryDirectory } from '../directory/held-directory.ts';
 import { describeTornCopy, findTornFile } from '../directory/manifest/torn-copy.ts';
 import { locateNode } from '../directory/node-location.ts';
 import { checkNotRestoring } from '../directory/restore-marker.ts';
-import { canOpenWith } from '../host/first-start.ts';
 import { withSavedLoss } from '../store/loss-report.ts';
 import { withSalvageReport } from '../store/salvage/salvage-report.ts';
 import { NO_BOOT } from '../store/store-backup.ts';

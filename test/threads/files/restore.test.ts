@@ -1,4 +1,5 @@
 /** `Cluster.restore` chooses an intact backup, and replaces a data directory without losing its data. */
+import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
@@ -180,4 +181,17 @@ test('a restore over several disks can be repeated after any rename has failed [
     t.is(await readVersion(dataDir), 'old');
   }
   t.deepEqual([...outcomes], ['old', 'unfinished']);
+});
+
+test("a rejected restore keeps SQLite's locks on the stores that this process has open [slow]", async (t) => {
+  const { at, dataDir, source } = await setUp(t);
+  await Cluster.restore(source, dataDir);
+  await using _cluster = await openVersioned(dataDir);
+  await t.throwsAsync(Cluster.restore(source, dataDir), { code: 'RINGLET_DATADIR_LOCKED' });
+  await t.throwsAsync(Cluster.restore(dataDir, at('new')), { code: 'RINGLET_DATADIR_LOCKED' });
+  await Cluster.listBackups(dataDir);
+  const reader =
+    "new (require('node:sqlite').DatabaseSync)(process.argv[1]).exec('SELECT * FROM meta')";
+  const { stderr } = spawnSync(process.execPath, ['-e', reader, path.join(dataDir, 'a.db')]);
+  t.regex(String(stderr), /database is locked/);
 });

@@ -5,8 +5,10 @@ import type { ExecutionContext } from 'ava';
 import { Cluster } from '../../../lib/index.ts';
 import { BackupCopy } from '../../../workers/backup/follow/backup-copy.ts';
 import { FollowedCluster } from '../../helpers/follow/followed-cluster.ts';
+import { nextWarning } from '../../helpers/runner/next-warning.ts';
 import test from '../../helpers/runner/serial.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
+import { unpackArchive } from '../../helpers/store/store-archive.ts';
 
 function copyOf(t: ExecutionContext, backup: string): string {
   const copy = quickFolder(t);
@@ -116,3 +118,29 @@ test('a copy that overwrites an opened one is checked again', async (t) => {
   await followed.write({ green: 4 }, mirror);
   t.deepEqual(await followed.read(mirror), { green: 4, black: 2 });
 });
+
+for (const kind of ['single', 'continuous']) {
+  test(`a ${kind} backup of 0.7.0 may lack its marks or a minority of its stores [slow]`, async (t) => {
+    const followed = new FollowedCluster(t);
+    const without = (names: readonly string[]) => {
+      const backup = quickFolder(t);
+      unpackArchive(`${kind}-backup-0.7.0`, backup);
+      for (const name of names) fs.rmSync(path.join(backup, name), { recursive: true });
+      return backup;
+    };
+    for (const names of [['marks'], ['b.db'], ['c.db', 'marks']]) {
+      const backup = without(names);
+      const restored = await Cluster.restore(backup, quickFolder(t));
+      t.regex(restored.warnings.join(), /earlier release, and lacks/);
+      t.deepEqual(await followed.read(restored.path), { green: 1, black: 2 });
+      const warned = nextWarning(/RINGLET_BACKUP_INCOMPLETE/);
+      t.deepEqual(await followed.read(backup), { green: 1, black: 2 });
+      await warned;
+    }
+    await assertRejected(t, without(['a.db', 'b.db']), 'a majority');
+    const { warnings } = await Cluster.restore(without([]), quickFolder(t), {
+      at: new Date(Date.now() + 1000),
+    });
+    t.regex(warnings.join(), /does not record its time/);
+  });
+}

@@ -13,6 +13,7 @@ import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
 import { runBlocking } from '../../../workers/wal/disk-steps.ts';
 import { PAUSE_FILE } from '../../../workers/wal/pause-request.ts';
 import { seedOf, WriteAheadLog } from '../../../workers/wal/write-ahead-log.ts';
+import { nextWarning } from '../../helpers/runner/next-warning.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
 const start: TailPosition = { commitNumber: 0, incarnation: 1, row: null };
@@ -116,4 +117,21 @@ test('continuous backup does not mistake a corrupt record for the end of the WAL
   bytes[log.end - 1] = 1;
   fs.writeFileSync(`${files.storePath}-log0`, bytes);
   t.is(readFrom(before), null);
+});
+
+test('continuous backup: the source is fsynced through a writable descriptor, and a failure is reported', async (t) => {
+  const { tail } = openJournal(t).follow(start);
+  const { fdatasyncSync } = fs;
+  const warned = nextWarning(/RINGLET_SOURCE_UNSYNCED/);
+  fs.fdatasyncSync = (descriptor) => {
+    // Like an fsync on Windows, this call needs write access.
+    fs.ftruncateSync(descriptor, fs.fstatSync(descriptor).size);
+    throw new Error('the disk has failed');
+  };
+  try {
+    tail.sync();
+  } finally {
+    fs.fdatasyncSync = fdatasyncSync;
+  }
+  t.regex((await warned)[0].message, /the disk has failed/);
 });

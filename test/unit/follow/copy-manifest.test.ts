@@ -9,7 +9,7 @@ import {
 } from '../../../workers/directory/manifest/backup-manifest.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
-for (const format of [1, 2, 3]) {
+for (const format of [1, 2, 3, 4]) {
   test(`follow.json of format ${format} is read, and rewritten in the current format`, (t) => {
     const folder = temporaryFolder(t);
     const file = path.join(folder, 'follow.json');
@@ -20,7 +20,7 @@ for (const format of [1, 2, 3]) {
     );
     const archived = content();
     writeManifest(folder, readManifest(folder)!);
-    t.deepEqual(content(), { ...archived, format: 3 });
+    t.deepEqual(content(), { ...archived, format: 4 });
   });
 }
 

@@ -28,6 +28,7 @@ import { CopiedStore } from './copied-store.ts';
 import {
   type CopiedNode,
   type CopyManifest,
+  describeContent,
   emptyManifest,
   readManifest,
   writeManifest,
@@ -260,7 +261,9 @@ export class BackupCopy {
       writeCluster(this.path, asCopy(cluster));
     }
     const absentIds = cluster.members.map(({ id }) => id).filter(isAbsent);
-    this.save({ clusterId: cluster.clusterId, members: isCut ? members : '', nodes, absentIds });
+    const next = { clusterId: cluster.clusterId, members: isCut ? members : '', nodes, absentIds };
+    const isSame = describeContent(next) === describeContent(this.manifest!);
+    this.save({ ...next, timeMs: isSame ? this.manifest!.timeMs : Math.floor(hostTime.wallMs) });
   }
 
   private save(manifest: CopyManifest): void {

@@ -16,10 +16,10 @@ import type { TailPosition } from './log-tail.ts';
 
 /**
  * The version of the manifest's format. Format 1 lacks `isSalvaged`, `mayHaveLoss` and `powerLoss`.
- * Formats before 3 lack `fileChecksum`.
+ * Formats before 3 lack `fileChecksum`, and those before 4 lack `timeMs`.
  * A manifest with an unknown version is ignored, and its copy is rebuilt.
  */
-const MANIFEST_FORMAT = 3;
+const MANIFEST_FORMAT = 4;
 
 export interface CopiedNode extends FollowedFiles {
   readonly position: TailPosition;
@@ -52,6 +52,8 @@ export interface CopyManifest {
    * none.
    */
   readonly absentIds: readonly string[];
+  /** The Unix time at which the copy last changed. It has no later write. */
+  readonly timeMs?: number | undefined;
 }
 
 export function emptyManifest(clusterId: string): CopyManifest {
@@ -65,9 +67,9 @@ export function readManifest(directory: string): CopyManifest | null {
   const text = fs.readFileSync(file, 'utf8');
   try {
     const { format, ...manifest } = JSON.parse(text) as CopyManifest & { format: number };
-    return format >= 1 && format <= MANIFEST_FORMAT && Array.isArray(manifest.nodes)
-      ? manifest
-      : null;
+    const isIntact =
+      Array.isArray(manifest.absentIds) && manifest.nodes.every(({ position }) => position);
+    return format >= 1 && format <= MANIFEST_FORMAT && isIntact ? manifest : null;
   } catch {
     return null;
   }

@@ -8,6 +8,8 @@
  * 2. The source is not modified.
  */
 import fs from 'node:fs';
+import { warnOnce } from '../../../lib/core/base/warn-once.ts';
+import { codeOf, messageOf, quote } from '../../../lib/core/errors.ts';
 import { HighWaterMarkFile } from '../../store/high-water-mark.ts';
 import { readPart } from '../../store/sqlite-wal.ts';
 import { ifExists } from '../../system/lost-files.ts';
@@ -188,14 +190,22 @@ export class LogTail {
   }
 
   /**
-   * Fsyncs the source's log, so that a power loss cannot leave the source with fewer commits than
-   * its backup.
+   * Fsyncs the source's logs, so that a power loss cannot leave the source with fewer commits than
+   * its backup. A failure causes only a warning, because the rows are valid, and a failing disk must
+   * not stop the backup.
    */
   sync(): void {
-    try {
-      if (this.cursor !== null) fs.fdatasyncSync(this.cursor.log.descriptor);
-    } catch {
-      // Some systems cannot fsync a file that is open read-only. The rows are valid regardless.
+    for (const file of logSuffixes.map((suffix) => this.files.storePath + suffix)) {
+      try {
+        syncLog(file);
+      } catch (error) {
+        // A deleted log has been flushed, and a read-only file system has nothing to fsync.
+        if (['ENOENT', 'EROFS', 'EINVAL'].includes(codeOf(error) ?? '')) continue;
+        warnOnce(
+          'RINGLET_SOURCE_UNSYNCED',
+          `The backup cannot fsync ${quote(file)} (${messageOf(error)}). The backup is valid, but a power loss may leave its source with fewer writes. Check the disk, and give the backup write access to the file.`,
+        );
+      }
     }
   }
 
@@ -246,6 +256,21 @@ export function readLogStarts({ storePath }: StoreFiles, seed: number): number[]
     const header = readPart(storePath + suffix, 0, ROW_HEAD_BYTES);
     return (header && rowAt(header, 0, seed))?.commitNumber ?? [];
   });
+}
+
+function syncLog(file: string): void {
+  let descriptor: number;
+  try {
+    // Windows can fsync only a file that is open for writing. Other systems need only read access.
+    descriptor = fs.openSync(file, 'r+');
+  } catch {
+    descriptor = fs.openSync(file, 'r');
+  }
+  try {
+    fs.fdatasyncSync(descriptor);
+  } finally {
+    fs.closeSync(descriptor);
+  }
 }
 
 let slice: Buffer | null = null;

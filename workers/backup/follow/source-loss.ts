@@ -1,6 +1,5 @@
 /** Compares two copies of a continuous backup to find out whether its source has lost data. */
-import type { ClusterFile } from '../../directory/cluster-file.ts';
-import { canOpenWith } from '../../host/first-start.ts';
+import { type ClusterFile, canOpenWith } from '../../directory/cluster-file.ts';
 import type { CopyManifest } from './copy-manifest.ts';
 
 /**

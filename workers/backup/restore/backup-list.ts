@@ -2,8 +2,8 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { problemOf } from '../../../lib/core/errors.ts';
-import { LATEST, timeOfName } from '../../directory/backup-target.ts';
-import { findCluster } from '../../directory/cluster-file.ts';
+import { isContinuousTarget, LATEST, timeOfName } from '../../directory/backup-target.ts';
+import { type ClusterFile, findCluster } from '../../directory/cluster-file.ts';
 import { attempt, directoryError } from '../../directory/directory-error.ts';
 import {
   CLUSTER_FILE,
@@ -12,17 +12,18 @@ import {
   FOLLOW_MANIFEST,
   RESTORE_POINT_FILE,
 } from '../../directory/directory-names.ts';
-import { readBackupManifest } from '../../directory/manifest/backup-manifest.ts';
+import { BACKUP_MANIFEST, readBackupManifest } from '../../directory/manifest/backup-manifest.ts';
 import {
   describeTornCopy,
   findTornFile,
   hasBeenOpened,
 } from '../../directory/manifest/torn-copy.ts';
 import { checkFinished } from '../../directory/restore-marker.ts';
-import { dateAt } from '../../system/host-time.ts';
-import { readManifest } from '../follow/copy-manifest.ts';
+import { dateAt, hostTime } from '../../system/host-time.ts';
+import { type CopyManifest, readManifest } from '../follow/copy-manifest.ts';
 import { readUnrepairedNodes } from '../writer/backup-loss.ts';
 import { findMissingNodes } from '../writer/backup-retention.ts';
+import { chooseCopies, isAheadOfCopy } from './continuous-copies.ts';
 import type { BackupInfo } from './restore-options.ts';
 
 export const UNFINISHED = 'the backup is unfinished';
@@ -35,31 +36,88 @@ const SAVED_NAME = /^before-(?:restore|salvage)-(.+Z)(?:-\d+)?$/;
  */
 const COPYING_MS_MAX = 3_600_000;
 
+/** FAT and zip archives round modification times to this many milliseconds. */
+const FILE_TIME_RESOLUTION_MS = 2000;
+
+export interface FoundBackups {
+  /** True if the path names one backup instead of a directory of backups. */
+  readonly isSingle: boolean;
+  /** The backups, newest first. Each `continuous` one after the first is a fallback for that one. */
+  readonly backups: readonly BackupInfo[];
+  /** The copies of a continuous backup that are not restored, although they may have newer data. */
+  readonly doubtful: readonly string[];
+}
+
 /**
- * Returns the backup at a path, or the backups in it, newest first.
+ * Finds the backup at a path, or the backups in it.
  *
  * @throws {RingletError} RINGLET_DATADIR* if there is none, RINGLET_STORE_CORRUPT if it is unfinished
  */
-export function findBackups(source: string): BackupInfo[] {
-  checkDirectory(source, fs.constants.R_OK | fs.constants.X_OK);
+export function findBackups(source: string): FoundBackups {
   // Links are not resolved yet, because `latest` may be switched before it is read.
   const directory = path.resolve(source);
-  if (fs.existsSync(path.join(directory, CLUSTER_FILE))) return [describeBackup(directory)];
-  checkFinished(directory);
-  const backups = attempt(source, () => fs.readdirSync(directory))
-    .map((name) => path.join(directory, name))
-    .filter((backup) => kindOf(backup) !== 'single')
-    .map(describeBackup);
-  if (backups.length === 0) {
-    const problem = `it has neither a ${CLUSTER_FILE} nor scheduled or continuous backups`;
-    const advice = 'Pass the target of `ringlet backup`, and check that its disk is mounted.';
-    throw directoryError('RINGLET_DATADIR', source, problem, advice);
+  if (path.basename(directory) === LATEST && isContinuousTarget(path.dirname(directory))) {
+    const { backups, doubtful } = findBackups(path.dirname(directory));
+    const latest = backups.find((one) => one.kind === 'continuous' && fs.existsSync(one.path));
+    if (latest !== undefined) return { isSingle: true, backups: [latest], doubtful };
   }
-  // A restore point is copied from `latest`, so it never has newer data, whatever its time.
-  const pointMs = attempt(source, () => lastRestorePointMs(directory));
-  const startOf = (one: BackupInfo) =>
-    one.kind === 'continuous' ? Math.max(one.time.getTime(), pointMs + 1) : namedTimeOf(one.path);
-  return backups.sort((one, other) => (startOf(other) || 0) - (startOf(one) || 0));
+  if (fs.existsSync(directory) && fs.statSync(directory).isFile()) {
+    const advice =
+      'Extract an archive first, and pass its directory. Load an export with `ringlet import`.';
+    throw directoryError(
+      'RINGLET_DATADIR',
+      source,
+      'it is a file, but a backup is a directory',
+      advice,
+    );
+  }
+  checkDirectory(source, fs.constants.R_OK | fs.constants.X_OK);
+  if (fs.existsSync(path.join(directory, CLUSTER_FILE)))
+    return { isSingle: true, backups: [describeBackup(directory)], doubtful: [] };
+  checkFinished(directory);
+  const found = attempt(source, () => listDirectory(directory));
+  if (found.backups.length > 0) return found;
+  const problem = `it has neither a ${CLUSTER_FILE} nor scheduled or continuous backups`;
+  const advice = 'Pass the target of `ringlet backup`, and check that its disk is mounted.';
+  throw directoryError('RINGLET_DATADIR', source, problem, advice);
+}
+
+function listDirectory(directory: string): FoundBackups {
+  const names = fs.readdirSync(directory);
+  const backups = names
+    .filter((name) => !Number.isNaN(namedTimeOf(name)))
+    .sort((one, other) => namedTimeOf(other) - namedTimeOf(one))
+    .map((name) => describeBackup(path.join(directory, name)));
+  if (!names.includes(LATEST) && !isContinuousTarget(directory))
+    return { isSingle: false, backups, doubtful: [] };
+  const savedMs = backups.find(({ kind }) => kind === 'saved')?.time.getTime() ?? 0;
+  const { usable, doubtful } = chooseCopies(directory, savedMs);
+  const pointMs = lastRestorePointMs(directory);
+  let index = 0;
+  for (const copy of usable.map(describeBackup)) {
+    while (index < backups.length && isNewer(backups[index]!, copy, pointMs)) index++;
+    backups.splice(index++, 0, copy);
+  }
+  return { isSingle: false, backups, doubtful };
+}
+
+/** Compares a backup with a continuous one by their commits if possible, and otherwise by their times. */
+function isNewer(backup: BackupInfo, copy: BackupInfo, pointMs: number): boolean {
+  // An unreadable copy may have had the newest data, so a restore must report that it skips it.
+  if (copy.problem !== null) return false;
+  // The continuous backup has replaced saved data, even if that has more commits.
+  if (backup.kind === 'saved') return false;
+  const isAhead = backup.problem === null ? isAheadOfCopy(backup.path, copy.path) : null;
+  // A restore point is copied from `latest`, so its later time does not mean that it has newer data.
+  return isAhead ?? namedTimeOf(backup.path) > Math.max(copy.time.getTime(), pointMs);
+}
+
+/** Returns the unopened backups in a directory whose names keep a restore from choosing them. */
+export function findRenamedBackups(directory: string): BackupInfo[] {
+  return attempt(directory, () => fs.readdirSync(directory))
+    .map((name) => path.resolve(directory, name))
+    .filter((one) => kindOf(one) === 'single' && fs.existsSync(path.join(one, BACKUP_MANIFEST)))
+    .map(describeBackup);
 }
 
 /** Returns the time of the last restore point in the target of a continuous backup, or 0. */
@@ -71,7 +129,8 @@ function lastRestorePointMs(target: string): number {
 
 function kindOf(backup: string): BackupInfo['kind'] {
   const name = path.basename(backup);
-  if (name === LATEST) return 'continuous';
+  if (name === LATEST || path.basename(path.dirname(backup)) === COPIES_DIRECTORY)
+    return 'continuous';
   if (SAVED_NAME.test(name)) return 'saved';
   return Number.isNaN(timeOfName(name)) ? 'single' : 'timestamped';
 }
@@ -93,6 +152,11 @@ export function describeBackup(backup: string): BackupInfo {
     unrepairedNodes: [],
     problem: UNFINISHED,
   };
+  if (unusable.kind === 'continuous' && !fs.existsSync(backup))
+    return {
+      ...unusable,
+      problem: `the hidden directory ${COPIES_DIRECTORY}, which holds the newest data, is missing or incomplete`,
+    };
   try {
     const cluster = findCluster(backup);
     if (cluster === null) return unusable;
@@ -103,7 +167,7 @@ export function describeBackup(backup: string): BackupInfo {
     const damaged = followed?.nodes.filter((node) => node.mayHaveLoss).map(({ id }) => id);
     return {
       ...unusable,
-      time: dateAt(timeOf(backup, followed === null ? CLUSTER_FILE : FOLLOW_MANIFEST)),
+      ...timeOf(backup, cluster, followed),
       clusterId: cluster.clusterId,
       isModified,
       missingNodes:
@@ -116,11 +180,19 @@ export function describeBackup(backup: string): BackupInfo {
   }
 }
 
-/** @param lastFile The file that is written last, whose time is used if no other is known. */
-function timeOf(backup: string, lastFile: string): number {
+function timeOf(
+  backup: string,
+  cluster: ClusterFile,
+  followed: CopyManifest | null,
+): Pick<BackupInfo, 'time' | 'isTimeEstimated'> {
   const namedMs = namedTimeOf(backup);
-  const recordedMs = readBackupManifest(backup)?.timeMs;
-  if (Number.isNaN(namedMs)) return recordedMs ?? fs.statSync(path.join(backup, lastFile)).mtimeMs;
-  const delayMs = (recordedMs ?? namedMs) - namedMs;
-  return delayMs > 0 && delayMs < COPYING_MS_MAX ? namedMs + delayMs : namedMs;
+  const recordedMs = readBackupManifest(backup)?.timeMs ?? followed?.timeMs ?? namedMs;
+  const isRenamed = recordedMs < namedMs || recordedMs >= namedMs + COPYING_MS_MAX;
+  if (!Number.isNaN(recordedMs)) return { time: dateAt(isRenamed ? namedMs : recordedMs) };
+  const { mtimeMs } = fs.statSync(
+    path.join(backup, followed === null ? CLUSTER_FILE : FOLLOW_MANIFEST),
+  );
+  // A file that is older than its content has had its time reset, so the backup may have any past write.
+  const isReset = mtimeMs < cluster.savedMs - FILE_TIME_RESOLUTION_MS;
+  return { time: dateAt(isReset ? hostTime.wallMs : mtimeMs), isTimeEstimated: true };
 }

@@ -21,12 +21,15 @@ export interface BackupInfo {
   /** The absolute path of the backup. */
   readonly path: string;
   /**
-   * `timestamped` is a scheduled backup or a restore point, and `continuous` is `latest`. `saved` is a
-   * `before-restore` or `before-salvage` copy, which is restored only if you pass its own path.
+   * `timestamped` is a scheduled backup or a restore point, and `continuous` is the latest state of a
+   * continuous backup. `saved` is a `before-restore` or `before-salvage` copy, which is restored only
+   * if you pass its own path.
    */
   readonly kind: 'single' | 'timestamped' | 'continuous' | 'saved';
   /** When the backup was taken, or when a continuous backup last changed. */
   readonly time: Date;
+  /** True if the backup does not record its time, so that `time` is based on a file's modification time. */
+  readonly isTimeEstimated?: boolean;
   /** The ID of the backup's cluster, or `null` if it is unreadable. */
   readonly clusterId: string | null;
   /** True if a cluster has opened the backup, so that it may have changes from after `time`. */

@@ -58,6 +58,7 @@ export class RestoreTarget implements Disposable {
     const target = attempt(name, () => new RestoreTarget(directory));
     try {
       await target.lock(directory);
+      target.markIfEmpty();
       await probeCluster([directory]);
       target.previous = new PreviousData(directory, target.isResumed);
       for (const other of target.previous.otherPaths) await target.lock(other);
@@ -82,8 +83,15 @@ export class RestoreTarget implements Disposable {
       throw directoryError('RINGLET_DATADIR', directory, 'it is a continuous backup', advice);
     }
     if (!this.isResumed) checkNotBackupTarget(directory);
+    // The marker must be the first file in a new directory, which no cluster can have open.
+    if (!this.hadLockFile && !this.has(CLUSTER_FILE)) this.markIfEmpty();
+  }
+
+  /** This reads the stores, which would cancel SQLite's POSIX locks if this process had them open. */
+  private markIfEmpty(): void {
     // Damaged data needs no marker, which would keep `ringlet recover` from repairing it.
-    if (listClusterFiles(directory, []).length === 0) writeRestoreMarker(directory);
+    const isEmpty = listClusterFiles(this.path, []).length === 0;
+    if (isEmpty && readRestoreMarker(this.path) !== '') writeRestoreMarker(this.path);
   }
 
   private has(name: string): boolean {

@@ -21,7 +21,13 @@ import { checkName } from '../../directory/directory-names.ts';
 import { isSameDirectory } from '../../directory/real-paths.ts';
 import { fileError, isDiskFull } from '../../store/store-errors.ts';
 import { hostTime } from '../../system/host-time.ts';
-import { describeBackup, findBackups, UNFINISHED } from './backup-list.ts';
+import {
+  describeBackup,
+  type FoundBackups,
+  findBackups,
+  findRenamedBackups,
+  UNFINISHED,
+} from './backup-list.ts';
 import type { BackupInfo, RestoreOptions, RestoreResult } from './restore-options.ts';
 import { RestoreTarget } from './restore-target.ts';
 import { stageBackup } from './stage-backup.ts';
@@ -31,7 +37,13 @@ const CLOCK_SKEW_MS_MAX = 60_000;
 
 export function listBackups(source: string, at?: Date): BackupInfo[] {
   checkPath('source', source);
-  return findBackups(source).filter((backup) => isDue(backup, at));
+  const { backups } = findBackups(source);
+  return backups.filter((backup) => listedAs(backup, backups) === backup && isDue(backup, at));
+}
+
+/** Returns the entry that stands for a backup in the list, which shows a continuous backup only once. */
+function listedAs(backup: BackupInfo, all: readonly BackupInfo[]): BackupInfo {
+  return backup.kind === 'continuous' ? all.find(({ kind }) => kind === 'continuous')! : backup;
 }
 
 export async function restoreBackup(
@@ -42,22 +54,26 @@ export async function restoreBackup(
   const { at, signal, onProgress } = readRestoreOptions(options);
   const check = () => checkAborted('restore()', signal);
   checkPath('dataDir', dataDir);
-  const backups = listBackups(source);
+  checkPath('source', source);
+  const found = findBackups(source);
+  const { backups, isSingle } = found;
   if ([source, ...backups.map((one) => one.path)].some((one) => isSameDirectory(one, dataDir))) {
     const problem = 'it is both the source and the target of the restore';
     throw directoryError('RINGLET_DATADIR', dataDir, problem, 'Choose another data directory.');
   }
   checkDirection(backups[0]!, dataDir);
-  const isSingle = backups[0]!.path === path.resolve(source);
   const selectable = backups.filter((one) => isSingle || one.kind !== 'saved');
   if (at !== undefined) checkNotFuture(at, selectable);
-  const eligible = selectable.filter((one) => isDue(one, at));
+  const eligible = selectable.filter((one) => isDue(one, at) && isDue(listedAs(one, backups), at));
   if (eligible.length === 0) throw noBackupError(source, at, selectable.at(-1));
   const problems = new Map(eligible.map((one) => [one, one.problem ?? drawbackOf(one)]));
   const finished = eligible.filter(({ problem }) => problem !== UNFINISHED);
   // Only the verification shows whether a continuous backup still has the loss that it has recorded.
   const preferred = finished.filter((one) => one.kind === 'continuous' || drawbackOf(one) === null);
   const candidates = [...preferred, ...finished.filter((one) => drawbackOf(one) !== null)];
+  const renamed = isSingle
+    ? []
+    : findRenamedBackups(source).filter((one) => !isSameDirectory(one.path, dataDir));
 
   using target = await RestoreTarget.open(dataDir);
   for (const [index, candidate] of candidates.entries()) {
@@ -67,7 +83,10 @@ export async function restoreBackup(
         const isDefect =
           isRingletError(error, 'RINGLET_STORE_CORRUPT') || codeOf(error) === 'ENOENT';
         if (isSingle || !isDefect) throw restoreError(error, candidate, target);
-        problems.set(candidate, problemOf(error).replace(/^Cannot use ".*?": /, ''));
+        problems.set(
+          candidate,
+          candidate.problem ?? problemOf(error).replace(/^Cannot use ".*?": /, ''),
+        );
         return null;
       },
     );
@@ -80,14 +99,18 @@ export async function restoreBackup(
     check();
     const newer = eligible.slice(0, eligible.indexOf(candidate));
     const skipped = newer.map((one) => ({ ...one, problem: problems.get(one)! }));
-    const warnings = warningsOf(staged.backup, skipped, backups, target);
+    const warnings = [
+      ...warningsOf(staged.backup, skipped, backups, target),
+      ...choiceWarnings(candidate, found, renamed, at),
+      ...staged.warnings,
+    ];
     return { path: target.path, ...staged, previousPath: target.install(), skipped, warnings };
   }
-  const found = [...problems].map(([one, problem]) => `${path.basename(one.path)}: ${problem}`);
+  const reasons = [...problems].map(([one, problem]) => `${path.basename(one.path)}: ${problem}`);
   throw directoryError(
     'RINGLET_STORE_CORRUPT',
     source,
-    `it has no backup that can be restored (${found.slice(0, 3).join('; ')})`,
+    `it has no backup that can be restored (${reasons.slice(0, 3).join('; ')})`,
     'Use another source. If there is none, copy one of these backups, and repair the copy with `ringlet recover`.',
   );
 }
@@ -181,6 +204,37 @@ function warningsOf(
   return warnings;
 }
 
+/** Reports the data that may be newer than the chosen backup, but was not a candidate. */
+function choiceWarnings(
+  chosen: BackupInfo,
+  { backups, doubtful }: FoundBackups,
+  renamed: readonly BackupInfo[],
+  at: Date | undefined,
+): string[] {
+  const newer = backups.slice(0, backups.indexOf(chosen));
+  // A continuous backup has deliberately replaced the data that it has saved.
+  const saved = newer.filter(({ kind }) => kind === 'saved' && chosen.kind !== 'continuous');
+  const unselected = [...saved, ...renamed].filter(
+    (one) => one.clusterId === chosen.clusterId && one.time > chosen.time && isDue(one, at),
+  );
+  const undated = [...newer, chosen].find((one) => at !== undefined && one.isTimeEstimated);
+  const warnings = [
+    ...doubtful.map(
+      (copy) =>
+        `Skipped ${quote(copy)}, which may have newer data, because it is incomplete or lacks earlier writes. Check it with \`ringlet inspect\`.`,
+    ),
+    ...unselected.map(
+      (one) => `The backup ${quote(one.path)} is newer, but is restored only if you pass its path.`,
+    ),
+  ];
+  if (undated !== undefined) warnings.push(describeEstimate(undated));
+  return warnings;
+}
+
+function describeEstimate(backup: BackupInfo): string {
+  return `The backup ${quote(backup.path)} does not record its time. The estimate of ${backup.time.toISOString()} is based on a file time, and may be wrong if the backup was copied. To restore a specific backup, pass its path and no time.`;
+}
+
 function noBackupError(source: string, at?: Date, oldest?: BackupInfo): RingletError {
   const wanted =
     at === undefined
@@ -189,7 +243,9 @@ function noBackupError(source: string, at?: Date, oldest?: BackupInfo): RingletE
   const advice =
     oldest === undefined
       ? 'List its backups with `ringlet restore SOURCE --list`, and pass the path of one.'
-      : `Its oldest backup is from ${oldest.time.toISOString()}.`;
+      : oldest.isTimeEstimated
+        ? describeEstimate(oldest)
+        : `Its oldest backup is from ${oldest.time.toISOString()}.`;
   return directoryError('RINGLET_DATADIR', source, `it has no ${wanted}`, advice);
 }
 

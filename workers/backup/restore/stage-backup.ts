@@ -13,10 +13,20 @@ import {
   COPIES_DIRECTORY,
   FOLLOW_MANIFEST,
   LOCK_FILE,
+  storeFiles,
   storeFilesIn,
 } from '../../directory/directory-names.ts';
+import {
+  describeMissingFiles,
+  type MissingFile,
+  recreateMarks,
+} from '../../directory/manifest/legacy-backup.ts';
 import { isSealed, lastCommitOf, readStoreState } from '../../directory/manifest/store-state.ts';
-import { checkNotTorn, hasBeenOpened } from '../../directory/manifest/torn-copy.ts';
+import {
+  checkNotTorn,
+  findMissingFiles,
+  hasBeenOpened,
+} from '../../directory/manifest/torn-copy.ts';
 import { directoryOfNode, locateNode } from '../../directory/node-location.ts';
 import { copyClosedStore } from '../../store/store-backup.ts';
 import { hostTime } from '../../system/host-time.ts';
@@ -35,6 +45,7 @@ interface Copy {
   readonly writer: CopyWriter;
   readonly cluster: ClusterFile;
   readonly backup: BackupInfo;
+  readonly missing: readonly MissingFile[];
 }
 
 /**
@@ -46,15 +57,24 @@ export async function stageBackup(
   source: string,
   target: RestoreTarget,
   options: CopyWriterOptions,
-): Promise<{ backup: BackupInfo; bytes: number }> {
+): Promise<{ backup: BackupInfo; bytes: number; warnings: string[] }> {
   const copy = await copyStableState(source, target, options);
+  replaceMissingFiles(copy);
   const backup = await verify(copy);
   const previous = target.previousCluster;
   // A disk of the old cluster may be unmounted now, and must count as outdated when it returns.
   const generationMin = previous?.folders.length ? previous.generation + 1 : 0;
   const generation = Math.max(copy.cluster.generation, generationMin);
   const bytes = await copy.writer.publish({ ...copy.cluster, generation }, backup.unrepairedNodes);
-  return { backup, bytes };
+  const warnings = copy.missing.length > 0 ? [describeMissingFiles(copy.missing)] : [];
+  return { backup, bytes, warnings };
+}
+
+/** Recreates the high-water marks that a legacy backup lacks, and removes the remains of its lost stores. */
+function replaceMissingFiles({ writer, missing }: Copy): void {
+  recreateMarks(writer.path, missing);
+  for (const name of missing.flatMap(({ id, isLost }) => (isLost ? storeFiles(id) : [])))
+    fs.rmSync(path.join(writer.path, name), { force: true });
 }
 
 async function copyStableState(
@@ -75,7 +95,8 @@ async function copyStableState(
       const cluster = readCluster(directory);
       const backup = describeBackup(source);
       const writer = new CopyWriter(target.stage(), cluster, options);
-      return { writer, backup, cluster: await copyStores(directory, cluster, writer) };
+      const missing = findMissingFiles(directory, cluster);
+      return { writer, backup, missing, cluster: await copyStores(directory, cluster, writer) };
     } catch (error) {
       const mayHaveChanged = !isRingletError(error) || error.code === 'RINGLET_STORE_CORRUPT';
       if (!isFollowed || lock !== null || left === 0 || !mayHaveChanged) throw error;

@@ -5,7 +5,7 @@ import { quote, RingletError } from '../../../lib/core/errors.ts';
 import { examineDirectory } from '../../directory/cluster-search.ts';
 import type { Lock } from '../../directory/directory-lock.ts';
 import { CLUSTER_FILE } from '../../directory/directory-names.ts';
-import { checkNotTorn } from '../../directory/manifest/torn-copy.ts';
+import { checkBackupFiles } from '../../directory/manifest/torn-copy.ts';
 import { BackupCopy, lockBackupCopy } from '../follow/backup-copy.ts';
 import { readManifest } from '../follow/copy-manifest.ts';
 import { isStagingCopy } from '../follow/follow-target.ts';
@@ -54,7 +54,7 @@ export async function holdSource(name: string): Promise<HeldSource> {
     }
     // The snapshot has no manifest, so a torn source could not be detected later.
     const cluster = examineDirectory(directory).file;
-    if (cluster !== null) checkNotTorn(directory, cluster);
+    if (cluster !== null) checkBackupFiles(directory, cluster);
   };
   return { path: directory, check, close: () => lock?.close() };
 }

@@ -14,7 +14,7 @@ import path from 'node:path';
 import type { TreeChecksums } from '../../../actors/replica/partition-trees.ts';
 import { defaultLimits, type Limits } from '../../../lib/core/config/limits.ts';
 import { quote, RingletError } from '../../../lib/core/errors.ts';
-import { asCopy, type ClusterFile, textOfCluster } from '../../directory/cluster-file.ts';
+import { asBackup, type ClusterFile, textOfCluster } from '../../directory/cluster-file.ts';
 import { attempt } from '../../directory/directory-error.ts';
 import {
   CLUSTER_FILE,
@@ -198,10 +198,10 @@ export class CopyWriter {
     this.options.check?.();
     attempt(this.path, () => {
       recordUnrepairedNodes(this.path, [...this.unrepairedIds.union(new Set(lostIds))]);
-      writeBackupManifest(this.path, asCopy(cluster), this.copiedMs ?? hostTime.wallMs);
+      writeBackupManifest(this.path, asBackup(cluster), this.copiedMs ?? hostTime.wallMs);
       syncDirectoryEntries(this.path);
       // The metadata is longer than the marker's content, so it overwrites all of it.
-      fs.writeFileSync(this.markerPath, textOfCluster(asCopy(cluster)), { flag: 'r+' });
+      fs.writeFileSync(this.markerPath, textOfCluster(asBackup(cluster)), { flag: 'r+' });
       publishFile(this.markerPath, path.join(this.path, CLUSTER_FILE));
     });
     this.progress.finish();

@@ -11,7 +11,8 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { crc32 } from 'node:zlib';
-import type { RingletError } from '../../../lib/core/errors.ts';
+import { warnOnce } from '../../../lib/core/base/warn-once.ts';
+import { quote, type RingletError } from '../../../lib/core/errors.ts';
 import { readPart } from '../../store/sqlite-wal.ts';
 import { syncDirectory } from '../../system/sync-files.ts';
 import { blocksSuffix, contentSuffixes, logSuffixes } from '../../wal/file-names.ts';
@@ -32,6 +33,12 @@ import {
   readJsonObject,
 } from './backup-manifest.ts';
 import type { FollowedFiles } from './followed-files.ts';
+import {
+  describeMissingFiles,
+  findToleratedFiles,
+  type MissingFile,
+  recreateMarks,
+} from './legacy-backup.ts';
 import {
   checksumSteps,
   isSealed,
@@ -86,10 +93,12 @@ export function findTornFile(
     const stores = cluster.members.map(({ id }) => readStoreState(storesPath, id));
     const has = (name: string) => fs.existsSync(path.join(directory, name));
     if (has(BACKUP_MANIFEST)) return compareBackup(directory, stores);
-    if (has(FOLLOW_MANIFEST)) return compareContinuousBackup(directory, cluster, stores);
+    const missing = findToleratedFiles(directory, cluster, stores);
+    if (has(FOLLOW_MANIFEST)) return compareContinuousBackup(directory, cluster, stores, missing);
+    const complete = stores.filter(({ id }) => !missing.some((one) => one.id === id));
     const isBackup =
       stores.some(isSealed) && stores.every((store) => store.meta === null || isSealed(store));
-    return isBackup ? firstProblem(stores, compareWithMark) : null;
+    return isBackup ? firstProblem(complete, compareWithMark) : null;
   });
 }
 
@@ -97,6 +106,23 @@ export function findTornFile(
 export function checkNotTorn(directory: string, cluster: ClusterFile, storesPath?: string): void {
   const problem = findTornFile(directory, cluster, storesPath);
   if (problem !== null) throw tornCopyError(directory, problem);
+}
+
+/** Returns the missing files that do not make an unopened backup a torn copy (`legacy-backup.ts`). */
+export function findMissingFiles(directory: string, cluster: ClusterFile): MissingFile[] {
+  if (hasBeenOpened(directory, cluster)) return [];
+  return attempt(directory, () => {
+    const stores = cluster.members.map(({ id }) => readStoreState(directory, id));
+    return findToleratedFiles(directory, cluster, stores);
+  });
+}
+
+/** Like {@link checkNotTorn}, but also emits a warning if missing files are tolerated. */
+export function checkBackupFiles(directory: string, cluster: ClusterFile): void {
+  checkNotTorn(directory, cluster);
+  const missing = findMissingFiles(directory, cluster);
+  if (missing.length > 0)
+    warnOnce('RINGLET_BACKUP_INCOMPLETE', `${quote(directory)}: ${describeMissingFiles(missing)}`);
 }
 
 export function describeTornCopy(problem: string): string {
@@ -122,7 +148,8 @@ export function markAsOpened(directory: string, cluster: ClusterFile): void {
 
 /** Checks a directory that a cluster is about to open. @throws {RingletError} as {@link checkNotTorn} */
 export function admitBackup(directory: string, cluster: ClusterFile): void {
-  checkNotTorn(directory, cluster);
+  checkBackupFiles(directory, cluster);
+  attempt(directory, () => recreateMarks(directory, findMissingFiles(directory, cluster)));
   const has = (name: string) => fs.existsSync(path.join(directory, name));
   if (has(BACKUP_MANIFEST) || has(FOLLOW_MANIFEST)) markAsOpened(directory, cluster);
 }
@@ -163,6 +190,7 @@ function compareContinuousBackup(
   directory: string,
   cluster: ClusterFile,
   stores: readonly StoreState[],
+  missing: readonly MissingFile[],
 ): string | null {
   const { members, nodes, absentIds } = readJsonObject(path.join(directory, FOLLOW_MANIFEST));
   if (!Array.isArray(nodes) || !Array.isArray(absentIds)) return `${FOLLOW_MANIFEST} is corrupt`;
@@ -173,12 +201,20 @@ function compareContinuousBackup(
     return `${CLUSTER_FILE} does not match ${FOLLOW_MANIFEST}`;
   return firstProblem(stores, (store) => {
     const node: FollowedFiles | undefined = nodes.find((one) => one?.id === store.id);
-    if (node !== undefined) return compareFollowed(store, node, absentIds.includes(store.id));
+    const tolerated = missing.find(({ id }) => id === store.id);
+    if (tolerated?.isLost) return null;
+    if (node !== undefined)
+      return compareFollowed(store, node, absentIds.includes(store.id), tolerated === undefined);
     return '' in store.sizes ? fileProblem(store, '') : null;
   });
 }
 
-function compareFollowed(store: StoreState, node: FollowedFiles, isAbsent: boolean): string | null {
+function compareFollowed(
+  store: StoreState,
+  node: FollowedFiles,
+  isAbsent: boolean,
+  needsMark: boolean,
+): string | null {
   const { storePath, sizes, mark, meta } = store;
   const { incarnation, fileBytes = 1, fileChecksum, blockBytes = 0, logBytes, position } = node;
   if (position === undefined) return `${FOLLOW_MANIFEST} is corrupt`;
@@ -192,7 +228,7 @@ function compareFollowed(store: StoreState, node: FollowedFiles, isAbsent: boole
   if (head !== null && head.readUInt32LE(SALT) !== node.salt) return fileProblem(store, log);
   // The mark of an absent node must be ahead. Any other is not fsynced, so a power loss can leave it behind.
   const lead = (mark?.commitNumber ?? 0) - position.commitNumber;
-  if (mark?.incarnation !== incarnation || (isAbsent ? lead !== 1 : lead > 0))
+  if (needsMark && (mark?.incarnation !== incarnation || (isAbsent ? lead !== 1 : lead > 0)))
     return markProblem(store);
   const flushedNumber = head === null ? position.commitNumber : commitNumberAt(head, 0);
   if (meta !== null && (meta.incarnation !== incarnation || meta.writtenNumber !== flushedNumber))
