@@ -28,6 +28,10 @@ type Write<Target> = (this: Target, ...args: unknown[]) => Promise<unknown>;
 const ADVICE =
   'Make the write after the call has resolved, or list all items in one transaction, as in `transaction([[map, key], [other, key]], ([a, b]) => [newA, newB])`. For a job, use `queue.prepare()`.';
 
+/** A limiter such as fastq starts its next task in the async context of the task that has just ended. */
+const CONTEXT_ADVICE =
+  "If the call belongs to another request, a queue or limiter has passed on the transaction's async context. In that case, wrap its worker function or each task in `AsyncResource.bind()` from `node:async_hooks`.";
+
 /** The number of consecutive microtasks through which a callback is followed. */
 const MICROTASK_DEPTH_MAX = 32;
 
@@ -85,7 +89,8 @@ export function runOutsideTransaction<Result>(work: () => Result): Result {
 export function checkNotNested(): void {
   if (running === null && !isInTransaction()) return;
   const problem = `transaction() was called inside the callback of ${running?.method ?? 'transaction'}(), but transactions cannot be nested`;
-  const advice = 'Use one transaction, and pass its `tx` to the functions that are part of it.';
+  const usual = 'Use one transaction, and pass its `tx` to the functions that are part of it.';
+  const advice = running === null ? `${usual} ${CONTEXT_ADVICE}` : usual;
   throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
 }
 
@@ -94,7 +99,7 @@ function reportBypass(policy: CallPolicy, call: string): void {
   const problem = `${call} was called inside the callback of transaction() without \`tx\`, so an abort does not undo it and a retry repeats it`;
   const advice =
     'Make the call after the transaction has resolved. To include a write, use `tx.map(map)`, or pass `{ transaction: tx }` to `queue.add()`.';
-  reportSuspicious(policy, 'RINGLET_NESTED_WRITE', problem, advice);
+  reportSuspicious(policy, 'RINGLET_NESTED_WRITE', problem, `${advice} ${CONTEXT_ADVICE}`);
 }
 
 /** Enables {@link checkDeferredWrite} on this thread, which adds microtasks to each callback. */

@@ -166,7 +166,7 @@ class JsonCheck {
         throw this.unsupported('a Promise', 'Await it, and store its result.');
       throw this.unsupported(
         `an instance of ${classOf(value)}, whose contents would be lost`,
-        `Convert it to a plain object or array, or ${USE_STRUCTURED}.`,
+        conversionAdviceOf(value),
       );
     } else {
       for (const name in value) {
@@ -229,6 +229,18 @@ class JsonCheck {
     const problem = `Cannot encode ${showPath(this.path)} as JSON: it is ${found}`;
     return new RingletError('RINGLET_VALUE_TYPE', problem, { advice });
   }
+}
+
+/** Says how to convert an object that JSON cannot store, without losing its contents. */
+function conversionAdviceOf(value: object): string {
+  const type = typeName(value);
+  if (/^(?:Uint8(?:Clamped)?Array|(?:Shared)?ArrayBuffer)$/.test(type))
+    return `Convert it with \`Buffer.from(value)\`, or ${USE_STRUCTURED}.`;
+  if (type === 'DataView')
+    return `Convert it with \`Buffer.from(value.buffer, value.byteOffset, value.byteLength)\`, or ${USE_STRUCTURED}.`;
+  if (type === 'Blob' || type === 'File')
+    return 'Convert it with `Buffer.from(await value.arrayBuffer())`.';
+  return `Convert it to a plain object or array, or ${USE_STRUCTURED}.`;
 }
 
 const PLAIN_NAME_PATTERN = /^[A-Za-z_$][\w$]{0,39}(\(\))?$/;

@@ -144,6 +144,13 @@ function diagnose(error: ServiceError | null, table: string): Diagnosis {
       'Use DynamoDB, or a compatible server that supports the operation.',
     ];
   }
+  if (/Validation.*\b4 ?MB/.test(text)) {
+    return [
+      'RINGLET_TABLE',
+      'rejected a transaction whose items exceed 4 MB',
+      'Read and write fewer or smaller items in each transaction. The items that it only reads, replaces or deletes count too.',
+    ];
+  }
   if (/TooSkewed|RequestExpired|Signature (?:expired|not yet current)/.test(text)) {
     return ['RINGLET_TABLE', "rejected the request's timestamp", clockAdvice];
   }
