@@ -78,6 +78,7 @@ With --data, the benchmark writes its records to the bucket or map "usertable"
 in that directory (with --compare, to one bucket or subdirectory per setting)
 and leaves them there. If it could change an application's data, it runs on a
 temporary copy, and rejects --load-only and the events wipe, remove and replace.
+If only benchmarks have written to the directory, --disposable skips this check.
 
 Examples:
   ringlet bench

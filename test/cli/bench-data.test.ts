@@ -165,3 +165,27 @@ test.serial('a comparison protects application data in the directory of each sid
   t.like(await bench(...module(), '--compare', 'nodes=5 nodes=3'), { status: 0 });
   t.deepEqual(await contents('nodes-5'), before);
 });
+
+test.serial('records without hashes are recognized if the workload reproduces them', async (t) => {
+  const { dataDir, open, bench, module } = fixture(t);
+  const flags = module(`await cluster.map('carts').set('a', 1, { ttlMs: 3_600_000 });`);
+  for (const more of [['--load-only'], ['--load-only'], ['--no-load', ...WIPE]]) {
+    t.like(await bench(...flags, ...more), { status: 0 });
+    fs.rmSync(path.join(dataDir, 'benchmark-hashes'));
+  }
+  await open((cluster) => cluster.map('carts').set('a', 2));
+  t.regex((await bench(...flags, '--load-only')).stderr, /could overwrite "carts".*--disposable/);
+  t.is(await open((cluster) => cluster.map('carts').get('a')), 2);
+  t.like(await bench(...flags, '--load-only', '--disposable'), { status: 0 });
+});
+
+test.serial(
+  'loaded YCSB records with other field names are recognized without hashes',
+  async (t) => {
+    const { dataDir, bench } = fixture(t);
+    const flags = ['-p', 'fieldnameprefix=column', '--load-only'];
+    await bench(...flags);
+    fs.rmSync(path.join(dataDir, 'benchmark-hashes'));
+    t.like(await bench(...flags), { status: 0 });
+  },
+);

@@ -24,6 +24,7 @@ export interface BenchArguments extends ClusterArguments {
   /** True if the load phase runs, which is the case unless `--no-load` is given. */
   readonly load: boolean;
   readonly loadOnly?: boolean;
+  readonly disposable?: boolean;
   readonly versioned?: boolean;
   readonly strict?: boolean;
   readonly compare?: readonly ComparedSetting[];

@@ -4,6 +4,7 @@
  * Names cannot decide this, because a workload module often uses the application's own maps. YCSB
  * records are recognized by their encoding. For all other values, a benchmark saves a hash in the
  * directory after its run. The hashes are per value, so records may expire or be deleted later.
+ * A value without a saved hash is recognized if loading the workload again produces exactly that value.
  *
  * Invariant: a value of unknown origin belongs to an application. A missing or corrupt file of
  * hashes therefore never puts data at risk.
@@ -23,35 +24,60 @@ const HASHES_FILE = 'benchmark-hashes';
 const HEADER = Buffer.from('ringlet benchmark hashes 1\n');
 const HASH_BYTES = 8;
 
-/** Returns the name of a map or bucket with a value that no benchmark wrote, or `null`. */
+/**
+ * Returns the name of a map or bucket with a value that no benchmark wrote, or `null`.
+ * @param reference A cluster into which only the workload has been loaded.
+ */
 export async function findApplicationData(
   cluster: Cluster,
   scope: ExportOptions,
+  reference?: Cluster,
 ): Promise<string | null> {
   const hashes = readHashes(fileOf(cluster));
-  for await (const { name, hash } of hashValues(cluster, scope)) {
-    if (!hasHash(hashes, hash)) return name;
+  const loaded = reference ? await sortedHashes(reference, hashWithoutExpiry) : Buffer.alloc(0);
+  for await (const value of valuesOf(cluster, scope)) {
+    if (!hasHash(hashes, hashOf(value)) && !hasHash(loaded, hashWithoutExpiry(value)))
+      return value.name;
   }
   return null;
 }
 
 /** Records that benchmarks wrote all values in a cluster, which must have no application data. */
 export async function markAsBenchmarkData(cluster: Cluster): Promise<void> {
+  writeOutputFile(fileOf(cluster), Buffer.concat([HEADER, await sortedHashes(cluster, hashOf)]));
+}
+
+async function sortedHashes(cluster: Cluster, toHash: typeof hashOf): Promise<Buffer> {
   const hashes: bigint[] = [];
-  for await (const { hash } of hashValues(cluster, {})) hashes.push(hash);
-  const content = Buffer.alloc(HEADER.length + HASH_BYTES * hashes.length);
-  let offset = HEADER.copy(content);
+  for await (const value of valuesOf(cluster, {})) hashes.push(toHash(value));
+  const content = Buffer.alloc(HASH_BYTES * hashes.length);
+  let offset = 0;
   for (const hash of BigUint64Array.from(hashes).sort()) {
     offset = content.writeBigUInt64BE(hash, offset);
   }
-  writeOutputFile(fileOf(cluster), content);
+  return content;
 }
 
-/** Yields a hash of each value and its key, except for standard YCSB records. */
-async function* hashValues(
-  cluster: Cluster,
-  scope: ExportOptions,
-): AsyncGenerator<{ name: string; hash: bigint }> {
+interface StoredValue {
+  readonly kind: string;
+  readonly name: string;
+  readonly key: unknown;
+  readonly bytes: Uint8Array;
+  readonly expiresMs: number;
+}
+
+function hashOf({ kind, name, key, bytes, expiresMs }: StoredValue): bigint {
+  const hash = createHash('sha256').update(JSON.stringify([kind, name, key, expiresMs]));
+  return hash.update(bytes).digest().readBigUInt64BE();
+}
+
+/** The same TTL gives another expiry time in each load. */
+function hashWithoutExpiry(value: StoredValue): bigint {
+  return hashOf({ ...value, expiresMs: 0 });
+}
+
+/** Yields each value with its key, except for standard YCSB records. */
+async function* valuesOf(cluster: Cluster, scope: ExportOptions): AsyncGenerator<StoredValue> {
   // With an explicit `r`, the export also reads maps that have another replication factor.
   const r = Math.min(cluster.config.replication.n, cluster.ring().members.length);
   for await (const line of cluster.export({ ...scope, r, onWarning: () => {} })) {
@@ -59,9 +85,7 @@ async function* hashValues(
     if (!('values' in record)) continue;
     const { kind, name, key, values } = record;
     for (const { bytes, expiresMs } of values) {
-      if (isStandardRecord(key, bytes)) continue;
-      const hash = createHash('sha256').update(JSON.stringify([kind, name, key, expiresMs]));
-      yield { name, hash: hash.update(bytes).digest().readBigUInt64BE() };
+      if (!isStandardRecord(key, bytes)) yield { kind, name, key, bytes, expiresMs };
     }
   }
 }

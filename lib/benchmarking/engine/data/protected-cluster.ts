@@ -18,14 +18,20 @@ import { findApplicationData, markAsBenchmarkData } from './ownership.ts';
 /** The events that discard the files of a node. */
 const DESTRUCTIVE_EVENTS: readonly string[] = ['wipe', 'remove', 'replace'];
 
-/**
- * Opens a cluster, runs `work` on it or on a copy of it, and closes it.
- * @param tables The names of the buckets or maps that a YCSB workload uses.
- */
+interface BenchData {
+  /** The names of the buckets or maps that a YCSB workload uses. */
+  readonly tables: readonly string[];
+  /** True if the user has declared that the directory has no application data. */
+  readonly isDisposable: boolean;
+  /** Loads the workload's records into an empty cluster. */
+  load(cluster: Cluster): Promise<void>;
+}
+
+/** Opens a cluster, runs `work` on it or on a copy of it, and closes it. */
 export async function withProtectedCluster<T>(
   options: ClusterOptions,
   plan: BenchPlan,
-  tables: readonly string[],
+  { tables, isDisposable, load }: BenchData,
   terminal: Terminal,
   work: (cluster: Cluster) => Promise<T>,
 ): Promise<T> {
@@ -39,12 +45,29 @@ export async function withProtectedCluster<T>(
   let hasRunInPlace = false;
   try {
     const inPlace = await withCluster(options, terminal, async (cluster) => {
-      const name = isNew ? null : await findApplicationData(cluster, { ...scope, signal });
+      const find = (reference?: Cluster) =>
+        findApplicationData(cluster, { ...scope, signal }, reference);
+      let name = isNew || isDisposable ? null : await find();
+      const risk = riskOf(plan);
+      if (name !== null && risk !== null && needsHashes) {
+        const { dataDir: _, ...temporary } = { ...options, seed: cluster.config.seed };
+        name = await withCluster(temporary, terminal, async (reference) => {
+          // A module that needs existing data fails here, so that data remains unrecognized.
+          await load(reference).catch((error: unknown) => {
+            if (!(error instanceof InputError)) throw error;
+          });
+          return find(reference);
+        });
+      }
       if (name === null) {
         hasRunInPlace = true;
         return { result: await work(cluster) };
       }
-      checkCanUseCopy(plan, name);
+      if (risk !== null) {
+        throw new InputError(
+          `${risk} ${quote(name)}, which may hold an application's data. Use a new directory, or add --disposable if only benchmarks have written to this one.`,
+        );
+      }
       output.remark(
         `${quote(name)} in ${quote(dataDir)} may hold an application's data, so the benchmark runs on a temporary copy of the directory.`,
       );
@@ -63,14 +86,11 @@ export async function withProtectedCluster<T>(
   }
 }
 
-/** Rejects a benchmark that explicitly asks to change the files of the directory. */
-function checkCanUseCopy({ events, isLoadOnly }: BenchPlan, name: string): void {
-  const subject = `${quote(name)}, which may hold an application's data. Pass a new directory to --data.`;
+/** Describes how a benchmark explicitly asks to change the directory, or returns `null` if a copy will do. */
+function riskOf({ events, isLoadOnly }: BenchPlan): string | null {
   const event = events?.find((one) => DESTRUCTIVE_EVENTS.includes(one.name));
-  if (event !== undefined) {
-    throw new InputError(`${event.origin}: \`${event.name}\` could destroy ${subject}`);
-  }
-  if (isLoadOnly) throw new InputError(`Loading the records could overwrite ${subject}`);
+  if (event !== undefined) return `${event.origin}: \`${event.name}\` could destroy`;
+  return isLoadOnly ? 'Loading the records could overwrite' : null;
 }
 
 /**

@@ -22,6 +22,7 @@ import { withProtectedCluster } from '../data/protected-cluster.ts';
 import { type BenchPlan, quorumsOf } from '../plan.ts';
 import { uncachedOptions } from '../probes/read-cache.ts';
 import { describeNodes, describeZones } from '../report/descriptions.ts';
+import { Session } from '../run/session.ts';
 import { storeOf } from './store.ts';
 import type { Target } from './target.ts';
 import { ALL_ZONES, NO_LOCATION } from './zone-clients.ts';
@@ -131,7 +132,13 @@ export async function withRingletTargets<T>(
     if (!given.load) checkStoredCluster(flags.data!);
     const { memoryBudget = terminal.memoryBudget } = flags;
     const options = optionsOf(flags, side);
-    return withProtectedCluster(options, side, tables, { ...terminal, memoryBudget }, (opened) => {
+    const load = async (empty: Cluster): Promise<void> => {
+      const target = ringletTarget(empty, side, undefined, setting);
+      const session = new Session(side, target, empty.config.seed, terminal.signal);
+      await session.prepare().finally(() => session.close());
+    };
+    const data = { tables, isDisposable: given.disposable === true, load };
+    return withProtectedCluster(options, side, data, { ...terminal, memoryBudget }, (opened) => {
       clusters.set(key, opened);
       return openRest();
     });
