@@ -9,7 +9,8 @@ import { projectFolder } from '../helpers/project/project-files.ts';
 
 const SMALL = ['bench', '--durability=memory', '--threads=0', '--records=200', '--executions=10'];
 const shop = `--workload=${path.join(projectFolder, 'bench/verdicts/count-workload.ts')}`;
-const archive = path.join(projectFolder, 'test/data/bench-counts-format-1.json');
+const oldArchive = path.join(projectFolder, 'test/data/bench-counts-format-1.json');
+const archive = path.join(projectFolder, 'test/data/bench-counts-format-2.json');
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-counts-'));
 const shopCounts = path.join(folder, 'shop.json');
 
@@ -67,8 +68,9 @@ test.serial('the fixes of N+1 queries pass, and the report says so', async (t) =
 test.serial(
   'a YCSB workload matches the archived baseline, and --accept replaces it',
   async (t) => {
-    const file = save('ycsb.json', fs.readFileSync(archive, 'utf8'));
+    const file = save('ycsb.json', fs.readFileSync(oldArchive, 'utf8'));
     const ycsb = ['-P', 'workloada', '-p', 'scanproportion=0.001', '--api=map'];
+    t.like(await gate(file, ycsb), { status: 0 });
     t.like(await gate(file, [...ycsb, '--accept']), { status: 0 });
     t.is(fs.readFileSync(file, 'utf8'), fs.readFileSync(archive, 'utf8'));
 
@@ -154,7 +156,7 @@ test.serial(
     for (const [file, flags, message] of [
       [path.join(folder, 'absent.json'), [], /does not exist\. .*--accept/],
       [save('conflict.json', `<<<<<<< HEAD\n${text}`), [], /merge conflict/],
-      [save('newer.json', text.replace('"format": 1', '"format": 2')), [], /newer release/],
+      [save('newer.json', text.replace('"format": 2', '"format": 3')), [], /newer release/],
       [
         save('damaged.json', text.replace('"calls"', '"call"')),
         [],
@@ -198,4 +200,76 @@ test.serial('a timed run reports the work of each operation in all outputs', asy
     READ: { calls: 1, rowsReturned: 1, replicaWrites: 0 },
     UPDATE: { calls: 1, rowsWritten: 1, replicaWrites: 3 },
   });
+});
+
+function indirectWorkload(readCount: number): string {
+  const text = `import { once } from 'node:events';
+  import { createServer } from 'node:http';
+  import { JobQueue } from 'ringlet/jobs';
+  export default {
+    async setup({ cluster, signal }) {
+      const [map, events] = [cluster.map('m').withIndexes({ n: 'n' }), cluster.map('events')];
+      const work = async () => {
+        await map.set('k', { n: 1 });
+        for (let i = 0; i < ${readCount}; i++) await map.get('k');
+      };
+      const server = createServer((_, response) => work().then(() => response.end()));
+      await once(server.listen(0, '127.0.0.1').unref(), 'listening');
+      const queue = new JobQueue(cluster, 'q');
+      const worker = queue.work((_, job) => (job.progress(1), work()), { signal });
+      (async () => { for await (const _ of events.watch({ signal })) await work(); })().catch(() => {});
+      return { work, queue, worker, events, url: 'http://127.0.0.1:' + server.address().port };
+    },
+    operations: {
+      job: { run: ({ state }) => state.queue.add(1) },
+      route: { run: async ({ state }) => (await fetch(state.url)).text() },
+      unawaited: { run: async ({ state }) => void setImmediate(state.work) },
+      watch: { run: ({ state }) => state.events.set('k', 1) },
+    },
+    teardown: ({ state }) => state.worker,
+  };`;
+  return `--workload=${save('indirect.mjs', text)}`;
+}
+
+test.serial('routes, job handlers, watch loops and unawaited calls are counted', async (t) => {
+  const file = path.join(folder, 'indirect.json');
+  const operations = {
+    job: { calls: 30 },
+    route: { calls: 20 },
+    unawaited: { calls: 20 },
+    watch: { calls: 30 },
+  };
+  t.like(await gate(file, [indirectWorkload(1), '--accept']), {
+    status: 0,
+    scope: 'all',
+    operations,
+  });
+  const other = await gate(file, [indirectWorkload(1), '--threads=1', '--durability=full']);
+  t.deepEqual(other.changes, []);
+  const result = await gate(file, [indirectWorkload(2)]);
+  t.is(result.status, 1);
+  for (const name of Object.keys(operations))
+    t.true(found(result).includes(`${name},calls,more work`), name);
+});
+
+test.serial('a baseline in format 1 is compared with the direct calls only', async (t) => {
+  const file = path.join(projectFolder, 'test/data/bench-counts-format-1-indirect.json');
+  const { status, stdout } = await runCommand([...SMALL, `--counts=${file}`, indirectWorkload(1)]);
+  t.is(status, 0);
+  t.regex(stdout, /omits indirect work.*the same work/s);
+});
+
+test.serial('a new baseline omits indirect work that is not repeatable', async (t) => {
+  const text = `import { AsyncResource } from 'node:async_hooks';
+  import fs from 'node:fs';
+  const log = new URL('indirect-runs', import.meta.url);
+  fs.appendFileSync(log, 'one more run');
+  const run = AsyncResource.bind(({ cluster }) => cluster.map('m').set('k', fs.readFileSync(log, 'utf8')));
+  export default { operations: { a: { run } } };`;
+  const workload = `--workload=${save('timer.mjs', text)}`;
+  const file = path.join(folder, 'timer.json');
+  t.like(await gate(file, [workload, '--accept']), { status: 0, scope: 'direct' });
+  t.like(await gate(file, [workload]), { status: 0 });
+  fs.copyFileSync(archive, file);
+  t.like(await gate(file, [workload, '--accept']), { status: 1, outcome: 'not repeatable' });
 });

@@ -41,6 +41,11 @@ export function enableAsyncContext({ AsyncResource, AsyncLocalStorage }: AsyncHo
   platform ??= { AsyncResource, AsyncLocalStorage, root: new AsyncResource(RESOURCE_TYPE) };
 }
 
+/** Makes {@link runDetached} use the current context from now on. */
+export function setDetachedContext(): void {
+  platform &&= { ...platform, root: new platform.AsyncResource(RESOURCE_TYPE) };
+}
+
 /** Returns a variable that follows the async context, or `null` if the platform has none. */
 export function createStorage<Value>(): Storage<Value> | null {
   return platform && new platform.AsyncLocalStorage<Value>();

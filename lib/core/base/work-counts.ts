@@ -15,7 +15,7 @@
  * const foundNothing = counts.rowsReturned === 0;
  * const wroteNothing = counts.rowsWritten === 0;
  */
-import { createStorage, type Storage } from './async-context.ts';
+import { createStorage, type Storage, setDetachedContext } from './async-context.ts';
 
 /**
  * The counters that depend only on the calls and on the data. Caches, load, hedged requests, repairs and
@@ -150,7 +150,10 @@ interface CountingScope {
 
 /** The meters whose functions are running. */
 const openMeters = new Set<WorkMeter>();
-let storage: Storage<CountingScope | undefined> | null = null;
+/** Holds `null` in work that is never counted. */
+let storage: Storage<CountingScope | null | undefined> | null = null;
+/** The scope of the calls whose async context has none. Only {@link enableThreadCounts} creates one. */
+let threadScope: CountingScope | undefined;
 /** A browser has no async contexts, so all work there belongs to the latest {@link countWork} call. */
 let latestScope: CountingScope | undefined;
 
@@ -180,13 +183,46 @@ export async function countWork<Result>(
   }
 }
 
+/**
+ * Enables {@link countThreadWork} for the rest of the thread's life. Open the cluster afterwards and in
+ * {@link runUncounted}, so that its background work can be told apart from the application's calls.
+ */
+export function enableThreadCounts(): void {
+  storage ??= createStorage();
+  threadScope ??= { meter: new WorkMeter(), isInCall: false };
+  openMeters.add(threadScope.meter);
+  runUncounted(setDetachedContext);
+}
+
+/** Like {@link countWork}, but includes the calls in all other async contexts. Its runs must not overlap. */
+export function countThreadWork<Result>(
+  counts: WorkCounts,
+  work: () => Promise<Result>,
+): Promise<Result> {
+  const idle = threadScope;
+  return countWork(counts, async () => {
+    threadScope = currentScope();
+    try {
+      return await work();
+    } finally {
+      threadScope = idle;
+    }
+  });
+}
+
+/** Calls application code from uncounted work, so that {@link countThreadWork} includes it. */
+export function runAsThreadWork<Result>(work: () => Result): Result {
+  return threadScope === undefined ? work() : runIn(undefined, work);
+}
+
 function currentScope(): CountingScope | undefined {
   if (openMeters.size === 0) return undefined;
   const scope = storage === null ? latestScope : storage.getStore();
-  return scope !== undefined && openMeters.has(scope.meter) ? scope : undefined;
+  if (scope && openMeters.has(scope.meter)) return scope;
+  return scope === null || scope?.isInCall ? undefined : threadScope;
 }
 
-function runIn<Result>(scope: CountingScope | undefined, work: () => Result): Result {
+function runIn<Result>(scope: CountingScope | null | undefined, work: () => Result): Result {
   return storage === null ? work() : storage.run(scope, work);
 }
 
@@ -210,7 +246,7 @@ export function runInCall<Result>(work: () => Result): Result {
 
 /** Starts work that does not belong to the call which has triggered it, or whose amount depends on timing. */
 export function runUncounted<Result>(work: () => Result): Result {
-  return currentScope() === undefined ? work() : runIn(undefined, work);
+  return currentScope() === undefined ? work() : runIn(null, work);
 }
 
 /** Adds the meter of the running code to the settings of a request. */

@@ -16,6 +16,7 @@
  * frees the job.
  */
 import { show } from '../../core/base/check.ts';
+import { runUncounted } from '../../core/base/work-counts.ts';
 import { decodeError } from '../../core/error-serialization.ts';
 import type { RunningJob } from './attempt.ts';
 import { AttemptSupervisor } from './attempt-supervisor.ts';
@@ -130,7 +131,8 @@ export class Worker<Task> {
 
   private attempt({ id, job }: Run<Task>): Promise<Outcome> {
     const { store } = this;
-    const saveProgress = (progress: unknown) => store.saveProgress(id, job, progress);
+    const saveProgress = (progress: unknown) =>
+      runUncounted(() => store.saveProgress(id, job, progress));
     const onLateSuccess = (outcome: Outcome) =>
       this.inBackground(() => store.finish(id, job, store.endingOf(id, job, outcome), true));
     const onHandlerDone = () => this.liftBarrier(id);

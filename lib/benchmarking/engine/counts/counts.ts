@@ -19,7 +19,11 @@ export type CountSettings = {
   readonly replicas: number;
 };
 
+/** `direct` counts only the calls in an operation's async context, and `all` adds its indirect work. */
+export type CountScope = 'direct' | 'all';
+
 export interface Counts {
+  readonly scope: CountScope;
   readonly settings: CountSettings;
   /** The work of a module's `setup`, or of loading the YCSB records. */
   readonly setup: Totals;

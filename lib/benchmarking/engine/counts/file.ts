@@ -13,7 +13,7 @@ import { checkOutputFile, writeOutputFile } from '../../../terminal/output-file.
 import { invalidField, isFields, jsonOf } from '../baseline/file.ts';
 import { type CountSettings, type Counts, countNames, type Totals, totalsOf } from './counts.ts';
 
-export const COUNTS_FORMAT = 1;
+export const COUNTS_FORMAT = 2;
 
 /** The value of the member `generator`, which identifies the file even if it has a merge conflict. */
 const GENERATOR = 'ringlet bench --counts';
@@ -50,12 +50,13 @@ export async function readReplacedCounts(file: string): Promise<Counts | null> {
   }
 }
 
-export function saveCounts(file: string, { settings, setup, operations }: Counts): void {
+export function saveCounts(file: string, { scope, settings, setup, operations }: Counts): void {
   const withoutZeros = (totals: Totals) =>
     Object.fromEntries(Object.entries(totals).filter(([, total]) => total > 0));
   const saved = {
     generator: GENERATOR,
     format: COUNTS_FORMAT,
+    scope,
     settings,
     setup: withoutZeros(setup),
     operations: Object.fromEntries(
@@ -78,11 +79,14 @@ function parse(text: string): Counts {
   const { format, settings, setup, operations } = saved;
   if (isInteger(format, COUNTS_FORMAT + 1, Number.MAX_SAFE_INTEGER))
     throw new Error(`it has format ${format}, which requires a newer release of Ringlet`);
-  if (format !== COUNTS_FORMAT) throw invalidField('format');
+  if (!isInteger(format, 1, COUNTS_FORMAT)) throw invalidField('format');
+  const scope = format === 1 ? 'direct' : saved.scope;
+  if (scope !== 'direct' && scope !== 'all') throw invalidField('scope');
   if (!isFields(settings) || !settingNames.every((name) => isCount(settings[name])))
     throw invalidField('settings');
   if (!isFields(operations)) throw invalidField('operations');
   return {
+    scope,
     settings: settings as CountSettings,
     setup: parseTotals('setup', setup),
     operations: new Map(

@@ -66,9 +66,18 @@ function notesOf({ outcome, run, changes, instabilities }: CountCheck): string[]
     .map(
       ([name]) => `The operation ${quote(name)} made no call, so the check cannot see its work.`,
     );
+  if (run.scope === 'direct' && outcome !== 'not repeatable') {
+    const remedy =
+      outcome === 'saved'
+        ? 'That work differed between two runs. To include it, stop the timers that make calls, and use --accept again.'
+        : 'To include that work, run the same command with --accept.';
+    notes.push(
+      `The baseline omits indirect work, such as that of HTTP routes and job handlers. ${remedy}`,
+    );
+  }
   if (instabilities.length > 0) {
     notes.push(
-      'Two runs of the same code did different work. Make the operations independent of the clock, of the order of random keys and of races between concurrent calls, and await all calls.',
+      'Two runs of the same code did different work. Make the operations independent of the clock, of the order of random keys and of races between concurrent calls, await all calls, and stop the timers that make calls.',
     );
   }
   if (outcome === 'failed' && changes.some(isRegression))

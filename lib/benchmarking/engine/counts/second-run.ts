@@ -8,7 +8,7 @@ import { once } from 'node:events';
 import { ExitStatus, InputError } from '../../../terminal/exit.ts';
 import type { Terminal } from '../../../terminal/with-cluster.ts';
 import type { BenchArguments } from '../arguments.ts';
-import type { CountedRun } from './counts.ts';
+import type { CountedRun, CountScope } from './counts.ts';
 import { countSequence, planSequence } from './sequence.ts';
 
 /** The environment variable in which the new process receives the options. */
@@ -21,12 +21,13 @@ const ARGUMENTS_VARIABLE = 'RINGLET_BENCH_SECOND_RUN';
 export async function countInNewProcess(
   main: string,
   given: BenchArguments,
+  scope: CountScope,
   { signal }: Terminal,
 ): Promise<CountedRun> {
   signal.throwIfAborted();
   // The process inherits the preloads of Node.js, because the module may need them.
   const child = fork(main, ['bench'], {
-    env: { ...process.env, [ARGUMENTS_VARIABLE]: JSON.stringify(given) },
+    env: { ...process.env, [ARGUMENTS_VARIABLE]: JSON.stringify([given, scope]) },
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
     serialization: 'advanced',
   });
@@ -49,9 +50,14 @@ export function isSecondRun(): boolean {
 
 /** Runs the sequence, and sends its counts to the parent process. */
 export async function serveSecondRun(terminal: Terminal): Promise<ExitStatus> {
-  const given: BenchArguments = JSON.parse(process.env[ARGUMENTS_VARIABLE]!);
+  const [given, scope]: [BenchArguments, CountScope] = JSON.parse(process.env[ARGUMENTS_VARIABLE]!);
   delete process.env[ARGUMENTS_VARIABLE];
-  const countedRun = await countSequence(await planSequence(given, terminal), given, terminal);
+  const countedRun = await countSequence(
+    await planSequence(given, terminal),
+    given,
+    scope,
+    terminal,
+  );
   await new Promise((resolve) => process.send!({ countedRun }, resolve));
   return ExitStatus.Ok;
 }

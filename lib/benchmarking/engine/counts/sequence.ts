@@ -7,7 +7,14 @@
  * Invariant: an operation's weight, position and existence affect the others only through the data it writes.
  */
 import { Prng } from '../../../core/base/prng.ts';
-import { countWork, emptyWorkCounts, logicalCounters } from '../../../core/base/work-counts.ts';
+import {
+  countWork,
+  emptyWorkCounts,
+  enableThreadCounts,
+  logicalCounters,
+  runUncounted,
+  type WorkCounts,
+} from '../../../core/base/work-counts.ts';
 import { isRingletError, quote } from '../../../core/errors.ts';
 import type { Terminal } from '../../../terminal/with-cluster.ts';
 import type { BenchArguments } from '../arguments.ts';
@@ -17,10 +24,13 @@ import { operationLabel, sharesOf } from '../report/descriptions.ts';
 import { failureOf, Session } from '../run/session.ts';
 import type { Task } from '../run/task.ts';
 import { withRingletTargets } from '../targets/ringlet.ts';
-import { type CountedRun, type CountName, totalsOf } from './counts.ts';
+import { type CountedRun, type CountName, type CountScope, totalsOf } from './counts.ts';
+import { IndirectWork } from './indirect-work.ts';
 
 /** The seed without `--seed`. It is not random, because the baseline depends on it. */
 const DEFAULT_SEED = 1;
+
+type Count = <Result>(counts: WorkCounts, work: () => Promise<Result>) => Promise<Result>;
 
 /** Loads the workload. This replaces `Math.random` for the rest of the process. */
 export function planSequence(given: BenchArguments, terminal: Terminal): Promise<BenchPlan> {
@@ -32,26 +42,38 @@ export function planSequence(given: BenchArguments, terminal: Terminal): Promise
 export function countSequence(
   plan: BenchPlan,
   given: BenchArguments,
+  scope: CountScope,
   terminal: Terminal,
 ): Promise<CountedRun> {
   const { seed = DEFAULT_SEED } = given;
-  return withRingletTargets(plan, { ...given, seed }, terminal, async ([target]) => {
-    const session = new Session(plan, target!, seed, terminal.signal);
-    const run = await countSession(session, seed).catch(async (error: unknown) => {
-      await session.close().catch(() => {});
-      throw error;
-    });
-    await session.close();
-    return run;
-  });
+  // A YCSB workload makes only direct calls.
+  const hasIndirectWork = scope === 'all' && plan.module !== null;
+  if (hasIndirectWork) enableThreadCounts();
+  return runUncounted(() =>
+    withRingletTargets(plan, { ...given, seed }, terminal, async ([target]) => {
+      const session = new Session(plan, target!, seed, terminal.signal);
+      const indirect = hasIndirectWork ? new IndirectWork(target!.ringlet!, terminal.signal) : null;
+      const count: Count = indirect?.count.bind(indirect) ?? countWork;
+      const run = await countSession(session, seed, count).catch(async (error: unknown) => {
+        await session.close().catch(() => {});
+        throw error;
+      });
+      await session.close();
+      return { scope: plan.module === null ? 'all' : scope, ...run };
+    }),
+  );
 }
 
-async function countSession(session: Session, seed: number): Promise<CountedRun> {
+async function countSession(
+  session: Session,
+  seed: number,
+  count: Count,
+): Promise<Omit<CountedRun, 'scope'>> {
   const { plan, target, signal } = session;
   const executions = plan.executions!;
   const setup = emptyWorkCounts();
   seedMathRandom(seed, 'setup');
-  await countWork(setup, () => session.prepare());
+  await count(setup, () => session.prepare());
   await settleJobs(signal);
 
   const operations = [...sharesOf(plan).keys()].sort().map((kind) => ({
@@ -65,7 +87,7 @@ async function countSession(session: Session, seed: number): Promise<CountedRun>
       signal.throwIfAborted();
       seedMathRandom(seed, `${round} ${name}`);
       const { rowsWritten } = totals;
-      const errorCode = await countTask(nextTask(), totals);
+      const errorCode = await countTask(nextTask(), totals, count);
       if (errorCode !== null) errorCodes.add(errorCode);
       if (totals.rowsWritten > rowsWritten) await settleJobs(signal);
     }
@@ -91,10 +113,14 @@ async function countSession(session: Session, seed: number): Promise<CountedRun>
 }
 
 /** Runs a task and adds its work to `totals`. Resolves to the code of its error, or to `null`. */
-async function countTask(task: Task, totals: Record<CountName, number>): Promise<string | null> {
+async function countTask(
+  task: Task,
+  totals: Record<CountName, number>,
+  count: Count,
+): Promise<string | null> {
   const counts = emptyWorkCounts();
   try {
-    const result = await countWork(counts, () => task.run());
+    const result = await count(counts, () => task.run());
     // The rows that a write returns must not hide that the operation's reads found nothing.
     const isNotFound =
       counts.rowsWritten === 0

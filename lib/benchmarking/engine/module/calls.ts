@@ -171,15 +171,25 @@ let isInstrumented = false;
 export function instrumentApi(cluster: Cluster): void {
   if (isInstrumented) return;
   isInstrumented = true;
-  // The package exports only the type of a map. Opening one stores nothing.
-  instrument(Object.getPrototypeOf(cluster.map('bench')), mapCounters);
-  instrument(Bucket.prototype, bucketCounters);
-  instrument(Cluster.prototype, clusterCounters);
-  instrument(Counters.prototype, { get: plainRead, add: plainWrite });
-  instrument(JobQueue.prototype, queueCounters);
+  for (const [prototype, counters] of apiOf(cluster)) instrument(prototype, counters);
 }
 
-type Method = (this: Collection, ...args: unknown[]) => Promise<unknown> | AsyncGenerator<unknown>;
+/** Returns the prototypes of the API's classes, each with the counters of its methods. */
+export function apiOf(cluster: Cluster): [object, Record<string, Counter>][] {
+  return [
+    // The package exports only the type of a map. Opening one stores nothing.
+    [Object.getPrototypeOf(cluster.map('bench')), mapCounters],
+    [Bucket.prototype, bucketCounters],
+    [Cluster.prototype, clusterCounters],
+    [Counters.prototype, { get: plainRead, add: plainWrite }],
+    [JobQueue.prototype, queueCounters],
+  ];
+}
+
+export type Method = (
+  this: Collection,
+  ...args: unknown[]
+) => Promise<unknown> | AsyncGenerator<unknown>;
 
 function instrument(prototype: object, counters: Record<string, Counter>): void {
   for (const [name, count] of Object.entries(counters)) {

@@ -3,6 +3,7 @@
  * with its ID has finished, so a serial run is repeatable only if the workers catch up between operations.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { runAsThreadWork } from '../../../core/base/work-counts.ts';
 import { JobQueue } from '../../../embedding/adapters/jobs.ts';
 
 /** A queue that stays busy for this long, for example because it is paused, is not waited for again. */
@@ -12,12 +13,16 @@ const POLL_MS = 2;
 
 const workedQueues = new Set<JobQueue<unknown>>();
 
-/** Records the queues whose workers start from now on. Call it once, before the module's `setup`. */
+/**
+ * Records the queues whose workers start from now on, and makes their handlers countable. Call it once,
+ * before the module's `setup`.
+ */
 export function trackJobWorkers(): void {
   const { work } = JobQueue.prototype;
-  JobQueue.prototype.work = function (...args) {
+  JobQueue.prototype.work = function (handle, options) {
     workedQueues.add(this);
-    return work.apply(this, args);
+    const counted: typeof handle = (task, job) => runAsThreadWork(() => handle(task, job));
+    return work.call(this, typeof handle === 'function' ? counted : handle, options);
   };
 }
 

@@ -13,6 +13,7 @@ import {
   type StoreEnvironment,
 } from '../../../api/map/internal.ts';
 import { unreachable } from '../../../core/base/assert.ts';
+import { runUncounted } from '../../../core/base/work-counts.ts';
 import { JobStore } from '../job-store.ts';
 import type { QueueSettings } from '../options.ts';
 import { Dispatcher } from './dispatcher.ts';
@@ -39,7 +40,8 @@ class DispatchService {
     this.environment = environment;
     this.limits = limits;
     this.batches = new PendingBatches(mapsOf(environment), (name) => {
-      for (const dispatcher of this.dispatchers.values()) dispatcher.unblock(name);
+      for (const dispatcher of this.dispatchers.values())
+        runUncounted(() => dispatcher.unblock(name));
     });
   }
 
