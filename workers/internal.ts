@@ -5,6 +5,12 @@
  */
 
 export { hostOf } from '../lib/api/cluster/cluster.ts';
+export {
+  describeFailedIndex,
+  type FailedIndexReport,
+  failedIndexesIn,
+  readFailedIndexes,
+} from '../lib/api/cluster/failed-indexes.ts';
 export { beginsFullExport, isBlank, problemOfLine } from '../lib/api/cluster/import-line.ts';
 export {
   inspectKey,

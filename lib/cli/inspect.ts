@@ -6,6 +6,9 @@ import {
   combineReports,
   type DirectoryReport,
   type DirectorySurvey,
+  describeFailedIndex,
+  type FailedIndexReport,
+  failedIndexesIn,
   findLosses,
   findLostRecords,
   isPartlyDamaged,
@@ -27,6 +30,7 @@ import { lostRecordLines, unboundedLossLine } from './lost-records.ts';
 
 interface InspectReport extends DirectoryReport {
   readonly lostRecords: readonly LostRecords[];
+  readonly failedIndexes: readonly FailedIndexReport[];
 }
 
 /** The options of `ringlet inspect`, as parsed by Commander. */
@@ -50,7 +54,8 @@ async function inspectDirectory(directory: string, signal: AbortSignal): Promise
   const survey = surveyDataDirectory(directory);
   const nodes = await inspectNodes(survey, signal);
   const lostRecords = await findLostRecords(survey, nodes, queueOfMap, signal);
-  return { ...combineReports(survey, nodes), lostRecords };
+  const failedIndexes = failedIndexesIn(nodes.flatMap(({ content }) => content?.indexStates ?? []));
+  return { ...combineReports(survey, nodes), lostRecords, failedIndexes };
 }
 
 /**
@@ -103,6 +108,7 @@ function sayReport(report: InspectReport, output: Output): void {
   for (const { id } of report.nodes.filter(({ isWhole }) => !isWhole)) {
     output.say(`Node ${id} changed while its files were copied, so its numbers are approximate.`);
   }
+  for (const failed of report.failedIndexes) output.say(describeFailedIndex(failed));
   for (const problem of report.problems) output.say(problem);
   for (const line of lostRecordLines(report.lostRecords)) output.say(line);
   const { cluster, nodes, isInUse } = report;

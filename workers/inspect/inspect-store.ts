@@ -7,8 +7,14 @@
  */
 import { setImmediate } from 'node:timers/promises';
 import type Database from 'better-sqlite3';
+import { type IndexState, indexStateOf } from '../../lib/api/cluster/failed-indexes.ts';
 import { findItem } from '../../lib/api/map/store/item.ts';
-import { type PartitionId, type RecordKey, splitRecordKey } from '../../lib/core/base/address.ts';
+import {
+  INDEXED_PREFIX,
+  type PartitionId,
+  type RecordKey,
+  splitRecordKey,
+} from '../../lib/core/base/address.ts';
 import { MalformedError } from '../../lib/core/base/bytes.ts';
 import { describeNames } from '../../lib/core/base/key.ts';
 import { decodeVersionSet, expiryOf, siblingCount } from '../../lib/core/clock/version-set.ts';
@@ -95,6 +101,7 @@ export interface StoreContent {
   readonly buckets: readonly BucketContent[];
   /** The maps that have live records, sorted by name. */
   readonly maps: readonly MapContent[];
+  readonly indexStates: readonly IndexState[];
   /**
    * The number of transactions that were in flight. They are completed when the cluster is next
    * opened and a map is used.
@@ -149,6 +156,7 @@ export async function readContent(
     siblingCountMax,
     buckets: versions.namesOf('bucket').map(([bucket, count]) => ({ bucket, count })),
     maps: versions.namesOf('map').map(([map, count]) => ({ map, count })),
+    indexStates: versions.indexStates,
     transactionCount,
     gapCount: versions.gapCount,
     staleCount,
@@ -246,6 +254,7 @@ class SpaceTally {
 /** Counts versions, tombstones and buckets in the node's own records. */
 class VersionTally {
   readonly partitions = new Set<number>();
+  readonly indexStates: IndexState[] = [];
   tombstoneCount = 0;
   expiredCount = 0;
   siblingCountMax = 0;
@@ -259,6 +268,7 @@ class VersionTally {
   add(partition: number, key: RecordKey, record: Uint8Array): boolean {
     try {
       const set = decodeVersionSet(record);
+      if (key.startsWith(INDEXED_PREFIX)) this.indexStates.push(indexStateOf(key, record));
       const expiryMs = expiryOf(set);
       if (expiryMs > this.nowMs) this.count(key);
       else if (expiryMs === 0 || isDeletedItem(key, record)) this.tombstoneCount++;
@@ -267,7 +277,7 @@ class VersionTally {
       this.partitions.add(partition);
       return true;
     } catch (error) {
-      if (error instanceof MalformedError) return false;
+      if (error instanceof MalformedError || error instanceof SyntaxError) return false;
       throw error;
     }
   }

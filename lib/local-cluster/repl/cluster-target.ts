@@ -1,5 +1,11 @@
 /** Adapts a running cluster to the interface that the REPL commands use. */
-import { hostOf, inspectKey, isHandingOver, type KeyReport } from '../../../workers/internal.ts';
+import {
+  hostOf,
+  inspectKey,
+  isHandingOver,
+  type KeyReport,
+  readFailedIndexes,
+} from '../../../workers/internal.ts';
 import { bytes } from '../../core/base/codecs.ts';
 import { clusterQuorums, listingQuorum } from '../../core/config/replication.ts';
 import type { Cluster } from '../../index.ts';
@@ -51,6 +57,7 @@ export function replTargetOf(
     ring: () => cluster.ring(),
     transition: () => cluster.transition(),
     isHandingOver: () => isHandingOver(hostOf(cluster)),
+    failedIndexes: (runningIds) => readFailedIndexes(cluster, runningIds),
     memoryBudgetBytes: cluster.config.limits.memoryBytesMax,
     stats: () => cluster.stats(),
     verify: (options) => cluster.verify(options),

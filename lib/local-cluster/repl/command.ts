@@ -2,7 +2,7 @@
  * The types that all REPL commands share: the cluster that they act on, their arguments and their
  * output.
  */
-import type { KeyReport } from '../../../workers/internal.ts';
+import type { FailedIndexReport, KeyReport } from '../../../workers/internal.ts';
 import type { Key } from '../../core/base/key.ts';
 import type { MemoryUse } from '../../core/base/memory-use.ts';
 import type { LatencyTable } from '../../core/config/zone-latency.ts';
@@ -148,6 +148,8 @@ export interface ReplTarget {
   transition(): RingTransition | null;
   /** True while nodes hand over the replicas that a completed ring change has taken from them. */
   isHandingOver?(): Promise<boolean>;
+  /** Resolves to `null` if the given nodes cannot supply the index definitions. */
+  failedIndexes?(runningIds: readonly string[]): Promise<readonly FailedIndexReport[] | null>;
   readonly memoryBudgetBytes?: number;
   stats(): Promise<
     readonly { readonly nodes: readonly NodeSummary[]; readonly memory?: MemoryUse }[]

@@ -3,6 +3,7 @@
  * the web UI, a server or another process injected.
  */
 
+import { describeFailedIndex } from '../../../workers/internal.ts';
 import { LIST_LENGTH_MAX, shortList } from '../../core/base/short-list.ts';
 import { latencyBetween, type ZoneLatency, zonePairs } from '../../core/config/zone-latency.ts';
 import { describeIncompleteZones, zonesOf } from '../../core/config/zones.ts';
@@ -41,7 +42,7 @@ export function statusCommand(target: ReplTarget): ReplCommand {
   return {
     usage: '[all]',
     about:
-      'show which nodes are running, down or frozen, and any slow disks, network partitions, link faults, pending hints and ring changes; `all` lists every node of a large cluster',
+      'show which nodes are running, down or frozen, and any slow disks, network partitions, link faults, pending hints, ring changes and failed indexes; `all` lists every node of a large cluster',
     async run(word) {
       const isComplete = parseAll('status', word);
       const [{ nodes, hints }, links, faults, ringChange, slowDisks] = await Promise.all([
@@ -51,6 +52,8 @@ export function statusCommand(target: ReplTarget): ReplCommand {
         readRingChange(target, target.transition()),
         readSlowDisks(target),
       ]);
+      const runningIds = nodes.filter(({ state }) => state === 'running').map(({ id }) => id);
+      const failedIndexes = await target.failedIndexes?.(runningIds);
       const { members, owners } = target.ring();
       const states = new Map(nodes.map(({ id, state }) => [id, shownState(state)]));
       const zoneList = listZones(members.filter(({ id }) => states.has(id)));
@@ -80,6 +83,7 @@ export function statusCommand(target: ReplTarget): ReplCommand {
         ...formatZones(zones, { zoneLatencyMs, zoneLatencies }, isSummary),
         ...(zoneWarning === null ? [] : [zoneWarning]),
         ...(findings.length > 0 ? findings : ['No network faults, pending hints or ring changes.']),
+        ...(failedIndexes ?? []).map(describeFailedIndex),
         ...(lossyCount > 0
           ? [`Since startup, ${plural(lossyCount, 'link')} dropped messages.`]
           : []),
@@ -97,6 +101,7 @@ export function statusCommand(target: ReplTarget): ReplCommand {
           zoneLatencyMs,
           ...(zoneLatencies && { zoneLatencies }),
           slowDisks,
+          ...(failedIndexes !== undefined && { failedIndexes }),
         },
       };
     },
