@@ -29,6 +29,7 @@ import { importTables } from '../testing/table-import/table-import.ts';
 
 /** The options of `ringlet import`, as parsed by Commander. */
 export interface ImportArguments extends ClusterArguments {
+  readonly checkEncoding?: boolean;
   readonly skipBad?: boolean;
   /** The size limit of a value in bytes. */
   readonly maxValueSize?: number;
@@ -106,7 +107,8 @@ export async function importDirectory(
       if (usual.replication !== undefined) recordQuorums(cluster);
       using _progress = showProgress('import', input.size, () => input.bytesRead);
       const onBadLine = (error: RingletError) => bad.add(withUnit(error, input));
-      const options = { signal, ...(bad.areSkipped && { onBadLine }) };
+      const { checkEncoding = true } = given;
+      const options = { signal, checkEncoding, ...(bad.areSkipped && { onBadLine }) };
       const result = await cluster.import(lines, options);
       const { writtenCount, unchangedCount, expiredCount } = result;
       if (isFull) await buildTableIndexes(cluster, signal);

@@ -420,6 +420,10 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .argument('[file]', 'input file, or the directory of a DynamoDB export to S3 (default: stdin)')
     .option('--skip-bad', 'skip invalid lines instead of stopping at the first')
     .option(
+      '--no-check-encoding',
+      "accept values whose encoding differs from that of their map's items",
+    )
+    .option(
       '--table <name>',
       'for a DynamoDB export: the table to import into (default: the name in the export)',
     )

@@ -13,6 +13,7 @@ import type { RecordKey } from '../../core/base/address.ts';
 import { bindContext } from '../../core/base/async-context.ts';
 import { equalBytes } from '../../core/base/bytes.ts';
 import {
+  checkBoolean,
   checkFunction,
   checkSignal,
   invalidOption,
@@ -51,6 +52,7 @@ import type { ItemAccess } from '../map/store/item-access.ts';
 import type { MapEnvironment } from '../map/store/map-environment.ts';
 import { majorityOf } from '../map/store/quorum.ts';
 import { type DeferredLine, DeferredLines } from './deferred-lines.ts';
+import { type EncodingCheck, encodingCheckOf } from './import-encodings.ts';
 import { buildIndex, declareIndex, type ImportedIndex, isRejectedValue } from './import-indexes.ts';
 import { type ImportedWrite, isBlank, readLine, withLine } from './import-line.ts';
 import { type LineValue, lineError, valuesOf } from './record-line.ts';
@@ -74,6 +76,13 @@ export interface ImportOptions {
    * @default the cluster's `requestTimeoutMs`
    */
   readonly timeoutMs?: number | undefined;
+  /**
+   * Whether to compare each value with the encoding of its map's existing items. With `true`, a line is
+   * invalid if those are JSON documents or use the `structured` codec, and its value does not.
+   *
+   * @default a mismatch emits a warning, or is an invalid line in strict mode
+   */
+  readonly checkEncoding?: boolean | undefined;
   /** Aborts the import. Keys that were already written are kept. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -96,7 +105,12 @@ export interface ImportResult {
 const REMOVE_INDEX_ADVICE =
   "Call removeIndex() for the map's unique indexes, because the import restores those of the export at its end.";
 
-const importOptionNames = { onBadLine: true, timeoutMs: true, signal: true } as const;
+const importOptionNames = {
+  onBadLine: true,
+  timeoutMs: true,
+  checkEncoding: true,
+  signal: true,
+} as const;
 
 /** The maximum number of keys in flight. Each one reads a stored value of unknown size. */
 const KEY_COUNT_MAX = 256;
@@ -131,6 +145,8 @@ class Importer {
   /** The last write of each key that is in flight. */
   private readonly inFlight = new Map<RecordKey, Promise<void>>();
   private readonly indexes = new Map<string, ImportedIndex>();
+  private readonly checkEncoding: boolean | undefined;
+  private readonly encodingChecks = new Map<string, Promise<EncodingCheck>>();
   private readonly deferred: DeferredLines;
   private readonly truncation = new TruncationCheck();
   private readonly counts = { writtenCount: 0, unchangedCount: 0, badCount: 0, expiredCount: 0 };
@@ -141,6 +157,8 @@ class Importer {
     const given = readOptions('import option', options, importOptionNames);
     const { onBadLine, signal, timeoutMs = environment.requestTimeoutMs } = given;
     if (onBadLine !== undefined) checkFunction('onBadLine', onBadLine);
+    if (given.checkEncoding !== undefined) checkBoolean('checkEncoding', given.checkEncoding);
+    this.checkEncoding = given.checkEncoding;
     this.environment = environment;
     this.deferred = new DeferredLines(environment.limits);
     this.onBadLine = onBadLine && bindContext(onBadLine);
@@ -292,9 +310,10 @@ class Importer {
     // This line would have overwritten the deferred line of its key.
     if (this.deferred.remove(write.location.recordKey)) this.counts.writtenCount++;
     try {
+      const check = live.length > 0 ? await this.encodingCheckFor(write) : undefined;
       await this.withRetries(write.replication, (settings) =>
         write.kind === 'map'
-          ? this.replaceItems([write], settings, onWrite)
+          ? this.replaceItems([write], settings, onWrite, check)
           : this.replaceSiblings(write, live, settings, onWrite),
       );
       if (!live.some(isLive)) this.counts.expiredCount++;
@@ -304,11 +323,25 @@ class Importer {
       const isConflict = isRingletError(cause, 'RINGLET_UNIQUE_VIOLATION') && cause.definite;
       if (isConflict && this.deferred.add({ write, line })) return;
       const error = withImportAdvice(cause);
-      if (this.onBadLine !== undefined && isRejectedValue(error) && error.definite)
+      const isRejected = isRingletError(error, 'RINGLET_SUSPICIOUS_CALL') || isRejectedValue(error);
+      if (this.onBadLine !== undefined && isRejected && error.definite)
         return this.reject(line, lineError(error));
       this.fail(line, error);
       throw error;
     }
+  }
+
+  private encodingCheckFor({ kind, name }: ImportedWrite): Promise<EncodingCheck> | undefined {
+    const { encodingChecks, checkEncoding, environment, timeoutMs, signal } = this;
+    if (kind !== 'map' || checkEncoding === false) return undefined;
+    if (!encodingChecks.has(name)) {
+      const isRequired = checkEncoding === true;
+      encodingChecks.set(
+        name,
+        encodingCheckOf(name, environment, { timeoutMs, signal }, isRequired),
+      );
+    }
+    return encodingChecks.get(name);
   }
 
   private withRetries<Result>(
@@ -360,6 +393,7 @@ class Importer {
     writes: readonly ImportedWrite[],
     settings: RequestSettings,
     onWrite: () => void,
+    check?: EncodingCheck,
   ): Promise<void> {
     const { items, time } = this.environment;
     const locations = writes.map(({ location }) => location);
@@ -371,6 +405,7 @@ class Importer {
       wanted.map((next, at) => {
         if (hasSameValue(found[at]!, itemAt({ ...next, sequenceNumber: 0 }, time.wallMs)))
           return null;
+        check?.(next.value, found[at]!.value);
         onWrite();
         return next;
       });

@@ -6,14 +6,12 @@ import { isJson } from '../../core/base/json-editing.ts';
 import { formatItemKey, parseItemKey } from '../../core/base/json-form.ts';
 import { checkJsonLimits } from '../../core/base/json-limits.ts';
 import type { ItemKey } from '../../core/base/key.ts';
+import { type Encoding, inferEncoding, SAMPLE_COUNT } from '../../core/base/value-encoding.ts';
 import { isRingletError, quote } from '../../core/errors.ts';
 import type { ClusterMap, IndexQuery } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import type { Entries } from './command.ts';
-import { isJsonValue, keepTypes, shownValue, storedTextOf } from './map-values.ts';
-
-/** The number of items that are sampled to detect whether the map stores JSON or plain text. */
-const SAMPLE_COUNT = 8;
+import { checkReadable, keepTypes, shownValue, storedTextOf } from './map-values.ts';
 
 /** The timeout of a sample after one has failed. It is short, because it delays each write in an outage. */
 const RESAMPLE_TIMEOUT_MS = 1000;
@@ -23,27 +21,26 @@ const RESAMPLE_TIMEOUT_MS = 1000;
  * @param map A map that was opened with the `bytes` codec.
  */
 export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
-  let sample: Promise<boolean | null> | null = null;
+  let sample: Promise<Encoding | null> | null = null;
   let timeoutMs: number | undefined;
-  const detectPlainText = (): Promise<boolean | null> => {
-    sample ??= hasPlainText(map, timeoutMs);
+  const detectEncoding = (): Promise<Encoding | null> => {
+    sample ??= sampleEncoding(map, timeoutMs);
     return sample;
   };
   /** If the map cannot be sampled, this write assumes JSON, and the next one samples it again. */
   const write = async (key: ItemKey, text: string, options?: Parameters<typeof map.set>[2]) => {
-    const isPlain = await detectPlainText();
-    if (isPlain === null) {
+    const encoding = await detectEncoding();
+    if (encoding === null) {
       sample = null;
       timeoutMs = RESAMPLE_TIMEOUT_MS;
     }
+    const isPlain = encoding !== null && encoding !== 'json' && encoding !== 'literal';
+    const { time } = environmentOf(map);
     const read = async () => [await map.get(key)];
-    const stored = await keepTypes(
-      storedTextOf(text, isPlain ?? false),
-      read,
-      environmentOf(map).time,
-    );
+    const stored = await keepTypes(storedTextOf(text, isPlain), read, time);
+    checkReadable(encoding ?? 'json', stored, time);
     const context = await map.set(key, Buffer.from(stored), options);
-    if (isPlain === null && !isJson(text)) {
+    if (encoding === null && !isJson(text)) {
       process.emitWarning(
         `The map ${quote(map.name)} could not be scanned to detect its codec, so the value of ${nameOfItem(key)} was stored as a JSON string, with quotes. If the map uses another codec, set the value again after the outage.`,
         { code: 'RINGLET_CODEC_UNKNOWN' },
@@ -59,7 +56,7 @@ export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
   };
   return {
     normalize: (text) => shownValue(Buffer.from(storedTextOf(text, false))),
-    prepareWrites: detectPlainText,
+    prepareWrites: detectEncoding,
     async get(name) {
       const { value, version } = await map.entry(itemOfName(name));
       return { siblings: value === undefined ? [] : [shownValue(value)], context: version };
@@ -116,23 +113,17 @@ export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
   };
 }
 
-/**
- * True if a sample of the map's values contains one that is not JSON, or `null` if the items cannot
- * be read.
- */
-async function hasPlainText(
+/** Returns the encoding of a map, which is JSON if it is empty, or `null` if the items cannot be read. */
+async function sampleEncoding(
   map: ClusterMap<Uint8Array>,
   timeoutMs: number | undefined,
-): Promise<boolean | null> {
+): Promise<Encoding | null> {
   try {
-    for await (const value of map.values({ limit: SAMPLE_COUNT, timeoutMs })) {
-      if (!isJsonValue(value)) return true;
-    }
+    return (await inferEncoding(map.values({ limit: SAMPLE_COUNT, timeoutMs }))) ?? 'json';
   } catch (error) {
     if (!isRingletError(error)) throw error;
     return null;
   }
-  return false;
 }
 
 /**

@@ -16,7 +16,8 @@ import {
 import { textOf } from '../../core/base/json-form.ts';
 import { checkJsonLimits } from '../../core/base/json-limits.ts';
 import { type CallPolicy, reportSuspicious } from '../../core/base/suspicious-call.ts';
-import { isRingletError } from '../../core/errors.ts';
+import { type Encoding, findMismatch } from '../../core/base/value-encoding.ts';
+import { isRingletError, RingletError } from '../../core/errors.ts';
 
 /**
  * Converts a typed value to the text to store.
@@ -71,8 +72,23 @@ export function shownValue(bytes: Uint8Array): string {
   return isJson(value) ? text : value;
 }
 
-/** True if the value is JSON, so that an application can read it with the default codec. */
-export function isJsonValue(bytes: Uint8Array): boolean {
-  const text = textOf(bytes);
-  return text !== null && isJson(text);
+/**
+ * Checks that the readers of an encoding can decode a text.
+ *
+ * @throws {RingletError} RINGLET_VALUE_TYPE, RINGLET_SUSPICIOUS_CALL
+ */
+export function checkReadable(encoding: Encoding, stored: string, policy: CallPolicy): void {
+  const mismatch = findMismatch(encoding, Buffer.from(stored));
+  if (mismatch === null) return;
+  if (encoding === 'binary') {
+    const advice =
+      'Only the `bytes` codec is sure to read it. Write it from your application, or confirm it in the web UI.';
+    reportSuspicious(policy, 'RINGLET_ENCODING_MISMATCH', mismatch.problem, advice);
+    return;
+  }
+  const advice =
+    encoding === 'structured'
+      ? 'Write it from your application, because the REPL stores only text and JSON.'
+      : 'Correct the value.';
+  throw new RingletError('RINGLET_VALUE_TYPE', mismatch.problem, { advice });
 }

@@ -1,22 +1,24 @@
 /**
  * Reports suspicious REPL commands: those that use a bucket although their key is in the map of the
- * same name, and edits that remove an expiry or the type of a date.
+ * same name, and edits that remove an expiry, the type of a date or the structure of a value.
  *
- * Invariant: outside strict mode, the check changes neither a command's result nor any stored data.
+ * Invariant: the check changes no stored data. Outside strict mode, it rejects only a write that would
+ * certainly be unreadable.
  */
 
 import { storedValuesOf } from '../../../workers/internal.ts';
 import { show } from '../../core/base/check.ts';
-import { reportLostTypes } from '../../core/base/json-editing.ts';
+import { isJson, reportLostTypes } from '../../core/base/json-editing.ts';
 import { textOf } from '../../core/base/json-form.ts';
 import { type CallPolicy, reportSuspicious } from '../../core/base/suspicious-call.ts';
+import { encodingOf, jsonProblemOf, resemblesJson } from '../../core/base/value-encoding.ts';
 import { isRingletError } from '../../core/errors.ts';
 import type { Cluster } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import type { Output } from '../../terminal/output.ts';
 import type { CollectionRef, ReplTarget } from './command.ts';
 import { itemOfName } from './map-entries.ts';
-import { storedTextOf } from './map-values.ts';
+import { checkReadable, storedTextOf } from './map-values.ts';
 
 export const DEFAULT_NAME = 'entries';
 
@@ -72,7 +74,11 @@ interface Call {
 
 /** Ignores the failure of a check, because nodes may be unavailable, or a key may be invalid for a map. */
 function skipCheck(error: unknown): void {
-  if (isRingletError(error, 'RINGLET_SUSPICIOUS_CALL')) throw error;
+  if (
+    isRingletError(error, 'RINGLET_SUSPICIOUS_CALL') ||
+    isRingletError(error, 'RINGLET_VALUE_TYPE')
+  )
+    throw error;
   if (!isRingletError(error) && !(error instanceof InputError)) throw error;
 }
 
@@ -102,6 +108,18 @@ async function checkEdit(
   const values = await valuesOf(cluster, selected, word);
   if (values.length === 0) return;
   const isMap = selected.kind === 'map';
+  if (values.every(({ value }) => encodingOf(value) === 'structured'))
+    checkReadable('structured', text, policy);
+  // A bucket stores text verbatim, so any text would be unreadable as JSON.
+  if (
+    !isJson(text) &&
+    (!isMap || resemblesJson(text)) &&
+    values.some(({ value }) => isDocument(value))
+  ) {
+    const problem = `\`${command}\` replaces the object or array in ${show(word)} with text that is not valid JSON: ${jsonProblemOf(text)}`;
+    const advice = 'Correct the JSON. To store the text, `delete` the key first.';
+    reportSuspicious(policy, 'RINGLET_ENCODING_MISMATCH', problem, advice);
+  }
   reportLostTypes(
     values.map(({ value }) => textOf(value) ?? ''),
     storedTextOf(text, false),
@@ -112,6 +130,11 @@ async function checkEdit(
   const problem = `\`${command}\` makes the expiring key ${show(word)} permanent`;
   const advice = `To keep its expiry, ${isMap ? 'use `get` and then `put` in one session' : 'edit it in the web UI'}. To remove its expiry, \`delete\` the key first.`;
   reportSuspicious(policy, 'RINGLET_EXPIRY_DROPPED', problem, advice);
+}
+
+function isDocument(value: Uint8Array): boolean {
+  const text = textOf(value) ?? '';
+  return /^\s*[[{]/.test(text) && isJson(text);
 }
 
 function valuesOf(

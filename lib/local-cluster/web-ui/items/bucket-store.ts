@@ -5,7 +5,9 @@
 import { bytes } from '../../../core/base/codecs.ts';
 import type { Key } from '../../../core/base/key.ts';
 import { MAJORITY, quorumSize } from '../../../core/base/quorum-size.ts';
+import { SAMPLE_COUNT } from '../../../core/base/value-encoding.ts';
 import type { Bucket, BucketOptions, ListedKey, Replication } from '../../../simulator.ts';
+import { checkEncoding } from './encoding-check.ts';
 import type { ItemKeyJson, ItemSummary } from './item-view.ts';
 import {
   first,
@@ -77,22 +79,22 @@ export function openBucketStore(
         version: context,
       };
     },
-    async save(json, { version, value: text, ttlMs }) {
+    async save(json, { version, value: text, ttlMs, isConfirmed }) {
       const key = bucketKey(json);
       if (version === null) {
         const value = bytesOfValue(text);
         const own = await openOwn();
         const { siblings, context } = await own.get(key);
         if (siblings.length > 0) throw stale('exists');
+        if (!isConfirmed) await checkEncoding(value, [], () => sampleOf(own));
         await unlessChanged(own.put(key, value, { ifContext: context, ttlMs }));
         return;
       }
       const found = await findOne(key);
       if (found === null) throw stale('deleted');
-      const value = bytesOfValue(
-        text,
-        found.siblings.map((sibling) => sibling.value),
-      );
+      const replaced = found.siblings.map((sibling) => sibling.value);
+      const value = bytesOfValue(text, replaced);
+      if (!isConfirmed) await checkEncoding(value, replaced, () => sampleOf(openAs(found)));
       const options = { ifContext: version, ttlMs: ttlMs ?? ttlOf(expiryOf(found), wallMs()) };
       await unlessChanged(openAs(found).put(key, value, options));
     },
@@ -112,6 +114,10 @@ export function openBucketStore(
       };
     },
   };
+}
+
+async function* sampleOf(bucket: Bucket<Uint8Array>): AsyncGenerator<Uint8Array> {
+  for await (const { siblings } of bucket.items({ limit: SAMPLE_COUNT })) yield siblings[0]!.value;
 }
 
 /**

@@ -152,12 +152,13 @@ export function createItemCalls(cluster: ItemTarget, time: Clocks, served = none
       return item === null || copy === undefined ? item : { ...item, lock: STALE_READ_NOTE };
     },
     async saveItem(request) {
-      const { store, key, version, value, ttlMs } = checked(request);
+      const { store, key, version, value, ttlMs, isConfirmed } = checked(request);
       const { format, text } = Object(value);
       if (typeof text !== 'string') throw invalidInput('Invalid value.text: expected a string');
       await open(store).save(key, {
         version: versionIn(version),
         value: { format, text },
+        isConfirmed: isConfirmed === true,
         ttlMs: ttlMs === undefined ? undefined : checkTtl(ttlMs ?? Number.POSITIVE_INFINITY),
       });
     },

@@ -110,8 +110,14 @@ export interface SaveRequest extends ItemRequest {
    * Tables use their TTL attribute instead.
    */
   readonly ttlMs?: number | null;
+  /** True to save the value even if its encoding differs from that of the existing values. */
+  readonly isConfirmed?: boolean;
 }
 
 export interface RemoveRequest extends ItemRequest {
   readonly version: string;
 }
+
+/** Ends the error for a value that is saved only if the user confirms it. */
+export const UNREADABLE_NOTE =
+  'It was not saved, because your application may be unable to read it.';

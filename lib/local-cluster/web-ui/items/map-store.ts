@@ -2,7 +2,9 @@
 import { isBytes } from '../../../core/base/bytes.ts';
 import { indexConditionsOf } from '../../../core/base/index-input.ts';
 import type { GroupedKey, ItemKey } from '../../../core/base/key.ts';
+import { SAMPLE_COUNT } from '../../../core/base/value-encoding.ts';
 import type { ClusterMap, ListedItem } from '../../../simulator.ts';
+import { checkEncoding } from './encoding-check.ts';
 import type { ItemSummary, WantedByIndex } from './item-view.ts';
 import { PAGE_COUNT, type ReadMode, type Store, stale, takePage, unlessChanged } from './store.ts';
 import { bytesOfValue, keyOfJson, readOnlyReasonOf, summarize, valueTextOf } from './value-text.ts';
@@ -23,6 +25,8 @@ export function openMapStore(map: ClusterMap<Uint8Array>, copy?: ReadMode): Stor
     const gt = after !== null && isGrouped(after) ? after[1] : undefined;
     return map.items({ group: start, prefix: second, gt, limit, copy });
   }
+
+  const sample = () => map.values({ limit: SAMPLE_COUNT, copy: 'any' });
 
   const summaryOf = ({ key, value, expiresMs }: ListedItem<Uint8Array>) =>
     summarize(key, value, expiresMs);
@@ -68,15 +72,18 @@ export function openMapStore(map: ClusterMap<Uint8Array>, copy?: ReadMode): Stor
         version,
       };
     },
-    async save(json, { version, value: text, ttlMs }) {
+    async save(json, { version, value: text, ttlMs, isConfirmed }) {
       const key = keyOfJson(json);
       if (version === null) {
-        if (!(await map.add(key, bytesOfValue(text), { ttlMs }))) throw stale('exists');
+        const value = bytesOfValue(text);
+        if (!isConfirmed) await checkEncoding(value, [], sample);
+        if (!(await map.add(key, value, { ttlMs }))) throw stale('exists');
         return;
       }
       const { value: old, expiresMs } = await map.entry(key);
       if (old === undefined) throw stale('deleted');
       const value = bytesOfValue(text, [old]);
+      if (!isConfirmed) await checkEncoding(value, [old], sample);
       const keptMs = ttlMs === undefined ? expiresMs : undefined;
       await unlessChanged(map.set(key, value, { ifVersion: version, ttlMs, expiresMs: keptMs }));
     },

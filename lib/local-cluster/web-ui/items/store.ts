@@ -24,6 +24,8 @@ export interface ItemWrite {
   readonly value: ValueText;
   /** The TTL in milliseconds, or `undefined` to keep the current expiry time. */
   readonly ttlMs: number | undefined;
+  /** True to save the value even if its encoding differs from that of the existing values. */
+  readonly isConfirmed?: boolean;
 }
 
 /**

@@ -106,8 +106,9 @@ export function valueTextOf(bytes: Uint8Array): ValueText {
   if (text === null) return base64Of(bytes);
   // JSON is shown as plain text if parsing and serializing would change it, for example its
   // whitespace or large numbers.
-  return isPlainJson(text, INDENTED_LIMITS)
-    ? { format: 'json', text: JSON.stringify(parsePlainJson(text), null, 2) }
+  const plain = withoutTypeTags(text);
+  return isPlainJson(plain, INDENTED_LIMITS) && withTypesOf([text], plain) === text
+    ? { format: 'json', text: withTypesOf([text], JSON.stringify(parsePlainJson(text), null, 2)) }
     : { format: 'text', text };
 }
 

@@ -9,6 +9,7 @@ import type {
   ValueFormat,
   ValueText,
 } from '../../items/item-view.ts';
+import { UNREADABLE_NOTE } from '../../items/item-view.ts';
 import { conflictMessages } from '../../items/store.ts';
 import type { ViewSource } from '../../view.ts';
 import { createButton, html, setText } from '../dom.ts';
@@ -119,9 +120,16 @@ export function createItemEditor(
       const isOld = messageOf(error) === conflictMessages.changed;
       editor.ariaBusy = 'false';
       if (isOld && readAgain !== undefined) problem.append(' ', createButton('Reload', readAgain));
+      if (messageOf(error).includes(UNREADABLE_NOTE)) {
+        const rejected = text.value;
+        problem.append(
+          ' ',
+          createButton('Save anyway', () => save(text.value === rejected)),
+        );
+      }
     }
   };
-  const save = (): void => {
+  const save = (isConfirmed = false): void => {
     if (lock !== null) return;
     const keyInput = keyInputs.at(-1);
     if (keyInput?.value === '') {
@@ -135,6 +143,7 @@ export function createItemEditor(
       key: keyNow(),
       version: item?.version ?? null,
       value: valueNow(),
+      isConfirmed,
       // An unedited TTL is omitted so that the item keeps its exact expiry time.
       ...(ttl.value === ttlBefore ? {} : { ttlMs: ttlNow() }),
     };
@@ -152,7 +161,7 @@ export function createItemEditor(
     });
   };
 
-  const saveButton = createButton('Save', save);
+  const saveButton = createButton('Save', () => save());
   const removeButton = createButton('Delete', remove);
   removeButton.className = 'remove';
   for (const control of [format, ttl, saveButton]) control.disabled = lock !== null;

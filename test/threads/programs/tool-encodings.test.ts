@@ -1,0 +1,123 @@
+/** The web UI, the REPL and imports do not store values that the readers of a map cannot decode. */
+import test, { type ExecutionContext } from 'ava';
+import { structured } from '../../../lib/embedding/adapters/structured.ts';
+import { bytes, Cluster, json, string } from '../../../lib/index.ts';
+import { mapEntries } from '../../../lib/local-cluster/repl/map-entries.ts';
+import { commandCheck } from '../../../lib/local-cluster/repl/suspicious-commands.ts';
+import { createItemCalls } from '../../../lib/local-cluster/web-ui/items/item-calls.ts';
+import { hostTime } from '../../../workers/system/host-time.ts';
+
+const POST = { title: 'Hi', at: new Date(0) };
+const BAD_BUFFER = '"\\u0064ata:;base64,!"';
+const BAD_DATE = '"2026-13-01T00:00:00.000\\u005a"';
+
+/** Each row has the name of a map, and a value that its codec may not read. */
+const mismatches = [
+  ['json', 'text', '{"title":"Say "Hi""}'],
+  ['json', 'text', BAD_BUFFER],
+  ['json', 'text', BAD_DATE],
+  ['json', 'base64', '/w=='],
+  ['number', 'text', '1O'],
+  ['string', 'base64', '/w=='],
+  ['structured', 'text', '{}'],
+  ['binary', 'text', '{}'],
+] as const;
+
+async function open(t: ExecutionContext, strictMode: boolean): Promise<Cluster> {
+  const cluster = await Cluster.open({
+    nodes: 1,
+    threads: 0,
+    durability: 'memory',
+    requestTimeoutMs: 60_000,
+    strictMode,
+  });
+  t.teardown(() => cluster.close());
+  await cluster.map('json').set('k', POST);
+  await cluster.bucket('json', { codec: json() }).set('k', POST);
+  await cluster.map('number').set('k', 1);
+  await cluster.map('string', { codec: string }).setMany([
+    ['a', 'tea'],
+    ['k', '{}'],
+  ]);
+  await cluster.map('structured', { codec: structured() }).set('k', POST);
+  await cluster.map('binary', { codec: bytes }).set('k', Uint8Array.of(0x80));
+  return cluster;
+}
+
+test('the web UI saves another encoding only after a confirmation', async (t) => {
+  const cluster = await open(t, false);
+  const calls = createItemCalls(cluster, hostTime);
+  const itemOf = async (name: string, key: string, kind: 'map' | 'bucket' = 'map') => {
+    const item = await calls.readItem({ store: { kind, name }, key });
+    return { store: { kind, name }, key, version: item?.version ?? null, values: item?.values };
+  };
+  const value = { format: 'text', text: 'tea' } as const;
+  const rejected = { message: /was not saved/ };
+  for (const key of ['k', 'new']) {
+    for (const [name, format, text] of mismatches)
+      await t.throwsAsync(
+        calls.saveItem({ ...(await itemOf(name, key)), value: { format, text } }),
+        rejected,
+        text,
+      );
+    await t.throwsAsync(
+      calls.saveItem({ ...(await itemOf('json', key, 'bucket')), value }),
+      rejected,
+    );
+    await calls.saveItem({ ...(await itemOf('string', key)), value });
+  }
+  await calls.saveItem({ ...(await itemOf('number', 'k')), value, isConfirmed: true });
+  const post = await itemOf('json', 'k');
+  t.is(post.values![0]!.format, 'json');
+  await calls.saveItem({ ...post, value: post.values![0]! });
+  t.deepEqual(await cluster.map('json').get('k'), POST);
+});
+
+test('the REPL rejects unreadable values, and an earlier typo does not hide the codec', async (t) => {
+  const cluster = await open(t, false);
+  const set = (name: string, text: string) =>
+    mapEntries(cluster.map(name, { codec: bytes })).set('new', text);
+  await t.throwsAsync(set('structured', '{}'), { message: /`structured` codec/ });
+  await t.throwsAsync(set('json', BAD_BUFFER), { message: /invalid base64/ });
+  await cluster.map('json', { codec: string }).set('typo', '{"a":');
+  await set('json', 'tea');
+  t.is(await cluster.map('json').get('new'), 'tea');
+});
+
+for (const strictMode of [false, true]) {
+  test(`mistyped JSON in the REPL ${strictMode ? 'fails in strict mode' : 'warns'}`, async (t) => {
+    const cluster = await open(t, strictMode);
+    const map = { kind: 'map', name: 'json' } as const;
+    const warnings: string[] = [];
+    const check = commandCheck(
+      cluster,
+      { remark: (line: string) => warnings.push(line) } as never,
+      map,
+      false,
+    );
+    for (const text of ['tea', '"{quoted"', '{"title":"Ho"}']) await check(map, 'set', ['k', text]);
+    t.deepEqual(warnings, []);
+    for (const text of ['{"title":"Ho"', '{title: 1}', '"title":"Ho"}', '[1,]', `'{"a":1}'`]) {
+      const checking = check(map, 'set', ['k', text]);
+      const message = strictMode
+        ? (await t.throwsAsync(checking)).message
+        : await checking.then(() => warnings.pop()!);
+      t.regex(message, /not valid JSON/);
+    }
+  });
+}
+
+test('an import checks values against the existing items of their maps', async (t) => {
+  const lines = mismatches.map(([map, format, text], at) =>
+    JSON.stringify({ map, key: `${at}`, [format]: text }),
+  );
+  const onBadLine = () => {};
+  const strict = await open(t, true);
+  t.like(await strict.import(lines, { onBadLine }), { writtenCount: 0, badCount: lines.length });
+  t.like(await strict.import(lines, { checkEncoding: false }), { writtenCount: lines.length });
+  const fresh = lines.map((line) => line.replace(/"map":"\w+"/, '"map":"empty"'));
+  t.like(await strict.import(fresh), { writtenCount: lines.length });
+  const lenient = await open(t, false);
+  t.like(await lenient.import(lines, { onBadLine, checkEncoding: true }), { badCount: 5 });
+  t.like(await lenient.import(lines), { writtenCount: 5 });
+});
