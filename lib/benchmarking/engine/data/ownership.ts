@@ -17,6 +17,7 @@ import { quote } from '../../../core/errors.ts';
 import type { Cluster, ExportOptions } from '../../../index.ts';
 import { asInput } from '../../../terminal/exit.ts';
 import { writeOutputFile } from '../../../terminal/output-file.ts';
+import { STAMP_BYTES } from '../consistency/write-tracker.ts';
 import { isStandardRecord } from '../workload/records.ts';
 
 /** The file has a header with its format number, followed by sorted big-endian 64-bit hashes. */
@@ -31,13 +32,14 @@ const HASH_BYTES = 8;
 export async function findApplicationData(
   cluster: Cluster,
   scope: ExportOptions,
-  reference?: Cluster,
+  reference?: { readonly cluster: Cluster; readonly hasStamps: boolean },
 ): Promise<string | null> {
   const hashes = readHashes(fileOf(cluster));
-  const loaded = reference ? await sortedHashes(reference, hashWithoutExpiry) : Buffer.alloc(0);
+  const loadedHashOf = (value: StoredValue): bigint =>
+    stableHashOf(value, reference?.hasStamps === true);
+  const loaded = reference ? await sortedHashes(reference.cluster, loadedHashOf) : Buffer.alloc(0);
   for await (const value of valuesOf(cluster, scope)) {
-    if (!hasHash(hashes, hashOf(value)) && !hasHash(loaded, hashWithoutExpiry(value)))
-      return value.name;
+    if (!hasHash(hashes, hashOf(value)) && !hasHash(loaded, loadedHashOf(value))) return value.name;
   }
   return null;
 }
@@ -71,9 +73,14 @@ function hashOf({ kind, name, key, bytes, expiresMs }: StoredValue): bigint {
   return hash.update(bytes).digest().readBigUInt64BE();
 }
 
-/** The same TTL gives another expiry time in each load. */
-function hashWithoutExpiry(value: StoredValue): bigint {
-  return hashOf({ ...value, expiresMs: 0 });
+/** Omits what differs in each load: the expiry time, and the write stamp if enough of the value remains. */
+function stableHashOf(value: StoredValue, hasStamp: boolean): bigint {
+  const isCut = hasStamp && value.bytes.length >= 2 * STAMP_BYTES;
+  return hashOf({
+    ...value,
+    bytes: isCut ? value.bytes.subarray(0, -STAMP_BYTES) : value.bytes,
+    expiresMs: 0,
+  });
 }
 
 /** Yields each value with its key, except for standard YCSB records. */

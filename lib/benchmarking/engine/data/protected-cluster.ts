@@ -46,7 +46,11 @@ export async function withProtectedCluster<T>(
   try {
     const inPlace = await withCluster(options, terminal, async (cluster) => {
       const find = (reference?: Cluster) =>
-        findApplicationData(cluster, { ...scope, signal }, reference);
+        findApplicationData(
+          cluster,
+          { ...scope, signal },
+          reference && { cluster: reference, hasStamps: plan.module === null },
+        );
       let name = isNew || isDisposable ? null : await find();
       const risk = riskOf(plan);
       if (name !== null && risk !== null && needsHashes) {
