@@ -3,7 +3,14 @@
  * DynamoDB, into a data directory.
  */
 import fs from 'node:fs';
-import { beginsFullExport, isBlank, problemOfLine } from '../../workers/internal.ts';
+import path from 'node:path';
+import {
+  beginsFullExport,
+  completeBackups,
+  isBlank,
+  isContinuousTarget,
+  problemOfLine,
+} from '../../workers/internal.ts';
 import { indexesOf } from '../api/map/internal.ts';
 import { untilAborted } from '../core/base/until-aborted.ts';
 import { type Limits, limitRanges } from '../core/config/limits.ts';
@@ -65,6 +72,7 @@ export async function importDirectory(
   }
   const { table, keys } = given;
   const stats = file === undefined ? undefined : fs.statSync(file, { throwIfNoEntry: false });
+  if (stats?.isDirectory()) rejectBackup(file!);
   const toTables = (): Promise<ExitStatus> => {
     rejectClusterOptions(given);
     return importTables(directory, file!, given, terminal);
@@ -144,6 +152,15 @@ function withUnit(error: RingletError, { unit }: TextInput): RingletError {
     ?.replace('Fix the line', 'Fix the element')
     .replace('on its own line', 'in the array, with commas between them');
   return reworded(error, problem, { advice });
+}
+
+/** @throws {InputError} if a directory holds a cluster or its backups instead of a DynamoDB export */
+function rejectBackup(source: string): void {
+  const isCluster = fs.existsSync(path.join(source, 'cluster.json'));
+  if (!isCluster && !isContinuousTarget(source) && completeBackups(source).length === 0) return;
+  throw new InputError(
+    `${source} is a backup or a data directory, not an export. Restore it with \`ringlet restore\`, or convert it with \`ringlet export\`.`,
+  );
 }
 
 /** @throws {InputError} if a cluster option was given, because a DynamoDB import cannot use it */

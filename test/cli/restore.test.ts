@@ -3,6 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { backup } from '../../lib/cli/backup.ts';
+import { importDirectory } from '../../lib/cli/import.ts';
 import { inspect } from '../../lib/cli/inspect.ts';
 import { recover } from '../../lib/cli/recover.ts';
 import { ExitStatus } from '../../lib/terminal/exit.ts';
@@ -59,4 +60,12 @@ test('a torn copy is reported by inspect, and is usable only after recover', asy
   await t.throwsAsync(backup(second, dataDir, {}, terminal), { message: /mixes files/ });
   t.is(await recover(second, { folder: [], yes: true }, terminal), ExitStatus.Ok);
   t.regex(await readVersion(second), /^[12,]+$/);
+});
+
+test('an import of a backup refers to `ringlet restore`', async (t) => {
+  const { source, dataDir, first } = await setUp(t);
+  for (const one of [source, first])
+    await t.throwsAsync(importDirectory(dataDir, one, { durability: 'full' }, terminal), {
+      message: /ringlet restore/,
+    });
 });

@@ -221,10 +221,18 @@ function parseJson(line: string | Uint8Array, valueBytesMax: number): LineMember
   const members = parseText(text);
   if (Array.isArray(members)) throw arrayLine();
   checkObject('record', members, 'a JSON object');
+  if (
+    !RECORD_FIELDS.some((name) => name in (members as object)) &&
+    Object.keys(members as object).length > 0
+  )
+    throw invalidLine('The line is a plain JSON object without `map` and `key`', CONVERT_FILE);
   const loss = findJsonLoss(text);
   if (loss !== null) throw new Error(`The line cannot be imported without loss: ${loss}`);
   return members as LineMembers;
 }
+
+/** An object with none of these fields is application data, not a mistyped record. */
+const RECORD_FIELDS = ['map', 'bucket', 'export', 'key', 'json'];
 
 const ONE_RECORD_A_LINE = 'Write each record as one JSON object on its own line.';
 const CONVERT_FILE =

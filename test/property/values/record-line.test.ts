@@ -149,6 +149,7 @@ test('the field `types` does not count toward the size limit of a value', (t) =>
 });
 
 const refused: [line: string | Uint8Array, message: RegExp][] = [
+  ['{"id":1}', /plain JSON object.*Convert the file/],
   ['id,name', /looks like CSV.*Convert the file to JSON Lines/],
   ['"id";"name"', /looks like CSV/],
   ['id\tname', /looks like tab-separated/],
