@@ -4,13 +4,14 @@
  * A disk that hangs just after its probe, or that serves `cluster.json` from the page cache, can still
  * block the start. If no directory responds, opening waits until one does.
  *
- * Invariant: a disk that hangs occupies at most one thread of Node.js's pool for each directory, no
- * matter how often it is probed.
+ * Invariant: a disk that hangs occupies at most one thread of Node.js's pool and one I/O thread for each
+ * directory, no matter how often it is probed.
  */
-import fs from 'node:fs';
+
 import path from 'node:path';
 import type { DirectoryProblem } from '../../lib/core/runtime/host.ts';
 import { clearTimeout, setTimeout } from '../system/host-time.ts';
+import { probeFile } from '../system/thread-pool.ts';
 import { CLUSTER_FILE } from './directory-names.ts';
 
 export const HANGING: DirectoryProblem = {
@@ -43,16 +44,16 @@ const unreadable = new Set<string>();
  * changed: a frozen file system also blocks the removal of a directory that does not exist.
  */
 export function untilResponsive(directory: string): Promise<void> {
-  const remove = () => fs.promises.rmdir(path.join(directory, ABSENT_NAME));
+  const remove = () => probeFile('rmdir', path.join(directory, ABSENT_NAME));
   return probe(writeProbes, directory, () => readProbes.get(directory)?.then(remove) ?? remove());
 }
 
 /** Resolves when a read of the directory's `cluster.json` has succeeded or failed. It never rejects. */
 export function untilReadable(directory: string): Promise<void> {
   return probe(readProbes, directory, () =>
-    fs.promises
-      .readFile(path.join(directory, CLUSTER_FILE))
-      .finally(() => unreadable.delete(directory)),
+    probeFile('readFile', path.join(directory, CLUSTER_FILE)).finally(() =>
+      unreadable.delete(directory),
+    ),
   );
 }
 

@@ -18,7 +18,8 @@ import path from 'node:path';
 import { codeOf, problemOf } from '../../lib/core/errors.ts';
 import type { DirectoryProblem } from '../../lib/core/runtime/host.ts';
 import { isOutOfSpace } from '../store/store-errors.ts';
-import { publishInBackground } from '../system/sync-files.ts';
+import { publishInBackground } from '../system/background-publish.ts';
+import { type FileIdentity, probeFile } from '../system/thread-pool.ts';
 import { type ClusterFile, type DirectoryInfo, textOfCluster } from './cluster-file.ts';
 import { examineDirectory, hasDiverged, MISSING, troubleOf } from './cluster-search.ts';
 import { devicesOf } from './devices.ts';
@@ -67,7 +68,7 @@ export class NodeDirectory {
   private readonly owner: DirectoryContext;
   private held: HeldDirectory | null = null;
   /** The directory's device and inode when it was last locked. */
-  private identity: fs.Stats | null = null;
+  private identity: FileIdentity | null = null;
   /** The inode of the `cluster.json` that this process wrote last. */
   private fileId: number | null = null;
   private updating: Promise<void> | null = null;
@@ -137,7 +138,7 @@ export class NodeDirectory {
     const { cluster } = this.owner;
     if (this.savedRevision < cluster.revision) {
       const text = textOfCluster({ ...cluster, folderId: this.id });
-      const mayContinue = ({ dev }: fs.Stats) => !this.isClosed && dev === this.identity!.dev;
+      const mayContinue = ({ dev }: FileIdentity) => !this.isClosed && dev === this.identity!.dev;
       const name = path.join(this.path, CLUSTER_FILE);
       // The temporary file goes into the `marks` subdirectory, so that the write fails if the disk
       // is unmounted. The data directory itself may be a mount point, which would remain writable.
@@ -151,8 +152,8 @@ export class NodeDirectory {
   }
 
   private async checkPresence(): Promise<DirectoryProblem | null> {
-    if (!isSameFile(await fs.promises.stat(this.path), this.identity)) return MISSING;
-    const file = await fs.promises.stat(path.join(this.path, CLUSTER_FILE)).catch((error) => {
+    if (!isSameFile(await probeFile('stat', this.path), this.identity)) return MISSING;
+    const file = await probeFile('stat', path.join(this.path, CLUSTER_FILE)).catch((error) => {
       if (codeOf(error) !== 'ENOENT') throw error;
       return null;
     });
@@ -164,7 +165,7 @@ export class NodeDirectory {
   /** Locks the directory if it is available again, and otherwise returns its problem. */
   private async attach(): Promise<DirectoryProblem | null> {
     const { entry, owner } = this;
-    const identity = await fs.promises.stat(entry.path);
+    const identity = await probeFile('stat', entry.path);
     await untilReadable(entry.path);
     const examined = examineDirectory(entry.path);
     const trouble = troubleOf(examined, owner.cluster, entry);
@@ -172,7 +173,7 @@ export class NodeDirectory {
     // Without a `cluster.json`, the stores could belong to any cluster. They are accepted only if
     // this process has locked the same directory before.
     if (examined.file === null && !isSameFile(identity, this.identity)) return MISSING;
-    await fs.promises.access(entry.path, fs.constants.W_OK);
+    await probeFile('access', entry.path, fs.constants.W_OK);
     const exitedOwner = await awaitOwnerExit(entry.path, true);
     // The disk may have been unmounted during the wait, and locking would recreate the missing
     // directory.
@@ -221,7 +222,7 @@ const FULL: DirectoryProblem = { status: 'full', detail: 'the disk is full' };
  */
 async function isFull(directory: string): Promise<boolean> {
   try {
-    const { bavail, bsize, blocks } = await fs.promises.statfs(directory);
+    const { bavail, bsize, blocks } = await probeFile('statfs', directory);
     return blocks > 0 && bavail * bsize < FREE_BYTES_MIN;
   } catch (error) {
     if (['EIO', 'ENOENT'].includes(codeOf(error) ?? '')) throw error;
@@ -240,6 +241,6 @@ export function troubleBy(error: unknown): DirectoryProblem {
   return { status: 'failing', detail: problemOf(error) };
 }
 
-function isSameFile(one: fs.Stats, other: fs.Stats | null): boolean {
+function isSameFile(one: FileIdentity, other: FileIdentity | null): boolean {
   return one.ino === other?.ino && one.dev === other.dev;
 }

@@ -1,42 +1,42 @@
 /**
  * Fsyncs a file in the background, and lets the store's thread wait for the result when it must.
  *
- * Invariant: no fsync error is missed. Linux reports an error once to each open descriptor, so the
- * blocking fsync has a descriptor of its own.
+ * Invariant: at most one background fsync is in flight, even if a blocking one has overtaken it, and the
+ * descriptor stays open until it ends.
  */
 import fs from 'node:fs';
 import { isUnsupportedSync } from '../system/sync-files.ts';
 import type { Disk } from '../wal/disk.ts';
+import { FileSyncer } from '../wal/file-syncer.ts';
+import { closeLate } from '../wal/late-close.ts';
 import { syncFailure } from '../wal/write-ahead-log.ts';
 
 export class BackgroundFsync {
   isPending = false;
-  /** Numbers the fsyncs, so that the late result of an earlier one cannot complete a later one. */
-  private startCount = 0;
   private error: unknown = null;
-  private readonly background: number;
-  private readonly blocking: number;
+  private isInFlight = false;
+  /** The action that waits for the fsync in flight. */
+  private next: (() => void) | null = null;
+  private readonly descriptor: number;
+  private readonly syncer: FileSyncer;
   private readonly kind: 'file' | 'directory';
 
   constructor(path: string, kind: 'file' | 'directory') {
-    const flags = kind === 'file' ? 'r+' : 'r';
     this.kind = kind;
-    this.background = fs.openSync(path, flags);
-    try {
-      this.blocking = fs.openSync(path, flags);
-    } catch (error) {
-      fs.closeSync(this.background);
-      throw error;
-    }
+    this.descriptor = fs.openSync(path, kind === 'file' ? 'r+' : 'r');
+    this.syncer = new FileSyncer(this.descriptor, path, kind === 'file' ? 'fdatasync' : 'fsync');
   }
 
   start(disk: Disk, onEnd: () => void): void {
-    const number = ++this.startCount;
     this.isPending = true;
-    const call = this.kind === 'file' ? 'fdatasync' : 'fsync';
-    disk.sync(this.background, call, (error) => {
+    this.next = this.isInFlight ? () => this.start(disk, onEnd) : null;
+    if (this.isInFlight) return;
+    this.isInFlight = true;
+    disk.sync(this.syncer, (error) => {
+      this.isInFlight = false;
       this.recordError(error);
-      if (number !== this.startCount || !this.isPending) return;
+      if (this.next !== null) return this.next();
+      if (!this.isPending) return;
       this.isPending = false;
       onEnd();
     });
@@ -45,11 +45,12 @@ export class BackgroundFsync {
   /** Blocks until the pending fsync, if any, is complete. It throws if any fsync has failed. */
   wait(): void {
     try {
-      if (this.isPending) fs.fsyncSync(this.blocking);
+      if (this.isPending) this.syncer.syncBlocking();
     } catch (error) {
       this.recordError(error);
     }
     this.isPending = false;
+    this.next = null;
     if (this.error !== null) throw syncFailure(this.error);
   }
 
@@ -59,7 +60,8 @@ export class BackgroundFsync {
 
   close(): void {
     this.isPending = false;
-    fs.closeSync(this.background);
-    fs.closeSync(this.blocking);
+    this.syncer.close();
+    if (this.isInFlight) this.next = () => closeLate(this.descriptor);
+    else fs.closeSync(this.descriptor);
   }
 }

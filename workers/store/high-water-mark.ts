@@ -279,7 +279,7 @@ export class HighWaterMarkFile {
   }
 
   *syncSteps(): DiskSteps {
-    yield* syncSteps(this.file, 'fsync');
+    yield* syncSteps(this.file, this.name, 'fsync');
     if (this.unsyncedDirectory !== null) yield* syncDirectorySteps(this.unsyncedDirectory);
     this.unsyncedDirectory = null;
   }

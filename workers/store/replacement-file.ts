@@ -58,7 +58,7 @@ export class ReplacementFile {
   }
 
   *syncSteps(): DiskSteps {
-    yield* syncSteps(this.descriptor!);
+    yield* syncSteps(this.descriptor!, this.path);
   }
 
   /** Runs {@link copyUserTables} with this file as the target. */

@@ -23,6 +23,7 @@ import {
   syncFileSteps,
 } from '../wal/disk-steps.ts';
 import { companionSuffixes, pinnedWalSuffix } from '../wal/file-names.ts';
+import { protectLocks } from '../wal/late-close.ts';
 import { setAsideMismatchedWal } from './mismatched-wal.ts';
 import type { NodeStoreOptions } from './node-store.ts';
 import { StorePages } from './pages/store-pages.ts';
@@ -175,6 +176,7 @@ export function openStoreFile(
     restorePinnedWal(file);
     if (removeTruncatedWal(file, checkpoint)) checkInterruptedCheckpoint(file, bootId);
     database = new Database(file, { fileMustExist: true, timeout: BUSY_TIMEOUT_MS });
+    protectLocks(database);
     // The locking mode must be exclusive before the first access. Only then does SQLite keep its
     // WAL index in memory instead of in a `-shm` file.
     database.pragma('locking_mode = EXCLUSIVE');

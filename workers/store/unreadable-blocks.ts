@@ -132,7 +132,7 @@ function* copyAround(file: string, target: string, bad: ReadonlySet<number>): Di
       fs.writeFileSync(to, bytes);
       yield;
     }
-    yield* syncSteps(to);
+    yield* syncSteps(to, target);
   } finally {
     fs.closeSync(from);
     if (to !== undefined) fs.closeSync(to);

@@ -47,14 +47,15 @@ export async function renameFileAsync(
   from: string,
   to: string,
   delaysMs: readonly number[] = SYSTEM_DELAYS_MS,
+  move: (from: string, to: string) => Promise<void> = fs.promises.rename,
 ): Promise<void> {
   for (const delayMs of delaysMs) {
     try {
-      return await fs.promises.rename(from, to);
+      return await move(from, to);
     } catch (error) {
       if (!IN_USE_CODES.includes(codeOf(error))) throw error;
       await hostTime.sleep(delayMs);
     }
   }
-  await fs.promises.rename(from, to);
+  await move(from, to);
 }

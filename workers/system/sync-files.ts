@@ -6,7 +6,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { codeOf } from '../../lib/core/errors.ts';
 import { inheritDirectoryOwner, inheritOwner } from './file-owner.ts';
-import { renameFile, renameFileAsync } from './rename-file.ts';
+import { renameFile } from './rename-file.ts';
 
 /**
  * Opens a file for reading and writing, or creates it with owner-only access. It does not follow a
@@ -71,7 +71,7 @@ export function isUnsupportedSync(error: unknown): boolean {
   return codeOf(error) === 'EINVAL';
 }
 
-function ignoreUnsupported(error: unknown): void {
+export function ignoreUnsupported(error: unknown): void {
   if (!isUnsupportedSync(error)) throw error;
 }
 
@@ -84,38 +84,4 @@ export function syncFile(file: string): void {
   } finally {
     fs.closeSync(descriptor);
   }
-}
-
-/**
- * Replaces a file atomically and durably, without blocking this thread on the disk.
- *
- * @param unfinished The temporary name of the new file, on the same disk.
- * @param mayContinue Called with the status of the directory before anything is created in it, and
- * with that of the new file before the rename.
- * @returns the status of the new file, or `null` if `mayContinue` returned false
- */
-export async function publishInBackground(
-  { name, unfinished }: { readonly name: string; readonly unfinished: string },
-  text: string,
-  mayContinue: (status: fs.Stats) => boolean,
-): Promise<fs.Stats | null> {
-  const parent = path.dirname(name);
-  if (!mayContinue(await fs.promises.stat(parent))) return null;
-  await fs.promises.rm(unfinished, { force: true });
-  const file = await fs.promises.open(unfinished, 'wx', 0o600);
-  inheritOwner(file.fd, unfinished);
-  const status = await file
-    .writeFile(text)
-    .then(() => file.datasync())
-    .then(() => file.stat())
-    .finally(() => file.close());
-  if (!mayContinue(status)) return null;
-  await renameFileAsync(unfinished, name);
-  if (process.platform === 'win32') return status;
-  const handle = await fs.promises.open(parent, 'r');
-  await handle
-    .sync()
-    .catch(ignoreUnsupported)
-    .finally(() => handle.close());
-  return status;
 }

@@ -1,8 +1,11 @@
 /**
  * Runs long storage procedures, such as crash recovery, either at once or in the background.
  *
- * A procedure is a generator. It yields each operation that waits for the disk, and yields nothing
+ * A procedure is a generator. It yields each fsync or other long wait, and yields nothing
  * wherever it may be paused. Both drivers therefore run the same code with the same order of fsyncs.
+ *
+ * Reads and truncations run on the procedure's own thread in small steps, as those of SQLite do. In libuv's pool,
+ * they would wait for the application's work, and could not safely be abandoned.
  *
  * A thread pool could take over only the replay of the log, because a SQLite connection cannot move
  * between threads.
@@ -11,7 +14,8 @@ import fs from 'node:fs';
 import { performance, setImmediate, setTimeout } from '../system/host-time.ts';
 import { ifExists } from '../system/lost-files.ts';
 import { isUnsupportedSync } from '../system/sync-files.ts';
-import type { Disk, SyncCall } from './disk.ts';
+import type { Disk } from './disk.ts';
+import { FileSyncer, type SyncCall } from './file-syncer.ts';
 
 /**
  * The bounds of the time after which a background procedure returns to the event loop. Within them, a
@@ -22,8 +26,8 @@ const SLICE_MS_MAX = 2;
 
 const SLEEP_SLICE_MS = 100;
 
-/** A single read fails above 2 GiB. */
-const READ_BYTES_MAX = 2 ** 30;
+/** The number of bytes that one step reads or truncates. */
+const STEP_BYTES_MAX = 1024 * 1024;
 
 /** An operation that waits for the disk. A driver calls one of its two methods. */
 export interface DiskOperation {
@@ -124,10 +128,17 @@ export function* sleepSteps(durationMs: number): DiskSteps {
   }
 }
 
-export function* syncSteps(descriptor: number, call: SyncCall = 'fdatasync'): DiskSteps {
+export function* syncSteps(
+  descriptor: number,
+  path: string,
+  call: SyncCall = 'fdatasync',
+): DiskSteps {
   yield {
     runBlocking: () => fs[`${call}Sync`](descriptor),
-    runInBackground: (disk) => completion((onEnd) => disk.sync(descriptor, call, onEnd)),
+    runInBackground: (disk) => {
+      const file = new FileSyncer(descriptor, path, call);
+      return completion((onEnd) => disk.sync(file, onEnd)).finally(() => file.close());
+    },
   };
 }
 
@@ -136,7 +147,7 @@ export function* syncFileSteps(file: string): DiskSteps {
   const descriptor = ifExists(() => fs.openSync(file, 'r+'));
   if (descriptor === null) return;
   try {
-    yield* syncSteps(descriptor);
+    yield* syncSteps(descriptor, file);
   } finally {
     fs.closeSync(descriptor);
   }
@@ -147,7 +158,7 @@ export function* syncDirectorySteps(directory: string): DiskSteps {
   if (process.platform === 'win32') return;
   const descriptor = fs.openSync(directory, 'r');
   try {
-    yield* syncSteps(descriptor, 'fsync');
+    yield* syncSteps(descriptor, directory, 'fsync');
   } catch (error) {
     if (!isUnsupportedSync(error)) throw error;
   } finally {
@@ -156,10 +167,11 @@ export function* syncDirectorySteps(directory: string): DiskSteps {
 }
 
 export function* truncateSteps(descriptor: number, size: number): DiskSteps {
-  yield {
-    runBlocking: () => fs.ftruncateSync(descriptor, size),
-    runInBackground: () => completion((onEnd) => fs.ftruncate(descriptor, size, onEnd)),
-  };
+  for (let end = fs.fstatSync(descriptor).size; end > size; ) {
+    end = Math.max(size, end - STEP_BYTES_MAX);
+    fs.ftruncateSync(descriptor, end);
+    yield;
+  }
 }
 
 /** Fills `target` from a file. Returns the number of bytes read, which is smaller at the file's end. */
@@ -170,21 +182,11 @@ export function* readSteps(
 ): DiskSteps<number> {
   let end = 0;
   while (end < target.length) {
-    const start = end;
-    const size = Math.min(READ_BYTES_MAX, target.length - start);
-    yield {
-      runBlocking: () => {
-        end += fs.readSync(descriptor, target, start, size, position + start);
-      },
-      runInBackground: () =>
-        completion((onEnd) =>
-          fs.read(descriptor, target, start, size, position + start, (error, bytesRead) => {
-            end += bytesRead;
-            onEnd(error);
-          }),
-        ),
-    };
-    if (end === start) break;
+    const size = Math.min(STEP_BYTES_MAX, target.length - end);
+    const byteCount = fs.readSync(descriptor, target, end, size, position + end);
+    if (byteCount === 0) break;
+    end += byteCount;
+    yield;
   }
   return end;
 }

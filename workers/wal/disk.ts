@@ -2,12 +2,10 @@
  * The disk of one store. It runs the store's background fsyncs, and can delay them to inject the
  * slow-disk fault.
  */
-import fs from 'node:fs';
+
 import { FsyncTimer, VERY_SLOW_FSYNC_MS } from '../../lib/core/store/fsync-timer.ts';
 import { clearTimeout, setTimeout } from '../system/host-time.ts';
-
-/** Directories need `fsync`. For the contents of a file, `fdatasync` is enough. */
-export type SyncCall = 'fsync' | 'fdatasync';
+import type { FileSyncer } from './file-syncer.ts';
 
 export class Disk {
   readonly timer: FsyncTimer = new FsyncTimer();
@@ -31,9 +29,9 @@ export class Disk {
     if (isLower) for (const end of [...this.delayed]) end();
   }
 
-  /** Fsyncs a descriptor in the background. */
-  sync(descriptor: number, call: SyncCall, onEnd: (error: Error | null) => void): void {
-    fs[call](descriptor, (error) => this.afterDelay(() => onEnd(error)));
+  /** Fsyncs a file in the background. */
+  sync(file: FileSyncer, onEnd: (error: Error | null) => void): void {
+    file.syncInBackground((error) => this.afterDelay(() => onEnd(error)));
   }
 
   private afterDelay(action: () => void): void {

@@ -1,8 +1,8 @@
 /**
  * The fsync scheduler, which syncs the WAL files of all stores on a thread in one of two ways:
  *
- * - In the background, the Node.js thread pool fsyncs all files in parallel while this thread
- *   continues.
+ * - In the background, other threads fsync all files in parallel while this thread continues
+ *   (`file-syncer.ts`).
  * - Inline, this thread fsyncs one file after another. That takes less CPU time, because no
  *   thread has to be woken for each file or each result. However, it blocks the thread: with many
  *   requests in flight, write throughput falls by more than half, and on a busy machine each fsync
@@ -12,9 +12,10 @@
  * been sent, and while other threads handle them, it fsyncs inline if recent fsyncs have been fast.
  * It does not while reads arrive concurrently with writes, because they would have to wait.
  */
-import fs from 'node:fs';
+
 import { performance } from '../system/host-time.ts';
 import type { Disk } from './disk.ts';
+import type { FileSyncer } from './file-syncer.ts';
 
 /** The default limit for how long inline fsyncs may block the thread. */
 const STALL_MS_MAX = 2;
@@ -22,10 +23,10 @@ const STALL_MS_MAX = 2;
 export interface FsyncRequest {
   readonly disk: Disk;
   /**
-   * Called when the fsync starts. Returns the file descriptors to sync, or none if the request is
+   * Called when the fsync starts. Returns the files to sync, or none if the request is
    * canceled.
    */
-  begin(): readonly number[];
+  begin(): readonly FileSyncer[];
   /**
    * Called when all files have been fsynced or one has failed, but not if `begin` returned no
    * files.
@@ -76,12 +77,12 @@ export class FsyncScheduler {
   }
 
   private syncInline(sync: FsyncRequest): void {
-    const descriptors = sync.begin();
-    if (descriptors.length === 0) return;
+    const files = sync.begin();
+    if (files.length === 0) return;
     const startMs = performance.now();
     let problem: Error | null = null;
     try {
-      for (const descriptor of descriptors) fs.fdatasyncSync(descriptor);
+      for (const file of files) file.syncBlocking();
     } catch (error) {
       problem = error as Error;
     }
@@ -90,13 +91,13 @@ export class FsyncScheduler {
   }
 
   private syncInBackground(sync: FsyncRequest): void {
-    const descriptors = sync.begin();
-    if (descriptors.length === 0) return;
+    const files = sync.begin();
+    if (files.length === 0) return;
     const startMs = performance.now();
     sync.disk.timer.start();
     const syncFrom = (index: number) => {
-      sync.disk.sync(descriptors[index]!, 'fdatasync', (error) => {
-        if (error === null && index + 1 < descriptors.length) {
+      sync.disk.sync(files[index]!, (error) => {
+        if (error === null && index + 1 < files.length) {
           syncFrom(index + 1);
           return;
         }

@@ -32,6 +32,7 @@ import { hostTime, performance } from '../system/host-time.ts';
 import { openPrivateFile } from '../system/sync-files.ts';
 import { pathAdvice, resourceAdviceFor, systemCodeOf } from '../system/system-errors.ts';
 import { type DiskSteps, truncateSteps } from './disk-steps.ts';
+import { FileSyncer } from './file-syncer.ts';
 
 export const LENGTH = 4;
 export const SALT = 8;
@@ -194,6 +195,7 @@ export class LogFile {
   private salt = 0;
   private size = 0;
   private openDescriptor: number | null = null;
+  private openSyncer: FileSyncer | null = null;
 
   /**
    * Does not open the file. {@link open} opens it.
@@ -208,6 +210,17 @@ export class LogFile {
   /** The descriptor of the open file, for fsync. */
   get descriptor(): number {
     return this.openDescriptor!;
+  }
+
+  /** The syncer opens a second descriptor, so a file has none until it needs one. */
+  get syncer(): FileSyncer {
+    this.openSyncer ??= new FileSyncer(this.descriptor, this.path);
+    return this.openSyncer;
+  }
+
+  syncBlocking(): void {
+    if (this.openSyncer === null) fs.fdatasyncSync(this.descriptor);
+    else this.openSyncer.syncBlocking();
   }
 
   /** True if the open file has been deleted or replaced. */
@@ -260,6 +273,8 @@ export class LogFile {
 
   /** Fills in the header of a row and appends the row to the file. */
   append(row: Uint8Array, numbers: RowNumbers): void {
+    // A descriptor may miss the errors of writes that precede it, so the syncer must exist before a commit.
+    if (this.end > 0) void this.syncer;
     sealRow(row, this.seed, this.salt, numbers);
     if (this.end + row.length > this.size) this.reserve(row.length);
     this.write(row, this.end);
@@ -341,6 +356,8 @@ export class LogFile {
   }
 
   close(): void {
+    this.openSyncer?.close();
+    this.openSyncer = null;
     if (this.openDescriptor !== null) fs.closeSync(this.openDescriptor);
     this.openDescriptor = null;
   }

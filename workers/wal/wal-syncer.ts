@@ -12,7 +12,9 @@
  * 2. Each requested fsync starts once and completes once. A failed fsync is never retried, because
  *    the kernel may have discarded the data that it could not write.
  */
+
 import type { Disk } from './disk.ts';
+import type { FileSyncer } from './file-syncer.ts';
 import type { FsyncRequest, FsyncScheduler } from './fsync-scheduler.ts';
 
 /** Receives the outcome of each fsync of a WAL. */
@@ -27,8 +29,8 @@ export class WalSyncer implements FsyncRequest {
   readonly disk: Disk;
   private readonly fsyncScheduler: FsyncScheduler;
   private readonly listener: FsyncListener;
-  /** The descriptors of the WAL files with commits that no fsync covers yet. */
-  private descriptors: number[] = [];
+  /** The WAL files with commits that no fsync covers yet. */
+  private files: FileSyncer[] = [];
   private wantedNumber = 0;
   /** The last commit that the fsync in flight covers. */
   private coveredNumber = 0;
@@ -51,8 +53,8 @@ export class WalSyncer implements FsyncRequest {
   }
 
   /** Requests an fsync of everything up to a commit that has been written to the given file. */
-  request(descriptor: number, commitNumber: number): void {
-    if (!this.descriptors.includes(descriptor)) this.descriptors.push(descriptor);
+  request(file: FileSyncer, commitNumber: number): void {
+    if (!this.files.includes(file)) this.files.push(file);
     this.wantedNumber = commitNumber;
     if (this.state === 'idle') this.submit();
   }
@@ -72,13 +74,13 @@ export class WalSyncer implements FsyncRequest {
   }
 
   /** Marks the fsync as started and returns the files to sync, or none if the WAL is closed. */
-  begin(): readonly number[] {
+  begin(): readonly FileSyncer[] {
     if (this.onIdle !== null) return [];
-    const { descriptors } = this;
-    this.descriptors = [];
+    const { files } = this;
+    this.files = [];
     this.coveredNumber = this.wantedNumber;
     this.state = 'syncing';
-    return descriptors;
+    return files;
   }
 
   end(error: Error | null): void {
@@ -89,7 +91,7 @@ export class WalSyncer implements FsyncRequest {
       this.listener.onFailed(error);
     } else {
       const { coveredNumber } = this;
-      if (this.descriptors.length > 0) this.submit();
+      if (this.files.length > 0) this.submit();
       this.listener.onSynced(coveredNumber);
     }
   }

@@ -202,7 +202,7 @@ export class WriteAheadLog implements FsyncListener {
     if (isSuspect) for (const file of kept) yield* file.rewrite();
     // Recovered records must be durable before they are served, even if the disk has no room for
     // new ones.
-    for (const file of kept) yield* syncSteps(file.descriptor);
+    for (const file of kept) yield* syncSteps(file.descriptor, file.path);
     this.syncedNumber = this.commitNumber;
     if (this.current.end === 0) this.resetFile(this.current);
     this.current.reserve(RESERVED_BYTES);
@@ -237,13 +237,13 @@ export class WriteAheadLog implements FsyncListener {
     const isCovered = Math.max(this.requestedNumber, this.syncedNumber) >= this.commitNumber;
     if (isCovered) return;
     this.requestedNumber = this.commitNumber;
-    this.syncer.request(this.current.descriptor, this.commitNumber);
+    this.syncer.request(this.current.syncer, this.commitNumber);
   }
 
   /** Fsyncs all commits, blocking the thread until that is done. */
   sync(): void {
     try {
-      for (const file of this.files) fs.fdatasyncSync(file.descriptor);
+      for (const file of this.files) file.syncBlocking();
     } catch (error) {
       throw syncFailure(error);
     }
@@ -297,7 +297,7 @@ export class WriteAheadLog implements FsyncListener {
     const { current } = this;
     if (current.firstNumber === this.syncedHeaderNumber || this.other.end === 0) return;
     this.syncedHeaderNumber = current.firstNumber;
-    this.syncer.request(current.descriptor, this.commitNumber);
+    this.syncer.request(current.syncer, this.commitNumber);
   }
 
   /**

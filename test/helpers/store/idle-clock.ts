@@ -9,10 +9,10 @@ class CountingDisk extends Disk {
   startedCount = 0;
   readonly pending = new Set<number>();
 
-  override sync(...[descriptor, call, onEnd]: Parameters<Disk['sync']>): void {
+  override sync(...[file, onEnd]: Parameters<Disk['sync']>): void {
     const number = this.startedCount++;
     this.pending.add(number);
-    super.sync(descriptor, call, (error) => {
+    super.sync(file, (error) => {
       this.pending.delete(number);
       onEnd(error);
     });

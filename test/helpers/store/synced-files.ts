@@ -7,10 +7,12 @@
  * is FULL, and it fsyncs both files at a checkpoint. With a rollback journal, a commit fsyncs the
  * database file.
  */
+
 import fs from 'node:fs';
 import { open } from 'node:fs/promises';
 import path from 'node:path';
 import Database from 'better-sqlite3';
+import { threadPool } from '../../../workers/system/thread-pool.ts';
 
 /** File contents by path, relative to the directory. */
 export type FolderImage = ReadonlyMap<string, Buffer>;
@@ -145,6 +147,9 @@ function syncedByName(...names: readonly string[]): void {
 }
 
 // -------------------------------------------------------------------------------------------- Node.js
+
+// The fsyncs of I/O threads cannot be observed, so a busy machine must not move any there.
+threadPool.lateCountMax = Number.POSITIVE_INFINITY;
 
 const { fsyncSync, fdatasyncSync, fsync, fdatasync } = fs;
 

@@ -505,7 +505,7 @@ export const storeMutants: readonly Mutant[] = [
     changes: [
       {
         file: fsyncScheduler,
-        replace: 'for (const descriptor of descriptors) fs.fdatasyncSync(descriptor);',
+        replace: 'for (const file of files) file.syncBlocking();',
         by: '',
       },
     ],
@@ -568,7 +568,7 @@ export const storeMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'workers/wal/disk-steps.ts',
-        replace: 'disk.sync(descriptor, call, onEnd)',
+        replace: 'disk.sync(file, onEnd)',
         by: 'onEnd(null)',
       },
     ],

@@ -1,8 +1,10 @@
 /** Tests when the fsyncs of log files run, and whether they run inline or in the background. */
+
 import fs from 'node:fs';
 import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { Disk } from '../../../workers/wal/disk.ts';
+import { FileSyncer } from '../../../workers/wal/file-syncer.ts';
 import { type FsyncRequest, FsyncScheduler } from '../../../workers/wal/fsync-scheduler.ts';
 import test from '../../helpers/runner/serial.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
@@ -13,19 +15,19 @@ class TestSync implements FsyncRequest {
   readonly ended: Promise<void>;
   readonly disk = new Disk();
   isWanted = true;
-  private readonly descriptor: number;
+  private readonly file: FileSyncer;
   private onEnded = () => {};
 
-  constructor(descriptor: number) {
-    this.descriptor = descriptor;
+  constructor(file: FileSyncer) {
+    this.file = file;
     this.ended = new Promise((resolve) => {
       this.onEnded = resolve;
     });
   }
 
-  begin(): readonly number[] {
+  begin(): readonly FileSyncer[] {
     this.events.push('begin');
-    return this.isWanted ? [this.descriptor] : [];
+    return this.isWanted ? [this.file] : [];
   }
 
   end(error: Error | null): void {
@@ -34,10 +36,15 @@ class TestSync implements FsyncRequest {
   }
 }
 
-function openFile(t: { teardown(work: () => void): void }): number {
-  const descriptor = fs.openSync(path.join(temporaryFolder(t), 'log'), 'w');
-  t.teardown(() => fs.closeSync(descriptor));
-  return descriptor;
+function openFile(t: { teardown(work: () => void): void }): FileSyncer {
+  const name = path.join(temporaryFolder(t), 'log');
+  const descriptor = fs.openSync(name, 'w');
+  const file = new FileSyncer(descriptor, name);
+  t.teardown(() => {
+    file.close();
+    fs.closeSync(descriptor);
+  });
+  return file;
 }
 
 /** Runs `work` while each fsync takes `ms` of real time. */
@@ -65,10 +72,10 @@ test('an fsync starts immediately in the background when batching is off', async
 });
 
 test('batched fsyncs start on the next run(), inline if the thread is allowed to block', async (t) => {
-  const descriptor = openFile(t);
+  const file = openFile(t);
   for (const mayStall of [true, false]) {
     const syncs = new FsyncScheduler(Number.POSITIVE_INFINITY);
-    const [one, other] = [new TestSync(descriptor), new TestSync(descriptor)];
+    const [one, other] = [new TestSync(file), new TestSync(file)];
     syncs.isBatching = true;
     syncs.add(one);
     syncs.add(other);
@@ -77,7 +84,7 @@ test('batched fsyncs start on the next run(), inline if the thread is allowed to
     t.deepEqual(one.events, mayStall ? ['begin', 'end'] : ['begin']);
     await Promise.all([one.ended, other.ended]);
     t.deepEqual([one.events, other.events], Array(2).fill(['begin', 'end']));
-    const late = new TestSync(descriptor);
+    const late = new TestSync(file);
     syncs.add(late);
     t.deepEqual(late.events, ['begin'], 'a later fsync starts without waiting for run()');
     await late.ended;
@@ -104,8 +111,8 @@ test('slow fsyncs move to the background, so that they do not block the thread',
 
 test('an fsync error is reported to its requester, and a canceled fsync is skipped', (t) => {
   const syncs = new FsyncScheduler();
-  const failing = new TestSync(-1);
-  const closed = new TestSync(-1);
+  const failing = new TestSync(new FileSyncer(-1, ''));
+  const closed = new TestSync(new FileSyncer(-1, ''));
   closed.isWanted = false;
   syncs.isBatching = true;
   syncs.add(failing);

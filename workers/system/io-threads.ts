@@ -1,0 +1,149 @@
+/**
+ * Worker threads that run blocking file system calls while libuv's pool is congested (`thread-pool.ts`).
+ *
+ * The first call starts a thread. Another one starts whenever a call has waited for the others, so that a slow
+ * disk does not delay the calls of other disks. Idle threads exit, and do not keep the process alive.
+ * If no thread can start, the calls block the caller's thread instead.
+ */
+import fs from 'node:fs';
+import { Worker } from 'node:worker_threads';
+import { clearTimeout, type HostTimer, setDeadline, setTimeout } from './host-time.ts';
+
+/** At this limit, calls queue. Each file has at most one call in flight, which bounds the queue. */
+const THREAD_COUNT_MAX = 16;
+const GROWTH_DELAY_MS = 5;
+const IDLE_MS = 5000;
+
+const RUNNING = 1;
+const FAILED = 2;
+
+/** The script is inline, so that a thread also starts after an upgrade has replaced the package's files. */
+const SCRIPT = `
+const fs = require('node:fs');
+const { parentPort } = require('node:worker_threads');
+parentPort.on('message', ({ name, args, state = new Int32Array(1) }) => {
+  let reply;
+  Atomics.or(state, 0, ${RUNNING});
+  try {
+    reply = { result: fs[name + 'Sync'](...args) };
+  } catch (error) {
+    reply = { error: { ...error, message: error.message } };
+    Atomics.or(state, 0, ${FAILED});
+  }
+  Atomics.and(state, 0, ~${RUNNING});
+  Atomics.notify(state, 0);
+  parentPort.postMessage(reply);
+});
+parentPort.postMessage({});`;
+
+type WithoutSync<Name> = Name extends `${infer Base}Sync` ? Base : never;
+type CallName = WithoutSync<keyof typeof fs>;
+
+/** The state of a series of calls in shared memory, which a thread can read without its event loop. */
+export class CallState {
+  readonly flags: Int32Array = new Int32Array(new SharedArrayBuffer(4));
+
+  /** Blocks while a call is running, but not for a queued one. Returns true if any call has failed. */
+  hasFailed(): boolean {
+    while (Atomics.wait(this.flags, 0, RUNNING) === 'ok');
+    return (Atomics.load(this.flags, 0) & FAILED) !== 0;
+  }
+}
+
+interface Call {
+  readonly request: { name: CallName; args: readonly unknown[]; state: Int32Array | undefined };
+  resolve(result: unknown): void;
+  reject(error: unknown): void;
+}
+
+interface IoThread {
+  readonly worker: Worker;
+  isReady: boolean;
+  call?: Call | undefined;
+  idleTimer?: HostTimer;
+}
+
+class IoThreads {
+  private threads: IoThread[] = [];
+  private readonly queue: Call[] = [];
+  private isGrowthScheduled = false;
+
+  /** Runs the synchronous variant of a function of `node:fs`. */
+  call<T = void>(name: CallName, args: readonly unknown[], state?: CallState): Promise<T> {
+    return new Promise((resolve, reject) => {
+      this.queue.push({ request: { name, args, state: state?.flags }, resolve, reject });
+      this.dispatch();
+    });
+  }
+
+  private dispatch(): void {
+    for (const thread of this.threads) {
+      if (!thread.isReady || thread.call !== undefined) continue;
+      thread.call = this.queue.shift();
+      if (thread.call === undefined) return;
+      clearTimeout(thread.idleTimer!);
+      thread.worker.ref();
+      thread.worker.postMessage(thread.call.request);
+    }
+    if (this.queue.length === 0) return;
+    if (this.threads.length === 0) this.start();
+    else this.scheduleGrowth();
+  }
+
+  private scheduleGrowth(): void {
+    const { threads } = this;
+    if (this.isGrowthScheduled || threads.length >= THREAD_COUNT_MAX) return;
+    if (threads.some(({ isReady }) => !isReady)) return;
+    this.isGrowthScheduled = true;
+    const [first] = this.queue;
+    setDeadline(() => {
+      this.isGrowthScheduled = false;
+      if (this.queue[0] === first) this.start();
+      else this.dispatch();
+    }, GROWTH_DELAY_MS).unref();
+  }
+
+  private start(): void {
+    let worker: Worker;
+    try {
+      // The thread inherits no preloads, and the descriptors that it opens outlive it.
+      worker = new Worker(SCRIPT, { eval: true, execArgv: [], env: {}, trackUnmanagedFds: false });
+    } catch {
+      this.runQueueBlocking();
+      return;
+    }
+    const thread: IoThread = { worker, isReady: false };
+    this.threads.push(thread);
+    const remove = (): void => {
+      this.threads = this.threads.filter((other) => other !== thread);
+      void worker.terminate();
+    };
+    worker.on('message', ({ result, error }: { result?: unknown; error?: Error }) => {
+      if (error === undefined) thread.call?.resolve(result);
+      else thread.call?.reject(Object.assign(new Error(error.message), error));
+      thread.call = undefined;
+      thread.isReady = true;
+      thread.idleTimer = setTimeout(remove, IDLE_MS).unref();
+      worker.unref();
+      this.dispatch();
+    });
+    worker.on('error', (error) => {
+      remove();
+      thread.call?.reject(error);
+      this.runQueueBlocking();
+    });
+  }
+
+  private runQueueBlocking(): void {
+    for (const { request, resolve, reject } of this.queue.splice(0)) {
+      try {
+        resolve(Reflect.apply(fs[`${request.name}Sync`]!, fs, request.args));
+      } catch (error) {
+        request.state?.fill(FAILED);
+        reject(error);
+      }
+    }
+  }
+}
+
+export const ioThreads: IoThreads = new IoThreads();
