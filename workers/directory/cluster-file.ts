@@ -233,14 +233,6 @@ export function asCopy(cluster: ClusterFile): ClusterFile {
 }
 
 /**
- * Like {@link asCopy}, but records that the backup has a manifest, which is lost together with `marks/`.
- * Earlier releases ignore the field, so a restored directory still opens with them.
- */
-export function asBackup(cluster: ClusterFile): ClusterFile & { readonly hasManifest: true } {
-  return { ...asCopy(cluster), hasManifest: true };
-}
-
-/**
  * Returns a node's entry in the `started` list of `cluster.json`, or `null` if the node has never
  * started. The entry records a recent commit of the node's store.
  */
@@ -435,11 +427,7 @@ function parseCluster(text: string): ClusterFile | null {
     return null;
   }
   if (typeof parsed !== 'object' || parsed === null) return null;
-  const {
-    checksum: _,
-    hasManifest: _flag,
-    ...cluster
-  } = parsed as Partial<ClusterFile> & { checksum?: unknown; hasManifest?: unknown };
+  const { checksum: _, ...cluster } = parsed as Partial<ClusterFile> & { checksum?: unknown };
   if (!isCount(cluster.format) || cluster.format < 1) return null;
   // A newer format is believed without its checksum, unless one flipped bit explains its number.
   const isNewer = cluster.format > UNIQUE_FORMAT_VERSION && !mayBeFlipped(cluster.format);

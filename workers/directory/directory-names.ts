@@ -26,6 +26,12 @@ export const UNFINISHED_FILE = '_unfinished.db';
 /** The manifest of one copy of a continuous backup. */
 export const FOLLOW_MANIFEST = 'follow.json';
 
+/**
+ * An empty file that shows that a backup was written with a manifest, even if a copy has lost that manifest.
+ * Its name sorts before `cluster.json`, so an interrupted copy that could open normally has it.
+ */
+export const BACKUP_MARKER = 'backup.flag';
+
 /** The subdirectory of a continuous backup's target that holds its copies and working files. */
 export const COPIES_DIRECTORY = '.copies';
 

@@ -71,9 +71,15 @@ test('a copy with files of two states is rejected, whichever is newer', async (t
 test('a copy with a missing or truncated file is rejected', async (t) => {
   const { first } = await twoStates(t);
   for (const backup of [first.latest, first.backup]) {
-    for (const names of [['a.db'], ['marks/b.mark'], ['c.db', 'marks/c.mark'], ['marks']]) {
+    for (const names of [
+      ['a.db'],
+      ['marks/b.mark'],
+      ['c.db', 'marks/c.mark'],
+      ['marks'],
+      ['marks', 'follow.json'],
+    ]) {
       const copy = copyOf(t, backup);
-      for (const name of names) fs.rmSync(path.join(copy, name), { recursive: true });
+      for (const name of names) fs.rmSync(path.join(copy, name), { recursive: true, force: true });
       await assertRejected(t, copy, names.join());
     }
     for (const name of ['a.db', backup === first.latest ? 'follow.json' : 'marks/backup.json']) {
@@ -102,6 +108,7 @@ test('a backup that has been opened and changed opens again', async (t) => {
   const { followed, first } = await twoStates(t);
   for (const backup of [first.latest, first.backup]) {
     await followed.write({ green: 3 }, backup);
+    t.false(fs.existsSync(path.join(backup, 'backup.flag')));
     t.deepEqual(await followed.read(backup), { green: 3, black: 1 });
   }
 });

@@ -24,11 +24,13 @@ for (const format of [1, 2, 3, 4]) {
   });
 }
 
-test('backup.json of format 1 is read, and a newer format is rejected', (t) => {
+test('backup.json of each format is read, and a newer format is rejected', (t) => {
   const folder = temporaryFolder(t);
   const file = path.join(folder, BACKUP_MANIFEST);
-  fs.cpSync(path.join(import.meta.dirname, '../../data/backup-format-1.json'), file);
-  t.like(readBackupManifest(folder), { stores: [{ id: 'a' }, { id: 'b' }, { id: 'c' }] });
-  fs.writeFileSync(file, '{"format":2}');
+  for (const format of [1, 2]) {
+    fs.cpSync(path.join(import.meta.dirname, `../../data/backup-format-${format}.json`), file);
+    t.like(readBackupManifest(folder), { stores: [{ id: 'a' }, { id: 'b' }, { id: 'c' }] });
+  }
+  fs.writeFileSync(file, '{"format":3}');
   t.throws(() => readBackupManifest(folder), { code: 'RINGLET_FORMAT_NEWER' });
 });

@@ -10,13 +10,14 @@ import fs from 'node:fs';
 import path from 'node:path';
 import type { SessionDurability } from '../../../lib/core/store/opening.ts';
 import { FOLLOW_MANIFEST } from '../../directory/directory-names.ts';
+import { writeBackupMarker } from '../../directory/manifest/backup-manifest.ts';
 import type { FollowedFiles } from '../../directory/manifest/followed-files.ts';
 import { createPrivateFile, publishFile } from '../../system/sync-files.ts';
 import type { TailPosition } from './log-tail.ts';
 
 /**
  * The version of the manifest's format. Format 1 lacks `isSalvaged`, `mayHaveLoss` and `powerLoss`.
- * Formats before 3 lack `fileChecksum`, and those before 4 lack `timeMs`.
+ * Formats before 3 lack `fileChecksum`, and those before 4 lack `timeMs` and the file `backup.flag`.
  * A manifest with an unknown version is ignored, and its copy is rebuilt.
  */
 const MANIFEST_FORMAT = 4;
@@ -76,6 +77,7 @@ export function readManifest(directory: string): CopyManifest | null {
 }
 
 export function writeManifest(directory: string, manifest: CopyManifest): void {
+  writeBackupMarker(directory);
   const file = path.join(directory, FOLLOW_MANIFEST);
   const text = JSON.stringify({ format: MANIFEST_FORMAT, ...manifest });
   fs.rmSync(`${file}.new`, { force: true });

@@ -5,6 +5,7 @@ import { isRingletError } from '../../../lib/core/errors.ts';
 import { findSpare } from '../../directory/cluster-file.ts';
 import { examineDirectory } from '../../directory/cluster-search.ts';
 import {
+  BACKUP_MARKER,
   CLUSTER_FILE,
   FOLLOW_MANIFEST,
   MARKS_DIRECTORY,
@@ -14,7 +15,14 @@ import { checkHeader } from '../../store/store-file.ts';
 import { renameFile } from '../../system/rename-file.ts';
 import { syncDirectory } from '../../system/sync-files.ts';
 
-const METADATA = [CLUSTER_FILE, MARKS_DIRECTORY, FOLLOW_MANIFEST, UNFINISHED_FILE, 'last-run.json'];
+const METADATA = [
+  CLUSTER_FILE,
+  MARKS_DIRECTORY,
+  FOLLOW_MANIFEST,
+  BACKUP_MARKER,
+  UNFINISHED_FILE,
+  'last-run.json',
+];
 
 /**
  * Lists the entries of a directory that belong to a cluster, however damaged it is.

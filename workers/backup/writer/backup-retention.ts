@@ -27,6 +27,7 @@ import { problemOf, quote, RingletError } from '../../../lib/core/errors.ts';
 import { TIMED_NAME, timedNames, timeOfName } from '../../directory/backup-target.ts';
 import type { ClusterFile } from '../../directory/cluster-file.ts';
 import {
+  BACKUP_MARKER,
   CLUSTER_FILE,
   COPIES_DIRECTORY,
   MARKS_DIRECTORY,
@@ -120,7 +121,7 @@ function isModified(backup: string, clusterFile: string = CLUSTER_FILE): boolean
   const stores = readNodeIds(path.join(backup, clusterFile)).map((id) => `${id}.db`);
   // On some file systems, macOS stores the attributes of each file in a file that starts with `._`.
   const isOwn = (name: string) =>
-    [CLUSTER_FILE, UNFINISHED_FILE, MARKS_DIRECTORY].includes(name) ||
+    [CLUSTER_FILE, UNFINISHED_FILE, BACKUP_MARKER, MARKS_DIRECTORY].includes(name) ||
     [...stores, '._'].some((prefix) => name.startsWith(prefix));
   return (
     !listWithoutSystemEntries(backup).every(isOwn) ||

@@ -14,9 +14,10 @@ import path from 'node:path';
 import type { TreeChecksums } from '../../../actors/replica/partition-trees.ts';
 import { defaultLimits, type Limits } from '../../../lib/core/config/limits.ts';
 import { quote, RingletError } from '../../../lib/core/errors.ts';
-import { asBackup, type ClusterFile, textOfCluster } from '../../directory/cluster-file.ts';
+import { asCopy, type ClusterFile, textOfCluster } from '../../directory/cluster-file.ts';
 import { attempt } from '../../directory/directory-error.ts';
 import {
+  BACKUP_MARKER,
   CLUSTER_FILE,
   createMarksDirectory,
   MARKS_DIRECTORY,
@@ -198,10 +199,10 @@ export class CopyWriter {
     this.options.check?.();
     attempt(this.path, () => {
       recordUnrepairedNodes(this.path, [...this.unrepairedIds.union(new Set(lostIds))]);
-      writeBackupManifest(this.path, asBackup(cluster), this.copiedMs ?? hostTime.wallMs);
+      writeBackupManifest(this.path, asCopy(cluster), this.copiedMs ?? hostTime.wallMs);
       syncDirectoryEntries(this.path);
       // The metadata is longer than the marker's content, so it overwrites all of it.
-      fs.writeFileSync(this.markerPath, textOfCluster(asBackup(cluster)), { flag: 'r+' });
+      fs.writeFileSync(this.markerPath, textOfCluster(asCopy(cluster)), { flag: 'r+' });
       publishFile(this.markerPath, path.join(this.path, CLUSTER_FILE));
     });
     this.progress.finish();
@@ -222,6 +223,7 @@ export class CopyWriter {
       }
       for (const file of this.nodeFiles) fs.rmSync(file, { force: true });
       fs.rmSync(path.join(this.path, MARKS_DIRECTORY), { recursive: true, force: true });
+      fs.rmSync(path.join(this.path, BACKUP_MARKER), { force: true });
       fs.rmSync(this.markerPath, { force: true });
     } catch {
       // The remaining files are still marked as an unfinished copy.

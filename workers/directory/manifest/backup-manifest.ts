@@ -11,12 +11,13 @@ import { crc32 } from 'node:zlib';
 import { createPrivateFile, syncFile } from '../../system/sync-files.ts';
 import { type ClusterFile, textOfCluster } from '../cluster-file.ts';
 import { directoryError } from '../directory-error.ts';
-import { MARKS_DIRECTORY } from '../directory-names.ts';
+import { BACKUP_MARKER, MARKS_DIRECTORY } from '../directory-names.ts';
 import { readStoreState, type StoreState } from './store-state.ts';
 
 export const BACKUP_MANIFEST = path.join(MARKS_DIRECTORY, 'backup.json');
 
-const MANIFEST_FORMAT = 1;
+/** Format 2 has the fields of format 1, and adds the file {@link BACKUP_MARKER}. */
+const MANIFEST_FORMAT = 2;
 
 export interface ListedStore extends Pick<StoreState, 'id' | 'sizes' | 'mark'> {
   /** The incarnation and the last flushed commit in the store file, or `null` if they are unknown. */
@@ -36,7 +37,7 @@ export function listStore({ id, sizes, mark, meta }: StoreState): ListedStore {
   return { id, sizes, mark, version: meta && `${meta.incarnation} ${meta.writtenNumber}` };
 }
 
-/** Records the current files of a backup. The caller must fsync the `marks` directory. */
+/** Records the current files of a backup. The caller must fsync its directory and `marks`. */
 export function writeBackupManifest(directory: string, cluster: ClusterFile, timeMs: number): void {
   const manifest: BackupManifest = {
     timeMs: Math.floor(timeMs),
@@ -50,6 +51,13 @@ export function writeBackupManifest(directory: string, cluster: ClusterFile, tim
     `${JSON.stringify({ format: MANIFEST_FORMAT, ...manifest, checksum })}\n`,
   );
   syncFile(file);
+  writeBackupMarker(directory);
+}
+
+/** Creates {@link BACKUP_MARKER} unless it exists. The caller must fsync the directory. */
+export function writeBackupMarker(directory: string): void {
+  const file = path.join(directory, BACKUP_MARKER);
+  if (!fs.existsSync(file)) createPrivateFile(file);
 }
 
 /** Returns `null` if the manifest is missing or corrupt. @throws {RingletError} RINGLET_FORMAT_NEWER */

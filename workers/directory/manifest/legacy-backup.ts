@@ -10,7 +10,7 @@ import { HighWaterMarkFile } from '../../store/high-water-mark.ts';
 import { logSuffixes } from '../../wal/file-names.ts';
 import { type ClusterFile, canOpenWith, UNIQUE_FORMAT_VERSION } from '../cluster-file.ts';
 import {
-  CLUSTER_FILE,
+  BACKUP_MARKER,
   createMarksDirectory,
   FOLLOW_MANIFEST,
   MARKS_DIRECTORY,
@@ -39,9 +39,8 @@ export function findToleratedFiles(
   const { format = 0, nodes, absentIds } = readJsonObject(path.join(directory, FOLLOW_MANIFEST));
   const isLater =
     Number(format) > FOLLOW_FORMAT_MAX ||
-    fs.existsSync(path.join(directory, BACKUP_MANIFEST)) ||
-    cluster.format >= UNIQUE_FORMAT_VERSION ||
-    'hasManifest' in readJsonObject(path.join(directory, CLUSTER_FILE));
+    [BACKUP_MANIFEST, BACKUP_MARKER].some((name) => fs.existsSync(path.join(directory, name))) ||
+    cluster.format >= UNIQUE_FORMAT_VERSION;
   if (isLater || !stores.some(isSealed)) return [];
   const followed: readonly FollowedFiles[] = Array.isArray(nodes) ? nodes : [];
   const missing = stores.flatMap(({ id, sizes, mark, meta }): MissingFile | [] => {

@@ -20,6 +20,7 @@ import { commitNumberAt, ROW_HEAD_BYTES, SALT } from '../../wal/log-file.ts';
 import { type ClusterFile, findSpare, hashMembers, writeSpare } from '../cluster-file.ts';
 import { attempt, directoryError } from '../directory-error.ts';
 import {
+  BACKUP_MARKER,
   CLUSTER_FILE,
   createMarksDirectory,
   FOLLOW_MANIFEST,
@@ -140,7 +141,8 @@ export function markAsOpened(directory: string, cluster: ClusterFile): void {
   if (hasBeenOpened(directory, cluster)) return;
   attempt(directory, () => {
     createMarksDirectory(directory);
-    fs.rmSync(path.join(directory, BACKUP_MANIFEST), { force: true });
+    for (const name of [BACKUP_MANIFEST, BACKUP_MARKER])
+      fs.rmSync(path.join(directory, name), { force: true });
     writeSpare(directory, cluster);
     syncDirectory(path.join(directory, MARKS_DIRECTORY));
   });
@@ -151,7 +153,7 @@ export function admitBackup(directory: string, cluster: ClusterFile): void {
   checkBackupFiles(directory, cluster);
   attempt(directory, () => recreateMarks(directory, findMissingFiles(directory, cluster)));
   const has = (name: string) => fs.existsSync(path.join(directory, name));
-  if (has(BACKUP_MANIFEST) || has(FOLLOW_MANIFEST)) markAsOpened(directory, cluster);
+  if ([BACKUP_MANIFEST, BACKUP_MARKER, FOLLOW_MANIFEST].some(has)) markAsOpened(directory, cluster);
 }
 
 function firstProblem(
