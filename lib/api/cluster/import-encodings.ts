@@ -21,44 +21,54 @@ import type { MapEnvironment } from '../map/store/map-environment.ts';
 const ADVICE =
   "Correct the value. If the map's codec can read it, pass `checkEncoding: false`, or --no-check-encoding to `ringlet import`.";
 
-/** Checks a value that replaces `old`, which is `null` for a new item. */
-export type EncodingCheck = (value: Uint8Array, old: Uint8Array | null) => void;
+/** The number of values that must confirm a mismatch, because the first keys of a map are often alike. */
+const CONFIRMATION_COUNT = 10_000;
+
+/** Reports a mismatch, unless the replaced value has one too. `old` is `null` for a new item. */
+export type MismatchReport = (old: Uint8Array | null) => void;
+
+/** Resolves to `undefined` if a value has the encoding of its map. */
+export type EncodingCheck = (value: Uint8Array) => Promise<MismatchReport | undefined>;
 
 /** @param isRequired True if a certain mismatch is an error outside strict mode too. */
-export async function encodingCheckOf(
+export function encodingCheckOf(
   name: string,
   environment: MapEnvironment,
   { timeoutMs, signal }: Pick<RequestSettings, 'timeoutMs' | 'signal'>,
   isRequired: boolean,
-): Promise<EncodingCheck> {
+): EncodingCheck {
   const map = new ClusterMap(name, { codec: bytes }, environment);
-  const options = {
-    limit: SAMPLE_COUNT,
-    copy: 'any',
-    timeoutMs,
-    signal: signal ?? undefined,
-  } as const;
-  let expected: Encoding | null = null;
-  try {
-    expected = await runUncounted(() => inferEncoding(map.values(options)));
-  } catch (error) {
-    // An import must be able to replace the items of a map that is corrupt.
-    if (!isRingletError(error)) throw error;
-  }
-  return (value, old) => {
+  const options = { copy: 'any', timeoutMs, signal: signal ?? undefined } as const;
+  const sample = async (limit: number): Promise<Encoding | null> => {
+    try {
+      return await runUncounted(() => inferEncoding(map.values({ ...options, limit })));
+    } catch (error) {
+      // An import must be able to replace the items of a map that is corrupt.
+      if (!isRingletError(error)) throw error;
+      return null;
+    }
+  };
+  let first: Promise<Encoding | null> | undefined;
+  let confirmed: Promise<Encoding | null> | undefined;
+  return async (value) => {
+    first ??= sample(SAMPLE_COUNT);
+    if (findMismatch(await first, value) === null) return undefined;
+    confirmed ??= sample(CONFIRMATION_COUNT);
+    const expected = (await confirmed) ?? (await first);
     const mismatch = findMismatch(expected, value);
-    if (mismatch === null || (old !== null && findMismatch(expected, old) !== null)) return;
-    const problem = `The readers of the map ${show(name)} may be unable to decode an imported value`;
-    if (isRequired && mismatch.isCertain)
-      throw new RingletError('RINGLET_VALUE_TYPE', `${problem}. ${mismatch.problem}`, {
-        advice: ADVICE,
-      });
-    const reason = 'because the existing values have another encoding';
-    reportSuspicious(
-      environment.time,
-      'RINGLET_ENCODING_MISMATCH',
-      `${problem}, ${reason}`,
-      ADVICE,
-    );
+    if (mismatch === null) return undefined;
+    return (old) => {
+      if (old !== null && findMismatch(expected, old) !== null) return;
+      const problem = `The readers of the map ${show(name)} may be unable to decode an imported value`;
+      if (isRequired && mismatch.isCertain)
+        throw new RingletError('RINGLET_VALUE_TYPE', `${problem}. ${mismatch.problem}`, {
+          advice: ADVICE,
+        });
+      const warning = `${problem}, because the existing values have another encoding`;
+      const { time } = environment;
+      // A binary value can be valid UTF-8 by chance, so even strict mode accepts it.
+      if (expected === 'binary') time.warn?.('RINGLET_ENCODING_MISMATCH', `${warning}. ${ADVICE}`);
+      else reportSuspicious(time, 'RINGLET_ENCODING_MISMATCH', warning, ADVICE);
+    };
   };
 }

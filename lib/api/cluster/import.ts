@@ -52,7 +52,7 @@ import type { ItemAccess } from '../map/store/item-access.ts';
 import type { MapEnvironment } from '../map/store/map-environment.ts';
 import { majorityOf } from '../map/store/quorum.ts';
 import { type DeferredLine, DeferredLines } from './deferred-lines.ts';
-import { type EncodingCheck, encodingCheckOf } from './import-encodings.ts';
+import { type EncodingCheck, encodingCheckOf, type MismatchReport } from './import-encodings.ts';
 import { buildIndex, declareIndex, type ImportedIndex, isRejectedValue } from './import-indexes.ts';
 import { type ImportedWrite, isBlank, readLine, withLine } from './import-line.ts';
 import { type LineValue, lineError, valuesOf } from './record-line.ts';
@@ -146,7 +146,7 @@ class Importer {
   private readonly inFlight = new Map<RecordKey, Promise<void>>();
   private readonly indexes = new Map<string, ImportedIndex>();
   private readonly checkEncoding: boolean | undefined;
-  private readonly encodingChecks = new Map<string, Promise<EncodingCheck>>();
+  private readonly encodingChecks = new Map<string, EncodingCheck>();
   private readonly deferred: DeferredLines;
   private readonly truncation = new TruncationCheck();
   private readonly counts = { writtenCount: 0, unchangedCount: 0, badCount: 0, expiredCount: 0 };
@@ -310,10 +310,10 @@ class Importer {
     // This line would have overwritten the deferred line of its key.
     if (this.deferred.remove(write.location.recordKey)) this.counts.writtenCount++;
     try {
-      const check = live.length > 0 ? await this.encodingCheckFor(write) : undefined;
+      const reportMismatch = live[0] && (await this.encodingCheckFor(write)?.(live[0].bytes));
       await this.withRetries(write.replication, (settings) =>
         write.kind === 'map'
-          ? this.replaceItems([write], settings, onWrite, check)
+          ? this.replaceItems([write], settings, onWrite, reportMismatch)
           : this.replaceSiblings(write, live, settings, onWrite),
       );
       if (!live.some(isLive)) this.counts.expiredCount++;
@@ -331,7 +331,7 @@ class Importer {
     }
   }
 
-  private encodingCheckFor({ kind, name }: ImportedWrite): Promise<EncodingCheck> | undefined {
+  private encodingCheckFor({ kind, name }: ImportedWrite): EncodingCheck | undefined {
     const { encodingChecks, checkEncoding, environment, timeoutMs, signal } = this;
     if (kind !== 'map' || checkEncoding === false) return undefined;
     if (!encodingChecks.has(name)) {
@@ -393,7 +393,7 @@ class Importer {
     writes: readonly ImportedWrite[],
     settings: RequestSettings,
     onWrite: () => void,
-    check?: EncodingCheck,
+    reportMismatch?: MismatchReport,
   ): Promise<void> {
     const { items, time } = this.environment;
     const locations = writes.map(({ location }) => location);
@@ -405,7 +405,7 @@ class Importer {
       wanted.map((next, at) => {
         if (hasSameValue(found[at]!, itemAt({ ...next, sequenceNumber: 0 }, time.wallMs)))
           return null;
-        check?.(next.value, found[at]!.value);
+        reportMismatch?.(found[at]!.value);
         onWrite();
         return next;
       });

@@ -21,7 +21,11 @@ import {
   parseItemKey,
   parseKey,
 } from '../../core/base/json-form.ts';
-import { checkJsonLimits, findExceededLimit } from '../../core/base/json-limits.ts';
+import {
+  checkJsonLimits,
+  findExceededLimit,
+  STORED_DEPTH_MAX,
+} from '../../core/base/json-limits.ts';
 import { findJsonLoss } from '../../core/base/json-loss.ts';
 import { parsePlainJson } from '../../core/base/json-marks.ts';
 import type { ItemKey } from '../../core/base/key.ts';
@@ -174,27 +178,24 @@ function invalidLine(problem: string, advice?: string): RingletError {
   return new RingletError('RINGLET_LINE_INVALID', problem, { advice });
 }
 
-/** Exports of earlier releases can be nested as deeply as the stack allowed. */
-const LINE_DEPTH_MAX = 10_000;
-
 /** An upper bound for the size of a line without its value, with the longest key fully escaped. */
 const OTHER_FIELDS_BYTES_MAX = 2 ** 20;
 
 /** Rejects a line that should not be parsed because of its size or depth. */
 function checkLineLimits(line: string | Uint8Array, valueBytesMax: number): void {
-  if (line.length <= LINE_DEPTH_MAX) return;
+  if (line.length <= STORED_DEPTH_MAX) return;
   const decode = (part: string | Uint8Array) =>
     typeof part === 'string' ? part : new TextDecoder().decode(part);
-  const head = decode(line.slice(0, LINE_DEPTH_MAX));
+  const head = decode(line.slice(0, STORED_DEPTH_MAX));
   if (/^\s*\[/.test(head)) throw arrayLine();
   // Base64 is a third larger than its bytes, and may have line breaks. The size of a line with
   // siblings or `types` is limited only by the heap.
   const singleBytesMax = 1.4 * valueBytesMax + OTHER_FIELDS_BYTES_MAX;
   const isSingle =
     /"(?:json|text)"\s*:|,\s*"base64"\s*:/.test(head) && !head.includes('"siblings"');
-  const hasTypes = /"(?:Date|Buffer)"\s*\}/.test(decode(line.slice(-LINE_DEPTH_MAX)));
+  const hasTypes = /"(?:Date|Buffer)"\s*\}/.test(decode(line.slice(-STORED_DEPTH_MAX)));
   const bytesMax = isSingle && !hasTypes ? singleBytesMax : Number.POSITIVE_INFINITY;
-  const limits = { depthMax: LINE_DEPTH_MAX, bytesMax };
+  const limits = { depthMax: STORED_DEPTH_MAX, bytesMax };
   if (line.length > bytesMax && findExceededLimit(line, limits) === 'size')
     throw oversizedValue(`The line has a length of ${line.length}`, valueBytesMax);
   checkJsonLimits('The line', line, limits);

@@ -9,6 +9,9 @@ import { RingletError } from '../errors.ts';
 /** Much deeper values would overflow the stack in `JSON.stringify`. */
 export const JSON_DEPTH_MAX = 1000;
 
+/** The values and exports of earlier releases can be nested as deeply as the stack allowed. */
+export const STORED_DEPTH_MAX = 10_000;
+
 export interface JsonLimits {
   readonly depthMax?: number;
   /** The maximum size that the value has when it is formatted again with `JSON.stringify`. */

@@ -8,7 +8,7 @@ import { messageOf, problemOf } from '../errors.ts';
 import { readDate } from './dates.ts';
 import { isJson } from './json-editing.ts';
 import { textOf } from './json-form.ts';
-import { jsonLimitError } from './json-limits.ts';
+import { jsonLimitError, STORED_DEPTH_MAX } from './json-limits.ts';
 import { parseMarked } from './json-marks.ts';
 
 /**
@@ -39,7 +39,8 @@ export function encodingOf(value: Uint8Array): Encoding {
   if (value[0] === 1 && value[1] === 0xff && value[2]! >= 13 && value[2]! < 32) return 'structured';
   const text = textOf(value);
   if (text === null) return 'binary';
-  if (!isJson(text)) return resemblesJson(text) ? 'malformed' : 'text';
+  // A bracket alone is no evidence of JSON, because log lines and templates have brackets too.
+  if (!isJson(text)) return /^\s*[[{]/.test(text) && /"\s*[:,]/.test(text) ? 'malformed' : 'text';
   return /^\s*[[{"]/.test(text) ? 'json' : 'literal';
 }
 
@@ -89,7 +90,7 @@ export function findMismatch(
 
 /** Returns the reason why the JSON codec cannot decode a text, or `null` if it can. */
 export function jsonProblemOf(text: string): string | null {
-  const exceeded = jsonLimitError('it', text);
+  const exceeded = jsonLimitError('it', text, { depthMax: STORED_DEPTH_MAX });
   if (exceeded !== null) return problemOf(exceeded);
   try {
     parseMarked(text);

@@ -110,13 +110,14 @@ async function checkEdit(
   const isMap = selected.kind === 'map';
   if (values.every(({ value }) => encodingOf(value) === 'structured'))
     checkReadable('structured', text, policy);
+  const reason = isJson(text) ? null : jsonProblemOf(text);
   // A bucket stores text verbatim, so any text would be unreadable as JSON.
   if (
-    !isJson(text) &&
+    reason !== null &&
     (!isMap || resemblesJson(text)) &&
     values.some(({ value }) => isDocument(value))
   ) {
-    const problem = `\`${command}\` replaces the object or array in ${show(word)} with text that is not valid JSON: ${jsonProblemOf(text)}`;
+    const problem = `\`${command}\` replaces the object or array in ${show(word)} with text that is not valid JSON: ${reason}`;
     const advice = 'Correct the JSON. To store the text, `delete` the key first.';
     reportSuspicious(policy, 'RINGLET_ENCODING_MISMATCH', problem, advice);
   }

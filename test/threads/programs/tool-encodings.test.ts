@@ -113,11 +113,49 @@ test('an import checks values against the existing items of their maps', async (
   );
   const onBadLine = () => {};
   const strict = await open(t, true);
-  t.like(await strict.import(lines, { onBadLine }), { writtenCount: 0, badCount: lines.length });
-  t.like(await strict.import(lines, { checkEncoding: false }), { writtenCount: lines.length });
+  t.like(await strict.import(lines, { onBadLine }), {
+    writtenCount: 1,
+    badCount: lines.length - 1,
+  });
+  t.like(await strict.import(lines, { checkEncoding: false }), { writtenCount: lines.length - 1 });
   const fresh = lines.map((line) => line.replace(/"map":"\w+"/, '"map":"empty"'));
   t.like(await strict.import(fresh), { writtenCount: lines.length });
   const lenient = await open(t, false);
   t.like(await lenient.import(lines, { onBadLine, checkEncoding: true }), { badCount: 5 });
   t.like(await lenient.import(lines), { writtenCount: 5 });
+});
+
+test('an import accepts unusual values that the readers of their maps can decode', async (t) => {
+  const cluster = await open(t, true);
+  await cluster
+    .map('string', { codec: string })
+    .setMany(Array.from({ length: 40 }, (_, at) => [`${at}`, '{}'] as const));
+  await cluster.map('log', { codec: string }).setMany([
+    ['a', '{}'],
+    ['b', '[INFO] started'],
+  ]);
+  const texts = {
+    string: 'tea',
+    log: 'tea',
+    binary: '',
+    json: '['.repeat(1200) + ']'.repeat(1200),
+  };
+  const lines = Object.entries(texts).map(([map, text]) =>
+    JSON.stringify({ map, key: 'new', text }),
+  );
+  t.like(await cluster.import(lines, { checkEncoding: true, onBadLine: () => {} }), {
+    badCount: 0,
+  });
+  t.true(Array.isArray(await cluster.map('json').get('new')));
+});
+
+test('the REPL adds no quotes in a map of strings that have brackets', async (t) => {
+  const cluster = await open(t, false);
+  const log = cluster.map('log', { codec: string });
+  await log.setMany([
+    ['a', '{}'],
+    ['b', '[INFO] started'],
+  ]);
+  await mapEntries(cluster.map('log', { codec: bytes })).set('new', 'tea');
+  t.is(await log.get('new'), 'tea');
 });
