@@ -314,9 +314,10 @@ export class Cluster extends RunningCluster<NodeStats> {
   static {
     yieldBetweenCalls(
       Cluster.prototype,
-      ['stats', 'disks', 'metrics', 'metricFamilies'],
+      ['stats', 'disks', 'metrics', 'metricFamilies', 'backup', 'client'],
       () => hostTime,
     );
+    yieldBetweenCalls(Cluster, ['open', 'restore', 'listBackups'], () => hostTime);
   }
 
   private constructor(opened: OpenedHost, hostModule: HostModule) {

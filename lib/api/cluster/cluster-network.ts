@@ -126,7 +126,12 @@ export class ClusterNetwork {
   private readonly onListenerError: OnListenerError | undefined;
 
   static {
-    yieldBetweenCalls(ClusterNetwork.prototype, ['counters', 'faults'], (network) => network.time);
+    const changes = ['partition', 'block', 'unblock', 'setDefault', 'rule', 'heal'] as const;
+    yieldBetweenCalls(
+      ClusterNetwork.prototype,
+      [...changes, 'observe', 'counters', 'faults'],
+      (network) => network.time,
+    );
   }
 
   /** For internal use. Get the instance from `cluster.network`. */

@@ -31,7 +31,9 @@ export class ClusterNode<NodeStats> {
   private readonly host: ClusterHost<readonly HostThreadStats<NodeStats>[]>;
 
   static {
-    yieldBetweenCalls(ClusterNode.prototype, ['diskDelayMs', 'stats'], (node) => node.time);
+    const faults = ['kill', 'wipe', 'corrupt', 'pause', 'skewClock', 'slowDisk'] as const;
+    const others = ['restart', 'resume', 'diskDelayMs', 'stats'] as const;
+    yieldBetweenCalls(ClusterNode.prototype, [...faults, ...others], (node) => node.time);
   }
 
   /** For internal use. Get an instance from `cluster.node(id)`. */

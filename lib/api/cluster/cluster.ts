@@ -168,7 +168,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
   static {
     yieldBetweenCalls(
       RunningCluster.prototype,
-      ['buckets', 'maps', 'replicas', 'trace'],
+      ['buckets', 'maps', 'replicas', 'trace', 'import', 'export', 'repair', 'verify'],
       (cluster) => cluster.mapEnvironment.time,
     );
   }

@@ -6,7 +6,7 @@ import type { Suite } from './fixture.ts';
 type Calls = Record<string, () => Promise<unknown>>;
 
 /** Returns the names of the calls whose loops keep a timer from firing. */
-async function starving(calls: Calls): Promise<string[]> {
+export async function starving(calls: Calls): Promise<string[]> {
   const names = [];
   for (const [name, call] of Object.entries(calls)) {
     await call().catch(() => {});
