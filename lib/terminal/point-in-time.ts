@@ -15,7 +15,7 @@ const MONTHS =
 const WEEKDAYS = 'SUNDAY MONDAY TUESDAY WEDNESDAY THURSDAY FRIDAY SATURDAY'.split(' ');
 
 /** Matches the name of a backup, and the basic format of ISO 8601. */
-const COMPACT = /^(\d{4})-?(\d\d)-?(\d\d)T(\d\d)-?(\d\d)-?(\d\d)/;
+const COMPACT = /^(\d{4})-?(\d\d)-?(\d\d)T(?!\d{4}-)(\d\d)-?(\d\d)-?(\d\d)/;
 const CLOCK =
   /(?:^|[ :]|(?<=\d)T)(\d\d?)(?=:| ?[AP]\.?M)(?::(\d\d)(?::(\d\d)(?:[.,](\d+))?)?)?(?!\d)(?: ?([AP])\.?M\b\.?)?/;
 const ZONE = /^(?:[A-Z]{2,}\/[A-Z].*|[A-Z]+|(?:UTC|GMT)?[+-][\d:]+)$/;
@@ -60,6 +60,8 @@ function parseRelative(text: string, nowMs: number): number | null {
 function parseAbsolute(text: string, nowMs: number): number {
   const expanded = text
     .replace(COMPACT, '$1-$2-$3T$4:$5:$6')
+    .replace(/^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(?!\d)/, '$1-$2-$3T$4:$5')
+    .replace(/(?<=^| )(\d\d?)\.(?=\d\d ?[AP]\.?M\b)/, '$1:')
     .replace(/(?<=[+-]\d{4}) \(.*\)$/, '')
     .replace(/\bNOON\b/, '12:00');
   const clock = CLOCK.exec(expanded) ?? reject(`The time of day is missing. ${EXPECTED}`);
