@@ -5,6 +5,7 @@
 import { checkDeferredWrite, detectDeferredWrites, startWrite } from '../../api/map/internal.ts';
 import { checkBoolean, invalidOption, noOptions, readOptions } from '../../core/base/check.ts';
 import { requestEach } from '../../core/base/lists.ts';
+import { withYield } from '../../core/base/yielding-calls.ts';
 import { TTL_MS_MAX } from '../../core/config/durations.ts';
 import { indefinite, RingletError, typeName } from '../../core/errors.ts';
 import type { BucketSource, MapStore } from '../../index.ts';
@@ -182,7 +183,10 @@ export class RingletStore {
     this.checkNamespaces(entries);
     const last = [...new Map(entries.map((entry) => [entry.key, entry])).values()];
     try {
-      await requestEach('entries', last, ({ key, value, ttl }) => this.set(key, value, ttl));
+      await withYield(
+        this.values.policy,
+        requestEach('entries', last, ({ key, value, ttl }) => this.set(key, value, ttl)),
+      );
     } catch (error) {
       throw indefinite(error);
     }
@@ -214,7 +218,10 @@ export class RingletStore {
     // A string is iterable too, so each of its characters would be deleted as a key.
     if (typeof keys === 'string') throw invalidOption('keys', keys, 'an array');
     try {
-      return await requestEach('keys', keys, (key) => this.delete(key));
+      return await withYield(
+        this.values.policy,
+        requestEach('keys', keys, (key) => this.delete(key)),
+      );
     } catch (error) {
       throw indefinite(error);
     }

@@ -159,7 +159,7 @@ export class JobQueue<Task> {
       'drain',
       'result',
     ] as const;
-    yieldBetweenCalls(JobQueue.prototype, [...reads, ...writes], policyOf);
+    yieldBetweenCalls(JobQueue.prototype, [...reads, ...writes, 'work'], policyOf);
     guardWrites(JobQueue.prototype, 'queue', writes, policyOf);
     guardWrites(JobQueue.prototype, 'queue', ['add', 'enqueue'], policyOf, hasTransaction);
     const others = ['add', 'enqueue', 'isPaused', 'get', 'page', 'counts', 'stats'] as const;

@@ -1,5 +1,6 @@
 /** A loop of awaited calls lets timers run, even if no call needs a message. */
 import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
+import { RingletStore } from '../../../lib/embedding/adapters/keyv.ts';
 import { Cluster, type ClusterMap } from '../../../lib/index.ts';
 import type { Suite } from './fixture.ts';
 
@@ -46,6 +47,7 @@ export function testEventLoop(test: Suite): void {
     const store = one as Cluster;
     const [map] = both<{ n: number }>({ indexes: { n: 'n' } });
     const queue = new JobQueue<number>(one, `${name}jobs`);
+    const cache = new RingletStore(one, `${name}cache`);
     await map.set('held', { n: 1 });
     const calls: Calls = {
       ...callsOf(map),
@@ -55,11 +57,17 @@ export function testEventLoop(test: Suite): void {
       snapshot: () => store.snapshot(async () => {}),
       job: () => queue.add(1, { id: 'same' }),
       invalidJob: () => queue.add(1, { id: 5 as never }),
+      work: () => queue.work(() => {}, { signal: AbortSignal.abort() }),
+      deleteMany: () => cache.deleteMany([]),
       counts: () => queue.counts(),
       maps: () => store.maps({ timeoutMs: -1 }),
     };
     if ('bucket' in store) calls.bucket = () => store.bucket(name).getMany([]);
-    if (store instanceof Cluster) calls.faults = () => store.network.faults();
+    if (store instanceof Cluster) {
+      calls.faults = () => store.network.faults();
+      calls.block = () => store.network.block(['unknown'], ['a']);
+      calls.slowDisk = () => store.node('a').slowDisk(-1);
+    }
     t.deepEqual(await starving(calls), []);
     await store.transaction(async (tx) => {
       const own = tx.map(map) as typeof map;
