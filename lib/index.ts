@@ -106,24 +106,10 @@ export type { RingTransition } from './api/cluster/ring/ring-transition.ts';
 export type { Trace, TraceSpan, TraceSpanType } from './api/cluster/trace.ts';
 export type { TraceOptions } from './api/cluster/tracing.ts';
 export type { VerifyOptions, VerifyReport } from './api/cluster/verification.ts';
-export type { ClusterMap } from './api/map/cluster-map.ts';
-export { type ExpiryOptions, type ValueWithExpiry, withExpiry } from './api/map/format/expiry.ts';
-export type { KeyType } from './api/map/format/key-type.ts';
-export type { CheckedConditions } from './api/map/index/checked-conditions.ts';
-export type { CheckedIndexes, CheckedPath } from './api/map/index/checked-indexes.ts';
-export type { IndexDefinition, IndexOptions } from './api/map/index/map-index.ts';
-export type { IndexedValue } from './api/map/index/ordered-value.ts';
-export type {
-  InteractiveTransactionOptions,
-  SnapshotOptions,
-} from './api/map/isolation/run-in-view.ts';
-export type {
-  Snapshot,
-  SnapshotMap,
-  Transaction,
-  TransactionMap,
-} from './api/map/isolation/views.ts';
-export type { MapStore } from './api/map/map-access.ts';
+export type { CheckedConditions } from './api/map/options/checked-conditions.ts';
+export type { CheckedIndexes, CheckedPath } from './api/map/options/checked-indexes.ts';
+export { type ExpiryOptions, type ValueWithExpiry, withExpiry } from './api/map/options/expiry.ts';
+export type { KeyType } from './api/map/options/key-type.ts';
 export type {
   BackfillProgress,
   ChangeOptions,
@@ -153,7 +139,13 @@ export type {
   WatchOptions,
   WithIndexesOptions,
   WithIndexName,
-} from './api/map/options.ts';
+} from './api/map/options/options.ts';
+export type { ClusterMap } from './api/map/public/cluster-map.ts';
+export type { MapStore } from './api/map/transactions/map-access.ts';
+export type {
+  InteractiveTransactionOptions,
+  SnapshotOptions,
+} from './api/map/transactions/run-in-view.ts';
 export type {
   ChangedValuesOf,
   ChangeEntries,
@@ -161,7 +153,13 @@ export type {
   EntriesOf,
   ItemOf,
   ValuesOf,
-} from './api/map/transact.ts';
+} from './api/map/transactions/transact.ts';
+export type {
+  Snapshot,
+  SnapshotMap,
+  Transaction,
+  TransactionMap,
+} from './api/map/transactions/views.ts';
 export type { ItemChange, ItemChanges } from './api/map/watch/changes.ts';
 export type { Codec } from './core/base/codec.ts';
 export { bytes, string } from './core/base/codecs.ts';
@@ -193,6 +191,8 @@ export type { Steward } from './core/ring/steward.ts';
 export type { CloseProgress, DiskReport, FolderReport } from './core/runtime/host.ts';
 export type { TransferStatus } from './core/runtime/transfer.ts';
 export type { StoreStats } from './core/store/partition-store.ts';
+export type { IndexDefinition, IndexOptions } from './map-contract/format/map-index.ts';
+export type { IndexedValue } from './map-contract/format/ordered-value.ts';
 
 enableAsyncContext({ AsyncResource, AsyncLocalStorage });
 

@@ -37,22 +37,9 @@ export type { ReplicaView, SiblingView } from './api/cluster/replica-view.ts';
 export type { ClusterRingMember } from './api/cluster/ring/ring-status.ts';
 export type { Trace, TraceSpan, TraceSpanType } from './api/cluster/trace.ts';
 export type { TraceOptions } from './api/cluster/tracing.ts';
-export type { ClusterMap } from './api/map/cluster-map.ts';
-export { withExpiry } from './api/map/format/expiry.ts';
-export type { CheckedConditions } from './api/map/index/checked-conditions.ts';
-export type { CheckedIndexes, CheckedPath } from './api/map/index/checked-indexes.ts';
-export type { IndexDefinition, IndexOptions } from './api/map/index/map-index.ts';
-export type { IndexedValue } from './api/map/index/ordered-value.ts';
-export type {
-  InteractiveTransactionOptions,
-  SnapshotOptions,
-} from './api/map/isolation/run-in-view.ts';
-export type {
-  Snapshot,
-  SnapshotMap,
-  Transaction,
-  TransactionMap,
-} from './api/map/isolation/views.ts';
+export type { CheckedConditions } from './api/map/options/checked-conditions.ts';
+export type { CheckedIndexes, CheckedPath } from './api/map/options/checked-indexes.ts';
+export { withExpiry } from './api/map/options/expiry.ts';
 export type {
   IndexConditions,
   IndexQuery,
@@ -64,7 +51,18 @@ export type {
   WatchOptions,
   WithIndexesOptions,
   WithIndexName,
-} from './api/map/options.ts';
+} from './api/map/options/options.ts';
+export type { ClusterMap } from './api/map/public/cluster-map.ts';
+export type {
+  InteractiveTransactionOptions,
+  SnapshotOptions,
+} from './api/map/transactions/run-in-view.ts';
+export type {
+  Snapshot,
+  SnapshotMap,
+  Transaction,
+  TransactionMap,
+} from './api/map/transactions/views.ts';
 export type { ItemChange, ItemChanges } from './api/map/watch/changes.ts';
 export type { Codec } from './core/base/codec.ts';
 export { bytes, string } from './core/base/codecs.ts';
@@ -85,6 +83,8 @@ export { type ErrorCode, isRingletError, RingletError } from './core/errors.ts';
 export type { LinkSettings, RuleVerdict } from './core/network/rules.ts';
 export type { DiskReport, FolderReport } from './core/runtime/host.ts';
 export type { TransferStatus } from './core/runtime/transfer.ts';
+export type { IndexDefinition, IndexOptions } from './map-contract/format/map-index.ts';
+export type { IndexedValue } from './map-contract/format/ordered-value.ts';
 export { drawPlan } from './sim/plan/draw-plan.ts';
 export { type FaultKind, faultKinds, type Plan } from './sim/plan/plan.ts';
 export {

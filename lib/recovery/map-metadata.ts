@@ -3,9 +3,6 @@
  * indexes, and the reservation of sequence numbers. Both steps are idempotent.
  */
 import { keyAfterPrefix } from '../api/bucket/scan.ts';
-import { asIncomplete } from '../api/map/index/map-index.ts';
-import { decodeDefinitions, encodeDefinitions } from '../api/map/index/stored-definitions.ts';
-import { findItem, type ItemWrite } from '../api/map/store/item.ts';
 import {
   INDEXED_PREFIX,
   INTENT_PREFIX,
@@ -21,6 +18,9 @@ import { mergeRecords, NO_EXPIRY, replicationFactorOf } from '../core/clock/vers
 import { partitionOf, type Ring } from '../core/ring/ring.ts';
 import { entirePartitionGap } from '../core/store/gaps.ts';
 import { CORRUPT } from '../core/store/partition-store.ts';
+import { findItem, type ItemWrite } from '../map-contract/format/item.ts';
+import { asIncomplete } from '../map-contract/format/map-index.ts';
+import { decodeDefinitions, encodeDefinitions } from '../map-contract/format/stored-definitions.ts';
 import {
   entriesIn,
   knownKeys,

@@ -27,7 +27,8 @@ export const areas: Readonly<Record<string, Area>> = {
       threads/local-quorums threads/compatibility threads/ignored-arguments package/ simulator:more-1`,
   },
   maps: {
-    paths: 'lib/api/map/ lib/core/scan/ test/stores/ test/helpers/isolation/',
+    paths:
+      'lib/api/map/ lib/map-contract/ lib/sequencer/ lib/core/scan/ test/stores/ test/helpers/isolation/',
     checks: `unit/map/ property/values/ sim/ stores/ threads/requests/ threads/shared/
       bulk-sweep simulator:more-1 shared-kills job-kills schema-kills blog-kills`,
   },

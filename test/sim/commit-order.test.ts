@@ -1,7 +1,7 @@
 /** Tests that reads and transactions agree on the order of slow commits and commits in doubt, in virtual time. */
 import test from 'ava';
 import type { Client } from '../../lib/api/client/client.ts';
-import type { ClusterMap } from '../../lib/api/map/cluster-map.ts';
+import type { ClusterMap } from '../../lib/api/map/public/cluster-map.ts';
 import { mapPrefix, type RequestId } from '../../lib/core/base/address.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 import type { SimulatedCluster } from '../../lib/simulator.ts';

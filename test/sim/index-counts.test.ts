@@ -3,7 +3,6 @@ import test from 'ava';
 import type { Client, ScanResult } from '../../lib/api/client/client.ts';
 import { restoreIndexEntry } from '../../lib/api/map/index/map-indexes.ts';
 import { environmentOf } from '../../lib/api/map/internal.ts';
-import type { ItemLocation } from '../../lib/api/map/sequencer/item-requests.ts';
 import {
   INDEXED_PREFIX,
   indexPrefix,
@@ -14,6 +13,7 @@ import {
 import { RingletError } from '../../lib/core/errors.ts';
 import { emptyPage } from '../../lib/core/protocol/messages.ts';
 import { bytes, json } from '../../lib/index.ts';
+import type { ItemLocation } from '../../lib/map-contract/format/item.ts';
 import { MapMetadata } from '../../lib/recovery/map-metadata.ts';
 import type { World } from '../../lib/sim/world/world.ts';
 import type { SimulatedClusterOptions } from '../../lib/simulator.ts';

@@ -1,8 +1,8 @@
 /** Tests indexes on arrays with thousands of elements, in virtual time. */
 import test from 'ava';
 import { keyAfterPrefix, scanRecords } from '../../lib/api/bucket/scan.ts';
-import { REMOVAL } from '../../lib/api/map/store/item-change.ts';
 import { indexPrefix, isIndexKey, type RecordKey } from '../../lib/core/base/address.ts';
+import { REMOVAL } from '../../lib/map-contract/store/item-change.ts';
 import { endOf, openSmallCluster } from '../helpers/cluster/interruptions.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
 import { settingsOf } from '../helpers/cluster/request-settings.ts';

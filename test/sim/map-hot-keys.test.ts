@@ -2,12 +2,12 @@
 import test from 'ava';
 import type { Client } from '../../lib/api/client/client.ts';
 import type { ClusterEnvironment } from '../../lib/api/cluster/cluster.ts';
-import { ClusterMap, handleOf } from '../../lib/api/map/cluster-map.ts';
-import type { ItemOptions, MapOptions } from '../../lib/api/map/options.ts';
-import { openItems } from '../../lib/api/map/sequencer/open-items.ts';
-import { transact } from '../../lib/api/map/transact.ts';
+import type { ItemOptions, MapOptions } from '../../lib/api/map/options/options.ts';
+import { ClusterMap, handleOf } from '../../lib/api/map/public/cluster-map.ts';
+import { transact } from '../../lib/api/map/transactions/transact.ts';
 import { SEQUENCER } from '../../lib/core/clock/version-vector.ts';
 import { isRingletError, RingletError } from '../../lib/core/errors.ts';
+import { openItems } from '../../lib/sequencer/access/open-items.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 
 const WRITE_MS = 100;

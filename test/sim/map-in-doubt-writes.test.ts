@@ -3,11 +3,11 @@
 import test from 'ava';
 import type { ClusterEnvironment } from '../../lib/api/cluster/cluster.ts';
 import { warmUp } from '../../lib/api/cluster/warm-up.ts';
-import { ClusterMap } from '../../lib/api/map/cluster-map.ts';
 import { MapFormat } from '../../lib/api/map/format/map-format.ts';
-import { openItems } from '../../lib/api/map/sequencer/open-items.ts';
-import { transact } from '../../lib/api/map/transact.ts';
+import { ClusterMap } from '../../lib/api/map/public/cluster-map.ts';
+import { transact } from '../../lib/api/map/transactions/transact.ts';
 import { type RecordKey, splitRecordKey } from '../../lib/core/base/address.ts';
+import { openItems } from '../../lib/sequencer/access/open-items.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 import { countPending } from '../helpers/cluster/pending-writes.ts';
 import { listOf } from '../helpers/runner/list-of.ts';

@@ -1,6 +1,5 @@
 /** Tests that each option of maps and of their requests has an effect. */
 import test from 'ava';
-import type { ClusterMap } from '../../lib/api/map/cluster-map.ts';
 import type {
   changeOptionNames,
   clearOptionNames,
@@ -10,7 +9,8 @@ import type {
   removeOptionNames,
   storeOptionNames,
   updateOptionNames,
-} from '../../lib/api/map/options.ts';
+} from '../../lib/api/map/options/options.ts';
+import type { ClusterMap } from '../../lib/api/map/public/cluster-map.ts';
 import { json } from '../../lib/core/base/json.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 

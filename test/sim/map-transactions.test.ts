@@ -2,13 +2,13 @@
 
 import test from 'ava';
 import type { ClusterEnvironment } from '../../lib/api/cluster/cluster.ts';
-import { ClusterMap } from '../../lib/api/map/cluster-map.ts';
 import { MapFormat } from '../../lib/api/map/format/map-format.ts';
-import { openItems } from '../../lib/api/map/sequencer/open-items.ts';
-import { findItem } from '../../lib/api/map/store/item.ts';
-import { transact } from '../../lib/api/map/transact.ts';
+import { ClusterMap } from '../../lib/api/map/public/cluster-map.ts';
+import { transact } from '../../lib/api/map/transactions/transact.ts';
 import { SEQUENCE_KEY, splitRecordKey } from '../../lib/core/base/address.ts';
 import { RingletError } from '../../lib/core/errors.ts';
+import { findItem } from '../../lib/map-contract/format/item.ts';
+import { openItems } from '../../lib/sequencer/access/open-items.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 import { rotRecord } from '../helpers/store/rot-record.ts';
 

@@ -3,17 +3,17 @@
 import { getEventListeners } from 'node:events';
 import test from 'ava';
 import type { Client } from '../../lib/api/client/client.ts';
-import { Sequencer } from '../../lib/api/map/sequencer/sequencer.ts';
-import { run } from '../../lib/api/map/sequencer/steps.ts';
-import { type NewValue, REMOVAL } from '../../lib/api/map/store/item-change.ts';
-import { ItemWatches } from '../../lib/api/map/watch/item-watches.ts';
 import {
   keyAfter,
   mapPrefix,
   type PartitionId,
   type RecordKey,
 } from '../../lib/core/base/address.ts';
+import { run } from '../../lib/core/base/steps.ts';
 import type { ClusterMap, ItemChanges } from '../../lib/index.ts';
+import { type NewValue, REMOVAL } from '../../lib/map-contract/store/item-change.ts';
+import { Sequencer } from '../../lib/sequencer/sequencer.ts';
+import { ItemWatches } from '../../lib/sequencer/watch/item-watches.ts';
 import { atEachMoment, endOf, openSmallCluster, outage } from '../helpers/cluster/interruptions.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
 

@@ -1,7 +1,7 @@
 /** An argument that would be ignored or misread is rejected, or causes a warning. */
 import { promisify } from 'node:util';
 import test from 'ava';
-import { handleOf } from '../../lib/api/map/cluster-map.ts';
+import { handleOf } from '../../lib/api/map/public/cluster-map.ts';
 import { JobQueue, jobMetrics } from '../../lib/embedding/adapters/jobs.ts';
 import { RingletStore } from '../../lib/embedding/adapters/keyv.ts';
 import { RingletLevel } from '../../lib/embedding/adapters/level.ts';

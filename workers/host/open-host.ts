@@ -13,7 +13,6 @@ import type { ClusterEnvironment, ClusterItems } from '../../lib/api/cluster/clu
 import type { CommitQueue } from '../../lib/api/cluster/ring/ring-commit.ts';
 import type { TraceRecorder } from '../../lib/api/cluster/tracing.ts';
 import { warmUp } from '../../lib/api/cluster/warm-up.ts';
-import type { OwnItems } from '../../lib/api/map/store/item-access.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
 import { withStrictMode } from '../../lib/core/base/suspicious-call.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
@@ -27,6 +26,7 @@ import { initialMembership } from '../../lib/core/ring/membership.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import { membersAfter } from '../../lib/core/ring/ring-change.ts';
 import type { ClusterHost, HostEvent } from '../../lib/core/runtime/host.ts';
+import type { OwnItems } from '../../lib/map-contract/store/item-access.ts';
 import { foundingRing } from '../directory/cluster-file.ts';
 import {
   type DataDirectory,

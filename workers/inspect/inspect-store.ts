@@ -8,7 +8,6 @@
 import { setImmediate } from 'node:timers/promises';
 import type Database from 'better-sqlite3';
 import { type IndexState, indexStateOf } from '../../lib/api/cluster/failed-indexes.ts';
-import { findItem } from '../../lib/api/map/store/item.ts';
 import {
   INDEXED_PREFIX,
   type PartitionId,
@@ -27,6 +26,7 @@ import {
 } from '../../lib/core/store/keyspace-id.ts';
 import { CORRUPT, type StoreEntry } from '../../lib/core/store/partition-store.ts';
 import { isRemoval } from '../../lib/core/store/removal-marker.ts';
+import { findItem } from '../../lib/map-contract/format/item.ts';
 import { LegacyReader } from '../store/legacy/legacy-reader.ts';
 import { checkPages } from '../store/store-file.ts';
 import { formatOf, MANIFEST_FORMAT_VERSION } from '../store/store-format.ts';

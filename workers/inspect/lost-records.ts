@@ -5,9 +5,6 @@
 
 import { walkOutlines } from '../../actors/replica/record-walk.ts';
 import { keyAfterPrefix } from '../../lib/api/bucket/scan.ts';
-import type { MapIndex } from '../../lib/api/map/index/map-index.ts';
-import { decodeDefinitions } from '../../lib/api/map/index/stored-definitions.ts';
-import { findItem } from '../../lib/api/map/store/item.ts';
 import {
   INDEXED_PREFIX,
   INTENT_PREFIX,
@@ -23,6 +20,9 @@ import { publicItemKey, publicKey } from '../../lib/core/base/key.ts';
 import { partitionOf } from '../../lib/core/ring/ring.ts';
 import { isSingleKey } from '../../lib/core/store/gaps.ts';
 import { unconfirmedOf } from '../../lib/core/store/unconfirmed.ts';
+import { findItem } from '../../lib/map-contract/format/item.ts';
+import type { MapIndex } from '../../lib/map-contract/format/map-index.ts';
+import { decodeDefinitions } from '../../lib/map-contract/format/stored-definitions.ts';
 import { partitionsOf, type StoreSet, survivorOf } from '../../lib/recovery/store-set.ts';
 import { type ClusterFile, ringOf } from '../directory/cluster-file.ts';
 import type { LostRange } from './lost-keys.ts';

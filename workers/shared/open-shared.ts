@@ -29,7 +29,6 @@
 import fs from 'node:fs';
 import type { RequestSettings } from '../../lib/api/client/client.ts';
 import { closedError } from '../../lib/api/client/request-errors.ts';
-import type { ItemAccess } from '../../lib/api/map/store/item-access.ts';
 import { type Backoff, backoffMs } from '../../lib/core/base/backoff.ts';
 import { callName } from '../../lib/core/base/check.ts';
 import { FailureStreak } from '../../lib/core/base/failure-streak.ts';
@@ -47,6 +46,7 @@ import {
   RingletError,
 } from '../../lib/core/errors.ts';
 import type { HostCloseOptions, HostEvent } from '../../lib/core/runtime/host.ts';
+import type { ItemAccess } from '../../lib/map-contract/store/item-access.ts';
 import { probeCluster } from '../directory/cluster-search.ts';
 import { findOwner, findSharing, lockedError } from '../directory/directory-lock.ts';
 import { checkName, isWritable, prepareDirectory } from '../directory/directory-names.ts';

@@ -7,7 +7,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Client, ClientTracer } from '../../lib/api/client/client.ts';
 import type { TraceRecorder, TraceScope } from '../../lib/api/cluster/tracing.ts';
-import { tracesIn } from '../../lib/api/map/sequencer/steps.ts';
+import { tracesIn } from '../../lib/core/base/steps.ts';
 
 const scope = new AsyncLocalStorage<TraceRecorder>();
 

@@ -4,18 +4,16 @@
  */
 
 import type { Constraint, RemovalCause } from '../../lib/api/client/request.ts';
-import type { IndexAccess } from '../../lib/api/map/index/index-access.ts';
-import type { ItemEntries } from '../../lib/api/map/index/item-indexes.ts';
-import type { MapIndex } from '../../lib/api/map/index/map-index.ts';
-import type { SharedName } from '../../lib/api/map/index/queue-maps.ts';
-import type { IsolationAccess } from '../../lib/api/map/isolation/isolation-access.ts';
-import type { ItemLocation } from '../../lib/api/map/sequencer/item-requests.ts';
-import type { Item } from '../../lib/api/map/store/item.ts';
-import type { NewValue } from '../../lib/api/map/store/item-change.ts';
-import type { StoredChange } from '../../lib/api/map/watch/change-feed.ts';
-import type { WatchRequest } from '../../lib/api/map/watch/change-source.ts';
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import type { Replication } from '../../lib/core/config/replication.ts';
+import type { Item, ItemLocation } from '../../lib/map-contract/format/item.ts';
+import type { MapIndex } from '../../lib/map-contract/format/map-index.ts';
+import type { ItemEntries } from '../../lib/map-contract/format/value-indexer.ts';
+import type { StoredChange, WatchRequest } from '../../lib/map-contract/store/change-source.ts';
+import type { IndexAccess } from '../../lib/map-contract/store/index-access.ts';
+import type { IsolationAccess } from '../../lib/map-contract/store/isolation-access.ts';
+import type { NewValue } from '../../lib/map-contract/store/item-change.ts';
+import type { SharedName } from '../../lib/map-contract/store/queue-maps.ts';
 
 /** A request to the sequencer. The type of `body` depends on the method. */
 export interface ItemRequest<Body = unknown> {

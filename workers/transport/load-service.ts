@@ -2,8 +2,8 @@
  * Loads the service that a remote client calls. The application in the sequencer's thread may never
  * have imported its module, and should not pay for loading it unless it can have remote clients.
  */
-import type { Service } from '../../lib/api/map/store/services.ts';
 import { invalidOption } from '../../lib/core/base/check.ts';
+import type { Service } from '../../lib/map-contract/store/services.ts';
 
 const loaders = new Map<string, () => Promise<Service>>();
 const loaded = new Map<string, Promise<Service>>();

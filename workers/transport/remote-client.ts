@@ -12,8 +12,7 @@ import type { BucketOptions } from '../../lib/api/bucket/options.ts';
 import { closedError } from '../../lib/api/client/request-errors.ts';
 import { Session } from '../../lib/api/client/session.ts';
 import { WriteQueue } from '../../lib/api/client/write-queue.ts';
-import { MapAccess } from '../../lib/api/map/map-access.ts';
-import type { MapEnvironment } from '../../lib/api/map/store/map-environment.ts';
+import { MapAccess } from '../../lib/api/map/transactions/map-access.ts';
 import { isBytes } from '../../lib/core/base/bytes.ts';
 import { checkBoolean, show } from '../../lib/core/base/check.ts';
 import { inspect } from '../../lib/core/base/console.ts';
@@ -23,6 +22,7 @@ import { withStrictMode } from '../../lib/core/base/suspicious-call.ts';
 import { withYield } from '../../lib/core/base/yielding-calls.ts';
 import { clusterQuorums } from '../../lib/core/config/replication.ts';
 import { RingletError } from '../../lib/core/errors.ts';
+import type { MapEnvironment } from '../../lib/map-contract/store/map-environment.ts';
 import {
   clearTimeout,
   hostTime,

@@ -11,9 +11,9 @@
  */
 
 import { isExpiring, willExpire } from '../../lib/api/map/format/kept-expiry.ts';
-import type { Item } from '../../lib/api/map/store/item.ts';
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import { equalBytes } from '../../lib/core/base/bytes.ts';
+import type { Item } from '../../lib/map-contract/format/item.ts';
 import type { CallPort } from './call-port.ts';
 import { checkValid } from './formats.ts';
 import {

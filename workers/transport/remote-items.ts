@@ -16,25 +16,24 @@
 
 import type { Client, RequestSettings } from '../../lib/api/client/client.ts';
 import { closedError } from '../../lib/api/client/request-errors.ts';
-import type { PlannedWrite } from '../../lib/api/map/bulk/many-writes.ts';
-import type { IndexAccess } from '../../lib/api/map/index/index-access.ts';
-import type { Indexer } from '../../lib/api/map/index/item-indexes.ts';
-import { reportSharedName } from '../../lib/api/map/index/queue-maps.ts';
-import type { IsolationAccess } from '../../lib/api/map/isolation/isolation-access.ts';
-import type { LocatedWrite } from '../../lib/api/map/sequencer/commit/transaction.ts';
-import { stampOf } from '../../lib/api/map/sequencer/commit/write-stamps.ts';
-import type { ItemLocation } from '../../lib/api/map/sequencer/item-requests.ts';
-import { findItem, type Item, itemAt } from '../../lib/api/map/store/item.ts';
-import type { ItemAccess } from '../../lib/api/map/store/item-access.ts';
-import type { Decision } from '../../lib/api/map/store/item-change.ts';
-import { serviceCodec } from '../../lib/api/map/store/services.ts';
-import type { ChangeSource } from '../../lib/api/map/watch/change-source.ts';
 import { callName } from '../../lib/core/base/check.ts';
 import { reportSuspicious, withStrictMode } from '../../lib/core/base/suspicious-call.ts';
 import { withYield } from '../../lib/core/base/yielding-calls.ts';
 import { decodeWrites } from '../../lib/core/clock/intent-writes.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import { abortError, isRingletError, RingletError, withCaller } from '../../lib/core/errors.ts';
+import type { ItemLocation, LocatedWrite } from '../../lib/map-contract/format/item.ts';
+import { findItem, type Item, itemAt } from '../../lib/map-contract/format/item.ts';
+import { stampOf } from '../../lib/map-contract/format/stamp-counters.ts';
+import type { Indexer } from '../../lib/map-contract/format/value-indexer.ts';
+import type { ChangeSource } from '../../lib/map-contract/store/change-source.ts';
+import type { IndexAccess } from '../../lib/map-contract/store/index-access.ts';
+import type { IsolationAccess } from '../../lib/map-contract/store/isolation-access.ts';
+import type { ItemAccess } from '../../lib/map-contract/store/item-access.ts';
+import type { Decision } from '../../lib/map-contract/store/item-change.ts';
+import type { PlannedWrite } from '../../lib/map-contract/store/many-writes.ts';
+import { reportSharedName } from '../../lib/map-contract/store/queue-maps.ts';
+import { serviceCodec } from '../../lib/map-contract/store/services.ts';
 import { hostTime } from '../system/host-time.ts';
 import { ClientCache } from './cache/client-cache.ts';
 import { StampReader } from './cache/stamp-file.ts';
@@ -102,6 +101,7 @@ const measuredMethods: ReadonlySet<keyof ItemMethods> = new Set([
 ]);
 
 export class RemoteItems implements ItemAccess {
+  readonly host = null;
   private readonly options: RemoteItemsOptions;
   private readonly link: ItemLink;
   private readonly calls: CallPort<ClientMethods, ServerMethods>;

@@ -5,11 +5,11 @@
 
 import type { Constraint } from '../../lib/api/client/request.ts';
 import { isExpiring, willExpire } from '../../lib/api/map/format/kept-expiry.ts';
-import type { Indexer } from '../../lib/api/map/index/item-indexes.ts';
-import { isDefaultIndexer } from '../../lib/api/map/index/value-indexer.ts';
-import type { Item } from '../../lib/api/map/store/item.ts';
-import type { Decide, Decision, NewValue } from '../../lib/api/map/store/item-change.ts';
 import { copyBytes } from '../../lib/core/base/bytes.ts';
+import type { Item } from '../../lib/map-contract/format/item.ts';
+import type { Indexer } from '../../lib/map-contract/format/value-indexer.ts';
+import { isDefaultIndexer } from '../../lib/map-contract/format/value-indexer.ts';
+import type { Decide, Decision, NewValue } from '../../lib/map-contract/store/item-change.ts';
 import { hostTime } from '../system/host-time.ts';
 import type { Proposal, SentDecision, SentValue } from './item-messages.ts';
 

@@ -24,6 +24,10 @@ import type {
   OnCloseProgress,
   RestoredBackup,
 } from '../../core/runtime/host.ts';
+import type { ItemLocation } from '../../map-contract/format/item.ts';
+import type { ItemAccess, OwnItems } from '../../map-contract/store/item-access.ts';
+import type { MapEnvironment } from '../../map-contract/store/map-environment.ts';
+import { cacheSettingsOf, openItems } from '../../sequencer/access/open-items.ts';
 import { Bucket, type BucketEnvironment } from '../bucket/bucket.ts';
 import { BucketFormat, type Located } from '../bucket/format.ts';
 import { type BucketsOptions, listNames } from '../bucket/names.ts';
@@ -31,14 +35,10 @@ import type { BucketOptions } from '../bucket/options.ts';
 import type { Client } from '../client/client.ts';
 import { closedError } from '../client/request-errors.ts';
 import { Session } from '../client/session.ts';
-import { ClusterMap, handleOf } from '../map/cluster-map.ts';
 import { restoreIndexEntry } from '../map/index/map-indexes.ts';
-import { MapAccess } from '../map/map-access.ts';
+import { ClusterMap, handleOf } from '../map/public/cluster-map.ts';
 import { NodeReads } from '../map/reads/node-reads.ts';
-import type { ItemLocation } from '../map/sequencer/item-requests.ts';
-import { cacheSettingsOf, openItems } from '../map/sequencer/open-items.ts';
-import type { ItemAccess, OwnItems } from '../map/store/item-access.ts';
-import type { MapEnvironment } from '../map/store/map-environment.ts';
+import { MapAccess } from '../map/transactions/map-access.ts';
 import { ClusterNetwork } from './cluster-network.ts';
 import { ClusterNode, type HostThreadStats } from './cluster-node.ts';
 import { ClusterEvents, underReplicationListener } from './events.ts';

@@ -9,7 +9,7 @@ import type { RecordKey } from '../../core/base/address.ts';
 import type { ItemKey } from '../../core/base/key.ts';
 import type { Limits } from '../../core/config/limits.ts';
 import { isRingletError, type RingletError } from '../../core/errors.ts';
-import { ITEM_COUNT_MAX } from '../map/sequencer/commit/transaction-limits.ts';
+import { ITEM_COUNT_MAX } from '../../map-contract/format/transaction-limits.ts';
 import { isRejectedValue } from './import-indexes.ts';
 import type { ImportedWrite } from './import-line.ts';
 

@@ -15,6 +15,11 @@ import { reportSuspicious } from '../../core/base/suspicious-call.ts';
 import type { Timing } from '../../core/base/time.ts';
 import { decodeVersionSet, withoutExpired } from '../../core/clock/version-set.ts';
 import { checkAborted, quote, RingletError } from '../../core/errors.ts';
+import { findItem, itemAt } from '../../map-contract/format/item.ts';
+import { listIndexes, type WantedIndex } from '../../map-contract/format/map-index.ts';
+import { decodeDefinitions } from '../../map-contract/format/stored-definitions.ts';
+import { scanItemByItem, scanItems } from '../../map-contract/reads/item-scan.ts';
+import type { OwnItems } from '../../map-contract/store/item-access.ts';
 import { bucketKeyPrefix, mapKeyPrefix } from '../bucket/format.ts';
 import { type BucketsOptions, listNames } from '../bucket/names.ts';
 import {
@@ -27,11 +32,6 @@ import {
   scanRecords,
 } from '../bucket/scan.ts';
 import type { RequestSettings } from '../client/client.ts';
-import { listIndexes, type WantedIndex } from '../map/index/map-index.ts';
-import { decodeDefinitions } from '../map/index/stored-definitions.ts';
-import { scanItemByItem, scanItems } from '../map/reads/item-scan.ts';
-import { findItem, itemAt } from '../map/store/item.ts';
-import type { OwnItems } from '../map/store/item-access.ts';
 import { formatBeginLine, formatEndLine } from './metadata-line.ts';
 import {
   formatIndexesLine,

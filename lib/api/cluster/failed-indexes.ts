@@ -9,13 +9,13 @@ import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { type ErrorCode, isRingletError, quote } from '../../core/errors.ts';
 import { preferenceList } from '../../core/ring/preference-lists.ts';
 import { partitionOf } from '../../core/ring/ring.ts';
+import { findItem } from '../../map-contract/format/item.ts';
+import { listIndexes } from '../../map-contract/format/map-index.ts';
+import { majorityOf } from '../../map-contract/format/quorum.ts';
+import { decodeDefinitions } from '../../map-contract/format/stored-definitions.ts';
+import type { MapEnvironment } from '../../map-contract/store/map-environment.ts';
 import { allKeys, keyAfterPrefix, type Scan, scanRecords } from '../bucket/scan.ts';
-import { listIndexes } from '../map/index/map-index.ts';
-import { decodeDefinitions } from '../map/index/stored-definitions.ts';
 import { environmentOf } from '../map/internal.ts';
-import { findItem } from '../map/store/item.ts';
-import type { MapEnvironment } from '../map/store/map-environment.ts';
-import { majorityOf } from '../map/store/quorum.ts';
 import { hostOf, type RunningCluster } from './cluster.ts';
 import { nodeNames } from './ring/ring-status.ts';
 

@@ -14,9 +14,9 @@ import {
 } from '../../core/base/value-encoding.ts';
 import { runUncounted } from '../../core/base/work-counts.ts';
 import { isRingletError, RingletError } from '../../core/errors.ts';
+import type { MapEnvironment } from '../../map-contract/store/map-environment.ts';
 import type { RequestSettings } from '../client/client.ts';
-import { ClusterMap } from '../map/cluster-map.ts';
-import type { MapEnvironment } from '../map/store/map-environment.ts';
+import { ClusterMap } from '../map/public/cluster-map.ts';
 
 const ADVICE =
   "Correct the value. If the map's codec can read it, pass `checkEncoding: false`, or --no-check-encoding to `ringlet import`.";

@@ -7,11 +7,11 @@
 
 import { show } from '../../core/base/check.ts';
 import { adviceOf, isRingletError, problemOf, RingletError } from '../../core/errors.ts';
+import type { WantedIndex } from '../../map-contract/format/map-index.ts';
+import type { MapEnvironment } from '../../map-contract/store/map-environment.ts';
 import type { RequestSettings } from '../client/client.ts';
-import { ClusterMap } from '../map/cluster-map.ts';
 import { MapFormat } from '../map/format/map-format.ts';
-import type { WantedIndex } from '../map/index/map-index.ts';
-import type { MapEnvironment } from '../map/store/map-environment.ts';
+import { ClusterMap } from '../map/public/cluster-map.ts';
 import { JSON_CODEC } from './metadata-line.ts';
 
 export interface ImportedIndex {

@@ -13,11 +13,11 @@ import {
 } from '../../core/config/replication.ts';
 import { isRingletError, problemOf, type RingletError, reworded } from '../../core/errors.ts';
 import { createMembers, createRing, type Ring } from '../../core/ring/ring.ts';
+import type { ItemLocation } from '../../map-contract/format/item.ts';
+import { majorityOf } from '../../map-contract/format/quorum.ts';
 import type { BucketEnvironment } from '../bucket/bucket.ts';
 import { BucketFormat, mapKeyPrefix } from '../bucket/format.ts';
 import { MapFormat } from '../map/format/map-format.ts';
-import type { ItemLocation } from '../map/sequencer/item-requests.ts';
-import { majorityOf } from '../map/store/quorum.ts';
 import type { BoundaryLine, IndexesLine } from './metadata-line.ts';
 import { type LineRecord, lineError, oversizedValue, parseRecord } from './record-line.ts';
 

@@ -38,19 +38,19 @@ import {
   type RingletError,
   reworded,
 } from '../../core/errors.ts';
+import { hasSameValue, type Item, itemAt } from '../../map-contract/format/item.ts';
+import { majorityOf } from '../../map-contract/format/quorum.ts';
+import type { ItemAccess } from '../../map-contract/store/item-access.ts';
+import { bulkWindowOf } from '../../map-contract/store/many-writes.ts';
+import type { MapEnvironment } from '../../map-contract/store/map-environment.ts';
 import type { BucketEnvironment } from '../bucket/bucket.ts';
 import { type IntactReplicas, readIntactReplicas } from '../bucket/intact-replicas.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
 import { retry } from '../client/retry.ts';
-import { bulkWindowOf } from '../map/bulk/many-writes.ts';
 import { withCompletedCount } from '../map/bulk/stopped-error.ts';
-import { EXPIRES_MS_MIN } from '../map/format/expiry.ts';
 import { MapFormat } from '../map/format/map-format.ts';
 import { uniqueDeclarationsOf } from '../map/index/unique-declarations.ts';
-import { hasSameValue, type Item, itemAt } from '../map/store/item.ts';
-import type { ItemAccess } from '../map/store/item-access.ts';
-import type { MapEnvironment } from '../map/store/map-environment.ts';
-import { majorityOf } from '../map/store/quorum.ts';
+import { EXPIRES_MS_MIN } from '../map/options/expiry.ts';
 import { type DeferredLine, DeferredLines } from './deferred-lines.ts';
 import { type EncodingCheck, encodingCheckOf, type MismatchReport } from './import-encodings.ts';
 import { buildIndex, declareIndex, type ImportedIndex, isRejectedValue } from './import-indexes.ts';

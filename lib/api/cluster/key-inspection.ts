@@ -16,10 +16,10 @@ import { isRingletError } from '../../core/errors.ts';
 import { preferenceList } from '../../core/ring/preference-lists.ts';
 import type { HostNode } from '../../core/runtime/host.ts';
 import { CORRUPT, type StoredRecord } from '../../core/store/partition-store.ts';
+import { findItem, itemAt } from '../../map-contract/format/item.ts';
 import { BucketFormat, type Located } from '../bucket/format.ts';
-import { handleOf } from '../map/cluster-map.ts';
 import { versionOf } from '../map/format/item-version.ts';
-import { findItem, itemAt } from '../map/store/item.ts';
+import { handleOf } from '../map/public/cluster-map.ts';
 import { hostOf, type RunningCluster } from './cluster.ts';
 import { nodeNames } from './ring/ring-status.ts';
 

@@ -14,7 +14,7 @@ import {
   type IndexOptions,
   optionsOfIndexes,
   type WantedIndex,
-} from '../map/index/map-index.ts';
+} from '../../map-contract/format/map-index.ts';
 
 /**
  * The newest version of the format. Raise it if an earlier release would misread a full export. An export

@@ -31,8 +31,8 @@ import { parsePlainJson } from '../../core/base/json-marks.ts';
 import type { ItemKey } from '../../core/base/key.ts';
 import { NO_EXPIRY, siblingsOf, type VersionSet } from '../../core/clock/version-set.ts';
 import { adviceOf, messageOf, problemOf, RingletError, typeName } from '../../core/errors.ts';
-import { EXPIRES_MS_MIN } from '../map/format/expiry.ts';
-import type { WantedIndex } from '../map/index/map-index.ts';
+import type { WantedIndex } from '../../map-contract/format/map-index.ts';
+import { EXPIRES_MS_MIN } from '../map/options/expiry.ts';
 import {
   type BoundaryLine,
   formatIndexes,

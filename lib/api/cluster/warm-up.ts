@@ -19,9 +19,9 @@ import type { Replication } from '../../core/config/replication.ts';
 import { isRingletError } from '../../core/errors.ts';
 import type { PageRequest } from '../../core/protocol/messages.ts';
 import type { Ring } from '../../core/ring/ring.ts';
+import { majorityOf } from '../../map-contract/format/quorum.ts';
+import type { ItemAccess } from '../../map-contract/store/item-access.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
-import type { ItemAccess } from '../map/store/item-access.ts';
-import { majorityOf } from '../map/store/quorum.ts';
 
 const PAGE_COUNT = 8;
 const KEYS_PER_PAGE = 32;

@@ -14,26 +14,26 @@ import { flatten } from '../../core/base/batches.ts';
 import { noOptions } from '../../core/base/check.ts';
 import { type ItemKey, publicKey } from '../../core/base/key.ts';
 import { runUncounted } from '../../core/base/work-counts.ts';
+import type { MapIndex, WantedIndex } from '../../map-contract/format/map-index.ts';
+import type { ChangeListener } from '../../map-contract/store/change-source.ts';
+import type { SequencerEpoch } from '../../map-contract/store/item-access.ts';
+import type { Decide } from '../../map-contract/store/item-change.ts';
+import type {
+  MapEnvironment,
+  MapServices,
+  StoreEnvironment,
+} from '../../map-contract/store/map-environment.ts';
+import type { Service } from '../../map-contract/store/services.ts';
 import { runOutsideTransaction } from '../bucket/nested-writes.ts';
 import { keyAfterPrefix } from '../bucket/scan.ts';
-import { ClusterMap, environmentOfMap, handleOf, partsOf } from './cluster-map.ts';
 import { MapFormat } from './format/map-format.ts';
-import type { MapIndex, WantedIndex } from './index/map-index.ts';
-import { MapAccess, type MapStore } from './map-access.ts';
-import type { ItemOptions } from './options.ts';
+import type { ItemOptions } from './options/options.ts';
+import { ClusterMap, environmentOfMap, handleOf, partsOf } from './public/cluster-map.ts';
 import { countedDecide } from './reads/counted-reads.ts';
-import type { SequencerEpoch } from './store/item-access.ts';
-import type { Decide } from './store/item-change.ts';
-import type { MapEnvironment, MapServices, StoreEnvironment } from './store/map-environment.ts';
-import type { Service } from './store/services.ts';
-import type { ChangeListener } from './watch/change-feed.ts';
+import { MapAccess, type MapStore } from './transactions/map-access.ts';
 
-export { policyOfBucket } from '../bucket/bucket.ts';
-export { guardWrites, runOutsideTransaction } from '../bucket/nested-writes.ts';
-export { type Page, type PageOptions, pageOptionNames, readPage } from '../bucket/page.ts';
-export type { RequestSettings } from '../client/client.ts';
-export { withExpiry } from './format/expiry.ts';
-export { QUEUE_INDEX, TABLE_ITEM_CODEC } from './index/internal-indexes.ts';
+export { QUEUE_INDEX, TABLE_ITEM_CODEC } from '../../map-contract/format/internal-indexes.ts';
+export { rescanUntilSettled } from '../../map-contract/reads/rescan-until-settled.ts';
 export {
   DEAD_SUFFIX,
   DONE_SUFFIX,
@@ -41,11 +41,19 @@ export {
   hasJobFields,
   parseRecord,
   withoutQueueSuffix,
-} from './index/queue-maps.ts';
-export { type OpenInTransaction, type Transaction, writeInTransaction } from './isolation/views.ts';
-export type { WatchOptions } from './options.ts';
-export { rescanUntilSettled } from './reads/rescan-until-settled.ts';
-export type { ItemOf } from './transact.ts';
+} from '../../map-contract/store/queue-maps.ts';
+export { policyOfBucket } from '../bucket/bucket.ts';
+export { guardWrites, runOutsideTransaction } from '../bucket/nested-writes.ts';
+export { type Page, type PageOptions, pageOptionNames, readPage } from '../bucket/page.ts';
+export type { RequestSettings } from '../client/client.ts';
+export { withExpiry } from './options/expiry.ts';
+export type { WatchOptions } from './options/options.ts';
+export type { ItemOf } from './transactions/transact.ts';
+export {
+  type OpenInTransaction,
+  type Transaction,
+  writeInTransaction,
+} from './transactions/views.ts';
 export type { ItemChange } from './watch/changes.ts';
 export type { ClusterMap, MapIndex, MapStore, Service, StoreEnvironment, WantedIndex };
 

@@ -12,16 +12,16 @@
  */
 
 import { MapFormat } from '../../api/map/format/map-format.ts';
+import { splitRecordKey } from '../../core/base/address.ts';
+import { publicKey } from '../../core/base/key.ts';
+import { defaultLimits } from '../../core/config/limits.ts';
 import {
   asIncomplete,
   type DeclaredIndexes,
   isSameDefinition,
   type MapIndex,
   withIndexes,
-} from '../../api/map/index/map-index.ts';
-import { splitRecordKey } from '../../core/base/address.ts';
-import { publicKey } from '../../core/base/key.ts';
-import { defaultLimits } from '../../core/config/limits.ts';
+} from '../../map-contract/format/map-index.ts';
 import { type Attributes, createTableRing, isRecord, itemLocationOf } from './table-format.ts';
 
 /**

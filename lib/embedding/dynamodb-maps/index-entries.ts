@@ -15,25 +15,25 @@
  *    entry before its item.
  */
 import { hostTime } from '../../../workers/system/host-time.ts';
-import { entryLocations } from '../../api/map/index/entry-keys.ts';
+import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
+import { NO_BYTES } from '../../core/base/bytes.ts';
+import { asDefinite } from '../../core/errors.ts';
+import type { Ring } from '../../core/ring/ring.ts';
+import { entryLocations } from '../../map-contract/format/entry-keys.ts';
 import {
   failuresOfWrite,
   findFailures,
   type IndexProbe,
   missingCodecError,
-} from '../../api/map/index/index-failure.ts';
-import type { Indexer } from '../../api/map/index/item-indexes.ts';
+} from '../../map-contract/format/index-failure.ts';
+import type { ItemLocation } from '../../map-contract/format/item.ts';
 import {
   type FailedIndex,
   indexesExcept,
   type MapIndex,
   withFailures,
-} from '../../api/map/index/map-index.ts';
-import type { ItemLocation } from '../../api/map/sequencer/item-requests.ts';
-import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
-import { NO_BYTES } from '../../core/base/bytes.ts';
-import { asDefinite } from '../../core/errors.ts';
-import type { Ring } from '../../core/ring/ring.ts';
+} from '../../map-contract/format/map-index.ts';
+import type { Indexer } from '../../map-contract/format/value-indexer.ts';
 import { type ClaimRecords, uniqueValuesOf } from './claim-records.ts';
 import type { MapCatalog } from './map-catalog.ts';
 import { checkFits, fits, REQUEST_MS_MAX, type TableRecord } from './table-format.ts';

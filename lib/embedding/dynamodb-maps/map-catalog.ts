@@ -11,16 +11,16 @@
 import { hostTime } from '../../../workers/system/host-time.ts';
 import { keyAfterPrefix } from '../../api/bucket/scan.ts';
 import type { Constraint } from '../../api/client/request.ts';
-import { IndexRemovals, isInForce } from '../../api/map/index/constraints.ts';
-import { isQueueIndex } from '../../api/map/index/internal-indexes.ts';
-import { type DeclaredIndexes, hasUniqueIndex } from '../../api/map/index/map-index.ts';
-import { withoutQueueSuffix } from '../../api/map/index/queue-maps.ts';
-import type { ItemLocation } from '../../api/map/sequencer/item-requests.ts';
-import type { ItemScan } from '../../api/map/store/item-reads.ts';
 import { INDEXED_PREFIX, type PartitionId, type RecordKey } from '../../core/base/address.ts';
 import { KeyQueue } from '../../core/base/key-queue.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { asDefinite } from '../../core/errors.ts';
+import { isQueueIndex } from '../../map-contract/format/internal-indexes.ts';
+import type { ItemLocation } from '../../map-contract/format/item.ts';
+import { type DeclaredIndexes, hasUniqueIndex } from '../../map-contract/format/map-index.ts';
+import { IndexRemovals, isInForce } from '../../map-contract/store/constraints.ts';
+import type { ItemScan } from '../../map-contract/store/item-reads.ts';
+import { withoutQueueSuffix } from '../../map-contract/store/queue-maps.ts';
 import { mergeRecords } from './emptied-table.ts';
 import { uniqueUnsupportedError } from './table-errors.ts';
 import {

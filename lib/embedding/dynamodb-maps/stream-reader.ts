@@ -7,10 +7,10 @@
 import { DescribeTableCommand, type DescribeTableCommandOutput } from '@aws-sdk/client-dynamodb';
 import type * as Streams from '@aws-sdk/client-dynamodb-streams';
 import { hostTime } from '../../../workers/system/host-time.ts';
-import type { ItemLocation } from '../../api/map/sequencer/item-requests.ts';
 import type { RecordKey } from '../../core/base/address.ts';
 import { inParallel } from '../../core/base/parallel.ts';
 import { RingletError } from '../../core/errors.ts';
+import type { ItemLocation } from '../../map-contract/format/item.ts';
 import { rejectionOf, rewatchAdvice } from './table-errors.ts';
 import {
   type Attributes,

@@ -24,8 +24,6 @@
  * {@link FORMAT_VERSION}.
  */
 import type { AttributeValue } from '@aws-sdk/client-dynamodb';
-import type { ItemLocation } from '../../api/map/sequencer/item-requests.ts';
-import type { Item, ItemValue } from '../../api/map/store/item.ts';
 import {
   INDEXED_PREFIX,
   mapPrefix,
@@ -39,6 +37,7 @@ import { publicKey } from '../../core/base/key.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { RingletError } from '../../core/errors.ts';
 import { createMembers, createRing, type Ring } from '../../core/ring/ring.ts';
+import type { Item, ItemLocation, ItemValue } from '../../map-contract/format/item.ts';
 
 export const FORMAT_VERSION = 4;
 

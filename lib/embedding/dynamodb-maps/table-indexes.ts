@@ -8,7 +8,9 @@
  */
 
 import type { RequestSettings } from '../../api/client/client.ts';
-import type { IndexAccess } from '../../api/map/index/index-access.ts';
+import { splitRecordKey } from '../../core/base/address.ts';
+import { isTransient } from '../../core/base/transient.ts';
+import type { ItemLocation } from '../../map-contract/format/item.ts';
 import {
   indexesNamed,
   listIndexes,
@@ -20,10 +22,8 @@ import {
   withIndexes,
   withoutIndex,
   withRebuiltIndex,
-} from '../../api/map/index/map-index.ts';
-import type { ItemLocation } from '../../api/map/sequencer/item-requests.ts';
-import { splitRecordKey } from '../../core/base/address.ts';
-import { isTransient } from '../../core/base/transient.ts';
+} from '../../map-contract/format/map-index.ts';
+import type { IndexAccess } from '../../map-contract/store/index-access.ts';
 import type { ClaimRecords } from './claim-records.ts';
 import type { IndexEntries } from './index-entries.ts';
 import { type MapCatalog, type MapRecord, NO_MAP } from './map-catalog.ts';

@@ -12,30 +12,29 @@
  */
 import { hostTime } from '../../../workers/system/host-time.ts';
 import type { RequestSettings } from '../../api/client/client.ts';
-import {
-  type BulkWindow,
-  type ItemWriter,
-  type PlannedWrite,
-  writeMany,
-} from '../../api/map/bulk/many-writes.ts';
-import { isQueueIndex } from '../../api/map/index/internal-indexes.ts';
-import type { Indexer } from '../../api/map/index/item-indexes.ts';
-import { hasUniqueIndex, withUncheckedIndexes } from '../../api/map/index/map-index.ts';
-import { checkQueueWrite, reportSharedName } from '../../api/map/index/queue-maps.ts';
-import type { ItemLocation } from '../../api/map/sequencer/item-requests.ts';
-import type { Item } from '../../api/map/store/item.ts';
-import {
-  BULK_UPDATE,
-  type Decide,
-  type Decision,
-  type NewValue,
-} from '../../api/map/store/item-change.ts';
 import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { withOwnBuffer } from '../../core/base/bytes.ts';
 import { KeyQueue } from '../../core/base/key-queue.ts';
 import type { CallPolicy } from '../../core/base/suspicious-call.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { indefinite, isRingletError, RingletError } from '../../core/errors.ts';
+import { isQueueIndex } from '../../map-contract/format/internal-indexes.ts';
+import type { Item, ItemLocation } from '../../map-contract/format/item.ts';
+import { hasUniqueIndex, withUncheckedIndexes } from '../../map-contract/format/map-index.ts';
+import type { Indexer } from '../../map-contract/format/value-indexer.ts';
+import {
+  BULK_UPDATE,
+  type Decide,
+  type Decision,
+  type NewValue,
+} from '../../map-contract/store/item-change.ts';
+import {
+  type BulkWindow,
+  type ItemWriter,
+  type PlannedWrite,
+  writeMany,
+} from '../../map-contract/store/many-writes.ts';
+import { checkQueueWrite, reportSharedName } from '../../map-contract/store/queue-maps.ts';
 import { type IndexEntries, NO_ENTRIES } from './index-entries.ts';
 import type { CachedMap, MapCatalog } from './map-catalog.ts';
 import { checkFits, NO_RECORD, recordAt, type TableRecord } from './table-format.ts';

@@ -9,7 +9,6 @@ import {
 } from '@aws-sdk/client-dynamodb';
 import { hostTime } from '../../../workers/system/host-time.ts';
 import type { RequestSettings } from '../../api/client/client.ts';
-import type { ItemScan } from '../../api/map/store/item-reads.ts';
 import {
   allPartitions,
   isBefore,
@@ -18,6 +17,7 @@ import {
 } from '../../core/base/address.ts';
 import { binaryStringOf, bytesOfBinaryString } from '../../core/base/bytes.ts';
 import { checkAborted } from '../../core/errors.ts';
+import type { ItemScan } from '../../map-contract/store/item-reads.ts';
 import {
   type Attributes,
   KEY_PROJECTION,

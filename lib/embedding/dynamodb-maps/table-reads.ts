@@ -1,10 +1,14 @@
 /** Implements the reads and scans of maps in a DynamoDB table. */
 import { hostTime } from '../../../workers/system/host-time.ts';
 import type { RequestSettings } from '../../api/client/client.ts';
-import type { CopyChoice } from '../../api/map/reads/single-replica-reads.ts';
-import type { ItemReader, ItemReads, ItemScan } from '../../api/map/store/item-reads.ts';
 import { keyAfter, type RecordKey } from '../../core/base/address.ts';
 import { checkEach } from '../../core/base/lists.ts';
+import type {
+  CopyChoice,
+  ItemReader,
+  ItemReads,
+  ItemScan,
+} from '../../map-contract/store/item-reads.ts';
 import { keyOf, recordAt } from './table-format.ts';
 import type { TableLists } from './table-lists.ts';
 import type { TableRecords } from './table-records.ts';

@@ -21,12 +21,11 @@ import {
   TransactWriteItemsCommand,
 } from '@aws-sdk/client-dynamodb';
 import { hostTime } from '../../../workers/system/host-time.ts';
-import type { ItemLocation } from '../../api/map/sequencer/item-requests.ts';
-import type { ItemValue } from '../../api/map/store/item.ts';
 import { binaryStringOf } from '../../core/base/bytes.ts';
 import { inParallel } from '../../core/base/parallel.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import { indefinite, RingletError } from '../../core/errors.ts';
+import type { ItemLocation, ItemValue } from '../../map-contract/format/item.ts';
 import { wasApplied, withWrite } from './recent-writers.ts';
 import { rejectionOf, tableError } from './table-errors.ts';
 import {

@@ -9,19 +9,18 @@
  */
 import { hostTime } from '../../../workers/system/host-time.ts';
 import type { RequestSettings } from '../../api/client/client.ts';
-import type { PlannedWrite } from '../../api/map/bulk/many-writes.ts';
-import type { SnapshotRequest } from '../../api/map/isolation/isolation-access.ts';
-import { conflictError, expiredError } from '../../api/map/isolation/isolation-errors.ts';
-import type { SnapshotSource } from '../../api/map/isolation/snapshot-source.ts';
-import type { KeyRange } from '../../api/map/sequencer/commit/write-tracker.ts';
-import type { ItemLocation } from '../../api/map/sequencer/item-requests.ts';
-import type { Item } from '../../api/map/store/item.ts';
-import type { Decide } from '../../api/map/store/item-change.ts';
 import { keyAfter, type RecordKey } from '../../core/base/address.ts';
 import { backoffMs, type JitteredBackoff } from '../../core/base/backoff.ts';
 import type { KeyQueue } from '../../core/base/key-queue.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import { RingletError } from '../../core/errors.ts';
+import type { Item, ItemLocation } from '../../map-contract/format/item.ts';
+import type { KeyRange } from '../../map-contract/format/key-ranges.ts';
+import type { SnapshotRequest } from '../../map-contract/store/isolation-access.ts';
+import { conflictError, expiredError } from '../../map-contract/store/isolation-errors.ts';
+import type { Decide } from '../../map-contract/store/item-change.ts';
+import type { PlannedWrite } from '../../map-contract/store/many-writes.ts';
+import type { SnapshotSource } from '../../map-contract/store/snapshot-source.ts';
 import { checkFits, recordAt, type TableRecord } from './table-format.ts';
 import type { TableItems } from './table-items.ts';
 import { RECORD_COUNT_MAX, type RecordWrite, type TableRecords } from './table-records.ts';

@@ -7,12 +7,8 @@ import { randomInt } from 'node:crypto';
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { hostTime } from '../../../workers/system/host-time.ts';
 import type { RequestSettings } from '../../api/client/client.ts';
-import { MapAccess, type MapStore } from '../../api/map/map-access.ts';
-import type { ItemOptions } from '../../api/map/options.ts';
-import type { ItemAccess } from '../../api/map/store/item-access.ts';
-import type { ItemReads } from '../../api/map/store/item-reads.ts';
-import type { QueueSupport, StoreEnvironment } from '../../api/map/store/map-environment.ts';
-import { hostServices } from '../../api/map/store/services.ts';
+import type { ItemOptions } from '../../api/map/options/options.ts';
+import { MapAccess, type MapStore } from '../../api/map/transactions/map-access.ts';
 import {
   INDEXED_PREFIX,
   keyAfter,
@@ -38,6 +34,10 @@ import { checkTimeout } from '../../core/config/durations.ts';
 import { defaultLimits } from '../../core/config/limits.ts';
 import { defaultReplication } from '../../core/config/replication.ts';
 import { codeOf, RingletError, withCaller } from '../../core/errors.ts';
+import type { ItemAccess } from '../../map-contract/store/item-access.ts';
+import type { ItemReads } from '../../map-contract/store/item-reads.ts';
+import type { QueueSupport, StoreEnvironment } from '../../map-contract/store/map-environment.ts';
+import { hostServices } from '../../map-contract/store/services.ts';
 import { ClaimRecords } from './claim-records.ts';
 import { IndexEntries } from './index-entries.ts';
 import { catalogScan, MapCatalog } from './map-catalog.ts';
@@ -330,6 +330,7 @@ export class TableStore extends MapAccess implements MapStore {
       setMany: (...request) => changes.setMany(...request),
       change: (operation, locations, decide, own) =>
         changes.change(operation, locations, decide, own),
+      host: null,
       knownIndexes: (key) => catalog.recent(splitRecordKey(key).name)?.map.indexes,
       ready: async () => true,
       unappliedWrites: async () => [],

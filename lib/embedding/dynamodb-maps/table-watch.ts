@@ -7,10 +7,10 @@
  * later ones are reported.
  */
 import { hostTime } from '../../../workers/system/host-time.ts';
-import type { ChangeQueue } from '../../api/map/watch/change-queue.ts';
-import type { WatchRequest } from '../../api/map/watch/change-source.ts';
 import type { RecordKey } from '../../core/base/address.ts';
 import { RingletError } from '../../core/errors.ts';
+import type { ChangeQueue } from '../../map-contract/store/change-queue.ts';
+import type { WatchRequest } from '../../map-contract/store/change-source.ts';
 import type { StreamedWrite } from './stream-reader.ts';
 import { recordAsItem, type TableRecord } from './table-format.ts';
 

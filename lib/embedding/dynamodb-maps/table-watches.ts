@@ -10,17 +10,16 @@
 
 import { hostTime } from '../../../workers/system/host-time.ts';
 import type { RequestSettings } from '../../api/client/client.ts';
-import type { ItemLocation } from '../../api/map/sequencer/item-requests.ts';
-import type { Item, ItemValue } from '../../api/map/store/item.ts';
-import { ChangeQueue } from '../../api/map/watch/change-queue.ts';
-import type { ChangeSource, WatchRequest } from '../../api/map/watch/change-source.ts';
-import { ExpiryQueue } from '../../api/map/watch/expiry-queue.ts';
 import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { runDetached } from '../../core/base/async-context.ts';
 import { FailureStreak } from '../../core/base/failure-streak.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { problemOf, RingletError } from '../../core/errors.ts';
+import type { Item, ItemLocation, ItemValue } from '../../map-contract/format/item.ts';
+import { ChangeQueue } from '../../map-contract/store/change-queue.ts';
+import type { ChangeSource, WatchRequest } from '../../map-contract/store/change-source.ts';
+import { ExpiryQueue } from '../../map-contract/store/expiry-queue.ts';
 import type { MapCatalog } from './map-catalog.ts';
 import { type StreamAccess, type StreamedWrite, StreamReader } from './stream-reader.ts';
 import { rewatchAdvice } from './table-errors.ts';

@@ -16,10 +16,10 @@
  * 4. A new item inherits the list of writers from its archived tombstone.
  */
 import { hostTime } from '../../../workers/system/host-time.ts';
-import type { ItemLocation } from '../../api/map/sequencer/item-requests.ts';
 import { splitRecordKey } from '../../core/base/address.ts';
 import { inParallel } from '../../core/base/parallel.ts';
 import { asDefinite } from '../../core/errors.ts';
+import type { ItemLocation } from '../../map-contract/format/item.ts';
 import { type MapCatalog, type MapRecord, NO_MAP } from './map-catalog.ts';
 import { archivedAt, NO_RECORD, type TableRecord } from './table-format.ts';
 import {

@@ -11,17 +11,17 @@
  */
 import { hostTime } from '../../../workers/system/host-time.ts';
 import type { RequestSettings } from '../../api/client/client.ts';
-import type { Indexer } from '../../api/map/index/item-indexes.ts';
-import type { MapIndex } from '../../api/map/index/map-index.ts';
-import { type Claim, violationError } from '../../api/map/index/unique-values.ts';
-import type { ItemLocation } from '../../api/map/sequencer/item-requests.ts';
-import { run } from '../../api/map/sequencer/steps.ts';
-import { type SearchResult, ValueSearch } from '../../api/map/sequencer/unique/value-search.ts';
 import { mapPrefix, type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { inParallel } from '../../core/base/parallel.ts';
+import { run } from '../../core/base/steps.ts';
 import { asDefinite, RingletError } from '../../core/errors.ts';
 import { partitionOfItem } from '../../core/ring/item-locations.ts';
 import type { Ring } from '../../core/ring/ring.ts';
+import type { ItemLocation } from '../../map-contract/format/item.ts';
+import type { MapIndex } from '../../map-contract/format/map-index.ts';
+import { type Claim, violationError } from '../../map-contract/format/unique-values.ts';
+import type { Indexer } from '../../map-contract/format/value-indexer.ts';
+import { type SearchResult, ValueSearch } from '../../sequencer/unique/value-search.ts';
 import {
   type ClaimRecords,
   holderBytesOf,

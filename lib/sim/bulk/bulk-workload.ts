@@ -15,10 +15,10 @@
  * finished item, that a completed `drop` leaves no index and no index entry, and that an index count
  * between the rounds equals the number of items.
  */
-import type { ClusterMap } from '../../api/map/cluster-map.ts';
-import { withExpiry } from '../../api/map/format/expiry.ts';
-import type { UpdateManyItem } from '../../api/map/options.ts';
-import { transact } from '../../api/map/transact.ts';
+import { withExpiry } from '../../api/map/options/expiry.ts';
+import type { UpdateManyItem } from '../../api/map/options/options.ts';
+import type { ClusterMap } from '../../api/map/public/cluster-map.ts';
+import { transact } from '../../api/map/transactions/transact.ts';
 import type { RecordKey } from '../../core/base/address.ts';
 import { queueMicrotask } from '../../core/base/time.ts';
 import { problemOf } from '../../core/errors.ts';

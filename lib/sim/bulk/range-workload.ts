@@ -6,9 +6,9 @@
  * A {@link RangeHistory} checks the results. The workload itself checks their order and limits, and that
  * the cache agrees with the nodes once the writes have ended.
  */
-import type { ClusterMap } from '../../api/map/cluster-map.ts';
-import { withExpiry } from '../../api/map/format/expiry.ts';
-import { transact } from '../../api/map/transact.ts';
+import { withExpiry } from '../../api/map/options/expiry.ts';
+import type { ClusterMap } from '../../api/map/public/cluster-map.ts';
+import { transact } from '../../api/map/transactions/transact.ts';
 import { queueMicrotask } from '../../core/base/time.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { problemOf } from '../../core/errors.ts';

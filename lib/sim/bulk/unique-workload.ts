@@ -5,16 +5,16 @@
  * can crash with calls in flight. A {@link UniqueHistory} checks the results.
  */
 
-import { type ClusterMap, partsOf } from '../../api/map/cluster-map.ts';
-import { withExpiry } from '../../api/map/format/expiry.ts';
-import { checkIndexes } from '../../api/map/index/map-index.ts';
 import { ensureIndexes } from '../../api/map/internal.ts';
-import { runTransaction } from '../../api/map/isolation/run-in-view.ts';
-import { transact } from '../../api/map/transact.ts';
+import { withExpiry } from '../../api/map/options/expiry.ts';
+import { type ClusterMap, partsOf } from '../../api/map/public/cluster-map.ts';
+import { runTransaction } from '../../api/map/transactions/run-in-view.ts';
+import { transact } from '../../api/map/transactions/transact.ts';
 import { json } from '../../core/base/json.ts';
 import { type HostTime, queueMicrotask } from '../../core/base/time.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { isRingletError, problemOf } from '../../core/errors.ts';
+import { checkIndexes } from '../../map-contract/format/map-index.ts';
 import { UniqueHistory, type UniqueState, type UniqueWrite } from '../checkers/unique-history.ts';
 import { BulkProcess, type Outcome } from './bulk-process.ts';
 import type { Workload, WorkloadOptions } from './workload.ts';

@@ -2,8 +2,8 @@
  * Tracks the latest acknowledged write of each map item, for checkers that inspect the stores. An
  * item is left out while it may be deleted, because its record can then be garbage-collected.
  */
-import type { ItemLocation } from '../../api/map/sequencer/item-requests.ts';
 import type { RecordKey } from '../../core/base/address.ts';
+import type { ItemLocation } from '../../map-contract/format/item.ts';
 
 export interface AcknowledgedItem extends ItemLocation {
   readonly sequenceNumber: number;

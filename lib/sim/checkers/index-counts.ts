@@ -4,12 +4,12 @@
  */
 
 import { keyAfterPrefix } from '../../api/bucket/scan.ts';
-import type { EntrySelection } from '../../api/map/index/entry-counter.ts';
-import { entryPartition } from '../../api/map/index/entry-keys.ts';
-import { entireIndex } from '../../api/map/index/exact-ranges.ts';
-import type { MapIndex } from '../../api/map/index/map-index.ts';
 import type { RecordKey } from '../../core/base/address.ts';
 import type { Ring } from '../../core/ring/ring.ts';
+import { entryPartition } from '../../map-contract/format/entry-keys.ts';
+import { entireIndex } from '../../map-contract/format/key-ranges.ts';
+import type { MapIndex } from '../../map-contract/format/map-index.ts';
+import type { EntrySelection } from '../../map-contract/store/index-access.ts';
 import { entryOfWriter } from './index-entries.ts';
 import type { ItemOperation } from './item-history.ts';
 

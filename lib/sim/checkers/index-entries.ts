@@ -5,15 +5,15 @@
  */
 
 import type { RequestSettings } from '../../api/client/client.ts';
-import { entryLocations } from '../../api/map/index/entry-keys.ts';
-import type { Indexer } from '../../api/map/index/item-indexes.ts';
-import type { WantedIndex } from '../../api/map/index/map-index.ts';
-import type { ItemLocation } from '../../api/map/sequencer/item-requests.ts';
-import type { Sequencer } from '../../api/map/sequencer/sequencer.ts';
-import type { Steps } from '../../api/map/sequencer/steps.ts';
 import { splitRecordKey } from '../../core/base/address.ts';
+import type { Steps } from '../../core/base/steps.ts';
 import { describeKey } from '../../core/protocol/describe.ts';
 import type { Ring } from '../../core/ring/ring.ts';
+import { entryLocations } from '../../map-contract/format/entry-keys.ts';
+import type { ItemLocation } from '../../map-contract/format/item.ts';
+import type { WantedIndex } from '../../map-contract/format/map-index.ts';
+import type { Indexer } from '../../map-contract/format/value-indexer.ts';
+import type { Sequencer } from '../../sequencer/sequencer.ts';
 
 const [first, second]: readonly WantedIndex[] = ['by value', 'also by value'].map((name) => {
   return { name, fields: ['value'], codec: 'bytes' };

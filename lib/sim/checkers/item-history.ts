@@ -20,9 +20,9 @@
  * garbage collected.
  */
 
-import type { ItemWrite } from '../../api/map/store/item.ts';
 import type { RecordKey } from '../../core/base/address.ts';
 import { firstIndexOf } from '../../core/base/search.ts';
+import type { ItemWrite } from '../../map-contract/format/item.ts';
 
 /** The version of an item that an operation read. */
 export type FoundValue = Pick<ItemWrite, 'sequenceNumber'> & {

@@ -4,12 +4,11 @@
  * change, so a missed or duplicated change is detected by the next change or the next read.
  */
 
-import type { ItemLocation } from '../../api/map/sequencer/item-requests.ts';
-import type { Item } from '../../api/map/store/item.ts';
-import type { StoredChange } from '../../api/map/watch/change-feed.ts';
 import type { RecordKey } from '../../core/base/address.ts';
 import { equalBytes, NO_BYTES } from '../../core/base/bytes.ts';
 import { describeKey } from '../../core/protocol/describe.ts';
+import type { Item, ItemLocation } from '../../map-contract/format/item.ts';
+import type { StoredChange } from '../../map-contract/store/change-source.ts';
 import type { FaultModel } from '../faults/fault-model.ts';
 
 type Losses = Pick<FaultModel, 'isExceeded' | 'mayRevertItems'>;

@@ -5,11 +5,11 @@
 
 import { keyAfterPrefix } from '../../api/bucket/scan.ts';
 import type { Client } from '../../api/client/client.ts';
-import { EntryCounter } from '../../api/map/index/entry-counter.ts';
-import { Sequencer } from '../../api/map/sequencer/sequencer.ts';
-import type { SequencerEnvironment } from '../../api/map/sequencer/sequencer-parts.ts';
 import { mapPrefix, type RecordKey } from '../../core/base/address.ts';
 import { sleepOf } from '../../core/base/time.ts';
+import { EntryCounter } from '../../sequencer/counts/entry-counter.ts';
+import { Sequencer } from '../../sequencer/sequencer.ts';
+import type { SequencerEnvironment } from '../../sequencer/sequencer-parts.ts';
 import type { SharedRun } from '../checkers/checked-run.ts';
 import { WatchChecker } from '../checkers/watch-checker.ts';
 import { itemCacheOf } from '../plan/item-cache.ts';

@@ -9,11 +9,6 @@
  */
 
 import type { RequestSettings } from '../../api/client/client.ts';
-import type { ItemLocation } from '../../api/map/sequencer/item-requests.ts';
-import { run, type Steps } from '../../api/map/sequencer/steps.ts';
-import { findItem, type Item, writeAsItem } from '../../api/map/store/item.ts';
-import { type NewValue, REMOVAL } from '../../api/map/store/item-change.ts';
-import { majorityOf } from '../../api/map/store/quorum.ts';
 import {
   INTENT_PREFIX,
   mapPrefix,
@@ -23,11 +18,16 @@ import {
 } from '../../core/base/address.ts';
 import { GROUP_SEPARATOR } from '../../core/base/key.ts';
 import type { Prng } from '../../core/base/prng.ts';
+import { run, type Steps } from '../../core/base/steps.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { isRingletError, problemOf } from '../../core/errors.ts';
 import { drawExponential } from '../../core/network/latency.ts';
 import { partitionOf, type Ring } from '../../core/ring/ring.ts';
+import type { ItemLocation } from '../../map-contract/format/item.ts';
+import { findItem, type Item, writeAsItem } from '../../map-contract/format/item.ts';
+import { majorityOf } from '../../map-contract/format/quorum.ts';
+import { type NewValue, REMOVAL } from '../../map-contract/store/item-change.ts';
 import type { SharedRun } from '../checkers/checked-run.ts';
 import { checkCount, type IndexCount, selectionOf } from '../checkers/index-counts.ts';
 import {

@@ -25,10 +25,10 @@ import type {
   RequestSettings,
 } from '../../api/client/client.ts';
 import { SessionKey, sessionContext } from '../../api/client/session.ts';
-import { run } from '../../api/map/sequencer/steps.ts';
 import type { ActorAddress, RequestId } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import type { Prng } from '../../core/base/prng.ts';
+import { run } from '../../core/base/steps.ts';
 import { decodeContextToken, encodeContextToken } from '../../core/clock/context-token.ts';
 import { contextOf, decodeVersionSet } from '../../core/clock/version-set.ts';
 import { EMPTY_VECTOR, type VersionVector } from '../../core/clock/version-vector.ts';

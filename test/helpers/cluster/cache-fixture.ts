@@ -1,11 +1,11 @@
 /** The sequencer's caches and write tracker without a cluster. The test controls losses and timers. */
-import { CountCache } from '../../../lib/api/map/sequencer/cache/count-cache.ts';
-import type { CacheSize } from '../../../lib/api/map/sequencer/cache/row-budget.ts';
-import { RowCache } from '../../../lib/api/map/sequencer/cache/row-cache.ts';
-import { WriteTracker } from '../../../lib/api/map/sequencer/commit/write-tracker.ts';
-import type { PartitionFilter } from '../../../lib/api/map/sequencer/outage-tracker.ts';
 import { sleepOf } from '../../../lib/core/base/time.ts';
 import type { Ring } from '../../../lib/core/ring/ring.ts';
+import { CountCache } from '../../../lib/sequencer/cache/count-cache.ts';
+import type { CacheSize } from '../../../lib/sequencer/cache/row-budget.ts';
+import { RowCache } from '../../../lib/sequencer/cache/row-cache.ts';
+import type { PartitionFilter } from '../../../lib/sequencer/tracking/outage-tracker.ts';
+import { WriteTracker } from '../../../lib/sequencer/tracking/write-tracker.ts';
 
 export const PARTITION_COUNT = 4;
 

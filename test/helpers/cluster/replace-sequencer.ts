@@ -1,9 +1,9 @@
 /** Gives a simulated cluster a sequencer that a test can inspect and slow down. */
 
 import type { Client } from '../../../lib/api/client/client.ts';
-import { openItems } from '../../../lib/api/map/sequencer/open-items.ts';
-import type { MapEnvironment } from '../../../lib/api/map/store/map-environment.ts';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
+import type { MapEnvironment } from '../../../lib/map-contract/store/map-environment.ts';
+import { openItems } from '../../../lib/sequencer/access/open-items.ts';
 import type { SimulatedCluster } from '../../../lib/simulator.ts';
 
 /** Returns the delay in milliseconds to inject into the writes of a record. */

@@ -4,18 +4,8 @@
  * the encoding that real processes use.
  */
 
-import { environmentOfMap } from '../../../lib/api/map/cluster-map.ts';
-import { MapAccess } from '../../../lib/api/map/map-access.ts';
-import type { ItemLocation } from '../../../lib/api/map/sequencer/item-requests.ts';
-import type { ItemAccess, OwnItems } from '../../../lib/api/map/store/item-access.ts';
-import type { Decide, Decision } from '../../../lib/api/map/store/item-change.ts';
-import type { MapEnvironment } from '../../../lib/api/map/store/map-environment.ts';
-import {
-  type CallService,
-  hostServices,
-  type Service,
-  serviceCodec,
-} from '../../../lib/api/map/store/services.ts';
+import { environmentOfMap } from '../../../lib/api/map/public/cluster-map.ts';
+import { MapAccess } from '../../../lib/api/map/transactions/map-access.ts';
 import type { HostTime } from '../../../lib/core/base/time.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import {
@@ -24,6 +14,16 @@ import {
   type RunningJob,
   type WorkOptions,
 } from '../../../lib/embedding/adapters/jobs.ts';
+import type { ItemLocation } from '../../../lib/map-contract/format/item.ts';
+import type { ItemAccess, OwnItems } from '../../../lib/map-contract/store/item-access.ts';
+import type { Decide, Decision } from '../../../lib/map-contract/store/item-change.ts';
+import type { MapEnvironment } from '../../../lib/map-contract/store/map-environment.ts';
+import {
+  type CallService,
+  hostServices,
+  type Service,
+  serviceCodec,
+} from '../../../lib/map-contract/store/services.ts';
 import { SimulatedCluster, type SimulatedClusterOptions } from '../../../lib/simulator.ts';
 
 /** The process that runs the services of each sequencer. */

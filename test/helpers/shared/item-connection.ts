@@ -1,9 +1,9 @@
 /** Connects a remote client to an item server in the same thread, with a real or a fake sequencer. */
 
-import type { ItemLocation } from '../../../lib/api/map/sequencer/item-requests.ts';
-import type { OwnItems } from '../../../lib/api/map/store/item-access.ts';
 import { mapPrefix, type PartitionId, recordKey } from '../../../lib/core/base/address.ts';
 import { defaultLimits, type Limits } from '../../../lib/core/config/limits.ts';
+import type { ItemLocation } from '../../../lib/map-contract/format/item.ts';
+import type { OwnItems } from '../../../lib/map-contract/store/item-access.ts';
 import { ItemServer } from '../../../workers/transport/item-server.ts';
 import { createLocalLink } from '../../../workers/transport/message-link.ts';
 import { RemoteItems } from '../../../workers/transport/remote-items.ts';

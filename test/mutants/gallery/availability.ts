@@ -1,7 +1,7 @@
 /** Mutants that make a request fail or wait although its keys have a responsive quorum. */
 import type { Mutant } from '../mutant.ts';
 
-const combined = 'lib/api/map/sequencer/combining/combined-write.ts';
+const combined = 'lib/sequencer/combining/combined-write.ts';
 const failover = 'lib/api/client/failover.ts';
 
 export const availabilityMutants: readonly Mutant[] = [
@@ -11,7 +11,7 @@ export const availabilityMutants: readonly Mutant[] = [
     checkers: ['I28'],
     changes: [
       {
-        file: 'lib/api/map/store/quorum.ts',
+        file: 'lib/map-contract/format/quorum.ts',
         replace: 'r: MAJORITY, w: MAJORITY,',
         by: 'r: n, w: n,',
       },
@@ -69,7 +69,7 @@ export const availabilityMutants: readonly Mutant[] = [
       },
       // The batch keeps the locks of a read-only transaction, which connect the items.
       {
-        file: 'lib/api/map/sequencer/combining/change-batch.ts',
+        file: 'lib/sequencer/combining/change-batch.ts',
         replace: '      this.releaseUnused(keys);\n',
         by: '',
       },

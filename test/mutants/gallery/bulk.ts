@@ -4,7 +4,7 @@ import type { Mutant } from '../mutant.ts';
 
 const updateMany = 'lib/api/map/bulk/update-many.ts';
 
-const tracker = 'lib/api/map/sequencer/commit/written-keys.ts';
+const tracker = 'lib/sequencer/tracking/written-keys.ts';
 
 const bulk = {
   checkers: ['I29'],

@@ -2,7 +2,7 @@
 import type { Mutant } from '../mutant.ts';
 
 const shortcuts = 'lib/api/client/read-shortcuts.ts';
-const outages = 'lib/api/map/sequencer/outage-tracker.ts';
+const outages = 'lib/sequencer/tracking/outage-tracker.ts';
 const file = 'test/unit/client/read-shortcuts.test.ts';
 
 export const cacheMutants: readonly Mutant[] = [
@@ -61,7 +61,7 @@ export const cacheMutants: readonly Mutant[] = [
     changes: [
       { file: outages, replace: 'return everyPartition;', by: '' },
       {
-        file: 'lib/api/map/sequencer/commit/write-tracker.ts',
+        file: 'lib/sequencer/tracking/write-tracker.ts',
         replace: 'if (hasMoved) this',
         by: 'if (false) this',
       },

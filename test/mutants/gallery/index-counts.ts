@@ -1,13 +1,13 @@
-/** Mutants of the rules that keep index counts exact (`lib/api/map/index/entry-tracker.ts`). */
+/** Mutants of the rules that keep index counts exact (`lib/sequencer/index/entry-tracker.ts`). */
 import { busyMap } from '../map-plans.ts';
 import type { Mutant } from '../mutant.ts';
 
-const tracker = 'lib/api/map/index/entry-tracker.ts';
-const counter = 'lib/api/map/index/entry-counter.ts';
-const verifier = 'lib/api/map/index/entry-verifier.ts';
-const indexes = 'lib/api/map/index/item-indexes.ts';
-const sequencer = 'lib/api/map/sequencer/sequencer.ts';
-const numbers = 'lib/api/map/sequencer/sequence-numbers.ts';
+const tracker = 'lib/sequencer/index/entry-tracker.ts';
+const counter = 'lib/sequencer/counts/entry-counter.ts';
+const verifier = 'lib/sequencer/counts/entry-verifier.ts';
+const indexes = 'lib/sequencer/index/item-indexes.ts';
+const sequencer = 'lib/sequencer/sequencer.ts';
+const numbers = 'lib/sequencer/requests/sequence-numbers.ts';
 const file = 'test/sim/index-counts.test.ts';
 
 export const indexCountMutants: readonly Mutant[] = [
@@ -76,7 +76,7 @@ export const indexCountMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/map/sequencer/commit/write-tracker.ts',
+        file: 'lib/sequencer/tracking/write-tracker.ts',
         replace: 'if (this.entries.get(recordKey) === pending) ',
         by: '',
       },
@@ -221,7 +221,7 @@ export const indexCountMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/map/sequencer/sequencer-parts.ts',
+        file: 'lib/sequencer/sequencer-parts.ts',
         replace: "event.type === 'store'",
         by: "event.type === 'store' && event.status !== 'recovered'",
       },

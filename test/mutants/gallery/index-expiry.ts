@@ -52,7 +52,7 @@ export const indexExpiryMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/map/index/item-indexes.ts',
+        file: 'lib/sequencer/index/item-indexes.ts',
         replace: 'found.sequenceNumber === 0 &&',
         by: 'false &&',
       },
@@ -63,7 +63,7 @@ export const indexExpiryMutants: readonly Mutant[] = [
     id: 'count-trusts-collected-items',
     bug: 'exact ranges survive a process that has only collected garbage',
     checkers: ['test'],
-    changes: [{ file: 'lib/api/map/sequencer/sequencer.ts', replace: 'hasCollected || ', by: '' }],
+    changes: [{ file: 'lib/sequencer/sequencer.ts', replace: 'hasCollected || ', by: '' }],
     test: { file, title: 'did not use its maps' },
   },
   {
@@ -71,7 +71,7 @@ export const indexExpiryMutants: readonly Mutant[] = [
     bug: 'reads disagree on an item whose removal a clean shutdown has interrupted',
     checkers: ['test'],
     changes: [
-      { file: 'lib/api/map/sequencer/recovery/recovery.ts', replace: ' || isSetBack', by: '' },
+      { file: 'lib/sequencer/recovery/recovery.ts', replace: ' || isSetBack', by: '' },
     ],
     test: { file, title: 'that a process leaves' },
   },

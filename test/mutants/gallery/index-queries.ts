@@ -19,7 +19,7 @@ export const indexQueryMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/map/index/entry-tracker.ts',
+        file: 'lib/sequencer/index/entry-tracker.ts',
         replace: 'if (isMultiValued)',
         by: 'if (false)',
       },
@@ -45,7 +45,7 @@ export const indexQueryMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/map/isolation/one-state.ts',
+        file: 'lib/api/map/reads/one-state.ts',
         replace: 'SKIPPED_COUNT_MAX = 10_000',
         by: 'SKIPPED_COUNT_MAX = 0',
       },

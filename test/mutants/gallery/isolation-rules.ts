@@ -10,7 +10,7 @@ export const isolationRuleMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/map/isolation/run-in-view.ts',
+        file: 'lib/api/map/transactions/run-in-view.ts',
         replace: 'widen(wanted, attemptCount)',
         by: '[]',
       },
@@ -23,7 +23,7 @@ export const isolationRuleMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/map/isolation/run-in-view.ts',
+        file: 'lib/api/map/transactions/run-in-view.ts',
         replace: 'state.validUntilMs <= time.wallMs',
         by: 'false',
       },
@@ -36,7 +36,7 @@ export const isolationRuleMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/map/isolation/run-in-view.ts',
+        file: 'lib/api/map/transactions/run-in-view.ts',
         replace: "(isExpiry || isRingletError(error, 'RINGLET_CONTEXT_STALE')) && error.definite",
         by: 'true',
       },
@@ -49,7 +49,7 @@ export const isolationRuleMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/map/sequencer/isolation/undo-log.ts',
+        file: 'lib/sequencer/isolation/undo-log.ts',
         replace: 'this.heldBytes <= this.bytesMax',
         by: 'true',
       },
@@ -62,7 +62,7 @@ export const isolationRuleMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/map/sequencer/commit/pending-commits.ts',
+        file: 'lib/sequencer/tracking/pending-commits.ts',
         replace: 'isShown ? write : before',
         by: 'before',
       },

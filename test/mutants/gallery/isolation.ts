@@ -2,11 +2,10 @@
 import { busyMap } from '../map-plans.ts';
 import type { Mutant } from '../mutant.ts';
 
-const sequencer = 'lib/api/map/sequencer';
-const session = `${sequencer}/isolation/snapshot-session.ts`;
-const overrides = `${sequencer}/isolation/count-overrides.ts`;
-const committer = `${sequencer}/commit/committer.ts`;
-const runner = 'lib/api/map/isolation/run-in-view.ts';
+const session = 'lib/sequencer/isolation/snapshot-session.ts';
+const overrides = 'lib/sequencer/isolation/count-overrides.ts';
+const committer = 'lib/sequencer/commit/committer.ts';
+const runner = 'lib/api/map/transactions/run-in-view.ts';
 
 type Detector = Pick<Mutant, 'checkers' | 'test' | 'plan' | 'isBulk'>;
 
@@ -51,13 +50,13 @@ export const isolationMutants: readonly Mutant[] = [
     'a transaction is validated only if it overwrites what it has read',
     isolationRun,
     [
-      `${sequencer}/isolation/snapshots.ts`,
+      'lib/sequencer/isolation/snapshots.ts',
       'session.validate();',
       'if (keys.some((key) => session.has(key))) session.validate();',
     ],
   ),
   mutant('torn-read', 'a read of several items ignores the commits that overlap it', isolationRun, [
-    `${sequencer}/isolation/isolation-host.ts`,
+    'lib/sequencer/access/isolation-host.ts',
     'this.followers.get(session)?.statesIn(scanned) ?? null',
     '[]',
   ]),
@@ -81,7 +80,7 @@ export const isolationMutants: readonly Mutant[] = [
     'a transaction ignores a write in doubt to a key that it has read',
     byTest('a write in doubt that it has read past'),
     [
-      `${sequencer}/isolation/undo-log.ts`,
+      'lib/sequencer/isolation/undo-log.ts',
       'of this.tracker.pendingCommits)',
       "of [...this.tracker.pendingCommits].filter(({ state }) => state !== 'in-doubt'))",
     ],
@@ -91,7 +90,7 @@ export const isolationMutants: readonly Mutant[] = [
     'a get returns a write that a later snapshot omits',
     byTest('that a get has returned'),
     [
-      `${sequencer}/linearizable-reads.ts`,
+      'lib/sequencer/reads/linearizable-reads.ts',
       'if (items === undefined) return false;',
       'return false;',
     ],

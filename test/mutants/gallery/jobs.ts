@@ -26,7 +26,7 @@ export const jobMutants: readonly Mutant[] = [
     bug: 'A watch never reports the in-doubt items that its initial scan missed.',
     changes: [
       {
-        file: 'lib/api/map/watch/item-watches.ts',
+        file: 'lib/sequencer/watch/item-watches.ts',
         replace: 'if (!watch.mayHaveMissed(recordKey)) continue;',
         by: 'continue;',
       },

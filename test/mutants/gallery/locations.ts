@@ -10,7 +10,7 @@ export const locationMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/map/sequencer/sequencer.ts',
+        file: 'lib/sequencer/sequencer.ts',
         replace: 'if (error !== null) throw error;',
         by: '',
       },

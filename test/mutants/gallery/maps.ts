@@ -4,16 +4,16 @@ import { quorums } from '../bucket-plans.ts';
 import { busyMap, fullDisks } from '../map-plans.ts';
 import type { Mutant } from '../mutant.ts';
 
-const unfinished = 'lib/api/map/sequencer/commit/unfinished-changes.ts';
-const writer = 'lib/api/map/sequencer/commit/committer.ts';
-const combined = 'lib/api/map/sequencer/combining/combined-write.ts';
-const indexes = 'lib/api/map/index/item-indexes.ts';
-const inDoubtWrites = 'lib/api/map/sequencer/recovery/in-doubt-writes.ts';
-const requests = 'lib/api/map/sequencer/item-requests.ts';
-const reads = 'lib/api/map/sequencer/linearizable-reads.ts';
+const unfinished = 'lib/sequencer/intents/unfinished-changes.ts';
+const writer = 'lib/sequencer/commit/committer.ts';
+const combined = 'lib/sequencer/combining/combined-write.ts';
+const indexes = 'lib/sequencer/index/item-indexes.ts';
+const inDoubtWrites = 'lib/sequencer/recovery/in-doubt-writes.ts';
+const requests = 'lib/sequencer/requests/item-requests.ts';
+const reads = 'lib/sequencer/reads/linearizable-reads.ts';
 const queue = 'lib/core/base/key-queue.ts';
-const recovery = 'lib/api/map/sequencer/recovery/recovery.ts';
-const transaction = 'lib/api/map/sequencer/commit/transaction.ts';
+const recovery = 'lib/sequencer/recovery/recovery.ts';
+const transaction = 'lib/sequencer/intents/transaction.ts';
 
 /** Lost messages and a short timeout leave many writes in doubt. */
 const timeouts: Partial<Plan> = {
@@ -181,7 +181,7 @@ export const mapMutants: readonly Mutant[] = [
     checkers: ['I23'],
     changes: [
       {
-        file: 'lib/api/map/index/map-index.ts',
+        file: 'lib/map-contract/format/map-index.ts',
         replace: 'if (!ids.includes(index.id))',
         by: 'if (ids.length === 0)',
       },
@@ -295,7 +295,7 @@ export const mapMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/map/index/item-indexes.ts',
+        file: 'lib/sequencer/index/item-indexes.ts',
         replace: 'isSkipped ? null : oldEntries',
         by: 'oldEntries',
       },
@@ -311,7 +311,7 @@ export const mapMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/map/sequencer/commit/applied-intents.ts',
+        file: 'lib/sequencer/intents/applied-intents.ts',
         replace: 'if (write.value === null) continue;',
         by: 'continue;',
       },
@@ -354,7 +354,7 @@ export const mapMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/map/sequencer/recovery/full-disk-reads.ts',
+        file: 'lib/sequencer/recovery/full-disk-reads.ts',
         replace: 'majority.every((write) => hasSameValue(write, newest))',
         by: 'majority.some((write) => hasSameValue(write, newest))',
       },

@@ -2,12 +2,11 @@
 import { busyMap } from '../map-plans.ts';
 import type { Mutant, NamedTest } from '../mutant.ts';
 
-const sequencer = 'lib/api/map/sequencer';
-const rowCache = `${sequencer}/cache/row-cache.ts`;
-const cursor = `${sequencer}/cache/row-cursor.ts`;
-const counts = `${sequencer}/cache/count-cache.ts`;
-const cachedReads = `${sequencer}/cache/cached-reads.ts`;
-const tracker = `${sequencer}/commit/write-tracker.ts`;
+const rowCache = 'lib/sequencer/cache/row-cache.ts';
+const cursor = 'lib/sequencer/cache/row-cursor.ts';
+const counts = 'lib/sequencer/cache/count-cache.ts';
+const cachedReads = 'lib/sequencer/cache/cached-reads.ts';
+const tracker = 'lib/sequencer/tracking/write-tracker.ts';
 
 type Detector = Pick<Mutant, 'checkers' | 'test' | 'plan' | 'isBulk'>;
 
@@ -59,7 +58,7 @@ const fillMutants = [
     "if (cause === 'outage')",
   ]),
   mutant('range-fill-outlives-a-loss', 'a page caches values that were lost meanwhile', model, [
-    `${sequencer}/commit/written-keys.ts`,
+    'lib/sequencer/tracking/written-keys.ts',
     'onLoss(): void {\n    this.close();',
     'onLoss(): void {',
   ]),
@@ -85,12 +84,12 @@ const writeMutants = [
     'a get returns an item that a visible transaction has not reached yet',
     onCluster('the old value of an unfinished transaction'),
     [
-      `${sequencer}/linearizable-reads.ts`,
+      'lib/sequencer/reads/linearizable-reads.ts',
       '!recovery.isDone || unfinished.has(recordKey)',
       '!recovery.isDone',
     ],
     [
-      `${sequencer}/linearizable-reads.ts`,
+      'lib/sequencer/reads/linearizable-reads.ts',
       'if (items === undefined) return false;',
       'return false;',
     ],
@@ -111,7 +110,7 @@ const writeMutants = [
     'if (!rows.isCompleteBefore(position)) return null;',
   ]),
   mutant('eviction-keeps-the-gap', 'an evicted item looks absent', model, [
-    `${sequencer}/cache/rows.ts`,
+    'lib/sequencer/cache/rows.ts',
     'this.openGapBefore(position);',
     ';',
   ]),

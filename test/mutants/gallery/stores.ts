@@ -251,7 +251,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/map/sequencer/sequencer-parts.ts',
+        file: 'lib/sequencer/sequencer-parts.ts',
         replace: 'Boolean(environment.restored)',
         by: 'false',
       },

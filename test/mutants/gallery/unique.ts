@@ -2,11 +2,9 @@
 import { busyMap } from '../map-plans.ts';
 import type { Mutant } from '../mutant.ts';
 
-const sequencer = 'lib/api/map/sequencer';
-const claims = `${sequencer}/unique/unique-claims.ts`;
-const holders = `${sequencer}/unique/value-holders.ts`;
-const search = `${sequencer}/unique/value-search.ts`;
-const index = 'lib/api/map/index';
+const claims = 'lib/sequencer/unique/unique-claims.ts';
+const holders = 'lib/sequencer/unique/value-holders.ts';
+const search = 'lib/sequencer/unique/value-search.ts';
 
 type Detector = Pick<Mutant, 'checkers' | 'test' | 'plan' | 'isBulk'>;
 
@@ -54,7 +52,7 @@ export const uniqueMutants: readonly Mutant[] = [
     'a claim overlooks the cached entry of an expired item',
     byTest('is cached', 'test/threads/requests/unique.test.ts'),
     [
-      `${sequencer}/cache/cached-reads.ts`,
+      'lib/sequencer/cache/cached-reads.ts',
       'const first = cursor.next(BEFORE_EXPIRY);',
       'const first = cursor.next(this.options.time);',
     ],
@@ -70,12 +68,12 @@ export const uniqueMutants: readonly Mutant[] = [
     'return NOTHING;',
   ]),
   mutant('no-duplicate-scan', 'a backfill does not look for duplicates', uniqueRun, [
-    `${index}/duplicate-scan.ts`,
+    'lib/api/map/index/duplicate-scan.ts',
     'earlier?.values === values &&',
     'false &&',
   ]),
   mutant('combined-claims', 'a shared write hides a duplicate', byTest('queued writes'), [
-    `${sequencer}/combining/combined-write.ts`,
+    'lib/sequencer/combining/combined-write.ts',
     'return writes.some((one) => one.entries !== null && claimsOfWrite(one, one.entries).length > 0);',
     'return false;',
   ]),
@@ -83,7 +81,7 @@ export const uniqueMutants: readonly Mutant[] = [
     'deletes-queued-write',
     'a claim deletes an item after its next write',
     byTest('survives the reuse'),
-    [`${sequencer}/combining/change-batch.ts`, 'if (this.write.isExclusive) return;'],
+    ['lib/sequencer/combining/change-batch.ts', 'if (this.write.isExclusive) return;'],
   ),
   mutant(
     'expired-swap',
@@ -101,7 +99,7 @@ export const uniqueMutants: readonly Mutant[] = [
     "return 'free';",
   ]),
   mutant('stale-violation', 'a transaction is rejected instead of retried', byTest('runs again'), [
-    `${sequencer}/commit/committer.ts`,
+    'lib/sequencer/commit/committer.ts',
     "if (isRingletError(error, 'RINGLET_UNIQUE_VIOLATION')) validate?.();",
   ]),
 ];

@@ -7,16 +7,6 @@
 import assert from 'node:assert/strict';
 import test from 'ava';
 import { keyAfterPrefix } from '../../../lib/api/bucket/scan.ts';
-import { RangeFiller } from '../../../lib/api/map/sequencer/cache/range-filler.ts';
-import {
-  ABSENT_MS,
-  isInRange,
-  type KeyRange,
-  type PendingEntry,
-  type WrittenItem,
-} from '../../../lib/api/map/sequencer/commit/write-tracker.ts';
-import type { ItemLocation } from '../../../lib/api/map/sequencer/item-requests.ts';
-import { type ItemWrite, NO_ITEM, removalWith } from '../../../lib/api/map/store/item.ts';
 import {
   indexPrefix,
   isIndexKey,
@@ -32,6 +22,15 @@ import { Prng } from '../../../lib/core/base/prng.ts';
 import { encodeSequencedRecord } from '../../../lib/core/clock/sequenced-record.ts';
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
 import type { FoundRecord } from '../../../lib/core/scan/compare-rows.ts';
+import type { ItemLocation } from '../../../lib/map-contract/format/item.ts';
+import { type ItemWrite, NO_ITEM, removalWith } from '../../../lib/map-contract/format/item.ts';
+import { isInRange, type KeyRange } from '../../../lib/map-contract/format/key-ranges.ts';
+import { RangeFiller } from '../../../lib/sequencer/cache/range-filler.ts';
+import {
+  ABSENT_MS,
+  type PendingEntry,
+  type WrittenItem,
+} from '../../../lib/sequencer/tracking/write-tracker.ts';
 import { CacheFixture, PARTITION_COUNT } from '../../helpers/cluster/cache-fixture.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 

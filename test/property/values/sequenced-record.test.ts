@@ -2,7 +2,6 @@
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import { DotFloor } from '../../../actors/replica/dot-floor.ts';
-import { findItem, type ItemWrite } from '../../../lib/api/map/store/item.ts';
 import { nodeAddress, type PartitionId } from '../../../lib/core/base/address.ts';
 import { ByteWriter } from '../../../lib/core/base/bytes.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
@@ -29,6 +28,7 @@ import {
   SEQUENCER,
 } from '../../../lib/core/clock/version-vector.ts';
 import { openMemoryStore } from '../../../lib/core/store/memory-store.ts';
+import { findItem, type ItemWrite } from '../../../lib/map-contract/format/item.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const NODE_ACTOR = createActorId(1, 1);

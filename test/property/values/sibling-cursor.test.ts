@@ -1,6 +1,5 @@
 /** Compares the functions that read encoded records in place with those that decode them first. */
 import { fc, testProp } from '@fast-check/ava';
-import { currentItem, findItem, itemAt } from '../../../lib/api/map/store/item.ts';
 import { ByteWriter, MalformedError } from '../../../lib/core/base/bytes.ts';
 import { ItemTag } from '../../../lib/core/clock/item-tag.ts';
 import {
@@ -18,6 +17,7 @@ import {
   updateVersionSet,
 } from '../../../lib/core/clock/version-set.ts';
 import type { ActorId } from '../../../lib/core/clock/version-vector.ts';
+import { currentItem, findItem, itemAt } from '../../../lib/map-contract/format/item.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const values = fc.option(fc.uint8Array({ maxLength: 200, size: 'max' }));

@@ -1,10 +1,10 @@
 /** Corrupted requests that pass the decoder's checks cannot crash or block the host's sequencer. */
 import { setImmediate } from 'node:timers/promises';
-import { openItems } from '../../../lib/api/map/sequencer/open-items.ts';
-import type { NewValue } from '../../../lib/api/map/store/item-change.ts';
 import { mapPrefix } from '../../../lib/core/base/address.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
+import type { NewValue } from '../../../lib/map-contract/store/item-change.ts';
+import { openItems } from '../../../lib/sequencer/access/open-items.ts';
 import { openHost } from '../../../workers/host/open-host.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import test from '../../helpers/runner/serial.ts';

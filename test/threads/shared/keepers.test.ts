@@ -2,9 +2,9 @@
 import { queryObjects } from 'node:v8';
 import test from 'ava';
 import type { RequestSettings } from '../../../lib/api/client/client.ts';
-import type { PlannedWrite } from '../../../lib/api/map/bulk/many-writes.ts';
-import type { ItemAccess } from '../../../lib/api/map/store/item-access.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
+import type { ItemAccess } from '../../../lib/map-contract/store/item-access.ts';
+import type { PlannedWrite } from '../../../lib/map-contract/store/many-writes.ts';
 import { type ItemSource, SharedItems } from '../../../workers/shared/shared-items.ts';
 
 test('failover: setMany() does not repeat the batches that the previous host has stored', async (t) => {

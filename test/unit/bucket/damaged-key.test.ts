@@ -4,10 +4,10 @@
 import test from 'ava';
 import type { ClusterEnvironment } from '../../../lib/api/cluster/cluster.ts';
 import { importLines } from '../../../lib/api/cluster/import.ts';
-import { ClusterMap, environmentOfMap } from '../../../lib/api/map/cluster-map.ts';
-import { openItems } from '../../../lib/api/map/sequencer/open-items.ts';
-import type { MapEnvironment } from '../../../lib/api/map/store/map-environment.ts';
+import { ClusterMap, environmentOfMap } from '../../../lib/api/map/public/cluster-map.ts';
 import { string } from '../../../lib/core/base/codecs.ts';
+import type { MapEnvironment } from '../../../lib/map-contract/store/map-environment.ts';
+import { openItems } from '../../../lib/sequencer/access/open-items.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 
 /** Creates a cluster with one key whose first `damagedCount` replicas are corrupt. */

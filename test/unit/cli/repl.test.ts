@@ -3,8 +3,7 @@
 import test from 'ava';
 import type { ClusterEnvironment } from '../../../lib/api/cluster/cluster.ts';
 import { Trace } from '../../../lib/api/cluster/trace.ts';
-import { ClusterMap } from '../../../lib/api/map/cluster-map.ts';
-import { openItems } from '../../../lib/api/map/sequencer/open-items.ts';
+import { ClusterMap } from '../../../lib/api/map/public/cluster-map.ts';
 import type { Codec } from '../../../lib/core/base/codec.ts';
 import { bytes, string } from '../../../lib/core/base/codecs.ts';
 import { json } from '../../../lib/core/base/json.ts';
@@ -12,6 +11,7 @@ import { RingletError } from '../../../lib/core/errors.ts';
 import type { Screen } from '../../../lib/local-cluster/repl/command.ts';
 import { mapEntries } from '../../../lib/local-cluster/repl/map-entries.ts';
 import { createRepl } from '../../../lib/local-cluster/repl/repl.ts';
+import { openItems } from '../../../lib/sequencer/access/open-items.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 import { openReplCluster } from '../../helpers/command/repl-cluster.ts';
 import { createTarget, openEntries, openRepl } from '../../helpers/command/repl-target.ts';

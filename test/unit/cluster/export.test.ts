@@ -2,10 +2,10 @@
 import test from 'ava';
 import type { ClusterEnvironment } from '../../../lib/api/cluster/cluster.ts';
 import { type ExportOptions, exportLines } from '../../../lib/api/cluster/export.ts';
-import { ClusterMap } from '../../../lib/api/map/cluster-map.ts';
-import { openItems } from '../../../lib/api/map/sequencer/open-items.ts';
-import { transact } from '../../../lib/api/map/transact.ts';
+import { ClusterMap } from '../../../lib/api/map/public/cluster-map.ts';
+import { transact } from '../../../lib/api/map/transactions/transact.ts';
 import { splitRecordKey } from '../../../lib/core/base/address.ts';
+import { openItems } from '../../../lib/sequencer/access/open-items.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 
 /** Exports as a process does that has just opened the cluster. */

@@ -2,10 +2,10 @@
  * Tests the queue of a watch's unread changes: its memory limit, coalescing, and the initial scan.
  */
 import test from 'ava';
-import type { StoredChange } from '../../../lib/api/map/watch/change-feed.ts';
-import { ChangeQueue } from '../../../lib/api/map/watch/change-queue.ts';
-import { ItemWatch } from '../../../lib/api/map/watch/item-watch.ts';
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
+import { ChangeQueue } from '../../../lib/map-contract/store/change-queue.ts';
+import type { StoredChange } from '../../../lib/map-contract/store/change-source.ts';
+import { ItemWatch } from '../../../lib/sequencer/watch/item-watch.ts';
 
 const BEHIND = { code: 'RINGLET_WATCH_BEHIND' };
 /** The size of a change with a one-letter key, excluding its values. */

@@ -1,18 +1,11 @@
 /** Tests the limits and the stored format of the tracker of exact index ranges. */
 
 import test from 'ava';
-import { EntryTracker } from '../../../lib/api/map/index/entry-tracker.ts';
-import {
-  type EntryRange,
-  entireIndex,
-  unverifiedPart,
-  withRange,
-} from '../../../lib/api/map/index/exact-ranges.ts';
-import {
-  type PendingEntry,
-  WriteTracker,
-} from '../../../lib/api/map/sequencer/commit/write-tracker.ts';
 import type { Ring } from '../../../lib/core/ring/ring.ts';
+import { type EntryRange, entireIndex } from '../../../lib/map-contract/format/key-ranges.ts';
+import { EntryTracker } from '../../../lib/sequencer/index/entry-tracker.ts';
+import { unverifiedPart, withRange } from '../../../lib/sequencer/index/exact-ranges.ts';
+import { type PendingEntry, WriteTracker } from '../../../lib/sequencer/tracking/write-tracker.ts';
 
 const index = { name: 'v', id: 7, fields: ['v'], codec: 'json', isWhole: true };
 const rangeOf = (partition: number | null, from: string, to: string) =>

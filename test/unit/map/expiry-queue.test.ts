@@ -1,8 +1,8 @@
 /** Tests the expiry queue of watched items under a virtual clock. */
 import test from 'ava';
-import { ExpiryQueue } from '../../../lib/api/map/watch/expiry-queue.ts';
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import { sleepOf } from '../../../lib/core/base/time.ts';
+import { ExpiryQueue } from '../../../lib/map-contract/store/expiry-queue.ts';
 
 const COUNT_MAX = 8;
 const NEVER = Number.POSITIVE_INFINITY;

@@ -1,13 +1,13 @@
 /** A get that loads its group keeps the timeout, the errors and the statistics of an ordinary get. */
 import test from 'ava';
 import type { RequestSettings } from '../../../lib/api/client/client.ts';
-import { GroupLoader } from '../../../lib/api/map/sequencer/cache/group-loader.ts';
-import { RowCache } from '../../../lib/api/map/sequencer/cache/row-cache.ts';
-import { WriteTracker } from '../../../lib/api/map/sequencer/commit/write-tracker.ts';
 import { mapPrefix, type PartitionId, recordKey } from '../../../lib/core/base/address.ts';
 import { GROUP_SEPARATOR } from '../../../lib/core/base/key.ts';
 import type { DirectPage, FoundRecord } from '../../../lib/core/scan/compare-rows.ts';
 import { Cluster } from '../../../lib/index.ts';
+import { GroupLoader } from '../../../lib/sequencer/cache/group-loader.ts';
+import { RowCache } from '../../../lib/sequencer/cache/row-cache.ts';
+import { WriteTracker } from '../../../lib/sequencer/tracking/write-tracker.ts';
 
 const partition = 0 as PartitionId;
 const keyOf = (key: string) => recordKey(mapPrefix('m'), `group${GROUP_SEPARATOR}${key}`);

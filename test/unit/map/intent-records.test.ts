@@ -1,11 +1,11 @@
 /** Tests the recovery of intent records that a crashed process left behind. */
 import test from 'ava';
-import { IntentRecords } from '../../../lib/api/map/sequencer/commit/intent-records.ts';
-import { Transaction } from '../../../lib/api/map/sequencer/commit/transaction.ts';
-import type { ItemRequests } from '../../../lib/api/map/sequencer/item-requests.ts';
-import { run, type Steps } from '../../../lib/api/map/sequencer/steps.ts';
-import type { FoundItem } from '../../../lib/api/map/store/item.ts';
 import { INTENT_PREFIX, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
+import { run, type Steps } from '../../../lib/core/base/steps.ts';
+import type { FoundItem } from '../../../lib/map-contract/format/item.ts';
+import { IntentRecords } from '../../../lib/sequencer/intents/intent-records.ts';
+import { Transaction } from '../../../lib/sequencer/intents/transaction.ts';
+import type { ItemRequests } from '../../../lib/sequencer/requests/item-requests.ts';
 
 const location = { partition: 0 as PartitionId, recordKey: `${INTENT_PREFIX}0` as RecordKey };
 const noWrites = Uint8Array.of(0);

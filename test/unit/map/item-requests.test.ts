@@ -1,9 +1,9 @@
 /** Tests the retries and errors of a write that is stored under several keys, as index entries are. */
 import test from 'ava';
-import { ItemRequests, type TimedSettings } from '../../../lib/api/map/sequencer/item-requests.ts';
-import { run } from '../../../lib/api/map/sequencer/steps.ts';
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
+import { run } from '../../../lib/core/base/steps.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
+import { ItemRequests, type TimedSettings } from '../../../lib/sequencer/requests/item-requests.ts';
 
 type Client = ConstructorParameters<typeof ItemRequests>[0];
 

@@ -1,9 +1,9 @@
 /** Tests the row cache and the count cache without a cluster. `test/property/map/` has their model test. */
 import test from 'ava';
-import { RangeFiller } from '../../../lib/api/map/sequencer/cache/range-filler.ts';
-import type { ItemWrite } from '../../../lib/api/map/store/item.ts';
 import { mapPrefix, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
+import type { ItemWrite } from '../../../lib/map-contract/format/item.ts';
+import { RangeFiller } from '../../../lib/sequencer/cache/range-filler.ts';
 import { CacheFixture } from '../../helpers/cluster/cache-fixture.ts';
 
 const MIB = 2 ** 20;

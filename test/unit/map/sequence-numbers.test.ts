@@ -1,10 +1,10 @@
 /** Tests that sequence numbers keep increasing, whatever the clock does. */
 import test from 'ava';
-import type { ItemRequests, TimedSettings } from '../../../lib/api/map/sequencer/item-requests.ts';
-import { SequenceNumbers } from '../../../lib/api/map/sequencer/sequence-numbers.ts';
-import { run, type Steps, wait } from '../../../lib/api/map/sequencer/steps.ts';
-import { type FoundItem, findItem, type ItemWrite } from '../../../lib/api/map/store/item.ts';
 import type { PartitionId } from '../../../lib/core/base/address.ts';
+import { run, type Steps, wait } from '../../../lib/core/base/steps.ts';
+import { type FoundItem, findItem, type ItemWrite } from '../../../lib/map-contract/format/item.ts';
+import type { ItemRequests, TimedSettings } from '../../../lib/sequencer/requests/item-requests.ts';
+import { SequenceNumbers } from '../../../lib/sequencer/requests/sequence-numbers.ts';
 
 const HOUR_MS = 3_600_000;
 

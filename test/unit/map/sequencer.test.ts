@@ -2,11 +2,6 @@
 
 import test from 'ava';
 import type { RequestSettings, ScanResult } from '../../../lib/api/client/client.ts';
-import type { ItemLocation } from '../../../lib/api/map/sequencer/item-requests.ts';
-import { Sequencer } from '../../../lib/api/map/sequencer/sequencer.ts';
-import type { SequencerEnvironment } from '../../../lib/api/map/sequencer/sequencer-parts.ts';
-import { run, type Steps } from '../../../lib/api/map/sequencer/steps.ts';
-import { REMOVAL } from '../../../lib/api/map/store/item-change.ts';
 import {
   type ActorAddress,
   bucketPrefix,
@@ -15,6 +10,7 @@ import {
 } from '../../../lib/core/base/address.ts';
 import { assert } from '../../../lib/core/base/assert.ts';
 import { binaryKey } from '../../../lib/core/base/key.ts';
+import { run, type Steps } from '../../../lib/core/base/steps.ts';
 import { sleepOf } from '../../../lib/core/base/time.ts';
 import { encodeVersionSet, NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
 import type { ActorId } from '../../../lib/core/clock/version-vector.ts';
@@ -22,6 +18,10 @@ import { resolveConfig } from '../../../lib/core/config/resolve-config.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { emptyPage } from '../../../lib/core/protocol/messages.ts';
 import { partitionOf } from '../../../lib/core/ring/ring.ts';
+import type { ItemLocation } from '../../../lib/map-contract/format/item.ts';
+import { REMOVAL } from '../../../lib/map-contract/store/item-change.ts';
+import { Sequencer } from '../../../lib/sequencer/sequencer.ts';
+import type { SequencerEnvironment } from '../../../lib/sequencer/sequencer-parts.ts';
 import { siblingValueOf } from '../../helpers/cluster/item-bytes.ts';
 import { membershipWith } from '../../helpers/protocol/ring-plan-fixture.ts';
 

@@ -1,15 +1,15 @@
 /** Tests later access to the items of a transaction whose caller gave up midway. */
 import test from 'ava';
 import type { RequestSettings } from '../../../lib/api/client/client.ts';
-import { Sequencer } from '../../../lib/api/map/sequencer/sequencer.ts';
-import type { SequencerEnvironment } from '../../../lib/api/map/sequencer/sequencer-parts.ts';
-import { run } from '../../../lib/api/map/sequencer/steps.ts';
 import { mapPrefix, type RecordKey, recordKey } from '../../../lib/core/base/address.ts';
+import { run } from '../../../lib/core/base/steps.ts';
 import { sleepOf } from '../../../lib/core/base/time.ts';
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
 import { resolveConfig } from '../../../lib/core/config/resolve-config.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { partitionOf } from '../../../lib/core/ring/ring.ts';
+import { Sequencer } from '../../../lib/sequencer/sequencer.ts';
+import type { SequencerEnvironment } from '../../../lib/sequencer/sequencer-parts.ts';
 import { membershipWith } from '../../helpers/protocol/ring-plan-fixture.ts';
 
 test('two concurrent callers complete an unfinished transaction only once', (t) => {

@@ -1,10 +1,10 @@
 /** The indexer skips decoding for JSON values that lack a field, which must not change its result. */
 import test from 'ava';
-import { lacksField } from '../../../lib/api/map/index/json-fields.ts';
-import type { MapIndex } from '../../../lib/api/map/index/map-index.ts';
-import { indexerOf } from '../../../lib/api/map/index/value-indexer.ts';
 import { bytes } from '../../../lib/core/base/codecs.ts';
 import { json } from '../../../lib/core/base/json.ts';
+import { lacksField } from '../../../lib/map-contract/format/json-fields.ts';
+import type { MapIndex } from '../../../lib/map-contract/format/map-index.ts';
+import { indexerOf } from '../../../lib/map-contract/format/value-indexer.ts';
 
 const encode = (text: string) => new TextEncoder().encode(text);
 

@@ -1,8 +1,8 @@
 /** The host's decisions about the item cache of a client process, with a fake sequencer. */
 import test from 'ava';
-import type { Item } from '../../../lib/api/map/store/item.ts';
 import { INDEXED_PREFIX, type RecordKey } from '../../../lib/core/base/address.ts';
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
+import type { Item } from '../../../lib/map-contract/format/item.ts';
 import {
   CACHE_BYTES_MAX,
   CacheTracker,

@@ -1,11 +1,11 @@
 /** Tests how the callbacks of a remote client's concurrent changes of one key share round trips. */
 import test from 'ava';
-import { indexerOf } from '../../../lib/api/map/index/value-indexer.ts';
-import type { Item } from '../../../lib/api/map/store/item.ts';
-import { REMOVAL } from '../../../lib/api/map/store/item-change.ts';
 import type { Codec } from '../../../lib/core/base/codec.ts';
 import { json } from '../../../lib/core/base/json.ts';
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
+import type { Item } from '../../../lib/map-contract/format/item.ts';
+import { indexerOf } from '../../../lib/map-contract/format/value-indexer.ts';
+import { REMOVAL } from '../../../lib/map-contract/store/item-change.ts';
 import { connectToItems, locationOf, settings } from '../../helpers/shared/item-connection.ts';
 
 /**

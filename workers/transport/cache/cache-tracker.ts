@@ -11,11 +11,10 @@
  * 2. An item is pushed only while it is current and its key is not locked.
  * 3. The cache is limited in items and in bytes. When it is full, it is cleared.
  */
-import type { CacheSupport } from '../../../lib/api/map/sequencer/cache-support.ts';
-import type { ItemLocation } from '../../../lib/api/map/sequencer/item-requests.ts';
-import type { Item } from '../../../lib/api/map/store/item.ts';
 import { INTENT_PREFIX } from '../../../lib/core/base/address.ts';
 import type { LockObserver } from '../../../lib/core/base/key-queue.ts';
+import type { Item, ItemLocation } from '../../../lib/map-contract/format/item.ts';
+import type { CacheSupport } from '../../../lib/map-contract/store/cache-support.ts';
 import type { CacheUpdate } from '../item-messages.ts';
 import { blockForLeases } from './lease.ts';
 import { SLOT_COUNT, type StampWriter } from './stamp-file.ts';

@@ -7,10 +7,9 @@
  * the lease is valid, so no later host has (`lease.ts`).
  */
 
-import type { ItemLocation } from '../../../lib/api/map/sequencer/item-requests.ts';
-import type { Item } from '../../../lib/api/map/store/item.ts';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
 import { copyBytes } from '../../../lib/core/base/bytes.ts';
+import type { Item, ItemLocation } from '../../../lib/map-contract/format/item.ts';
 import { hostTime } from '../../system/host-time.ts';
 import type { CachedItem, CacheUpdate } from '../item-messages.ts';
 import { LEASE_MS } from './lease.ts';

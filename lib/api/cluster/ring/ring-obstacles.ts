@@ -17,8 +17,8 @@ import { RingletError } from '../../../core/errors.ts';
 import { describeKey } from '../../../core/protocol/describe.ts';
 import type { RingHost } from '../../../core/runtime/host.ts';
 import { isSingleKey } from '../../../core/store/gaps.ts';
+import type { ItemLocation } from '../../../map-contract/format/item.ts';
 import type { Client } from '../../client/client.ts';
-import type { ItemLocation } from '../../map/sequencer/item-requests.ts';
 import { nodeNames } from './ring-status.ts';
 
 export interface ObstacleScope {

@@ -10,26 +10,25 @@ import { noOptions } from '../../../core/base/check.ts';
 import { runInWindow } from '../../../core/base/sliding-window.ts';
 import { countCall } from '../../../core/base/work-counts.ts';
 import { checkAborted, indefinite } from '../../../core/errors.ts';
+import { QUEUE_INDEX } from '../../../map-contract/format/internal-indexes.ts';
+import type { Item, ItemLocation } from '../../../map-contract/format/item.ts';
+import { scanKeys } from '../../../map-contract/reads/existing-rows.ts';
+import { readCountMax } from '../../../map-contract/reads/read-window.ts';
+import type { Decide, NewValue } from '../../../map-contract/store/item-change.ts';
+import { bulkWindowOf } from '../../../map-contract/store/many-writes.ts';
 import type { RequestSettings } from '../../client/client.ts';
-import { QUEUE_INDEX } from '../index/internal-indexes.ts';
-import { removeItem } from '../item-writes.ts';
-import type { MapParts } from '../map-parts.ts';
+import { removeItem } from '../calls/item-writes.ts';
+import { isQuery } from '../calls/listings.ts';
+import type { MapParts } from '../calls/map-parts.ts';
 import {
   type ClearOptions,
   clearOptionNames,
   filterOptionNames,
   type IndexFilter,
-} from '../options.ts';
+} from '../options/options.ts';
+import { readSelection } from '../options/selection-options.ts';
 import { countedListing } from '../reads/counted-reads.ts';
-import { scanKeys } from '../reads/existing-rows.ts';
-import { isQuery } from '../reads/listings.ts';
-import { readCountMax } from '../reads/read-window.ts';
-import { readSelection } from '../selection-options.ts';
-import type { ItemLocation } from '../sequencer/item-requests.ts';
-import type { Item } from '../store/item.ts';
-import type { Decide, NewValue } from '../store/item-change.ts';
 import { checkBoundsDefined } from './defined-bounds.ts';
-import { bulkWindowOf } from './many-writes.ts';
 import { type DeleteFilter, deleteFilterOf } from './queue-guard.ts';
 
 /** Returns true for an existing item that the call may delete. */

@@ -8,12 +8,12 @@
 import { type Batches, flatten } from '../../../core/base/batches.ts';
 import { show } from '../../../core/base/check.ts';
 import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
-import { isQueueIndex } from '../index/internal-indexes.ts';
-import { ownerOf, possibleQueuesOf } from '../index/queue-maps.ts';
-import type { MapParts } from '../map-parts.ts';
-import type { ClearOptions } from '../options.ts';
-import { scanItems } from '../reads/existing-rows.ts';
-import type { ListedRecord } from '../store/item-reads.ts';
+import { isQueueIndex } from '../../../map-contract/format/internal-indexes.ts';
+import { scanItems } from '../../../map-contract/reads/existing-rows.ts';
+import type { ListedRecord } from '../../../map-contract/store/item-reads.ts';
+import { ownerOf, possibleQueuesOf } from '../../../map-contract/store/queue-maps.ts';
+import type { MapParts } from '../calls/map-parts.ts';
+import type { ClearOptions } from '../options/options.ts';
 
 /** Returns true for a stored value that the call may delete. */
 export type DeleteFilter = (value: Uint8Array) => boolean;

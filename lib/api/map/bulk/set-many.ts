@@ -17,11 +17,11 @@ import {
 import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
 import { countCall } from '../../../core/base/work-counts.ts';
 import { indefinite, isRingletError, typeName } from '../../../core/errors.ts';
+import { bulkWindowOf, type PlannedWrite } from '../../../map-contract/store/many-writes.ts';
 import type { RequestSettings } from '../../client/client.ts';
-import type { ExpiryOptions, ValueWithExpiry } from '../format/expiry.ts';
-import type { MapParts } from '../map-parts.ts';
-import { type SetManyOptions, setManyOptionNames } from '../options.ts';
-import { bulkWindowOf, type PlannedWrite } from './many-writes.ts';
+import type { MapParts } from '../calls/map-parts.ts';
+import type { ExpiryOptions, ValueWithExpiry } from '../options/expiry.ts';
+import { type SetManyOptions, setManyOptionNames } from '../options/options.ts';
 import { stoppedError, withCompletedCount } from './stopped-error.ts';
 
 type Entry<T> = readonly [ItemKey, T | ValueWithExpiry<T>];

@@ -11,8 +11,8 @@ import type { RecordKey } from '../../../core/base/address.ts';
 import { show } from '../../../core/base/check.ts';
 import { decodeCursor, encodeCursor } from '../../../core/base/cursor.ts';
 import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
+import type { ListedRecord } from '../../../map-contract/store/item-reads.ts';
 import type { RequestSettings } from '../../client/client.ts';
-import type { ListedRecord } from '../store/item-reads.ts';
 import type { UpdatedMap, UpdateSource } from './update-sources.ts';
 
 const SEPARATOR = '.';

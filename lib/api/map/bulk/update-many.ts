@@ -21,29 +21,34 @@ import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
 import { countCall } from '../../../core/base/work-counts.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { isRingletError, type RingletError, type UpdateProgress } from '../../../core/errors.ts';
+import type { Item } from '../../../map-contract/format/item.ts';
+import type { LocalIndexer } from '../../../map-contract/format/value-indexer.ts';
+import type { ScanTracker } from '../../../map-contract/store/item-change.ts';
+import {
+  BULK_UPDATE,
+  type Decide,
+  expiringAt,
+  type NewValue,
+} from '../../../map-contract/store/item-change.ts';
+import type { ListedRecord } from '../../../map-contract/store/item-reads.ts';
+import { bulkWindowOf } from '../../../map-contract/store/many-writes.ts';
 import { runCallback } from '../../bucket/nested-writes.ts';
 import { showKey } from '../../bucket/value-format.ts';
 import type { RequestSettings } from '../../client/client.ts';
-import { splitExpiry, type ValueWithExpiry } from '../format/expiry.ts';
+import { isQuery } from '../calls/listings.ts';
+import type { MapParts } from '../calls/map-parts.ts';
 import { versionOf } from '../format/item-version.ts';
 import { ReceivedValue } from '../format/received-value.ts';
-import type { LocalIndexer } from '../index/value-indexer.ts';
-import type { MapParts } from '../map-parts.ts';
+import { splitExpiry, type ValueWithExpiry } from '../options/expiry.ts';
 import {
   type IndexUpdateOptions,
   indexUpdateOptionNames,
   type UpdateManyItem,
   type UpdateManyOptions,
   updateManyOptionNames,
-} from '../options.ts';
-import { isQuery } from '../reads/listings.ts';
-import { readSelection } from '../selection-options.ts';
-import type { WrittenKeys } from '../sequencer/commit/written-keys.ts';
-import type { Item } from '../store/item.ts';
-import { BULK_UPDATE, type Decide, expiringAt, type NewValue } from '../store/item-change.ts';
-import type { ListedRecord } from '../store/item-reads.ts';
+} from '../options/options.ts';
+import { readSelection } from '../options/selection-options.ts';
 import { checkBoundsDefined } from './defined-bounds.ts';
-import { bulkWindowOf } from './many-writes.ts';
 import { stoppedError } from './stopped-error.ts';
 import { UpdateCursor } from './update-cursor.ts';
 import { QuerySource, rangeSourceOf, type UpdateSource } from './update-sources.ts';
@@ -76,7 +81,7 @@ export class BulkUpdate<T, K extends ItemKey> {
   private readonly counts = { updated: 0, deleted: 0, skipped: 0 };
   private firstFailure: { readonly key: ItemKey; readonly error: unknown } | null = null;
   private isInDoubt = false;
-  private written: WrittenKeys | undefined;
+  private written: ScanTracker | undefined;
 
   /** @throws {RingletError} if an argument is invalid. */
   constructor(
@@ -113,7 +118,7 @@ export class BulkUpdate<T, K extends ItemKey> {
       if (this.source.open !== undefined) await this.source.open();
       const { environment, format } = this.target;
       this.written =
-        (await environment.items.trackScan?.(format.prefix, this.settings)) ?? undefined;
+        (await environment.items.host?.trackScan(format.prefix, this.settings)) ?? undefined;
       while ((await this.updateBatch(records)) > 0) await onProgress?.(this.progress);
       await onProgress?.({ ...this.counts, cursor: null });
       return { ...this.counts, cursor: null };

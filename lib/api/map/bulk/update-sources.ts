@@ -10,14 +10,14 @@ import type { RecordKey } from '../../../core/base/address.ts';
 import { type Batches, regroup } from '../../../core/base/batches.ts';
 import type { CursorScope } from '../../../core/base/cursor.ts';
 import { binaryKey } from '../../../core/base/key.ts';
+import type { Item } from '../../../map-contract/format/item.ts';
+import type { KeyRange } from '../../../map-contract/format/key-ranges.ts';
+import { readWindowOf } from '../../../map-contract/reads/read-window.ts';
+import type { ListedRecord } from '../../../map-contract/store/item-reads.ts';
+import type { MapParts } from '../calls/map-parts.ts';
 import type { CheckedQuery } from '../index/index-queries.ts';
 import type { PreparedQuery } from '../index/prepared-query.ts';
-import type { MapParts } from '../map-parts.ts';
-import type { ClearOptions, IndexFilter } from '../options.ts';
-import { readWindowOf } from '../reads/read-window.ts';
-import type { KeyRange } from '../sequencer/commit/write-tracker.ts';
-import type { Item } from '../store/item.ts';
-import type { ListedRecord } from '../store/item-reads.ts';
+import type { ClearOptions, IndexFilter } from '../options/options.ts';
 
 export type UpdatedMap = Pick<MapParts<unknown>, 'environment' | 'format' | 'reads' | 'queries'>;
 

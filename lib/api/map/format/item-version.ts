@@ -1,7 +1,7 @@
 /** The public version strings of map items, and the compare-and-set check for `ifVersion`. */
 import { invalidOption } from '../../../core/base/check.ts';
 import { RingletError } from '../../../core/errors.ts';
-import type { Item } from '../store/item.ts';
+import type { Item } from '../../../map-contract/format/item.ts';
 
 /** Formats a sequence number or an etag as a public version string, in base 36. */
 export function versionOf(version: number): string {

@@ -2,9 +2,9 @@
 import { checkBoolean, show } from '../../../core/base/check.ts';
 import { type CallPolicy, reportSuspicious } from '../../../core/base/suspicious-call.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
-import type { Item } from '../store/item.ts';
-import type { NewValue } from '../store/item-change.ts';
-import type { Expiry, ExpiryOptions } from './expiry.ts';
+import type { Item } from '../../../map-contract/format/item.ts';
+import type { Expiry, NewValue } from '../../../map-contract/store/item-change.ts';
+import type { ExpiryOptions } from '../options/expiry.ts';
 
 /** Validates `keepExpiry`. It has no default, because `false` differs from not having chosen. */
 export function checkKeepExpiry(keepExpiry: boolean | undefined): boolean | undefined {

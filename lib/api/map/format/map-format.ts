@@ -30,11 +30,11 @@ import type { Limits } from '../../../core/config/limits.ts';
 import { RingletError } from '../../../core/errors.ts';
 import { partitionOfItem } from '../../../core/ring/item-locations.ts';
 import { partitionOf, type Ring } from '../../../core/ring/ring.ts';
+import type { ItemLocation } from '../../../map-contract/format/item.ts';
 import { mapKeyPrefix } from '../../bucket/format.ts';
 import type { ScanOptions } from '../../bucket/scan.ts';
-import type { ItemListOptions } from '../options.ts';
-import type { ItemLocation } from '../sequencer/item-requests.ts';
-import { type KeyType, TypedKeys } from './key-type.ts';
+import { type KeyType, TypedKeys } from '../options/key-type.ts';
+import type { ItemListOptions } from '../options/options.ts';
 
 interface FormatEnvironment {
   readonly ring: Ring;
@@ -161,12 +161,4 @@ export class MapFormat {
     const binary = binaryKey(key, this.environment.limits.keyBytesMax);
     return binary.includes('\0') ? binary.replaceAll('\0', '\0\xff') : binary;
   }
-}
-
-/** Returns the common prefix of the keys in an item's group, or `null` if it has no group. */
-export function groupOf(key: RecordKey): RecordKey | null {
-  if (!key.includes(GROUP_SEPARATOR)) return null;
-  const { kind, name } = splitRecordKey(key);
-  const end = kind === 'map' ? key.indexOf(GROUP_SEPARATOR, 1 + name.length) : -1;
-  return end < 0 ? null : (key.slice(0, end + GROUP_SEPARATOR.length) as RecordKey);
 }

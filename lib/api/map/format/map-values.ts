@@ -12,24 +12,23 @@ import type { Codec } from '../../../core/base/codec.ts';
 import type { ItemKey } from '../../../core/base/key.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { checkTtl } from '../../../core/config/durations.ts';
-import { ValueFormat } from '../../bucket/value-format.ts';
+import type { Item } from '../../../map-contract/format/item.ts';
 import {
   hasCustomFields,
   indexerOf,
   type LocalIndexer,
   withKnownValue,
-} from '../index/value-indexer.ts';
-import type { ItemEntry } from '../options.ts';
-import type { Item } from '../store/item.ts';
-import { type NewValue, REMOVAL } from '../store/item-change.ts';
-import type { MapServices } from '../store/map-environment.ts';
+} from '../../../map-contract/format/value-indexer.ts';
+import { type Expiry, type NewValue, REMOVAL } from '../../../map-contract/store/item-change.ts';
+import type { MapServices } from '../../../map-contract/store/map-environment.ts';
+import { ValueFormat } from '../../bucket/value-format.ts';
 import {
   checkExpiry,
-  type Expiry,
   type ExpiryOptions,
   splitExpiry,
   type ValueWithExpiry,
-} from './expiry.ts';
+} from '../options/expiry.ts';
+import type { ItemEntry } from '../options/options.ts';
 import { versionOf } from './item-version.ts';
 
 export class MapValues<T> {

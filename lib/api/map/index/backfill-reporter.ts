@@ -3,7 +3,7 @@
 import { guardListener } from '../../../core/base/listener-guard.ts';
 import type { HostTime } from '../../../core/base/time.ts';
 import { messageOf } from '../../../core/errors.ts';
-import type { BackfillProgress } from '../options.ts';
+import type { BackfillProgress } from '../options/options.ts';
 
 export type BackfillListener = (progress: BackfillProgress) => unknown;
 

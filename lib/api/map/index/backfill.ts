@@ -11,19 +11,19 @@ import { flatten, mapBatches } from '../../../core/base/batches.ts';
 import { show } from '../../../core/base/check.ts';
 import { publicKey } from '../../../core/base/key.ts';
 import { runInWindow } from '../../../core/base/sliding-window.ts';
+import type { ItemLocation } from '../../../map-contract/format/item.ts';
+import type { Duplicate, MapIndex } from '../../../map-contract/format/map-index.ts';
+import type { LocalIndexer } from '../../../map-contract/format/value-indexer.ts';
+import { readWindowOf } from '../../../map-contract/reads/read-window.ts';
+import type { ScannedItem, ScanTracker } from '../../../map-contract/store/item-change.ts';
+import { REMOVAL } from '../../../map-contract/store/item-change.ts';
+import type { ItemReader, ItemScan } from '../../../map-contract/store/item-reads.ts';
+import { bulkWindowOf } from '../../../map-contract/store/many-writes.ts';
+import type { MapServices } from '../../../map-contract/store/map-environment.ts';
 import { keyAfterPrefix } from '../../bucket/scan.ts';
 import type { RequestSettings } from '../../client/client.ts';
-import { bulkWindowOf } from '../bulk/many-writes.ts';
-import { readWindowOf } from '../reads/read-window.ts';
-import type { ScannedItem, WrittenKeys } from '../sequencer/commit/written-keys.ts';
-import type { ItemLocation } from '../sequencer/item-requests.ts';
-import { REMOVAL } from '../store/item-change.ts';
-import type { ItemReader, ItemScan } from '../store/item-reads.ts';
-import type { MapServices } from '../store/map-environment.ts';
 import type { BackfillReporter } from './backfill-reporter.ts';
 import { findDuplicate, type HoldsValues } from './duplicate-scan.ts';
-import type { Duplicate, MapIndex } from './map-index.ts';
-import type { LocalIndexer } from './value-indexer.ts';
 
 /** The map on which a bulk operation runs. */
 export interface BulkTarget {
@@ -58,7 +58,7 @@ export async function backfillIndexes(
   const { environment, map, settings } = target;
   const { indexes } = environment.items;
   let hasCodec = true;
-  let written: WrittenKeys | null = null;
+  let written: ScanTracker | null = null;
   let expectedCount = FIRST_ENTRY_COUNT;
   const reads = readWindowOf(environment, map);
   const bound: LocalIndexer = bindContext((value, pending) => {
@@ -88,7 +88,7 @@ export async function backfillIndexes(
     reporter.start();
     for (const id of fill.replacedIds) await purgeIndex(target, id);
     let isNeeded = true;
-    written = (await environment.items.trackScan?.(mapPrefix(map), settings)) ?? null;
+    written = (await environment.items.host?.trackScan(mapPrefix(map), settings)) ?? null;
     try {
       const tasks = tasksOf(target, written, () => isNeeded);
       await runInWindow(tasks, window, async ({ location, scanned }) => {
@@ -133,7 +133,7 @@ async function findDuplicates(
 /** Scans the items of a map. Without the written keys, the store reads each item, so the keys are enough. */
 async function* tasksOf(
   { map, reader, partitionOf }: BulkTarget,
-  written: WrittenKeys | null,
+  written: ScanTracker | null,
   isNeeded: () => boolean,
 ): AsyncGenerator<FillTask, void, void> {
   const scan = scanOf(mapPrefix(map));

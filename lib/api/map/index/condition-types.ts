@@ -14,10 +14,14 @@ import { show } from '../../../core/base/check.ts';
 import { GROUP_SEPARATOR } from '../../../core/base/key.ts';
 import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
 import type { HostTime } from '../../../core/base/time.ts';
+import type { MapIndex } from '../../../map-contract/format/map-index.ts';
+import {
+  describeType,
+  FIRST_NON_NULL,
+  typeRangeOf,
+} from '../../../map-contract/format/ordered-value.ts';
 import { keyAfterPrefix } from '../../bucket/scan.ts';
 import type { Conditions } from './entry-ranges.ts';
-import type { MapIndex } from './map-index.ts';
-import { describeType, FIRST_NON_NULL, typeRangeOf } from './ordered-value.ts';
 
 /** The number of checks before the backoff starts. An index is often empty only at first. */
 const IMMEDIATE_COUNT = 3;

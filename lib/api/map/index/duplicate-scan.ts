@@ -10,10 +10,10 @@ import { mapPrefix, type RecordKey, recordKey } from '../../../core/base/address
 import type { Batches } from '../../../core/base/batches.ts';
 import { formatItemKey } from '../../../core/base/json-form.ts';
 import { publicItemKey } from '../../../core/base/key.ts';
-import type { ListedKey } from '../store/item-reads.ts';
-import { splitEntry } from './entry-keys.ts';
-import type { IndexFailure, MapIndex } from './map-index.ts';
-import { describeFields, mustBeUnique } from './unique-values.ts';
+import { splitEntry } from '../../../map-contract/format/entry-keys.ts';
+import type { IndexFailure, MapIndex } from '../../../map-contract/format/map-index.ts';
+import { describeFields, mustBeUnique } from '../../../map-contract/format/unique-values.ts';
+import type { ListedKey } from '../../../map-contract/store/item-reads.ts';
 
 /** Calls `IndexAccess.holds` for an item and the encoded values of its entry. */
 export type HoldsValues = (item: RecordKey, values: string) => Promise<boolean>;

@@ -14,12 +14,12 @@ import { conflictingOptions, invalidOption, show } from '../../../core/base/chec
 import { GROUP_SEPARATOR } from '../../../core/base/key.ts';
 import { RingletError } from '../../../core/errors.ts';
 import type { Ring } from '../../../core/ring/ring.ts';
+import { encoded, encodedStart, entryPartition } from '../../../map-contract/format/entry-keys.ts';
+import type { EntryRange, SelectedEntries } from '../../../map-contract/format/key-ranges.ts';
+import type { MapIndex } from '../../../map-contract/format/map-index.ts';
+import { typeRangeOf } from '../../../map-contract/format/ordered-value.ts';
 import { keyAfterPrefix } from '../../bucket/scan.ts';
-import type { IndexFilter } from '../options.ts';
-import { encoded, encodedStart, entryPartition } from './entry-keys.ts';
-import type { EntryRange } from './exact-ranges.ts';
-import type { MapIndex } from './map-index.ts';
-import { typeRangeOf } from './ordered-value.ts';
+import type { IndexFilter } from '../options/options.ts';
 
 interface Bound {
   /** The encoded values, with one for each field. */
@@ -35,14 +35,6 @@ export interface Conditions {
   readonly isAnyOf: boolean;
   readonly bounds: readonly Bound[];
   readonly prefix: string | null;
-}
-
-/** The entries that one alternative selects. */
-export interface SelectedEntries {
-  /** Disjoint ranges in ascending order. */
-  readonly ranges: readonly EntryRange[];
-  /** The common prefix of the entries' keys, which ends with the values of the alternative. */
-  readonly start: string;
 }
 
 const ALTERNATIVE_COUNT_MAX = 10_000;

@@ -4,16 +4,20 @@ import { indexPrefix, type KeyOrder, type RecordKey } from '../../../core/base/a
 import { checkBoolean, noOptions, show } from '../../../core/base/check.ts';
 import { type Codec, decodeShared } from '../../../core/base/codec.ts';
 import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
+import { isInternalIndex } from '../../../map-contract/format/internal-indexes.ts';
+import type { MapIndex } from '../../../map-contract/format/map-index.ts';
+import { isJsonVariant } from '../../../map-contract/format/value-indexer.ts';
+import { readWindowOf } from '../../../map-contract/reads/read-window.ts';
+import { checkOffset } from '../../../map-contract/reads/slices.ts';
+import type { IndexAccess } from '../../../map-contract/store/index-access.ts';
+import type { ItemReader, ItemScan } from '../../../map-contract/store/item-reads.ts';
+import type { MapServices } from '../../../map-contract/store/map-environment.ts';
 import { recordRead } from '../../bucket/nested-writes.ts';
 import { reportIfUndefined } from '../../bucket/undefined-options.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import type { MapFormat } from '../format/map-format.ts';
-import type { IndexQuery } from '../options.ts';
+import type { IndexQuery } from '../options/options.ts';
 import type { MapReads } from '../reads/map-reads.ts';
-import { readWindowOf } from '../reads/read-window.ts';
-import { checkOffset } from '../reads/slices.ts';
-import type { ItemReader, ItemScan } from '../store/item-reads.ts';
-import type { MapServices } from '../store/map-environment.ts';
 import {
   CHECK_TIMEOUT_MS,
   ConditionTypes,
@@ -28,13 +32,9 @@ import {
   mixesTypes,
   selectEntries,
 } from './entry-ranges.ts';
-import type { IndexAccess } from './index-access.ts';
 import { type DecodedValue, scanIndex } from './index-scan.ts';
-import { isInternalIndex } from './internal-indexes.ts';
-import type { MapIndex } from './map-index.ts';
 import type { MapIndexes } from './map-indexes.ts';
 import { PreparedQuery, type QueriedMap } from './prepared-query.ts';
-import { isJsonVariant } from './value-indexer.ts';
 
 /** A query whose options are valid, apart from what depends on the definition of its index. */
 export interface CheckedQuery {
@@ -132,7 +132,7 @@ export class IndexQueries {
   /** Waits for the index of a query. It returns no promise if this thread knows that it is complete. */
   prepare(query: CheckedQuery): PreparedQuery | Promise<PreparedQuery> {
     const { name, waitMs, settings } = query;
-    const known = this.environment.items.cachedIndexes?.indexesOf(this.map.name, settings);
+    const known = this.environment.items.host?.indexes.indexesOf(this.map.name, settings);
     const index = known && this.indexes.completeAmong(known, name);
     if (index) return this.plan(query, index);
     return this.indexes.awaitComplete(name, waitMs, settings).then((one) => this.plan(query, one));

@@ -16,17 +16,21 @@ import { bindContext } from '../../../core/base/async-context.ts';
 import { type Batches, regroup } from '../../../core/base/batches.ts';
 import { mapList } from '../../../core/base/map-list.ts';
 import type { Ring } from '../../../core/ring/ring.ts';
+import { locateEntries, splitEntry } from '../../../map-contract/format/entry-keys.ts';
+import { failureError, failureOf } from '../../../map-contract/format/index-failure.ts';
+import type { Item, ItemLocation } from '../../../map-contract/format/item.ts';
+import type { MapIndex } from '../../../map-contract/format/map-index.ts';
+import type { LocalIndexer } from '../../../map-contract/format/value-indexer.ts';
+import type { ReadWindow } from '../../../map-contract/reads/read-window.ts';
+import type { IndexAccess } from '../../../map-contract/store/index-access.ts';
+import type {
+  ItemReader,
+  ItemScan,
+  ListedEntry,
+  ListedRecord,
+} from '../../../map-contract/store/item-reads.ts';
 import { rangeAfter } from '../../bucket/page.ts';
 import type { RequestSettings } from '../../client/client.ts';
-import type { ReadWindow } from '../reads/read-window.ts';
-import type { ItemLocation } from '../sequencer/item-requests.ts';
-import type { Item } from '../store/item.ts';
-import type { ItemReader, ItemScan, ListedKey, ListedRecord } from '../store/item-reads.ts';
-import { locateEntries, splitEntry } from './entry-keys.ts';
-import type { IndexAccess } from './index-access.ts';
-import { failureError, failureOf } from './index-failure.ts';
-import type { MapIndex } from './map-index.ts';
-import type { LocalIndexer } from './value-indexer.ts';
 
 /** A decoded value with its entries in one index. */
 export interface DecodedValue {
@@ -56,11 +60,6 @@ export interface IndexedRecord extends ListedRecord {
   readonly entryKey: RecordKey;
   /** The expiry time of the entry, which stands for that of an item that was not read. */
   readonly expiresMs?: number | undefined;
-}
-
-/** An index entry. Its twins are the entries of other alternatives that have the same position. */
-export interface ListedEntry extends ListedKey {
-  readonly twins?: readonly ListedKey[];
 }
 
 /** Yields the next `limit` entries, or all that remain. `last` is the key of the previous one. */

@@ -17,34 +17,38 @@ import { untilAborted } from '../../../core/base/until-aborted.ts';
 import { runUncounted } from '../../../core/base/work-counts.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { checkAborted, indefinite, RingletError } from '../../../core/errors.ts';
-import type { RequestSettings } from '../../client/client.ts';
-import type { Constraint, RemovalCause } from '../../client/request.ts';
-import type { MapFormat } from '../format/map-format.ts';
-import { mapRangeOf } from '../isolation/isolation-access.ts';
-import type { MapReads } from '../reads/map-reads.ts';
-import type { ItemLocation } from '../sequencer/item-requests.ts';
-import type { ItemAccess } from '../store/item-access.ts';
-import type { ItemScan } from '../store/item-reads.ts';
-import type { MapServices } from '../store/map-environment.ts';
-import { type BulkTarget, backfillIndexes, purgeIndex } from './backfill.ts';
-import { type BackfillListener, BackfillReporter } from './backfill-reporter.ts';
-import { isInForce } from './constraints.ts';
-import { entryPartition } from './entry-keys.ts';
-import type { IndexAccess } from './index-access.ts';
-import { failureError } from './index-failure.ts';
-import { entriesOfItem, type ScannedMap } from './index-scan.ts';
-import { isQueueIndex } from './internal-indexes.ts';
+import { entryPartition } from '../../../map-contract/format/entry-keys.ts';
+import { failureError } from '../../../map-contract/format/index-failure.ts';
+import { isQueueIndex } from '../../../map-contract/format/internal-indexes.ts';
+import type { ItemLocation } from '../../../map-contract/format/item.ts';
+import { mapRangeOf } from '../../../map-contract/format/key-ranges.ts';
 import {
   type IndexFailure,
   isSameDefinition,
   type MapIndex,
   pendingIds,
   type WantedIndex,
-} from './map-index.ts';
-import { declareQueue } from './queue-maps.ts';
+} from '../../../map-contract/format/map-index.ts';
+import { mustBeUnique } from '../../../map-contract/format/unique-values.ts';
+import {
+  checkReadable,
+  hasCustomFields,
+  type LocalIndexer,
+} from '../../../map-contract/format/value-indexer.ts';
+import { isInForce } from '../../../map-contract/store/constraints.ts';
+import type { IndexAccess } from '../../../map-contract/store/index-access.ts';
+import type { ItemAccess } from '../../../map-contract/store/item-access.ts';
+import type { ItemScan } from '../../../map-contract/store/item-reads.ts';
+import type { MapServices } from '../../../map-contract/store/map-environment.ts';
+import { declareQueue } from '../../../map-contract/store/queue-maps.ts';
+import type { RequestSettings } from '../../client/client.ts';
+import type { Constraint, RemovalCause } from '../../client/request.ts';
+import type { MapFormat } from '../format/map-format.ts';
+import type { MapReads } from '../reads/map-reads.ts';
+import { type BulkTarget, backfillIndexes, purgeIndex } from './backfill.ts';
+import { type BackfillListener, BackfillReporter } from './backfill-reporter.ts';
+import { entriesOfItem, type ScannedMap } from './index-scan.ts';
 import { openUniqueDeclarations, type UniqueDeclarations } from './unique-declarations.ts';
-import { mustBeUnique } from './unique-values.ts';
-import { checkReadable, hasCustomFields, type LocalIndexer } from './value-indexer.ts';
 
 interface Backfill {
   readonly filling: Promise<void>;
@@ -207,7 +211,7 @@ export class MapIndexes {
   private async awaitEmptyBackfill(): Promise<void> {
     const { items, time } = this.environment;
     // In other stores, such as DynamoDB, even an empty backfill can take long.
-    if (items.trackScan === undefined) return;
+    if (items.host === null) return;
     const { filling, reporter } = backfills.get(items.indexes)!.get(this.map.name)!;
     const ends = [filling.catch(() => {}), reporter.firstItem.promise];
     await runDetached(() => Promise.race([...ends, time.sleep(HEAD_START_MS, true)]));

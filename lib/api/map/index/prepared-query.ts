@@ -17,34 +17,37 @@ import type { CursorScope } from '../../../core/base/cursor.ts';
 import { binaryKey } from '../../../core/base/key.ts';
 import { mapList } from '../../../core/base/map-list.ts';
 import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
+import { entryBytesMax } from '../../../map-contract/format/entry-keys.ts';
+import type { Item } from '../../../map-contract/format/item.ts';
+import {
+  type EntryRange,
+  entireIndex,
+  isInRanges,
+  mapRangeOf,
+  type SelectedEntries,
+} from '../../../map-contract/format/key-ranges.ts';
+import type { MapIndex } from '../../../map-contract/format/map-index.ts';
+import { EntryMerge, type EntryStore } from '../../../map-contract/reads/entry-merge.ts';
+import { readWindowOf } from '../../../map-contract/reads/read-window.ts';
+import { listSlice, type Slice, skippedRowsOf } from '../../../map-contract/reads/slices.ts';
+import { LOOKUP_COUNT_MAX } from '../../../map-contract/store/host-access.ts';
+import type { EntrySelection } from '../../../map-contract/store/index-access.ts';
+import type {
+  ItemReader,
+  ListedEntry,
+  SnapshotReads,
+} from '../../../map-contract/store/item-reads.ts';
+import type { MapServices } from '../../../map-contract/store/map-environment.ts';
 import { type Page, type PageOptions, rangeAfter, readPage } from '../../bucket/page.ts';
 import type { RequestSettings } from '../../client/client.ts';
-import { mapRangeOf } from '../isolation/isolation-access.ts';
-import type { ListingUse } from '../isolation/one-state.ts';
-import { listInOneState, type RowSource, untilAborted } from '../isolation/one-state.ts';
-import { readWindowOf } from '../reads/read-window.ts';
-import { listSlice, type Slice, skippedRowsOf } from '../reads/slices.ts';
-import { LOOKUP_COUNT_MAX } from '../sequencer/cache/cached-reads.ts';
-import type { Item } from '../store/item.ts';
-import type { ItemReader, SnapshotReads } from '../store/item-reads.ts';
-import type { MapServices } from '../store/map-environment.ts';
-import type { EntrySelection } from './entry-counter.ts';
-import { entryBytesMax } from './entry-keys.ts';
-import { EntryMerge, type EntryStore } from './entry-merge.ts';
-import {
-  type Conditions,
-  equalCountOf,
-  equalsNull,
-  type SelectedEntries,
-  startLengthOf,
-} from './entry-ranges.ts';
-import { type EntryRange, entireIndex, isInRanges } from './exact-ranges.ts';
+import type { ListingUse } from '../reads/one-state.ts';
+import { listInOneState, type RowSource, untilAborted } from '../reads/one-state.ts';
+import { type Conditions, equalCountOf, equalsNull, startLengthOf } from './entry-ranges.ts';
 import {
   entriesOfItem,
   type IndexedRecord,
   type IndexReading,
   itemOf,
-  type ListedEntry,
   locateEntriesOf,
   locateItem,
   type ScannedMap,
@@ -53,7 +56,6 @@ import {
   unreadRecordOf,
   verifiedRecordOf,
 } from './index-scan.ts';
-import type { MapIndex } from './map-index.ts';
 
 /** The services and settings that all queries of a map object share. */
 export interface QueriedMap extends ScannedMap {
@@ -305,7 +307,7 @@ export class PreparedQuery {
   private readCached({ after, offset, limit }: Slice, content: Content): CachedResult | null {
     const { map } = this;
     const { index, selected, order, reader, settings } = this.plan;
-    const { cached, cachedIndexes } = map.environment.items;
+    const { cached, indexes: cachedIndexes } = map.environment.items.host ?? {};
     const count = offset + (limit > LOOKUP_COUNT_MAX ? SHORT_COUNT_MAX : limit);
     if (reader.mayBeStale && reader.snapshot === undefined) return null;
     if (Math.max(count, selected.length) > LOOKUP_COUNT_MAX) return null;
@@ -358,7 +360,7 @@ export class PreparedQuery {
     records: readonly IndexedRecord[],
     content: Content,
   ): Promise<unknown> | null {
-    const cached = this.map.environment.items.cached!;
+    const cached = this.map.environment.items.host!.cached!;
     const readCount = content === 'items' ? records.length : 0;
     const scanPause = cached.onHit('scan', offset + records.length, this.indexStart);
     const pause =
@@ -438,7 +440,7 @@ export class PreparedQuery {
   private entryStore(): EntryStore {
     const { map } = this;
     const { index, order, reader, settings } = this.plan;
-    const cached = reader.mayBeStale ? undefined : map.environment.items.cached;
+    const cached = reader.mayBeStale ? undefined : map.environment.items.host?.cached;
     const entriesOf = (key: RecordKey, item: Item) => locateEntriesOf(map, index, key, item);
     return {
       cache: () => (cached?.accepts(null, settings) ? cached.openEntries() : null),

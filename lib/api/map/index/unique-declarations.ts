@@ -2,7 +2,7 @@
  * What the map objects of one client share about their unique indexes. A declaration starts in the
  * background, but an application relies on its constraint at once.
  */
-import type { IndexAccess } from './index-access.ts';
+import type { IndexAccess } from '../../../map-contract/store/index-access.ts';
 
 const byClient = new WeakMap<IndexAccess, UniqueDeclarations>();
 

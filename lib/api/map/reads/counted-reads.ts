@@ -4,10 +4,10 @@
  */
 import type { Batches } from '../../../core/base/batches.ts';
 import { currentMeter, type WorkMeter } from '../../../core/base/work-counts.ts';
-import { LISTED_COUNT_MAX } from '../isolation/one-state.ts';
-import type { Decide } from '../store/item-change.ts';
-import type { MapServices } from '../store/map-environment.ts';
-import type { Row } from './slices.ts';
+import type { Row } from '../../../map-contract/reads/slices.ts';
+import type { Decide } from '../../../map-contract/store/item-change.ts';
+import type { MapServices } from '../../../map-contract/store/map-environment.ts';
+import { LISTED_COUNT_MAX } from './one-state.ts';
 
 /** The options of a listing that determine its work. They must have been validated. */
 interface ListingOptions {

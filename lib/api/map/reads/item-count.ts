@@ -3,28 +3,23 @@
  * that overlap the count and remembers the result. A worker thread asks it only if there is such a write.
  */
 import { checkAborted } from '../../../core/errors.ts';
-import type { ScannedRecord } from '../../bucket/live-records.ts';
-import { rangeAfter } from '../../bucket/page.ts';
-import type { RequestSettings } from '../../client/client.ts';
+import { currentItem } from '../../../map-contract/format/item.ts';
+import { countOnNodes } from '../../../map-contract/reads/count-slices.ts';
+import { scanItemBatches } from '../../../map-contract/reads/item-scan.ts';
+import type { Row } from '../../../map-contract/reads/slices.ts';
 import {
   type CountedRange,
   type IsolationAccess,
   pollSession,
   UNKNOWN_COUNT,
-} from '../isolation/isolation-access.ts';
-import {
-  listInOneState,
-  type RowSource,
-  stampNameOf,
-  unlessWritten,
-} from '../isolation/one-state.ts';
-import { currentItem } from '../store/item.ts';
-import type { ItemAccess } from '../store/item-access.ts';
-import type { ItemScan } from '../store/item-reads.ts';
-import type { MapEnvironment } from '../store/map-environment.ts';
-import { countOnNodes } from './count-slices.ts';
-import { scanItemBatches } from './item-scan.ts';
-import type { Row } from './slices.ts';
+} from '../../../map-contract/store/isolation-access.ts';
+import type { ItemAccess } from '../../../map-contract/store/item-access.ts';
+import type { ItemScan } from '../../../map-contract/store/item-reads.ts';
+import type { MapEnvironment } from '../../../map-contract/store/map-environment.ts';
+import type { ScannedRecord } from '../../bucket/live-records.ts';
+import { rangeAfter } from '../../bucket/page.ts';
+import type { RequestSettings } from '../../client/client.ts';
+import { listInOneState, type RowSource, stampNameOf, unlessWritten } from './one-state.ts';
 
 /** @throws The same errors as {@link scanItemBatches}. */
 export async function countItems(

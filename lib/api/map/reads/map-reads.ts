@@ -12,13 +12,30 @@ import { currentMeter, type WorkMeter, withMeter } from '../../../core/base/work
 import { checkTimeout } from '../../../core/config/durations.ts';
 import { resolveLocation } from '../../../core/config/location.ts';
 import { RingletError, renameGet, withCaller } from '../../../core/errors.ts';
+import type { Item, ItemLocation } from '../../../map-contract/format/item.ts';
+import {
+  type ListRows,
+  listExisting,
+  scanItems,
+  scanKeys,
+} from '../../../map-contract/reads/existing-rows.ts';
+import type { Row } from '../../../map-contract/reads/slices.ts';
+import { checkOffset, listSlice, skippedRowsOf } from '../../../map-contract/reads/slices.ts';
+import type { ItemRange } from '../../../map-contract/store/change-source.ts';
+import type {
+  CopyChoice,
+  ItemReader,
+  ItemReads,
+  ItemScan,
+  ListedRecord,
+} from '../../../map-contract/store/item-reads.ts';
+import type { MapServices, StoreEnvironment } from '../../../map-contract/store/map-environment.ts';
 import { recordRead } from '../../bucket/nested-writes.ts';
 import { checkCoordinator } from '../../bucket/options.ts';
 import { type Listing, rangeAfter } from '../../bucket/page.ts';
 import { readScanOptions, type Scan } from '../../bucket/scan.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import type { Bounds, MapFormat } from '../format/map-format.ts';
-import { listInOneState, type RowSource, readInOneState } from '../isolation/one-state.ts';
 import {
   type ClearOptions,
   clearOptionNames,
@@ -27,18 +44,11 @@ import {
   listOptionNames,
   type ReadOptions,
   readOptionNames,
-} from '../options.ts';
-import { readSelection } from '../selection-options.ts';
-import type { ItemLocation } from '../sequencer/item-requests.ts';
-import type { Item } from '../store/item.ts';
-import type { ItemReader, ItemReads, ItemScan, ListedRecord } from '../store/item-reads.ts';
-import type { MapServices, StoreEnvironment } from '../store/map-environment.ts';
-import type { ItemRange } from '../watch/change-source.ts';
-import { type ListRows, listExisting, scanItems, scanKeys } from './existing-rows.ts';
+} from '../options/options.ts';
+import { readSelection } from '../options/selection-options.ts';
 import { NodeReads } from './node-reads.ts';
-import { type CopyChoice, checkCopy } from './single-replica-reads.ts';
-import type { Row } from './slices.ts';
-import { checkOffset, listSlice, skippedRowsOf } from './slices.ts';
+import { listInOneState, type RowSource, readInOneState } from './one-state.ts';
+import { checkCopy } from './single-replica-reads.ts';
 
 export class MapReads {
   readonly environment: MapServices;

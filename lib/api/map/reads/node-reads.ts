@@ -8,18 +8,27 @@ import { type Batches, mapBatches } from '../../../core/base/batches.ts';
 import { requestEach } from '../../../core/base/lists.ts';
 import { EMPTY_VECTOR } from '../../../core/clock/version-vector.ts';
 import { withCaller } from '../../../core/errors.ts';
+import type { ItemLocation } from '../../../map-contract/format/item.ts';
+import { findItem, type Item, itemAt } from '../../../map-contract/format/item.ts';
+import { majorityOf } from '../../../map-contract/format/quorum.ts';
+import { readListedItem, scanItemBatches } from '../../../map-contract/reads/item-scan.ts';
+import {
+  listedItem,
+  listedKey,
+  MajorityReader,
+} from '../../../map-contract/reads/majority-reader.ts';
+import type {
+  CopyChoice,
+  ItemReader,
+  ItemReads,
+  ItemScan,
+} from '../../../map-contract/store/item-reads.ts';
+import type { MapEnvironment } from '../../../map-contract/store/map-environment.ts';
 import { clockOf, type ScannedRecord } from '../../bucket/live-records.ts';
 import { type Scan, scanRecordBatches, skipLost } from '../../bucket/scan.ts';
 import type { RequestSettings } from '../../client/client.ts';
-import type { ItemLocation } from '../sequencer/item-requests.ts';
-import { findItem, type Item, itemAt } from '../store/item.ts';
-import type { ItemReader, ItemReads, ItemScan } from '../store/item-reads.ts';
-import type { MapEnvironment } from '../store/map-environment.ts';
-import { majorityOf } from '../store/quorum.ts';
 import { countItems } from './item-count.ts';
-import { readListedItem, scanItemBatches } from './item-scan.ts';
-import { listedItem, listedKey, MajorityReader } from './majority-reader.ts';
-import { type CopyChoice, SingleReplicaReads } from './single-replica-reads.ts';
+import { SingleReplicaReads } from './single-replica-reads.ts';
 
 export class NodeReads implements ItemReads {
   private readonly environment: MapEnvironment;

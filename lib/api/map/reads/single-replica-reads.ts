@@ -11,15 +11,10 @@ import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { type Replication, resolveReplication } from '../../../core/config/replication.ts';
 import { emptyPage, type PageRequest } from '../../../core/protocol/messages.ts';
 import { PreferenceLists } from '../../../core/ring/preference-lists.ts';
+import { findItem } from '../../../map-contract/format/item.ts';
+import type { CopyChoice } from '../../../map-contract/store/item-reads.ts';
 import type { PageClient } from '../../bucket/scan-reader.ts';
 import type { Client, GetResult, RequestSettings, ScanResult } from '../../client/client.ts';
-import { findItem } from '../store/item.ts';
-
-/**
- * Selects the replica for an eventually consistent map read. `any` reads a random replica. `oldest`
- * queries all replicas and returns the most outdated one.
- */
-export type CopyChoice = 'any' | 'oldest';
 
 /** @throws {RingletError} RINGLET_OPTION_INVALID */
 export function checkCopy(copy: unknown): CopyChoice {

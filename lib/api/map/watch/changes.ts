@@ -1,9 +1,8 @@
 /** The async iterator that `map.watch()` returns, and its public types. */
 import type { ItemKey } from '../../../core/base/key.ts';
 import { checkAborted } from '../../../core/errors.ts';
-import type { ItemEntry } from '../options.ts';
-import type { StoredChange } from './change-feed.ts';
-import type { ChangeSource } from './change-source.ts';
+import type { ChangeSource, StoredChange } from '../../../map-contract/store/change-source.ts';
+import type { ItemEntry } from '../options/options.ts';
 
 /**
  * A change to a map item, as yielded by `map.watch()`. `value`, `version` and `expiresMs` describe

@@ -2,11 +2,10 @@
 import { keyAfter } from '../../../core/base/address.ts';
 import { checkBoolean, conflictingOptions, readOptions } from '../../../core/base/check.ts';
 import type { ItemKey } from '../../../core/base/key.ts';
+import type { ItemRange, StoredChange } from '../../../map-contract/store/change-source.ts';
 import { reportIfUnrestricted } from '../../bucket/undefined-options.ts';
-import type { MapParts } from '../map-parts.ts';
-import { type WatchOptions, watchOptionNames } from '../options.ts';
-import type { StoredChange } from './change-feed.ts';
-import type { ItemRange } from './change-source.ts';
+import type { MapParts } from '../calls/map-parts.ts';
+import { type WatchOptions, watchOptionNames } from '../options/options.ts';
 import { type ItemChange, type ItemChanges, readChanges } from './changes.ts';
 
 export function watchMap<T, K extends ItemKey>(

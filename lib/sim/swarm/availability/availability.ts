@@ -6,8 +6,8 @@
  * The check uses a separate world with the default timers and limits, so that only the outage can
  * delay a request. The seed chooses its topology, with 1 to 7 replicas.
  */
-import { run } from '../../../api/map/sequencer/steps.ts';
 import { Prng } from '../../../core/base/prng.ts';
+import { run } from '../../../core/base/steps.ts';
 import { isRingletError, problemOf } from '../../../core/errors.ts';
 import type { SharedRun } from '../../checkers/checked-run.ts';
 import { World } from '../../world/world.ts';

@@ -1,10 +1,5 @@
 /** The operations of the availability check, each with the quorums that it depends on. */
 import type { RequestSettings } from '../../../api/client/client.ts';
-import type { ItemLocation } from '../../../api/map/sequencer/item-requests.ts';
-import type { Sequencer } from '../../../api/map/sequencer/sequencer.ts';
-import { type Steps, wait } from '../../../api/map/sequencer/steps.ts';
-import type { NewValue } from '../../../api/map/store/item-change.ts';
-import { majorityOf } from '../../../api/map/store/quorum.ts';
 import {
   bucketPrefix,
   INTENT_PREFIX,
@@ -13,10 +8,15 @@ import {
   recordKey,
 } from '../../../core/base/address.ts';
 import type { Prng } from '../../../core/base/prng.ts';
+import { type Steps, wait } from '../../../core/base/steps.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { EMPTY_VECTOR } from '../../../core/clock/version-vector.ts';
 import { describeKey } from '../../../core/protocol/describe.ts';
 import { partitionOf } from '../../../core/ring/ring.ts';
+import type { ItemLocation } from '../../../map-contract/format/item.ts';
+import { majorityOf } from '../../../map-contract/format/quorum.ts';
+import type { NewValue } from '../../../map-contract/store/item-change.ts';
+import type { Sequencer } from '../../../sequencer/sequencer.ts';
 import type { World } from '../../world/world.ts';
 import { pageOf } from '../healthy-zones.ts';
 

@@ -1,0 +1,344 @@
+/**
+ * Makes one call that reads several items see one state. The call reads as usual, while the sequencer
+ * collects the commits that overlap it (`commit-follower.ts`). Applying those to the result gives the
+ * state at the end of the read. A listing that has become too short then reads on, so busy writers can
+ * delay it, but it never starts over.
+ *
+ * The rows that an offset skips are kept without their values, so that commits can add to them and remove
+ * them too. If a commit shifts one of them into the result, the listing reads again from there.
+ *
+ * A worker thread first reads without the sequencer, and keeps that result if no write has overlapped it.
+ */
+import { type KeyOrder, keyAfter, type RecordKey } from '../../../core/base/address.ts';
+import type { Batches } from '../../../core/base/batches.ts';
+import { copyBytes } from '../../../core/base/bytes.ts';
+import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
+import { checkAborted } from '../../../core/errors.ts';
+import type { Item, ItemLocation } from '../../../map-contract/format/item.ts';
+import type { KeyRange } from '../../../map-contract/format/key-ranges.ts';
+import { groupOf, mapRangeOf } from '../../../map-contract/format/key-ranges.ts';
+import { stampOf } from '../../../map-contract/format/stamp-counters.ts';
+import {
+  afterSkipping,
+  expiryOfRow,
+  listSlice,
+  type Row,
+  type SkippedRow,
+  type Slice,
+  type SlicedSource,
+} from '../../../map-contract/reads/slices.ts';
+import { closeSession, type ItemState } from '../../../map-contract/store/isolation-access.ts';
+import type { ItemAccess } from '../../../map-contract/store/item-access.ts';
+import type { ItemReader, ItemScan } from '../../../map-contract/store/item-reads.ts';
+import type { MapServices } from '../../../map-contract/store/map-environment.ts';
+import type { RequestSettings } from '../../client/client.ts';
+
+/** A listing with a higher limit is streamed instead, and so is one whose values exceed the fraction. */
+export const LISTED_COUNT_MAX = 1000;
+const LISTED_FRACTION_MAX = 1 / 32;
+/** Only the last rows that a higher offset skips are counted in the state of the result. */
+const SKIPPED_COUNT_MAX = 10_000;
+/** The approximate memory of a row without its value. */
+const ROW_BYTES = 200;
+/** A listing that has become too short reads at least this many further rows. */
+const EXTRA_COUNT_MIN = 8;
+/** After a failover or a flood of writes, a read starts over this many times before it keeps its result. */
+const RESTART_COUNT_MAX = 1;
+
+type Environment = Pick<MapServices, 'items' | 'time' | 'limits'>;
+
+/** A listing to which commits can be applied. */
+export interface RowSource<Found extends Row> extends SlicedSource<Found> {
+  readonly order: KeyOrder;
+  /** The items that can appear in the listing. */
+  readonly items: Pick<ItemScan, 'from' | 'to' | 'isHomeOnly'>;
+  /** The prefix that turns a position into an item's key, or `null` if the items are read one by one. */
+  readonly keyStart: string | null;
+  positionOf(found: Found): string;
+  /** Returns the rows of an existing item. */
+  rowsOf(location: ItemLocation, item: Item): readonly Found[];
+}
+
+/** Returns the name under which writes to a range are counted in shared memory (`write-stamps.ts`). */
+export function stampNameOf({ from, isHomeOnly }: RowSource<Row>['items']): string {
+  return (isHomeOnly === true && groupOf(from)) || mapRangeOf(from).from;
+}
+
+/** Runs a read in a worker thread, and returns its result unless a write has overlapped it. */
+export async function unlessWritten<Result>(
+  { writeStamps }: ItemAccess,
+  names: readonly string[],
+  read: () => Promise<Result>,
+): Promise<Result | null> {
+  const stamp = stampOf(writeStamps!, names);
+  if (stamp === null) return null;
+  const result = await read();
+  return stampOf(writeStamps!, names) === stamp ? result : null;
+}
+
+// ----------------------------------------------------------------------------------- Named keys
+
+/** Reads items of one map. */
+export async function readInOneState(
+  { items, time }: Environment,
+  reader: ItemReader,
+  locations: readonly ItemLocation[],
+  settings: RequestSettings,
+): Promise<Item[]> {
+  const read = () => reader.readMany(locations, 'keys');
+  const { isolation } = items;
+  if (isolation === undefined || reader.mayBeStale || locations.length < 2) return read();
+  const cached = items.readCached?.(locations, settings) ?? null;
+  if (cached !== null) return cached;
+  const keys = locations.map(({ recordKey }) => recordKey);
+  let found = items.writeStamps ? await unlessWritten(items, keys, read) : null;
+  for (let restartCount = 0; found === null; restartCount++) {
+    const from = keys.reduce((one, other) => (other < one ? other : one));
+    const to = keyAfter(keys.reduce((one, other) => (other > one ? other : one)));
+    const session = await isolation.follow({ from, to }, settings);
+    try {
+      const result = await read();
+      const states = await isolation.commitsOf(session, null, settings);
+      if (states === null && restartCount < RESTART_COUNT_MAX) continue;
+      const byKey = new Map(states?.map(({ location, item }) => [location.recordKey, item!]));
+      found =
+        byKey.size === 0 ? result : result.map((item, at) => ownCopy(byKey.get(keys[at]!)) ?? item);
+    } finally {
+      void closeSession(isolation, session, settings);
+    }
+  }
+  const { wallMs } = time;
+  return found.map((item) =>
+    item.value !== null && item.expiresMs <= wallMs ? { ...item, value: null } : item,
+  );
+}
+
+/** A codec may pass the bytes to the application, and other readers share those of a commit. */
+export function ownCopy<Found extends Item | undefined>(item: Found): Found {
+  return item?.value ? { ...item, value: copyBytes(item.value) } : item;
+}
+
+// ------------------------------------------------------------------------------------- Listings
+
+/** The kind of call that reads a listing. A page buffers all rows, and the others stream above a size limit. */
+export type ListingUse = 'page' | 'iterator' | 'count';
+
+/** Yields the rows of a slice as of one state. */
+export function listInOneState<Found extends Row>(
+  environment: Environment,
+  source: RowSource<Found>,
+  slice: Slice,
+  settings: RequestSettings,
+  use: ListingUse,
+): Batches<Found> {
+  const { from, to } = source.items;
+  const { offset, limit } = slice;
+  const isStreamed = use === 'iterator' && limit > LISTED_COUNT_MAX;
+  if (environment.items.isolation === undefined || isStreamed || limit === 0 || from >= to)
+    return listSlice(source, slice);
+  const bytesMax =
+    use === 'page'
+      ? Number.POSITIVE_INFINITY
+      : LISTED_FRACTION_MAX * environment.limits.memoryBytesMax;
+  const list = (own: Slice) =>
+    new OneStateListing(environment, source, own, settings, bytesMax).batches();
+  if (offset <= SKIPPED_COUNT_MAX) return list(slice);
+  return afterSkipping(source, slice.after, offset - SKIPPED_COUNT_MAX, (after) =>
+    list({ after, offset: SKIPPED_COUNT_MAX, limit }),
+  );
+}
+
+/** Returns rows whose iteration fails once a signal has aborted. */
+export function untilAborted<Found>(
+  rows: readonly Found[],
+  signal: AbortSignal | null,
+): Iterable<Found> {
+  return signal === null ? rows : checkedRows(rows, signal);
+}
+
+function* checkedRows<Found>(rows: readonly Found[], signal: AbortSignal): Iterable<Found> {
+  for (const row of rows) {
+    checkAborted('Scan', signal);
+    yield row;
+  }
+}
+
+function isSkipped(row: Row): row is SkippedRow {
+  return 'skippedAt' in row;
+}
+
+class OneStateListing<Found extends Row> {
+  private readonly environment: Environment;
+  private readonly source: RowSource<Found>;
+  private readonly slice: Slice;
+  private readonly settings: RequestSettings;
+  private readonly bytesMax: number;
+  /** The rows as they were read, which may belong to different states. The skipped ones come first. */
+  private rows: (Found | SkippedRow)[] = [];
+  private bytes = 0;
+  /** No row expires before this time. */
+  private expiresMs = NO_EXPIRY;
+  private hasEnded = false;
+
+  constructor(
+    environment: Environment,
+    source: RowSource<Found>,
+    slice: Slice,
+    settings: RequestSettings,
+    bytesMax: number,
+  ) {
+    this.environment = environment;
+    this.source = source;
+    this.slice = slice;
+    this.settings = settings;
+    this.bytesMax = bytesMax;
+  }
+
+  async *batches(): Batches<Found> {
+    const { offset, limit } = this.slice;
+    const { signal } = this.settings;
+    const unskipped = (count: number) => this.rows.slice(offset, offset + count) as Found[];
+    let found: readonly Found[] | null;
+    try {
+      found = await this.read();
+    } catch (error) {
+      // As in any listing, the consumer gets the rows before the one that has failed.
+      yield untilAborted(unskipped(limit - 1), signal);
+      throw error;
+    }
+    yield untilAborted(found ?? unskipped(limit), signal);
+    const leftCount = offset + limit - this.rows.length;
+    if (found !== null || this.hasEnded || leftCount <= 0) return;
+    const rest = { offset: Math.max(0, leftCount - limit), limit: Math.min(leftCount, limit) };
+    yield* listSlice(this.source, { after: this.last, ...rest });
+  }
+
+  /** Returns the rows of one state, or `null` if the listing has exceeded a limit. */
+  private async read(): Promise<readonly Found[] | null> {
+    const { source, settings } = this;
+    const { items } = this.environment;
+    const isolation = items.isolation!;
+    if (items.writeStamps) {
+      const found = await unlessWritten(items, [stampNameOf(source.items)], () =>
+        this.readWith(async () => []),
+      );
+      if (found !== null || this.bytes > this.bytesMax) return found;
+    }
+    for (let restartCount = 0; ; restartCount++) {
+      const session = await isolation.follow(source.items, settings);
+      try {
+        const found = await this.readWith(() =>
+          isolation.commitsOf(session, this.scanned, settings),
+        );
+        if (found !== null) return found;
+        if (this.bytes > this.bytesMax || restartCount === RESTART_COUNT_MAX) return null;
+      } finally {
+        void closeSession(isolation, session, settings);
+      }
+    }
+  }
+
+  private async readWith(
+    statesOf: () => Promise<readonly ItemState[] | null>,
+  ): Promise<readonly Found[] | null> {
+    const { offset, limit } = this.slice;
+    this.rows = [];
+    this.bytes = 0;
+    this.hasEnded = false;
+    if (offset > 0) await this.skip(offset);
+    for (let count = limit, extraCount = EXTRA_COUNT_MIN; ; extraCount *= 2) {
+      if (!this.hasEnded && !(await this.fetch(count))) return null;
+      const states = await statesOf();
+      if (states === null) return null;
+      const all = this.apply(states);
+      const found = offset > 0 || all.length > limit ? all.slice(offset, offset + limit) : all;
+      const unread = offset > 0 ? found.find(isSkipped) : undefined;
+      if (unread !== undefined) {
+        this.rows.length = Math.max(0, this.rows.indexOf(unread) - extraCount);
+        this.hasEnded = false;
+        count = limit + extraCount;
+      } else if (this.hasEnded || found.length === limit) return found as Found[];
+      else count = offset + limit - all.length + extraCount;
+    }
+  }
+
+  private async skip(count: number): Promise<void> {
+    for await (const batch of this.source.skip!(this.last, count)) {
+      for (const row of batch) {
+        this.rows.push(row);
+        this.expiresMs = Math.min(this.expiresMs, row.expiresMs);
+      }
+    }
+    this.hasEnded = this.rows.length < count;
+  }
+
+  /** Reads further rows. Returns false if they exceed the limit on their size. */
+  private async fetch(count: number): Promise<boolean> {
+    const { rows } = this;
+    const endCount = rows.length + count;
+    for await (const batch of this.source.list(this.last, count)) {
+      for (const row of batch) {
+        rows.push(row);
+        this.expiresMs = Math.min(this.expiresMs, expiryOfRow(row));
+        this.bytes += ROW_BYTES + (row.item?.value?.length ?? 0);
+        if (this.bytes > this.bytesMax) return false;
+      }
+    }
+    this.hasEnded = rows.length < endCount;
+    return true;
+  }
+
+  private positionOf(row: Found | SkippedRow): string {
+    return isSkipped(row) ? row.skippedAt : this.source.positionOf(row);
+  }
+
+  /** The position of the last row that was read. */
+  private get last(): string | null {
+    const row = this.rows.at(-1);
+    return row === undefined ? this.slice.after : this.positionOf(row);
+  }
+
+  /** The keys that the rows cover. */
+  private get scanned(): KeyRange | null {
+    const { keyStart, items, order } = this.source;
+    if (keyStart === null) return null;
+    const [first, last] = [this.slice.after, this.hasEnded ? null : this.last];
+    const [low, high] = order === 'ascending' ? [first, last] : [last, first];
+    const from = low === null ? items.from : keyStart + low;
+    const to = high === null ? items.to : keyAfter(keyStart + high);
+    return {
+      from: (from > items.from ? from : items.from) as RecordKey,
+      to: to < items.to ? to : items.to,
+    };
+  }
+
+  private apply(states: readonly ItemState[]): readonly (Found | SkippedRow)[] {
+    const { source, hasEnded } = this;
+    const { after } = this.slice;
+    if (states.length === 0 && this.expiresMs === NO_EXPIRY) return this.rows;
+    const { wallMs } = this.environment.time;
+    const live = this.rows.filter((row) => expiryOfRow(row) > wallMs);
+    if (states.length === 0) return live;
+    const { last } = this;
+    const isBefore = (one: string, other: string) =>
+      source.order === 'ascending' ? one < other : one > other;
+    const changed = new Set(states.map(({ location }) => location.recordKey));
+    const placed = live
+      .filter(({ key }) => !changed.has(key))
+      .map((row) => ({ row, position: this.positionOf(row) }));
+    for (const { location, item } of states) {
+      if (item!.value === null || item!.expiresMs <= wallMs) continue;
+      for (const row of source.rowsOf(location, ownCopy(item!))) {
+        const position = source.positionOf(row);
+        if (
+          (after === null || isBefore(after, position)) &&
+          (hasEnded || !isBefore(last!, position))
+        )
+          placed.push({ row, position });
+      }
+    }
+    return placed
+      .sort((one, other) => (isBefore(one.position, other.position) ? -1 : 1))
+      .map(({ row }) => row);
+  }
+}

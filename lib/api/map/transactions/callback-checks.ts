@@ -1,0 +1,32 @@
+/** Detects the mistakes in a transaction's callback that would otherwise commit a wrong result. */
+import { show } from '../../../core/base/check.ts';
+import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
+import type { MapServices } from '../../../map-contract/store/map-environment.ts';
+import type { MapReads } from '../reads/map-reads.ts';
+import type { ViewState } from './view-state.ts';
+
+/**
+ * Call this when the callback has returned.
+ *
+ * @throws {RingletError} RINGLET_SUSPICIOUS_CALL
+ */
+export function checkCallback(state: ViewState, { items, time }: MapServices): void {
+  if (state.writes.size === 0) return;
+  if (state.runningReadCount > 0) {
+    const problem =
+      'transaction(): the callback returned while one of its reads was in flight, so the writes that follow that read are not part of the transaction';
+    const advice =
+      'Await every call and helper function in the callback. Use `for...of` instead of `forEach`.';
+    reportSuspicious(time, 'RINGLET_TRANSACTION_BYPASSED', problem, advice);
+  }
+  for (const { environment, format } of state.usedReads as Set<MapReads>) {
+    if (environment.items !== items || !writesTo(state, format.prefix)) continue;
+    const problem = `transaction(): the callback writes the map ${show(format.publicName)}, but has read it without \`tx\`, so a concurrent change of what it read goes unnoticed`;
+    reportSuspicious(time, 'RINGLET_TRANSACTION_BYPASSED', problem, 'Read through `tx.map(map)`.');
+  }
+}
+
+function writesTo({ writes }: ViewState, prefix: string): boolean {
+  for (const key of writes.keys()) if (key.startsWith(prefix)) return true;
+  return false;
+}

@@ -1,0 +1,115 @@
+/**
+ * The interface through which reads and transactions in any thread or process use the sequencer's order
+ * of commits. Each activity has a *session* on the sequencer, which its caller must close. The sequencer
+ * also closes the sessions of a client that disconnects. Sessions do not survive a failover.
+ */
+import type { RequestSettings } from '../../api/client/client.ts';
+import type { PartitionId } from '../../core/base/address.ts';
+import type { Item, ItemLocation } from '../format/item.ts';
+import type { KeyRange } from '../format/key-ranges.ts';
+
+/** The state of an item, including a value that has expired. It is `null` if it is unknown. */
+export interface ItemState {
+  readonly location: ItemLocation;
+  readonly item: Item | null;
+}
+
+/** A key range, and its only partition or `null` if it spans all of them. */
+export interface CountedRange extends KeyRange {
+  readonly partition: PartitionId | null;
+  /** The Unix time as of which items count as expired. @default now */
+  readonly asOfMs?: number;
+}
+
+/** The result of a count that had to read items, which does not show what has expired since `asOfMs`. */
+export const UNKNOWN_COUNT = -1;
+
+/** The result of work that can outlast one call. While it is `null`, the caller must poll the session. */
+export interface Progress<Result> {
+  readonly session: number;
+  readonly result: Result | null;
+}
+
+export interface SnapshotRequest {
+  /** How long the snapshot and its reservation last. */
+  readonly leaseMs: number;
+  /** The ranges to reserve, or `null` if the snapshot does not belong to a transaction. */
+  readonly reserved: readonly KeyRange[] | null;
+}
+
+export interface IsolationAccess {
+  /** Starts collecting the commits of a range of items. */
+  follow(range: KeyRange, settings: RequestSettings): Promise<number>;
+  /**
+   * Returns the current state of the followed items that may differ from what was read since.
+   *
+   * @param scanned The keys that were scanned, whose pending writes the nodes may have returned. It is
+   * `null` if all items were read one by one.
+   * @returns `null` if too much has been written, or if the session is unknown.
+   */
+  commitsOf(
+    session: number,
+    scanned: KeyRange | null,
+    settings: RequestSettings,
+  ): Promise<readonly ItemState[] | null>;
+  /** Counts the items of a range at one moment. A session that has a result is closed. */
+  count(range: CountedRange, session: number, settings: RequestSettings): Promise<Progress<number>>;
+  /**
+   * Opens a snapshot, and returns its Unix time.
+   *
+   * @param session 0 to start a session, as in {@link count}.
+   */
+  openSnapshot(
+    request: SnapshotRequest,
+    session: number,
+    settings: RequestSettings,
+  ): Promise<Progress<number>>;
+  /** @throws {RingletError} RINGLET_SNAPSHOT_EXPIRED, and the errors of a get */
+  readSnapshot(
+    session: number,
+    locations: readonly ItemLocation[],
+    settings: RequestSettings,
+  ): Promise<readonly Item[]>;
+  /**
+   * Returns the items of a map that have been written since a snapshot, as they were in it.
+   *
+   * @param scanned The range of items or entries that the caller has just scanned.
+   * @param knownCount The number of the map's items that earlier calls have returned, which are omitted.
+   */
+  replacedIn(
+    session: number,
+    scanned: KeyRange,
+    knownCount: number,
+    settings: RequestSettings,
+  ): Promise<readonly ItemState[]>;
+  /** Ends a session. For a transaction, it returns the ranges on which that has conflicted. */
+  close(session: number, settings: RequestSettings): Promise<readonly KeyRange[]>;
+}
+
+/** Repeats a call of a session until it has a result. The session is closed if a call fails. */
+export async function pollSession<Result>(
+  isolation: IsolationAccess,
+  settings: RequestSettings,
+  poll: (session: number) => Promise<Progress<Result>>,
+): Promise<{ readonly session: number; readonly result: Result }> {
+  for (let session = 0; ; ) {
+    try {
+      const progress = await poll(session);
+      session = progress.session;
+      if (progress.result !== null) return { session, result: progress.result };
+    } catch (error) {
+      if (session !== 0) void closeSession(isolation, session, settings);
+      throw error;
+    }
+  }
+}
+
+/** Works like {@link IsolationAccess.close}, but ignores the caller's signal and never fails. */
+export function closeSession(
+  isolation: IsolationAccess,
+  session: number,
+  settings: RequestSettings,
+): Promise<readonly KeyRange[]> {
+  const own = settings.signal === null ? settings : { ...settings, signal: null };
+  return isolation.close(session, own).catch(() => []);
+}

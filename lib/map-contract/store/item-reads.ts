@@ -1,0 +1,98 @@
+/**
+ * The interfaces through which maps scan and read their store, which is a cluster or a DynamoDB
+ * table.
+ */
+import type { Scan } from '../../api/bucket/scan.ts';
+import type { RequestSettings } from '../../api/client/client.ts';
+import type { PartitionId, RecordKey } from '../../core/base/address.ts';
+import type { Batches } from '../../core/base/batches.ts';
+import type { Item, ItemLocation } from '../format/item.ts';
+import type { KeyRange } from '../format/key-ranges.ts';
+import type { ItemState } from './isolation-access.ts';
+
+export interface ItemReads {
+  /** Throws if ranges cannot be read. An index query calls it before it waits for its index. */
+  checkRanges?(): void;
+  /** The default settings of a request. */
+  readonly settings: RequestSettings;
+  /** Returns a reader. If `copy` is set, it reads single replicas, which may be stale. */
+  readerOf(copy: CopyChoice | undefined, settings: RequestSettings): ItemReader;
+  /** Counts the existing items in the range of an ascending scan that has no limit. */
+  count(scan: ItemScan, settings: RequestSettings): Promise<number>;
+}
+
+/** The key range, order and limit of a scan. */
+export interface ItemScan extends Omit<Scan, 'keysOnly'> {
+  /** In a scan of an index, this function returns the entries that an item has in that index. */
+  readonly entriesOf?: (key: RecordKey, item: Item) => readonly ItemLocation[];
+}
+
+/** Reads items and index entries. Scans yield the existing ones in key order. */
+export interface ItemReader {
+  list(scan: ItemScan): Batches<ListedRecord>;
+  /** Scans only the keys, without their values. */
+  keys(scan: ItemScan): Batches<ListedKey>;
+  read(location: ItemLocation): Promise<Item>;
+  /**
+   * Reads several items independently, so the result is not a snapshot.
+   *
+   * @param name The name of the application's array of keys, for error messages, or `null` if the
+   * keys come from a listing.
+   */
+  readMany(locations: readonly ItemLocation[], name: string | null): Promise<Item[]>;
+  /** True if the reader uses eventually consistent reads, whose results may be stale. */
+  readonly mayBeStale: boolean;
+  /** Only the reader of a cluster's snapshot has this. */
+  readonly snapshot?: SnapshotReads | undefined;
+}
+
+/** Relates a snapshot to the store's current state. */
+export interface SnapshotReads {
+  /** The Unix time as of which items count as expired. */
+  readonly wallMs: number;
+  /** Throws if the snapshot has ended. */
+  checkActive(): void;
+  /** Returns the items of a scanned map that have been written since the snapshot, as they were in it. */
+  differencesIn(scanned: KeyRange): Promise<readonly ItemState[]>;
+  /** Derives a count from that of the current state. Returns `null` if the caller must list the rows. */
+  count(count: SnapshotCount): Promise<number | null>;
+}
+
+export interface SnapshotCount {
+  /** The counted items or index entries, and the items that they can belong to. */
+  readonly scanned: KeyRange;
+  readonly items: KeyRange;
+  /** Counts the committed rows that are live at the time of the snapshot, or returns `null`. */
+  countCurrent(): Promise<number | null>;
+  /** Returns the number of rows that an existing item has. */
+  rowCountOf(key: RecordKey, item: Item): number;
+}
+
+export interface ListedRecord {
+  readonly key: RecordKey;
+  readonly item: Item;
+  /** The item's value, if an index query has already decoded it with the map's codec. */
+  readonly decoded?: { readonly value: unknown } | null;
+}
+
+export interface ListedKey {
+  readonly key: RecordKey;
+  readonly partition: PartitionId;
+  /** The item's expiry time, if the store reports it. */
+  readonly expiresMs?: number;
+  /** True if the item certainly exists. Otherwise the caller must read the item to find out. */
+  readonly isKnownToExist: boolean;
+}
+
+/**
+ * Selects the replica for an eventually consistent map read. `any` reads a random replica. `oldest`
+ * queries all replicas and returns the most outdated one.
+ */
+export type CopyChoice = 'any' | 'oldest';
+
+export type ListedRow = ListedRecord & ListedKey;
+
+/** An index entry. Its twins are the entries of other alternatives that have the same position. */
+export interface ListedEntry extends ListedKey {
+  readonly twins?: readonly ListedKey[];
+}

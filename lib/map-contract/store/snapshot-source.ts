@@ -1,0 +1,44 @@
+/** A snapshot as a store provides it. */
+import type { RequestSettings } from '../../api/client/request.ts';
+import type { RecordKey } from '../../core/base/address.ts';
+import type { Item, ItemLocation } from '../format/item.ts';
+import type { KeyRange } from '../format/key-ranges.ts';
+import type { ItemState, SnapshotRequest } from './isolation-access.ts';
+import type { PlannedWrite } from './many-writes.ts';
+
+export interface SnapshotSource {
+  /** The Unix time as of which the items of a range count as expired. */
+  readonly wallMs: number;
+  /** @throws {RingletError} RINGLET_SNAPSHOT_EXPIRED, and the errors of a get */
+  read(locations: readonly ItemLocation[], settings: RequestSettings): Promise<readonly Item[]>;
+  /**
+   * Call this after a scan of the store's current state. It returns the items of the scanned map that may
+   * differ in the snapshot, and adds the range to what a transaction has read. A store that cannot read
+   * ranges in a snapshot omits this method.
+   */
+  replacedIn?(
+    scanned: KeyRange,
+    settings: RequestSettings,
+  ): Promise<ReadonlyMap<RecordKey, ItemState>>;
+  /**
+   * Writes items atomically, unless something that was read has changed.
+   *
+   * @param check Called just before the commit. It throws to prevent it.
+   * @throws {RingletError} RINGLET_CONTEXT_STALE or RINGLET_SNAPSHOT_EXPIRED if the transaction must run
+   * again, and the errors of a transaction
+   */
+  commit(
+    writes: readonly PlannedWrite[],
+    check: () => void,
+    settings: RequestSettings,
+  ): Promise<void>;
+  /** Waits before the next attempt of a transaction. A store that queues retries by reservation omits this method. */
+  backOff?(retryCount: number, waitMsMax: number): Promise<void>;
+  /** Returns the ranges that the next attempt should reserve. It never fails. */
+  close(): Promise<readonly KeyRange[]>;
+}
+
+export type OpenSnapshot = (
+  request: SnapshotRequest,
+  settings: RequestSettings,
+) => Promise<SnapshotSource>;

@@ -1,0 +1,203 @@
+/** Implements {@link IsolationAccess} on a sequencer, and owns the sessions of all of its callers. */
+import type { RequestSettings } from '../../api/client/client.ts';
+import { closedError } from '../../api/client/request-errors.ts';
+import { awaited, runInBackground, type Steps, Task } from '../../core/base/steps.ts';
+import type { HostTime } from '../../core/base/time.ts';
+import { NO_EXPIRY } from '../../core/clock/version-set.ts';
+import { checkAborted } from '../../core/errors.ts';
+import type { Item, ItemLocation } from '../../map-contract/format/item.ts';
+import type { KeyRange } from '../../map-contract/format/key-ranges.ts';
+import type { Tally } from '../../map-contract/reads/count-slices.ts';
+import { type CountEnvironment, countOnNodes } from '../../map-contract/reads/count-slices.ts';
+import {
+  type CountedRange,
+  type IsolationAccess,
+  type ItemState,
+  type Progress,
+  type SnapshotRequest,
+  UNKNOWN_COUNT,
+} from '../../map-contract/store/isolation-access.ts';
+import { CommitFollower } from '../isolation/commit-follower.ts';
+import { CountOverrides } from '../isolation/count-overrides.ts';
+import { HELD_FRACTION } from '../isolation/snapshots.ts';
+import type { Sequencer } from '../sequencer.ts';
+import { awaitCommits, blindCommits } from '../tracking/pending-commits.ts';
+
+interface IsolationHostOptions {
+  readonly sequencer: Sequencer;
+  readonly time: HostTime;
+  readonly limits: { readonly memoryBytesMax: number };
+  /** Returns what a count needs in order to read the nodes. */
+  readonly countEnvironment: () => CountEnvironment;
+  /** Runs a coroutine and returns a promise for its result. */
+  readonly promised: <Result>(steps: Steps<Result>) => Promise<Result>;
+}
+
+/** A call waits for at most this fraction of its timeout, so that another process gets a response in time. */
+const WAIT_FRACTION = 1 / 4;
+/** Session IDs follow the clock, so that a later sequencer does not reuse them. */
+const IDS_PER_MS = 1000;
+
+export class IsolationHost implements IsolationAccess {
+  private readonly options: IsolationHostOptions;
+  private readonly followers = new Map<number, CommitFollower>();
+  /** The counts and the snapshots whose callers still wait for a result. */
+  private readonly tasks = new Map<number, Task<number>>();
+  private lastId: number;
+
+  constructor(options: IsolationHostOptions) {
+    this.options = options;
+    this.lastId = Math.max(0, Math.floor(options.time.wallMs)) * IDS_PER_MS;
+  }
+
+  async follow(range: KeyRange): Promise<number> {
+    const { sequencer, limits } = this.options;
+    const bytesMax = HELD_FRACTION * limits.memoryBytesMax;
+    this.followers.set(++this.lastId, new CommitFollower(sequencer.tracker, range, bytesMax));
+    return this.lastId;
+  }
+
+  async commitsOf(
+    session: number,
+    scanned: KeyRange | null,
+    settings: RequestSettings,
+  ): Promise<readonly ItemState[] | null> {
+    const { sequencer, promised } = this.options;
+    if (scanned !== null && blindCommits(sequencer.tracker, scanned).length > 0)
+      await promised(this.awaitBlindWrites(scanned, settings));
+    sequencer.showUnapplied();
+    return this.followers.get(session)?.statesIn(scanned) ?? null;
+  }
+
+  /**
+   * Waits for the pending writes in a range whose previous values are unknown. If one of them is stalled,
+   * the read continues without it: it has a single item, so both of its states are consistent.
+   */
+  private *awaitBlindWrites(range: KeyRange, settings: RequestSettings): Steps<void> {
+    const { sequencer, time } = this.options;
+    const commits = blindCommits(sequencer.tracker, range);
+    if (sequencer.isDiskFull) return;
+    for (const { state, items } of commits) {
+      if (state === 'in-doubt') runInBackground(sequencer.readLocked(items[0]!.location, settings));
+    }
+    yield* awaitCommits(
+      sequencer.tracker,
+      time,
+      commits,
+      time.nowMs + WAIT_FRACTION * settings.timeoutMs,
+    );
+  }
+
+  count(
+    range: CountedRange,
+    session: number,
+    settings: RequestSettings,
+  ): Promise<Progress<number>> {
+    return this.poll(session, settings, () => this.countAtOneMoment(range, settings));
+  }
+
+  private *countAtOneMoment(range: CountedRange, settings: RequestSettings): Steps<number> {
+    const { sequencer, time, countEnvironment } = this.options;
+    const { tracker, cached } = sequencer;
+    const cacheOf = () =>
+      cached?.accepts(range.partition, settings) === true ? cached.counts : null;
+    const known = cacheOf()?.get(range, null, range.asOfMs) ?? null;
+    if (known !== null) {
+      const pause = cached!.onHit('scan', 0, range.from);
+      if (pause !== null) yield* awaited(pause);
+      return known;
+    }
+    const overrides = new CountOverrides(tracker, range);
+    try {
+      yield* this.awaitBlindWrites(range, settings);
+      const counts = cacheOf();
+      overrides.begin(Math.floor(range.asOfMs ?? time.wallMs));
+      const measuring = counts?.begin(range, null) ?? null;
+      let tally: Tally | null = null;
+      try {
+        tally = yield* awaited(countOnNodes(countEnvironment(), range, settings, overrides));
+        return tally.validFromMs > (range.asOfMs ?? NO_EXPIRY) ? UNKNOWN_COUNT : tally.count;
+      } finally {
+        if (measuring !== null) counts!.end(measuring, overrides.isComplete ? tally : null);
+      }
+    } finally {
+      overrides.close();
+    }
+  }
+
+  async openSnapshot(
+    request: SnapshotRequest,
+    session: number,
+    settings: RequestSettings,
+  ): Promise<Progress<number>> {
+    const { sequencer } = this.options;
+    checkAborted('Snapshot', settings.signal);
+    if (sequencer.isClosed)
+      throw closedError(request.reserved === null ? 'snapshot' : 'transaction');
+    const { snapshots } = sequencer;
+    snapshots.renew(session, settings.timeoutMs);
+    return this.poll(session, settings, (id) => snapshots.begin(id, request, settings));
+  }
+
+  readSnapshot(
+    session: number,
+    locations: readonly ItemLocation[],
+    settings: RequestSettings,
+  ): Promise<readonly Item[]> {
+    const { sequencer, promised } = this.options;
+    const own = locations.length > 1 ? { ...settings, isBatched: true } : settings;
+    return promised(sequencer.snapshots.read(session, locations, own));
+  }
+
+  async replacedIn(
+    session: number,
+    scanned: KeyRange,
+    knownCount: number,
+  ): Promise<readonly ItemState[]> {
+    return this.options.sequencer.snapshots.replacedIn(session, scanned, knownCount);
+  }
+
+  async close(session: number): Promise<readonly KeyRange[]> {
+    return this.closeNow(session);
+  }
+
+  private closeNow(session: number): readonly KeyRange[] {
+    this.followers.get(session)?.close();
+    this.followers.delete(session);
+    this.tasks.delete(session);
+    return this.options.sequencer.snapshots.close(session);
+  }
+
+  /** Waits for the task of a session. If this sequencer does not know the session, it starts a new one. */
+  private poll(
+    given: number,
+    settings: RequestSettings,
+    start: (id: number) => Steps<number>,
+  ): Promise<Progress<number>> {
+    return this.options.promised(this.awaitTask(given, settings, start));
+  }
+
+  private *awaitTask(
+    given: number,
+    settings: RequestSettings,
+    start: (id: number) => Steps<number>,
+  ): Steps<Progress<number>> {
+    const session = this.tasks.has(given) ? given : ++this.lastId;
+    const task = this.tasks.get(session) ?? new Task(start(session));
+    if (!task.isDone) {
+      this.tasks.set(session, task);
+      const wake = () => task.wake();
+      settings.signal?.addEventListener('abort', wake);
+      yield* task.waitAtMost(this.options.time, WAIT_FRACTION * settings.timeoutMs);
+      settings.signal?.removeEventListener('abort', wake);
+      if (!task.isDone) return { session, result: null };
+      this.tasks.delete(session);
+    }
+    try {
+      return { session, result: task.result };
+    } catch (error) {
+      this.closeNow(session);
+      throw error;
+    }
+  }
+}

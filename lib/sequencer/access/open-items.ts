@@ -1,0 +1,169 @@
+/**
+ * Starts the sequencer and the watches of a cluster. It wraps the sequencer's coroutines in
+ * promises, whose errors have the caller's stack trace.
+ */
+
+import { rejected } from '../../api/bucket/requests.ts';
+import { scanRecordBatches } from '../../api/bucket/scan.ts';
+import type { Client } from '../../api/client/client.ts';
+import { resumeIn, run, runInBackground, type Steps } from '../../core/base/steps.ts';
+import { withStrictMode } from '../../core/base/suspicious-call.ts';
+import type { HostTime } from '../../core/base/time.ts';
+import type { ClusterConfig } from '../../core/config/cluster-config.ts';
+import { hasSmallBudget, type Limits } from '../../core/config/limits.ts';
+import type { ItemAccess, OwnItems } from '../../map-contract/store/item-access.ts';
+import { REMOVAL } from '../../map-contract/store/item-change.ts';
+import { bulkWindowOf, type ItemWriter, writeMany } from '../../map-contract/store/many-writes.ts';
+import type { MapEnvironment } from '../../map-contract/store/map-environment.ts';
+import { hostServices } from '../../map-contract/store/services.ts';
+import { EntryCounter } from '../counts/entry-counter.ts';
+import { hasOlderItems } from '../index/older-items.ts';
+import { Sequencer } from '../sequencer.ts';
+import type { SequencerEnvironment } from '../sequencer-parts.ts';
+import { WriteStamps } from '../tracking/write-stamps.ts';
+import { ItemWatches } from '../watch/item-watches.ts';
+import { openCachedIndexes } from './cached-indexes.ts';
+import { IsolationHost } from './isolation-host.ts';
+import { openIndexes } from './open-indexes.ts';
+import { WriteAdmission } from './write-admission.ts';
+
+interface AccessEnvironment
+  extends SequencerEnvironment,
+    Pick<MapEnvironment, 'random' | 'requestTimeoutMs'> {
+  readonly client: SequencerEnvironment['client'] & Pick<Client, 'get' | 'scan'>;
+  readonly limits: Limits;
+  readonly time: HostTime;
+}
+
+const EPHEMERAL_DELETE_TIMEOUT_MS = 5000;
+
+export function openItems(environment: AccessEnvironment): OwnItems {
+  const { client, time, ring, limits, traceScope } = environment;
+  const sequencer = new Sequencer({
+    ...environment,
+    hasOlderItems: (...request) => hasOlderItems(environment, ...request),
+    scanRecords: (...request) => scanRecordBatches(environment, ...request),
+  });
+  const promised = <Result>(steps: Steps<Result>): Promise<Result> => {
+    const { promise, resolve } = Promise.withResolvers<Result>();
+    run(steps, resolve, (error) => resolve(rejected(error)), traceScope && resumeIn(traceScope));
+    return promise;
+  };
+  // A service works for all clients, so it has neither the location nor the mode of the host's client.
+  const callService = hostServices(
+    (): MapEnvironment => ({
+      ...environment,
+      items,
+      changes: sequencer.changes,
+      location: null,
+      time: withStrictMode(time, false),
+    }),
+  );
+  const countEnvironment = () => ({ client, ring, time, limits, items });
+  const isolation: IsolationHost = new IsolationHost({
+    sequencer,
+    time,
+    limits,
+    countEnvironment,
+    promised,
+  });
+  const counter = new EntryCounter(sequencer, environment);
+  const items: ItemAccess = {
+    host: {
+      cached: sequencer.cached,
+      indexes: openCachedIndexes(sequencer, counter),
+      trackScan: (...request) => promised(sequencer.trackScan(...request)),
+    },
+    isolation,
+    read: (location, settings) =>
+      new Promise((resolve) => {
+        const onFailed = (error: unknown) => resolve(rejected(error));
+        const resume = traceScope && resumeIn(traceScope);
+        sequencer.reads.start(location, settings, { onDone: resolve, onFailed, resume });
+      }),
+    readCached: (locations, settings) => sequencer.cached?.getAll(locations, settings) ?? null,
+    set: (...request) => promised(sequencer.set(...request)),
+    setMany: (writes, settings, firstIndex = 0) => {
+      const resume = traceScope && resumeIn(traceScope);
+      const begin: ItemWriter['begin'] = ({ location, next }, onStored, onFailed) =>
+        run(sequencer.set('setMany', location, next, settings), onStored, onFailed, resume);
+      return writeMany({ window: bulkWindowOf(environment), begin }, writes, firstIndex);
+    },
+    change: (...request) => promised(sequencer.change(...request)),
+
+    knownIndexes: (key) => sequencer.indexes.of(key)?.indexes,
+    ready: (settings) => promised(sequencer.readyToRead(settings)),
+    unappliedWrites: async () => sequencer.unappliedWrites(),
+    indexes: openIndexes(sequencer, counter, promised),
+    watch: (...request) => watches.open(...request),
+    // Ephemeral items are deleted when their owner exits. A caller in this thread exits together
+    // with the sequencer, so its items need no tracking.
+    setEphemeral: async (_location, _isEphemeral, settings) => {
+      await promised(sequencer.ready(settings));
+      return { term: sequencer.earlierMax, isBeside: true };
+    },
+    callService: (service, request, settings) => {
+      const error = client.minorityError(service.name, null, settings);
+      return error === null ? callService(service, request, settings) : rejected(error);
+    },
+  };
+  let keepsEphemeral = false;
+  let stamps: WriteStamps | null = null;
+  // Watches need a complete recovery, because the change feed does not report its writes.
+  const watches = new ItemWatches({ client, ring, limits, time }, sequencer, {
+    ...items,
+    ready: (settings) => promised(sequencer.ready(settings)),
+  });
+  const admission = hasSmallBudget(limits) ? new WriteAdmission(items, environment) : null;
+  if (admission !== null && sequencer.cached !== undefined)
+    sequencer.cached.hasQueuedWrites = () => admission.hasWaitingCalls;
+  return {
+    ...items,
+    ...admission?.methods,
+    isolation,
+    shareStamps: () => {
+      stamps ??= new WriteStamps(sequencer.tracker);
+      return stamps.counters;
+    },
+    cacheSupport: () => sequencer.cacheSupport(),
+    get isSettled() {
+      return sequencer.isSettled;
+    },
+    cachedBytes: () => sequencer.cachedBytes,
+    get watchCount() {
+      return watches.count;
+    },
+    deleteEphemeral: (location) => {
+      if (keepsEphemeral) return;
+      // The delete must not overtake the client's last write of the item.
+      admission?.flush();
+      runInBackground(
+        sequencer.set(
+          'delete',
+          location,
+          REMOVAL,
+          sequencer.backgroundSettings(EPHEMERAL_DELETE_TIMEOUT_MS),
+        ),
+      );
+    },
+    keepEphemeral: () => {
+      keepsEphemeral = true;
+    },
+    close: () => {
+      admission?.flush();
+      watches.close();
+      const loss = sequencer.isClosed ? null : sequencer.recordLoss();
+      const steps = sequencer.close() ? sequencer.recordCleanShutdown() : loss;
+      return steps && promised(steps).catch(() => {});
+    },
+  };
+}
+
+/** Returns the cache settings of a cluster for {@link openItems}. */
+export function cacheSettingsOf(
+  config: ClusterConfig,
+): Pick<AccessEnvironment, 'readCache' | 'itemCache'> {
+  const { itemCacheBytes: bytesMax, readCacheBytes: sharedBytesMax } = config.memory;
+  const itemCache = { bytesMax, sharedBytesMax, idleMs: config.background.idleMs };
+  return { readCache: config.readCache, itemCache };
+}

@@ -1,0 +1,741 @@
+/**
+ * The sequencer, which makes map operations atomic and linearizable on top of the eventually
+ * consistent nodes.
+ *
+ * Every change of a cluster's maps goes through one sequencer, whichever thread or process requests
+ * it. Only one process at a time holds the lock of the data directory, so the nodes need no
+ * consensus protocol. A change has these steps:
+ *
+ * 1. Lock the keys in memory. Changes of the same key wait in a queue. Those that have waited
+ *    together are applied in order and share one write (`combining/change-combiner.ts`).
+ * 2. Complete any earlier write of these keys whose outcome is unknown (`unfinished-changes.ts`).
+ * 3. For {@link Sequencer.change}, read the items from the cache or from a majority, and let the
+ *    caller decide on their new values. {@link Sequencer.set} writes unconditionally, and normally
+ *    skips the read.
+ * 4. Assign the write a sequence number that is greater than all earlier ones
+ *    (`sequence-numbers.ts`).
+ * 5. Commit the write (`commit/committer.ts`), and release the locks. A change of several keys is
+ *    first stored as one intent record, which makes it atomic across a crash.
+ *
+ * A read takes no lock, unless the item has an unfinished change, may have an in-doubt write from
+ * an earlier process, or has a newest write that is not yet on a majority
+ * (`linearizable-reads.ts`). The first request of a process waits for crash recovery (`recovery.ts`).
+ *
+ * An operation whose client is cut off by a network partition fails before it takes any lock
+ * (`lib/api/client/location-router.ts`).
+ *
+ * Invariants:
+ *
+ * 1. The write with the highest sequence number is the newest, whichever messages were lost or
+ *    delayed.
+ * 2. A write whose outcome is unknown is completed before the next change of its key decides
+ *    anything. No caller sees a value that later turns out never to have been written.
+ * 3. A read returns only a write that a majority of the replicas holds, so later reads see that
+ *    write or a newer one.
+ * 4. Once an item has been read, only the writes of this process change it (see
+ *    `in-doubt-writes.ts`).
+ */
+
+import { keyAfterPrefix } from '../api/bucket/scan.ts';
+import type { RequestSettings } from '../api/client/client.ts';
+import { closedError, TIMEOUT_ADVICE } from '../api/client/request-errors.ts';
+import {
+  isIndexKey,
+  type PartitionId,
+  type RecordKey,
+  splitRecordKey,
+} from '../core/base/address.ts';
+import { callName } from '../core/base/check.ts';
+import { mapList } from '../core/base/map-list.ts';
+import { all, awaited, type Steps, sleep, tracesIn, wait } from '../core/base/steps.ts';
+import { EMPTY_VECTOR } from '../core/clock/version-vector.ts';
+import { type ErrorCode, RingletError } from '../core/errors.ts';
+import type { ItemLocation, LocatedWrite } from '../map-contract/format/item.ts';
+import {
+  type FoundItem,
+  hasExpired,
+  type Item,
+  itemAt,
+  NO_ITEM,
+  removalWith,
+  writeAsItem,
+} from '../map-contract/format/item.ts';
+import { majorityOf } from '../map-contract/format/quorum.ts';
+import type { CacheSupport } from '../map-contract/store/cache-support.ts';
+import {
+  BULK_UPDATE,
+  type Decide,
+  type Decision,
+  type NewValue,
+  type ScannedItem,
+  writeOf,
+} from '../map-contract/store/item-change.ts';
+import type { CachedReads } from './cache/cached-reads.ts';
+import type { ReadSet } from './commit/read-guards.ts';
+import type { IndexDefinitions } from './index/index-definitions.ts';
+import type { ItemIndexes } from './index/item-indexes.ts';
+import type { UnfinishedChanges } from './intents/unfinished-changes.ts';
+import { Snapshots } from './isolation/snapshots.ts';
+import type { LinearizableReads } from './reads/linearizable-reads.ts';
+import type { TimedSettings } from './requests/item-requests.ts';
+import {
+  createSequencerParts,
+  type SequencerEnvironment,
+  type SequencerParts,
+} from './sequencer-parts.ts';
+import type { ChangeFeed } from './tracking/change-feed.ts';
+import type { WriteTracker } from './tracking/write-tracker.ts';
+import { confirmScanned, WrittenKeys } from './tracking/written-keys.ts';
+import type { StagedWrite } from './unique/unique-claims.ts';
+import type { ValueHolders } from './unique/value-holders.ts';
+
+const BACKGROUND_TIMEOUT_MS = 5000;
+
+/**
+ * The timeout for recording a clean shutdown, so that unresponsive nodes cannot delay `close()` for
+ * longer.
+ */
+const CLOSE_TIMEOUT_MS = 500;
+
+/** With this many unfinished changes, new writes are rejected with RINGLET_OVERLOADED. */
+const UNFINISHED_COUNT_MAX = 10_000;
+
+export class Sequencer {
+  private readonly environment: SequencerEnvironment;
+  private readonly parts: SequencerParts;
+  /** Reports the writes of items and index entries as they begin and commit. */
+  readonly tracker: WriteTracker;
+  /** Publishes each change to watches after it has taken effect. */
+  readonly changes: ChangeFeed;
+  readonly snapshots: Snapshots;
+  /** The changes that are not known to be completely stored, by item key. */
+  readonly unfinished: UnfinishedChanges;
+  readonly reads: LinearizableReads;
+  /** The caches of scans and counts. It is `undefined` if the client cannot check the nodes' health. */
+  readonly cached: CachedReads | undefined;
+  readonly indexes: IndexDefinitions;
+  readonly itemIndexes: ItemIndexes;
+  readonly holders: ValueHolders;
+  isClosed = false;
+  private hasShownWrites = false;
+
+  constructor(environment: SequencerEnvironment) {
+    this.environment = environment;
+    this.parts = createSequencerParts(environment, {
+      change: this.changeByDeadline.bind(this),
+      deleteExpired: this.deleteExpired.bind(this),
+      lock: this.waitForLocks.bind(this),
+      nextSequenceNumber: this.nextSequenceNumber.bind(this),
+      withDeadline: this.withDeadline.bind(this),
+      backgroundSettings: () => this.backgroundSettings(BACKGROUND_TIMEOUT_MS),
+      isSettled: () => this.isSettled,
+      isReadable: () => this.isReadable,
+    });
+    this.tracker = this.parts.tracker;
+    this.changes = this.parts.changes;
+    this.unfinished = this.parts.unfinished;
+    this.reads = this.parts.reads;
+    this.cached = this.parts.cached;
+    this.indexes = this.parts.indexes;
+    this.itemIndexes = this.parts.itemIndexes;
+    this.holders = this.parts.holders;
+    this.snapshots = new Snapshots(this, environment);
+  }
+
+  /**
+   * Reads an item linearizably.
+   *
+   * @throws {RingletError} The same errors as `bucket.get()`.
+   */
+  read(location: ItemLocation, settings: RequestSettings): Steps<Item> {
+    return wait((onDone, onFailed) => this.reads.start(location, settings, { onDone, onFailed }));
+  }
+
+  /**
+   * Writes an item unconditionally. It reads the old value only if an index or a watch needs it.
+   *
+   * @returns The sequence number of the write, or 0 if `next.ifConfirmed` prevented it.
+   * @throws {RingletError} The same errors as `bucket.put()`.
+   */
+  *set(
+    operation: string,
+    location: ItemLocation,
+    next: NewValue,
+    settings: RequestSettings,
+  ): Steps<number> {
+    const { combiner, lockedReads, bytesIndexer, committer, queue } = this.parts;
+    const { recordKey } = location;
+    if (settings.location !== undefined) this.checkReachable(operation, location, settings);
+    // A repair restores a corrupt index entry without knowing whether its item has it.
+    if (isIndexKey(recordKey) && next.value !== null) {
+      yield* this.ready(settings);
+      this.indexes.tracker.untrack(splitRecordKey(recordKey).name);
+    }
+    const keys = [recordKey];
+    // 1. Lock the key. The first change of a process also waits for recovery.
+    let timed = this.withDeadline(operation, settings);
+    const { reservations } = this.snapshots;
+    if (!reservations.isEmpty) yield* reservations.pass(keys, timed);
+    if (!this.tryLock(keys)) {
+      timed = yield* this.awaitRecovery(timed);
+      const request = {
+        locations: [location],
+        keys,
+        action: next,
+        settings: timed,
+        skipsQueue: false,
+      };
+      const combined = yield* combiner.lockOrApply(request);
+      if (combined !== null) return combined[0]!;
+    }
+    try {
+      if (this.indexes.lacksConstraint(timed)) yield* this.indexes.restoreConstraints(timed);
+      // 2. Complete an earlier write to the key whose outcome is unknown.
+      if (this.unfinished.size > 0) yield* this.unfinished.finishFirst(recordKey, timed);
+      // 3. Read the old value if watches must report it, or if its index entries must be removed.
+      const indexed = this.indexes.of(recordKey);
+      const needsOldValue = indexed !== null || this.tracker.needsOldValue(recordKey);
+      let found = next.isNew === true ? NO_ITEM : null;
+      if (found === null && needsOldValue)
+        found = yield* lockedReads.currentUnlessCorrupt(location, timed);
+      if (next.ifConfirmed === true && !(yield* lockedReads.confirmExists(location, found, timed)))
+        return 0;
+      const seenMs = this.environment.time.wallMs;
+      const entries = next.indexer ?? bytesIndexer;
+      for (;;) {
+        // 4. Assign a sequence number greater than all earlier ones, which makes this the newest
+        //    write.
+        const sequenceNumber = this.nextSequenceNumber(found?.sequenceNumber ?? 0, timed);
+        const write = writeOf(next, sequenceNumber, seenMs);
+        // 5. Commit the write.
+        if (yield* committer.commit([{ location, write, before: found, seenMs, entries }], timed))
+          return sequenceNumber;
+        if (found !== null && hasExpired(found, seenMs))
+          found = yield* lockedReads.currentUnlessCorrupt(location, timed);
+      }
+    } finally {
+      // 6. Release the lock, which starts the next change of the key.
+      queue.release(keys);
+    }
+  }
+
+  /**
+   * Atomically reads items, calls `decide`, and writes the new values. Either all are written or
+   * none. With `settings.snapshot`, the change also fails if anything that the snapshot's transaction has
+   * read has been written since.
+   *
+   * @returns The sequence number of each item after the change.
+   * @throws {RingletError} The same errors as `bucket.get()` and `bucket.put()`. An error is
+   * definite unless the change may still take effect.
+   */
+  change(
+    operation: string,
+    locations: readonly ItemLocation[],
+    decide: Decide,
+    settings: RequestSettings,
+    scanned?: ScannedItem,
+  ): Steps<readonly number[]> {
+    const timed = this.withDeadline(operation, settings);
+    if (settings.snapshot === undefined && this.snapshots.reservations.isEmpty)
+      return this.changeByDeadline(locations, decide, timed, false, scanned);
+    return this.changeAmongTransactions(
+      locations,
+      decide,
+      { ...timed, snapshot: settings.snapshot },
+      scanned,
+    );
+  }
+
+  private *changeAmongTransactions(
+    locations: readonly ItemLocation[],
+    decide: Decide,
+    settings: TimedSettings,
+    scanned?: ScannedItem,
+  ): Steps<readonly number[]> {
+    const keys = mapList(locations, ({ recordKey }) => recordKey);
+    // A transaction that has already lost need not wait for its locks.
+    if (settings.snapshot !== undefined) this.snapshots.validate(settings.snapshot, keys, []);
+    else yield* this.snapshots.reservations.pass(keys, settings);
+    return yield* this.changeByDeadline(locations, decide, settings, false, scanned);
+  }
+
+  /** Starts tracking the writes to the keys with a prefix. Returns `null` if in-doubt writes may exist. */
+  *trackScan(prefix: string, settings: RequestSettings): Steps<WrittenKeys | null> {
+    yield* this.readyToRead(settings);
+    if (!this.isSettled) return null;
+    const range = { from: prefix as RecordKey, to: keyAfterPrefix(prefix) as RecordKey };
+    return new WrittenKeys(this.tracker, range);
+  }
+
+  /**
+   * Rejects an operation whose client's location is down, or is cut off from a majority of the replicas.
+   *
+   * @param item The item to reach, or `null` if the operation has no particular item.
+   * @throws {RingletError} RINGLET_UNAVAILABLE
+   */
+  private checkReachable(
+    operation: string,
+    item: ItemLocation | null,
+    settings: RequestSettings,
+  ): void {
+    const error = this.environment.client.minorityError(
+      operation,
+      item?.partition ?? null,
+      settings,
+    );
+    if (error !== null) throw error;
+  }
+
+  private *changeByDeadline(
+    locations: readonly ItemLocation[],
+    decide: Decide,
+    settings: TimedSettings,
+    skipsQueue = false,
+    scanned?: ScannedItem,
+  ): Steps<readonly number[]> {
+    const { recovery, combiner, lockedReads, committer, queue } = this.parts;
+    if (settings.location !== undefined) {
+      for (const item of locations) this.checkReachable(settings.caller, item, settings);
+    }
+    const keys = mapList(locations, ({ recordKey }) => recordKey);
+    let timed = settings;
+    if (!this.tryLock(keys)) {
+      try {
+        timed = yield* this.awaitRecovery(settings);
+      } catch (error) {
+        return yield* recovery.changeWithoutWriting(locations, decide, settings, error);
+      }
+      const request = { locations, keys, action: decide, settings: timed, skipsQueue };
+      const combined = yield* combiner.lockOrApply(request);
+      if (combined !== null) return combined;
+    }
+    try {
+      if (this.indexes.lacksConstraint(timed)) yield* this.indexes.restoreConstraints(timed);
+      const confirmed = confirmScanned(this.tracker, keys[0]!, scanned);
+      let found =
+        confirmed === null ? yield* lockedReads.currentOfAll(locations, timed) : [confirmed];
+      const seenMs = this.environment.time.wallMs;
+      const items = mapList(found, (item) => itemAt(item, seenMs));
+      let decision: Decision;
+      try {
+        const decided = decide(items);
+        decision = 'then' in decided ? yield* awaited(decided) : decided;
+      } catch (error) {
+        // The callback's error may depend on the values that the callback saw. Those values must
+        // therefore be on a majority of the replicas before the error is reported.
+        yield* lockedReads.writeBack(locations, found, timed);
+        throw error;
+      }
+      if (decision.includes(null)) yield* lockedReads.writeBack(locations, found, timed);
+      let above = 0;
+      for (const item of found) above = Math.max(above, item.sequenceNumber);
+      const { snapshot } = settings;
+      const validate =
+        snapshot === undefined ? null : () => this.validate(snapshot, keys, decision);
+      for (;;) {
+        const writes = this.writesOf(decision, locations, found, seenMs, above, timed);
+        const first = writes[0];
+        if (first === undefined) {
+          validate?.();
+          return items.map((item) => item.ticket);
+        }
+        if (!(yield* committer.commit(writes, timed, undefined, validate, keys))) {
+          if (found.some((item) => hasExpired(item, seenMs)))
+            found = yield* lockedReads.currentOfAll(locations, timed);
+          continue;
+        }
+        const { sequenceNumber } = first.write;
+        return mapList(items, (item, index) =>
+          decision[index] === null ? item.ticket : sequenceNumber,
+        );
+      }
+    } finally {
+      queue.release(keys);
+    }
+  }
+
+  private validate(
+    snapshot: number,
+    keys: readonly RecordKey[],
+    decision: Decision,
+  ): ReadSet | null {
+    const written = keys.filter((_, at) => decision[at] !== null);
+    const unchanged = keys.filter((_, at) => decision[at] === null);
+    return this.snapshots.validate(snapshot, written, unchanged);
+  }
+
+  /**
+   * Converts the new values that a change's callback returned into writes, which all share one
+   * sequence number that is greater than `above`.
+   */
+  private writesOf(
+    decision: Decision,
+    locations: readonly ItemLocation[],
+    found: readonly FoundItem[],
+    seenMs: number,
+    above: number,
+    settings: TimedSettings,
+  ): StagedWrite[] {
+    const writes: StagedWrite[] = [];
+    for (let index = 0; index < decision.length; index++) {
+      const next = decision[index]!;
+      if (next === null) continue;
+      const write = writeOf(
+        next,
+        writes[0]?.write.sequenceNumber ?? this.nextSequenceNumber(above, settings),
+        this.environment.time.wallMs,
+      );
+      const before = found[index]!;
+      writes.push({
+        location: locations[index]!,
+        write,
+        before,
+        seenMs,
+        entries: next.indexer ?? this.parts.bytesIndexer,
+      });
+    }
+    return writes;
+  }
+
+  /**
+   * Deletes an item if it has expired, so that watches are notified. Returns the item's resulting
+   * state.
+   */
+  expire(location: ItemLocation): Steps<Item> {
+    const settings = this.backgroundSettings(BACKGROUND_TIMEOUT_MS);
+    return this.withLock(location, settings, (found, timed) =>
+      this.deleteIfExpired(location, found, timed),
+    );
+  }
+
+  private *deleteIfExpired(
+    location: ItemLocation,
+    found: FoundItem,
+    settings: TimedSettings,
+  ): Steps<Item> {
+    const { wallMs } = this.environment.time;
+    if (!hasExpired(found, wallMs)) return writeAsItem(found);
+    return yield* this.deleteExpired(location, found, settings);
+  }
+
+  private *deleteExpired(
+    location: ItemLocation,
+    found: FoundItem,
+    settings: TimedSettings,
+  ): Steps<Item> {
+    const { wallMs } = this.environment.time;
+    this.indexes.tracker.observeClock();
+    const write = removalWith(this.nextSequenceNumber(found.sequenceNumber, settings), wallMs);
+    // The item's index entries have expired with it.
+    const staged = { location, write, before: found, seenMs: wallMs, entries: null };
+    yield* this.parts.committer.commit([staged], settings);
+    return writeAsItem(write);
+  }
+
+  /** Locks an item, reads it, and runs `work` while no other change of the item can run. */
+  *withLock<Result>(
+    location: ItemLocation,
+    settings: RequestSettings,
+    work: (found: FoundItem, settings: TimedSettings) => Steps<Result>,
+    scanned?: ScannedItem,
+  ): Steps<Result> {
+    const keys = [location.recordKey];
+    const timed = yield* this.lock(keys, this.withDeadline('map', settings));
+    try {
+      const confirmed = confirmScanned(this.tracker, keys[0]!, scanned);
+      return yield* work(
+        confirmed ?? (yield* this.parts.lockedReads.current(location, timed)),
+        timed,
+      );
+    } finally {
+      this.parts.queue.release(keys);
+    }
+  }
+
+  /** Completes the changes of an item that have started so far, and returns it even if it has expired. */
+  *readLocked(location: ItemLocation, settings: RequestSettings): Steps<FoundItem> {
+    let item!: FoundItem;
+    yield* this.withLock(location, settings, (found) => {
+      item = found;
+      return all([]);
+    });
+    return item;
+  }
+
+  /** Waits until the changes that have started so far are complete, for all keys or for some. */
+  *awaitChanges(settings: RequestSettings, isAwaited = (_: RecordKey) => true): Steps<void> {
+    const timed = yield* this.lock([], this.withDeadline('map', settings));
+    const keys = (this.parts.queue.lockedKeys as readonly RecordKey[]).filter(isAwaited);
+    yield* all(keys.map((key) => this.passThrough(key, timed)));
+    for (const { location } of [...this.unfinished.values()]) {
+      if (this.unfinished.has(location.recordKey) && isAwaited(location.recordKey))
+        yield* this.readLocked(location, settings);
+    }
+  }
+
+  /** Runs anti-entropy on partitions, and returns true if all of their replicas are then equal. */
+  *compareReplicas(partitions: readonly PartitionId[]): Steps<boolean> {
+    let equalCount = 0;
+    if (!this.isClosed) yield* this.parts.inDoubtWrites.compare(partitions, () => equalCount++);
+    return equalCount === partitions.length;
+  }
+
+  /** Waits until the changes of a key that have started so far have released its lock. */
+  private *passThrough(key: RecordKey, settings: TimedSettings): Steps<void> {
+    yield* this.waitForLocks([key], settings);
+    this.parts.queue.release([key]);
+  }
+
+  /** Returns the interface through which the caches of other processes follow the items. */
+  cacheSupport(): CacheSupport {
+    const settings = this.backgroundSettings(BACKGROUND_TIMEOUT_MS);
+    return {
+      bytesMax: this.environment.itemCache?.bytesMax,
+      observeLocks: (observer) => this.parts.queue.observe(observer),
+      mayCache: ({ partition, recordKey }) =>
+        this.environment.readCache !== false &&
+        !this.parts.queue.isLocked(recordKey) &&
+        !this.unfinished.has(recordKey) &&
+        this.environment.client.mayRecall?.(partition, settings) === true,
+      collectedExpiryMs: () => this.environment.client.collectedExpiryMs ?? 0,
+      peek: (key) => {
+        const found = this.parts.rows.get(key, 'stream');
+        return found && writeAsItem(found);
+      },
+    };
+  }
+
+  /**
+   * Waits for recovery, which replays the transactions of earlier processes. Returns true if no
+   * in-doubt writes can exist (see {@link isSettled}).
+   */
+  *ready(settings: RequestSettings): Steps<boolean> {
+    if (settings.location !== undefined) this.checkReachable('scan', null, settings);
+    if (!this.parts.recovery.isDone)
+      yield* this.parts.recovery.complete(this.withDeadline('scan', settings));
+    return this.isSettled;
+  }
+
+  /** Works like {@link ready}, but also succeeds while a full disk postpones recovery. */
+  *readyToRead(settings: RequestSettings): Steps<boolean> {
+    const { recovery } = this.parts;
+    if (settings.location !== undefined) this.checkReachable('scan', null, settings);
+    if (!recovery.isDone) yield* recovery.prepareReads(this.withDeadline('scan', settings));
+    if (recovery.unrecovered !== null) return recovery.unrecovered.isSettled;
+    return this.isReadable;
+  }
+
+  /** True if a scan of the nodes returns what {@link read} would. */
+  get isReadable(): boolean {
+    return this.isSettled && (this.unfinished.size === 0 || this.unappliedWrites().length === 0);
+  }
+
+  /** Returns the writes of the committed transactions that a full disk keeps from being applied. */
+  unappliedWrites(): LocatedWrite[] {
+    const { unrecovered } = this.parts.recovery;
+    if (unrecovered !== null) return [...unrecovered.committed.values()];
+    return this.showUnapplied();
+  }
+
+  /**
+   * Makes consistent reads and new snapshots include this process's unapplied writes, and returns those. A
+   * write that has been shown stays so until it is applied, even if the disk is no longer full.
+   */
+  showUnapplied(): LocatedWrite[] {
+    const { isDiskFull } = this;
+    if (!isDiskFull && !this.hasShownWrites) return [];
+    const writes = this.unfinished.committedWrites().filter(({ location }) => {
+      const commit = this.tracker.pendingItems.get(location.recordKey);
+      if (commit !== undefined && isDiskFull) this.tracker.show(commit);
+      return isDiskFull || commit?.isShown === true;
+    });
+    this.hasShownWrites = writes.length > 0;
+    return writes;
+  }
+
+  get isDiskFull(): boolean {
+    return this.parts.requests.isDiskFull;
+  }
+
+  /** The memory of the cached rows and counts. */
+  get cachedBytes(): number {
+    return this.parts.rows.usedBytes + this.parts.counts.usedBytes;
+  }
+
+  get isRecovered(): boolean {
+    return this.parts.recovery.isDone;
+  }
+
+  /**
+   * True if no earlier process has written items, so that this process's change feed has published
+   * every item.
+   */
+  get hasWrittenAll(): boolean {
+    return this.parts.recovery.isDone && this.parts.sequenceNumbers.isFirst;
+  }
+
+  /**
+   * An upper bound on the sequence numbers of earlier processes, or `Infinity` until it is known.
+   */
+  get earlierMax(): number {
+    return this.parts.sequenceNumbers.earlierMax;
+  }
+
+  /**
+   * True if recovery is done and no in-doubt writes can exist, so that the nodes' records match
+   * what {@link read} returns.
+   */
+  get isSettled(): boolean {
+    return this.parts.recovery.isDone && !this.parts.inDoubtWrites.mayExist;
+  }
+
+  /**
+   * Rejects all further changes.
+   *
+   * @returns `true` if the shutdown is clean, and should be recorded with
+   * {@link recordCleanShutdown}. It is `false` if changes are in flight or in doubt, if recovery
+   * never ran, or if the sequencer was already closed.
+   */
+  close(): boolean {
+    const { rows, inDoubtWrites, appliedIntents, queue } = this.parts;
+    const isFirst = !this.isClosed;
+    this.isClosed = true;
+    rows.close();
+    this.snapshots.endWaits();
+    inDoubtWrites.close();
+    appliedIntents.removeAll();
+    return isFirst && this.isSettled && this.unfinished.size === 0 && queue.isIdle;
+  }
+
+  /**
+   * Keeps the next process from trusting index entries after a data loss in a process that has not
+   * used its maps. Garbage collection counts as one, because the clock may be ahead.
+   * Returns `null` if that is not needed.
+   */
+  recordLoss(): Steps<void> | null {
+    const hasCollected = (this.environment.client.collectedExpiryMs ?? 0) > 0;
+    if (this.isRecovered || !(hasCollected || this.indexes.tracker.checkLosses())) return null;
+    return this.parts.sequenceNumbers.replaceShutdownState(
+      this.backgroundSettings(CLOSE_TIMEOUT_MS),
+      this.indexes.tracker.save(),
+    );
+  }
+
+  /** Records a clean shutdown, and lets the replicas that no write waited for catch up. */
+  *recordCleanShutdown(): Steps<void> {
+    const { client, time } = this.environment;
+    const settings = this.backgroundSettings(CLOSE_TIMEOUT_MS + 2 * (client.zoneRoundTripMs ?? 0));
+    yield* this.indexes.recordEarlyCollections(settings);
+    // Obsolete index entries are removed in the background, and their index is not exact until then.
+    const { tracker } = this.indexes;
+    const lastMs = time.nowMs + CLOSE_TIMEOUT_MS / 4;
+    while (tracker.hasWritesInFlight && time.nowMs < lastMs) yield* sleep(time, 2);
+    yield* this.parts.sequenceNumbers.close(settings, tracker.save());
+    if (client.drainWrites === undefined) return;
+    const drained = new Promise<void>((resolve) => client.drainWrites!(resolve));
+    yield* awaited(Promise.race([drained, time.sleep(settings.endMs - time.nowMs, true)]));
+  }
+
+  // ------------------------------------------------------------------------ Locks and deadlines
+
+  /** Locks the keys if that needs no waiting, which is cheaper than the coroutine {@link lock}. */
+  private tryLock(keys: readonly RecordKey[]): boolean {
+    return !this.isClosed && this.parts.recovery.isDone && this.parts.queue.tryAcquire(keys);
+  }
+
+  /** Waits for recovery, and then locks the keys. The caller must release the locks. */
+  private *lock(keys: readonly RecordKey[], settings: TimedSettings): Steps<TimedSettings> {
+    const timed = yield* this.awaitRecovery(settings);
+    if (!this.parts.queue.tryAcquire(keys)) yield* this.waitForLocks(keys, timed);
+    return timed;
+  }
+
+  /** Waits until changes may start, and returns the settings with which the caller continues. */
+  private *awaitRecovery(settings: TimedSettings): Steps<TimedSettings> {
+    if (this.isClosed) throw closedError(settings.caller);
+    return this.parts.recovery.isDone ? settings : yield* this.parts.recovery.complete(settings);
+  }
+
+  private waitForLocks(
+    keys: readonly RecordKey[],
+    { caller: operation, endMs, signal }: TimedSettings,
+  ): Steps<void> {
+    const caller = { operation, endMs, signal };
+    return wait<void>((begin, reject) => this.parts.queue.acquire(keys, caller, begin, reject));
+  }
+
+  /**
+   * Adds a deadline to a call's settings. The timeout counts from now, before the call waits for
+   * anything.
+   *
+   * @param countsWaiting True if requests also time out while they are in the client's queue.
+   */
+  withDeadline(caller: string, settings: RequestSettings, countsWaiting = false): TimedSettings {
+    const { replication, timeoutMs, signal, required, coordinatorId, location } = settings;
+    const { time, traceScope } = this.environment;
+    const endMs = time.nowMs + timeoutMs;
+    return {
+      replication,
+      timeoutMs,
+      signal,
+      required,
+      coordinatorId,
+      location,
+      onSharedName: settings.onSharedName,
+      constraints: settings.constraints,
+      meter: settings.meter,
+      traces: settings.traces ?? (traceScope && tracesIn(traceScope)),
+      mayRelocate: true,
+      // Batched reads override this property in a copy, which is much cheaper than adding it.
+      isBatched:
+        caller === BULK_UPDATE ||
+        caller === 'setMany' ||
+        (caller === 'map' && settings.isBatched === true),
+      countsWaiting,
+      caller,
+      endMs,
+    };
+  }
+
+  // -------------------------------------------------- Sequence numbers and settings for writes
+
+  /**
+   * Returns the sequence number for a new write.
+   *
+   * @throws {RingletError} A definite error if the deadline has passed, or if too many changes are
+   * unfinished.
+   */
+  private nextSequenceNumber(above: number, settings: TimedSettings): number {
+    if (this.environment.time.nowMs >= settings.endMs) {
+      throw rejection(
+        settings,
+        'RINGLET_TIMEOUT',
+        'timed out before the write was sent',
+        TIMEOUT_ADVICE,
+      );
+    }
+    if (this.parts.committer.backlogCount >= UNFINISHED_COUNT_MAX) {
+      const problem = `${this.unfinished.size} earlier writes are in flight or have an unknown outcome, and must be completed first`;
+      const advice =
+        'Check `cluster.events.recent` for nodes that are down or have a full disk, and retry with backoff.';
+      throw rejection(settings, 'RINGLET_OVERLOADED', problem, advice);
+    }
+    return this.parts.sequenceNumbers.take(above);
+  }
+
+  /** Returns the settings for a background request, which uses majority quorums. */
+  backgroundSettings(timeoutMs: number): TimedSettings {
+    const quorums = majorityOf(this.environment.replication);
+    const settings = { replication: quorums, timeoutMs, signal: null, required: EMPTY_VECTOR };
+    return this.withDeadline('maps', settings);
+  }
+}
+
+function rejection(
+  { caller }: TimedSettings,
+  code: ErrorCode,
+  problem: string,
+  advice: string,
+): RingletError {
+  return new RingletError(code, `${callName(caller)}: ${problem}`, { definite: true, advice });
+}

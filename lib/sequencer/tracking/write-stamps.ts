@@ -1,0 +1,43 @@
+/** Counts the writes in shared memory (`stamp-counters.ts`). */
+import { allKeys } from '../../api/bucket/scan.ts';
+import { mapPrefix, type RecordKey, splitRecordKey } from '../../core/base/address.ts';
+import type { ItemLocation } from '../../map-contract/format/item.ts';
+import { groupOf } from '../../map-contract/format/key-ranges.ts';
+import {
+  BEGUN,
+  createStampCounters,
+  ENDED,
+  slotOf,
+} from '../../map-contract/format/stamp-counters.ts';
+import type { Commit, WriteObserver, WriteTracker } from './write-tracker.ts';
+
+export class WriteStamps implements WriteObserver {
+  readonly from: RecordKey = allKeys.maps.from;
+  readonly to: RecordKey = allKeys.maps.to;
+  /** The shared counters, which any thread can pass to {@link stampOf}. */
+  readonly counters: Int32Array = createStampCounters();
+
+  constructor(tracker: WriteTracker) {
+    for (const key of tracker.pendingItems.keys()) this.count(key, BEGUN);
+    tracker.add(this);
+  }
+
+  onBegin({ recordKey }: ItemLocation): void {
+    this.count(recordKey, BEGUN);
+  }
+
+  onCommit({ items }: Commit): void {
+    for (const { location } of items) this.count(location.recordKey, ENDED);
+  }
+
+  onAbort(commit: Commit): void {
+    this.onCommit(commit);
+  }
+
+  private count(key: RecordKey, counter: number): void {
+    const group = groupOf(key);
+    Atomics.add(this.counters, slotOf(key) + counter, 1);
+    Atomics.add(this.counters, slotOf(mapPrefix(splitRecordKey(key).name)) + counter, 1);
+    if (group !== null) Atomics.add(this.counters, slotOf(group) + counter, 1);
+  }
+}
