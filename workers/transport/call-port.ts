@@ -50,6 +50,9 @@ export type Served<Offered extends Methods<Offered>> = {
   ) => ReturnType<Offered[Name]>;
 };
 
+/** The ID of the calls that get no response. */
+export const ONE_WAY_ID = 0;
+
 export class CallPort<Offered extends Methods<Offered>, Called extends Methods<Called>> {
   private readonly port: Pick<MessageLink, 'postMessage'>;
   private readonly methods: Served<Offered>;
@@ -87,6 +90,14 @@ export class CallPort<Offered extends Methods<Offered>, Called extends Methods<C
     );
   }
 
+  /** Calls a method on the other side, which sends no response. */
+  notify<Method extends keyof Called & string>(
+    method: Method,
+    request: Parameters<Called[Method]>[0],
+  ): void {
+    this.post({ type: 'call', id: ONE_WAY_ID, method, isCancelable: false, request });
+  }
+
   /** Handles a message from the other side. */
   receive(message: CallMessage): void {
     const { id } = message;
@@ -109,9 +120,9 @@ export class CallPort<Offered extends Methods<Offered>, Called extends Methods<C
         throw new Error(`Unknown remote method ${String(method)}`);
       const value = await this.methods[method as keyof Offered](request, aborter?.signal ?? null);
       // A result that cannot be encoded fails the call, instead of crashing this process.
-      this.post({ type: 'answer', id, method, value });
+      if (id !== ONE_WAY_ID) this.post({ type: 'answer', id, method, value });
     } catch (error) {
-      this.post({ type: 'failure', id, error: encodeError(error) });
+      if (id !== ONE_WAY_ID) this.post({ type: 'failure', id, error: encodeError(error) });
     }
     if (aborter !== null) this.served.delete(id);
   }

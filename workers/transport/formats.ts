@@ -4,7 +4,7 @@
  * come from another process.
  */
 import { copyBytes, MalformedError } from '../../lib/core/base/bytes.ts';
-import { listOf, optionalBytes } from '../../lib/core/protocol/field-types.ts';
+import { listOf, optional, optionalBytes } from '../../lib/core/protocol/field-types.ts';
 import type { FieldType } from '../../lib/core/protocol/layout.ts';
 import { readValue, writeValue } from './packed-values.ts';
 import type { Schema } from './schemas.ts';
@@ -55,6 +55,46 @@ export function packed<Value>(schema: Schema = () => true): FieldType<Value> {
       const value = readValue(reader);
       checkValid(schema(value), 'value');
       return value as Value;
+    },
+  };
+}
+
+/** The format of an object. Every property needs a format, including the optional ones. */
+export function fields<Value extends object>(
+  formats: { readonly [Name in keyof Required<Value>]: FieldType<Value[Name]> },
+): FieldType<Value> {
+  const names = Object.keys(formats) as (keyof Value)[];
+  return {
+    write(writer, value) {
+      for (const name of names) formats[name].write(writer, value[name]);
+    },
+    read(reader) {
+      const value = {} as Value;
+      for (const name of names) value[name] = formats[name].read(reader);
+      return value;
+    },
+  };
+}
+
+/** The format of a value that may be `undefined`. */
+export function omissible<Value>(type: FieldType<Value>): FieldType<Value | undefined> {
+  const nullable = optional(type);
+  return {
+    write: (writer, value) => nullable.write(writer, value ?? null),
+    read: (reader) => nullable.read(reader) ?? undefined,
+  };
+}
+
+export function checked<Value>(
+  type: FieldType<Value>,
+  isValid: (value: Value) => boolean,
+): FieldType<Value> {
+  return {
+    write: type.write,
+    read(reader) {
+      const value = type.read(reader);
+      checkValid(isValid(value), 'value');
+      return value;
     },
   };
 }

@@ -14,6 +14,7 @@ import { flag } from '../../lib/core/protocol/field-types.ts';
 import type { FieldType } from '../../lib/core/protocol/layout.ts';
 import { setImmediate } from '../system/host-time.ts';
 import type { CallMessage } from './call-port.ts';
+import { ONE_WAY_ID } from './call-port.ts';
 import { checkValid, packed } from './formats.ts';
 import { cachedItem, methodFormats } from './item-formats.ts';
 import type { CacheUpdate } from './item-messages.ts';
@@ -105,7 +106,7 @@ export class ItemLink {
         const method = this.writeHeader(Type.Call, id, message.method);
         flag.write(batch, message.isCancelable !== false);
         method.request.write(batch, message.request);
-        this.outgoing.set(id, method);
+        if (id !== ONE_WAY_ID) this.outgoing.set(id, method);
         return;
       }
       case 'answer':
@@ -154,7 +155,7 @@ export class ItemLink {
           throw new MalformedError('Too many requests in flight');
         const { name, request } = this.readMethod(reader);
         const isCancelable = flag.read(reader);
-        this.incomingCount++;
+        if (id !== ONE_WAY_ID) this.incomingCount++;
         return { type: 'call', id, method: name, isCancelable, request: request.read(reader) };
       }
       case Type.Answer: {

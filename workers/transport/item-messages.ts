@@ -6,12 +6,10 @@
 import type { Constraint, RemovalCause } from '../../lib/api/client/request.ts';
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import type { Replication } from '../../lib/core/config/replication.ts';
-import type { Item, ItemLocation } from '../../lib/map-contract/format/item.ts';
+import type { Item } from '../../lib/map-contract/format/item.ts';
 import type { MapIndex } from '../../lib/map-contract/format/map-index.ts';
 import type { ItemEntries } from '../../lib/map-contract/format/value-indexer.ts';
 import type { StoredChange, WatchRequest } from '../../lib/map-contract/store/change-source.ts';
-import type { IndexAccess } from '../../lib/map-contract/store/index-access.ts';
-import type { IsolationAccess } from '../../lib/map-contract/store/isolation-access.ts';
 import type { NewValue } from '../../lib/map-contract/store/item-change.ts';
 import type { SharedName } from '../../lib/map-contract/store/queue-maps.ts';
 
@@ -19,7 +17,7 @@ import type { SharedName } from '../../lib/map-contract/store/queue-maps.ts';
 export interface ItemRequest<Body = unknown> {
   /** The name of the map operation, for error messages. */
   readonly operation: string;
-  readonly locations: readonly ItemLocation[];
+
   readonly replication: Replication;
   readonly timeoutMs: number;
   /** The time at which the timeout started, by the client's clock. */
@@ -28,14 +26,14 @@ export interface ItemRequest<Body = unknown> {
   /** The zone or node at which the client is located. */
   readonly clientLocation: string | undefined;
   /**
-   * The ID under which the client has registered the request's callbacks, or 0 if it has none. The
+   * The ID under which the client has registered the request's callbacks. The
    * sequencer passes it to the {@link ClientMethods}.
    */
   readonly callbacks: number;
   /** The ID of the client's trace that records this request, or 0 if it is not traced. */
   readonly trace: number;
-  /** The session of the snapshot against which a change is validated, or 0 if it has none. */
-  readonly snapshot: number;
+  /** True if a read is one of many, which the host then batches. */
+  readonly isBatched: boolean;
   readonly constraints: readonly Pick<Constraint, 'map' | 'index'>[];
   readonly body: Body;
 }
@@ -93,63 +91,18 @@ export interface CachedItem {
 /** A message from the host to a client's cache. It has no response. */
 export type CacheUpdate = CachedItem | { readonly type: 'clear' };
 
-export interface ManyValues {
-  /** The new value for each item that the request names. */
-  readonly next: readonly SentValue[];
-  /** The index of the first value within the whole `setMany` call, for error messages. */
-  readonly firstIndex: number;
-}
-
-/** A remote call of a method of {@link IndexAccess}. */
-export interface IndexCall {
-  readonly method: keyof IndexAccess;
-  readonly parameters: readonly unknown[];
-  /** The number of the client's indexer function, or `null` if the method takes none. */
-  readonly indexer: number | null;
-}
-
-/** A remote call of a method of {@link IsolationAccess}. Its session is 0 if it has none yet. */
-export interface IsolationCall {
-  readonly method: keyof IsolationAccess;
-  readonly session: number;
-  readonly parameters: readonly unknown[];
-}
-
-export interface ServiceCall {
-  readonly service: string;
-  /** The request, encoded with `serviceCodec`. */
-  readonly bytes: Uint8Array;
-}
-
 export interface WatchStart {
   /** The ID that the client has assigned to the watch. */
   readonly watch: number;
   readonly wanted: WatchRequest;
 }
 
-/**
- * The methods of the cluster's thread that have a deadline. Writes return the sequence numbers of
- * their items.
- */
-export interface ItemMethods {
-  /** Reads an item. The body is true if the read is one of many, which the host then batches. */
-  read(request: ItemRequest<boolean>): Promise<ItemResponse<Item>>;
-  set(request: ItemRequest<SentValue>): Promise<ItemResponse<number>>;
-  setMany(request: ItemRequest<ManyValues>): Promise<ItemResponse<void>>;
-  change(request: ItemRequest<Proposal | null>): Promise<ItemResponse<readonly number[]>>;
-  ready(request: ItemRequest<null>): Promise<ItemResponse<boolean>>;
-  /** Returns the writes in the encoding of an intent. */
-  unappliedWrites(request: ItemRequest<null>): Promise<ItemResponse<Uint8Array>>;
-  index(request: ItemRequest<IndexCall>): Promise<ItemResponse<unknown>>;
-  isolation(request: ItemRequest<IsolationCall>): Promise<ItemResponse<unknown>>;
-  /** Marks or unmarks an item as ephemeral, and returns the sequencer's epoch. */
-  setEphemeral(request: ItemRequest<boolean>): Promise<ItemResponse<number>>;
-  /** Calls a service, and returns its encoded response. The timeout may be infinite. */
-  callService(request: ItemRequest<ServiceCall>): Promise<ItemResponse<Uint8Array>>;
-}
+/** The group and the method of a call in `item-calls.ts`. */
+export type CallName = `${string}.${string}`;
 
 /** All methods that the cluster's thread offers. */
-export interface ServerMethods extends ItemMethods {
+export interface ServerMethods {
+  [name: CallName]: (request: ItemRequest<readonly unknown[]>) => Promise<ItemResponse<unknown>>;
   /** Starts collecting changes for one of the client's watches. */
   watch(request: ItemRequest<WatchStart>): Promise<void>;
   /** Waits for the next changes of a watch, and returns `null` once the watch is closed. */
@@ -195,3 +148,6 @@ export interface ClientMethods {
     readonly indexes: readonly MapIndex[];
   }): Promise<ItemEntries | null>;
 }
+
+/** The longest delay of a timer. Only a call of a service may have no timeout. */
+export const TIMEOUT_MS_MAX = 2 ** 31 - 1;

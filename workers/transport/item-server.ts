@@ -8,55 +8,46 @@
  */
 
 import { setMaxListeners } from 'node:events';
-import type { RequestSettings } from '../../lib/api/client/client.ts';
-import { closedError } from '../../lib/api/client/request-errors.ts';
 import { isBytes, MalformedError } from '../../lib/core/base/bytes.ts';
 import { callName } from '../../lib/core/base/check.ts';
-import { encodeWrites } from '../../lib/core/clock/intent-writes.ts';
-import { EMPTY_VECTOR } from '../../lib/core/clock/version-vector.ts';
-import { abortError, RingletError } from '../../lib/core/errors.ts';
-import type { Item, ItemLocation } from '../../lib/map-contract/format/item.ts';
-import type { Indexer } from '../../lib/map-contract/format/value-indexer.ts';
+import { runInWindow } from '../../lib/core/base/sliding-window.ts';
+import { RingletError } from '../../lib/core/errors.ts';
+import type { ItemLocation } from '../../lib/map-contract/format/item.ts';
+import { GROUP_COUNT_MAX } from '../../lib/map-contract/format/transaction-limits.ts';
 import type { ChangeSource } from '../../lib/map-contract/store/change-source.ts';
 import type { OwnItems } from '../../lib/map-contract/store/item-access.ts';
-import type { Decide, Decision, NewValue } from '../../lib/map-contract/store/item-change.ts';
-import { serviceCodec } from '../../lib/map-contract/store/services.ts';
 import { hostTime } from '../system/host-time.ts';
 import { CacheTracker } from './cache/cache-tracker.ts';
 import { StampWriter } from './cache/stamp-file.ts';
-import { CallPort } from './call-port.ts';
+import { CallPort, type Served } from './call-port.ts';
+import { ClientSessions } from './client-sessions.ts';
 import { checkValid } from './formats.ts';
+import { type Call, invoke, listCalls, type StoreCalls } from './item-calls.ts';
 import { ItemLink, type ItemMessage } from './item-link.ts';
 import {
+  type CallName,
   type ClientMethods,
-  type IndexCall,
-  type IsolationCall,
   type ItemRequest,
-  type ItemResponse,
-  type ManyValues,
   optimisticOperations,
-  type Proposal,
-  type SentDecision,
-  type SentValue,
   type ServerMethods,
-  type ServiceCall,
 } from './item-messages.ts';
 import { loadService } from './load-service.ts';
 import type { MessageLink } from './message-link.ts';
-import type { AbandonReason, CallWait } from './pending-calls.ts';
+import { type Connection, ReceivedRequest, withKnownEntries } from './received-request.ts';
 import { RemoteDecisions } from './remote-decisions.ts';
-import { IsolationServer } from './remote-isolation.ts';
 
 /** Runs a request in the scope of one of its client's traces. */
 export type RunInTrace = <Result>(trace: number, work: () => Result) => Result;
 
-export class ItemServer {
+type ExtendedCalls = { readonly [Group in keyof StoreCalls]: Partial<StoreCalls[Group]> };
+
+export class ItemServer implements Connection {
   private readonly runInTrace: RunInTrace;
   private readonly items: OwnItems;
   private readonly link: ItemLink;
-  private readonly calls: CallPort<ServerMethods, ClientMethods>;
-  private readonly decisions: RemoteDecisions;
-  private readonly isolation: IsolationServer;
+  readonly calls: CallPort<ServerMethods, ClientMethods>;
+  readonly decisions: RemoteDecisions;
+  readonly sessions: ClientSessions;
   private readonly watches = new Map<number, ChangeSource>();
   private readonly ephemeralItems = new Map<string, ItemLocation>();
   private stampFile: StampWriter | null = null;
@@ -76,38 +67,19 @@ export class ItemServer {
   ) {
     this.runInTrace = runInTrace;
     this.items = items;
-    this.isolation = new IsolationServer(items.isolation);
+    this.sessions = new ClientSessions(items.isolation);
     setMaxListeners(0, this.connection.signal);
     this.link = new ItemLink(port, partitionCount);
-    const callIsolation = this.withDeadline((request: ItemRequest<IsolationCall>, settings) =>
-      this.isolation.call(request, settings),
-    );
+    const extended = this.extendedCalls();
+    const served = listCalls().map((call) => [call.name, this.dispatchOf(call, extended)] as const);
     this.calls = new CallPort<ServerMethods, ClientMethods>(this.link, {
-      read: this.withDeadline((request, settings) => this.read(request, settings)),
-      set: this.withDeadline((request, settings) => this.set(request, settings)),
-      setMany: this.withDeadline((request, settings) => this.setMany(request, settings)),
-      change: this.withDeadline((request, settings) => this.change(request, settings)),
-      ready: this.withDeadline((_, settings) => items.ready(settings)),
-      unappliedWrites: this.withDeadline((_, settings) =>
-        items.unappliedWrites(settings).then(encodeWrites),
-      ),
-      index: this.withDeadline((request, settings) => this.callIndexes(request, settings)),
-      // A session must end even if its client has stopped waiting for the response.
-      isolation: (request, signal) =>
-        callIsolation(
-          request.body.method === 'close'
-            ? { ...request, timeoutMs: Number.POSITIVE_INFINITY }
-            : request,
-          signal,
-        ),
-      setEphemeral: this.withDeadline((request, settings) => this.setEphemeral(request, settings)),
-      callService: this.withDeadline((request, settings) => this.callService(request, settings)),
+      ...Object.fromEntries(served),
       watch: async (request) => {
         const { watch, wanted } = request.body;
         this.endWatch(watch);
         this.watches.set(
           watch,
-          items.watch(wanted, this.settingsOf(request, request.timeoutMs, null)),
+          items.watch(wanted, new ReceivedRequest(this, request, request.timeoutMs, null).settings),
         );
       },
       takeChanges: async (watch) => (await this.watches.get(watch)?.take()) ?? null,
@@ -156,21 +128,24 @@ export class ItemServer {
     this.close();
     this.calls.close();
     this.connection.abort();
-    this.isolation.close();
+    this.sessions.close();
     for (const watch of this.watches.values()) watch.close();
     for (const location of this.ephemeralItems.values()) this.items.deleteEphemeral(location);
   }
 
-  /**
-   * Wraps a method so that it rejects late requests, and reports whether in-doubt writes have been
-   * resolved.
-   */
-  private withDeadline<Body, Result>(
-    work: (request: ItemRequest<Body>, settings: RequestSettings) => Promise<Result>,
-  ): (request: ItemRequest<Body>, signal: AbortSignal | null) => Promise<ItemResponse<Result>> {
-    const respond = (result: Result) => ({ result, isSettled: this.items.isSettled });
-    const run = (request: ItemRequest<Body>, signal: AbortSignal | null) =>
-      work(request, this.settingsOf(request, this.remainingMs(request), signal)).then(respond);
+  /** Returns the function that serves a call. It rejects a late request, and reports whether writes are in doubt. */
+  private dispatchOf(call: Call, extended: ExtendedCalls): Served<ServerMethods>[CallName] {
+    const own = (extended[call.group] as Record<string, (...given: unknown[]) => Promise<unknown>>)[
+      call.method
+    ];
+    const respond = (result: unknown) => ({ result, isSettled: this.items.isSettled });
+    const run = (request: ItemRequest<readonly unknown[]>, signal: AbortSignal | null) => {
+      const timeoutMs = call.isOneWay ? request.timeoutMs : this.remainingMs(request);
+      const received = new ReceivedRequest(this, request, timeoutMs, signal);
+      const given = call.parameters.map(({ receive }, at) => receive(request.body[at], received));
+      if (call.method !== 'change') this.decisions.endChainsOf(received.written);
+      return (own === undefined ? invoke(this.items, call, given) : own(...given)).then(respond);
+    };
     return (request, signal) =>
       request.trace === 0
         ? run(request, signal)
@@ -217,149 +192,56 @@ export class ItemServer {
     }
   }
 
-  private read(
-    { locations, body: isBatched }: ItemRequest<boolean>,
-    settings: RequestSettings,
-  ): Promise<Item> {
-    const location = locations[0]!;
-    // The client abandons the read at its deadline, so it must not stay in a queue for longer.
-    const read = () => this.items.read(location, { ...settings, countsWaiting: true, isBatched });
-    return this.cache === null ? read() : this.cache.read(location, read);
-  }
-
-  private set(request: ItemRequest<SentValue>, settings: RequestSettings): Promise<number> {
-    const { operation, locations, body } = request;
-    const next = this.newValueOf(body, request, settings);
-    this.cache?.onWrite(locations[0]!);
-    this.decisions.endChainsOf(request);
-    return this.items.set(operation, locations[0]!, next, settings);
-  }
-
-  private setMany(request: ItemRequest<ManyValues>, settings: RequestSettings): Promise<void> {
-    const { next, firstIndex } = request.body;
-    const writes = request.locations.map((location, index) => ({
-      location,
-      next: this.newValueOf(next[index]!, request, settings),
-    }));
-    this.decisions.endChainsOf(request);
-    return this.items.setMany(writes, settings, firstIndex);
-  }
-
-  private change(
-    request: ItemRequest<Proposal | null>,
-    settings: RequestSettings,
-  ): Promise<readonly number[]> {
-    const { operation, locations } = request;
-    if (optimisticOperations.has(operation)) this.cache?.onRequest(locations[0]!);
-    const endMs = hostTime.nowMs + settings.timeoutMs;
-    const decisionOf = (sent: SentDecision): Decision => {
-      checkValid(sent.length === locations.length, 'number of values');
-      return sent.map((next) => next && this.newValueOf(next, request, settings));
+  /** Returns the calls that also concern the client's cache, sessions or connection. */
+  private extendedCalls(): ExtendedCalls {
+    const { items, sessions } = this;
+    return {
+      items: {
+        read: (location, settings) =>
+          this.cache?.read(location, () => items.read(location, settings)) ??
+          items.read(location, settings),
+        set: (operation, location, ...rest) => {
+          this.cache?.onWrite(location);
+          return items.set(operation, location, ...rest);
+        },
+        change: (operation, locations, ...rest) => {
+          if (optimisticOperations.has(operation)) this.cache?.onRequest(locations[0]!);
+          return items.change(operation, locations, ...rest);
+        },
+        setEphemeral: (location, isEphemeral, settings) => {
+          if (isEphemeral) this.ephemeralItems.set(location.recordKey, location);
+          else this.ephemeralItems.delete(location.recordKey);
+          return items.setEphemeral(location, isEphemeral, settings);
+        },
+        callService: async ({ name }, request, settings) =>
+          items.callService(await loadService(name), request, {
+            ...settings,
+            signal: this.connection.signal,
+          }),
+      },
+      indexes: {},
+      isolation: {
+        ...sessions.methods,
+        readMany: async (locations, settings) => {
+          const found = await items.isolation.readMany(locations, settings);
+          if (found !== null) for (const location of locations) this.cache?.onRead(location);
+          return found;
+        },
+        commit: async (session, given, validUntilMs, settings) => {
+          const writes = [...given];
+          if (writes.some(({ next }) => next.indexer !== undefined)) {
+            await runInWindow(writes.keys(), { countMax: GROUP_COUNT_MAX }, async (at) => {
+              writes[at] = await withKnownEntries(items, writes[at]!, settings);
+            });
+          }
+          return sessions.methods.commit(session, writes, validUntilMs, settings);
+        },
+      },
     };
-    const change = this.decisions.add(request);
-    const waitOf = () => callbackWait(operation, endMs - hostTime.nowMs, settings.signal);
-    const decide: Decide = (items: readonly Item[]) => {
-      const sent = this.decisions.decide(change, items, waitOf);
-      return 'then' in sent ? sent.then(decisionOf) : decisionOf(sent);
-    };
-    if (request.snapshot === 0) return this.items.change(operation, locations, decide, settings);
-    const snapshot = this.isolation.own(request.snapshot);
-    return this.items.change(operation, locations, decide, { ...settings, snapshot });
-  }
-
-  private callIndexes(
-    request: ItemRequest<IndexCall>,
-    settings: RequestSettings,
-  ): Promise<unknown> {
-    const { method, parameters, indexer } = request.body;
-    const own = indexer === null ? [] : [this.indexerOf(indexer, request, settings)];
-    const call = this.items.indexes[method] as (...given: unknown[]) => Promise<unknown>;
-    return call(...parameters, ...own, settings);
-  }
-
-  private async setEphemeral(
-    { locations, body: isEphemeral }: ItemRequest<boolean>,
-    settings: RequestSettings,
-  ): Promise<number> {
-    const location = locations[0]!;
-    if (isEphemeral) this.ephemeralItems.set(location.recordKey, location);
-    else this.ephemeralItems.delete(location.recordKey);
-    return (await this.items.setEphemeral(location, isEphemeral, settings)).term;
-  }
-
-  private async callService(
-    { body }: ItemRequest<ServiceCall>,
-    settings: RequestSettings,
-  ): Promise<Uint8Array> {
-    const service = await loadService(body.service);
-    const request = serviceCodec.decode(body.bytes);
-    const { signal } = this.connection;
-    return serviceCodec.encode(
-      await this.items.callService(service, request, { ...settings, signal }),
-    );
   }
 
   private endWatch(watch: number): void {
     this.watches.get(watch)?.close();
     this.watches.delete(watch);
   }
-
-  private newValueOf(sent: SentValue, request: ItemRequest, settings: RequestSettings): NewValue {
-    const { value, ttlMs, expiresMs, isNew, ifConfirmed } = sent;
-    const indexer =
-      sent.indexer === undefined ? undefined : this.indexerOf(sent.indexer, request, settings);
-    return { value, ttlMs, expiresMs, indexer, isNew, ifConfirmed };
-  }
-
-  private settingsOf(
-    { operation, replication, coordinator, clientLocation, callbacks, constraints }: ItemRequest,
-    timeoutMs: number,
-    signal: AbortSignal | null,
-  ): RequestSettings {
-    return {
-      replication,
-      timeoutMs,
-      signal,
-      required: EMPTY_VECTOR,
-      coordinatorId: coordinator,
-      location: clientLocation,
-      constraints: constraints.map(({ map, index }, at) => ({
-        map,
-        index,
-        onMissing: (cause) =>
-          this.calls.call(
-            'reportMissing',
-            { callbacks, at, cause },
-            callbackWait(operation, timeoutMs, signal),
-          ),
-      })),
-      onSharedName: (shared) =>
-        this.calls.call('reportSharedName', shared, callbackWait(operation, timeoutMs, signal)),
-    };
-  }
-
-  /** Creates a proxy for one of the client's indexer functions, with the request's timeout. */
-  private indexerOf(
-    indexer: number,
-    { operation, callbacks }: ItemRequest,
-    { timeoutMs, signal }: RequestSettings,
-  ): Indexer {
-    return (value, indexes) => {
-      const wait = callbackWait(operation, timeoutMs, signal);
-      return this.calls.call('readIndexed', { callbacks, indexer, value, indexes }, wait);
-    };
-  }
-}
-
-/** Returns the timeout and errors for the sequencer's call to one of the client's callbacks. */
-function callbackWait(operation: string, timeoutMs: number, signal: AbortSignal | null): CallWait {
-  const errorOf = (end: AbandonReason) => {
-    if (end === 'aborted') return abortError(callName(operation), signal!, true);
-    if (end === 'closed') return closedError(operation);
-    const problem = `${callName(operation)}: the request timed out while waiting for your callback to return the new value`;
-    const advice =
-      "Retry, raise `timeoutMs`, or avoid slow callbacks and other work that blocks the client's event loop.";
-    return new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice });
-  };
-  return { timeoutMs, signal, errorOf, isInBackground: true, isCancelable: false };
 }

@@ -13,7 +13,7 @@
 import { isExpiring, willExpire } from '../../lib/api/map/format/kept-expiry.ts';
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import { equalBytes } from '../../lib/core/base/bytes.ts';
-import type { Item } from '../../lib/map-contract/format/item.ts';
+import type { Item, ItemLocation } from '../../lib/map-contract/format/item.ts';
 import type { CallPort } from './call-port.ts';
 import { checkValid } from './formats.ts';
 import {
@@ -59,11 +59,14 @@ export class RemoteDecisions {
   }
 
   /** Registers a change that is about to be passed to the sequencer. */
-  add(request: ItemRequest<Proposal | null>): RemoteChange {
-    const { operation, locations, callbacks, body } = request;
+  add(
+    { operation, callbacks }: ItemRequest,
+    locations: readonly ItemLocation[],
+    proposal: Proposal | null,
+  ): RemoteChange {
     const change = {
       callbacks,
-      precomputed: body,
+      precomputed: proposal,
       hasStarted: false,
       follower: null,
       windowCount: WINDOW_COUNT_MIN,
@@ -73,12 +76,12 @@ export class RemoteDecisions {
       const tail = this.tails.get(recordKey);
       if (tail !== undefined) tail.follower = change;
       this.tails.set(recordKey, change);
-    } else this.endChainsOf(request);
+    } else this.endChainsOf(locations);
     return change;
   }
 
   /** Ends the chains of the items that a request outside any chain writes. */
-  endChainsOf({ locations }: ItemRequest): void {
+  endChainsOf(locations: readonly ItemLocation[]): void {
     if (this.tails.size > 0) for (const { recordKey } of locations) this.tails.delete(recordKey);
   }
 

@@ -19,13 +19,11 @@ import { closedError } from '../../lib/api/client/request-errors.ts';
 import { callName } from '../../lib/core/base/check.ts';
 import { reportSuspicious, withStrictMode } from '../../lib/core/base/suspicious-call.ts';
 import { withYield } from '../../lib/core/base/yielding-calls.ts';
-import { decodeWrites } from '../../lib/core/clock/intent-writes.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import { abortError, isRingletError, RingletError, withCaller } from '../../lib/core/errors.ts';
-import type { ItemLocation, LocatedWrite } from '../../lib/map-contract/format/item.ts';
+import type { ItemLocation } from '../../lib/map-contract/format/item.ts';
 import { findItem, type Item, itemAt } from '../../lib/map-contract/format/item.ts';
 import { stampOf } from '../../lib/map-contract/format/stamp-counters.ts';
-import type { Indexer } from '../../lib/map-contract/format/value-indexer.ts';
 import type { ChangeSource } from '../../lib/map-contract/store/change-source.ts';
 import type { IndexAccess } from '../../lib/map-contract/store/index-access.ts';
 import type { IsolationAccess } from '../../lib/map-contract/store/isolation-access.ts';
@@ -33,24 +31,21 @@ import type { ItemAccess } from '../../lib/map-contract/store/item-access.ts';
 import type { Decision } from '../../lib/map-contract/store/item-change.ts';
 import type { PlannedWrite } from '../../lib/map-contract/store/many-writes.ts';
 import { reportSharedName } from '../../lib/map-contract/store/queue-maps.ts';
-import { serviceCodec } from '../../lib/map-contract/store/services.ts';
+import type { CallService } from '../../lib/map-contract/store/services.ts';
 import { hostTime } from '../system/host-time.ts';
 import { ClientCache } from './cache/client-cache.ts';
 import { StampReader } from './cache/stamp-file.ts';
 import { CallPort } from './call-port.ts';
+import { type Call, forwardCalls, listCalls } from './item-calls.ts';
 import { ItemLink, type ItemMessage } from './item-link.ts';
 import {
   type ClientMethods,
-  type IsolationCall,
-  type ItemMethods,
   type ItemRequest,
-  type ItemResponse,
   optimisticOperations,
   type ServerMethods,
 } from './item-messages.ts';
 import type { MessageLink } from './message-link.ts';
 import type { AbandonReason, CallWait } from './pending-calls.ts';
-import { remoteIsolation } from './remote-isolation.ts';
 import { decideChain, RequestCallbacks } from './request-callbacks.ts';
 import type { RequestLatencies } from './request-latencies.ts';
 
@@ -90,15 +85,10 @@ const PART_BYTES_MAX = 1024 * 1024;
  */
 const GRACE_MS = 100;
 
-const NO_LOCATIONS: readonly ItemLocation[] = [];
+/** A worker thread waits this long for the host before it reads the nodes itself, if it can. */
+const PATIENCE_MS = 20;
 
-/** The calls that count as requests in the metrics. Other calls count only if they fail. */
-const measuredMethods: ReadonlySet<keyof ItemMethods> = new Set([
-  'read',
-  'set',
-  'setMany',
-  'change',
-]);
+const CHANGE = listCalls().find(({ name }) => name === 'items.change')!;
 
 export class RemoteItems implements ItemAccess {
   readonly host = null;
@@ -119,6 +109,15 @@ export class RemoteItems implements ItemAccess {
    */
   private isSettled = false;
   private isClosed = false;
+  /** True from a call that has exceeded {@link PATIENCE_MS} until the host's next message. */
+  private isHostBusy = false;
+  private readonly remote = forwardCalls((call, given) => this.callSequencer(call, given));
+  /** Makes calls that return `null` if the host does not respond promptly. */
+  private readonly impatient = forwardCalls((call, given) =>
+    this.isHostBusy
+      ? Promise.resolve(null)
+      : this.callSequencer(call, given, new RequestCallbacks(), true),
+  );
   /** The cache of a client process. It is `null` until it has been opened, and if that fails. */
   private cache: ClientCache | null = null;
   /** True if this is a client process that has not tried to open its cache yet. */
@@ -177,7 +176,7 @@ export class RemoteItems implements ItemAccess {
     // The sequencer checks a location, because it is the first to know about a network partition.
     if (mayReadNodes && settings.location === undefined)
       return this.readDirectly(location, settings);
-    return this.callSequencer('read', 'get', [location], settings.isBatched === true, settings);
+    return this.remote.items.read(location, settings);
   }
 
   private hasNoPendingWrite({ recordKey }: ItemLocation): boolean {
@@ -235,24 +234,15 @@ export class RemoteItems implements ItemAccess {
     } catch (error) {
       throw withCaller(error);
     }
-    return this.callSequencer('read', 'get', [location], false, remaining(settings, startMs));
+    return this.remote.items.read(location, { ...remaining(settings, startMs), isBatched: false });
   }
 
   readonly set: ItemAccess['set'] = async (operation, location, next, settings) => {
     const bytes = next.value?.length ?? 0;
-    const callbacks = new RequestCallbacks();
-    const sent = callbacks.send(next);
+
     this.sentBytes += bytes;
     try {
-      const sequenceNumber = await this.callSequencer(
-        'set',
-        operation,
-        [location],
-        sent,
-        settings,
-        callbacks,
-        bytes,
-      );
+      const sequenceNumber = await this.remote.items.set(operation, location, next, settings);
       if (sequenceNumber !== 0) countWrites(settings, [next]);
       return sequenceNumber;
     } finally {
@@ -264,12 +254,8 @@ export class RemoteItems implements ItemAccess {
   readonly setMany: ItemAccess['setMany'] = async (writes, settings, firstIndex = 0) => {
     let index = firstIndex;
     for (const part of partsOf(writes)) {
-      const callbacks = new RequestCallbacks();
-      const locations = part.map(({ location }) => location);
-      const body = { next: part.map(({ next }) => callbacks.send(next)), firstIndex: index };
-      const bytes = bytesOf(part);
+      await this.remote.items.setMany(part, settings, index);
       index += part.length;
-      await this.callSequencer('setMany', 'setMany', locations, body, settings, callbacks, bytes);
       if (settings.meter !== undefined)
         countWrites(
           settings,
@@ -288,17 +274,11 @@ export class RemoteItems implements ItemAccess {
     const isOptimistic = optimisticOperations.has(operation);
     const cached = isOptimistic ? this.findCached(locations[0]!, settings) : null;
     const startMs = hostTime.nowMs;
-    const proposal = cached && callbacks.propose(cached);
+    if (cached !== null) callbacks.propose(cached);
     // The time that the callback took counts toward the timeout.
-    const left = proposal === null ? settings : remaining(settings, startMs);
-    const tickets = await this.callSequencer(
-      'change',
-      operation,
-      locations,
-      proposal,
-      left,
-      callbacks,
-    );
+    const left = cached === null ? settings : remaining(settings, startMs);
+    const given: Parameters<ItemAccess['change']> = [operation, locations, decide, left];
+    const tickets = (await this.callSequencer(CHANGE, given, callbacks)) as number[];
     // The callback's error may depend on the values that it saw. It is therefore reported only after
     // the sequencer has confirmed that they are current and stored on a majority.
     if (callbacks.thrown !== null) throw callbacks.thrown.error;
@@ -308,50 +288,33 @@ export class RemoteItems implements ItemAccess {
 
   async ready(settings: RequestSettings): Promise<boolean> {
     if (this.isSettled && this.startingWatchCount === 0) return true;
-    return this.callSequencer('ready', 'scan', [], null, settings);
+    return this.remote.items.ready(settings);
   }
 
-  async unappliedWrites(settings: RequestSettings): Promise<readonly LocatedWrite[]> {
-    return decodeWrites(await this.callSequencer('unappliedWrites', 'scan', [], null, settings));
-  }
+  readonly unappliedWrites: ItemAccess['unappliedWrites'] = this.remote.items.unappliedWrites;
+  readonly callService: CallService = this.remote.items.callService;
+  readonly indexes: IndexAccess = this.remote.indexes;
 
-  readonly isolation: IsolationAccess = remoteIsolation((call, locations, settings) =>
-    this.callSequencer(
-      'isolation',
-      call.method === 'readSnapshot' ? 'get' : 'scan',
-      locations,
-      call,
-      settings,
-    ),
-  );
-
-  readonly indexes: IndexAccess = {
-    define: (map, wanted, settings) => this.callIndexes('define', [map, wanted], settings),
-    drop: (map, name, settings) => this.callIndexes('drop', [map, name], settings),
-    rebuild: (map, id, settings) => this.callIndexes('rebuild', [map, id], settings),
-    forget: (map, id, settings) => this.callIndexes('forget', [map, id], settings),
-    beginFill: (map, settings) => this.callIndexes('beginFill', [map], settings),
-    endFill: (map, fill, duplicates, settings) =>
-      this.callIndexes('endFill', [map, fill, duplicates], settings),
-    holds: (item, id, values, indexer, settings) =>
-      this.callIndexes('holds', [plain(item), id, values], settings, indexer),
-    fill: (item, indexer, settings) => this.callIndexes('fill', [plain(item)], settings, indexer),
-    count: (selection, indexer, settings) =>
-      this.callIndexes('count', [selection], settings, indexer),
-    exactVersion: (selection, settings) => this.callIndexes('exactVersion', [selection], settings),
-    check: (item, entry, indexer, settings) =>
-      this.callIndexes('check', [plain(item), plain(entry)], settings, indexer),
+  readonly isolation: IsolationAccess = {
+    ...this.remote.isolation,
+    list: (request, session, ...rest) =>
+      this.hostFor(session === 0 && request.index === 0).list(request, session, ...rest),
+    countItems: (range, session, settings) =>
+      this.hostFor(session === 0).countItems(range, session, settings),
+    commit: async (session, writes, validUntilMs, settings) => {
+      await this.remote.isolation.commit(session, writes, validUntilMs, settings);
+      if (settings.meter !== undefined)
+        countWrites(
+          settings,
+          writes.map(({ next }) => next),
+        );
+    },
   };
 
-  private async callIndexes<Result>(
-    method: keyof IndexAccess,
-    parameters: readonly unknown[],
-    settings: RequestSettings,
-    indexer?: Indexer,
-  ): Promise<Result> {
-    const callbacks = new RequestCallbacks();
-    const body = { method, parameters, indexer: indexer ? callbacks.numberOf(indexer) : null };
-    return (await this.callSequencer('index', 'map', [], body, settings, callbacks)) as Result;
+  /** A read that a worker thread can also make on the nodes must not wait for a blocked host. */
+  private hostFor(mayReadNodes: boolean): IsolationAccess {
+    return (mayReadNodes && this.writeStamps !== undefined ? this.impatient : this.remote)
+      .isolation;
   }
 
   /**
@@ -361,7 +324,7 @@ export class RemoteItems implements ItemAccess {
   readonly watch: ItemAccess['watch'] = (wanted, settings) => {
     if (this.isClosed) return this.watchAfterClose();
     const watch = ++this.lastWatch;
-    const request = requestOf('watch', [], { watch, wanted }, settings);
+    const request = requestOf('watch', { watch, wanted }, settings);
     const begun = this.calls.call('watch', request, ENDLESS);
     this.startingWatchCount++;
     const onStarted = () => void this.startingWatchCount--;
@@ -399,20 +362,13 @@ export class RemoteItems implements ItemAccess {
   }
 
   readonly setEphemeral: ItemAccess['setEphemeral'] = async (location, isEphemeral, settings) => {
-    const term = await this.callSequencer('setEphemeral', 'map', [location], isEphemeral, settings);
+    const { term } = await this.remote.items.setEphemeral(location, isEphemeral, settings);
     return { term, isBeside: this.options.writeStamps !== null };
-  };
-
-  readonly callService: ItemAccess['callService'] = async ({ name }, request, settings) => {
-    const body = { service: name, bytes: serviceCodec.encode(request) };
-    const callbacks = new RequestCallbacks();
-    callbacks.mayWrite = true;
-    const response = await this.callSequencer('callService', name, [], body, settings, callbacks);
-    return serviceCodec.decode(response);
   };
 
   /** Handles a batch of messages from the sequencer's thread. */
   receive(batch: Uint8Array): void {
+    this.isHostBusy = false;
     this.link.receive(batch, this.deliver);
   }
 
@@ -430,66 +386,58 @@ export class RemoteItems implements ItemAccess {
     this.link.flush();
   }
 
-  /**
-   * Calls a method of the sequencer and returns its result.
-   *
-   * @param bytes The size of the values in the request.
-   */
-  private async callSequencer<Method extends keyof ItemMethods>(
-    method: Method,
-    operation: string,
-    locations: readonly ItemLocation[],
-    body: RequestOf<Method>['body'],
-    settings: RequestSettings,
-    callbacks: RequestCallbacks | null = null,
-    bytes = 0,
-  ): Promise<ResultOf<Method>> {
+  private async callSequencer(
+    call: Call,
+    given: readonly unknown[],
+    callbacks = new RequestCallbacks(),
+    isImpatient = false,
+  ): Promise<unknown> {
+    const settings = given[call.settingsAt] as RequestSettings;
     const { signal, timeoutMs } = settings;
-    const id = callbacks === null ? 0 : ++this.lastCallbacks;
+    const operation = call.operationOf(given);
+    const id = ++this.lastCallbacks;
+    const body = call.parameters.map(({ send }, at) => send(given[at], callbacks));
+    const request = requestOf(operation, body, settings, id, this.currentTrace());
+    if (call.isOneWay) return this.isClosed ? undefined : this.calls.notify(call.name, request);
     const errorOf = (end: AbandonReason) => {
       // The callbacks are removed at once, because none may run after a definite error.
       this.callbacks.delete(id);
-      if (callbacks !== null) callbacks.isAbandoned = true;
-      return abandonedError(end, operation, signal, callbacks?.mayWrite !== true);
+      if (isImpatient && end === 'late') this.isHostBusy = true;
+      callbacks.isAbandoned = true;
+      return abandonedError(end, operation, signal, !callbacks.mayWrite);
     };
     // An abandoned read is harmless, and an abandoned write either has an indefinite error or finds
-    // no callback. Only a signal and the calls for indexes therefore need a cancellation.
-    const isCancelable = signal !== null || method === 'index';
-    const wait = { timeoutMs: timeoutMs + GRACE_MS, signal, errorOf, isCancelable };
-    const request = requestOf(
-      operation,
-      locations,
-      body,
-      settings,
-      id,
-      this.currentTrace(),
-    ) as RequestOf<Method>;
+    // no callback. Only a signal and the calls that change indexes therefore need a cancellation.
+    const isCancelable = signal !== null || (call.group === 'indexes' && call.method !== 'count');
+    const wait = {
+      timeoutMs: isImpatient ? PATIENCE_MS : timeoutMs + GRACE_MS,
+      signal,
+      errorOf,
+      isCancelable,
+    };
     // Calls without a deadline do not count toward the limits, and do not delay a failover.
     const count = Number.isFinite(timeoutMs) ? 1 : 0;
-    if (callbacks !== null) {
-      callbacks.constraints = settings.constraints;
-      this.callbacks.set(id, callbacks);
-    }
+    callbacks.constraints = settings.constraints;
+    this.callbacks.set(id, callbacks);
     this.inFlightCount += count;
     const { cache } = this;
     const { latencies } = this.options;
-    const written = method === 'read' || method === 'isolation' ? NO_LOCATIONS : locations;
+    const { written, bytes, proposal } = callbacks;
     cache?.countWrites(written, 1);
     settings.meter?.beginRequest(request);
     try {
       this.checkMayCall(operation, signal);
-      // A rejected close would leave its session open on the sequencer.
-      const isClose = method === 'isolation' && (body as IsolationCall).method === 'close';
-      if (count > 0 && !isClose) this.checkLimits(operation, bytes);
-      const response = await this.calls.call(method, request, wait);
-      const { result, isSettled } = response as ItemResponse<ResultOf<Method>>;
+      if (count > 0)
+        this.checkLimits(operation, proposal === null && call.group === 'items' ? bytes : 0);
+      const { result, isSettled } = await this.calls.call(call.name, request, wait);
       this.isSettled ||= isSettled;
       cache?.renewLease(request.sentMs);
-      if (measuredMethods.has(method)) {
+      if (call.isMeasured && result !== null) {
         latencies.recordMapCall(operation, hostTime.nowMs - request.sentMs, false);
       }
       return result;
     } catch (error) {
+      if (isImpatient) return null;
       // A call that the lost host has definitely not applied is retried after the failover.
       const isRetried = isHostLoss(error) && error.definite;
       if (count > 0 && !isRetried) {
@@ -500,7 +448,7 @@ export class RemoteItems implements ItemAccess {
       this.inFlightCount -= count;
       cache?.countWrites(written, -1);
       settings.meter?.endRequest(request);
-      if (callbacks !== null) this.callbacks.delete(id);
+      this.callbacks.delete(id);
     }
   }
 
@@ -550,16 +498,6 @@ export function* partsOf(writes: Iterable<PlannedWrite>): Generator<PlannedWrite
   if (part.length > 0) yield part;
 }
 
-function bytesOf(part: readonly PlannedWrite[]): number {
-  return part.reduce((sum, { next }) => sum + (next.value?.length ?? 0), 0);
-}
-
-type RequestOf<Method extends keyof ItemMethods> = Parameters<ServerMethods[Method]>[0];
-
-type ResultOf<Method extends keyof ItemMethods> = Awaited<
-  ReturnType<ItemMethods[Method]>
->['result'];
-
 /**
  * The code, message and advice of the errors for requests that get no response from the sequencer.
  */
@@ -596,14 +534,13 @@ function abandonedError(
 
 function requestOf<Body>(
   operation: string,
-  locations: readonly ItemLocation[],
   body: Body,
   {
     replication,
     timeoutMs,
     coordinatorId: coordinator,
     location: clientLocation,
-    snapshot = 0,
+    isBatched = false,
     constraints = [],
   }: RequestSettings,
   callbacks = 0,
@@ -612,7 +549,6 @@ function requestOf<Body>(
   const sentMs = hostTime.nowMs;
   return {
     operation,
-    locations,
     replication,
     timeoutMs,
     sentMs,
@@ -620,18 +556,10 @@ function requestOf<Body>(
     clientLocation,
     callbacks,
     trace,
-    snapshot,
+    isBatched,
     constraints,
     body,
   };
-}
-
-/**
- * Strips a location down to its two fields, because a message would carry any additional properties
- * too.
- */
-function plain({ partition, recordKey }: ItemLocation): ItemLocation {
-  return { partition, recordKey };
 }
 
 /** Counts the written items. Only the sequencer knows their index entries. */

@@ -6,7 +6,7 @@
 import type { Constraint } from '../../lib/api/client/request.ts';
 import { isExpiring, willExpire } from '../../lib/api/map/format/kept-expiry.ts';
 import { copyBytes } from '../../lib/core/base/bytes.ts';
-import type { Item } from '../../lib/map-contract/format/item.ts';
+import type { Item, ItemLocation } from '../../lib/map-contract/format/item.ts';
 import type { Indexer } from '../../lib/map-contract/format/value-indexer.ts';
 import { isDefaultIndexer } from '../../lib/map-contract/format/value-indexer.ts';
 import type { Decide, Decision, NewValue } from '../../lib/map-contract/store/item-change.ts';
@@ -24,6 +24,10 @@ export class RequestCallbacks {
   /** The request's indexer functions, by their numbers. */
   readonly indexers: Indexer[] = [];
   constraints: readonly Constraint[] | undefined;
+  /** The items that the request writes, and the size of the values that it has sent. */
+  written: readonly ItemLocation[] = [];
+  bytes = 0;
+  proposal: Proposal | null = null;
   /** True if the sequencer has values that it may write, so that a failure is not definite. */
   mayWrite = false;
   /** True once the caller has been told whether the request may write. No new values may follow. */
@@ -44,6 +48,7 @@ export class RequestCallbacks {
   /** Prepares a value to be sent. From then on, the request may write. */
   send({ value, ttlMs, expiresMs, indexer, isNew, ifConfirmed }: NewValue): SentValue {
     this.mayWrite = true;
+    this.bytes += value?.length ?? 0;
     return {
       value,
       ttlMs,
@@ -56,8 +61,12 @@ export class RequestCallbacks {
   }
 
   /** Runs the callback of a change on a cached item. */
-  propose(item: Item): Proposal {
-    return { ticket: item.ticket, hadValue: item.value !== null, next: this.decideOne(item) };
+  propose(item: Item): void {
+    this.proposal = {
+      ticket: item.ticket,
+      hadValue: item.value !== null,
+      next: this.decideOne(item),
+    };
   }
 
   /**

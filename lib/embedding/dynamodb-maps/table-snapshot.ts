@@ -167,14 +167,14 @@ export class TableSnapshot implements SnapshotSource {
 
   async commit(
     writes: readonly PlannedWrite[],
-    check: () => void,
+    validUntilMs: number,
     settings: RequestSettings,
   ): Promise<void> {
     const locations = this.knownAnd(writes.map(({ location }) => location));
     const nextByKey = new Map(writes.map(({ location, next }) => [location.recordKey, next]));
     // The change writes on the condition that all of its items are as this function has seen them.
     const decide: Decide = (found) => {
-      check();
+      if (validUntilMs <= hostTime.wallMs) throw conflictError();
       return locations.map((location, at) => {
         if (this.hasChanged(location, found[at]!)) throw conflictError();
         const next = nextByKey.get(location.recordKey) ?? null;
@@ -195,9 +195,13 @@ export class TableSnapshot implements SnapshotSource {
     return requests.sleep(waitMs, callOf(this.operation, this.settings));
   }
 
-  async close(): Promise<readonly KeyRange[]> {
-    const { changedKey } = this;
+  close(): void {
     this.services.attempts.delete(this);
+  }
+
+  async takeConflicts(): Promise<readonly KeyRange[]> {
+    const { changedKey } = this;
+    this.close();
     return changedKey === null ? [] : [{ from: changedKey, to: keyAfter(changedKey) }];
   }
 }

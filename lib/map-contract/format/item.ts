@@ -139,3 +139,9 @@ export interface LocatedWrite {
   readonly location: ItemLocation;
   readonly write: ItemWrite;
 }
+
+/** The state of an item, including a value that has expired. It is `null` if it is unknown. */
+export interface ItemState {
+  readonly location: ItemLocation;
+  readonly item: Item | null;
+}

@@ -11,7 +11,7 @@ import type { Batches } from '../../core/base/batches.ts';
 import { runInWindow } from '../../core/base/sliding-window.ts';
 import type { EntryRange, SelectedEntries } from '../format/key-ranges.ts';
 import type { CacheCursor, CachedEntries } from '../store/host-access.ts';
-import type { ListedEntry, ListedKey } from '../store/item-reads.ts';
+import type { ListedEntry, ListedKey } from '../store/listing.ts';
 
 /** The reads of a merge that is not served from the cache alone. */
 export interface EntryStore {

@@ -4,7 +4,8 @@
  */
 import { rangeAfter } from '../../api/bucket/page.ts';
 import type { Batches } from '../../core/base/batches.ts';
-import type { ItemReader, ItemScan, ListedKey, ListedRecord } from '../store/item-reads.ts';
+import type { ItemReader, ItemScan, ListedRecord } from '../store/item-reads.ts';
+import type { ListedKey } from '../store/listing.ts';
 import type { Row } from './slices.ts';
 
 /** Requests either the items of a range or only their keys from a reader. */

@@ -14,13 +14,8 @@ import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import type { ItemLocation } from '../format/item.ts';
 import { currentItem, type Item } from '../format/item.ts';
 import { type CacheReads, LOOKUP_COUNT_MAX } from '../store/host-access.ts';
-import type {
-  ItemReader,
-  ItemScan,
-  ListedKey,
-  ListedRecord,
-  ListedRow,
-} from '../store/item-reads.ts';
+import type { ItemReader, ItemScan, ListedRecord, ListedRow } from '../store/item-reads.ts';
+import type { ListedKey } from '../store/listing.ts';
 import type { MapEnvironment } from '../store/map-environment.ts';
 import { readListedItem, scanItemBatches } from './item-scan.ts';
 
@@ -31,6 +26,7 @@ const ROW_BYTES = 80;
 
 export class MajorityReader implements ItemReader {
   readonly mayBeStale = false;
+  readonly listAtOnce: ItemReader['listAtOnce'];
   private readonly environment: MapEnvironment;
   private readonly settings: RequestSettings;
   private batched: RequestSettings | null = null;
@@ -40,6 +36,9 @@ export class MajorityReader implements ItemReader {
   constructor(environment: MapEnvironment, settings: RequestSettings) {
     this.environment = environment;
     this.settings = settings;
+    const { host, isolation } = environment.items;
+    if (host === null && isolation !== undefined && settings.location === undefined)
+      this.listAtOnce = (request) => isolation.list(request, 0, 0, settings);
   }
 
   list(scan: ItemScan): Batches<ListedRecord> {

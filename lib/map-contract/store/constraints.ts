@@ -16,6 +16,9 @@ export class IndexRemovals {
   /** Records the result of `IndexAccess.drop`. */
   add(map: string, name: string | null, dropped: readonly MapIndex[]): void {
     if (this.causes.size >= REMOVAL_COUNT_MAX) this.causes.clear();
+    // A removal that follows a drop finds no index, but still states that it is unwanted.
+    const named = JSON.stringify([map, name]);
+    if (this.causes.has(named)) this.causes.set(named, 'removeIndex');
     for (const index of dropped) {
       if (index.unique)
         this.causes.set(JSON.stringify([map, index.name]), name === null ? 'drop' : 'removeIndex');

@@ -6,14 +6,22 @@ import type { PartitionId, RecordKey } from '../../core/base/address.ts';
 import type { Batches } from '../../core/base/batches.ts';
 import type { Item, ItemLocation } from '../format/item.ts';
 import type { MapIndex } from '../format/map-index.ts';
-import type { EntrySelection } from './index-access.ts';
 import type { ScanTracker } from './item-change.ts';
 import type { ListedRow } from './item-reads.ts';
+import type { ListRequest, ShortListing } from './listing.ts';
 
 export interface HostAccess {
   /** It is `undefined` if the sequencer's client cannot check the nodes' health. */
   readonly cached: CacheReads | undefined;
-  readonly indexes: CachedIndexes;
+  /**
+   * Returns what `IndexAccess.define` would, or `null` if that call could wait or fail, or if the
+   * sequencer's caches may not be read now.
+   */
+  indexesOf(map: string, settings: RequestSettings): readonly MapIndex[] | null;
+  /** Works like `IsolationAccess.list` if all rows are cached. The caller must pass the result to {@link onListed}. */
+  listCached(request: ListRequest, settings: RequestSettings): ShortListing | null;
+  /** Counts a listing that needed no message. Returns a promise if other work must run first. */
+  onListed(request: ListRequest, listing: ShortListing): Promise<void> | null;
   /**
    * Prepares a scan whose items will be changed or indexed. The caller must close the result, which is
    * `null` while in-doubt writes can exist.
@@ -27,7 +35,7 @@ export interface CacheReads {
   accepts(partition: PartitionId | null, settings: RequestSettings): boolean;
   onHit(kind: 'get' | 'scan', rowCount: number, key: RecordKey): Promise<void> | null;
   getMany(locations: readonly ItemLocation[], lookup: 'read' | 'stream'): (Item | null)[];
-  peekAll(locations: readonly ItemLocation[], wallMs: number, bytesMax: number): Item[] | null;
+
   loadGroups(missed: readonly ItemLocation[], settings: RequestSettings): Promise<unknown> | null;
   openEntries(asOfMs?: number): CachedEntries;
   scan<Found>(
@@ -55,13 +63,3 @@ export interface CachedEntries {
 
 /** More keys than this are looked up one at a time, so that they cannot block the event loop. */
 export const LOOKUP_COUNT_MAX = 1024;
-
-export interface CachedIndexes {
-  /**
-   * Returns what `IndexAccess.define` would, or `null` if that call could wait or fail, or if the
-   * sequencer's caches may not be read now.
-   */
-  indexesOf(map: string, settings: RequestSettings): readonly MapIndex[] | null;
-  /** True if all selected entries are known to match their items. */
-  isExact(selection: EntrySelection): boolean;
-}

@@ -117,7 +117,7 @@ export interface EntrySelection {
   readonly id: number;
   readonly ranges: readonly EntryRange[];
   /** True if the ranges belong to several alternatives, and an item that matches several counts once. */
-  readonly isMerged?: boolean;
+  readonly isMerged?: boolean | undefined;
   /** The Unix time as of which entries count as expired. @default now */
   readonly asOfMs?: number | undefined;
 }

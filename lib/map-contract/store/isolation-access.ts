@@ -5,20 +5,18 @@
  */
 import type { RequestSettings } from '../../api/client/client.ts';
 import type { PartitionId } from '../../core/base/address.ts';
-import type { Item, ItemLocation } from '../format/item.ts';
+import type { Item, ItemLocation, ItemState } from '../format/item.ts';
 import type { KeyRange } from '../format/key-ranges.ts';
-
-/** The state of an item, including a value that has expired. It is `null` if it is unknown. */
-export interface ItemState {
-  readonly location: ItemLocation;
-  readonly item: Item | null;
-}
+import type { Indexer } from '../format/value-indexer.ts';
+import type { EntrySelection } from './index-access.ts';
+import type { ListRequest, ListResult } from './listing.ts';
+import type { PlannedWrite } from './many-writes.ts';
 
 /** A key range, and its only partition or `null` if it spans all of them. */
 export interface CountedRange extends KeyRange {
   readonly partition: PartitionId | null;
   /** The Unix time as of which items count as expired. @default now */
-  readonly asOfMs?: number;
+  readonly asOfMs?: number | undefined;
 }
 
 /** The result of a count that had to read items, which does not show what has expired since `asOfMs`. */
@@ -38,6 +36,38 @@ export interface SnapshotRequest {
 }
 
 export interface IsolationAccess {
+  /**
+   * Reads a short listing as of one state. It is that of a snapshot, unless `session` is 0.
+   *
+   * @param knownCount As in {@link replacedIn}.
+   */
+  list(
+    request: ListRequest,
+    session: number,
+    knownCount: number,
+    settings: RequestSettings,
+  ): Promise<ListResult>;
+  /** Reads items of one map as of one state. Returns `null` if the caller must read them one by one. */
+  readMany(
+    locations: readonly ItemLocation[],
+    settings: RequestSettings,
+  ): Promise<readonly Item[] | null>;
+  /**
+   * Counts items in one call, as of a snapshot unless `session` is 0. Returns `null` if that takes too long, or if
+   * the items have changed since the snapshot.
+   */
+  countItems(
+    range: CountedRange,
+    session: number,
+    settings: RequestSettings,
+  ): Promise<number | null>;
+  /** Works like {@link countItems} for the index entries of a snapshot. */
+  countEntries(
+    selection: EntrySelection,
+    session: number,
+    indexer: Indexer,
+    settings: RequestSettings,
+  ): Promise<number | null>;
   /** Starts collecting the commits of a range of items. */
   follow(range: KeyRange, settings: RequestSettings): Promise<number>;
   /**
@@ -82,8 +112,17 @@ export interface IsolationAccess {
     knownCount: number,
     settings: RequestSettings,
   ): Promise<readonly ItemState[]>;
-  /** Ends a session. For a transaction, it returns the ranges on which that has conflicted. */
-  close(session: number, settings: RequestSettings): Promise<readonly KeyRange[]>;
+  /** Works like `SnapshotSource.commit`, and ends the session if it succeeds. */
+  commit(
+    session: number,
+    writes: readonly PlannedWrite[],
+    validUntilMs: number,
+    settings: RequestSettings,
+  ): Promise<void>;
+  /** Ends the session of a transaction, and returns the ranges on which it has conflicted. */
+  takeConflicts(session: number, settings: RequestSettings): Promise<readonly KeyRange[]>;
+  /** Ends a session. It does not wait for the sequencer, and never fails. */
+  close(session: number, settings: RequestSettings): Promise<void>;
 }
 
 /** Repeats a call of a session until it has a result. The session is closed if a call fails. */
@@ -98,18 +137,8 @@ export async function pollSession<Result>(
       session = progress.session;
       if (progress.result !== null) return { session, result: progress.result };
     } catch (error) {
-      if (session !== 0) void closeSession(isolation, session, settings);
+      if (session !== 0) void isolation.close(session, settings);
       throw error;
     }
   }
-}
-
-/** Works like {@link IsolationAccess.close}, but ignores the caller's signal and never fails. */
-export function closeSession(
-  isolation: IsolationAccess,
-  session: number,
-  settings: RequestSettings,
-): Promise<readonly KeyRange[]> {
-  const own = settings.signal === null ? settings : { ...settings, signal: null };
-  return isolation.close(session, own).catch(() => []);
 }

@@ -4,11 +4,11 @@
  */
 import type { Scan } from '../../api/bucket/scan.ts';
 import type { RequestSettings } from '../../api/client/client.ts';
-import type { PartitionId, RecordKey } from '../../core/base/address.ts';
+import type { RecordKey } from '../../core/base/address.ts';
 import type { Batches } from '../../core/base/batches.ts';
-import type { Item, ItemLocation } from '../format/item.ts';
+import type { Item, ItemLocation, ItemState } from '../format/item.ts';
 import type { KeyRange } from '../format/key-ranges.ts';
-import type { ItemState } from './isolation-access.ts';
+import type { ListedKey, ListRequest, ListResult } from './listing.ts';
 
 export interface ItemReads {
   /** Throws if ranges cannot be read. An index query calls it before it waits for its index. */
@@ -32,6 +32,10 @@ export interface ItemReader {
   list(scan: ItemScan): Batches<ListedRecord>;
   /** Scans only the keys, without their values. */
   keys(scan: ItemScan): Batches<ListedKey>;
+  /** Lets the sequencer read a short listing. A reader that would not gain from it has no such method. */
+  readonly listAtOnce?: ((request: ListRequest) => Promise<ListResult>) | undefined;
+  /** Returns rows whose iteration fails once the reader's snapshot or transaction has ended. */
+  whileActive?<Found>(rows: readonly Found[]): Iterable<Found>;
   read(location: ItemLocation): Promise<Item>;
   /**
    * Reads several items independently, so the result is not a snapshot.
@@ -50,8 +54,7 @@ export interface ItemReader {
 export interface SnapshotReads {
   /** The Unix time as of which items count as expired. */
   readonly wallMs: number;
-  /** Throws if the snapshot has ended. */
-  checkActive(): void;
+
   /** Returns the items of a scanned map that have been written since the snapshot, as they were in it. */
   differencesIn(scanned: KeyRange): Promise<readonly ItemState[]>;
   /** Derives a count from that of the current state. Returns `null` if the caller must list the rows. */
@@ -62,6 +65,8 @@ export interface SnapshotCount {
   /** The counted items or index entries, and the items that they can belong to. */
   readonly scanned: KeyRange;
   readonly items: KeyRange;
+  /** Counts the rows of the snapshot in one call, or returns `null`. */
+  countAtOnce(session: number): Promise<number | null>;
   /** Counts the committed rows that are live at the time of the snapshot, or returns `null`. */
   countCurrent(): Promise<number | null>;
   /** Returns the number of rows that an existing item has. */
@@ -75,15 +80,6 @@ export interface ListedRecord {
   readonly decoded?: { readonly value: unknown } | null;
 }
 
-export interface ListedKey {
-  readonly key: RecordKey;
-  readonly partition: PartitionId;
-  /** The item's expiry time, if the store reports it. */
-  readonly expiresMs?: number;
-  /** True if the item certainly exists. Otherwise the caller must read the item to find out. */
-  readonly isKnownToExist: boolean;
-}
-
 /**
  * Selects the replica for an eventually consistent map read. `any` reads a random replica. `oldest`
  * queries all replicas and returns the most outdated one.
@@ -91,8 +87,3 @@ export interface ListedKey {
 export type CopyChoice = 'any' | 'oldest';
 
 export type ListedRow = ListedRecord & ListedKey;
-
-/** An index entry. Its twins are the entries of other alternatives that have the same position. */
-export interface ListedEntry extends ListedKey {
-  readonly twins?: readonly ListedKey[];
-}

@@ -1,14 +1,18 @@
 /** A snapshot as a store provides it. */
 import type { RequestSettings } from '../../api/client/request.ts';
 import type { RecordKey } from '../../core/base/address.ts';
-import type { Item, ItemLocation } from '../format/item.ts';
+import type { Item, ItemLocation, ItemState } from '../format/item.ts';
 import type { KeyRange } from '../format/key-ranges.ts';
-import type { ItemState, SnapshotRequest } from './isolation-access.ts';
+import type { SnapshotRequest } from './isolation-access.ts';
+import type { ListRequest, ListResult } from './listing.ts';
 import type { PlannedWrite } from './many-writes.ts';
 
 export interface SnapshotSource {
   /** The Unix time as of which the items of a range count as expired. */
   readonly wallMs: number;
+  /** The snapshot's session on the sequencer. A table has none. */
+  readonly session?: number;
+  list?(request: ListRequest, settings: RequestSettings): Promise<ListResult>;
   /** @throws {RingletError} RINGLET_SNAPSHOT_EXPIRED, and the errors of a get */
   read(locations: readonly ItemLocation[], settings: RequestSettings): Promise<readonly Item[]>;
   /**
@@ -23,19 +27,20 @@ export interface SnapshotSource {
   /**
    * Writes items atomically, unless something that was read has changed.
    *
-   * @param check Called just before the commit. It throws to prevent it.
+   * @param validUntilMs The Unix time at which the first item that was read expires.
    * @throws {RingletError} RINGLET_CONTEXT_STALE or RINGLET_SNAPSHOT_EXPIRED if the transaction must run
    * again, and the errors of a transaction
    */
   commit(
     writes: readonly PlannedWrite[],
-    check: () => void,
+    validUntilMs: number,
     settings: RequestSettings,
   ): Promise<void>;
   /** Waits before the next attempt of a transaction. A store that queues retries by reservation omits this method. */
   backOff?(retryCount: number, waitMsMax: number): Promise<void>;
-  /** Returns the ranges that the next attempt should reserve. It never fails. */
-  close(): Promise<readonly KeyRange[]>;
+  /** Works like {@link close}, and returns the ranges that the next attempt should reserve. It never fails. */
+  takeConflicts(): Promise<readonly KeyRange[]>;
+  close(): void;
 }
 
 export type OpenSnapshot = (

@@ -1,34 +1,43 @@
 /** Implements {@link IsolationAccess} on a sequencer, and owns the sessions of all of its callers. */
 import type { RequestSettings } from '../../api/client/client.ts';
 import { closedError } from '../../api/client/request-errors.ts';
+import { mapPrefix, type RecordKey } from '../../core/base/address.ts';
 import { awaited, runInBackground, type Steps, Task } from '../../core/base/steps.ts';
 import type { HostTime } from '../../core/base/time.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { checkAborted } from '../../core/errors.ts';
-import type { Item, ItemLocation } from '../../map-contract/format/item.ts';
+import type { Item, ItemLocation, ItemState } from '../../map-contract/format/item.ts';
 import type { KeyRange } from '../../map-contract/format/key-ranges.ts';
+import { isInRange, mapRangeOf } from '../../map-contract/format/key-ranges.ts';
 import type { Tally } from '../../map-contract/reads/count-slices.ts';
-import { type CountEnvironment, countOnNodes } from '../../map-contract/reads/count-slices.ts';
+import { countOnNodes } from '../../map-contract/reads/count-slices.ts';
 import {
   type CountedRange,
   type IsolationAccess,
-  type ItemState,
   type Progress,
   type SnapshotRequest,
   UNKNOWN_COUNT,
 } from '../../map-contract/store/isolation-access.ts';
+import { conflictError } from '../../map-contract/store/isolation-errors.ts';
+import type { ItemAccess } from '../../map-contract/store/item-access.ts';
+import type { Decide } from '../../map-contract/store/item-change.ts';
+import type { MapEnvironment } from '../../map-contract/store/map-environment.ts';
 import { CommitFollower } from '../isolation/commit-follower.ts';
 import { CountOverrides } from '../isolation/count-overrides.ts';
 import { HELD_FRACTION } from '../isolation/snapshots.ts';
 import type { Sequencer } from '../sequencer.ts';
 import { awaitCommits, blindCommits } from '../tracking/pending-commits.ts';
+import type { ShortReads } from './short-reads.ts';
 
 interface IsolationHostOptions {
   readonly sequencer: Sequencer;
   readonly time: HostTime;
   readonly limits: { readonly memoryBytesMax: number };
-  /** Returns what a count needs in order to read the nodes. */
-  readonly countEnvironment: () => CountEnvironment;
+  readonly reads: ShortReads;
+  /** Returns the environment of the maps in this thread. */
+  readonly environmentOf: () => MapEnvironment;
+  /** Runs a change after the writes that wait for admission. */
+  readonly change: ItemAccess['change'];
   /** Runs a coroutine and returns a promise for its result. */
   readonly promised: <Result>(steps: Steps<Result>) => Promise<Result>;
 }
@@ -48,6 +57,41 @@ export class IsolationHost implements IsolationAccess {
   constructor(options: IsolationHostOptions) {
     this.options = options;
     this.lastId = Math.max(0, Math.floor(options.time.wallMs)) * IDS_PER_MS;
+  }
+
+  readonly list: IsolationAccess['list'] = (...request) => this.options.reads.list(...request);
+
+  readonly readMany: IsolationAccess['readMany'] = (...request) =>
+    this.options.reads.readMany(...request);
+
+  readonly countItems: IsolationAccess['countItems'] = async (range, snapshot, settings) => {
+    if (!this.options.sequencer.isReadable || this.hasChanged(snapshot, range)) return null;
+    const { session, result } = await this.count(range, 0, settings);
+    if (result === null) this.closeNow(session);
+    return result === UNKNOWN_COUNT || this.hasChanged(snapshot, range) ? null : result;
+  };
+
+  readonly countEntries: IsolationAccess['countEntries'] = async (
+    selection,
+    snapshot,
+    indexer,
+    settings,
+  ) => {
+    const items = mapRangeOf(mapPrefix(selection.map) as RecordKey);
+    if (this.hasChanged(snapshot, items)) return null;
+    const count = await this.options
+      .environmentOf()
+      .items.indexes.count(selection, indexer, settings);
+    return count === 'retry' || this.hasChanged(snapshot, items) ? null : count;
+  };
+
+  private hasChanged(snapshot: number, range: KeyRange): boolean {
+    return (
+      snapshot !== 0 &&
+      this.options.sequencer.snapshots
+        .replacedIn(snapshot, [range], 0)
+        .some(({ location }) => isInRange(range, location.recordKey))
+    );
   }
 
   async follow(range: KeyRange): Promise<number> {
@@ -97,7 +141,7 @@ export class IsolationHost implements IsolationAccess {
   }
 
   private *countAtOneMoment(range: CountedRange, settings: RequestSettings): Steps<number> {
-    const { sequencer, time, countEnvironment } = this.options;
+    const { sequencer, time, environmentOf } = this.options;
     const { tracker, cached } = sequencer;
     const cacheOf = () =>
       cached?.accepts(range.partition, settings) === true ? cached.counts : null;
@@ -115,7 +159,7 @@ export class IsolationHost implements IsolationAccess {
       const measuring = counts?.begin(range, null) ?? null;
       let tally: Tally | null = null;
       try {
-        tally = yield* awaited(countOnNodes(countEnvironment(), range, settings, overrides));
+        tally = yield* awaited(countOnNodes(environmentOf(), range, settings, overrides));
         return tally.validFromMs > (range.asOfMs ?? NO_EXPIRY) ? UNKNOWN_COUNT : tally.count;
       } finally {
         if (measuring !== null) counts!.end(measuring, overrides.isComplete ? tally : null);
@@ -154,10 +198,26 @@ export class IsolationHost implements IsolationAccess {
     scanned: KeyRange,
     knownCount: number,
   ): Promise<readonly ItemState[]> {
-    return this.options.sequencer.snapshots.replacedIn(session, scanned, knownCount);
+    return this.options.sequencer.snapshots.replacedIn(session, [scanned], knownCount);
   }
 
-  async close(session: number): Promise<readonly KeyRange[]> {
+  readonly commit: IsolationAccess['commit'] = async (session, writes, validUntilMs, settings) => {
+    const decide: Decide = (found) => {
+      if (validUntilMs <= this.options.time.wallMs) throw conflictError();
+      return writes.map(({ next }, at) =>
+        next.value === null && found[at]!.value === null ? null : next,
+      );
+    };
+    const locations = writes.map(({ location }) => location);
+    await this.options.change('transaction', locations, decide, { ...settings, snapshot: session });
+    this.closeNow(session);
+  };
+
+  async close(session: number): Promise<void> {
+    this.closeNow(session);
+  }
+
+  async takeConflicts(session: number): Promise<readonly KeyRange[]> {
     return this.closeNow(session);
   }
 

@@ -22,7 +22,11 @@ export function openIndexes(
   const { indexes, itemIndexes, holders } = sequencer;
   return {
     define: (map, wanted, settings) => promised(define(sequencer, map, wanted, settings)),
-    count: (...request) => promised(counter.count(...request)),
+    // The caller may not have asked for the definitions, which would have invalidated the index.
+    count: (selection, indexer, settings) =>
+      indexes.isCurrent(selection.map, [])
+        ? promised(counter.count(selection, indexer, settings))
+        : Promise.resolve(null),
     exactVersion: async (selection) => counter.exactVersion(selection),
     drop: (map, name, settings) =>
       promised(

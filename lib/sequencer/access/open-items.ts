@@ -22,9 +22,9 @@ import { Sequencer } from '../sequencer.ts';
 import type { SequencerEnvironment } from '../sequencer-parts.ts';
 import { WriteStamps } from '../tracking/write-stamps.ts';
 import { ItemWatches } from '../watch/item-watches.ts';
-import { openCachedIndexes } from './cached-indexes.ts';
 import { IsolationHost } from './isolation-host.ts';
 import { openIndexes } from './open-indexes.ts';
+import { ShortReads } from './short-reads.ts';
 import { WriteAdmission } from './write-admission.ts';
 
 interface AccessEnvironment
@@ -49,29 +49,27 @@ export function openItems(environment: AccessEnvironment): OwnItems {
     run(steps, resolve, (error) => resolve(rejected(error)), traceScope && resumeIn(traceScope));
     return promise;
   };
-  // A service works for all clients, so it has neither the location nor the mode of the host's client.
-  const callService = hostServices(
-    (): MapEnvironment => ({
-      ...environment,
-      items,
-      changes: sequencer.changes,
-      location: null,
-      time: withStrictMode(time, false),
-    }),
-  );
-  const countEnvironment = () => ({ client, ring, time, limits, items });
+  const environmentOf = (): MapEnvironment => ownEnvironment;
+  const callService = hostServices(environmentOf);
+  const counter = new EntryCounter(sequencer, environment);
+  const reads = new ShortReads({ sequencer, counter, environmentOf });
+  const change: ItemAccess['change'] = (...request) =>
+    (admission?.methods ?? items).change(...request);
   const isolation: IsolationHost = new IsolationHost({
     sequencer,
     time,
     limits,
-    countEnvironment,
+    reads,
+    environmentOf,
+    change,
     promised,
   });
-  const counter = new EntryCounter(sequencer, environment);
   const items: ItemAccess = {
     host: {
       cached: sequencer.cached,
-      indexes: openCachedIndexes(sequencer, counter),
+      indexesOf: (map, settings) => reads.indexesOf(map, settings),
+      listCached: (request, settings) => reads.listCached(request, settings),
+      onListed: (request, listing) => reads.onListed(request, listing),
       trackScan: (...request) => promised(sequencer.trackScan(...request)),
     },
     isolation,
@@ -106,6 +104,14 @@ export function openItems(environment: AccessEnvironment): OwnItems {
       const error = client.minorityError(service.name, null, settings);
       return error === null ? callService(service, request, settings) : rejected(error);
     },
+  };
+  // Work for all clients has neither the location nor the mode of the host's client.
+  const ownEnvironment: MapEnvironment = {
+    ...environment,
+    items,
+    changes: sequencer.changes,
+    location: null,
+    time: withStrictMode(time, false),
   };
   let keepsEphemeral = false;
   let stamps: WriteStamps | null = null;

@@ -7,9 +7,9 @@
  * full disk keeps from being applied counts as committed.
  */
 import type { RecordKey } from '../../core/base/address.ts';
+import type { ItemState } from '../../map-contract/format/item.ts';
 import { writeAsItem } from '../../map-contract/format/item.ts';
 import { isInRange, type KeyRange } from '../../map-contract/format/key-ranges.ts';
-import type { ItemState } from '../../map-contract/store/isolation-access.ts';
 import { shownStateOf } from '../tracking/pending-commits.ts';
 import type { Commit, WriteObserver, WriteTracker } from '../tracking/write-tracker.ts';
 

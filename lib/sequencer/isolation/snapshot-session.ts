@@ -6,10 +6,10 @@
  */
 
 import { isIndexKey, type RecordKey, splitRecordKey } from '../../core/base/address.ts';
+import type { ItemState } from '../../map-contract/format/item.ts';
 import { type Item, itemAt, writeAsItem } from '../../map-contract/format/item.ts';
 import { isInRange, type KeyRange } from '../../map-contract/format/key-ranges.ts';
 import { RangeSet, rangeOfKey } from '../../map-contract/format/range-set.ts';
-import type { ItemState } from '../../map-contract/store/isolation-access.ts';
 import {
   conflictError,
   type ExpiryReason,

@@ -10,12 +10,12 @@ import { isIndexKey, type RecordKey } from '../../core/base/address.ts';
 import { type Deadline, Deadlines } from '../../core/base/deadlines.ts';
 import { all, awaited, type Steps, wait } from '../../core/base/steps.ts';
 import type { StepTime } from '../../core/base/time.ts';
-import type { ItemLocation } from '../../map-contract/format/item.ts';
+import type { ItemLocation, ItemState } from '../../map-contract/format/item.ts';
 import { type FoundItem, type Item, itemAt } from '../../map-contract/format/item.ts';
 import type { KeyRange } from '../../map-contract/format/key-ranges.ts';
 import { mapRangeOf } from '../../map-contract/format/key-ranges.ts';
 import { RangeSet, rangeOfKey } from '../../map-contract/format/range-set.ts';
-import type { ItemState, SnapshotRequest } from '../../map-contract/store/isolation-access.ts';
+import type { SnapshotRequest } from '../../map-contract/store/isolation-access.ts';
 import { expiredError } from '../../map-contract/store/isolation-errors.ts';
 import type { CachedReads } from '../cache/cached-reads.ts';
 import type { ReadSet } from '../commit/read-guards.ts';
@@ -226,10 +226,22 @@ export class Snapshots {
     return session.replacedItem(key) ?? (item.expiresMs > wallMs ? item : { ...item, value: null });
   }
 
-  replacedIn(id: number, scanned: KeyRange, knownCount: number): ItemState[] {
+  /** @param items The items that were read together with the ranges, all of which belong to one map. */
+  replacedIn(
+    id: number,
+    scanned: readonly KeyRange[],
+    knownCount: number,
+    items: readonly ItemLocation[] = [],
+  ): ItemState[] {
     const session = this.sessionOf(id);
-    session.addReadRange(scanned);
-    return session.replacedIn(scanned, knownCount);
+    for (const { recordKey } of items) session.addReadKey(recordKey);
+    for (const range of scanned) session.addReadRange(range);
+    return scanned.length === 0 ? [] : session.replacedIn(scanned[0]!, knownCount);
+  }
+
+  /** Returns the Unix time of a snapshot. */
+  timeOf(id: number): number {
+    return this.sessionOf(id).wallMs!;
   }
 
   // --------------------------------------------------------------------------------- Validation

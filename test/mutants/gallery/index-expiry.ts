@@ -70,9 +70,7 @@ export const indexExpiryMutants: readonly Mutant[] = [
     id: 'set-back-clock-ignored',
     bug: 'reads disagree on an item whose removal a clean shutdown has interrupted',
     checkers: ['test'],
-    changes: [
-      { file: 'lib/sequencer/recovery/recovery.ts', replace: ' || isSetBack', by: '' },
-    ],
+    changes: [{ file: 'lib/sequencer/recovery/recovery.ts', replace: ' || isSetBack', by: '' }],
     test: { file, title: 'that a process leaves' },
   },
 ];

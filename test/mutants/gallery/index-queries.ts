@@ -70,7 +70,11 @@ export const indexQueryMutants: readonly Mutant[] = [
     bug: 'an index query in a snapshot returns the current state from the row cache',
     checkers: ['test'],
     changes: [
-      { file: query, replace: 'if (differences.length === 0) return true;', by: 'return true;' },
+      {
+        file: 'lib/sequencer/access/short-reads.ts',
+        replace: 'listing = { ...listing, states };',
+        by: '',
+      },
     ],
     test: { file: suite, title: 'random queries in a snapshot' },
   },

@@ -23,8 +23,8 @@ export const isolationRuleMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/map/transactions/run-in-view.ts',
-        replace: 'state.validUntilMs <= time.wallMs',
+        file: 'lib/sequencer/access/isolation-host.ts',
+        replace: 'validUntilMs <= this.options.time.wallMs',
         by: 'false',
       },
     ],

@@ -5,7 +5,6 @@ import type { Mutant } from '../mutant.ts';
 const session = 'lib/sequencer/isolation/snapshot-session.ts';
 const overrides = 'lib/sequencer/isolation/count-overrides.ts';
 const committer = 'lib/sequencer/commit/committer.ts';
-const runner = 'lib/api/map/transactions/run-in-view.ts';
 
 type Detector = Pick<Mutant, 'checkers' | 'test' | 'plan' | 'isBulk'>;
 
@@ -73,7 +72,10 @@ export const isolationMutants: readonly Mutant[] = [
     'commit-ignores-expiry-in-history',
     'a transaction commits although an item that it has read has expired',
     isolationRun,
-    [runner, 'if (state.validUntilMs <= time.wallMs) throw conflictError();'],
+    [
+      'lib/sequencer/access/isolation-host.ts',
+      'if (validUntilMs <= this.options.time.wallMs) throw conflictError();',
+    ],
   ),
   mutant(
     'validation-ignores-write-in-doubt',

@@ -22,7 +22,9 @@ export const majorityMutants: readonly Mutant[] = [
     id: 'call-keeps-old-majority',
     bug: 'A map call that began on a single node still writes to one replica after nodes have joined.',
     checkers: ['I19', 'I20', 'I22', 'I23'],
-    changes: [{ file: 'lib/map-contract/format/quorum.ts', replace: ' w: MAJORITY,', by: ' w: 1,' }],
+    changes: [
+      { file: 'lib/map-contract/format/quorum.ts', replace: ' w: MAJORITY,', by: ' w: 1,' },
+    ],
     plan: {
       ...busyMap,
       ...growth,

@@ -156,7 +156,11 @@ export const passMutants: readonly Mutant[] = [
     bug: 'a count omits a group of partitions that its coordinator has split',
     checkers: ['test'],
     changes: [
-      { file: 'lib/map-contract/reads/count-slices.ts', replace: 'if (mustSplit)', by: 'if (false)' },
+      {
+        file: 'lib/map-contract/reads/count-slices.ts',
+        replace: 'if (mustSplit)',
+        by: 'if (false)',
+      },
     ],
     test: { file: 'test/sim/index-counts.test.ts', title: 'split their groups' },
   },
@@ -165,7 +169,11 @@ export const passMutants: readonly Mutant[] = [
     bug: 'an index count omits a group of partitions that its coordinator has split',
     checkers: ['test'],
     changes: [
-      { file: 'lib/sequencer/counts/entry-counter.ts', replace: 'if (mustSplit)', by: 'if (false)' },
+      {
+        file: 'lib/sequencer/counts/entry-counter.ts',
+        replace: 'if (mustSplit)',
+        by: 'if (false)',
+      },
     ],
     test: { file: 'test/sim/index-counts.test.ts', title: 'split their groups' },
   },

@@ -83,7 +83,9 @@ export const transactionMutants: readonly Mutant[] = [
     id: 'large-transaction-encodes-at-once',
     bug: 'a large transaction decodes and encodes its items without yielding',
     checkers: ['test'],
-    changes: [{ file: 'lib/api/map/transactions/sliced-runs.ts', replace: '!slices.admit()', by: 'false' }],
+    changes: [
+      { file: 'lib/api/map/transactions/sliced-runs.ts', replace: '!slices.admit()', by: 'false' },
+    ],
     test: yields,
   },
   {

@@ -57,8 +57,9 @@ export function testConstraints(suite: Suite): void {
   test('a declaration without `unique` warns, and removeIndex() ends the constraint for all clients', async (t, {
     one,
     other,
-    name,
   }) => {
+    // A process emits each warning once, and can run this test for several stores.
+    const name = crypto.randomUUID();
     const users = one.map<typeof ann>(name, { indexes });
     await users.set('a', ann);
     const warning = nextWarning('RINGLET_INDEX_STILL_UNIQUE');

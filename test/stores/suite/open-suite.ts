@@ -12,6 +12,7 @@ import type { Declare, Fixture, Stores } from './fixture.ts';
 import { testIndexChanges } from './index-changes.ts';
 import { testIndexes } from './indexes.ts';
 import { testInterruptions } from './interruptions.ts';
+import { testIsolation } from './isolation.ts';
 import { testItems } from './items.ts';
 import { testJobs } from './jobs.ts';
 import { testKeyTypes } from './key-types.ts';
@@ -46,6 +47,7 @@ const topics = [
   testPages,
   testQueryModel,
   testTransactions,
+  testIsolation,
   testStrictMode,
   testConstraints,
   testEventLoop,

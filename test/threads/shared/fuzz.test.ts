@@ -48,7 +48,16 @@ test('the sequencer keeps working after it has executed corrupted batches [slow]
   const { session } = await isolation.openSnapshot(request, 0, settings);
   await isolation.readSnapshot(session, [a, b], settings);
   await isolation.replacedIn(session, range, 0, settings);
-  await items.change('transaction', [a], () => [next], { ...settings, snapshot: session });
+  const selected = [{ start: '', ranges: [range] }];
+  await isolation.list(
+    { map: 'm', index: 0, selected, order: 'ascending', after: null, count: 2, unreadCount: 1 },
+    0,
+    0,
+    settings,
+  );
+  await isolation.readMany([a, b], settings);
+  await isolation.countItems(range, 0, settings);
+  await isolation.commit(session, [{ location: a, next }], NO_EXPIRY, settings);
   await isolation.close(session, settings);
   const valid = [...batches];
 

@@ -36,7 +36,7 @@ const wanted = {
 const index = { name: 'größe €', fields: ['size'], codec: 'json' };
 const error = encodeError(new Error('nein €'));
 
-function requestOf(locations: readonly unknown[], body: unknown, changes: object = {}) {
+function requestOf(body: unknown, changes: object = {}) {
   const { replication, timeoutMs } = settings;
   const header = {
     operation: 'set',
@@ -46,35 +46,102 @@ function requestOf(locations: readonly unknown[], body: unknown, changes: object
     coordinator: undefined,
     clientLocation: 'zone-1',
     trace: 0,
-    snapshot: 0,
+    isBatched: false,
+    constraints: [{ map: 'm', index: 'größe €' }],
   };
-  return { ...header, callbacks: 300, locations, body, ...changes };
+  return { ...header, callbacks: 300, body, ...changes };
 }
 
 const resultOf = (result: unknown) => ({ result, isSettled: true });
 
+const range = { from: a.recordKey, to: b.recordKey };
+const ranges = [{ ...range, partition: 1 }];
+const counted = { ...range, partition: null, asOfMs: 2 ** 41 };
+const selection = { map: 'm', id: 7, ranges, isMerged: true, asOfMs: undefined };
+const states = [
+  { location: a, item },
+  { location: b, item: null },
+];
+const listRequest = {
+  map: 'm',
+  index: 0,
+  selected: [{ start: '', ranges }],
+  order: 'descending',
+  after: 'x',
+  count: 2,
+  unreadCount: 1,
+};
+const listed = {
+  key: a.recordKey,
+  partition: 1,
+  expiresMs: 5,
+  twins: undefined,
+  isKnownToExist: true,
+};
+const listing = {
+  rows: [{ listed, values: '', location: a }],
+  items: [item],
+  hasEnded: true,
+  states,
+  wallMs: 4,
+};
+const writes = { locations: [a, b], values: [sent, removal] };
+const fill = { ids: [1], replacedIds: [], unknownCount: 0 };
+const session = 2 ** 50;
+/** Stands for an argument that is not in the body, such as the settings. */
+const _ = null;
+
+/** The arguments and the result of each call of the store. */
+const calls: Record<string, readonly [unknown[], unknown?]> = {
+  'items.read': [[a, _], item],
+  'items.set': [[_, a, sent, _], 7],
+  'items.setMany': [[writes, _, 1024]],
+  'items.change': [
+    [_, [a, b], null, _, _],
+    [7, 0],
+  ],
+  'items.ready': [[_], false],
+  'items.unappliedWrites': [[_], []],
+  'items.setEphemeral': [[a, true, _], { term: 9 }],
+  'items.callService': [['jobs', { a: 1 }, _], [2]],
+  'indexes.define': [['m', [index], _, _], [index]],
+  'indexes.drop': [['m', null, _], []],
+  'indexes.rebuild': [['m', 1, _]],
+  'indexes.forget': [['m', 1, _]],
+  'indexes.beginFill': [['m', _], fill],
+  'indexes.fill': [[a, 0, _, _], [1]],
+  'indexes.endFill': [['m', fill, [], _]],
+  'indexes.holds': [[a, 1, 'x', 0, _], true],
+  'indexes.check': [[a, b, 0, _]],
+  'indexes.count': [[selection, 0, _], 'retry'],
+  'indexes.exactVersion': [[selection, _], '1 2'],
+  'isolation.list': [[listRequest, session, 0, _], listing],
+  'isolation.readMany': [[[a, a], _], null],
+  'isolation.countItems': [[counted, 0, _], 3],
+  'isolation.countEntries': [[selection, session, 0, _], null],
+  'isolation.follow': [[range, _], session],
+  'isolation.commitsOf': [[session, null, _], states],
+  'isolation.count': [[counted, 0, _], { session, result: -1 }],
+  'isolation.openSnapshot': [
+    [{ leaseMs: 0.5, reserved: [range] }, 0, _],
+    { session, result: null },
+  ],
+  'isolation.readSnapshot': [[session, [a], _], [item]],
+  'isolation.replacedIn': [[session, range, 0, _], states],
+  'isolation.commit': [[session, writes, 2 ** 41, _]],
+  'isolation.takeConflicts': [[session, _], [range]],
+  'isolation.close': [[session, _]],
+};
+
 /** A valid request and response for each method. */
 const examples: Record<string, readonly [request: unknown, response: unknown]> = {
-  read: [requestOf([a], true, { coordinator: 'b' }), resultOf(item)],
-  set: [requestOf([a], sent), resultOf(7)],
-  setMany: [requestOf([a, a], { next: [sent, removal], firstIndex: 1024 }), resultOf(undefined)],
-  change: [requestOf([a, b], null, { snapshot: 2 ** 50 }), resultOf([7, 0])],
-  ready: [requestOf([], null), resultOf(false)],
-  unappliedWrites: [requestOf([], null), resultOf(Uint8Array.of(0))],
-  index: [
-    requestOf([], { method: 'define', parameters: ['m', [index]], indexer: null }),
-    resultOf([index]),
-  ],
-  isolation: [
-    requestOf([a], { method: 'readSnapshot', session: 2 ** 50, parameters: [] }),
-    resultOf([item]),
-  ],
-  setEphemeral: [requestOf([a], true), resultOf(9)],
-  callService: [
-    requestOf([], { service: 'jobs', bytes: value }, { timeoutMs: Number.POSITIVE_INFINITY }),
-    resultOf(value),
-  ],
-  watch: [requestOf([], { watch: 1, wanted }), undefined],
+  ...Object.fromEntries(
+    Object.entries(calls).map(([name, [body, result]]) => [
+      name,
+      [requestOf(body), resultOf(result)] as const,
+    ]),
+  ),
+  watch: [requestOf({ watch: 1, wanted }, { coordinator: 'b' }), undefined],
   takeChanges: [1, [{ recordKey: a.recordKey, item, before: null, isInitial: false }]],
   endWatch: [1, undefined],
   createStampFile: [null, 'c0'.repeat(16)],
@@ -83,6 +150,7 @@ const examples: Record<string, readonly [request: unknown, response: unknown]> =
   readIndexed: [{ callbacks: 1, indexer: 0, value, indexes: [] }, [['x']]],
   decideChain: [{ callbacks: [1, 2], item }, [null, sent]],
   reportSharedName: [{ queue: 'mail', map: 'mail: done' }, undefined],
+  reportMissing: [{ callbacks: 1, at: 0, cause: 'drop' }, undefined],
 };
 
 function callOf(method: string, request: unknown, id = 1): CallMessage {
@@ -98,7 +166,7 @@ const messages: readonly ItemMessage[] = [
   ]),
   { type: 'failure', id: 1, error },
   { type: 'abandon', id: 2 ** 40 },
-  callOf('change', requestOf([a], proposal)),
+  callOf('items.change', requestOf([_, [a], proposal, _, _])),
   { type: 'cache', key: a.recordKey, slot: 300, stamp: 2 ** 32 - 1, item },
   { type: 'clear' },
 ];
@@ -155,8 +223,10 @@ test('a truncated or corrupted batch is either rejected or decoded to valid mess
     try {
       for (const message of decode(batch, link) as CallMessage[]) {
         if (message.type !== 'call') continue;
-        const { locations = [] } = Object(message.request) as { locations?: (typeof a)[] };
-        t.true(locations.every(({ partition }) => partition < PARTITION_COUNT));
+        JSON.stringify(message.request, (name, member) => {
+          if (name === 'partition' && /^i/.test(message.method)) t.true(member < PARTITION_COUNT);
+          return member;
+        });
       }
     } catch (thrown) {
       if (!(thrown instanceof MalformedError)) throw thrown;
@@ -166,35 +236,42 @@ test('a truncated or corrupted batch is either rejected or decoded to valid mess
 
 test('the host rejects invalid or unsafe map requests from a client as malformed', (t) => {
   const internal = { partition: 0, recordKey: `${INTENT_PREFIX}!` };
-  const indexCall = (method: string, parameters: unknown[], indexer: number | null) =>
-    callOf('index', requestOf([], { method, parameters, indexer }));
-  const read = (changes: object) => callOf('read', requestOf([a], false, changes));
+  const call = (name: string, ...body: unknown[]) => callOf(name, requestOf(body));
+  const read = (changes: object) => callOf('items.read', requestOf([a], changes));
   const invalid = {
-    'no item': read({ locations: [] }),
-    'an unknown partition': read({ locations: [{ ...a, partition: PARTITION_COUNT }] }),
-    'an internal record': read({ locations: [internal] }),
-    'the record of a bucket': read({ locations: [{ ...a, recordKey: '\x01bk' }] }),
+    'no item': call('items.change', _, [], null),
+    'an unknown partition': call('items.read', { ...a, partition: PARTITION_COUNT }),
+    'an internal record': call('items.read', internal),
+    'the record of a bucket': call('items.read', { ...a, recordKey: '\x01bk' }),
     'a quorum above N': read({ replication: { ...settings.replication, w: 4 } }),
     'a quorum of zero': read({ replication: { ...settings.replication, w: 0 } }),
     'a timeout that is not a number': read({ timeoutMs: Number.NaN }),
     'an infinite timeout': read({ timeoutMs: Number.POSITIVE_INFINITY }),
     'an infinite send time': read({ sentMs: Number.POSITIVE_INFINITY }),
     'a coordinator that is not a string': read({ coordinator: 1 }),
-    'a negative TTL': callOf('set', requestOf([a], { ...sent, ttlMs: -1 })),
-    'a TTL that a record cannot hold': callOf('set', requestOf([a], { ...sent, ttlMs: 1e300 })),
-    'too few values': callOf('setMany', requestOf([a, b], { next: [sent], firstIndex: 0 })),
-    'the same item twice': callOf('change', requestOf([a, a], null)),
-    'a proposal for two items': callOf('change', requestOf([a, b], proposal)),
+    'a negative TTL': call('items.set', _, a, { ...sent, ttlMs: -1 }),
+    'a TTL that a record cannot hold': call('items.set', _, a, { ...sent, ttlMs: 1e300 }),
+    'too few values': call('items.setMany', { ...writes, values: [sent] }, _, 0),
+    'the same item twice': call('items.change', _, [a, a], null),
+    'the same item twice in a commit': call(
+      'isolation.commit',
+      1,
+      { ...writes, locations: [a, a] },
+      0,
+    ),
+    'a listing of another map': call('isolation.list', { ...listRequest, map: 'n' }, 0, 0),
+    'a long listing': call('isolation.list', { ...listRequest, count: 5000 }, 0, 0),
     'a path as the ID of a stamp file': {
       type: 'answer',
       id: 1,
       method: 'createStampFile',
       value: '../secret',
     } as const,
-    'an unknown index method': indexCall('constructor', [], null),
-    'a missing indexer': indexCall('fill', [a], null),
-    'an internal record as an index entry': indexCall('check', [a, internal], 0),
-    'a watch without a range': callOf('watch', requestOf([], { watch: 1, wanted: {} })),
+    'an internal record as an index entry': call('indexes.check', a, internal, 0),
+    'a watch of internal records': callOf(
+      'watch',
+      requestOf({ watch: 1, wanted: { ...wanted, from: internal.recordKey } }),
+    ),
   };
   for (const [title, message] of Object.entries(invalid))
     t.throws(() => decode(encode(message)), { instanceOf: MalformedError }, title);

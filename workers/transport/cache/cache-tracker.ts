@@ -117,6 +117,11 @@ export class CacheTracker implements LockObserver {
     });
   }
 
+  /** Records a read that has ended, and pushes the item if the sequencer has it in memory. */
+  onRead(location: ItemLocation): void {
+    if (this.onRequest(location)?.isCached === false) this.onUnlocked(location.recordKey);
+  }
+
   onLocked(key: string): void {
     const tracked = this.items.get(key);
     if (tracked === undefined) return;

@@ -8,14 +8,16 @@ import { checkInteger, noOptions, readOptions } from '../../../core/base/check.t
 import type { ItemKey } from '../../../core/base/key.ts';
 import { countCall, currentMeter } from '../../../core/base/work-counts.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
-import { RingletError, withCaller } from '../../../core/errors.ts';
+import { isRingletError, RingletError, withCaller } from '../../../core/errors.ts';
 import type { Item, ItemLocation } from '../../../map-contract/format/item.ts';
 import { scanItems, scanKeys } from '../../../map-contract/reads/existing-rows.ts';
-import type { ListedKey, ListedRecord } from '../../../map-contract/store/item-reads.ts';
+import type { ListedRecord } from '../../../map-contract/store/item-reads.ts';
+import type { ListedKey } from '../../../map-contract/store/listing.ts';
 import { type Page, readPage } from '../../bucket/page.ts';
 import { reportIfUnrestricted } from '../../bucket/undefined-options.ts';
 import { versionOf } from '../format/item-version.ts';
 import type { PreparedQuery } from '../index/prepared-query.ts';
+import { INDEX_CHANGED } from '../index/remembered-indexes.ts';
 import {
   type ClearOptions,
   type IndexQuery,
@@ -106,9 +108,7 @@ function firstQueried<T>(map: MapParts<T>, options: IndexQuery): Promise<ListedR
         'Pass the values of the leading fields, or omit `equals` to get the first item in the index.',
     });
   }
-  const query = prepareQuery(map, given);
-  const count = Math.min(limit, 1);
-  return query instanceof Promise ? query.then((one) => one.first(count)) : query.first(count);
+  return runQuery(map, given, (query) => query.first(Math.min(limit, 1)));
 }
 
 async function firstScanned<T>(
@@ -158,7 +158,7 @@ async function totalOf<T>(map: MapParts<T>, options: ClearOptions | IndexQuery):
   }
   const { given, limit } = readQuery(options);
   try {
-    return await (await prepareQuery(map, given)).count(limit);
+    return await runQuery(map, given, (query) => query.count(limit));
   } catch (error) {
     throw withCaller(error);
   }
@@ -170,7 +170,7 @@ async function recordPage<T>(
 ): Promise<Page<ListedRecord>> {
   if (isQuery(options)) {
     const given = readOptions('page option', options, queryPageOptionNames);
-    return (await prepareQuery(map, given)).page(given);
+    return runQuery(map, given, (query) => query.page(given));
   }
   const { cursor, limit, ...scan } = readSelection('page option', options, listPageOptionNames);
   reportIfUnrestricted(map.environment.time, map.name, 'map.page()', options);
@@ -184,17 +184,37 @@ async function* queried<T, Found>(
 ): Batches<Found> {
   const { given, limit } = readQuery(options);
   try {
-    yield* list(await prepareQuery(map, given), limit);
+    const checked = map.queries.check(given, map.reads);
+    const guessed = map.queries.guess(checked);
+    try {
+      if (guessed !== null) return yield* list(guessed, limit);
+    } catch (error) {
+      if (error !== INDEX_CHANGED) throw error;
+    }
+    yield* list(await map.queries.prepare(checked), limit);
   } catch (error) {
     throw withCaller(error);
   }
 }
 
-function prepareQuery<T>(
+function runQuery<T, Result>(
   { queries, reads }: MapParts<T>,
-  query: Omit<IndexQuery, 'limit'>,
-): PreparedQuery | Promise<PreparedQuery> {
-  return queries.prepare(queries.check(query, reads));
+  given: Omit<IndexQuery, 'limit'>,
+  run: (query: PreparedQuery) => Promise<Result>,
+): Promise<Result> {
+  const checked = queries.check(given, reads);
+  const runPrepared = (): Promise<Result> => {
+    const query = queries.prepare(checked);
+    return query instanceof Promise ? query.then(run) : run(query);
+  };
+  const guessed = queries.guess(checked);
+  if (guessed === null) return runPrepared();
+  return run(guessed).catch((error: unknown) => {
+    // A cursor may come from a process that already knows a newer definition.
+    if (error === INDEX_CHANGED || isRingletError(error, 'RINGLET_CURSOR_INVALID'))
+      return runPrepared();
+    throw error;
+  });
 }
 
 /** Decodes the key and the value of an existing item, and passes them to `view`. */

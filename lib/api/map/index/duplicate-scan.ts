@@ -13,7 +13,7 @@ import { publicItemKey } from '../../../core/base/key.ts';
 import { splitEntry } from '../../../map-contract/format/entry-keys.ts';
 import type { IndexFailure, MapIndex } from '../../../map-contract/format/map-index.ts';
 import { describeFields, mustBeUnique } from '../../../map-contract/format/unique-values.ts';
-import type { ListedKey } from '../../../map-contract/store/item-reads.ts';
+import type { ListedKey } from '../../../map-contract/store/listing.ts';
 
 /** Calls `IndexAccess.holds` for an item and the encoded values of its entry. */
 export type HoldsValues = (item: RecordKey, values: string) => Promise<boolean>;

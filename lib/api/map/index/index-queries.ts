@@ -34,7 +34,8 @@ import {
 } from './entry-ranges.ts';
 import { type DecodedValue, scanIndex } from './index-scan.ts';
 import type { MapIndexes } from './map-indexes.ts';
-import { PreparedQuery, type QueriedMap } from './prepared-query.ts';
+import { PreparedQuery, type QueriedMap, type QueryPlan } from './prepared-query.ts';
+import { INDEX_CHANGED, rememberedIndexesOf } from './remembered-indexes.ts';
 
 /** A query whose options are valid, apart from what depends on the definition of its index. */
 export interface CheckedQuery {
@@ -132,13 +133,41 @@ export class IndexQueries {
   /** Waits for the index of a query. It returns no promise if this thread knows that it is complete. */
   prepare(query: CheckedQuery): PreparedQuery | Promise<PreparedQuery> {
     const { name, waitMs, settings } = query;
-    const known = this.environment.items.host?.indexes.indexesOf(this.map.name, settings);
+    const known = this.environment.items.host?.indexesOf(this.map.name, settings);
     const index = known && this.indexes.completeAmong(known, name);
     if (index) return this.plan(query, index);
     return this.indexes.awaitComplete(name, waitMs, settings).then((one) => this.plan(query, one));
   }
 
-  private plan(query: CheckedQuery, index: MapIndex): PreparedQuery | Promise<PreparedQuery> {
+  /** Prepares a query with the remembered definition of its index, or returns `null`. See `QueryPlan.confirm`. */
+  guess(query: CheckedQuery): PreparedQuery | null {
+    const { name, conditions, waitMs, reader, settings } = query;
+    const { host, indexes } = this.environment.items;
+    if (
+      host !== null ||
+      reader.listAtOnce === undefined ||
+      hasNullBound(conditions) ||
+      mixesAlternatives(conditions)
+    )
+      return null;
+    try {
+      const index = this.indexes.completeAmong(rememberedIndexesOf(indexes, this.map.name), name);
+      const confirm = async (): Promise<void> => {
+        if ((await this.indexes.awaitComplete(name, waitMs, settings)).id !== index!.id)
+          throw INDEX_CHANGED;
+      };
+      return index && (this.plan(query, index, confirm) as PreparedQuery);
+    } catch {
+      // Only the current definition can show that the query is invalid.
+      return null;
+    }
+  }
+
+  private plan(
+    query: CheckedQuery,
+    index: MapIndex,
+    confirm: QueryPlan['confirm'] = null,
+  ): PreparedQuery | Promise<PreparedQuery> {
     const { conditions, order, offset, reader, settings } = query;
     const selected = selectEntries(this.map, index, conditions);
     const isChecked = query.checksTypes && !isInternalIndex(index);
@@ -147,7 +176,7 @@ export class IndexQueries {
     // type. A wrong type then need not leave the result empty.
     const checksFirst = isChecked && (hasNullBound(conditions) || mixesAlternatives(conditions));
     const onEmpty = checksFirst ? null : check;
-    const plan = { index, conditions, selected, order, offset, reader, settings, onEmpty };
+    const plan = { index, conditions, selected, order, offset, reader, settings, onEmpty, confirm };
     const prepared = new PreparedQuery(this.map, plan);
     return checksFirst ? check!().then(() => prepared) : prepared;
   }

@@ -6,12 +6,7 @@
  * entries of a removed index are being deleted, so a batch could otherwise skip items.
  */
 
-import {
-  mapPrefix,
-  type PartitionId,
-  type RecordKey,
-  recordKey,
-} from '../../../core/base/address.ts';
+import type { PartitionId, RecordKey } from '../../../core/base/address.ts';
 import { bindContext } from '../../../core/base/async-context.ts';
 import { type Batches, regroup } from '../../../core/base/batches.ts';
 import { mapList } from '../../../core/base/map-list.ts';
@@ -23,12 +18,9 @@ import type { MapIndex } from '../../../map-contract/format/map-index.ts';
 import type { LocalIndexer } from '../../../map-contract/format/value-indexer.ts';
 import type { ReadWindow } from '../../../map-contract/reads/read-window.ts';
 import type { IndexAccess } from '../../../map-contract/store/index-access.ts';
-import type {
-  ItemReader,
-  ItemScan,
-  ListedEntry,
-  ListedRecord,
-} from '../../../map-contract/store/item-reads.ts';
+import type { ItemReader, ItemScan, ListedRecord } from '../../../map-contract/store/item-reads.ts';
+import type { ListedEntry } from '../../../map-contract/store/listing.ts';
+import { itemOf, type LocatedEntry, locateItem } from '../../../map-contract/store/listing.ts';
 import { rangeAfter } from '../../bucket/page.ts';
 import type { RequestSettings } from '../../client/client.ts';
 
@@ -77,23 +69,6 @@ export interface IndexReading {
   readonly checkIndex: () => Promise<void>;
   /** For a listing of keys, returns true if all entries that were listed so far match their items. */
   readonly isExact?: (() => Promise<boolean>) | undefined;
-}
-
-/** An index entry and the location of the item that it points to. */
-export interface LocatedEntry {
-  readonly listed: ListedEntry;
-  readonly values: string;
-  readonly location: ItemLocation;
-}
-
-export function locateItem(map: ScannedMap, index: MapIndex, listed: ListedEntry): LocatedEntry {
-  const { values, itemKey } = splitEntry(map.name, index, listed.key);
-  const key = recordKey(mapPrefix(map.name), itemKey);
-  return { listed, values, location: { partition: map.partitionOf(key), recordKey: key } };
-}
-
-export function itemOf({ location }: LocatedEntry): ItemLocation {
-  return location;
 }
 
 /** Returns the result for an exact entry, without its item. */
@@ -176,12 +151,7 @@ export async function* scanEntries(
       window.onValue(items[at]!.value);
       const record = verifiedRecordOf(map, index, entry, items[at]!);
       if (record !== null) batch.push(record);
-      else if (!reader.mayBeStale) {
-        // The index entry looks stale, but its item may be in the middle of a write. The store
-        // therefore verifies the entry again before it deletes it.
-        const stale = { partition: entry.listed.partition, recordKey: entry.listed.key };
-        indexes.check(entry.location, stale, bindContext(map.indexer), settings).catch(() => {});
-      }
+      else if (!reader.mayBeStale) removeIfStale(indexes, map, entry, settings);
     }
     return batch;
   };
@@ -208,4 +178,15 @@ export async function* scanEntries(
     limit -= foundCount;
   }
   return totalCount;
+}
+
+/** The item may be in the middle of a write, so the store verifies the entry again before it deletes it. */
+export function removeIfStale(
+  indexes: IndexReading['indexes'],
+  map: ScannedMap,
+  { location, listed }: LocatedEntry,
+  settings: RequestSettings,
+): void {
+  const stale = { partition: listed.partition, recordKey: listed.key };
+  indexes.check(location, stale, bindContext(map.indexer), settings).catch(() => {});
 }

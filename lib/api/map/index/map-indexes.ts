@@ -48,6 +48,7 @@ import type { MapReads } from '../reads/map-reads.ts';
 import { type BulkTarget, backfillIndexes, purgeIndex } from './backfill.ts';
 import { type BackfillListener, BackfillReporter } from './backfill-reporter.ts';
 import { entriesOfItem, type ScannedMap } from './index-scan.ts';
+import { rememberIndexes } from './remembered-indexes.ts';
 import { openUniqueDeclarations, type UniqueDeclarations } from './unique-declarations.ts';
 
 interface Backfill {
@@ -254,7 +255,11 @@ export class MapIndexes {
     const { indexes } = this.environment.items;
     // The periodic check of `onWrite` must not undo a drop, so only a query names the constraints.
     const own = { ...settings, constraints: asked === undefined ? undefined : this.constraints };
-    const declare = () => indexes.define(this.map.name, wanted, own, asked);
+    const declare = async () => {
+      const defined = await indexes.define(this.map.name, wanted, own, asked);
+      rememberIndexes(indexes, this.map.name, defined);
+      return defined;
+    };
     if (wanted.length !== 1 || !isQueueIndex(wanted[0]!)) {
       const declaration = declare();
       if (wanted.length > 0) this.declarations?.add(this.map.name, declaration);

@@ -1,8 +1,6 @@
 /**
- * A validated query on a complete index. On the sequencer's thread, it first tries to read its entire result
- * from the row cache. That read is synchronous and fails at any pending key, so it sees one state.
- * A snapshot keeps that result unless one of the items that have been written since can affect it.
- * Otherwise, the query scans the index, and `one-state.ts` applies the commits that overlap the scan.
+ * A validated query on a complete index. The sequencer normally reads a short result as a whole (`short-reads.ts`), and does so synchronously for its own
+ * thread. Otherwise, the query scans the index, and `one-state.ts` applies the commits that overlap the scan.
  */
 import {
   indexPrefix,
@@ -15,10 +13,9 @@ import type { Batches } from '../../../core/base/batches.ts';
 import { show } from '../../../core/base/check.ts';
 import type { CursorScope } from '../../../core/base/cursor.ts';
 import { binaryKey } from '../../../core/base/key.ts';
-import { mapList } from '../../../core/base/map-list.ts';
 import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
 import { entryBytesMax } from '../../../map-contract/format/entry-keys.ts';
-import type { Item } from '../../../map-contract/format/item.ts';
+import type { Item, ItemLocation } from '../../../map-contract/format/item.ts';
 import {
   type EntryRange,
   entireIndex,
@@ -32,24 +29,21 @@ import { readWindowOf } from '../../../map-contract/reads/read-window.ts';
 import { listSlice, type Slice, skippedRowsOf } from '../../../map-contract/reads/slices.ts';
 import { LOOKUP_COUNT_MAX } from '../../../map-contract/store/host-access.ts';
 import type { EntrySelection } from '../../../map-contract/store/index-access.ts';
-import type {
-  ItemReader,
-  ListedEntry,
-  SnapshotReads,
-} from '../../../map-contract/store/item-reads.ts';
+import type { ItemReader } from '../../../map-contract/store/item-reads.ts';
+import type { ListRequest, ShortListing } from '../../../map-contract/store/listing.ts';
 import type { MapServices } from '../../../map-contract/store/map-environment.ts';
 import { type Page, type PageOptions, rangeAfter, readPage } from '../../bucket/page.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import type { ListingUse } from '../reads/one-state.ts';
-import { listInOneState, type RowSource, untilAborted } from '../reads/one-state.ts';
+import { listInOneState, untilAborted } from '../reads/one-state.ts';
+import { type RowSource, sliceOfListing } from '../reads/row-source.ts';
 import { type Conditions, equalCountOf, equalsNull, startLengthOf } from './entry-ranges.ts';
 import {
   entriesOfItem,
   type IndexedRecord,
   type IndexReading,
-  itemOf,
   locateEntriesOf,
-  locateItem,
+  removeIfStale,
   type ScannedMap,
   scanEntries,
   scanIndex,
@@ -77,6 +71,11 @@ export interface QueryPlan {
   readonly settings: RequestSettings;
   /** Called if no item matches. */
   readonly onEmpty: (() => Promise<void>) | null;
+  /**
+   * Set if the definition of the index is only remembered from an earlier query. It rejects with
+   * `INDEX_CHANGED` unless that is still current, which only the calls that read a whole result check themselves.
+   */
+  readonly confirm: (() => Promise<void>) | null;
 }
 
 /**
@@ -85,11 +84,8 @@ export interface QueryPlan {
  */
 type Content = 'items' | 'keys' | 'candidates';
 
-/** A result from the row cache, and the entries that it has used or skipped. */
-interface CachedResult {
-  readonly records: readonly IndexedRecord[];
-  readonly listed: readonly ListedEntry[];
-}
+/** An entire result, or `null` if the query must scan the index. */
+type Records = readonly IndexedRecord[] | null;
 
 /** After this many attempts to count entries, a count lists them instead. */
 const COUNT_ATTEMPT_COUNT_MAX = 8;
@@ -120,13 +116,9 @@ export class PreparedQuery {
   async first(limit: number): Promise<IndexedRecord | undefined> {
     if (this.plan.index.unique && equalsNull(this.plan.conditions)) this.reportNullLookup();
     const slice = this.sliceOf(null, limit);
-    const cached = this.readCached(slice, 'items');
-    const { snapshot } = this.plan.reader;
-    if (cached !== null && (snapshot === undefined || (await this.holdsIn(snapshot, cached)))) {
-      const pause = this.finishCached(slice, cached.records, 'items');
-      if (pause !== null) await pause;
-      return cached.records[0];
-    }
+    const reading = this.readAtOnce(slice, 'items', 'iterator');
+    const records = reading instanceof Promise ? await reading : reading;
+    if (records !== null) return records[0];
     let first: IndexedRecord | undefined;
     for await (const batch of this.read(slice, 'items', 'iterator'))
       for (const found of batch) first = found;
@@ -258,6 +250,13 @@ export class PreparedQuery {
     return reader.snapshot.count({
       scanned,
       items: mapRangeOf(scanned.from),
+      countAtOnce: (session) =>
+        this.map.environment.items.isolation!.countEntries(
+          this.selection,
+          session,
+          bindContext(this.map.indexer),
+          this.plan.settings,
+        ),
       countCurrent: () => this.countEntries(),
       rowCountOf: (key, item) => this.recordsOf(key, item).length,
     });
@@ -297,93 +296,78 @@ export class PreparedQuery {
   // -------------------------------------------------------------------------------------- Reads
 
   private list(slice: Slice, content: Content, use: ListingUse): Batches<IndexedRecord> {
-    const cached = this.readCached(slice, content);
-    return cached === null
+    const reading = this.readAtOnce(slice, content, use);
+    return reading === null
       ? this.read(slice, content, use)
-      : this.serve(slice, cached, content, use);
+      : this.serve(slice, reading, content, use);
   }
 
-  /** Returns the entire result if the row cache has it, and otherwise `null`. */
-  private readCached({ after, offset, limit }: Slice, content: Content): CachedResult | null {
+  /** Returns the entire result if the sequencer can read it in one call, and otherwise `null`. */
+  private readAtOnce(slice: Slice, content: Content, use: ListingUse): Records | Promise<Records> {
     const { map } = this;
-    const { index, selected, order, reader, settings } = this.plan;
-    const { cached, indexes: cachedIndexes } = map.environment.items.host ?? {};
-    const count = offset + (limit > LOOKUP_COUNT_MAX ? SHORT_COUNT_MAX : limit);
-    if (reader.mayBeStale && reader.snapshot === undefined) return null;
-    if (Math.max(count, selected.length) > LOOKUP_COUNT_MAX) return null;
-    const current = cachedIndexes?.indexesOf(map.name, settings)?.find(({ id }) => id === index.id);
-    if (current?.isWhole !== true) return null;
-    const cache = cached!.openEntries(reader.snapshot?.wallMs);
-    const merge = new EntryMerge(selected, order, after);
-    const listed = merge.take(count, cache);
-    if (listed.length < offset + limit && !merge.hasEnded) return null;
-    const isExact =
-      (content === 'keys' || offset > 0) &&
-      map.trustsEntries &&
-      cachedIndexes!.isExact(this.selection);
-    const entries = mapList(isExact ? listed.slice(offset) : listed, (one) =>
-      locateItem(map, index, one),
-    );
-    if (isExact && content === 'keys') return { records: mapList(entries, unreadRecordOf), listed };
-    const items = cached!.peekAll(
-      mapList(entries, itemOf),
-      cache.time.wallMs,
-      cached!.allowanceBytes,
-    );
-    if (items === null) return null;
-    const records: IndexedRecord[] = [];
-    for (let at = 0; at < entries.length; at++) {
-      const record = verifiedRecordOf(map, index, entries[at]!, items[at]!);
-      // A scan removes the stale entry.
-      if (record === null) return null;
-      if (isExact || at >= offset) records.push(record);
+    const { index, selected, order, reader, settings, confirm } = this.plan;
+    const { after, offset, limit } = slice;
+    const longCount = use === 'count' ? LOOKUP_COUNT_MAX : SHORT_COUNT_MAX;
+    const count = offset + (limit > LOOKUP_COUNT_MAX ? longCount : limit);
+    if (limit === 0 || Math.max(count, selected.length) > LOOKUP_COUNT_MAX)
+      return confirm?.().then(() => null) ?? null;
+    const unreadCount = map.trustsEntries ? (content === 'keys' ? count : offset) : 0;
+    const request = { map: map.name, index: index.id, selected, order, after, count, unreadCount };
+    if (reader.listAtOnce !== undefined) return this.ask(request, slice);
+    const { host } = map.environment.items;
+    const listing = reader.mayBeStale ? null : host?.listCached(request, settings);
+    const records = listing ? this.recordsIn(request, listing, slice) : null;
+    if (records === null) return null;
+    const pause = host!.onListed(request, listing!);
+    return pause === null
+      ? this.checked(records, slice)
+      : pause.then(() => this.checked(records, slice));
+  }
+
+  private async ask(request: ListRequest, slice: Slice): Promise<Records> {
+    const listing = await this.plan.reader.listAtOnce!(request);
+    if (listing === null) {
+      await this.plan.confirm?.();
+      return null;
     }
-    return { records, listed };
+    const records = this.recordsIn(request, listing, slice);
+    return records && this.checked(records, slice);
   }
 
-  /** True if no item that has been written since a snapshot matches the query, either then or in the result. */
-  private async holdsIn(snapshot: SnapshotReads, { listed }: CachedResult): Promise<boolean> {
+  private recordsIn(request: ListRequest, listing: ShortListing, slice: Slice): Records {
     const { map } = this;
-    const { index } = this.plan;
-    const differences = await snapshot.differencesIn(entireIndex(map.name, index.id));
-    if (differences.length === 0) return true;
-    const used = new Set(listed.map((one) => locateItem(map, index, one).location.recordKey));
-    return differences.every(
-      ({ location: { recordKey: key }, item }) =>
-        !used.has(key) && (item!.expiresMs <= snapshot.wallMs || !this.matches(key, item!)),
-    );
+    const { index, order, reader, settings } = this.plan;
+    const source = {
+      order,
+      positionOf: (found: IndexedRecord) => this.positionOf(found),
+      rowsOf: ({ recordKey }: ItemLocation, item: Item) => this.recordsOf(recordKey, item),
+    };
+    return sliceOfListing(source, request, listing, slice, (entry, item) => {
+      const record =
+        item === null ? unreadRecordOf(entry) : verifiedRecordOf(map, index, entry, item);
+      if (record === null && !reader.mayBeStale)
+        removeIfStale(map.environment.items.indexes, map, entry, settings);
+      return record;
+    });
   }
 
-  /** Reports the result of {@link readCached}. Returns a promise if the caller must wait. */
-  private finishCached(
-    { after, offset, limit }: Slice,
-    records: readonly IndexedRecord[],
-    content: Content,
-  ): Promise<unknown> | null {
-    const cached = this.map.environment.items.host!.cached!;
-    const readCount = content === 'items' ? records.length : 0;
-    const scanPause = cached.onHit('scan', offset + records.length, this.indexStart);
-    const pause =
-      (readCount > 0 ? cached.onHit('get', readCount, records[0]!.key) : null) ?? scanPause;
+  private checked(records: readonly IndexedRecord[], { after }: Slice): Records | Promise<Records> {
     const { onEmpty } = this.plan;
-    if (records.length > 0 || after !== null || limit === 0 || onEmpty === null) return pause;
-    return pause?.then(onEmpty) ?? onEmpty();
+    return records.length > 0 || after !== null || onEmpty === null
+      ? records
+      : onEmpty().then(() => records);
   }
 
   private async *serve(
     slice: Slice,
-    cached: CachedResult,
+    reading: Records | Promise<Records>,
     content: Content,
     use: ListingUse,
   ): Batches<IndexedRecord> {
     const { reader, settings } = this.plan;
-    const { snapshot } = reader;
-    if (snapshot !== undefined && !(await this.holdsIn(snapshot, cached)))
-      return yield* this.read(slice, content, use);
-    const pause = this.finishCached(slice, cached.records, content);
-    if (pause !== null) await pause;
-    const records = untilAborted(cached.records, settings.signal);
-    yield snapshot === undefined ? records : whileActive(records, snapshot);
+    const records = reading instanceof Promise ? await reading : reading;
+    if (records === null) yield* this.read(slice, content, use);
+    else yield reader.whileActive?.(records) ?? untilAborted(records, settings.signal);
   }
 
   private read(slice: Slice, content: Content, use: ListingUse): Batches<IndexedRecord> {
@@ -448,12 +432,5 @@ export class PreparedQuery {
       list: ({ from, to, partition }, limit) =>
         reader.keys({ from, to, order, limit, home: partition!, isHomeOnly: true, entriesOf }),
     };
-  }
-}
-
-function* whileActive<Found>(rows: Iterable<Found>, snapshot: SnapshotReads): Iterable<Found> {
-  for (const row of rows) {
-    snapshot.checkActive();
-    yield row;
   }
 }

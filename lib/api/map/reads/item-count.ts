@@ -1,11 +1,13 @@
 /**
  * Counts the items of a key range at one moment. The sequencer counts them, because it knows the writes
- * that overlap the count and remembers the result. A worker thread asks it only if there is such a write.
+ * that overlap the count and remembers the result. While the sequencer's thread is blocked, a worker
+ * thread counts on the nodes instead, which succeeds if no write overlaps the count.
  */
 import { checkAborted } from '../../../core/errors.ts';
 import { currentItem } from '../../../map-contract/format/item.ts';
 import { countOnNodes } from '../../../map-contract/reads/count-slices.ts';
 import { scanItemBatches } from '../../../map-contract/reads/item-scan.ts';
+import { unlessWritten } from '../../../map-contract/reads/named-items.ts';
 import type { Row } from '../../../map-contract/reads/slices.ts';
 import {
   type CountedRange,
@@ -19,7 +21,8 @@ import type { MapEnvironment } from '../../../map-contract/store/map-environment
 import type { ScannedRecord } from '../../bucket/live-records.ts';
 import { rangeAfter } from '../../bucket/page.ts';
 import type { RequestSettings } from '../../client/client.ts';
-import { listInOneState, type RowSource, stampNameOf, unlessWritten } from './one-state.ts';
+import { listInOneState, stampNameOf } from './one-state.ts';
+import type { RowSource } from './row-source.ts';
 
 /** @throws The same errors as {@link scanItemBatches}. */
 export async function countItems(
@@ -30,10 +33,15 @@ export async function countItems(
   const { items } = environment;
   if (!(await items.ready(settings))) return countInDoubt(environment, scan, settings);
   if (scan.from >= scan.to) return 0;
-  const range = rangeOf(scan);
+  const range = countedRangeOf(scan);
   const countHere = () => countOnNodes(environment, range, settings, null);
   const { isolation } = items;
   if (isolation === undefined) return (await countHere()).count;
+  const known =
+    items.writeStamps && settings.location === undefined
+      ? await isolation.countItems(range, 0, settings)
+      : null;
+  if (known !== null) return known;
   const undisturbed =
     items.writeStamps && (await unlessWritten(items, [stampNameOf(scan)], countHere));
   return undisturbed ? undisturbed.count : await countOnSequencer(isolation, range, settings);
@@ -47,11 +55,15 @@ export async function countAsOf(
   settings: RequestSettings,
 ): Promise<number | null> {
   if (scan.from >= scan.to || !(await items.ready(settings))) return null;
-  const count = await countOnSequencer(items.isolation!, { ...rangeOf(scan), asOfMs }, settings);
+  const count = await countOnSequencer(
+    items.isolation!,
+    { ...countedRangeOf(scan), asOfMs },
+    settings,
+  );
   return count === UNKNOWN_COUNT ? null : count;
 }
 
-function rangeOf({ from, to, isHomeOnly, home }: ItemScan): CountedRange {
+export function countedRangeOf({ from, to, isHomeOnly, home }: ItemScan): CountedRange {
   return { from, to, partition: isHomeOnly ? home! : null };
 }
 

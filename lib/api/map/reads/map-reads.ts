@@ -19,9 +19,16 @@ import {
   scanItems,
   scanKeys,
 } from '../../../map-contract/reads/existing-rows.ts';
+import { readInOneState } from '../../../map-contract/reads/named-items.ts';
 import type { Row } from '../../../map-contract/reads/slices.ts';
-import { checkOffset, listSlice, skippedRowsOf } from '../../../map-contract/reads/slices.ts';
+import {
+  checkOffset,
+  listSlice,
+  type Slice,
+  skippedRowsOf,
+} from '../../../map-contract/reads/slices.ts';
 import type { ItemRange } from '../../../map-contract/store/change-source.ts';
+import { LOOKUP_COUNT_MAX } from '../../../map-contract/store/host-access.ts';
 import type {
   CopyChoice,
   ItemReader,
@@ -47,7 +54,8 @@ import {
 } from '../options/options.ts';
 import { readSelection } from '../options/selection-options.ts';
 import { NodeReads } from './node-reads.ts';
-import { listInOneState, type RowSource, readInOneState } from './one-state.ts';
+import { listInOneState, untilAborted } from './one-state.ts';
+import { listItemsAtOnce, type RowSource } from './row-source.ts';
 import { checkCopy } from './single-replica-reads.ts';
 
 export class MapReads {
@@ -98,7 +106,12 @@ export class MapReads {
       const source = sourceOf(reader, scan, '', rowsOf!, (rest) =>
         slice.offset === 0 ? list(reader, rest) : listExisting(reader, rest, list),
       );
-      if (rowsOf === undefined || reader.mayBeStale) yield* listSlice(source, slice);
+      const found =
+        rowsOf !== undefined && isShort(reader, slice)
+          ? await listItemsAtOnce<Found>(reader, scan, '', slice, rowsOf !== (recordsOf as unknown))
+          : null;
+      if (found !== null) yield reader.whileActive?.(found) ?? untilAborted(found, settings.signal);
+      else if (rowsOf === undefined || reader.mayBeStale) yield* listSlice(source, slice);
       else yield* listInOneState(this.environment, source, slice, settings, 'iterator');
     } catch (error) {
       throw withCaller(error);
@@ -131,16 +144,21 @@ export class MapReads {
     // The longest position in a cursor consists of a group, which escaping can double, the
     // separator and a key.
     const positionBytesMax = 3 * this.environment.limits.keyBytesMax + GROUP_SEPARATOR.length;
-    const source = sourceOf(reader, this.withHome(range), start, recordsOf, (rest) =>
+    const scan = this.withHome(range);
+    const source = sourceOf(reader, scan, start, recordsOf, (rest) =>
       listExisting(reader, rest, scanItems),
     );
+    const listSteps = (slice: Slice): Batches<ListedRecord> =>
+      reader.mayBeStale || slice.limit === Number.POSITIVE_INFINITY
+        ? listSlice(source, slice)
+        : listInOneState(this.environment, source, slice, settings, 'page');
     return {
       scope: { kind: 'map', name, selection, order: range.order, positionBytesMax },
       list: (after, limit) => {
         const slice = { after, offset: after === null ? skippedCount : 0, limit };
-        return reader.mayBeStale || limit === Number.POSITIVE_INFINITY
-          ? listSlice(source, slice)
-          : listInOneState(this.environment, source, slice, settings, 'page');
+        return isShort(reader, slice)
+          ? listShort(reader, scan, start, slice, listSteps)
+          : listSteps(slice);
       },
       positionOf: source.positionOf,
     };
@@ -249,4 +267,20 @@ export function readsOf(environment: StoreEnvironment, given?: string | null): I
   if (given === undefined || given === null) return environment.reads;
   const problem = 'map(): a map on a DynamoDB table cannot have a location';
   throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice: 'Omit `location`.' });
+}
+
+function isShort({ listAtOnce }: ItemReader, { offset, limit }: Slice): boolean {
+  return listAtOnce !== undefined && offset + limit <= LOOKUP_COUNT_MAX;
+}
+
+async function* listShort(
+  reader: ItemReader,
+  scan: ItemScan,
+  start: string,
+  slice: Slice,
+  listSteps: (slice: Slice) => Batches<ListedRecord>,
+): Batches<ListedRecord> {
+  const found = await listItemsAtOnce<ListedRecord>(reader, scan, start, slice, false);
+  if (found === null) yield* listSteps(slice);
+  else yield found;
 }

@@ -9,15 +9,14 @@
  *
  * A worker thread first reads without the sequencer, and keeps that result if no write has overlapped it.
  */
-import { type KeyOrder, keyAfter, type RecordKey } from '../../../core/base/address.ts';
+import { keyAfter, type RecordKey } from '../../../core/base/address.ts';
 import type { Batches } from '../../../core/base/batches.ts';
-import { copyBytes } from '../../../core/base/bytes.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { checkAborted } from '../../../core/errors.ts';
-import type { Item, ItemLocation } from '../../../map-contract/format/item.ts';
+import type { ItemState } from '../../../map-contract/format/item.ts';
 import type { KeyRange } from '../../../map-contract/format/key-ranges.ts';
 import { groupOf, mapRangeOf } from '../../../map-contract/format/key-ranges.ts';
-import { stampOf } from '../../../map-contract/format/stamp-counters.ts';
+import { RESTART_COUNT_MAX, unlessWritten } from '../../../map-contract/reads/named-items.ts';
 import {
   afterSkipping,
   expiryOfRow,
@@ -25,13 +24,10 @@ import {
   type Row,
   type SkippedRow,
   type Slice,
-  type SlicedSource,
 } from '../../../map-contract/reads/slices.ts';
-import { closeSession, type ItemState } from '../../../map-contract/store/isolation-access.ts';
-import type { ItemAccess } from '../../../map-contract/store/item-access.ts';
-import type { ItemReader, ItemScan } from '../../../map-contract/store/item-reads.ts';
 import type { MapServices } from '../../../map-contract/store/map-environment.ts';
 import type { RequestSettings } from '../../client/client.ts';
+import { applyStates, type RowSource } from './row-source.ts';
 
 /** A listing with a higher limit is streamed instead, and so is one whose values exceed the fraction. */
 export const LISTED_COUNT_MAX = 1000;
@@ -42,83 +38,13 @@ const SKIPPED_COUNT_MAX = 10_000;
 const ROW_BYTES = 200;
 /** A listing that has become too short reads at least this many further rows. */
 const EXTRA_COUNT_MIN = 8;
-/** After a failover or a flood of writes, a read starts over this many times before it keeps its result. */
-const RESTART_COUNT_MAX = 1;
 
 type Environment = Pick<MapServices, 'items' | 'time' | 'limits'>;
-
-/** A listing to which commits can be applied. */
-export interface RowSource<Found extends Row> extends SlicedSource<Found> {
-  readonly order: KeyOrder;
-  /** The items that can appear in the listing. */
-  readonly items: Pick<ItemScan, 'from' | 'to' | 'isHomeOnly'>;
-  /** The prefix that turns a position into an item's key, or `null` if the items are read one by one. */
-  readonly keyStart: string | null;
-  positionOf(found: Found): string;
-  /** Returns the rows of an existing item. */
-  rowsOf(location: ItemLocation, item: Item): readonly Found[];
-}
 
 /** Returns the name under which writes to a range are counted in shared memory (`write-stamps.ts`). */
 export function stampNameOf({ from, isHomeOnly }: RowSource<Row>['items']): string {
   return (isHomeOnly === true && groupOf(from)) || mapRangeOf(from).from;
 }
-
-/** Runs a read in a worker thread, and returns its result unless a write has overlapped it. */
-export async function unlessWritten<Result>(
-  { writeStamps }: ItemAccess,
-  names: readonly string[],
-  read: () => Promise<Result>,
-): Promise<Result | null> {
-  const stamp = stampOf(writeStamps!, names);
-  if (stamp === null) return null;
-  const result = await read();
-  return stampOf(writeStamps!, names) === stamp ? result : null;
-}
-
-// ----------------------------------------------------------------------------------- Named keys
-
-/** Reads items of one map. */
-export async function readInOneState(
-  { items, time }: Environment,
-  reader: ItemReader,
-  locations: readonly ItemLocation[],
-  settings: RequestSettings,
-): Promise<Item[]> {
-  const read = () => reader.readMany(locations, 'keys');
-  const { isolation } = items;
-  if (isolation === undefined || reader.mayBeStale || locations.length < 2) return read();
-  const cached = items.readCached?.(locations, settings) ?? null;
-  if (cached !== null) return cached;
-  const keys = locations.map(({ recordKey }) => recordKey);
-  let found = items.writeStamps ? await unlessWritten(items, keys, read) : null;
-  for (let restartCount = 0; found === null; restartCount++) {
-    const from = keys.reduce((one, other) => (other < one ? other : one));
-    const to = keyAfter(keys.reduce((one, other) => (other > one ? other : one)));
-    const session = await isolation.follow({ from, to }, settings);
-    try {
-      const result = await read();
-      const states = await isolation.commitsOf(session, null, settings);
-      if (states === null && restartCount < RESTART_COUNT_MAX) continue;
-      const byKey = new Map(states?.map(({ location, item }) => [location.recordKey, item!]));
-      found =
-        byKey.size === 0 ? result : result.map((item, at) => ownCopy(byKey.get(keys[at]!)) ?? item);
-    } finally {
-      void closeSession(isolation, session, settings);
-    }
-  }
-  const { wallMs } = time;
-  return found.map((item) =>
-    item.value !== null && item.expiresMs <= wallMs ? { ...item, value: null } : item,
-  );
-}
-
-/** A codec may pass the bytes to the application, and other readers share those of a commit. */
-export function ownCopy<Found extends Item | undefined>(item: Found): Found {
-  return item?.value ? { ...item, value: copyBytes(item.value) } : item;
-}
-
-// ------------------------------------------------------------------------------------- Listings
 
 /** The kind of call that reads a listing. A page buffers all rows, and the others stream above a size limit. */
 export type ListingUse = 'page' | 'iterator' | 'count';
@@ -233,7 +159,7 @@ class OneStateListing<Found extends Row> {
         if (found !== null) return found;
         if (this.bytes > this.bytesMax || restartCount === RESTART_COUNT_MAX) return null;
       } finally {
-        void closeSession(isolation, session, settings);
+        void isolation.close(session, settings);
       }
     }
   }
@@ -318,27 +244,13 @@ class OneStateListing<Found extends Row> {
     if (states.length === 0 && this.expiresMs === NO_EXPIRY) return this.rows;
     const { wallMs } = this.environment.time;
     const live = this.rows.filter((row) => expiryOfRow(row) > wallMs);
-    if (states.length === 0) return live;
-    const { last } = this;
-    const isBefore = (one: string, other: string) =>
-      source.order === 'ascending' ? one < other : one > other;
-    const changed = new Set(states.map(({ location }) => location.recordKey));
-    const placed = live
-      .filter(({ key }) => !changed.has(key))
-      .map((row) => ({ row, position: this.positionOf(row) }));
-    for (const { location, item } of states) {
-      if (item!.value === null || item!.expiresMs <= wallMs) continue;
-      for (const row of source.rowsOf(location, ownCopy(item!))) {
-        const position = source.positionOf(row);
-        if (
-          (after === null || isBefore(after, position)) &&
-          (hasEnded || !isBefore(last!, position))
-        )
-          placed.push({ row, position });
-      }
-    }
-    return placed
-      .sort((one, other) => (isBefore(one.position, other.position) ? -1 : 1))
-      .map(({ row }) => row);
+    return applyStates<Found, SkippedRow>(
+      source,
+      (row) => this.positionOf(row),
+      live,
+      states,
+      { after, last: hasEnded ? null : this.last },
+      wallMs,
+    );
   }
 }

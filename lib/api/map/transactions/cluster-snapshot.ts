@@ -1,17 +1,16 @@
 /** The caller's side of a cluster's snapshot. */
-import { isIndexKey, type RecordKey } from '../../../core/base/address.ts';
+import { isIndexKey, type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import { splitBySize } from '../../../core/base/lists.ts';
-import type { Item, ItemLocation } from '../../../map-contract/format/item.ts';
-import { isInRange, type KeyRange, mapRangeOf } from '../../../map-contract/format/key-ranges.ts';
+import type { Item, ItemLocation, ItemState } from '../../../map-contract/format/item.ts';
+import { isInRange, type KeyRange } from '../../../map-contract/format/key-ranges.ts';
 import {
-  closeSession,
   type IsolationAccess,
-  type ItemState,
   pollSession,
   type SnapshotRequest,
 } from '../../../map-contract/store/isolation-access.ts';
 import { expiredError } from '../../../map-contract/store/isolation-errors.ts';
 import type { ItemAccess } from '../../../map-contract/store/item-access.ts';
+import type { ListRequest, ListResult } from '../../../map-contract/store/listing.ts';
 import type { PlannedWrite } from '../../../map-contract/store/many-writes.ts';
 import type { SnapshotSource } from '../../../map-contract/store/snapshot-source.ts';
 import type { RequestSettings } from '../../client/client.ts';
@@ -36,15 +35,15 @@ export async function openClusterSnapshot(
 
 class ClusterSnapshot implements SnapshotSource {
   readonly wallMs: number;
-  private readonly items: ItemAccess;
+
   private readonly isolation: IsolationAccess;
-  private readonly session: number;
+  readonly session: number;
+  private isClosed = false;
   private readonly settings: RequestSettings;
-  /** The replaced items that the sequencer has returned so far, by the key prefix of their map. */
-  private readonly replaced = new Map<RecordKey, Map<RecordKey, ItemState>>();
+  /** The replaced items that the sequencer has returned so far, by the name of their map. */
+  private readonly replaced = new Map<string, Map<RecordKey, ItemState>>();
 
   constructor(items: ItemAccess, session: number, wallMs: number, settings: RequestSettings) {
-    this.items = items;
     this.isolation = items.isolation!;
     this.session = session;
     this.wallMs = wallMs;
@@ -68,9 +67,7 @@ class ClusterSnapshot implements SnapshotSource {
     scanned: KeyRange,
     settings: RequestSettings,
   ): Promise<ReadonlyMap<RecordKey, ItemState>> {
-    const { from } = mapRangeOf(scanned.from);
-    const known = this.replaced.get(from) ?? new Map<RecordKey, ItemState>();
-    this.replaced.set(from, known);
+    const known = this.replacedOf(splitRecordKey(scanned.from).name);
     for (const state of await this.isolation.replacedIn(
       this.session,
       scanned,
@@ -86,25 +83,37 @@ class ClusterSnapshot implements SnapshotSource {
     return known;
   }
 
+  async list(request: ListRequest, settings: RequestSettings): Promise<ListResult> {
+    const known = this.replacedOf(request.map);
+    const listing = await this.isolation.list(request, this.session, known.size, settings);
+    for (const state of listing?.states ?? []) known.set(state.location.recordKey, state);
+    if (listing === null || known.size === 0) return listing;
+    const states = [...known.values()];
+    return states.some(({ item }) => item === null) ? null : { ...listing, states };
+  }
+
+  private replacedOf(map: string): Map<RecordKey, ItemState> {
+    if (!this.replaced.has(map)) this.replaced.set(map, new Map());
+    return this.replaced.get(map)!;
+  }
+
   async commit(
     writes: readonly PlannedWrite[],
-    check: () => void,
+    validUntilMs: number,
     settings: RequestSettings,
   ): Promise<void> {
-    const decide = (found: readonly Item[]) => {
-      check();
-      return writes.map(({ next }, at) =>
-        next.value === null && found[at]!.value === null ? null : next,
-      );
-    };
-    const locations = writes.map(({ location }) => location);
-    await this.items.change('transaction', locations, decide, {
-      ...settings,
-      snapshot: this.session,
+    await this.isolation.commit(this.session, writes, validUntilMs, settings);
+    this.isClosed = true;
+  }
+
+  takeConflicts(): Promise<readonly KeyRange[]> {
+    return this.isolation.takeConflicts(this.session, this.settings).catch(() => {
+      this.close();
+      return [];
     });
   }
 
-  close(): Promise<readonly KeyRange[]> {
-    return closeSession(this.isolation, this.session, this.settings);
+  close(): void {
+    if (!this.isClosed) void this.isolation.close(this.session, this.settings);
   }
 }

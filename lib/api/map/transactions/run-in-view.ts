@@ -28,7 +28,6 @@ import { mapRangeOf } from '../../../map-contract/format/key-ranges.ts';
 import { RangeSet, rangeOfKey } from '../../../map-contract/format/range-set.ts';
 import { TransactionSize } from '../../../map-contract/format/transaction-limits.ts';
 import type { SnapshotRequest } from '../../../map-contract/store/isolation-access.ts';
-import { conflictError } from '../../../map-contract/store/isolation-errors.ts';
 import type { StoreEnvironment } from '../../../map-contract/store/map-environment.ts';
 import type { SnapshotSource } from '../../../map-contract/store/snapshot-source.ts';
 import { checkNotNested, endTransaction, runInTransaction } from '../../bucket/nested-writes.ts';
@@ -107,7 +106,7 @@ export async function runSnapshot<Result>(
   } finally {
     signal?.removeEventListener('abort', onAbort);
     state.end();
-    void source.close();
+    source.close();
   }
 }
 
@@ -141,12 +140,14 @@ export async function runTransaction<Result>(
     );
     try {
       const result = await attempt.run(callback);
-      void source.close();
+      source.close();
       return result;
     } catch (error) {
-      const closing = source.close();
-      if (!attempt.mayRetry || attemptCount === ATTEMPT_COUNT_MAX) throw error;
-      const conflicts = await closing;
+      if (!attempt.mayRetry || attemptCount === ATTEMPT_COUNT_MAX) {
+        source.close();
+        throw error;
+      }
+      const conflicts = await source.takeConflicts();
       const isExpiry = conflicts.length === 0 && !isRingletError(error, 'RINGLET_CONTEXT_STALE');
       if (isExpiry && ++expiryCount > EXPIRY_COUNT_MAX) throw error;
       const wanted = [...reserved, ...conflicts, ...attempt.writtenKeys.map(rangeOfKey)];
@@ -272,15 +273,13 @@ class Attempt {
     const writes = [...state.writes.values()];
     const size = new TransactionSize(writes.length, limits);
     for (const { location, next } of writes) size.add(location, next.value, 'new');
-    const check = (): void => {
-      if (state.validUntilMs <= time.wallMs) throw conflictError();
-    };
+
     const timeoutMs = this.endMs - time.nowMs;
     if (timeoutMs <= 0) throw timeoutError('its callback');
     // The commit looks up each item that it writes.
     this.settings.meter?.addRows(writes.length);
     try {
-      await state.source.commit(writes, check, {
+      await state.source.commit(writes, state.validUntilMs, {
         ...this.settings,
         location: state.settings!.location,
         constraints: state.settings!.constraints,

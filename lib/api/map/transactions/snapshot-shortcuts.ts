@@ -7,9 +7,8 @@
  */
 import type { RecordKey } from '../../../core/base/address.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
-import type { Item } from '../../../map-contract/format/item.ts';
+import type { Item, ItemState } from '../../../map-contract/format/item.ts';
 import { isInRange, type KeyRange } from '../../../map-contract/format/key-ranges.ts';
-import { closeSession, type ItemState } from '../../../map-contract/store/isolation-access.ts';
 import type { ItemAccess } from '../../../map-contract/store/item-access.ts';
 import type { SnapshotCount, SnapshotReads } from '../../../map-contract/store/item-reads.ts';
 import type { RequestSettings } from '../../client/client.ts';
@@ -32,10 +31,6 @@ export class SnapshotShortcuts implements SnapshotReads {
     this.settings = settings;
   }
 
-  checkActive(): void {
-    this.view.checkActive();
-  }
-
   async differencesIn(scanned: KeyRange): Promise<ItemState[]> {
     return [...(await this.view.differencesIn(scanned, this.settings)).values()];
   }
@@ -49,8 +44,7 @@ export class SnapshotShortcuts implements SnapshotReads {
   }
 
   private async countIfUnchanged(count: SnapshotCount): Promise<number | null | 'retry'> {
-    const total = await count.countCurrent();
-    return total === null || (await this.changedItemsOf(count)).length === 0 ? total : 'retry';
+    return (await this.view.use(count.countAtOnce(this.view.source.session!))) ?? 'retry';
   }
 
   /** Replaces the changed items in the current count. Their reads and the count must not overlap a commit. */
@@ -78,7 +72,7 @@ export class SnapshotShortcuts implements SnapshotReads {
       await this.changedItemsOf(count);
       return commits?.length === 0 ? total + adjustment : 'retry';
     } finally {
-      void closeSession(isolation, session, settings);
+      void isolation.close(session, settings);
     }
   }
 

@@ -10,19 +10,20 @@ import type { Batches } from '../../../core/base/batches.ts';
 import { checkAborted, RingletError } from '../../../core/errors.ts';
 import type { Item, ItemLocation } from '../../../map-contract/format/item.ts';
 import { isInRange, type KeyRange } from '../../../map-contract/format/key-ranges.ts';
+import { ownCopy } from '../../../map-contract/reads/named-items.ts';
 import type { Row } from '../../../map-contract/reads/slices.ts';
 import type { ItemAccess } from '../../../map-contract/store/item-access.ts';
 import type {
   ItemReader,
   ItemReads,
   ItemScan,
-  ListedKey,
   ListedRecord,
   SnapshotReads,
 } from '../../../map-contract/store/item-reads.ts';
+import type { ListedKey } from '../../../map-contract/store/listing.ts';
 import type { RequestSettings } from '../../client/client.ts';
-import { countAsOf } from '../reads/item-count.ts';
-import { ownCopy } from '../reads/one-state.ts';
+import { countAsOf, countedRangeOf } from '../reads/item-count.ts';
+import { listItemsAtOnce } from '../reads/row-source.ts';
 import { SnapshotShortcuts } from './snapshot-shortcuts.ts';
 import type { ViewState } from './view-state.ts';
 
@@ -62,10 +63,26 @@ export class ViewReads implements ItemReads {
     const counted = await reader.snapshot?.count({
       scanned: range,
       items: range,
+      countAtOnce: async (session) =>
+        scan.from >= scan.to
+          ? 0
+          : this.items.isolation!.countItems(
+              { ...countedRangeOf(scan), asOfMs: this.view.source.wallMs },
+              session,
+              settings,
+            ),
       countCurrent: () => countAsOf(this.items, scan, this.view.source.wallMs, settings),
       rowCountOf: () => 1,
     });
     if (typeof counted === 'number') return counted;
+    const keys = await listItemsAtOnce(
+      reader,
+      scan,
+      '',
+      { after: null, offset: 0, limit: scan.limit },
+      true,
+    );
+    if (keys !== null) return keys.length;
     let count = 0;
     for await (const batch of reader.keys(scan)) for (const _ of batch) count++;
     return count;
@@ -82,6 +99,7 @@ export class ViewReads implements ItemReads {
 class ViewReader implements ItemReader {
   /** The view differs from the current state, so it must not trust or repair the current index entries. */
   readonly mayBeStale = true;
+  readonly listAtOnce: ItemReader['listAtOnce'];
   readonly snapshot: SnapshotReads | undefined;
   private readonly view: ViewState;
   private readonly store: ItemReads;
@@ -94,6 +112,8 @@ class ViewReader implements ItemReader {
     snapshot: SnapshotReads | undefined,
   ) {
     this.snapshot = snapshot;
+    if (view.source.list !== undefined && settings.location === undefined)
+      this.listAtOnce = (request) => view.list(request, settings);
     this.view = view;
     this.store = store;
     this.settings = settings;
@@ -131,7 +151,7 @@ class ViewReader implements ItemReader {
       yield this.whileActive(page);
   }
 
-  private *whileActive<Found>(rows: readonly Found[]): Iterable<Found> {
+  *whileActive<Found>(rows: readonly Found[]): Iterable<Found> {
     for (const row of rows) {
       this.view.checkActive();
       checkAborted('Scan', this.settings.signal);

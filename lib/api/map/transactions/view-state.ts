@@ -5,21 +5,22 @@
  * Invariant: once the view has ended, every read and write fails, including those that were in flight.
  */
 import type { RecordKey } from '../../../core/base/address.ts';
+import { mapPrefix } from '../../../core/base/address.ts';
 import { withYield } from '../../../core/base/yielding-calls.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { isRingletError, RingletError } from '../../../core/errors.ts';
-import type { ItemLocation } from '../../../map-contract/format/item.ts';
+import type { ItemLocation, ItemState } from '../../../map-contract/format/item.ts';
 import { type Item, writeAsItem } from '../../../map-contract/format/item.ts';
 import { isInRange, type KeyRange, mapRangeOf } from '../../../map-contract/format/key-ranges.ts';
 import { ITEM_COUNT_MAX } from '../../../map-contract/format/transaction-limits.ts';
+import { ownCopy } from '../../../map-contract/reads/named-items.ts';
 import { withConstraints } from '../../../map-contract/store/constraints.ts';
-import type { ItemState } from '../../../map-contract/store/isolation-access.ts';
 import { type NewValue, writeOf } from '../../../map-contract/store/item-change.ts';
+import type { ListRequest, ListResult } from '../../../map-contract/store/listing.ts';
 import type { PlannedWrite } from '../../../map-contract/store/many-writes.ts';
 import type { MapServices } from '../../../map-contract/store/map-environment.ts';
 import type { SnapshotSource } from '../../../map-contract/store/snapshot-source.ts';
 import type { RequestSettings } from '../../client/client.ts';
-import { ownCopy } from '../reads/one-state.ts';
 import { WatchedPromise } from './watched-promise.ts';
 
 export type ViewKind = 'snapshot' | 'transaction';
@@ -113,12 +114,31 @@ export class ViewState {
     return own.length === 0 ? replaced : new Map([...replaced, ...own]);
   }
 
+  /** Reads a short listing, whose states include the transaction's own writes. */
+  async list(request: ListRequest, settings: RequestSettings): Promise<ListResult> {
+    const listing = await this.use(this.source.list!(request, settings));
+    if (listing === null || this.kind === 'snapshot') return listing;
+    const { rows, items, wallMs } = listing;
+    const states = new Map(listing.states.map((state) => [state.location.recordKey, state]));
+    for (const { item } of states.values())
+      if (item!.value !== null && item!.expiresMs > wallMs) this.dependOn(item!.expiresMs);
+    for (const [key, write] of this.writes)
+      if (key.startsWith(mapPrefix(request.map))) states.set(key, write);
+    for (const [at, { location, listed }] of rows.entries()) {
+      const item = items[at - rows.length + items.length];
+      if (item?.value !== null && !states.has(location.recordKey))
+        this.dependOn(item?.expiresMs ?? listed.expiresMs!);
+    }
+    return { ...listing, states: [...states.values()] };
+  }
+
   /** Records that the callback has seen an item which expires at a time. */
   dependOn(expiresMs: number): void {
     if (expiresMs < this.validUntilMs) this.validUntilMs = expiresMs;
   }
 
-  private async use<Result>(reading: Promise<Result>): Promise<Result> {
+  /** Waits for a read of the snapshot. */
+  async use<Result>(reading: Promise<Result>): Promise<Result> {
     try {
       const result = await reading;
       this.checkActive();

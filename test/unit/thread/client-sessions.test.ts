@@ -17,7 +17,6 @@ test('a session ends if its close is late, if the client is at its limit, or if 
     commitsOf: () => new Promise(() => {}),
     async close(session) {
       open.delete(session);
-      return [];
     },
   };
   const { items, port } = connectToItems(
@@ -25,12 +24,12 @@ test('a session ends if its close is late, if the client is at its limit, or if 
     { clientCountMax: 1 },
   );
   for (let count = 0; count < 3; count++) await items.isolation.follow(range, settings);
-  await items.isolation.close(1, { ...settings, timeoutMs: 0 }).catch(() => {});
-  // The sequencer handles this call after the first one, whose response may have been too late.
-  await items.isolation.close(0, settings);
+  await items.isolation.close(1, { ...settings, timeoutMs: 0 });
+  await askUntil(() => !open.has(1));
   t.deepEqual([...open], [2, 3]);
   items.isolation.commitsOf(3, null, settings).catch(() => {});
   await items.isolation.close(2, settings);
+  await askUntil(() => !open.has(2));
   t.deepEqual([...open], [3]);
   port.close();
   await askUntil(() => open.size === 0);

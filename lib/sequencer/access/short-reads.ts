@@ -1,0 +1,287 @@
+/**
+ * Executes short reads as a whole, for snapshots and for callers in other threads and processes.
+ *
+ * A read of cached rows is synchronous and fails at any pending key, so it sees one state. Otherwise, the rows come
+ * from the nodes and fill the cache, and the result has the commits that overlap them. A read that is large,
+ * or that the caches may not serve, is left to its caller, so that it neither blocks this thread nor hides a fault.
+ */
+import { rangeAfter } from '../../api/bucket/page.ts';
+import type { RequestSettings } from '../../api/client/request.ts';
+import { indexPrefix, mapPrefix, type RecordKey } from '../../core/base/address.ts';
+import { mapList } from '../../core/base/map-list.ts';
+import { isRingletError } from '../../core/errors.ts';
+import { partitionOfItem } from '../../core/ring/item-locations.ts';
+import type { Item, ItemLocation } from '../../map-contract/format/item.ts';
+import { type EntryRange, mapRangeOf } from '../../map-contract/format/key-ranges.ts';
+import type { MapIndex } from '../../map-contract/format/map-index.ts';
+import { EntryMerge, type EntryStore } from '../../map-contract/reads/entry-merge.ts';
+import { listExisting, scanItems } from '../../map-contract/reads/existing-rows.ts';
+import { MajorityReader } from '../../map-contract/reads/majority-reader.ts';
+import { ownCopy, readInOneState } from '../../map-contract/reads/named-items.ts';
+import { readWindowOf } from '../../map-contract/reads/read-window.ts';
+import type { ItemScan } from '../../map-contract/store/item-reads.ts';
+import {
+  coveredBy,
+  itemOf,
+  type ListedEntry,
+  type ListRequest,
+  type ListResult,
+  type LocatedEntry,
+  locateItem,
+  type ShortListing,
+} from '../../map-contract/store/listing.ts';
+import type { MapEnvironment } from '../../map-contract/store/map-environment.ts';
+import type { EntryCounter } from '../counts/entry-counter.ts';
+import type { Sequencer } from '../sequencer.ts';
+
+const RESULT_BYTES_MAX = 1024 * 1024;
+/** A read from the nodes lists this many further rows, which replace those that overlapping commits remove. */
+const SPARE_COUNT = 4;
+const NONE: readonly never[] = [];
+
+interface ShortReadsOptions {
+  readonly sequencer: Sequencer;
+  readonly counter: EntryCounter;
+  readonly environmentOf: () => MapEnvironment;
+}
+
+export class ShortReads {
+  private readonly options: ShortReadsOptions;
+
+  constructor(options: ShortReadsOptions) {
+    this.options = options;
+  }
+
+  /** See `HostAccess.indexesOf`. */
+  indexesOf(map: string, settings: RequestSettings): readonly MapIndex[] | null {
+    const { isClosed, cached, indexes } = this.options.sequencer;
+    return !isClosed && cached?.accepts(null, settings) && indexes.isCurrent(map, NONE)
+      ? indexes.indexesOf(map)
+      : null;
+  }
+
+  /** See `IsolationAccess.readMany`. */
+  async readMany(
+    locations: readonly ItemLocation[],
+    settings: RequestSettings,
+  ): Promise<readonly Item[] | null> {
+    const environment = this.options.environmentOf();
+    if (this.options.sequencer.cached?.accepts(null, settings) !== true) return null;
+    const items = await readInOneState(
+      environment,
+      new MajorityReader(environment, settings),
+      locations,
+      settings,
+    );
+    return bytesOf(items) > RESULT_BYTES_MAX ? null : items;
+  }
+
+  /** See `IsolationAccess.list`. */
+  async list(
+    request: ListRequest,
+    session: number,
+    knownCount: number,
+    settings: RequestSettings,
+  ): Promise<ListResult> {
+    const { snapshots } = this.options.sequencer;
+    const asOfMs = session === 0 ? undefined : snapshots.timeOf(session);
+    const cached = this.listCached(request, settings, asOfMs, RESULT_BYTES_MAX);
+    let listing = cached ?? (await this.listMissed(request, session, asOfMs, settings));
+    if (listing === null) return listing;
+    if (session !== 0) {
+      const states = snapshots.replacedIn(
+        session,
+        coveredBy(request, listing),
+        knownCount,
+        listing.rows.map(itemOf),
+      );
+      listing = { ...listing, states };
+    }
+    const pause = cached && this.onListed(request, cached);
+    if (pause !== null) await pause;
+    return listing;
+  }
+
+  listCached(
+    request: ListRequest,
+    settings: RequestSettings,
+    asOfMs?: number,
+    bytesMax?: number,
+  ): ShortListing | null {
+    const index = this.indexOf(request, settings);
+    if (index === undefined) return null;
+    const cached = this.options.sequencer.cached!;
+    const cache = cached.openEntries(asOfMs);
+    const { wallMs } = cache.time;
+    const merge = new EntryMerge(request.selected, request.order, request.after);
+    const listed = merge.take(request.count, cache);
+    const { hasEnded } = merge;
+    if (listed.length < request.count && !hasEnded) return null;
+    const rows = this.locate(request, index, listed);
+    const items = cached.peekAll(
+      mapList(rows.slice(this.unreadCountOf(request)), itemOf),
+      wallMs,
+      bytesMax ?? cached.allowanceBytes,
+    );
+    return items && { rows, items, hasEnded, states: NONE, wallMs };
+  }
+
+  onListed({ map, index }: ListRequest, { rows, items }: ShortListing): Promise<void> | null {
+    const cached = this.options.sequencer.cached!;
+    const pause = cached.onHit(
+      'scan',
+      rows.length,
+      (index === 0 ? mapPrefix(map) : indexPrefix(map, index)) as RecordKey,
+    );
+    if (index === 0 || items.length === 0) return pause;
+    return (
+      cached.onHit('get', items.length, rows[rows.length - items.length]!.location.recordKey) ??
+      pause
+    );
+  }
+
+  /** Returns the index of a request, `null` if it has none, or `undefined` if the request cannot be served. */
+  private indexOf(
+    { map, index }: ListRequest,
+    settings: RequestSettings,
+  ): MapIndex | null | undefined {
+    const indexes = this.indexesOf(map, settings);
+    return indexes !== null && index === 0
+      ? null
+      : indexes?.find(({ id, isWhole }) => id === index && isWhole);
+  }
+
+  /** An entry stands for its item only in a range that has no stale entries. */
+  private unreadCountOf({ map, index: id, selected, unreadCount }: ListRequest): number {
+    if (unreadCount === 0 || id === 0) return unreadCount;
+    const ranges = selected.flatMap((one) => one.ranges);
+    return this.options.counter.exactVersion({ map, id, ranges }) === null ? 0 : unreadCount;
+  }
+
+  private locate(
+    { map: name }: ListRequest,
+    index: MapIndex | null,
+    entries: readonly ListedEntry[],
+  ): LocatedEntry[] {
+    const { ring } = this.options.environmentOf();
+    const prefix = mapPrefix(name);
+    const map = { name, partitionOf: (key: RecordKey) => partitionOfItem(ring, prefix, key) };
+    return mapList(entries, (listed) =>
+      index === null
+        ? { listed, values: '', location: { partition: listed.partition, recordKey: listed.key } }
+        : locateItem(map, index, listed),
+    );
+  }
+
+  private async listMissed(
+    request: ListRequest,
+    session: number,
+    asOfMs: number | undefined,
+    settings: RequestSettings,
+  ): Promise<ListResult> {
+    const index = this.indexOf(request, settings);
+    if (index === undefined) return null;
+    const { items, time } = this.options.environmentOf();
+    const isolation = items.isolation!;
+    const range =
+      index === null
+        ? request.selected[0]!.ranges[0]!
+        : mapRangeOf(mapPrefix(request.map) as RecordKey);
+    const follower = session === 0 ? await isolation.follow(range, settings) : 0;
+    try {
+      const found = await this.readRows(request, index, session, asOfMs, settings);
+      if (found === null) return null;
+      // A row without its item can be trusted only at a moment when it is cached.
+      if (found.items.length < found.rows.length)
+        return this.listCached(request, settings, asOfMs, RESULT_BYTES_MAX);
+      const scanned = index === null ? (coveredBy(request, found)[0] ?? null) : null;
+      const states = session === 0 ? await isolation.commitsOf(follower, scanned, settings) : NONE;
+      if (states === null || this.indexOf(request, settings) === undefined) return null;
+      return { ...found, states, wallMs: asOfMs ?? time.wallMs };
+    } catch (error) {
+      // The caller's own scan yields the rows before the one that cannot be read.
+      if (isRingletError(error, 'RINGLET_RECORD_CORRUPT')) return null;
+      throw error;
+    } finally {
+      if (follower !== 0) void isolation.close(follower, settings);
+    }
+  }
+
+  /** Returns `null` if the values are too large. */
+  private async readRows(
+    request: ListRequest,
+    index: MapIndex | null,
+    session: number,
+    asOfMs: number | undefined,
+    settings: RequestSettings,
+  ): Promise<Pick<ShortListing, 'rows' | 'items' | 'hasEnded'> | null> {
+    const { map, selected, order, after } = request;
+    const environment = this.options.environmentOf();
+    const cached = this.options.sequencer.cached!;
+    const reader = new MajorityReader(environment, settings);
+    const scanOf = ({ from, to, partition }: EntryRange, limit: number): ItemScan => ({
+      from,
+      to,
+      order,
+      limit,
+      asOfMs,
+      home: partition ?? partitionOfItem(environment.ring, '', from),
+      isHomeOnly: partition !== null,
+    });
+    const count = request.count + (session === 0 && request.count > 1 ? SPARE_COUNT : 0);
+    const unreadCount = this.unreadCountOf(request);
+    const entries: ListedEntry[] = [];
+    const items: Item[] = [];
+    let bytes = 0;
+    if (index === null && unreadCount === 0) {
+      const { start, ranges } = selected[0]!;
+      for await (const batch of listExisting(
+        reader,
+        rangeAfter(scanOf(ranges[0]!, count), start, after),
+        scanItems,
+      )) {
+        for (const { key, item } of batch) {
+          entries.push({
+            key,
+            partition: partitionOfItem(environment.ring, mapPrefix(map), key),
+            isKnownToExist: true,
+          });
+          items.push(item);
+          bytes += item.value!.length;
+          if (bytes > RESULT_BYTES_MAX) return null;
+        }
+      }
+      return {
+        rows: this.locate(request, index, entries),
+        items,
+        hasEnded: entries.length < count,
+      };
+    }
+    const store: EntryStore = {
+      cache: () =>
+        selected.length > 1 && cached.accepts(null, settings) ? cached.openEntries(asOfMs) : null,
+      onHit: (entryCount) =>
+        cached.onHit('scan', entryCount, indexPrefix(map, request.index) as RecordKey),
+      list: (range, limit) => reader.keys(scanOf(range, limit)),
+    };
+    for await (const batch of new EntryMerge(selected, order, after).list(count, store))
+      entries.push(...batch);
+    const rows = this.locate(request, index, entries);
+    const window = readWindowOf(environment, map);
+    for (let at = unreadCount; at < rows.length; at = unreadCount + items.length) {
+      const part = rows.slice(at, at + window.countMax).map(itemOf);
+      const found = await (session === 0
+        ? reader.readMany(part, null)
+        : environment.items.isolation!.readSnapshot(session, part, settings));
+      for (const { value } of found) window.onValue(value);
+      items.push(...found.map(ownCopy));
+      bytes += bytesOf(found);
+      if (bytes > RESULT_BYTES_MAX) return null;
+    }
+    return { rows, items, hasEnded: rows.length < count };
+  }
+}
+
+function bytesOf(items: readonly Item[]): number {
+  return items.reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
+}

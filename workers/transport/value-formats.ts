@@ -1,0 +1,241 @@
+/**
+ * The binary formats of the values in the calls for map items.
+ *
+ * Invariant: whatever a client sends is validated here. The sequencer trusts its input, so an invalid request
+ * could crash the host process.
+ */
+import { keyAfterPrefix } from '../../lib/api/bucket/scan.ts';
+import {
+  INDEXED_PREFIX,
+  INTENT_PREFIX,
+  indexPrefix,
+  MAP_START,
+  mapPrefix,
+  type PartitionId,
+  type RecordKey,
+} from '../../lib/core/base/address.ts';
+import { MalformedError } from '../../lib/core/base/bytes.ts';
+import { NO_EXPIRY } from '../../lib/core/clock/version-set.ts';
+import {
+  binaryString,
+  bytes,
+  flag,
+  oneOf,
+  optional,
+  recordKey,
+  varint,
+} from '../../lib/core/protocol/field-types.ts';
+import type { FieldType } from '../../lib/core/protocol/layout.ts';
+import type { Item, ItemLocation, ItemState } from '../../lib/map-contract/format/item.ts';
+import type {
+  EntryRange,
+  KeyRange,
+  SelectedEntries,
+} from '../../lib/map-contract/format/key-ranges.ts';
+import type { WatchRequest } from '../../lib/map-contract/store/change-source.ts';
+import { LOOKUP_COUNT_MAX } from '../../lib/map-contract/store/host-access.ts';
+import type { EntrySelection } from '../../lib/map-contract/store/index-access.ts';
+import type { CountedRange } from '../../lib/map-contract/store/isolation-access.ts';
+import type {
+  ListedKey,
+  ListRequest,
+  LocatedEntry,
+  ShortListing,
+} from '../../lib/map-contract/store/listing.ts';
+import {
+  checked,
+  checkValid,
+  constant,
+  copiedBytes,
+  fields,
+  list,
+  milliseconds,
+  omissible,
+  packed,
+} from './formats.ts';
+import type { Proposal, SentValue } from './item-messages.ts';
+
+/** The latest time that a `Date` can represent. Adding the current time leaves it a safe integer. */
+const EXPIRY_MS_MAX = 8.64e15;
+
+/**
+ * The end of the key range of the sequencer's internal records (transaction intents and index
+ * lists). All index entries sort after it.
+ */
+const INDEXED_END = keyAfterPrefix(INDEXED_PREFIX);
+
+/**
+ * True for the record keys of maps and their indexes. Clients must not access the sequencer's
+ * internal records.
+ */
+export function isClientKey(key: unknown): key is RecordKey {
+  return typeof key === 'string' && key >= MAP_START && (key < INTENT_PREFIX || key > INDEXED_END);
+}
+
+export const nothing = constant<void>(undefined);
+
+function locationFormat(partitionCount: number): FieldType<ItemLocation> {
+  return {
+    write(writer, { partition, recordKey }) {
+      writer.varint(partition);
+      writer.binaryString(recordKey);
+    },
+    read(reader) {
+      const partition = reader.varint() as PartitionId;
+      const recordKey = reader.binaryString() as RecordKey;
+      checkValid(partition < partitionCount && isClientKey(recordKey), 'item location');
+      return { partition, recordKey };
+    },
+  };
+}
+
+export const item: FieldType<Item> = {
+  write(writer, { ticket, value, expiresMs }) {
+    writer.varint(ticket);
+    copiedBytes.write(writer, value);
+    writer.float64(expiresMs);
+  },
+  read: (reader) => ({
+    ticket: reader.varint(),
+    value: copiedBytes.read(reader),
+    expiresMs: reader.float64(),
+  }),
+};
+
+export const items = list(item);
+
+/** A TTL or an expiry time. A write that cannot be encoded would block its key permanently. */
+export const expiry: FieldType<number> = {
+  write: milliseconds.write,
+  read(reader) {
+    const value = milliseconds.read(reader);
+    checkValid(value <= EXPIRY_MS_MAX || value === NO_EXPIRY, 'expiry');
+    return value;
+  },
+};
+
+const indexerNumber = optional(varint);
+
+export const sentValue: FieldType<SentValue> = {
+  write(writer, { value, ttlMs, expiresMs, indexer = null, isNew = false, ifConfirmed = false }) {
+    copiedBytes.write(writer, value);
+    expiry.write(writer, ttlMs);
+    expiry.write(writer, expiresMs);
+    indexerNumber.write(writer, indexer);
+    flag.write(writer, isNew);
+    flag.write(writer, ifConfirmed);
+  },
+  read: (reader) => ({
+    value: copiedBytes.read(reader),
+    ttlMs: expiry.read(reader),
+    expiresMs: expiry.read(reader),
+    indexer: indexerNumber.read(reader) ?? undefined,
+    isNew: flag.read(reader),
+    ifConfirmed: flag.read(reader),
+  }),
+};
+
+export const optionalValue = optional(sentValue);
+
+export const proposal: FieldType<Proposal> = {
+  write(writer, { ticket, hadValue, next }) {
+    writer.varint(ticket);
+    flag.write(writer, hadValue);
+    optionalValue.write(writer, next);
+  },
+  read: (reader) => ({
+    ticket: reader.varint(),
+    hadValue: flag.read(reader),
+    next: optionalValue.read(reader),
+  }),
+};
+
+/** The formats that contain a partition, for a cluster with this many. */
+export function locatedFormats(partitionCount: number) {
+  const location = locationFormat(partitionCount);
+  const partition = checked(varint as FieldType<PartitionId>, (id) => id < partitionCount);
+  const bounds = { from: checked(recordKey, isClientKey), to: recordKey };
+  const inPartition = { ...bounds, partition: optional(partition) };
+  const ranges = list(fields<EntryRange>(inPartition));
+  const states = list(fields<ItemState>({ location, item: optional(item) }));
+  const twins = packed<readonly ListedKey[]>();
+  const row: FieldType<LocatedEntry> = {
+    write(writer, { listed, values, location: own }) {
+      location.write(writer, own);
+      writer.binaryString(values);
+      writer.binaryString(listed.key);
+      writer.varint(listed.partition);
+      writer.float64(listed.expiresMs ?? NO_EXPIRY);
+      twins.write(writer, listed.twins!);
+    },
+    read: (reader) => ({
+      location: location.read(reader),
+      values: reader.binaryString(),
+      listed: {
+        key: recordKey.read(reader),
+        partition: partition.read(reader),
+        expiresMs: reader.float64(),
+        twins: twins.read(reader),
+        isKnownToExist: true,
+      },
+    }),
+  };
+  const listRequest = fields<ListRequest>({
+    map: binaryString,
+    index: varint,
+    selected: list(fields<SelectedEntries>({ start: binaryString, ranges })),
+    order: oneOf('ascending', 'descending'),
+    after: optional(binaryString),
+    count: varint,
+    unreadCount: varint,
+  });
+  return {
+    location,
+    states,
+    range: fields<KeyRange>(bounds),
+    counted: fields<CountedRange>({ ...inPartition, asOfMs: omissible(milliseconds) }),
+    selection: fields<EntrySelection>({
+      map: binaryString,
+      id: varint,
+      ranges,
+      isMerged: omissible(flag),
+      asOfMs: omissible(milliseconds),
+    }),
+    watched: fields<WatchRequest>({ ...inPartition, isInitial: flag, isLatestOnly: flag }),
+    listRequest: checked(listRequest, isValidListRequest),
+    listing: fields<ShortListing>({
+      rows: list(row),
+      items,
+      hasEnded: flag,
+      states,
+      wallMs: milliseconds,
+    }),
+  };
+}
+
+function isValidListRequest({ map, index, selected, count }: ListRequest): boolean {
+  const prefix = index === 0 ? mapPrefix(map) : indexPrefix(map, index);
+  const end = keyAfterPrefix(prefix);
+  if (count < 1 || Math.max(count, selected.length) > LOOKUP_COUNT_MAX) return false;
+  if (index === 0 && (selected.length !== 1 || selected[0]!.ranges.length !== 1)) return false;
+  return selected.every(({ ranges }) =>
+    ranges.every(({ from, to }) => from >= prefix && to <= end),
+  );
+}
+
+/** The format of a value that has an encoding of its own. */
+export function encodedWith<Value>(
+  encode: (value: Value) => Uint8Array,
+  decode: (bytes: Uint8Array) => Value,
+): FieldType<Value> {
+  return {
+    write: (writer, value) => bytes.write(writer, encode(value)),
+    read(reader) {
+      try {
+        return decode(bytes.read(reader));
+      } catch (cause) {
+        throw new MalformedError('Invalid encoded value', { cause });
+      }
+    },
+  };
+}
