@@ -19,6 +19,7 @@ import { crc32 } from 'node:zlib';
 import type { HighWaterMark } from '../../lib/core/store/opening.ts';
 import { openPrivateFile } from '../system/sync-files.ts';
 import { type DiskSteps, runBlocking, syncDirectorySteps, syncSteps } from '../wal/disk-steps.ts';
+import { FileSyncer } from '../wal/file-syncer.ts';
 import type { WalCheckpoint } from './sqlite-wal.ts';
 
 const SLOT_SIZE = 32;
@@ -104,6 +105,8 @@ export class HighWaterMarkFile {
       return null;
     }
   }
+  /** Exists from before a write of the mark until its fsync, so that it receives the write's error. */
+  private syncer: FileSyncer | null = null;
 
   /** Opens or creates the mark file, and reads both slots. */
   constructor(name: string, file = openPrivateFile(name)) {
@@ -248,6 +251,7 @@ export class HighWaterMarkFile {
     this.slot.writeUInt32LE(crc32(this.content), CONTENT_SIZE);
     const isFirst = this.writeCount % 2 === 0;
     const bytes = isFirst ? this.firstSector : this.slot;
+    this.openSyncer();
     fs.writeSync(this.file, bytes, 0, bytes.length, isFirst ? 0 : SLOT_DISTANCE);
     this.saved = mark;
   }
@@ -279,12 +283,27 @@ export class HighWaterMarkFile {
   }
 
   *syncSteps(): DiskSteps {
-    yield* syncSteps(this.file, this.name, 'fsync');
+    try {
+      yield* syncSteps(this.openSyncer());
+    } finally {
+      this.closeSyncer();
+    }
     if (this.unsyncedDirectory !== null) yield* syncDirectorySteps(this.unsyncedDirectory);
     this.unsyncedDirectory = null;
   }
 
+  private openSyncer(): FileSyncer {
+    this.syncer ??= new FileSyncer(this.file, this.name, 'fsync');
+    return this.syncer;
+  }
+
+  private closeSyncer(): void {
+    this.syncer?.close();
+    this.syncer = null;
+  }
+
   close(): void {
+    this.closeSyncer();
     fs.closeSync(this.file);
   }
 }

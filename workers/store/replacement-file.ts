@@ -7,6 +7,7 @@ import Database from 'better-sqlite3';
 import { renameFile } from '../system/rename-file.ts';
 import { createPrivateFile } from '../system/sync-files.ts';
 import { type DiskSteps, syncSteps } from '../wal/disk-steps.ts';
+import { FileSyncer } from '../wal/file-syncer.ts';
 import { emptyStore, WRITE_VERSION } from './store-file.ts';
 import type { StoreMeta } from './store-meta.ts';
 import { RecordTables, type TableChange } from './tables/record-tables.ts';
@@ -21,6 +22,7 @@ export class ReplacementFile {
   private database: Database.Database | null = null;
   private tables: RecordTables | null = null;
   private descriptor: number | null = null;
+  private syncer: FileSyncer | null = null;
 
   /** Removes the file of an interrupted attempt, so that its space counts as free. */
   constructor(storePath: string) {
@@ -34,6 +36,7 @@ export class ReplacementFile {
     bytes.set(ROLLBACK_MODE, WRITE_VERSION);
     createPrivateFile(this.path, bytes);
     this.descriptor = fs.openSync(this.path, 'r+');
+    this.syncer = new FileSyncer(this.descriptor, this.path);
     this.database = new Database(this.path, { fileMustExist: true });
     this.database.exec(`
       PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF;
@@ -58,7 +61,7 @@ export class ReplacementFile {
   }
 
   *syncSteps(): DiskSteps {
-    yield* syncSteps(this.descriptor!, this.path);
+    yield* syncSteps(this.syncer!);
   }
 
   /** Runs {@link copyUserTables} with this file as the target. */
@@ -89,7 +92,8 @@ export class ReplacementFile {
 
   private close(): void {
     this.database?.close();
+    this.syncer?.close();
     if (this.descriptor !== null) fs.closeSync(this.descriptor);
-    this.database = this.descriptor = null;
+    this.database = this.descriptor = this.syncer = null;
   }
 }

@@ -13,6 +13,7 @@ import { renameFile } from '../system/rename-file.ts';
 import { openPrivateFile } from '../system/sync-files.ts';
 import { type DiskSteps, sleepSteps, syncDirectorySteps, syncSteps } from '../wal/disk-steps.ts';
 import { blocksSuffix, logSuffixes, pinnedWalSuffix } from '../wal/file-names.ts';
+import { FileSyncer } from '../wal/file-syncer.ts';
 import type { NodeStoreOptions } from './node-store.ts';
 import { isReadError } from './store-errors.ts';
 
@@ -123,8 +124,10 @@ function* replaceFile(file: string, bad: readonly number[]): DiskSteps {
 function* copyAround(file: string, target: string, bad: ReadonlySet<number>): DiskSteps {
   const from = fs.openSync(file, 'r');
   let to: number | undefined;
+  let syncer: FileSyncer | undefined;
   try {
     to = openPrivateFile(target);
+    syncer = new FileSyncer(to, target);
     const { size } = fs.fstatSync(from);
     for (let start = 0; start < size; start += BLOCK_BYTES) {
       const bytes = Buffer.alloc(Math.min(BLOCK_BYTES, size - start));
@@ -132,8 +135,9 @@ function* copyAround(file: string, target: string, bad: ReadonlySet<number>): Di
       fs.writeFileSync(to, bytes);
       yield;
     }
-    yield* syncSteps(to, target);
+    yield* syncSteps(syncer);
   } finally {
+    syncer?.close();
     fs.closeSync(from);
     if (to !== undefined) fs.closeSync(to);
   }

@@ -1,9 +1,11 @@
 /**
  * Replaces a file in the background, on an I/O thread if libuv's pool is congested.
  *
- * Invariant: an abandoned attempt in the pool never replaces a newer file. The I/O thread deletes that attempt's
- * temporary file and uses another name, so a rename that is already queued finds nothing to rename.
+ * Invariant: an abandoned attempt in the pool never touches the files of a later one, even of another process.
+ * Each attempt has a unique temporary file, and first deletes those of earlier attempts, so a rename that is
+ * already queued finds nothing to rename.
  */
+import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
 import { inheritOwner } from './file-owner.ts';
@@ -22,7 +24,7 @@ type Guard = (status: FileIdentity) => boolean;
 /**
  * Replaces a file atomically and durably, without blocking this thread on the disk.
  *
- * @param unfinished The temporary name of the new file, on the same disk.
+ * @param unfinished The prefix of the new file's temporary name, on the same disk.
  * @param mayContinue Called with the status of the directory before anything is created in it, and
  * with that of the new file before the rename.
  * @returns the status of the new file, or `null` if `mayContinue` returned false
@@ -42,23 +44,40 @@ export function publishInBackground(
   );
 }
 
+/** Returns the paths of the temporary files among the entries of their directory. */
+function temporaryFiles(unfinished: string, entries: readonly string[]): string[] {
+  return entries
+    .filter((entry) => entry.startsWith(path.basename(unfinished)))
+    .map((entry) => path.join(path.dirname(unfinished), entry));
+}
+
 async function publishInPool(
   { name, unfinished }: Names,
   text: string,
   mayContinue: Guard,
 ): Promise<FileIdentity | null> {
   const parent = path.dirname(name);
-  if (!mayContinue(await fs.promises.stat(parent))) return null;
-  await fs.promises.rm(unfinished, { force: true });
-  const file = await fs.promises.open(unfinished, 'wx', 0o600);
-  inheritOwner(file.fd, unfinished);
-  const status = await file
-    .writeFile(text)
-    .then(() => file.datasync())
-    .then(() => file.stat())
-    .finally(() => file.close());
-  if (!mayContinue(status)) return null;
-  await renameFileAsync(unfinished, name);
+  const own = `${unfinished}-${randomUUID()}`;
+  const directory = await fs.promises.stat(parent);
+  if (!mayContinue(directory)) return null;
+  const entries = await fs.promises.readdir(path.dirname(unfinished));
+  for (const stale of temporaryFiles(unfinished, entries))
+    if (mayContinue(directory)) await fs.promises.rm(stale, { force: true });
+  if (!mayContinue(directory)) return null;
+  const file = await fs.promises.open(own, 'wx', 0o600);
+  inheritOwner(file.fd, own);
+  let status: FileIdentity;
+  try {
+    status = await file
+      .writeFile(text)
+      .then(() => file.datasync())
+      .then(() => file.stat())
+      .finally(() => file.close());
+    if (!mayContinue(status)) return null;
+    await renameFileAsync(own, name);
+  } finally {
+    await fs.promises.rm(own, { force: true });
+  }
   if (process.platform === 'win32') return status;
   const handle = await fs.promises.open(parent, 'r');
   await handle
@@ -74,9 +93,11 @@ async function publishOnIoThread(
   mayContinue: Guard,
 ): Promise<FileIdentity | null> {
   const parent = path.dirname(name);
-  const own = `${unfinished}2`;
+  const own = `${unfinished}-${randomUUID()}`;
   if (!mayContinue(await ioThreads.call('stat', [parent]))) return null;
-  for (const stale of [unfinished, own]) await ioThreads.call('rm', [stale, { force: true }]);
+  const entries = await ioThreads.call<string[]>('readdir', [path.dirname(unfinished)]);
+  for (const stale of temporaryFiles(unfinished, entries))
+    await ioThreads.call('rm', [stale, { force: true }]);
   const file = await ioThreads.call<number>('open', [own, 'wx', 0o600]);
   inheritOwner(file, own);
   const status = await ioThreads

@@ -8,11 +8,14 @@
 import fs from 'node:fs';
 import { Worker } from 'node:worker_threads';
 import { clearTimeout, type HostTimer, setDeadline, setTimeout } from './host-time.ts';
+import { countAvailableFiles } from './open-files.ts';
 
 /** At this limit, calls queue. Each file has at most one call in flight, which bounds the queue. */
 const THREAD_COUNT_MAX = 16;
 const GROWTH_DELAY_MS = 5;
 const IDLE_MS = 5000;
+/** A thread's event loop needs descriptors, and must not take the last ones of the process. */
+const AVAILABLE_FILES_MIN = 32;
 
 const RUNNING = 1;
 const FAILED = 2;
@@ -104,6 +107,10 @@ class IoThreads {
   }
 
   private start(): void {
+    if (countAvailableFiles(AVAILABLE_FILES_MIN) < AVAILABLE_FILES_MIN) {
+      if (this.threads.length === 0) this.runQueueBlocking();
+      return;
+    }
     let worker: Worker;
     try {
       // The thread inherits no preloads, and the descriptors that it opens outlive it.

@@ -1,21 +1,20 @@
 /**
  * Runs long storage procedures, such as crash recovery, either at once or in the background.
  *
- * A procedure is a generator. It yields each fsync or other long wait, and yields nothing
+ * A procedure is a generator. It yields each operation that waits for the disk, and yields nothing
  * wherever it may be paused. Both drivers therefore run the same code with the same order of fsyncs.
- *
- * Reads and truncations run on the procedure's own thread in small steps, as those of SQLite do. In libuv's pool,
- * they would wait for the application's work, and could not safely be abandoned.
  *
  * A thread pool could take over only the replay of the log, because a SQLite connection cannot move
  * between threads.
  */
 import fs from 'node:fs';
 import { performance, setImmediate, setTimeout } from '../system/host-time.ts';
+import { ioThreads } from '../system/io-threads.ts';
 import { ifExists } from '../system/lost-files.ts';
 import { isUnsupportedSync } from '../system/sync-files.ts';
+import { probePool, threadPool } from '../system/thread-pool.ts';
 import type { Disk } from './disk.ts';
-import { FileSyncer, type SyncCall } from './file-syncer.ts';
+import { FileSyncer } from './file-syncer.ts';
 
 /**
  * The bounds of the time after which a background procedure returns to the event loop. Within them, a
@@ -26,7 +25,7 @@ const SLICE_MS_MAX = 2;
 
 const SLEEP_SLICE_MS = 100;
 
-/** The number of bytes that one step reads or truncates. */
+/** The number of bytes that one step reads. */
 const STEP_BYTES_MAX = 1024 * 1024;
 
 /** An operation that waits for the disk. A driver calls one of its two methods. */
@@ -128,27 +127,22 @@ export function* sleepSteps(durationMs: number): DiskSteps {
   }
 }
 
-export function* syncSteps(
-  descriptor: number,
-  path: string,
-  call: SyncCall = 'fdatasync',
-): DiskSteps {
+export function* syncSteps(file: FileSyncer): DiskSteps {
   yield {
-    runBlocking: () => fs[`${call}Sync`](descriptor),
-    runInBackground: (disk) => {
-      const file = new FileSyncer(descriptor, path, call);
-      return completion((onEnd) => disk.sync(file, onEnd)).finally(() => file.close());
-    },
+    runBlocking: () => file.syncBlocking(),
+    runInBackground: (disk) => completion((onEnd) => disk.sync(file, onEnd)),
   };
 }
 
-/** Fsyncs the content of a file, if the file exists. */
+/** Fsyncs the content of a file, if the file exists. This releases the process's POSIX locks on it. */
 export function* syncFileSteps(file: string): DiskSteps {
   const descriptor = ifExists(() => fs.openSync(file, 'r+'));
   if (descriptor === null) return;
+  const syncer = new FileSyncer(descriptor, file);
   try {
-    yield* syncSteps(descriptor, file);
+    yield* syncSteps(syncer);
   } finally {
+    syncer.close();
     fs.closeSync(descriptor);
   }
 }
@@ -157,21 +151,30 @@ export function* syncFileSteps(file: string): DiskSteps {
 export function* syncDirectorySteps(directory: string): DiskSteps {
   if (process.platform === 'win32') return;
   const descriptor = fs.openSync(directory, 'r');
+  const syncer = new FileSyncer(descriptor, directory, 'fsync');
   try {
-    yield* syncSteps(descriptor, directory, 'fsync');
+    yield* syncSteps(syncer);
   } catch (error) {
     if (!isUnsupportedSync(error)) throw error;
   } finally {
+    syncer.close();
     fs.closeSync(descriptor);
   }
 }
 
 export function* truncateSteps(descriptor: number, size: number): DiskSteps {
-  for (let end = fs.fstatSync(descriptor).size; end > size; ) {
-    end = Math.max(size, end - STEP_BYTES_MAX);
-    fs.ftruncateSync(descriptor, end);
-    yield;
-  }
+  yield {
+    runBlocking: () => fs.ftruncateSync(descriptor, size),
+    runInBackground: async () => {
+      // An abandoned truncation would destroy later writes, so it enters only a pool that has just responded.
+      const isPoolFree = await threadPool.run(
+        () => new Promise<boolean>((resolve) => probePool(() => resolve(true))),
+        async () => false,
+      );
+      if (isPoolFree) await completion((onEnd) => fs.ftruncate(descriptor, size, onEnd));
+      else await ioThreads.call('ftruncate', [descriptor, size]);
+    },
+  };
 }
 
 /** Fills `target` from a file. Returns the number of bytes read, which is smaller at the file's end. */
@@ -183,10 +186,40 @@ export function* readSteps(
   let end = 0;
   while (end < target.length) {
     const size = Math.min(STEP_BYTES_MAX, target.length - end);
-    const byteCount = fs.readSync(descriptor, target, end, size, position + end);
-    if (byteCount === 0) break;
-    end += byteCount;
-    yield;
+    const start = end;
+    yield {
+      runBlocking: () => {
+        end += fs.readSync(descriptor, target, start, size, position + start);
+      },
+      runInBackground: async () => {
+        const bytes = await readInBackground(descriptor, size, position + start);
+        target.set(bytes, start);
+        end += bytes.length;
+      },
+    };
+    if (end === start) break;
   }
   return end;
+}
+
+/** Each attempt has its own buffer and an explicit position, so an abandoned one changes nothing. */
+function readInBackground(descriptor: number, size: number, position: number): Promise<Uint8Array> {
+  return threadPool.run<Uint8Array>(
+    () =>
+      new Promise((resolve, reject) => {
+        fs.read(
+          descriptor,
+          Buffer.allocUnsafeSlow(size),
+          0,
+          size,
+          position,
+          (error, count, bytes) => (error ? reject(error) : resolve(bytes.subarray(0, count))),
+        );
+      }),
+    async () => {
+      const bytes = new Uint8Array(new SharedArrayBuffer(size));
+      const count = await ioThreads.call<number>('read', [descriptor, bytes, 0, size, position]);
+      return bytes.subarray(0, count);
+    },
+  );
 }

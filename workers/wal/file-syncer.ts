@@ -7,9 +7,11 @@
  *    also checks that thread's result. After any failure, even of an abandoned fsync, all later fsyncs fail.
  * 2. The pool's descriptor is not closed under a queued call. The caller keeps the file's own descriptor open
  *    until its background fsync has ended, and runs only one of those at a time.
+ * 3. The caller creates the syncer before its writes, because a descriptor may miss earlier errors. It closes the
+ *    syncer after any SQLite connection to the file, because closing a descriptor releases the POSIX locks.
  *
- * A process that is close to its limit of open files has no second descriptor. Its fsyncs cannot be abandoned,
- * so they wait for the pool unless it is already known to be congested.
+ * A process that is close to its limit of open files has no second descriptor. It never uses the pool, where an
+ * fsync could consume an error without the knowledge of a blocking one.
  */
 import fs from 'node:fs';
 import { CallState, ioThreads } from '../system/io-threads.ts';
@@ -48,9 +50,8 @@ export class FileSyncer {
 
   syncInBackground(onEnd: OnEnd): void {
     const { poolDescriptor } = this;
-    if (threadPool.isCongested) this.syncOnIoThread(onEnd);
-    else if (poolDescriptor !== null) this.syncInPool(poolDescriptor, onEnd);
-    else fs[this.call](this.descriptor, (error) => onEnd(this.record(error)));
+    if (poolDescriptor === null || threadPool.isCongested) this.syncOnIoThread(onEnd);
+    else this.syncInPool(poolDescriptor, onEnd);
   }
 
   syncBlocking(): void {

@@ -247,6 +247,8 @@ export class LogFile {
       this.size = fs.fstatSync(this.openDescriptor).size;
     }
     const hadContent = this.size > 0;
+    // The syncer must exist before the writes of recovery, to receive their errors.
+    if (hadContent) void this.syncer;
     if (this.size > this.end) yield* truncateSteps(this.openDescriptor, this.end);
     this.size = this.end;
     if (this.lacksHeader && this.end > 0) {
@@ -355,9 +357,13 @@ export class LogFile {
     }
   }
 
-  close(): void {
+  closeSyncer(): void {
     this.openSyncer?.close();
     this.openSyncer = null;
+  }
+
+  close(): void {
+    this.closeSyncer();
     if (this.openDescriptor !== null) fs.closeSync(this.openDescriptor);
     this.openDescriptor = null;
   }

@@ -198,11 +198,15 @@ export class WriteAheadLog implements FsyncListener {
    */
   *begin(isSuspect: boolean): DiskSteps {
     const kept: LogFile[] = [];
-    for (const file of this.files) if (yield* file.open()) kept.push(file);
-    if (isSuspect) for (const file of kept) yield* file.rewrite();
-    // Recovered records must be durable before they are served, even if the disk has no room for
-    // new ones.
-    for (const file of kept) yield* syncSteps(file.descriptor, file.path);
+    try {
+      for (const file of this.files) if (yield* file.open()) kept.push(file);
+      if (isSuspect) for (const file of kept) yield* file.rewrite();
+      // Recovered records must be durable before they are served, even if the disk has no room for
+      // new ones.
+      for (const file of kept) yield* syncSteps(file.syncer);
+    } finally {
+      for (const file of this.files) file.closeSyncer();
+    }
     this.syncedNumber = this.commitNumber;
     if (this.current.end === 0) this.resetFile(this.current);
     this.current.reserve(RESERVED_BYTES);

@@ -11,10 +11,12 @@ import { Worker } from 'node:worker_threads';
 import { gzip } from 'node:zlib';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
 import { BackgroundFsync } from '../../../workers/store/background-fsync.ts';
+import { ReplacementFile } from '../../../workers/store/replacement-file.ts';
 import { publishInBackground } from '../../../workers/system/background-publish.ts';
 import { ioThreads } from '../../../workers/system/io-threads.ts';
 import { threadPool } from '../../../workers/system/thread-pool.ts';
 import { Disk } from '../../../workers/wal/disk.ts';
+import { readSteps, runInBackground, truncateSteps } from '../../../workers/wal/disk-steps.ts';
 import { FileSyncer } from '../../../workers/wal/file-syncer.ts';
 import { protectLocks } from '../../../workers/wal/late-close.ts';
 import { askUntil } from '../runner/ask-until.ts';
@@ -51,6 +53,10 @@ function until(condition: () => boolean): Promise<boolean> {
 function openCount(): number {
   const links = fs.readdirSync('/proc/self/fd').map((name) => `/proc/self/fd/${name}`);
   return links.filter((link) => fs.existsSync(link) && fs.readlinkSync(link) === file).length;
+}
+
+function temporaryFiles(): string[] {
+  return fs.readdirSync(root).filter((name) => name.startsWith('file.new'));
 }
 
 function sync(syncer: FileSyncer): Promise<Error | null> {
@@ -166,6 +172,70 @@ const scenarios: Record<string, () => Promise<unknown>> = {
     assert.notEqual(await background, null);
   },
 
+  async fileLimit() {
+    execFileSync('prlimit', [`--pid=${process.pid}`, '--nofile=80']);
+    const syncer = new FileSyncer(fs.openSync(file, 'w'), file);
+    assert.equal(openCount(), 1);
+    await sync(syncer);
+    const fault = IoFaults.inherited().inject({ operation: 'fsync', file, times: 1 });
+    const background = sync(syncer);
+    while (fault.failureCount() === 0);
+    assert.throws(() => syncer.syncBlocking(), { code: 'EIO' });
+    assert.notEqual(await background, null);
+  },
+
+  async recovery() {
+    const descriptor = fs.openSync(file, 'w+');
+    const spies = [mock.method(fs, 'readSync'), mock.method(fs, 'ftruncateSync')];
+    for (const isBlocked of [false, true]) {
+      fs.writeFileSync(file, 'abcd');
+      const release = isBlocked ? blockPool() : null;
+      const target = Buffer.alloc(4, '-');
+      assert.equal(await runInBackground(readSteps(descriptor, target, 1), new Disk()), 3);
+      await runInBackground(truncateSteps(descriptor, 1), new Disk());
+      fs.appendFileSync(file, 'new');
+      await release?.();
+      assert.equal(`${target} ${fs.readFileSync(file, 'utf8')}`, 'bcd- anew');
+    }
+    for (const spy of spies)
+      assert(spy.mock.calls.every((call) => call.arguments[0] !== descriptor));
+  },
+
+  async replacement() {
+    const replacement = new ReplacementFile(file);
+    replacement.create({
+      clusterId: 'c',
+      nodeId: 'a',
+      incarnation: 1,
+      durability: 'full',
+      isClean: true,
+      bootId: '',
+      writtenNumber: 0,
+    });
+    replacement.connection.exec('CREATE TABLE locked (a)');
+    const spies = [mock.method(fs, 'openSync'), mock.method(fs, 'closeSync')];
+    await runInBackground(replacement.syncSteps(), new Disk());
+    for (const spy of spies) assert.equal(spy.mock.callCount(), 0);
+  },
+
+  async staleTemporary() {
+    const names = { name: file, unfinished: `${file}.new` };
+    for (const step of [1, 2, 3, 4]) {
+      fs.writeFileSync(`${names.unfinished}-crashed`, '');
+      let release: (() => Promise<unknown>) | undefined;
+      let count = 0;
+      await publishInBackground(names, 'old', () => {
+        if (++count === step) release = blockPool();
+        return true;
+      });
+      fs.writeFileSync(names.unfinished, 'of another process');
+      await release!();
+      assert.equal(fs.readFileSync(names.unfinished, 'utf8'), 'of another process');
+      assert.deepEqual(temporaryFiles(), ['file.new']);
+      fs.rmSync(names.unfinished);
+    }
+  },
+
   async descriptors() {
     fs.writeFileSync(file, '');
     const fsync = new BackgroundFsync(file, 'file');
@@ -186,7 +256,7 @@ const scenarios: Record<string, () => Promise<unknown>> = {
     const names = { name: file, unfinished: `${file}.new` };
     let release: (() => Promise<unknown>) | undefined;
     await publishInBackground(names, 'old', () => {
-      if (fs.existsSync(names.unfinished)) release ??= blockPool();
+      if (temporaryFiles().length > 0) release ??= blockPool();
       return true;
     });
     await publishInBackground(names, 'new', () => true);
