@@ -49,8 +49,19 @@ export function testEventLoop(test: Suite): void {
     const queue = new JobQueue<number>(one, `${name}jobs`);
     const cache = new RingletStore(one, `${name}cache`);
     await map.set('held', { n: 1 });
+    const ended = map.watch();
+    await ended.return();
     const calls: Calls = {
       ...callsOf(map),
+      abortedWatch: () => map.watch({ signal: AbortSignal.abort() }).next(),
+      ready: () => map.watch({ signal: AbortSignal.abort() }).ready!,
+      shortWatch: async () => {
+        const watch = map.watch();
+        await watch.ready;
+        await watch.return();
+      },
+      next: () => ended.next(),
+      return: () => ended.return(),
       indexNames: () => map.indexNames(),
       items: () => store.transaction([[map, 'held']]),
       transaction: () => store.transaction(async () => {}),

@@ -1,5 +1,7 @@
 /** The async iterator that `map.watch()` returns, and its public types. */
 import type { ItemKey } from '../../../core/base/key.ts';
+import type { HostTime } from '../../../core/base/time.ts';
+import { withYield } from '../../../core/base/yielding-calls.ts';
 import { checkAborted } from '../../../core/errors.ts';
 import type { ChangeSource, StoredChange } from '../../../map-contract/store/change-source.ts';
 import type { ItemEntry } from '../options/options.ts';
@@ -54,6 +56,7 @@ const END: IteratorReturnResult<void> = Object.freeze({ done: true, value: undef
  */
 export function readChanges<T, K extends ItemKey>(
   source: ChangeSource,
+  time: HostTime,
   signal: AbortSignal | null,
   decode: (change: StoredChange) => ItemChange<T, K>,
 ): ItemChanges<T, K> {
@@ -80,24 +83,25 @@ export function readChanges<T, K extends ItemKey>(
   };
   if (signal?.aborted === true) close();
   signal?.addEventListener('abort', close);
-  const changes: ItemChanges<T, K> = {
-    ready: ready.promise,
-    next: async () => {
-      while (part !== null && index === part.length) {
-        taking ??= take();
-        try {
-          await taking;
-          checkAborted('watch()', signal);
-        } catch (error) {
-          await end();
-          throw error;
-        }
+  const next = async (): Promise<IteratorResult<ItemChange<T, K>, void>> => {
+    while (part !== null && index === part.length) {
+      taking ??= take();
+      try {
+        await taking;
+        checkAborted('watch()', signal);
+      } catch (error) {
+        await end();
+        throw error;
       }
-      return part === null ? END : { done: false, value: decode(part[index++]!) };
-    },
-    return: end,
+    }
+    return part === null ? END : { done: false, value: decode(part[index++]!) };
+  };
+  const changes: ItemChanges<T, K> = {
+    ready: withYield(time, ready.promise),
+    next: () => withYield(time, next()),
+    return: () => withYield(time, end()),
     [Symbol.asyncIterator]: () => changes,
-    [Symbol.asyncDispose]: async () => void (await end()),
+    [Symbol.asyncDispose]: async () => void (await withYield(time, end())),
   };
   return changes;
 }

@@ -22,7 +22,9 @@ export function watchMap<T, K extends ItemKey>(
   const settings = map.reads.settingsOf({ signal });
   const request = { ...range, isInitial, isLatestOnly };
   const source = map.environment.items.watch(request, settings);
-  return readChanges(source, settings.signal, (change) => changeOf<T, K>(map, change));
+  return readChanges(source, map.environment.time, settings.signal, (change) =>
+    changeOf<T, K>(map, change),
+  );
 }
 
 function changeOf<T, K extends ItemKey>(
