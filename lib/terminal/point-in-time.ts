@@ -63,7 +63,13 @@ function parseAbsolute(text: string, nowMs: number): number {
     .replace(/^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(?!\d)/, '$1-$2-$3T$4:$5')
     .replace(/(?<=^| )(\d\d?)\.(?=\d\d ?[AP]\.?M\b)/, '$1:')
     .replace(/(?<=[+-]\d{4}) \(.*\)$/, '')
-    .replace(/\bNOON\b/, '12:00');
+    .replace(
+      /(?<=^| )12:00 (?=NOON|MIDDAY|MIDNIGHT)|(?<=(?:^|\d{4},? |-\d\d |DAY |AT ))12 (?=NOON|MIDDAY|MIDNIGHT)/,
+      '',
+    )
+    .replace(/\b(?:NOON|MIDDAY)\b/, '12:00')
+    // As in ISO 8601, midnight is the start of its date.
+    .replace(/\bMIDNIGHT\b/, '00:00');
   const clock = CLOCK.exec(expanded) ?? reject(`The time of day is missing. ${EXPECTED}`);
   const words = expanded
     .replace(CLOCK, ' ')

@@ -6,6 +6,7 @@ const FORMATS: readonly (readonly [pattern: RegExp, name: string])[] = [
   [/^(?:---$|(?:- )?[\w-]+:(?: |$))/, 'YAML'],
   [/^[^{]*\t/, 'tab-separated values (TSV)'],
   [/^[^{]*[,;|]/, 'CSV'],
+  [/^[\p{L}\p{N}_][^{}[\]"\p{Cc}]*$/u, 'plain text or CSV with one column'],
 ];
 
 /** Returns the probable format of a line that is not valid JSON, or `null` if it may be damaged JSON. */

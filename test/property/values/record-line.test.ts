@@ -152,6 +152,8 @@ const refused: [line: string | Uint8Array, message: RegExp][] = [
   ['{"id":1}', /plain JSON object.*Convert the file/],
   ['id,name', /looks like CSV.*Convert the file to JSON Lines/],
   ['"id";"name"', /looks like CSV/],
+  ['email', /CSV with one column.*Convert the file/],
+  ['ann@example.com', /CSV with one column/],
   ['id\tname', /looks like tab-separated/],
   ['- id: 1', /looks like YAML/],
   ['INSERT INTO users VALUES (1, 2);', /looks like SQL/],
