@@ -189,3 +189,15 @@ test.serial(
     t.like(await bench(...flags), { status: 0 });
   },
 );
+
+test.serial('setup runs once in a new directory, on known records and on a copy', async (t) => {
+  const { dataDir, open, bench, module } = fixture(t);
+  const log = `${dataDir}.log`;
+  const flags = module(`process.getBuiltinModule('fs').appendFileSync(${JSON.stringify(log)}, 'x');
+    await cluster.map('carts').set('a', 1);`);
+  for (const more of [['--load-only'], ['--load-only'], WIPE])
+    t.like(await bench(...flags, ...more), { status: 0 });
+  await open((cluster) => cluster.map('carts').set('a', 2));
+  t.like(await bench(...flags), { status: 0 });
+  t.is(fs.readFileSync(log, 'utf8'), 'xxxx');
+});
