@@ -125,12 +125,8 @@ function declare(partitionCount: number): {
   readonly [Group in keyof StoreCalls]: Declarations<StoreCalls[Group]>;
 } {
   const formats = locatedFormats(partitionCount);
-  const [map, id, location, range] = [
-    plain(binaryString),
-    plain(varint),
-    plain(formats.location),
-    plain(formats.range),
-  ];
+  const [map, id] = [plain(binaryString), plain(varint)];
+  const [location, range] = [plain(formats.location), plain(formats.range)];
   const [counted, selection] = [plain(formats.counted), plain(formats.selection)];
   const locations = plain(list(formats.location));
   const operation = implied((receiver) => receiver.operation);
@@ -207,26 +203,18 @@ function declare(partitionCount: number): {
     code: oneOf('RINGLET_UNIQUE_VIOLATION'),
     problem: text,
   });
-  const [asGet, asScan, asMap] = [
-    { operation: 'get' },
-    { operation: 'scan' },
-    { operation: 'map' },
-  ];
+  const duplicates = listOf(struct({ id: integer(), failure }));
+  const asGet = { operation: 'get' };
+  const asScan = { operation: 'scan' };
+  const asMap = { operation: 'map' };
   const isMeasured = true;
+  const asWrite: Rules<[string, ...unknown[]]> = { operation: ([name]) => name, isMeasured };
   return {
     items: {
       read: [[location, settings], item, { ...asGet, isMeasured }],
-      set: [
-        [operation, writtenOne, value, settings],
-        varint,
-        { operation: ([name]) => name, isMeasured },
-      ],
+      set: [[operation, writtenOne, value, settings], varint, asWrite],
       setMany: [[writes(() => true), settings, id], nothing, { operation: 'setMany', isMeasured }],
-      change: [
-        [operation, written, decide, settings, unsent()],
-        list(varint),
-        { operation: ([name]) => name, isMeasured },
-      ],
+      change: [[operation, written, decide, settings, unsent()], list(varint), asWrite],
       ready: [[settings], flag, asScan],
       unappliedWrites: [
         [settings],
@@ -247,16 +235,7 @@ function declare(partitionCount: number): {
       forget: [[map, id, settings], nothing, asMap],
       beginFill: [[map, settings], packed(), asMap],
       fill: [[location, indexer, settings, unsent()], list(varint), asMap],
-      endFill: [
-        [
-          map,
-          plain(packed(fill)),
-          plain(packed(listOf(struct({ id: integer(), failure })))),
-          settings,
-        ],
-        nothing,
-        asMap,
-      ],
+      endFill: [[map, plain(packed(fill)), plain(packed(duplicates)), settings], nothing, asMap],
       holds: [[location, id, plain(binaryString), indexer, settings], flag, asMap],
       check: [[location, location, indexer, settings], nothing, asMap],
       count: [[selection, indexer, settings], packed(), asMap],

@@ -77,10 +77,8 @@ export class ItemServer implements Connection {
       watch: async (request) => {
         const { watch, wanted } = request.body;
         this.endWatch(watch);
-        this.watches.set(
-          watch,
-          items.watch(wanted, new ReceivedRequest(this, request, request.timeoutMs, null).settings),
-        );
+        const { settings } = new ReceivedRequest(this, request, request.timeoutMs, null);
+        this.watches.set(watch, items.watch(wanted, settings));
       },
       takeChanges: async (watch) => (await this.watches.get(watch)?.take()) ?? null,
       endWatch: async (watch) => this.endWatch(watch),

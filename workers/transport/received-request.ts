@@ -47,15 +47,7 @@ export class ReceivedRequest implements Receiver {
     signal: AbortSignal | null,
   ) {
     const { calls } = connection;
-    const {
-      operation,
-      replication,
-      coordinator,
-      clientLocation,
-      callbacks,
-      constraints,
-      isBatched,
-    } = request;
+    const { operation, replication, callbacks, constraints, isBatched } = request;
     this.connection = connection;
     this.request = request;
     this.operation = operation;
@@ -64,8 +56,8 @@ export class ReceivedRequest implements Receiver {
       timeoutMs,
       signal,
       required: EMPTY_VECTOR,
-      coordinatorId: coordinator,
-      location: clientLocation,
+      coordinatorId: request.coordinator,
+      location: request.clientLocation,
       isBatched,
       // The client abandons a read at its deadline, so it must not stay in a queue for longer.
       countsWaiting: operation === 'get',

@@ -28,7 +28,7 @@ import type { ChangeSource } from '../../lib/map-contract/store/change-source.ts
 import type { IndexAccess } from '../../lib/map-contract/store/index-access.ts';
 import type { IsolationAccess } from '../../lib/map-contract/store/isolation-access.ts';
 import type { ItemAccess } from '../../lib/map-contract/store/item-access.ts';
-import type { Decision } from '../../lib/map-contract/store/item-change.ts';
+import type { NewValue } from '../../lib/map-contract/store/item-change.ts';
 import type { PlannedWrite } from '../../lib/map-contract/store/many-writes.ts';
 import { reportSharedName } from '../../lib/map-contract/store/queue-maps.ts';
 import type { CallService } from '../../lib/map-contract/store/services.ts';
@@ -239,11 +239,10 @@ export class RemoteItems implements ItemAccess {
 
   readonly set: ItemAccess['set'] = async (operation, location, next, settings) => {
     const bytes = next.value?.length ?? 0;
-
     this.sentBytes += bytes;
     try {
       const sequenceNumber = await this.remote.items.set(operation, location, next, settings);
-      if (sequenceNumber !== 0) countWrites(settings, [next]);
+      if (sequenceNumber !== 0) countWrite(settings, next);
       return sequenceNumber;
     } finally {
       this.sentBytes -= bytes;
@@ -256,11 +255,7 @@ export class RemoteItems implements ItemAccess {
     for (const part of partsOf(writes)) {
       await this.remote.items.setMany(part, settings, index);
       index += part.length;
-      if (settings.meter !== undefined)
-        countWrites(
-          settings,
-          part.map(({ next }) => next),
-        );
+      for (const { next } of part) countWrite(settings, next);
     }
   };
 
@@ -282,7 +277,7 @@ export class RemoteItems implements ItemAccess {
     // The callback's error may depend on the values that it saw. It is therefore reported only after
     // the sequencer has confirmed that they are current and stored on a majority.
     if (callbacks.thrown !== null) throw callbacks.thrown.error;
-    if (settings.meter !== undefined) countWrites(settings, await decision);
+    if (settings.meter !== undefined) for (const next of await decision) countWrite(settings, next);
     return tickets;
   };
 
@@ -303,11 +298,7 @@ export class RemoteItems implements ItemAccess {
       this.hostFor(session === 0).countItems(range, session, settings),
     commit: async (session, writes, validUntilMs, settings) => {
       await this.remote.isolation.commit(session, writes, validUntilMs, settings);
-      if (settings.meter !== undefined)
-        countWrites(
-          settings,
-          writes.map(({ next }) => next),
-        );
+      for (const { next } of writes) countWrite(settings, next);
     },
   };
 
@@ -409,12 +400,8 @@ export class RemoteItems implements ItemAccess {
     // An abandoned read is harmless, and an abandoned write either has an indefinite error or finds
     // no callback. Only a signal and the calls that change indexes therefore need a cancellation.
     const isCancelable = signal !== null || (call.group === 'indexes' && call.method !== 'count');
-    const wait = {
-      timeoutMs: isImpatient ? PATIENCE_MS : timeoutMs + GRACE_MS,
-      signal,
-      errorOf,
-      isCancelable,
-    };
+    const waitMs = isImpatient ? PATIENCE_MS : timeoutMs + GRACE_MS;
+    const wait = { timeoutMs: waitMs, signal, errorOf, isCancelable };
     // Calls without a deadline do not count toward the limits, and do not delay a failover.
     const count = Number.isFinite(timeoutMs) ? 1 : 0;
     callbacks.constraints = settings.constraints;
@@ -562,7 +549,7 @@ function requestOf<Body>(
   };
 }
 
-/** Counts the written items. Only the sequencer knows their index entries. */
-function countWrites({ meter, replication }: RequestSettings, decision: Decision): void {
-  for (const next of decision) if (next !== null) meter?.addWrite(next.value, replication.n);
+/** Counts a written item. Only the sequencer knows its index entries. */
+function countWrite({ meter, replication }: RequestSettings, next: NewValue | null): void {
+  if (next !== null) meter?.addWrite(next.value, replication.n);
 }

@@ -105,14 +105,7 @@ export const item: FieldType<Item> = {
 export const items = list(item);
 
 /** A TTL or an expiry time. A write that cannot be encoded would block its key permanently. */
-export const expiry: FieldType<number> = {
-  write: milliseconds.write,
-  read(reader) {
-    const value = milliseconds.read(reader);
-    checkValid(value <= EXPIRY_MS_MAX || value === NO_EXPIRY, 'expiry');
-    return value;
-  },
-};
+export const expiry = checked(milliseconds, (ms) => ms <= EXPIRY_MS_MAX || ms === NO_EXPIRY);
 
 const indexerNumber = optional(varint);
 
@@ -137,18 +130,7 @@ export const sentValue: FieldType<SentValue> = {
 
 export const optionalValue = optional(sentValue);
 
-export const proposal: FieldType<Proposal> = {
-  write(writer, { ticket, hadValue, next }) {
-    writer.varint(ticket);
-    flag.write(writer, hadValue);
-    optionalValue.write(writer, next);
-  },
-  read: (reader) => ({
-    ticket: reader.varint(),
-    hadValue: flag.read(reader),
-    next: optionalValue.read(reader),
-  }),
-};
+export const proposal = fields<Proposal>({ ticket: varint, hadValue: flag, next: optionalValue });
 
 /** The formats that contain a partition, for a cluster with this many. */
 export function locatedFormats(partitionCount: number) {
