@@ -29,6 +29,7 @@ import type { IndexAccess } from '../../lib/map-contract/store/index-access.ts';
 import type { IsolationAccess } from '../../lib/map-contract/store/isolation-access.ts';
 import type { ItemAccess } from '../../lib/map-contract/store/item-access.ts';
 import type { NewValue } from '../../lib/map-contract/store/item-change.ts';
+import type { ListRequest, ShortListing } from '../../lib/map-contract/store/listing.ts';
 import type { PlannedWrite } from '../../lib/map-contract/store/many-writes.ts';
 import { reportSharedName } from '../../lib/map-contract/store/queue-maps.ts';
 import type { CallService } from '../../lib/map-contract/store/services.ts';
@@ -420,7 +421,10 @@ export class RemoteItems implements ItemAccess {
       this.isSettled ||= isSettled;
       cache?.renewLease(request.sentMs);
       if (call.isMeasured && result !== null) {
-        latencies.recordMapCall(operation, hostTime.nowMs - request.sentMs, false);
+        const latencyMs = hostTime.nowMs - request.sentMs;
+        const getCount = getCountOf(call, given, result);
+        if (getCount === 0) latencies.recordMapCall(operation, latencyMs, false);
+        for (let at = 0; at < getCount; at++) latencies.record('get', latencyMs, false);
       }
       return result;
     } catch (error) {
@@ -547,6 +551,14 @@ function requestOf<Body>(
     constraints,
     body,
   };
+}
+
+/** Each item of a `getMany` or an index query counts as a get in the metrics, as it does on the host. */
+function getCountOf({ name }: Call, [first]: readonly unknown[], result: unknown): number {
+  if (name === 'isolation.readMany') return (result as Item[]).length;
+  if (name !== 'isolation.list') return 0;
+  const { index, count } = first as ListRequest;
+  return index === 0 ? 0 : Math.min(count, (result as ShortListing).items.length);
 }
 
 /** Counts a written item. Only the sequencer knows its index entries. */

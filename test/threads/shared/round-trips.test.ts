@@ -49,7 +49,10 @@ test.serial(
       t.deepEqual([await own.count(), await own.count({ index: 'n' })], [30, 30]);
     };
     const lists = ['list', 'list', 'list'];
+    const getCount = cluster.latencies().get.count;
     t.deepEqual(await callsOf(() => screen(map)), [...lists, 'readMany', 'count', 'count']);
+    // The page of the index reads one further item, to find out whether it is the last page.
+    t.is(cluster.latencies().get.count - getCount, 1 + 21 + 2);
     t.deepEqual(await callsOf(() => cluster.snapshot((view) => screen(view.map(map)))), [
       'openSnapshot',
       ...lists,
