@@ -68,8 +68,8 @@ const INDEXED_END = keyAfterPrefix(INDEXED_PREFIX);
  * True for the record keys of maps and their indexes. Clients must not access the sequencer's
  * internal records.
  */
-export function isClientKey(key: unknown): key is RecordKey {
-  return typeof key === 'string' && key >= MAP_START && (key < INTENT_PREFIX || key > INDEXED_END);
+function isClientKey(key: RecordKey): boolean {
+  return key.length > 1 && key >= MAP_START && (key < INTENT_PREFIX || key > INDEXED_END);
 }
 
 export const nothing = constant<void>(undefined);

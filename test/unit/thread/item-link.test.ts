@@ -243,6 +243,7 @@ test('the host rejects invalid or unsafe map requests from a client as malformed
     'an unknown partition': call('items.read', { ...a, partition: PARTITION_COUNT }),
     'an internal record': call('items.read', internal),
     'the record of a bucket': call('items.read', { ...a, recordKey: '\x01bk' }),
+    'a map without a name': call('items.read', { ...a, recordKey: a.recordKey[0] }),
     'a quorum above N': read({ replication: { ...settings.replication, w: 4 } }),
     'a quorum of zero': read({ replication: { ...settings.replication, w: 0 } }),
     'a timeout that is not a number': read({ timeoutMs: Number.NaN }),
