@@ -58,7 +58,7 @@ export class RecordRemoval {
     // again if it were removed.
     if (!(stored instanceof Uint8Array)) return true;
     if (!floor.raiseTo(partition, contextOf(decodeVersionSet(stored)))) return false;
-    this.options.gate?.onCollecting(expiryOfRecord(stored));
+    this.options.gate?.onCollecting(expiryOfRecord(stored), key);
     if (!records.change(partition, key, stored, null, complete)) return false;
     collected.add(partition, key, digestOfEntry(entry), nowMs);
     return true;

@@ -22,6 +22,7 @@ import type { CacheSize } from './cache/row-budget.ts';
 import { RowCache } from './cache/row-cache.ts';
 import { ChangeCombiner } from './combining/change-combiner.ts';
 import { Committer } from './commit/committer.ts';
+import { Reservations } from './commit/reservations.ts';
 import { EntryTracker } from './index/entry-tracker.ts';
 import { IndexDefinitions } from './index/index-definitions.ts';
 import { ItemIndexes } from './index/item-indexes.ts';
@@ -36,7 +37,9 @@ import { Recovery } from './recovery/recovery.ts';
 import { ItemRequests, type TimedSettings } from './requests/item-requests.ts';
 import { SequenceNumbers } from './requests/sequence-numbers.ts';
 import { ChangeFeed } from './tracking/change-feed.ts';
+import { ExpiryHolds } from './tracking/expiry-holds.ts';
 import { OutageTracker } from './tracking/outage-tracker.ts';
+import { HISTORY_FRACTION, WriteHistory } from './tracking/write-history.ts';
 import { WriteTracker } from './tracking/write-tracker.ts';
 import { UniqueClaims } from './unique/unique-claims.ts';
 import { ValueHolders } from './unique/value-holders.ts';
@@ -72,6 +75,7 @@ export interface SequencerEnvironment {
         | keyof CachingClient
         | 'drainWrites'
         | 'collectedExpiryMs'
+        | 'collectedExpiryOf'
         | 'takeCollectedExpiryMs'
         | 'zoneRoundTripMs'
       >
@@ -89,6 +93,8 @@ export interface SequencerEnvironment {
   readonly readCache?: boolean;
   /** The memory of the sequencer's caches. @default its share of the default budget */
   readonly itemCache?: CacheSize;
+  /** The memory of the history of writes, which the simulator makes tiny. @default its share of the budget */
+  readonly historyBytesMax?: number | undefined;
   /** The events that the nodes reported while the cluster was being opened. */
   readonly openEvents?: readonly HostEvent[];
   /** The async context that identifies the trace of the running code. */
@@ -142,6 +148,9 @@ export interface SequencerParts {
   readonly changes: ChangeFeed;
   readonly unfinished: UnfinishedChanges;
   readonly tracker: WriteTracker;
+  readonly history: WriteHistory;
+  readonly holds: ExpiryHolds;
+  readonly reservations: Reservations;
   readonly committer: Committer;
   readonly combiner: ChangeCombiner;
   readonly rows: RowCache;
@@ -165,9 +174,20 @@ export function createSequencerParts(
   const { client, time, ring, replication, limits } = environment;
   const { change, lock, nextSequenceNumber, backgroundSettings: settings } = sequencer;
   const tracker = new WriteTracker({ client, outages: new OutageTracker(client, replication.n) });
+  const history = new WriteHistory(
+    tracker,
+    environment.historyBytesMax ?? HISTORY_FRACTION * limits.memoryBytesMax,
+  );
+  history.indexesOf = (key) => indexes.of(key);
+  const holds = new ExpiryHolds({
+    time,
+    tracker,
+    isMultiValued: (map, id) => entryTracker.isMultiValued(map, id),
+  });
+  const reservations = new Reservations(time);
   const changes = new ChangeFeed(tracker);
   const queue = new KeyQueue({ time, bytesMax: limits.clientHeldBytesMax });
-  const { rows, counts, cached } = createCaches(environment, tracker, sequencer);
+  const { rows, counts, cached } = createCaches(environment, history, sequencer);
   const bytesIndexer = indexerOf(bytes, limits.keyBytesMax, time);
   const requests = new ItemRequests(client, time);
   const partition = partitionOf(ring, INTENT_PREFIX);
@@ -282,6 +302,8 @@ export function createSequencerParts(
     itemIndexes,
     claims,
     tracker,
+    history,
+    reservations,
     lockedReads,
   });
   const combiner = new ChangeCombiner({
@@ -297,6 +319,7 @@ export function createSequencerParts(
     lockedReads,
     indexes,
     itemIndexes,
+    holds,
     tracker,
     unfinished,
     bytesIndexer,
@@ -337,6 +360,9 @@ export function createSequencerParts(
     appliedIntents,
     changes,
     unfinished,
+    history,
+    holds,
+    reservations,
     tracker,
     committer,
     combiner,
@@ -357,17 +383,27 @@ export function createSequencerParts(
 /** The part of the caches' own share that holds counts. */
 const COUNT_FRACTION = 1 / 8;
 
-/** The caches must be the first observers of the writes, because the others may read from them. */
+/** The caches must observe the writes before the components that read from them. */
 function createCaches(
   { client, time, readCache, itemCache, probe }: SequencerEnvironment,
-  tracker: WriteTracker,
+  history: WriteHistory,
   { isSettled, isReadable }: SequencerOperations,
 ): Pick<SequencerParts, 'rows' | 'counts' | 'cached'> {
+  const { tracker } = history;
   const given = itemCache ?? { bytesMax: defaultMemoryPlan.itemCacheBytes };
   const size = readCache === false ? { bytesMax: 0 } : given;
   const countBytes = Math.floor(COUNT_FRACTION * size.bytesMax);
   const bytesMax = size.bytesMax - countBytes;
-  const rows = new RowCache({ ...size, bytesMax, tracker, time, client, isSettled, probe });
+  const rows = new RowCache({
+    ...size,
+    bytesMax,
+    tracker,
+    history,
+    time,
+    client,
+    isSettled,
+    probe,
+  });
   const expiryOf = (key: RecordKey) => rows.expiryOf(key);
   const counts = new CountCache({ tracker, time, bytesMax: countBytes, expiryOf });
   tracker.add(counts);

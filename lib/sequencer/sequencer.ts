@@ -47,7 +47,7 @@ import {
 } from '../core/base/address.ts';
 import { callName } from '../core/base/check.ts';
 import { mapList } from '../core/base/map-list.ts';
-import { all, awaited, type Steps, sleep, tracesIn, wait } from '../core/base/steps.ts';
+import { all, awaited, run, type Steps, sleep, tracesIn, wait } from '../core/base/steps.ts';
 import { EMPTY_VECTOR } from '../core/clock/version-vector.ts';
 import { type ErrorCode, RingletError } from '../core/errors.ts';
 import type { ItemLocation, LocatedWrite } from '../map-contract/format/item.ts';
@@ -61,6 +61,7 @@ import {
   writeAsItem,
 } from '../map-contract/format/item.ts';
 import { majorityOf } from '../map-contract/format/quorum.ts';
+import { type RangeSet, rangeOfKey } from '../map-contract/format/range-set.ts';
 import type { CacheSupport } from '../map-contract/store/cache-support.ts';
 import {
   BULK_UPDATE,
@@ -71,12 +72,12 @@ import {
   writeOf,
 } from '../map-contract/store/item-change.ts';
 import type { CachedReads } from './cache/cached-reads.ts';
-import type { ReadSet } from './commit/read-guards.ts';
+import type { Reservations } from './commit/reservations.ts';
 import type { IndexDefinitions } from './index/index-definitions.ts';
 import type { ItemIndexes } from './index/item-indexes.ts';
 import type { UnfinishedChanges } from './intents/unfinished-changes.ts';
 import { Snapshots } from './isolation/snapshots.ts';
-import type { LinearizableReads } from './reads/linearizable-reads.ts';
+import type { LinearizableReads, ReadCaller } from './reads/linearizable-reads.ts';
 import type { TimedSettings } from './requests/item-requests.ts';
 import {
   createSequencerParts,
@@ -84,6 +85,8 @@ import {
   type SequencerParts,
 } from './sequencer-parts.ts';
 import type { ChangeFeed } from './tracking/change-feed.ts';
+import type { ExpiryHold, ExpiryHolds } from './tracking/expiry-holds.ts';
+import type { WriteHistory } from './tracking/write-history.ts';
 import type { WriteTracker } from './tracking/write-tracker.ts';
 import { confirmScanned, WrittenKeys } from './tracking/written-keys.ts';
 import type { StagedWrite } from './unique/unique-claims.ts';
@@ -108,6 +111,9 @@ export class Sequencer {
   /** Publishes each change to watches after it has taken effect. */
   readonly changes: ChangeFeed;
   readonly snapshots: Snapshots;
+  readonly history: WriteHistory;
+  readonly holds: ExpiryHolds;
+  readonly reservations: Reservations;
   /** The changes that are not known to be completely stored, by item key. */
   readonly unfinished: UnfinishedChanges;
   readonly reads: LinearizableReads;
@@ -133,6 +139,9 @@ export class Sequencer {
     });
     this.tracker = this.parts.tracker;
     this.changes = this.parts.changes;
+    this.history = this.parts.history;
+    this.holds = this.parts.holds;
+    this.reservations = this.parts.reservations;
     this.unfinished = this.parts.unfinished;
     this.reads = this.parts.reads;
     this.cached = this.parts.cached;
@@ -149,6 +158,29 @@ export class Sequencer {
    */
   read(location: ItemLocation, settings: RequestSettings): Steps<Item> {
     return wait((onDone, onFailed) => this.reads.start(location, settings, { onDone, onFailed }));
+  }
+
+  /** Works like {@link read}, but shows an expiry only after the changes that precede it (`expiry-holds.ts`). */
+  startGet(location: ItemLocation, settings: RequestSettings, caller: ReadCaller): void {
+    const { holds } = this;
+    const { time } = this.environment;
+    const { onFailed, resume } = caller;
+    const key = location.recordKey;
+    const startMs = time.wallMs;
+    const overdue = holds.due(settings.enclosing);
+    const onDone = (item: Item): void => {
+      const hasJustExpired =
+        item.value === null && startMs < item.expiresMs && item.expiresMs <= time.wallMs;
+      if (!hasJustExpired && !overdue.some((hold) => holds.hides(hold, key, item)))
+        return caller.onDone(item);
+      run(
+        holds.pass([rangeOfKey(key)], settings),
+        () => this.startGet(location, settings, caller),
+        onFailed,
+        resume,
+      );
+    };
+    this.reads.start(location, settings, { onDone, onFailed, resume });
   }
 
   /**
@@ -174,7 +206,7 @@ export class Sequencer {
     const keys = [recordKey];
     // 1. Lock the key. The first change of a process also waits for recovery.
     let timed = this.withDeadline(operation, settings);
-    const { reservations } = this.snapshots;
+    const { reservations } = this;
     if (!reservations.isEmpty) yield* reservations.pass(keys, timed);
     if (!this.tryLock(keys)) {
       timed = yield* this.awaitRecovery(timed);
@@ -236,7 +268,7 @@ export class Sequencer {
     scanned?: ScannedItem,
   ): Steps<readonly number[]> {
     const timed = this.withDeadline(operation, settings);
-    if (settings.snapshot === undefined && this.snapshots.reservations.isEmpty)
+    if (settings.snapshot === undefined && this.reservations.isEmpty)
       return this.changeByDeadline(locations, decide, timed, false, scanned);
     return this.changeAmongTransactions(
       locations,
@@ -255,7 +287,7 @@ export class Sequencer {
     const keys = mapList(locations, ({ recordKey }) => recordKey);
     // A transaction that has already lost need not wait for its locks.
     if (settings.snapshot !== undefined) this.snapshots.validate(settings.snapshot, keys, []);
-    else yield* this.snapshots.reservations.pass(keys, settings);
+    else if (settings.enclosing === undefined) yield* this.reservations.pass(keys, settings);
     return yield* this.changeByDeadline(locations, decide, settings, false, scanned);
   }
 
@@ -264,7 +296,7 @@ export class Sequencer {
     yield* this.readyToRead(settings);
     if (!this.isSettled) return null;
     const range = { from: prefix as RecordKey, to: keyAfterPrefix(prefix) as RecordKey };
-    return new WrittenKeys(this.tracker, range);
+    return new WrittenKeys(this.history, range);
   }
 
   /**
@@ -298,8 +330,10 @@ export class Sequencer {
       for (const item of locations) this.checkReachable(settings.caller, item, settings);
     }
     const keys = mapList(locations, ({ recordKey }) => recordKey);
+    const held: ExpiryHold[] = [];
     let timed = settings;
     if (!this.tryLock(keys)) {
+      if (settings.snapshot !== undefined) this.snapshots.yieldToWrites(settings.snapshot);
       try {
         timed = yield* this.awaitRecovery(settings);
       } catch (error) {
@@ -314,8 +348,13 @@ export class Sequencer {
       const confirmed = confirmScanned(this.tracker, keys[0]!, scanned);
       let found =
         confirmed === null ? yield* lockedReads.currentOfAll(locations, timed) : [confirmed];
+      if (this.holds.isAnyDue) yield* this.holds.passLocked(keys, found, timed);
       const seenMs = this.environment.time.wallMs;
       const items = mapList(found, (item) => itemAt(item, seenMs));
+      for (let at = 0; at < keys.length; at++) {
+        const hold = this.holds.addLocked(keys[at]!, found[at]!, seenMs);
+        if (hold !== null) held.push(hold);
+      }
       let decision: Decision;
       try {
         const decided = decide(items);
@@ -331,12 +370,15 @@ export class Sequencer {
       for (const item of found) above = Math.max(above, item.sequenceNumber);
       const { snapshot } = settings;
       const validate =
-        snapshot === undefined ? null : () => this.validate(snapshot, keys, decision);
+        snapshot === undefined
+          ? null
+          : (entries: readonly RecordKey[]) =>
+              this.validate(snapshot, [...keys, ...entries], decision, held);
       for (;;) {
         const writes = this.writesOf(decision, locations, found, seenMs, above, timed);
         const first = writes[0];
         if (first === undefined) {
-          validate?.();
+          validate?.([]);
           return items.map((item) => item.ticket);
         }
         if (!(yield* committer.commit(writes, timed, undefined, validate, keys))) {
@@ -350,6 +392,7 @@ export class Sequencer {
         );
       }
     } finally {
+      if (held.length > 0) this.holds.releaseAfter(held, keys);
       queue.release(keys);
     }
   }
@@ -358,10 +401,11 @@ export class Sequencer {
     snapshot: number,
     keys: readonly RecordKey[],
     decision: Decision,
-  ): ReadSet | null {
+    held: ExpiryHold[],
+  ): RangeSet | null {
     const written = keys.filter((_, at) => decision[at] !== null);
     const unchanged = keys.filter((_, at) => decision[at] === null);
-    return this.snapshots.validate(snapshot, written, unchanged);
+    return this.snapshots.validate(snapshot, written, unchanged, held);
   }
 
   /**
@@ -401,9 +445,10 @@ export class Sequencer {
    * Deletes an item if it has expired, so that watches are notified. Returns the item's resulting
    * state.
    */
-  expire(location: ItemLocation): Steps<Item> {
+  *expire(location: ItemLocation): Steps<Item> {
     const settings = this.backgroundSettings(BACKGROUND_TIMEOUT_MS);
-    return this.withLock(location, settings, (found, timed) =>
+    yield* this.holds.pass([rangeOfKey(location.recordKey)], settings);
+    return yield* this.withLock(location, settings, (found, timed) =>
       this.deleteIfExpired(location, found, timed),
     );
   }
@@ -463,12 +508,19 @@ export class Sequencer {
   }
 
   /** Waits until the changes that have started so far are complete, for all keys or for some. */
-  *awaitChanges(settings: RequestSettings, isAwaited = (_: RecordKey) => true): Steps<void> {
+  *awaitChanges(settings: RequestSettings, only?: RangeSet): Steps<void> {
+    const isAwaited = (key: RecordKey) => only?.has(key) ?? true;
     const timed = yield* this.lock([], this.withDeadline('map', settings));
-    const keys = (this.parts.queue.lockedKeys as readonly RecordKey[]).filter(isAwaited);
+    const keys = only?.wide.every(({ from }) => isIndexKey(from))
+      ? [...only.keys].filter((key) => this.parts.queue.isLocked(key))
+      : (this.parts.queue.lockedKeys as readonly RecordKey[]).filter(isAwaited);
     yield* all(keys.map((key) => this.passThrough(key, timed)));
     for (const { location } of [...this.unfinished.values()]) {
-      if (this.unfinished.has(location.recordKey) && isAwaited(location.recordKey))
+      const commit = this.tracker.pendingItems.get(location.recordKey);
+      const hasEntry =
+        commit?.items[0]?.location === location &&
+        commit.entries.some(({ entry }) => isAwaited(entry.recordKey));
+      if (this.unfinished.has(location.recordKey) && (hasEntry || isAwaited(location.recordKey)))
         yield* this.readLocked(location, settings);
     }
   }
@@ -683,6 +735,7 @@ export class Sequencer {
       location,
       onSharedName: settings.onSharedName,
       constraints: settings.constraints,
+      enclosing: settings.enclosing,
       meter: settings.meter,
       traces: settings.traces ?? (traceScope && tracesIn(traceScope)),
       mayRelocate: true,

@@ -19,6 +19,7 @@ import type {
 } from '../api/client/client.ts';
 import type { DirectCount } from '../api/client/direct-counts.ts';
 import { NOT_SENT } from '../api/client/request.ts';
+import type { RecordKey } from '../core/base/address.ts';
 import { queueMicrotask } from '../core/base/time.ts';
 import type { RingletError } from '../core/errors.ts';
 import type { Ring } from '../core/ring/ring.ts';
@@ -87,6 +88,10 @@ export class RecordedClient {
 
   get collectedExpiryMs(): number {
     return this.client.collectedExpiryMs;
+  }
+
+  collectedExpiryOf(key: RecordKey): number {
+    return this.client.collectedExpiryOf(key);
   }
 
   takeCollectedExpiryMs(): number {

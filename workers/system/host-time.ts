@@ -59,6 +59,7 @@ export const performance = { now: now.bind(nodePerformance) };
 const dateNow = isNative(Date.now) ? Date.now : (runInNewContext('Date.now') as typeof Date.now);
 
 const { Date: RealDate } = globalThis;
+const { nextTick } = process;
 
 /** Creates a date with the `Date` class that existed when the package was loaded. */
 export function dateAt(wallMs: number): Date {
@@ -80,6 +81,7 @@ export const hostTime: HostTime = {
       if (isIdle) timer.unref();
     }),
   yieldIfDue: createLoopBudget(performance.now, setImmediate),
+  afterMicrotasks: areFakes ? undefined : () => new Promise((resolve) => nextTick(resolve)),
   onKeepsFailing: backgroundWarnings(performance.now),
   warn: warnOnce,
 };

@@ -22,10 +22,11 @@ export class ClientSessions {
   /** The calls that open or end a session. */
   readonly methods: Pick<
     IsolationAccess,
-    'follow' | 'count' | 'openSnapshot' | 'commit' | 'takeConflicts' | 'close'
+    'follow' | 'pin' | 'count' | 'openSnapshot' | 'commit' | 'takeConflicts' | 'close'
   > = {
     follow: async (range, settings) =>
       this.keep(await this.isolation.follow(range, settings), settings),
+    pin: async (range, settings) => this.keep(await this.isolation.pin(range, settings), settings),
     count: async (range, session, settings) => {
       const progress = await this.isolation.count(range, session, settings);
       if (progress.result === null) this.keep(progress.session, settings);

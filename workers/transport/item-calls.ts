@@ -13,6 +13,7 @@ import type { ItemLocation, LocatedWrite } from '../../lib/map-contract/format/i
 import type { Indexer } from '../../lib/map-contract/format/value-indexer.ts';
 import type { IndexAccess } from '../../lib/map-contract/store/index-access.ts';
 import type {
+  FollowedCommits,
   IsolationAccess,
   Progress,
   SnapshotRequest,
@@ -21,13 +22,12 @@ import type { ItemAccess } from '../../lib/map-contract/store/item-access.ts';
 import type { Decide, NewValue } from '../../lib/map-contract/store/item-change.ts';
 import type { PlannedWrite } from '../../lib/map-contract/store/many-writes.ts';
 import { type Service, serviceCodec } from '../../lib/map-contract/store/services.ts';
-import { checked, constant, fields, list, milliseconds, packed } from './formats.ts';
+import { checked, constant, fields, list, milliseconds, omissible, packed } from './formats.ts';
 import { type CallName, type Proposal, type SentValue, TIMEOUT_MS_MAX } from './item-messages.ts';
 import type { RequestCallbacks } from './request-callbacks.ts';
 import { either, integer, listOf, oneOf, struct, text } from './schemas.ts';
 import {
   encodedWith,
-  expiry,
   item,
   items,
   locatedFormats,
@@ -190,6 +190,7 @@ function declare(partitionCount: number): {
     fields<SnapshotRequest>({
       leaseMs: checked(milliseconds, (ms) => ms <= TIMEOUT_MS_MAX),
       reserved: optional(list(formats.range)),
+      held: omissible(list(formats.range)),
     }),
   );
   const ids = listOf(integer());
@@ -243,7 +244,7 @@ function declare(partitionCount: number): {
     },
     isolation: {
       list: [
-        [plain(formats.listRequest), session, id, settings],
+        [plain(formats.listRequest), session, settings],
         optional(formats.listing),
         { ...asScan, isMeasured },
       ],
@@ -252,10 +253,11 @@ function declare(partitionCount: number): {
       countEntries: [[selection, session, indexer, settings], optional(varint), asScan],
       follow: [[range, settings], varint, asScan],
       commitsOf: [
-        [session, plain(optional(formats.range)), settings],
-        optional(formats.states),
+        [session, plain(list(formats.range)), plain(flag), settings],
+        optional(fields<FollowedCommits>({ states: formats.states, wallMs: milliseconds })),
         asScan,
       ],
+      pin: [[range, settings], varint, asScan],
       count: [[counted, session, settings], progress, asScan],
       openSnapshot: [
         [snapshot, session, settings],
@@ -263,9 +265,9 @@ function declare(partitionCount: number): {
         { operation: ([{ reserved }]) => (reserved === null ? 'snapshot' : 'transaction') },
       ],
       readSnapshot: [[session, locations, settings], items, asGet],
-      replacedIn: [[session, range, id, settings], formats.states, asScan],
+      replacedIn: [[session, plain(list(formats.range)), settings], formats.states, asScan],
       commit: [
-        [session, writes(areDistinct), plain(expiry), settings],
+        [session, writes(areDistinct), plain(list(formats.expiring)), settings],
         nothing,
         { operation: 'transaction', isMeasured },
       ],

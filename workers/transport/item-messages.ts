@@ -34,6 +34,8 @@ export interface ItemRequest<Body = unknown> {
   readonly trace: number;
   /** True if a read is one of many, which the host then batches. */
   readonly isBatched: boolean;
+  /** See `RequestSettings.enclosing`. It is 0 if there is no such session. */
+  readonly enclosing: number;
   readonly constraints: readonly Pick<Constraint, 'map' | 'index'>[];
   readonly body: Body;
 }

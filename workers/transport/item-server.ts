@@ -225,14 +225,14 @@ export class ItemServer implements Connection {
           if (found !== null) for (const location of locations) this.cache?.onRead(location);
           return found;
         },
-        commit: async (session, given, validUntilMs, settings) => {
+        commit: async (session, given, expiring, settings) => {
           const writes = [...given];
           if (writes.some(({ next }) => next.indexer !== undefined)) {
             await runInWindow(writes.keys(), { countMax: GROUP_COUNT_MAX }, async (at) => {
               writes[at] = await withKnownEntries(items, writes[at]!, settings);
             });
           }
-          return sessions.methods.commit(session, writes, validUntilMs, settings);
+          return sessions.methods.commit(session, writes, expiring, settings);
         },
       },
     };

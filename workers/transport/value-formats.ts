@@ -35,7 +35,7 @@ import type {
 import type { WatchRequest } from '../../lib/map-contract/store/change-source.ts';
 import { LOOKUP_COUNT_MAX } from '../../lib/map-contract/store/host-access.ts';
 import type { EntrySelection } from '../../lib/map-contract/store/index-access.ts';
-import type { CountedRange } from '../../lib/map-contract/store/isolation-access.ts';
+import type { CountedRange, ExpiringRange } from '../../lib/map-contract/store/isolation-access.ts';
 import type {
   ListedKey,
   ListRequest,
@@ -105,7 +105,7 @@ export const item: FieldType<Item> = {
 export const items = list(item);
 
 /** A TTL or an expiry time. A write that cannot be encoded would block its key permanently. */
-export const expiry = checked(milliseconds, (ms) => ms <= EXPIRY_MS_MAX || ms === NO_EXPIRY);
+const expiry = checked(milliseconds, (ms) => ms <= EXPIRY_MS_MAX || ms === NO_EXPIRY);
 
 const indexerNumber = optional(varint);
 
@@ -175,6 +175,7 @@ export function locatedFormats(partitionCount: number) {
     location,
     states,
     range: fields<KeyRange>(bounds),
+    expiring: fields<ExpiringRange>({ ...bounds, expiresMs: milliseconds }),
     counted: fields<CountedRange>({ ...inPartition, asOfMs: omissible(milliseconds) }),
     selection: fields<EntrySelection>({
       map: binaryString,

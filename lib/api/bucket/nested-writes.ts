@@ -14,6 +14,7 @@ import { show } from '../../core/base/check.ts';
 import { type CallPolicy, reportSuspicious } from '../../core/base/suspicious-call.ts';
 import { queueMicrotask } from '../../core/base/time.ts';
 import { messageOf, RingletError } from '../../core/errors.ts';
+import type { RequestSettings } from '../client/request.ts';
 import { rejectPromise } from './entry.ts';
 
 interface RunningCallback {
@@ -49,6 +50,8 @@ let followedCount = 0;
 export interface RunningAttempt {
   /** The reads of the maps that the callback has used, whether through `tx` or not. */
   readonly usedReads: Set<object>;
+  /** The session of a retry, for which the reads of its own callback must not wait. */
+  readonly enclosing?: number | undefined;
 }
 
 /** The attempts of transactions whose asynchronous callbacks are running. */
@@ -70,6 +73,12 @@ export function endTransaction(attempt: RunningAttempt): void {
 
 function isInTransaction(): boolean {
   return attempts.size > 0 && attempts.has(currentAttempt?.getStore() as RunningAttempt);
+}
+
+/** Returns settings with which a read does not wait for the transaction whose callback is running. */
+export function withEnclosing(settings: RequestSettings): RequestSettings {
+  const enclosing = attempts.size > 0 ? currentAttempt?.getStore()?.enclosing : undefined;
+  return enclosing === undefined || !isInTransaction() ? settings : { ...settings, enclosing };
 }
 
 /** Tells the transaction whose callback is running, if there is one, that a map is being read. */

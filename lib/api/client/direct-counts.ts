@@ -36,7 +36,7 @@ export interface CountRequest {
   /** The Unix time as of which items count as expired. */
   readonly wallMs: number;
   /** The keys whose state on the nodes must not be counted. The caller may add keys at any time. */
-  readonly overrides: ReadonlyMap<RecordKey, { readonly partition: PartitionId }>;
+  readonly overrides: Pick<Overrides, 'between'>;
   /** The monotonic time after which no further round starts. @default none */
   readonly endMs?: number;
 }
@@ -291,7 +291,7 @@ function firstPartitionOf({ partitions }: GroupCount): PartitionId {
 
 function overriddenPartitions({ overrides, from, to }: CountRequest): Set<PartitionId> {
   const partitions = new Set<PartitionId>();
-  for (const [key, { partition }] of overrides)
+  for (const [key, { partition }] of overrides.between(from, to))
     if (from <= key && key < to) partitions.add(partition);
   return partitions;
 }
@@ -317,4 +317,16 @@ function addSlice(group: GroupCount, node: ActorAddress, slice: SliceCount | nul
   sum.low = (sum.low + slice.low) >>> 0;
   if (slice.nextExpiryMs > 0)
     sum.nextExpiryMs = Math.min(sum.nextExpiryMs || NO_EXPIRY, slice.nextExpiryMs);
+}
+
+export interface Override {
+  readonly partition: PartitionId;
+  /** The expiry time of the key's value, or 0 if it had none. */
+  readonly expiresMs: number;
+}
+
+/** The keys that have been added or removed since a count began, with their states at that Unix time. */
+export interface Overrides {
+  readonly wallMs: number;
+  between(from: RecordKey, to: RecordKey): ReadonlyMap<RecordKey, Override>;
 }

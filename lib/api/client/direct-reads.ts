@@ -39,6 +39,10 @@ export class DirectReads {
     return this.gate.collectedExpiryMs;
   }
 
+  collectedExpiryOf(key: RecordKey): number {
+    return this.gate.collectedExpiryOf(key);
+  }
+
   takeCollectedExpiryMs(): number {
     return this.gate.takeCollectedExpiryMs();
   }

@@ -271,6 +271,8 @@ export interface RequestSettings extends RequestTiming {
   readonly onSharedName?: ((names: { queue: string; map: string }) => Promise<void>) | undefined;
   /** The unique indexes on which a request for map items relies (`constraints.ts`). @default none */
   readonly constraints?: readonly Constraint[] | undefined;
+  /** The session of the retried transaction whose callback makes this request. @default none */
+  readonly enclosing?: number | undefined;
   /** True if a get is one of many, and may share its messages with the others. @default false */
   readonly isBatched?: boolean | undefined;
   /** True for the reads of a long listing, which must not displace cached map items. @default false */

@@ -19,6 +19,8 @@ export interface HostTime {
    * a promise that resolves in the next iteration (see `yielding-calls.ts`).
    */
   yieldIfDue?(): Promise<void> | null;
+  /** Resolves when no other microtask is waiting. It must be called from a microtask. */
+  readonly afterMicrotasks?: (() => Promise<void>) | undefined;
   /**
    * Warns the application of a background task that keeps failing (see `failure-streak.ts`). The
    * simulator omits it, because its failures are injected.

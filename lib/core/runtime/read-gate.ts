@@ -6,8 +6,15 @@
  * Invariant: each flag and state changes with one atomic operation, so a thread that dies cannot
  * leave the gate inconsistent.
  */
-import { type ActorAddress, NODE_COUNT_MAX, type PartitionId } from '../base/address.ts';
+import {
+  type ActorAddress,
+  NODE_COUNT_MAX,
+  type PartitionId,
+  type RecordKey,
+  splitRecordKey,
+} from '../base/address.ts';
 import { shareMemory } from '../base/bytes.ts';
+import { hashString } from '../base/hash.ts';
 
 /** The offset of the state of the links. */
 const LINKS = 0;
@@ -38,10 +45,13 @@ const REPAIRS = SHARES_ITEMS + 1;
 const COLLECTED = REPAIRS + 1;
 /** The offset of the same bound for the values since {@link ReadGate.takeCollectedExpiryMs}. */
 const RECENTLY_COLLECTED = COLLECTED + 1;
+/** The offset of the same bounds by the hash of a map's name. */
+const COLLECTED_BY_MAP = RECENTLY_COLLECTED + 1;
+const MAP_SLOT_COUNT = 4096;
 const MINUTE_MS = 60_000;
 
 /** The offset of {@link ReadGate.version}. */
-const VERSION = RECENTLY_COLLECTED + 1;
+const VERSION = COLLECTED_BY_MAP + MAP_SLOT_COUNT;
 
 /** The offset of the number of words in a hint bitmap that have ever been used. */
 const USED_HINT_WORDS = VERSION + 1;
@@ -204,10 +214,16 @@ export class ReadGate {
     return Atomics.exchange(this.words, RECENTLY_COLLECTED, 0) * MINUTE_MS;
   }
 
+  /** Like {@link collectedExpiryMs}, for the map to which an item or an index entry belongs. */
+  collectedExpiryOf(key: RecordKey): number {
+    return Atomics.load(this.words, collectedSlotOf(key)) * MINUTE_MS;
+  }
+
   /** Records that a node is about to garbage-collect a value with this expiry time. */
-  onCollecting(expiresMs: number): void {
+  onCollecting(expiresMs: number, key?: RecordKey): void {
     const minutes = Math.min(2 ** 31 - 1, Math.ceil(expiresMs / MINUTE_MS));
     this.raise(COLLECTED, minutes);
+    if (key !== undefined) this.raise(collectedSlotOf(key), minutes);
     this.raise(RECENTLY_COLLECTED, minutes);
   }
 
@@ -215,4 +231,8 @@ export class ReadGate {
     let known = Atomics.load(this.words, offset);
     while (known < value) known = Atomics.compareExchange(this.words, offset, known, value);
   }
+}
+
+function collectedSlotOf(key: RecordKey): number {
+  return COLLECTED_BY_MAP + ((hashString(splitRecordKey(key).name, 0) >>> 0) % MAP_SLOT_COUNT);
 }

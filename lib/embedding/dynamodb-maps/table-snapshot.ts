@@ -16,7 +16,7 @@ import type { Prng } from '../../core/base/prng.ts';
 import { RingletError } from '../../core/errors.ts';
 import type { Item, ItemLocation } from '../../map-contract/format/item.ts';
 import type { KeyRange } from '../../map-contract/format/key-ranges.ts';
-import type { SnapshotRequest } from '../../map-contract/store/isolation-access.ts';
+import type { ExpiringRange, SnapshotRequest } from '../../map-contract/store/isolation-access.ts';
 import { conflictError, expiredError } from '../../map-contract/store/isolation-errors.ts';
 import type { Decide } from '../../map-contract/store/item-change.ts';
 import type { PlannedWrite } from '../../map-contract/store/many-writes.ts';
@@ -167,14 +167,14 @@ export class TableSnapshot implements SnapshotSource {
 
   async commit(
     writes: readonly PlannedWrite[],
-    validUntilMs: number,
+    expiring: readonly ExpiringRange[],
     settings: RequestSettings,
   ): Promise<void> {
     const locations = this.knownAnd(writes.map(({ location }) => location));
     const nextByKey = new Map(writes.map(({ location, next }) => [location.recordKey, next]));
     // The change writes on the condition that all of its items are as this function has seen them.
     const decide: Decide = (found) => {
-      if (validUntilMs <= hostTime.wallMs) throw conflictError();
+      if (expiring.some(({ expiresMs }) => expiresMs <= hostTime.wallMs)) throw conflictError();
       return locations.map((location, at) => {
         if (this.hasChanged(location, found[at]!)) throw conflictError();
         const next = nextByKey.get(location.recordKey) ?? null;

@@ -7,6 +7,7 @@
  * definitely failed.
  */
 import type { RecordKey } from '../../core/base/address.ts';
+import { splitRecordKey } from '../../core/base/address.ts';
 import { shareMemory } from '../../core/base/bytes.ts';
 import { type HashSeed, hashKeyHigh } from '../../core/base/hash.ts';
 
@@ -42,4 +43,9 @@ export function slotOf(name: string): number {
 
 export function createStampCounters(): Int32Array {
   return new Int32Array(shareMemory(8 * SLOT_COUNT));
+}
+
+/** Returns the name under which the holds on the expiry of a map's items are counted (`expiry-holds.ts`). */
+export function holdNameOf(key: string): string {
+  return splitRecordKey(key as RecordKey).name;
 }

@@ -16,6 +16,9 @@ export const GROUP_COUNT_MAX = 256;
 /** The intent, the messages and the buffers of the replica nodes hold many copies of each value. */
 const BUDGET_DIVISOR = 32;
 
+/** A transaction that holds less than this is never rejected or delayed for the memory of others. */
+export const SMALL_TRANSACTION_BYTES: number = 64 * 1024;
+
 export type MemoryLimit = Pick<Limits, 'memoryBytesMax'>;
 
 /** Adds up the size of the items that a transaction reads, or of those that it writes. */
@@ -33,7 +36,11 @@ export class TransactionSize {
 
   /** @throws {RingletError} RINGLET_VALUE_TOO_LARGE */
   add({ recordKey }: ItemLocation, value: Uint8Array | null, kind: 'current' | 'new'): void {
-    this.bytes += (value?.length ?? 0) + (this.isLarge ? recordKey.length : 0);
+    this.addBytes(recordKey.length, value?.length ?? 0, kind);
+  }
+
+  addBytes(keyBytes: number, valueBytes: number, kind: 'current' | 'new'): void {
+    this.bytes += valueBytes + (this.isLarge ? keyBytes : 0);
     if (this.bytes <= this.bytesMax) return;
     const counted = this.isLarge ? `keys and ${kind} values` : `${kind} values`;
     const problem = `transaction(): the ${counted} exceed the limit of ${this.bytesMax} bytes in total`;

@@ -13,8 +13,9 @@ import {
   type CountingClient,
   countDirectly,
   type DirectCount,
+  type Overrides,
 } from '../../api/client/direct-counts.ts';
-import { keyAfter, type PartitionId, type RecordKey } from '../../core/base/address.ts';
+import { keyAfter, type RecordKey } from '../../core/base/address.ts';
 import { inParallel } from '../../core/base/parallel.ts';
 import { expiryOfRecord, SiblingCursor } from '../../core/clock/sibling-cursor.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
@@ -45,15 +46,16 @@ export async function countOnNodes(
   environment: CountEnvironment,
   range: CountedRange,
   given: RequestSettings,
-  overrides: {
-    readonly byKey: ReadonlyMap<RecordKey, Override>;
-    readonly wallMs: number | null;
-  } | null,
+  known: Overrides | null,
 ): Promise<Tally> {
   const { client, ring, time } = environment;
-  const wallMs = overrides?.wallMs ?? Math.floor(time.wallMs);
-  const byKey = overrides?.byKey ?? new Map<RecordKey, Override>();
-  const whole = { home: range.partition, from: range.from, to: range.to, wallMs, overrides: byKey };
+  const overrides: Overrides = known ?? {
+    wallMs: Math.floor(time.wallMs),
+    between: () => new Map(),
+  };
+  const { wallMs } = overrides;
+  const overrideOf = (key: RecordKey) => overrides.between(key, keyAfter(key)).get(key);
+  const whole = { home: range.partition, from: range.from, to: range.to, wallMs, overrides };
   const direct = await new Promise<DirectCount>((resolve, reject) =>
     countDirectly(client, whole, given, resolve, reject),
   );
@@ -72,8 +74,8 @@ export async function countOnNodes(
 
   function overriddenIn({ partitions, from }: Cursor, to: RecordKey): RecordKey[] {
     const keys: RecordKey[] = [];
-    for (const [key, { partition }] of byKey)
-      if (from! <= key && key < to && partitions.includes(partition)) keys.push(key);
+    for (const [key, { partition }] of overrides.between(from!, to))
+      if (partitions.includes(partition)) keys.push(key);
     return keys;
   }
 
@@ -101,7 +103,7 @@ export async function countOnNodes(
     // A number does not show whether it includes a key that was written while it was in flight.
     if (count > 0 && overridden.size > 0) return countSlice(cursor, countMax, true);
     if (count > 0) add(count, Math.max(wallMs + 1, countValidUntilMs));
-    for (const key of overridden) add(1, byKey.get(key)!.expiresMs);
+    for (const key of overridden) add(1, overrideOf(key)!.expiresMs);
     for (const [index, record] of page.records.entries()) {
       const location = { partition: page.partitions[index]!, recordKey: page.keys[index]! };
       if (overridden.has(location.recordKey)) continue;
@@ -110,7 +112,7 @@ export async function countOnNodes(
       else {
         const { value, expiresMs } = await readListedItem(environment, location, settings);
         tally.validFromMs = Math.max(tally.validFromMs, time.wallMs);
-        add(1, byKey.get(location.recordKey)?.expiresMs ?? (value === null ? 0 : expiresMs));
+        add(1, overrideOf(location.recordKey)?.expiresMs ?? (value === null ? 0 : expiresMs));
       }
     }
     cursor.from = end < range.to ? end : null;
@@ -143,10 +145,4 @@ export interface Tally {
   validFromMs: number;
   /** No counted key expires before this time. */
   validUntilMs: number;
-}
-
-export interface Override {
-  readonly partition: PartitionId;
-  /** The expiry time of the key's value, or 0 if it had none. */
-  readonly expiresMs: number;
 }

@@ -38,7 +38,7 @@ export class MajorityReader implements ItemReader {
     this.settings = settings;
     const { host, isolation } = environment.items;
     if (host === null && isolation !== undefined && settings.location === undefined)
-      this.listAtOnce = (request) => isolation.list(request, 0, 0, settings);
+      this.listAtOnce = (request) => isolation.list(request, 0, settings);
   }
 
   list(scan: ItemScan): Batches<ListedRecord> {

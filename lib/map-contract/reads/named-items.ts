@@ -1,23 +1,26 @@
 /** Reads several named items as of one state, by applying the commits that overlap their reads. */
 import type { RequestSettings } from '../../api/client/request.ts';
-import { keyAfter } from '../../core/base/address.ts';
 import { copyBytes } from '../../core/base/bytes.ts';
 import type { Item, ItemLocation } from '../format/item.ts';
-import { stampOf } from '../format/stamp-counters.ts';
+import { mapRangeOf } from '../format/key-ranges.ts';
+import { rangeOfKey } from '../format/range-set.ts';
+import { holdNameOf, stampOf } from '../format/stamp-counters.ts';
 import { LOOKUP_COUNT_MAX } from '../store/host-access.ts';
+import { reportMixedStates } from '../store/isolation-errors.ts';
 import type { ItemAccess } from '../store/item-access.ts';
 import type { ItemReader } from '../store/item-reads.ts';
 import type { MapServices } from '../store/map-environment.ts';
 
 /** After a failover or a flood of writes, a read starts over this many times before it keeps its result. */
-export const RESTART_COUNT_MAX = 1;
+const RESTART_COUNT_MAX = 1;
 
 /** Runs a read in a worker thread, and returns its result unless a write has overlapped it. */
 export async function unlessWritten<Result>(
   { writeStamps }: ItemAccess,
-  names: readonly string[],
+  written: readonly string[],
   read: () => Promise<Result>,
 ): Promise<Result | null> {
+  const names = [...written, holdNameOf(written[0]!)];
   const stamp = stampOf(writeStamps!, names);
   if (stamp === null) return null;
   const result = await read();
@@ -37,28 +40,33 @@ export async function readInOneState(
   const cached = items.readCached?.(locations, settings) ?? null;
   if (cached !== null) return cached;
   const keys = locations.map(({ recordKey }) => recordKey);
-  let found: readonly Item[] | null = items.writeStamps
-    ? await unlessWritten(items, keys, read)
-    : null;
+  const readNow = async () => liveAt(await read(), time.wallMs);
+  let found = items.writeStamps ? await unlessWritten(items, keys, readNow) : null;
   if (reader.listAtOnce !== undefined && locations.length <= LOOKUP_COUNT_MAX)
-    found ??= await isolation.readMany(locations, settings);
+    found ??= (await isolation.readMany(locations, settings)) as Item[] | null;
   for (let restartCount = 0; found === null; restartCount++) {
-    const from = keys.reduce((one, other) => (other < one ? other : one));
-    const to = keyAfter(keys.reduce((one, other) => (other > one ? other : one)));
-    const session = await isolation.follow({ from, to }, settings);
+    const session = await isolation.follow(mapRangeOf(keys[0]!), settings);
     try {
       const result = await read();
-      const states = await isolation.commitsOf(session, null, settings);
-      if (states === null && restartCount < RESTART_COUNT_MAX) continue;
-      const byKey = new Map(states?.map(({ location, item }) => [location.recordKey, item!]));
-      found =
-        byKey.size === 0 ? result : result.map((item, at) => ownCopy(byKey.get(keys[at]!)) ?? item);
+      const commits = await isolation.commitsOf(session, keys.map(rangeOfKey), false, settings);
+      if (commits === null && restartCount < RESTART_COUNT_MAX) continue;
+      if (commits === null) reportMixedStates(time, keys[0]!);
+      const byKey = new Map(
+        commits?.states.map(({ location, item }) => [location.recordKey, item!]),
+      );
+      found = liveAt(
+        result.map((item, at) => ownCopy(byKey.get(keys[at]!)) ?? item),
+        commits?.wallMs ?? time.wallMs,
+      );
     } finally {
       void isolation.close(session, settings);
     }
   }
-  const { wallMs } = time;
-  return found.map((item) =>
+  return found;
+}
+
+function liveAt(items: readonly Item[], wallMs: number): Item[] {
+  return items.map((item) =>
     item.value !== null && item.expiresMs <= wallMs ? { ...item, value: null } : item,
   );
 }

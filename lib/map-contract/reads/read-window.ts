@@ -55,6 +55,11 @@ export class ReadWindow {
     return Math.max(1, Math.min(readCountMax(limits), fittingCount));
   }
 
+  /** The size of the largest recent value. */
+  get expectedBytes(): number {
+    return this.recentBytes ?? 0;
+  }
+
   /** Records a value that was read, or `null` for a missing item. */
   onValue(value: Uint8Array | null): void {
     this.recentBytes = Math.max(value?.length ?? 0, DECAY * (this.recentBytes ?? 0));

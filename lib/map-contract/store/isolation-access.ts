@@ -33,20 +33,28 @@ export interface SnapshotRequest {
   readonly leaseMs: number;
   /** The ranges to reserve, or `null` if the snapshot does not belong to a transaction. */
   readonly reserved: readonly KeyRange[] | null;
+  /** The ranges whose items stay live for the transaction until it has ended (`expiry-holds.ts`). */
+  readonly held?: readonly KeyRange[] | undefined;
+}
+
+/** A range in which a transaction has seen items, the first of which expires at a Unix time. */
+export interface ExpiringRange extends KeyRange {
+  readonly expiresMs: number;
+}
+
+export interface FollowedCommits {
+  readonly states: readonly ItemState[];
+  /** The Unix time as of which items count as expired. */
+  readonly wallMs: number;
 }
 
 export interface IsolationAccess {
   /**
    * Reads a short listing as of one state. It is that of a snapshot, unless `session` is 0.
    *
-   * @param knownCount As in {@link replacedIn}.
+   *
    */
-  list(
-    request: ListRequest,
-    session: number,
-    knownCount: number,
-    settings: RequestSettings,
-  ): Promise<ListResult>;
+  list(request: ListRequest, session: number, settings: RequestSettings): Promise<ListResult>;
   /** Reads items of one map as of one state. Returns `null` if the caller must read them one by one. */
   readMany(
     locations: readonly ItemLocation[],
@@ -73,15 +81,17 @@ export interface IsolationAccess {
   /**
    * Returns the current state of the followed items that may differ from what was read since.
    *
-   * @param scanned The keys that were scanned, whose pending writes the nodes may have returned. It is
-   * `null` if all items were read one by one.
+   * @param isScan True if the ranges were scanned, so that the nodes may have returned their pending writes.
    * @returns `null` if too much has been written, or if the session is unknown.
    */
   commitsOf(
     session: number,
-    scanned: KeyRange | null,
+    ranges: readonly KeyRange[],
+    isScan: boolean,
     settings: RequestSettings,
-  ): Promise<readonly ItemState[] | null>;
+  ): Promise<FollowedCommits | null>;
+  /** Opens a snapshot of one range of items, which only {@link replacedIn} can read, and returns its session. */
+  pin(range: KeyRange, settings: RequestSettings): Promise<number>;
   /** Counts the items of a range at one moment. A session that has a result is closed. */
   count(range: CountedRange, session: number, settings: RequestSettings): Promise<Progress<number>>;
   /**
@@ -101,22 +111,21 @@ export interface IsolationAccess {
     settings: RequestSettings,
   ): Promise<readonly Item[]>;
   /**
-   * Returns the items of a map that have been written since a snapshot, as they were in it.
+   * Returns the items that have changed in some ranges since a snapshot, as they were in it. For a range of an index,
+   * these are the items whose entries in it have changed.
    *
-   * @param scanned The range of items or entries that the caller has just scanned.
-   * @param knownCount The number of the map's items that earlier calls have returned, which are omitted.
+   * @param scanned The ranges of one map that the caller has just scanned.
    */
   replacedIn(
     session: number,
-    scanned: KeyRange,
-    knownCount: number,
+    scanned: readonly KeyRange[],
     settings: RequestSettings,
   ): Promise<readonly ItemState[]>;
   /** Works like `SnapshotSource.commit`, and ends the session if it succeeds. */
   commit(
     session: number,
     writes: readonly PlannedWrite[],
-    validUntilMs: number,
+    expiring: readonly ExpiringRange[],
     settings: RequestSettings,
   ): Promise<void>;
   /** Ends the session of a transaction, and returns the ranges on which it has conflicted. */

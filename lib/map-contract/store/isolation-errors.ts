@@ -1,4 +1,8 @@
 /** The errors of snapshots and of the transactions that read them. */
+import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
+import { show } from '../../core/base/check.ts';
+import { publicKey } from '../../core/base/key.ts';
+import type { CallPolicy } from '../../core/base/suspicious-call.ts';
 import { RingletError } from '../../core/errors.ts';
 
 const EXPIRY_REASONS = {
@@ -7,8 +11,16 @@ const EXPIRY_REASONS = {
     'Raise `timeoutMs`, or read less in one snapshot.',
   ],
   memory: [
-    'the values that writes have replaced since it was opened exceed 1/16 of `limits.memoryBytesMax`',
+    'the values that writes have replaced in this map since it was opened exceed 1/16 of `limits.memoryBytesMax`',
     'Keep the snapshot open for a shorter time, or raise the memory budget.',
+  ],
+  reads: [
+    'the keys that open transactions have read exceed 1/16 of `limits.memoryBytesMax`',
+    'Read less in one transaction, or raise the memory budget.',
+  ],
+  held: [
+    'an item has expired during a write that depends on it, and whose outcome is unknown',
+    'Open a new snapshot once the cluster is healthy.',
   ],
   collected: [
     'the nodes may have garbage-collected items that have expired since it was opened',
@@ -45,4 +57,12 @@ export function conflictError(): RingletError {
   const advice =
     'Retry later, or let the transaction read fewer items that change or expire often.';
   return new RingletError('RINGLET_CONTEXT_STALE', problem, { advice });
+}
+
+/** Warns, even in strict mode, because the caller has made no mistake and usually prefers a result to an error. */
+export function reportMixedStates(policy: CallPolicy, key: RecordKey): void {
+  policy.warn?.(
+    'RINGLET_MIXED_STATES',
+    `A read of the map ${show(publicKey(splitRecordKey(key).name))} may show several states, because a failover, a stalled write or a flood of writes has overlapped it, or its loop was very slow. If the result must be consistent, use snapshot(), which fails instead.`,
+  );
 }

@@ -27,13 +27,18 @@ export interface ItemScan extends Omit<Scan, 'keysOnly'> {
   readonly entriesOf?: (key: RecordKey, item: Item) => readonly ItemLocation[];
 }
 
+/** The rows that the caller of a short listing needs, which can be more than it has requested. */
+export type WantedRows = Pick<ItemScan, 'limit' | 'entriesOf'>;
+
 /** Reads items and index entries. Scans yield the existing ones in key order. */
 export interface ItemReader {
   list(scan: ItemScan): Batches<ListedRecord>;
   /** Scans only the keys, without their values. */
   keys(scan: ItemScan): Batches<ListedKey>;
   /** Lets the sequencer read a short listing. A reader that would not gain from it has no such method. */
-  readonly listAtOnce?: ((request: ListRequest) => Promise<ListResult>) | undefined;
+  readonly listAtOnce?:
+    | ((request: ListRequest, wanted: WantedRows) => Promise<ListResult>)
+    | undefined;
   /** Returns rows whose iteration fails once the reader's snapshot or transaction has ended. */
   whileActive?<Found>(rows: readonly Found[]): Iterable<Found>;
   read(location: ItemLocation): Promise<Item>;
@@ -55,15 +60,15 @@ export interface SnapshotReads {
   /** The Unix time as of which items count as expired. */
   readonly wallMs: number;
 
-  /** Returns the items of a scanned map that have been written since the snapshot, as they were in it. */
-  differencesIn(scanned: KeyRange): Promise<readonly ItemState[]>;
+  /** See `IsolationAccess.replacedIn`. */
+  differencesIn(scanned: readonly KeyRange[]): Promise<readonly ItemState[]>;
   /** Derives a count from that of the current state. Returns `null` if the caller must list the rows. */
   count(count: SnapshotCount): Promise<number | null>;
 }
 
 export interface SnapshotCount {
   /** The counted items or index entries, and the items that they can belong to. */
-  readonly scanned: KeyRange;
+  readonly scanned: readonly KeyRange[];
   readonly items: KeyRange;
   /** Counts the rows of the snapshot in one call, or returns `null`. */
   countAtOnce(session: number): Promise<number | null>;

@@ -45,6 +45,8 @@ export interface MapServices {
   readonly transactionItemCountMax?: number;
   /** The limits of a bulk write. @default derived from `limits` */
   readonly bulkWindow?: BulkWindow;
+  /** Caps the rows that a listing reads in one step, so that tests with few items need many steps. @default none */
+  readonly pageCountMax?: number | undefined;
   readonly queues?: QueueSupport;
   /** Opens a snapshot of a store that has no sequencer. */
   readonly openSnapshot?: OpenSnapshot;

@@ -1,9 +1,8 @@
 /** A snapshot as a store provides it. */
 import type { RequestSettings } from '../../api/client/request.ts';
-import type { RecordKey } from '../../core/base/address.ts';
 import type { Item, ItemLocation, ItemState } from '../format/item.ts';
 import type { KeyRange } from '../format/key-ranges.ts';
-import type { SnapshotRequest } from './isolation-access.ts';
+import type { ExpiringRange, SnapshotRequest } from './isolation-access.ts';
 import type { ListRequest, ListResult } from './listing.ts';
 import type { PlannedWrite } from './many-writes.ts';
 
@@ -16,24 +15,24 @@ export interface SnapshotSource {
   /** @throws {RingletError} RINGLET_SNAPSHOT_EXPIRED, and the errors of a get */
   read(locations: readonly ItemLocation[], settings: RequestSettings): Promise<readonly Item[]>;
   /**
-   * Call this after a scan of the store's current state. It returns the items of the scanned map that may
+   * Call this after a scan of the store's current state. It returns the items of those ranges that may
    * differ in the snapshot, and adds the range to what a transaction has read. A store that cannot read
    * ranges in a snapshot omits this method.
    */
   replacedIn?(
-    scanned: KeyRange,
+    scanned: readonly KeyRange[],
     settings: RequestSettings,
-  ): Promise<ReadonlyMap<RecordKey, ItemState>>;
+  ): Promise<readonly ItemState[]>;
   /**
    * Writes items atomically, unless something that was read has changed.
    *
-   * @param validUntilMs The Unix time at which the first item that was read expires.
+   *
    * @throws {RingletError} RINGLET_CONTEXT_STALE or RINGLET_SNAPSHOT_EXPIRED if the transaction must run
    * again, and the errors of a transaction
    */
   commit(
     writes: readonly PlannedWrite[],
-    validUntilMs: number,
+    expiring: readonly ExpiringRange[],
     settings: RequestSettings,
   ): Promise<void>;
   /** Waits before the next attempt of a transaction. A store that queues retries by reservation omits this method. */

@@ -1,43 +1,43 @@
 /** Implements {@link IsolationAccess} on a sequencer, and owns the sessions of all of its callers. */
 import type { RequestSettings } from '../../api/client/client.ts';
 import { closedError } from '../../api/client/request-errors.ts';
-import { mapPrefix, type RecordKey } from '../../core/base/address.ts';
 import { awaited, runInBackground, type Steps, Task } from '../../core/base/steps.ts';
 import type { HostTime } from '../../core/base/time.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { checkAborted } from '../../core/errors.ts';
 import type { Item, ItemLocation, ItemState } from '../../map-contract/format/item.ts';
+import { writeAsItem } from '../../map-contract/format/item.ts';
 import type { KeyRange } from '../../map-contract/format/key-ranges.ts';
-import { isInRange, mapRangeOf } from '../../map-contract/format/key-ranges.ts';
 import type { Tally } from '../../map-contract/reads/count-slices.ts';
 import { countOnNodes } from '../../map-contract/reads/count-slices.ts';
 import {
   type CountedRange,
+  type FollowedCommits,
   type IsolationAccess,
   type Progress,
   type SnapshotRequest,
   UNKNOWN_COUNT,
 } from '../../map-contract/store/isolation-access.ts';
-import { conflictError } from '../../map-contract/store/isolation-errors.ts';
+import { reportMixedStates } from '../../map-contract/store/isolation-errors.ts';
 import type { ItemAccess } from '../../map-contract/store/item-access.ts';
 import type { Decide } from '../../map-contract/store/item-change.ts';
 import type { MapEnvironment } from '../../map-contract/store/map-environment.ts';
-import { CommitFollower } from '../isolation/commit-follower.ts';
-import { CountOverrides } from '../isolation/count-overrides.ts';
-import { HELD_FRACTION } from '../isolation/snapshots.ts';
 import type { Sequencer } from '../sequencer.ts';
-import { awaitCommits, blindCommits } from '../tracking/pending-commits.ts';
+import { CountOverrides } from '../tracking/count-overrides.ts';
+import { awaitCommits } from '../tracking/pending-commits.ts';
+import { type HistoryReader, PENDING, stateBefore } from '../tracking/write-history.ts';
 import type { ShortReads } from './short-reads.ts';
 
 interface IsolationHostOptions {
   readonly sequencer: Sequencer;
   readonly time: HostTime;
-  readonly limits: { readonly memoryBytesMax: number };
+
   readonly reads: ShortReads;
   /** Returns the environment of the maps in this thread. */
   readonly environmentOf: () => MapEnvironment;
   /** Runs a change after the writes that wait for admission. */
   readonly change: ItemAccess['change'];
+  readonly ready: ItemAccess['ready'];
   /** Runs a coroutine and returns a promise for its result. */
   readonly promised: <Result>(steps: Steps<Result>) => Promise<Result>;
 }
@@ -49,7 +49,7 @@ const IDS_PER_MS = 1000;
 
 export class IsolationHost implements IsolationAccess {
   private readonly options: IsolationHostOptions;
-  private readonly followers = new Map<number, CommitFollower>();
+  private readonly followers = new Map<number, HistoryReader>();
   /** The counts and the snapshots whose callers still wait for a result. */
   private readonly tasks = new Map<number, Task<number>>();
   private lastId: number;
@@ -65,10 +65,10 @@ export class IsolationHost implements IsolationAccess {
     this.options.reads.readMany(...request);
 
   readonly countItems: IsolationAccess['countItems'] = async (range, snapshot, settings) => {
-    if (!this.options.sequencer.isReadable || this.hasChanged(snapshot, range)) return null;
+    if (!this.options.sequencer.isReadable || this.hasChanged(snapshot, [range])) return null;
     const { session, result } = await this.count(range, 0, settings);
     if (result === null) this.closeNow(session);
-    return result === UNKNOWN_COUNT || this.hasChanged(snapshot, range) ? null : result;
+    return result === UNKNOWN_COUNT || this.hasChanged(snapshot, [range]) ? null : result;
   };
 
   readonly countEntries: IsolationAccess['countEntries'] = async (
@@ -77,40 +77,67 @@ export class IsolationHost implements IsolationAccess {
     indexer,
     settings,
   ) => {
-    const items = mapRangeOf(mapPrefix(selection.map) as RecordKey);
-    if (this.hasChanged(snapshot, items)) return null;
+    if (this.hasChanged(snapshot, selection.ranges)) return null;
     const count = await this.options
       .environmentOf()
       .items.indexes.count(selection, indexer, settings);
-    return count === 'retry' || this.hasChanged(snapshot, items) ? null : count;
+    return count === 'retry' || this.hasChanged(snapshot, selection.ranges) ? null : count;
   };
 
-  private hasChanged(snapshot: number, range: KeyRange): boolean {
+  private hasChanged(snapshot: number, ranges: readonly KeyRange[]): boolean {
     return (
-      snapshot !== 0 &&
-      this.options.sequencer.snapshots
-        .replacedIn(snapshot, [range], 0)
-        .some(({ location }) => isInRange(range, location.recordKey))
+      snapshot !== 0 && this.options.sequencer.snapshots.replacedIn(snapshot, ranges).length > 0
     );
   }
 
   async follow(range: KeyRange): Promise<number> {
-    const { sequencer, limits } = this.options;
-    const bytesMax = HELD_FRACTION * limits.memoryBytesMax;
-    this.followers.set(++this.lastId, new CommitFollower(sequencer.tracker, range, bytesMax));
+    this.followers.set(++this.lastId, this.options.sequencer.history.open(range, 'write'));
     return this.lastId;
   }
 
-  async commitsOf(
+  readonly commitsOf: IsolationAccess['commitsOf'] = (...request) =>
+    this.options.promised(this.collectCommits(...request));
+
+  /** A get returns only committed writes. A scan can also see pending ones, which are undone here. */
+  private *collectCommits(
     session: number,
-    scanned: KeyRange | null,
+    ranges: readonly KeyRange[],
+    isScan: boolean,
     settings: RequestSettings,
-  ): Promise<readonly ItemState[] | null> {
-    const { sequencer, promised } = this.options;
-    if (scanned !== null && blindCommits(sequencer.tracker, scanned).length > 0)
-      await promised(this.awaitBlindWrites(scanned, settings));
+  ): Steps<FollowedCommits | null> {
+    const { sequencer, time } = this.options;
+    const { history, holds, tracker } = sequencer;
+    for (const range of isScan ? ranges : []) yield* this.awaitBlindWrites(range, settings);
+    if (holds.isAnyDue) yield* holds.pass(ranges, settings);
     sequencer.showUnapplied();
-    return this.followers.get(session)?.statesIn(scanned) ?? null;
+    const reader = this.followers.get(session);
+    if (reader === undefined || history.isLost(reader, reader.range!.from)) return null;
+    const states: ItemState[] = [];
+    for (const versions of ranges.flatMap((range) => history.changesIn(reader, range))) {
+      const last = versions.at(-1)!;
+      const commit = tracker.pendingItems.get(last.location.recordKey);
+      // On a full disk, even a listing that reads its items one by one can find a write in doubt.
+      const mayBeSeen =
+        commit !== undefined && (isScan || commit.state !== 'writing' || commit.isShown);
+      const state =
+        (mayBeSeen ? stateBefore(history, last) : null) ??
+        versions.findLast(({ endedAt, isVoid }) => endedAt !== PENDING && !isVoid)?.write;
+      if (state) states.push({ location: last.location, item: writeAsItem(state) });
+    }
+    return { states, wallMs: time.wallMs };
+  }
+
+  readonly pin: IsolationAccess['pin'] = async (range, settings) => {
+    const { sequencer, promised, ready } = this.options;
+    await ready(settings);
+    return promised(sequencer.snapshots.pin(++this.lastId, range, this.settle(range, settings)));
+  };
+
+  /** Waits until a range has a known state, which includes the writes that precede its expiries. */
+  private *settle(range: Omit<CountedRange, 'partition'>, settings: RequestSettings): Steps<void> {
+    const { holds } = this.options.sequencer;
+    yield* this.awaitBlindWrites(range, settings);
+    if (range.asOfMs === undefined && holds.isAnyDue) yield* holds.pass([range], settings);
   }
 
   /**
@@ -119,7 +146,7 @@ export class IsolationHost implements IsolationAccess {
    */
   private *awaitBlindWrites(range: KeyRange, settings: RequestSettings): Steps<void> {
     const { sequencer, time } = this.options;
-    const commits = blindCommits(sequencer.tracker, range);
+    const commits = sequencer.history.blindCommitsIn(range);
     if (sequencer.isDiskFull) return;
     for (const { state, items } of commits) {
       if (state === 'in-doubt') runInBackground(sequencer.readLocked(items[0]!.location, settings));
@@ -142,7 +169,8 @@ export class IsolationHost implements IsolationAccess {
 
   private *countAtOneMoment(range: CountedRange, settings: RequestSettings): Steps<number> {
     const { sequencer, time, environmentOf } = this.options;
-    const { tracker, cached } = sequencer;
+    const { history, holds, cached } = sequencer;
+    if (range.asOfMs === undefined && holds.isAnyDue) yield* holds.pass([range], settings);
     const cacheOf = () =>
       cached?.accepts(range.partition, settings) === true ? cached.counts : null;
     const known = cacheOf()?.get(range, null, range.asOfMs) ?? null;
@@ -151,21 +179,29 @@ export class IsolationHost implements IsolationAccess {
       if (pause !== null) yield* awaited(pause);
       return known;
     }
-    const overrides = new CountOverrides(tracker, range);
+    const reader = history.open(range, 'expiry');
     try {
-      yield* this.awaitBlindWrites(range, settings);
+      yield* this.settle(range, settings);
       const counts = cacheOf();
-      overrides.begin(Math.floor(range.asOfMs ?? time.wallMs));
+      reader.position = history.position;
+      const overrides = new CountOverrides(
+        history,
+        reader,
+        range,
+        Math.floor(range.asOfMs ?? time.wallMs),
+      );
       const measuring = counts?.begin(range, null) ?? null;
       let tally: Tally | null = null;
       try {
         tally = yield* awaited(countOnNodes(environmentOf(), range, settings, overrides));
+        if (!overrides.isComplete && range.asOfMs !== undefined) return UNKNOWN_COUNT;
+        if (!overrides.isComplete) reportMixedStates(time, range.from);
         return tally.validFromMs > (range.asOfMs ?? NO_EXPIRY) ? UNKNOWN_COUNT : tally.count;
       } finally {
         if (measuring !== null) counts!.end(measuring, overrides.isComplete ? tally : null);
       }
     } finally {
-      overrides.close();
+      history.close(reader);
     }
   }
 
@@ -193,21 +229,16 @@ export class IsolationHost implements IsolationAccess {
     return promised(sequencer.snapshots.read(session, locations, own));
   }
 
-  async replacedIn(
-    session: number,
-    scanned: KeyRange,
-    knownCount: number,
-  ): Promise<readonly ItemState[]> {
-    return this.options.sequencer.snapshots.replacedIn(session, [scanned], knownCount);
+  async replacedIn(session: number, scanned: readonly KeyRange[]): Promise<readonly ItemState[]> {
+    return this.options.sequencer.snapshots.replacedIn(session, scanned);
   }
 
-  readonly commit: IsolationAccess['commit'] = async (session, writes, validUntilMs, settings) => {
-    const decide: Decide = (found) => {
-      if (validUntilMs <= this.options.time.wallMs) throw conflictError();
-      return writes.map(({ next }, at) =>
+  readonly commit: IsolationAccess['commit'] = async (session, writes, expiring, settings) => {
+    this.options.sequencer.snapshots.holdExpiring(session, expiring);
+    const decide: Decide = (found) =>
+      writes.map(({ next }, at) =>
         next.value === null && found[at]!.value === null ? null : next,
       );
-    };
     const locations = writes.map(({ location }) => location);
     await this.options.change('transaction', locations, decide, { ...settings, snapshot: session });
     this.closeNow(session);
@@ -218,14 +249,17 @@ export class IsolationHost implements IsolationAccess {
   }
 
   async takeConflicts(session: number): Promise<readonly KeyRange[]> {
-    return this.closeNow(session);
+    const conflicts = this.options.sequencer.snapshots.conflictsOf(session);
+    this.closeNow(session);
+    return conflicts;
   }
 
-  private closeNow(session: number): readonly KeyRange[] {
-    this.followers.get(session)?.close();
+  private closeNow(session: number): void {
+    const reader = this.followers.get(session);
+    if (reader !== undefined) this.options.sequencer.history.close(reader);
     this.followers.delete(session);
     this.tasks.delete(session);
-    return this.options.sequencer.snapshots.close(session);
+    this.options.sequencer.snapshots.close(session);
   }
 
   /** Waits for the task of a session. If this sequencer does not know the session, it starts a new one. */

@@ -58,10 +58,10 @@ export function openItems(environment: AccessEnvironment): OwnItems {
   const isolation: IsolationHost = new IsolationHost({
     sequencer,
     time,
-    limits,
     reads,
     environmentOf,
     change,
+    ready: (settings) => (admission?.methods ?? items).ready(settings),
     promised,
   });
   const items: ItemAccess = {
@@ -77,9 +77,10 @@ export function openItems(environment: AccessEnvironment): OwnItems {
       new Promise((resolve) => {
         const onFailed = (error: unknown) => resolve(rejected(error));
         const resume = traceScope && resumeIn(traceScope);
-        sequencer.reads.start(location, settings, { onDone: resolve, onFailed, resume });
+        sequencer.startGet(location, settings, { onDone: resolve, onFailed, resume });
       }),
-    readCached: (locations, settings) => sequencer.cached?.getAll(locations, settings) ?? null,
+    readCached: (locations, settings) =>
+      sequencer.cached?.getAll(locations, settings, sequencer.holds) ?? null,
     set: (...request) => promised(sequencer.set(...request)),
     setMany: (writes, settings, firstIndex = 0) => {
       const resume = traceScope && resumeIn(traceScope);
@@ -114,7 +115,7 @@ export function openItems(environment: AccessEnvironment): OwnItems {
     time: withStrictMode(time, false),
   };
   let keepsEphemeral = false;
-  let stamps: WriteStamps | null = null;
+
   // Watches need a complete recovery, because the change feed does not report its writes.
   const watches = new ItemWatches({ client, ring, limits, time }, sequencer, {
     ...items,
@@ -128,8 +129,8 @@ export function openItems(environment: AccessEnvironment): OwnItems {
     ...admission?.methods,
     isolation,
     shareStamps: () => {
-      stamps ??= new WriteStamps(sequencer.tracker);
-      return stamps.counters;
+      sequencer.holds.stamps ??= new WriteStamps(sequencer.tracker);
+      return sequencer.holds.stamps.counters;
     },
     cacheSupport: () => sequencer.cacheSupport(),
     get isSettled() {

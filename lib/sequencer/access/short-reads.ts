@@ -7,7 +7,7 @@
  */
 import { rangeAfter } from '../../api/bucket/page.ts';
 import type { RequestSettings } from '../../api/client/request.ts';
-import { indexPrefix, mapPrefix, type RecordKey } from '../../core/base/address.ts';
+import { indexPrefix, mapPrefix, type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { mapList } from '../../core/base/map-list.ts';
 import { isRingletError } from '../../core/errors.ts';
 import { partitionOfItem } from '../../core/ring/item-locations.ts';
@@ -33,6 +33,7 @@ import {
 import type { MapEnvironment } from '../../map-contract/store/map-environment.ts';
 import type { EntryCounter } from '../counts/entry-counter.ts';
 import type { Sequencer } from '../sequencer.ts';
+import type { ExpiryHold } from '../tracking/expiry-holds.ts';
 
 const RESULT_BYTES_MAX = 1024 * 1024;
 /** A read from the nodes lists this many further rows, which replace those that overlapping commits remove. */
@@ -67,12 +68,19 @@ export class ShortReads {
   ): Promise<readonly Item[] | null> {
     const environment = this.options.environmentOf();
     if (this.options.sequencer.cached?.accepts(null, settings) !== true) return null;
+    const window = readWindowOf(environment, splitRecordKey(locations[0]!.recordKey).name);
+    if (locations.length * window.expectedBytes > RESULT_BYTES_MAX) {
+      // The expected size must be able to fall again.
+      window.onValue(null);
+      return null;
+    }
     const items = await readInOneState(
       environment,
       new MajorityReader(environment, settings),
       locations,
       settings,
     );
+    for (const { value } of items) window.onValue(value);
     return bytesOf(items) > RESULT_BYTES_MAX ? null : items;
   }
 
@@ -80,7 +88,7 @@ export class ShortReads {
   async list(
     request: ListRequest,
     session: number,
-    knownCount: number,
+
     settings: RequestSettings,
   ): Promise<ListResult> {
     const { snapshots } = this.options.sequencer;
@@ -92,8 +100,8 @@ export class ShortReads {
       const states = snapshots.replacedIn(
         session,
         coveredBy(request, listing),
-        knownCount,
-        listing.rows.map(itemOf),
+
+        request.index === 0 ? NONE : listing.rows.map(itemOf),
       );
       listing = { ...listing, states };
     }
@@ -113,6 +121,10 @@ export class ShortReads {
     const cached = this.options.sequencer.cached!;
     const cache = cached.openEntries(asOfMs);
     const { wallMs } = cache.time;
+    const { holds } = this.options.sequencer;
+    const isHeld = (hold: ExpiryHold) =>
+      request.selected.some(({ ranges }) => ranges.some((range) => holds.overlaps(hold, range)));
+    if (asOfMs === undefined && holds.due(settings.enclosing).some(isHeld)) return null;
     const merge = new EntryMerge(request.selected, request.order, request.after);
     const listed = merge.take(request.count, cache);
     const { hasEnded } = merge;
@@ -181,7 +193,7 @@ export class ShortReads {
   ): Promise<ListResult> {
     const index = this.indexOf(request, settings);
     if (index === undefined) return null;
-    const { items, time } = this.options.environmentOf();
+    const { items } = this.options.environmentOf();
     const isolation = items.isolation!;
     const range =
       index === null
@@ -194,10 +206,13 @@ export class ShortReads {
       // A row without its item can be trusted only at a moment when it is cached.
       if (found.items.length < found.rows.length)
         return this.listCached(request, settings, asOfMs, RESULT_BYTES_MAX);
-      const scanned = index === null ? (coveredBy(request, found)[0] ?? null) : null;
-      const states = session === 0 ? await isolation.commitsOf(follower, scanned, settings) : NONE;
-      if (states === null || this.indexOf(request, settings) === undefined) return null;
-      return { ...found, states, wallMs: asOfMs ?? time.wallMs };
+      const ranges = index === null ? coveredBy(request, found) : [range];
+      const commits =
+        asOfMs === undefined
+          ? await isolation.commitsOf(follower, ranges, index === null, settings)
+          : { states: NONE, wallMs: asOfMs };
+      if (commits === null || this.indexOf(request, settings) === undefined) return null;
+      return { ...found, ...commits };
     } catch (error) {
       // The caller's own scan yields the rows before the one that cannot be read.
       if (isRingletError(error, 'RINGLET_RECORD_CORRUPT')) return null;

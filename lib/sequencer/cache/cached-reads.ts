@@ -20,6 +20,7 @@ import type { KeyRange } from '../../map-contract/format/key-ranges.ts';
 import { groupOf } from '../../map-contract/format/key-ranges.ts';
 import { type CachedEntries, LOOKUP_COUNT_MAX } from '../../map-contract/store/host-access.ts';
 import type { ListedRow } from '../../map-contract/store/item-reads.ts';
+import type { ExpiryHolds } from '../tracking/expiry-holds.ts';
 import type { WriteTracker } from '../tracking/write-tracker.ts';
 import type { CountCache } from './count-cache.ts';
 import { GroupLoader } from './group-loader.ts';
@@ -99,10 +100,15 @@ export class CachedReads {
   }
 
   /** See `ItemAccess.readCached`. */
-  getAll(locations: readonly ItemLocation[], settings: RequestSettings): Promise<Item[]> | null {
+  getAll(
+    locations: readonly ItemLocation[],
+    settings: RequestSettings,
+    holds: ExpiryHolds,
+  ): Promise<Item[]> | null {
     if (locations.length > LOOKUP_COUNT_MAX || !this.accepts(null, settings)) return null;
     const items = this.peekAll(locations, this.options.time.wallMs, Number.POSITIVE_INFINITY);
-    if (items === null) return null;
+    if (items === null || (holds.isAnyDue && items.some(({ value }) => value === null)))
+      return null;
     return (
       this.onHit('get', items.length, locations[0]!.recordKey)?.then(() => items) ??
       Promise.resolve(items)

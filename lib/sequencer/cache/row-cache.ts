@@ -25,7 +25,8 @@ import {
   type ItemWrite,
   NO_ITEM,
 } from '../../map-contract/format/item.ts';
-import { isInRange, type KeyRange } from '../../map-contract/format/key-ranges.ts';
+import type { KeyRange } from '../../map-contract/format/key-ranges.ts';
+import type { WriteHistory } from '../tracking/write-history.ts';
 import {
   ABSENT_MS,
   type Commit,
@@ -52,6 +53,7 @@ import {
 
 interface RowCacheOptions extends CacheSize {
   readonly tracker: WriteTracker;
+  readonly history: WriteHistory;
   readonly time: StepTiming;
   readonly client: { readonly readCacheUsedBytes?: number };
   /** True if no write of an earlier process can still appear. */
@@ -202,7 +204,7 @@ export class RowCache implements WriteObserver {
   /** Works like {@link beginFill} for the pages of a range. The caller must call {@link endRangeFill}. */
   beginRangeFill(range: KeyRange): WrittenKeys | null {
     if (!this.isEnabled || this.rangeFills.size >= RANGE_FILL_COUNT_MAX) return null;
-    const written = new WrittenKeys(this.options.tracker, range);
+    const written = new WrittenKeys(this.options.history, range);
     this.rangeFills.add(written);
     return written;
   }
@@ -226,13 +228,12 @@ export class RowCache implements WriteObserver {
   ): number {
     const { rows } = this;
     const { table } = rows;
-    const changed = [...(written.locations?.values() ?? [])].filter(({ recordKey }) =>
-      isInRange(range, recordKey),
-    );
+    const locations = written.locationsIn(range);
+    const changed = [...(locations?.values() ?? [])];
     let bytes = rowBytesOf(range.from.length, 0) + rowBytesOf(range.to.length, 0);
     for (const { key, record } of page) bytes += rowBytesOf(key.length, record?.length ?? 0);
     for (const { recordKey } of changed) bytes += rowBytesOf(recordKey.length, 0);
-    const { locations } = written;
+
     this.options.probe?.sometimes('row cache: a range fill skips a write', changed.length > 0);
     if (locations === null || !isBinary(range) || !this.budget.reserveForRead(bytes)) return bytes;
     const keys: RecordKey[] = [];

@@ -9,6 +9,7 @@ import type { RecordKey } from '../../core/base/address.ts';
 import { copyBytes } from '../../core/base/bytes.ts';
 import { all, awaited, type Steps } from '../../core/base/steps.ts';
 import type { StepTime } from '../../core/base/time.ts';
+import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { asDefinite, isRingletError } from '../../core/errors.ts';
 import type { ItemLocation } from '../../map-contract/format/item.ts';
 import { type FoundItem, type Item, itemAt } from '../../map-contract/format/item.ts';
@@ -18,6 +19,7 @@ import type { IndexDefinitions } from '../index/index-definitions.ts';
 import type { ItemIndexes } from '../index/item-indexes.ts';
 import type { UnfinishedChanges } from '../intents/unfinished-changes.ts';
 import type { ItemRequests, TimedSettings } from '../requests/item-requests.ts';
+import type { ExpiryHold, ExpiryHolds } from '../tracking/expiry-holds.ts';
 import type { WriteTracker } from '../tracking/write-tracker.ts';
 import type { DecidedChange, DecidedWrite } from './combined-write.ts';
 import type { PrefetchedItems } from './prefetcher.ts';
@@ -29,6 +31,7 @@ export interface BatchItemsOptions {
   readonly indexes: IndexDefinitions;
   readonly itemIndexes: ItemIndexes;
   readonly tracker: WriteTracker;
+  readonly holds: ExpiryHolds;
   readonly unfinished: UnfinishedChanges;
   /** The indexer for writes that do not provide one. */
   readonly bytesIndexer: Indexer;
@@ -40,6 +43,7 @@ export interface BatchItemsOptions {
 export class BatchItems {
   private readonly options: BatchItemsOptions;
   private readonly items = new Map<RecordKey, FoundItem>();
+  private readonly held = new Map<RecordKey, ExpiryHold>();
   private isClosed = false;
 
   constructor(options: BatchItemsOptions) {
@@ -58,11 +62,19 @@ export class BatchItems {
       const missing = locations.filter(({ recordKey }) => !this.items.has(recordKey));
       if (missing.length > 0 && !change.isSettled)
         yield* all(missing.map((location) => this.read(change, location, prefetched)));
+      const { holds } = this.options;
+      if (holds.isAnyDue)
+        yield* holds.passLocked(
+          keys,
+          keys.map((key) => this.items.get(key) ?? null),
+          settings,
+        );
       // A callback must not run after its caller has received an error.
       if (change.isSettled || this.isClosed)
         return { change, writes: [], sequenceNumbers: null, error: null };
       const found = keys.map((key) => this.items.get(key) ?? null);
       const seenMs = time.wallMs;
+      if (typeof action === 'function') for (const key of keys) this.hold(key, seenMs);
       const decided =
         typeof action === 'function'
           ? action(found.map((item) => copyAt(item!, seenMs)))
@@ -92,6 +104,19 @@ export class BatchItems {
     }
   }
 
+  /** Keeps one hold for each item, which is that of its earliest expiry. */
+  private hold(key: RecordKey, seenMs: number): void {
+    const item = this.items.get(key)!;
+    const old = this.held.get(key);
+    const hold =
+      item.expiresMs < (old?.fromMs ?? NO_EXPIRY)
+        ? this.options.holds.addLocked(key, item, seenMs)
+        : null;
+    if (hold === null) return;
+    this.held.set(key, hold);
+    if (old !== undefined) this.options.holds.release(old);
+  }
+
   /** Makes the writes of a change visible to the later members of the batch. */
   apply({ writes }: DecidedChange): void {
     for (const { location, write } of writes) {
@@ -101,8 +126,13 @@ export class BatchItems {
   }
 
   /** Discards the values of items whose locks the batch releases. */
-  discard(keys: Iterable<RecordKey>): void {
-    for (const key of keys) this.items.delete(key);
+  discard(keys: readonly RecordKey[]): void {
+    const held = this.held.size === 0 ? [] : keys.flatMap((key) => this.held.get(key) ?? []);
+    for (const key of keys) {
+      this.items.delete(key);
+      this.held.delete(key);
+    }
+    if (held.length > 0) this.options.holds.releaseAfter(held, keys);
   }
 
   /** Stops a change that is still reading from running its callback, because a write has failed. */

@@ -2,7 +2,8 @@
  * The commit path, through which every change of an item is stored. The caller must hold the locks of
  * all items. A commit has these steps:
  *
- * 1. Lock and check the values that the writes add to unique indexes (`unique-claims.ts`).
+ * 1. Wait for the retries that have reserved a range of an index (`reservations.ts`). Then lock and check the
+ *    values that the writes add to unique indexes (`unique-claims.ts`).
  * 2. Tell the write tracker that the keys are pending (`write-tracker.ts`). While a snapshot is open, an
  *    unconditional write first reads the value that it replaces.
  * 3. Store the new index entries. A small transaction normally leaves them to the next step
@@ -17,12 +18,14 @@
 
 import type { RecordKey } from '../../core/base/address.ts';
 import { callName } from '../../core/base/check.ts';
+import { mapList } from '../../core/base/map-list.ts';
 import { all, runInBackground, type Steps, Task } from '../../core/base/steps.ts';
 import type { StepTime } from '../../core/base/time.ts';
 import { TimeSlices } from '../../core/base/time-slices.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { adviceOf, asDefinite, isRingletError, RingletError } from '../../core/errors.ts';
 import type { ItemLocation, LocatedWrite } from '../../map-contract/format/item.ts';
+import { RangeSet, rangeOfKey } from '../../map-contract/format/range-set.ts';
 import { GROUP_COUNT_MAX } from '../../map-contract/format/transaction-limits.ts';
 import type { IndexDefinitions } from '../index/index-definitions.ts';
 import type { EntryChange, EntryCleanup, ItemIndexes } from '../index/item-indexes.ts';
@@ -34,6 +37,7 @@ import type { UnfinishedChanges } from '../intents/unfinished-changes.ts';
 import type { LockedReads } from '../reads/locked-reads.ts';
 import type { TimedSettings } from '../requests/item-requests.ts';
 import type { SequenceNumbers } from '../requests/sequence-numbers.ts';
+import type { WriteHistory } from '../tracking/write-history.ts';
 import {
   ABSENT_MS,
   type Commit,
@@ -42,7 +46,8 @@ import {
 } from '../tracking/write-tracker.ts';
 import type { ClaimedWrites, StagedWrite, UniqueClaims } from '../unique/unique-claims.ts';
 import { countWrites } from './counted-writes.ts';
-import { ReadGuards, type ReadSet } from './read-guards.ts';
+import { ReadGuards } from './read-guards.ts';
+import type { Reservations } from './reservations.ts';
 
 /** The additions to the commit of several changes. */
 export interface Combination {
@@ -65,6 +70,8 @@ interface CommitterOptions extends CarriedEntriesOptions {
   readonly itemIndexes: ItemIndexes;
   readonly claims: UniqueClaims;
   readonly tracker: WriteTracker;
+  readonly history: WriteHistory;
+  readonly reservations: Reservations;
   readonly lockedReads: Pick<LockedReads, 'current'>;
 }
 
@@ -97,18 +104,71 @@ export class Committer {
     staged: readonly StagedWrite[],
     settings: TimedSettings,
     combination?: Combination,
-    validate: (() => ReadSet | null) | null = null,
+    validate: ((entries: readonly RecordKey[]) => RangeSet | null) | null = null,
     lockedKeys: Iterable<RecordKey> = [],
   ): Steps<boolean> {
-    const { tracker, indexes, claims } = this.options;
-    const known = staged.some(this.wantsOldValue)
+    const { indexes, reservations } = this.options;
+    let known = staged.some(this.wantsOldValue)
       ? yield* all(staged.map((one) => this.withOldValue(one, settings)))
       : staged;
+    const entries: RecordKey[] = [];
+    const keys = indexes.isEmpty ? null : mapList(known, ({ location }) => location.recordKey);
+    if (keys !== null && !reservations.isEmpty && keys.length <= GROUP_COUNT_MAX) {
+      known = yield* all(known.map((one) => this.withEntries(one, entries, settings)));
+      if (validate === null)
+        yield* reservations.passEntries(entries, [...keys, ...lockedKeys], settings);
+    }
+    const passage = keys && reservations.beginPassage(keys);
+    try {
+      return yield* this.store(
+        known,
+        settings,
+        combination,
+        validate && (() => validate(entries)),
+        lockedKeys,
+      );
+    } finally {
+      if (passage !== null) reservations.endPassage(passage);
+    }
+  }
+
+  /** Computes the index entries that a write changes, and adds their keys to `changed`. */
+  private *withEntries(
+    staged: StagedWrite,
+    changed: RecordKey[],
+    settings: TimedSettings,
+  ): Steps<StagedWrite> {
+    const { indexes, itemIndexes } = this.options;
+    const { location, before, write, entries: given } = staged;
+    const map = indexes.of(location.recordKey);
+    if (given === null || map === null) return staged;
+    const entries =
+      typeof given === 'function'
+        ? yield* itemIndexes.compare(map, location, before, write, given, settings)
+        : given;
+    for (const { entry } of itemIndexes.changedEntries(
+      entries,
+      location,
+      before?.expiresMs ?? ABSENT_MS,
+      write.expiresMs,
+    ))
+      changed.push(entry.recordKey);
+    return { ...staged, entries };
+  }
+
+  private *store(
+    known: readonly StagedWrite[],
+    settings: TimedSettings,
+    combination: Combination | undefined,
+    validate: (() => RangeSet | null) | null,
+    lockedKeys: Iterable<RecordKey>,
+  ): Steps<boolean> {
+    const { tracker, indexes, claims } = this.options;
     const mayClaim = !indexes.isEmpty && known.some(claims.concerns);
     const claimed = mayClaim ? yield* this.claim(known, lockedKeys, validate, settings) : null;
     if (mayClaim && claimed === null) return false;
     const writes = claimed?.writes ?? known;
-    let reads: ReadSet | null;
+    let reads: RangeSet | null;
     try {
       reads = validate?.() ?? null;
     } catch (error) {
@@ -143,7 +203,7 @@ export class Committer {
       if (commit.state === 'writing') tracker.abort(commit);
       // The caller now releases its locks, which have protected the keys that it has only read.
       else if (commit.state === 'in-doubt' && reads === null) {
-        const locked = new Set(lockedKeys);
+        const locked = new RangeSet(Array.from(lockedKeys, rangeOfKey));
         if (locked.size > writes.length) this.guards.add(commit, locked);
       }
       if (claimed !== null) claims.release(claimed, commit);
@@ -186,7 +246,7 @@ export class Committer {
   }
 
   private readonly wantsOldValue = ({ location, before }: StagedWrite): boolean =>
-    before === null && this.options.tracker.needsOldValue(location.recordKey, 'wanted');
+    before === null && this.options.history.wantsOldValue(location.recordKey);
 
   /** The read gets half of the remaining time, so that the write can still succeed without it. */
   private *withOldValue(staged: StagedWrite, settings: TimedSettings): Steps<StagedWrite> {
@@ -195,7 +255,7 @@ export class Committer {
     try {
       const endMs = (time.nowMs + settings.endMs) / 2;
       const before = yield* lockedReads.current(staged.location, { ...settings, endMs });
-      return before.isOnMajority ? { ...staged, before } : staged;
+      return { ...staged, before };
     } catch {
       return staged;
     }

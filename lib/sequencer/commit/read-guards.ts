@@ -8,26 +8,30 @@
  * guards that are older than its own.
  */
 import { TIMEOUT_ADVICE } from '../../api/client/request-errors.ts';
-import type { RecordKey } from '../../core/base/address.ts';
 import { callName } from '../../core/base/check.ts';
 import type { Steps } from '../../core/base/steps.ts';
 import type { StepTiming } from '../../core/base/time.ts';
 import { RingletError } from '../../core/errors.ts';
+import type { RangeSet } from '../../map-contract/format/range-set.ts';
 import { conflictError } from '../../map-contract/store/isolation-errors.ts';
 import type { TimedSettings } from '../requests/item-requests.ts';
 import { awaitCommits } from '../tracking/pending-commits.ts';
+import { RangeIndex } from '../tracking/range-index.ts';
 import type { Commit, WriteTracker } from '../tracking/write-tracker.ts';
 
-/** The keys of items and index entries on which a transaction depends. */
-export interface ReadSet {
-  has(key: RecordKey): boolean;
+interface Guard {
+  readonly commit: Commit;
+  /** The keys of items and index entries on which the transaction depends. */
+  readonly ranges: RangeSet;
 }
 
 export class ReadGuards {
   private readonly tracker: WriteTracker;
   private readonly time: StepTiming;
-  /** The guarded commits, from the oldest to the newest. */
-  private readonly guards = new Map<Commit, ReadSet>();
+  private readonly guards = new RangeIndex<Guard>();
+  /** The order in which the commits were guarded. */
+  private readonly ranks = new Map<Commit, number>();
+  private lastRank = 0;
 
   constructor(tracker: WriteTracker, time: StepTiming) {
     this.tracker = tracker;
@@ -35,11 +39,17 @@ export class ReadGuards {
   }
 
   get isEmpty(): boolean {
-    return this.guards.size === 0;
+    return this.guards.isEmpty;
   }
 
-  add(commit: Commit, reads: ReadSet): void {
-    this.guards.set(commit, reads);
+  add(commit: Commit, ranges: RangeSet): void {
+    const guard = { commit, ranges };
+    this.guards.add(guard);
+    this.ranks.set(commit, ++this.lastRank);
+    this.tracker.afterEnd(commit, () => {
+      this.guards.delete(guard);
+      this.ranks.delete(commit);
+    });
   }
 
   /**
@@ -65,21 +75,16 @@ export class ReadGuards {
 
   private blocking(commit: Commit): Commit[] {
     const blocking: Commit[] = [];
-    let isNewer = false;
-    for (const [other, reads] of this.guards) {
-      if (other === commit) isNewer = true;
-      else if (!this.tracker.pendingCommits.has(other)) this.guards.delete(other);
-      else if (writesTo(commit, reads)) {
-        // The newer transaction was validated before this one's index entries were known.
-        if (isNewer) throw conflictError();
-        blocking.push(other);
-      }
+    const keys = [
+      ...commit.items.map(({ location }) => location.recordKey),
+      ...commit.entries.map(({ entry }) => entry.recordKey),
+    ];
+    for (const { commit: other } of this.guards.ownersOf(keys)) {
+      if (other === commit || !this.tracker.pendingCommits.has(other)) continue;
+      // The newer transaction was validated before this one's index entries were known.
+      if (this.ranks.get(other)! > (this.ranks.get(commit) ?? this.lastRank)) throw conflictError();
+      blocking.push(other);
     }
     return blocking;
   }
-}
-
-function writesTo({ items, entries }: Commit, reads: ReadSet): boolean {
-  if (items.some(({ location }) => reads.has(location.recordKey))) return true;
-  return entries.some(({ entry }) => reads.has(entry.recordKey));
 }

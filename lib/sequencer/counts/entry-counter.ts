@@ -13,20 +13,10 @@
 import { countRequest } from '../../api/bucket/scan.ts';
 import type { RequestSettings, ScanResult } from '../../api/client/client.ts';
 import { countDirectly, type DirectCount } from '../../api/client/direct-counts.ts';
-import {
-  indexPrefix,
-  keyAfter,
-  type PartitionId,
-  type RecordKey,
-} from '../../core/base/address.ts';
+import { indexPrefix, keyAfter, type RecordKey } from '../../core/base/address.ts';
 import { awaited, type Steps, wait } from '../../core/base/steps.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
-import {
-  type EntryRange,
-  entireIndex,
-  isInRange,
-  isInRanges,
-} from '../../map-contract/format/key-ranges.ts';
+import { type EntryRange, entireIndex, isInRange } from '../../map-contract/format/key-ranges.ts';
 import type { Indexer } from '../../map-contract/format/value-indexer.ts';
 import type { Tally } from '../../map-contract/reads/count-slices.ts';
 import { FIRST_PARALLEL_COUNT, firstSliceLength } from '../../map-contract/reads/first-slices.ts';
@@ -36,17 +26,14 @@ import type { CountCache } from '../cache/count-cache.ts';
 import type { TrackedMap } from '../index/entry-tracker.ts';
 import type { Sequencer } from '../sequencer.ts';
 import type { SequencerEnvironment } from '../sequencer-parts.ts';
-import { hasFailed, type PendingEntry, type WriteObserver } from '../tracking/write-tracker.ts';
+import { CountOverrides } from '../tracking/count-overrides.ts';
+import { hasFailed } from '../tracking/write-tracker.ts';
 import { everyInParallel, everyPartition, type GroupRange, listEntries } from './entry-pages.ts';
 import { type CountAttempt, EntryVerifier } from './entry-verifier.ts';
 
 /** The state of a running count of one range. */
 interface RunningTally extends Tally {
-  /** The entries of all ranges that have been pending since the start, and whether each is counted. */
-  readonly overrides: Map<
-    RecordKey,
-    { readonly partition: PartitionId; readonly isCounted: boolean }
-  >;
+  readonly overrides: CountOverrides;
 }
 
 /** A part of a range, and the tally of that range. */
@@ -56,7 +43,7 @@ interface CountedPart extends GroupRange {
 
 /** An attempt works for this fraction of the timeout, so that a caller in another process gets a response. */
 const TIMEOUT_FRACTION = 0.25;
-const OVERRIDE_COUNT_MAX = 16_384;
+
 const SLICE_LENGTH = 1024;
 const PARALLEL_COUNT = 8;
 /** The number of ranges whose direct counts share their requests. */
@@ -88,6 +75,8 @@ export class EntryCounter {
     indexer: Indexer,
     settings: RequestSettings,
   ): Steps<EntryCount> {
+    if (selection.asOfMs === undefined && this.sequencer.holds.isAnyDue)
+      yield* this.sequencer.holds.pass(selection.ranges, settings);
     const { map, ranges } = selection;
     const { tracker } = this.sequencer.indexes;
     const [index, tracked] = [this.completeIndex(selection), tracker.of(map)];
@@ -108,6 +97,7 @@ export class EntryCounter {
       // Reading the items needs no writes, and reports the error if it matters.
       return null;
     }
+    if (selection.asOfMs === undefined) yield* this.sequencer.holds.pass(ranges, settings);
     const count = yield* this.countMissing(attempt, selection);
     const isValid = tracker.of(map) === tracked && this.completeIndex(selection) !== undefined;
     return isValid && !this.mayRepeatItems(selection) ? count : null;
@@ -189,33 +179,15 @@ export class EntryCounter {
     const included = tracker.pendingIn(ranges);
     if (included.some(hasFailed)) return 'retry';
     const validFromMs = Math.floor(asOfMs ?? time.wallMs);
-    const overrides: RunningTally['overrides'] = new Map();
-    const tallies = ranges.map(() => ({
-      count: 0,
-      validFromMs,
-      validUntilMs: NO_EXPIRY,
-      overrides,
-    }));
-    const override = (
-      { entry: { partition, recordKey } }: PendingEntry,
-      expiresMs: number,
-    ): void => {
-      if (overrides.has(recordKey) || overrides.size > OVERRIDE_COUNT_MAX) return;
-      overrides.set(recordKey, { partition, isCounted: expiresMs > validFromMs });
-      const tally = tallies[ranges.findIndex((range) => isInRange(range, recordKey))]!;
-      if (expiresMs > validFromMs) tally.validUntilMs = Math.min(tally.validUntilMs, expiresMs);
-    };
-    for (const pending of included)
-      override(pending, pending.state === 'committed' ? pending.afterMs : pending.beforeMs);
-    const observer: WriteObserver = {
-      ...entireIndex(attempt.map, attempt.index.id),
-      onBegin: ({ recordKey }, pending) => {
-        // A repair starts as failed, and does not change which entries the item should have.
-        if (pending?.state === 'writing' && isInRanges(ranges, recordKey))
-          override(pending, pending.beforeMs);
-      },
-    };
-    this.sequencer.tracker.add(observer);
+    const { history } = this.sequencer;
+    const reader = history.open(entireIndex(attempt.map, attempt.index.id), 'keys');
+    const tallies = ranges.map((range) => {
+      const obsolete = included.filter(
+        ({ entry, state }) => state === 'committed' && isInRange(range, entry.recordKey),
+      );
+      const overrides = new CountOverrides(history, reader, range, validFromMs, obsolete);
+      return { count: 0, validFromMs, validUntilMs: NO_EXPIRY, overrides };
+    });
     try {
       const parts: CountedPart[] = [];
       yield* everyInParallel([...ranges.keys()], DIRECT_RANGE_COUNT, (at) =>
@@ -228,10 +200,10 @@ export class EntryCounter {
       if (!(yield* everyInParallel(parts, FIRST_PARALLEL_COUNT, begin))) return 'retry';
       const countPart = (part: CountedPart) => this.countPart(attempt, part, part.tally, null);
       if (!(yield* everyInParallel(rest, PARALLEL_COUNT, countPart))) return 'retry';
+      return history.isLost(reader, ranges[0]!.from) ? null : tallies;
     } finally {
-      this.sequencer.tracker.remove(observer);
+      history.close(reader);
     }
-    return overrides.size > OVERRIDE_COUNT_MAX ? null : tallies;
   }
 
   /** Counts a range directly, and adds the groups that this leaves out to `remaining`. */
@@ -269,8 +241,8 @@ export class EntryCounter {
     let { from } = part;
     const overriddenBefore = (end: RecordKey): RecordKey[] => {
       const keys: RecordKey[] = [];
-      for (const [key, one] of overrides)
-        if (from <= key && key < end && partitions.includes(one.partition)) keys.push(key);
+      for (const [key, one] of overrides.between(from, end))
+        if (partitions.includes(one.partition)) keys.push(key);
       return keys;
     };
     const countEach = (): Steps<boolean> =>
@@ -305,8 +277,11 @@ export class EntryCounter {
       tally.count += page.entries.size;
       for (const { write } of page.entries.values())
         tally.validUntilMs = Math.min(tally.validUntilMs, write.expiresMs);
-      for (const key of overriddenBefore(page.end))
-        tally.count += Number(overrides.get(key)!.isCounted) - Number(page.entries.has(key));
+      for (const [key, { partition, expiresMs }] of overrides.between(from, page.end)) {
+        if (!partitions.includes(partition)) continue;
+        tally.count += Number(expiresMs > wallMs) - Number(page.entries.has(key));
+        if (expiresMs > wallMs) tally.validUntilMs = Math.min(tally.validUntilMs, expiresMs);
+      }
       from = page.end;
     }
     return true;

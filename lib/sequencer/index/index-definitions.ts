@@ -227,7 +227,8 @@ export class IndexDefinitions {
     const present = this.maps.get(map);
     if (present === undefined) return wanted.length === 0;
     return (
-      withIndexes(present, wanted) === present && this.earlyCollections.pendingEpoch(map) === null
+      (wanted.length === 0 || withIndexes(present, wanted) === present) &&
+      this.earlyCollections.pendingEpoch(map) === null
     );
   }
 

@@ -1,60 +1,91 @@
 /**
- * One snapshot on the sequencer. It has the items that were written after it, as they were before. For a
- * transaction, it also has the keys and ranges that were read, which it validates at the commit.
+ * One snapshot on the sequencer, which is a position in the history of writes. For a transaction, it also has the
+ * keys and ranges that were read, which it validates at the commit.
  *
- * Invariant: a snapshot shows exactly the commits that the write tracker had reported when it began.
+ * Invariant: a snapshot shows exactly the commits that the write tracker had reported at its position.
  */
-
 import { isIndexKey, type RecordKey, splitRecordKey } from '../../core/base/address.ts';
-import type { ItemState } from '../../map-contract/format/item.ts';
-import { type Item, itemAt, writeAsItem } from '../../map-contract/format/item.ts';
-import { isInRange, type KeyRange } from '../../map-contract/format/key-ranges.ts';
+import type { Clocks } from '../../core/base/time.ts';
+import {
+  type Item,
+  type ItemLocation,
+  type ItemState,
+  type ItemWrite,
+  itemAt,
+  writeAsItem,
+} from '../../map-contract/format/item.ts';
+import { type KeyRange, mapRangeOf } from '../../map-contract/format/key-ranges.ts';
 import { RangeSet, rangeOfKey } from '../../map-contract/format/range-set.ts';
+import { SMALL_TRANSACTION_BYTES } from '../../map-contract/format/transaction-limits.ts';
 import {
   conflictError,
   type ExpiryReason,
   expiredError,
 } from '../../map-contract/store/isolation-errors.ts';
-import type { ReadSet } from '../commit/read-guards.ts';
-import { STATE_BYTES } from './commit-follower.ts';
-import type { UndoLink, UndoLog, UndoReader, UndoRecord } from './undo-log.ts';
+import type { ExpiryHold, ExpiryHolds } from '../tracking/expiry-holds.ts';
+import {
+  type HistoryReader,
+  isEffective,
+  stateBefore,
+  type WriteHistory,
+} from '../tracking/write-history.ts';
 
-export class SnapshotSession implements UndoReader, ReadSet {
+/** The state that all sessions share. */
+export interface SessionContext {
+  readonly history: WriteHistory;
+  readonly holds: ExpiryHolds;
+  readonly time: Clocks;
+  /** Returns an upper bound on the expiry times of the values that the nodes have collected in a key's map. */
+  readonly collectedExpiryOf: (key: RecordKey) => number;
+  /** The memory of all read sets. */
+  readBytes: number;
+}
+
+/** The nodes collect a value no sooner than this after its expiry, unless their clocks are ahead. */
+const RETENTION_MS = 60_000;
+/** The approximate memory of a read, without its key. */
+const READ_BYTES = 100;
+
+export class SnapshotSession {
   /** The Unix time of the snapshot, or `null` until it has begun. */
   wallMs: number | null = null;
+  readonly reads: RangeSet = new RangeSet();
   /** The ranges on which the transaction has conflicted. */
   readonly conflicts: RangeSet = new RangeSet();
-  private readonly log: UndoLog;
-  private readonly isTransaction: boolean;
+  private readonly context: SessionContext;
+  /** The ranges that the transaction has reserved, or `null` if the snapshot belongs to none. */
+  private readonly reserved: RangeSet | null;
   private readonly onEnd: () => void;
   private expiry: ExpiryReason | null = null;
-  private position: UndoLink | null = null;
-  /** The first record of each key that has been written since the snapshot began. */
-  private readonly replaced = new Map<RecordKey, UndoRecord>();
-  /** The same records for the items of each map, in the order of their writes. */
-  private readonly byMap = new Map<string, UndoRecord[]>();
-  private readonly readKeys = new Set<RecordKey>();
-  private readonly readRanges: KeyRange[] = [];
+  private reader: HistoryReader | null = null;
+  /** The holds of the changes that follow this snapshot, but precede an expiry that it would show. */
+  private overdue: readonly ExpiryHold[] = [];
+  /** The Unix time at which the transaction has moved to a later position, or 0. */
+  private advancedMs = 0;
   private readBytes = 0;
 
   /** @param onEnd Called once, when the snapshot expires or is closed. */
-  constructor(log: UndoLog, isTransaction: boolean, onEnd: () => void) {
-    this.log = log;
-    this.isTransaction = isTransaction;
+  constructor(context: SessionContext, reserved: RangeSet | null, onEnd: () => void) {
+    this.context = context;
+    this.reserved = reserved;
     this.onEnd = onEnd;
   }
 
   /** Makes writes read the values that they replace, without taking the snapshot yet. */
-  prepare(): void {
-    if (this.expiry === null) this.log.add(this);
+  prepare(range: KeyRange | null): void {
+    this.checkOpen();
+    this.reader ??= this.context.history.open(range, 'before');
   }
 
-  begin(wallMs: number): void {
-    this.checkOpen();
-    this.log.add(this);
-    this.wallMs = wallMs;
-    this.position = this.log.last;
-    for (const record of this.log.pendingRecords()) this.copy(record);
+  begin(enclosing: number | undefined): number {
+    const { history, holds, time } = this.context;
+    this.prepare(null);
+    const reader = this.reader!;
+    reader.position = history.position;
+    if (this.reserved !== null) reader.onLosing = (map) => this.advance(map);
+    this.wallMs = time.wallMs;
+    if (reader.range === null) this.overdue = holds.due(enclosing);
+    return this.wallMs;
   }
 
   /** @throws {RingletError} RINGLET_SNAPSHOT_EXPIRED */
@@ -65,104 +96,120 @@ export class SnapshotSession implements UndoReader, ReadSet {
   expire(reason: ExpiryReason): void {
     if (this.expiry !== null) return;
     this.expiry = reason;
-    for (const record of this.replaced.values()) this.log.release(record);
-    this.log.heldBytes -= this.readBytes;
-    this.log.remove(this);
-    this.replaced.clear();
-    this.byMap.clear();
-    this.position = null;
+    this.context.readBytes -= this.readBytes;
+    if (this.reader !== null) this.context.history.close(this.reader);
     this.onEnd();
   }
 
-  onOutOfMemory(): void {
-    this.expire('memory');
-  }
-
-  catchUp(): void {
-    for (let link = this.position?.next; link; link = link.next) {
-      this.copy(link.record!);
-      this.position = link;
-    }
-  }
-
-  private copy(record: UndoRecord): void {
-    const key = record.location.recordKey;
-    const isEntry = isIndexKey(key);
-    if (this.replaced.has(key) || (isEntry && !this.isTransaction)) return;
-    this.replaced.set(key, record);
-    this.log.hold(record);
-    if (isEntry) return;
-    const { name } = splitRecordKey(key);
-    const records = this.byMap.get(name);
-    if (records === undefined) this.byMap.set(name, [record]);
-    else records.push(record);
+  /**
+   * Moves a transaction to the present before it loses the history of a map that it uses. That is invisible to it
+   * if nothing that it has read has changed. A scan in flight is unknown here, so only reserved ranges stay readable.
+   */
+  private advance(map: string): void {
+    const used = [...this.reads.toArray(), ...this.reserved!.toArray()];
+    if (used.every(({ from }) => splitRecordKey(from).name !== map)) return;
+    this.findConflicts(this.reads);
+    this.findConflicts(this.reserved!);
+    if (this.conflicts.size > 0) return;
+    this.reader!.position = this.context.history.position;
+    this.advancedMs = this.context.time.wallMs;
   }
 
   // -------------------------------------------------------------------------------------- Reads
 
-  /** Returns an item as it was in the snapshot, or `null` if it has not been written since. */
-  replacedItem(key: RecordKey): Item | null {
-    this.checkOpen();
-    this.catchUp();
-    const record = this.replaced.get(key);
-    if (record === undefined) return null;
-    if (record.before !== null) return itemAt(record.before, this.wallMs!);
-    this.conflicts.add(rangeOfKey(key));
-    throw expiredError('item');
+  /** Fails a read. A transaction then runs again, with a reservation of the range. */
+  private fail(range: KeyRange, reason: ExpiryReason): never {
+    if (this.reserved !== null) this.conflicts.add(range);
+    throw expiredError(reason);
   }
 
-  /** See `IsolationAccess.replacedIn`. */
-  replacedIn(scanned: KeyRange, knownCount: number): ItemState[] {
+  /** Returns an item as it was in the snapshot, or `null` if it has not been written since. */
+  replacedItem(key: RecordKey): ItemWrite | null {
+    const { history } = this.context;
     this.checkOpen();
-    this.catchUp();
-    const records = this.byMap.get(splitRecordKey(scanned.from).name) ?? [];
-    // The caller fails when it finds an unknown item, and a transaction then runs again. It also does so
-    // if a write may have preceded the index, because validation would not find that write's entries.
-    const isConflict = ({ before, indexes, location: { recordKey } }: UndoRecord) =>
-      isIndexKey(scanned.from)
-        ? before === null || indexes !== this.log.indexesOf(recordKey)
-        : before === null && isInRange(scanned, recordKey);
-    if (this.isTransaction && records.some(isConflict)) this.conflicts.add(scanned);
-    return records
-      .slice(knownCount)
-      .map(({ location, before }) => ({ location, item: before && writeAsItem(before) }));
+    if (history.isLost(this.reader!, key)) this.fail(rangeOfKey(key), 'memory');
+    const first = history.changesOf(this.reader!, key).find(isEffective);
+    return first === undefined
+      ? null
+      : (stateBefore(this.reader!, first) ?? this.fail(rangeOfKey(key), 'item'));
+  }
+
+  /** Returns an item of the snapshot, given one that was read from the current state. */
+  itemOf(key: RecordKey, current: Item | null): Item {
+    const replaced = this.replacedItem(key);
+    const item = replaced === null ? current! : itemAt(replaced, this.wallMs!);
+    if (item.ticket === 0) this.checkRetained(key);
+    if (item.value !== null && item.expiresMs <= this.advancedMs)
+      this.fail(rangeOfKey(key), 'memory');
+    for (const hold of this.overdue)
+      if (this.context.holds.hides(hold, key, item)) this.fail(rangeOfKey(key), 'held');
+    return item;
+  }
+
+  /** See `IsolationAccess.replacedIn`. The result also covers some items that were read with the ranges. */
+  replacedIn(scanned: readonly KeyRange[], items: readonly ItemLocation[]): ItemState[] {
+    const { history, holds } = this.context;
+    const reader = this.reader!;
+    const states = new Map<RecordKey, ItemState>();
+    const add = (location: ItemLocation): void => {
+      const before = this.replacedItem(location.recordKey);
+      if (before !== null) states.set(location.recordKey, { location, item: writeAsItem(before) });
+    };
+    const first = scanned[0]?.from;
+    const hasUnknownEntries =
+      first !== undefined && isIndexKey(first) && history.hasUnknownEntries(reader, first);
+    if (first !== undefined && reader.range === null) this.checkRetained(first);
+    for (const range of scanned) {
+      this.addRead(range);
+      if (
+        history.isLost(reader, range.from) ||
+        (this.advancedMs > 0 && !this.reserved!.contains(range))
+      )
+        this.fail(range, 'memory');
+      if (this.overdue.some((hold) => holds.overlaps(hold, range))) this.fail(range, 'held');
+    }
+    for (const range of hasUnknownEntries ? [mapRangeOf(first)] : scanned)
+      for (const [version] of history.changesIn(reader, range)) add(version!.item);
+    for (const location of items) {
+      this.addReadKey(location.recordKey);
+      add(location);
+    }
+    return [...states.values()];
+  }
+
+  private checkRetained(key: RecordKey): void {
+    const { time, collectedExpiryOf } = this.context;
+    // The bound is rounded up to a minute, so it can pass a young snapshot without affecting it.
+    if (time.wallMs - this.wallMs! >= RETENTION_MS && collectedExpiryOf(key) > this.wallMs!)
+      throw expiredError('collected');
   }
 
   addReadKey(key: RecordKey): void {
-    if (!this.isTransaction || this.expiry !== null || this.readKeys.has(key)) return;
-    this.readKeys.add(key);
-    this.countRead(key.length);
+    if (this.reserved === null || this.reads.has(key)) return;
+    this.charge(key.length);
+    this.reads.keys.add(key);
   }
 
-  addReadRange({ from, to }: KeyRange): void {
-    if (!this.isTransaction || this.expiry !== null) return;
-    const last = this.readRanges.at(-1);
-    // The pages of one scan form one range.
-    if (last?.to === from) this.readRanges[this.readRanges.length - 1] = { from: last.from, to };
-    else if (last?.from === to) this.readRanges[this.readRanges.length - 1] = { from, to: last.to };
-    else if (last?.from !== from || last.to !== to) {
-      this.readRanges.push({ from, to });
-      this.countRead(from.length + to.length);
-    }
+  private addRead(range: KeyRange): void {
+    if (this.reserved === null || this.reads.contains(range)) return;
+    this.charge(range.from.length + range.to.length);
+    this.reads.add(range);
   }
 
-  private countRead(keyBytes: number): void {
-    const bytes = STATE_BYTES / 2 + keyBytes;
-    this.readBytes += bytes;
-    this.log.heldBytes += bytes;
-    this.log.enforceLimit();
+  private charge(keyBytes: number): void {
+    const { context } = this;
+    if (this.readBytes > SMALL_TRANSACTION_BYTES && context.readBytes > context.history.bytesMax)
+      this.expire('reads');
+    this.checkOpen();
+    this.readBytes += READ_BYTES + keyBytes;
+    context.readBytes += READ_BYTES + keyBytes;
   }
 
   // --------------------------------------------------------------------------------- Validation
 
-  has(key: RecordKey): boolean {
-    return this.readKeys.has(key) || this.readRanges.some((range) => isInRange(range, key));
-  }
-
   /** True if the transaction has read anything other than these keys. */
   hasReadMoreThan(keys: readonly RecordKey[]): boolean {
-    const count = keys.reduce((sum, key) => sum + Number(this.readKeys.has(key)), 0);
-    return this.readRanges.length > 0 || count < this.readKeys.size;
+    return keys.reduce((sum, key) => sum + Number(this.reads.keys.has(key)), 0) < this.reads.size;
   }
 
   /**
@@ -172,11 +219,21 @@ export class SnapshotSession implements UndoReader, ReadSet {
    */
   validate(): void {
     this.checkOpen();
-    this.catchUp();
-    for (const key of this.replaced.keys()) {
-      if (this.readKeys.has(key)) this.conflicts.add(rangeOfKey(key));
-      for (const range of this.readRanges) if (isInRange(range, key)) this.conflicts.add(range);
-    }
+    this.findConflicts(this.reads);
     if (this.conflicts.size > 0) throw conflictError();
+  }
+
+  private findConflicts({ keys, wide }: RangeSet): void {
+    const { history } = this.context;
+    const reader = this.reader!;
+    for (const key of keys)
+      if (history.isLost(reader, key) || history.changesOf(reader, key).some(isEffective))
+        this.conflicts.keys.add(key);
+    for (const range of wide) {
+      const isUnknown =
+        history.isLost(reader, range.from) ||
+        (isIndexKey(range.from) && history.hasUnknownEntries(reader, range.from));
+      if (isUnknown || history.hasChangeIn(reader, range)) this.conflicts.add(range);
+    }
   }
 }

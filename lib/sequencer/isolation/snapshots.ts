@@ -6,61 +6,61 @@
 
 import { allKeys } from '../../api/bucket/scan.ts';
 import type { RequestSettings } from '../../api/client/client.ts';
-import { isIndexKey, type RecordKey } from '../../core/base/address.ts';
+import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { type Deadline, Deadlines } from '../../core/base/deadlines.ts';
-import { all, awaited, type Steps, wait } from '../../core/base/steps.ts';
+import { all, awaited, type Steps } from '../../core/base/steps.ts';
 import type { StepTime } from '../../core/base/time.ts';
+import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import type { ItemLocation, ItemState } from '../../map-contract/format/item.ts';
 import { type FoundItem, type Item, itemAt } from '../../map-contract/format/item.ts';
 import type { KeyRange } from '../../map-contract/format/key-ranges.ts';
 import { mapRangeOf } from '../../map-contract/format/key-ranges.ts';
 import { RangeSet, rangeOfKey } from '../../map-contract/format/range-set.ts';
-import type { SnapshotRequest } from '../../map-contract/store/isolation-access.ts';
-import { expiredError } from '../../map-contract/store/isolation-errors.ts';
+import type { ExpiringRange, SnapshotRequest } from '../../map-contract/store/isolation-access.ts';
+import { conflictError, expiredError } from '../../map-contract/store/isolation-errors.ts';
 import type { CachedReads } from '../cache/cached-reads.ts';
-import type { ReadSet } from '../commit/read-guards.ts';
-import type { IndexDefinitions } from '../index/index-definitions.ts';
-import { awaitCommits, blindCommits } from '../tracking/pending-commits.ts';
+import { Reservation, type Reservations } from '../commit/reservations.ts';
+import type { ExpiryHold, ExpiryHolds } from '../tracking/expiry-holds.ts';
+import { awaitCommits } from '../tracking/pending-commits.ts';
+import type { WriteHistory } from '../tracking/write-history.ts';
 import type { WriteTracker } from '../tracking/write-tracker.ts';
-import { type Reservation, Reservations } from './reservations.ts';
-import { SnapshotSession } from './snapshot-session.ts';
-import { UndoLog } from './undo-log.ts';
+import { type SessionContext, SnapshotSession } from './snapshot-session.ts';
 
-/** The snapshots together may hold this fraction of the memory budget. */
-export const HELD_FRACTION: number = 1 / 16;
-/** The nodes collect a value no sooner than this after its expiry, unless their clocks are ahead. */
-const RETENTION_MS = 60_000;
+/** The snapshot of a listing lasts this long, in case its consumer abandons it without closing it. */
+const PIN_MS = 300_000;
 
 interface OpenSnapshot {
   readonly session: SnapshotSession;
-  reservation: Reservation | null;
+  readonly reservation: Reservation | null;
+  /** The transaction's holds, until its commit takes them over. The first is that of a retry, if it has one. */
+  readonly holds: ExpiryHold[];
   deadline: Deadline | null;
 }
 
 /** The part of the sequencer that snapshots use. */
 interface Sequencer {
   readonly tracker: WriteTracker;
-  readonly indexes: Pick<IndexDefinitions, 'of'>;
+  readonly history: WriteHistory;
+  readonly holds: ExpiryHolds;
+  readonly reservations: Reservations;
   readonly isRecovered: boolean;
   readonly cached: Pick<CachedReads, 'accepts' | 'peekAll' | 'onHit'> | undefined;
   showUnapplied(): unknown;
   readyToRead(settings: RequestSettings): Steps<boolean>;
-  awaitChanges(settings: RequestSettings, isAwaited: (key: RecordKey) => boolean): Steps<void>;
+  awaitChanges(settings: RequestSettings, awaited: RangeSet): Steps<void>;
   read(location: ItemLocation, settings: RequestSettings): Steps<Item>;
   readLocked(location: ItemLocation, settings: RequestSettings): Steps<FoundItem>;
 }
 
 interface SnapshotsOptions {
   readonly time: StepTime;
-  readonly limits: { readonly memoryBytesMax: number };
-  readonly client: { readonly collectedExpiryMs?: number };
+  readonly client: { collectedExpiryOf?(key: RecordKey): number };
 }
 
 export class Snapshots {
-  readonly reservations: Reservations;
   private readonly sequencer: Sequencer;
   private readonly options: SnapshotsOptions;
-  private readonly log: UndoLog;
+  private readonly context: SessionContext;
   private readonly deadlines: Deadlines;
   /** An expired snapshot stays here until it is closed, so that its reads report the reason. */
   private readonly open = new Map<number, OpenSnapshot>();
@@ -68,67 +68,90 @@ export class Snapshots {
   constructor(sequencer: Sequencer, options: SnapshotsOptions) {
     this.sequencer = sequencer;
     this.options = options;
-    this.reservations = new Reservations(options.time);
-    this.log = new UndoLog(
-      sequencer.tracker,
-      HELD_FRACTION * options.limits.memoryBytesMax,
-      (key) => sequencer.indexes.of(key),
-    );
+    const { history, holds } = sequencer;
+    const collectedExpiryOf = (key: RecordKey) => options.client.collectedExpiryOf?.(key) ?? 0;
+    this.context = { history, holds, time: options.time, collectedExpiryOf, readBytes: 0 };
     this.deadlines = new Deadlines(options.time);
   }
 
   /** Opens a snapshot once its ranges are reserved, and returns its Unix time. */
   *begin(
     id: number,
-    { leaseMs, reserved }: SnapshotRequest,
+    { leaseMs, reserved, held = [] }: SnapshotRequest,
     settings: RequestSettings,
   ): Steps<number> {
-    const { sequencer, reservations } = this;
-    const { time } = this.options;
-    let resume = (): void => {};
-    const session = new SnapshotSession(this.log, reserved !== null, () => {
-      this.deadlines.cancel(open.deadline);
-      if (open.reservation !== null) reservations.release(open.reservation);
-      resume();
-    });
-    const open: OpenSnapshot = { session, reservation: null, deadline: null };
-    this.open.set(id, open);
+    const { sequencer } = this;
+    const { holds } = sequencer;
+    const open = this.add(id, reserved && new RangeSet(reserved));
+    const { session, reservation } = open;
     this.renew(id, settings.timeoutMs);
     // Recovery replays transactions without reporting them to the write tracker.
     if (!sequencer.isRecovered || settings.location !== undefined)
       yield* sequencer.readyToRead(settings);
     session.checkOpen();
     if (reserved === null) {
-      // A transaction does not wait here, because it can simply run again if it reads such an item.
-      session.prepare();
-      const inFlight = blindCommits(sequencer.tracker, allKeys.maps).filter(
-        ({ state }) => state === 'writing',
-      );
-      yield* awaitCommits(sequencer.tracker, time, inFlight, time.nowMs + settings.timeoutMs / 4);
-    } else if (reserved.length > 0) {
-      yield* wait<void>((onDone) => {
-        resume = () => {
-          resume = () => {};
-          onDone();
-        };
-        open.reservation = {
-          name: String(id),
-          ranges: new RangeSet(reserved),
-          onGranted: () => resume(),
-        };
-        reservations.request(open.reservation);
-      });
+      // A first attempt does not wait here, because it can simply run again if it reads such an item.
+      session.prepare(null);
+      for (const commit of sequencer.history.blindCommitsIn(allKeys.maps)) {
+        while (commit.state === 'writing')
+          yield* awaitCommits(
+            sequencer.tracker,
+            this.options.time,
+            [commit],
+            this.options.time.nowMs + settings.timeoutMs / 16,
+          );
+      }
+      if (holds.isAnyDue) yield* holds.pass(null, settings);
+    } else if (reservation !== null) {
+      yield* sequencer.reservations.acquire(reservation);
       session.checkOpen();
       this.renew(id, leaseMs);
-      const items = new RangeSet(
-        reserved.map((range) => (isIndexKey(range.from) ? mapRangeOf(range.from) : range)),
-      );
-      yield* sequencer.awaitChanges(settings, (key) => items.has(key));
+      yield* sequencer.awaitChanges(settings, reservation.ranges);
+      // Waiting readers go first, or overlapping retries could keep them waiting indefinitely.
+      if (held.length > 0 && holds.waitingCount > 0) yield* holds.pass(null, settings);
+      yield* holds.pass([...reserved, ...held], settings);
     }
     sequencer.showUnapplied();
-    session.begin(time.wallMs);
+    const wallMs = session.begin(settings.enclosing);
+    if (held.length > 0) open.holds.push(holds.add(held, wallMs, id));
     this.setDeadline(open, leaseMs);
-    return session.wallMs!;
+    return wallMs;
+  }
+
+  /**
+   * See `IsolationAccess.pin`.
+   *
+   * @param settle Waits for the pending writes whose old values are unknown.
+   */
+  *pin(id: number, range: KeyRange, settle: Steps<void>): Steps<number> {
+    const open = this.add(id, null);
+    open.deadline = this.deadlines.add(this.options.time.nowMs + PIN_MS, () => this.close(id));
+    open.session.prepare(range);
+    try {
+      yield* settle;
+      this.sequencer.showUnapplied();
+      open.session.begin(undefined);
+      return id;
+    } catch (error) {
+      this.close(id);
+      throw error;
+    }
+  }
+
+  private add(id: number, reserved: RangeSet | null): OpenSnapshot {
+    const reservation = reserved?.size ? new Reservation(String(id), reserved) : null;
+    const session = new SnapshotSession(this.context, reserved, () => {
+      this.deadlines.cancel(open.deadline);
+      this.unblock(open);
+    });
+    const open: OpenSnapshot = { session, reservation, holds: [], deadline: null };
+    this.open.set(id, open);
+    return open;
+  }
+
+  private unblock({ holds, reservation }: OpenSnapshot): void {
+    for (const hold of holds) this.sequencer.holds.release(hold);
+    if (reservation !== null) this.sequencer.reservations.release(reservation);
   }
 
   /** Extends the deadline of a snapshot that has not begun, because its caller is still waiting. */
@@ -143,31 +166,39 @@ export class Snapshots {
     open.deadline = this.deadlines.add(endMs, () => open.session.expire('deadline'));
   }
 
-  /** Returns the ranges on which a transaction has conflicted. */
-  close(id: number): readonly KeyRange[] {
+  close(id: number): void {
     const session = this.open.get(id)?.session;
     this.open.delete(id);
     session?.expire('unknown');
-    return session?.conflicts.toArray() ?? [];
+  }
+
+  /**
+   * Returns the ranges on which a transaction has conflicted. If it already had a reservation, other writes may hit
+   * another of its reads each time, so the result has all of its reads in the same maps.
+   */
+  conflictsOf(id: number): readonly KeyRange[] {
+    const open = this.open.get(id);
+    const conflicts = open?.session.conflicts.toArray() ?? [];
+    if (!open?.reservation) return conflicts;
+    const maps = new Set(conflicts.map(({ from }) => splitRecordKey(from).name));
+    return [
+      ...conflicts,
+      ...open.session.reads.toArray().filter(({ from }) => maps.has(splitRecordKey(from).name)),
+    ];
   }
 
   /** Lets everything that waits for a reservation continue, because the sequencer has closed. */
   endWaits(): void {
     const open = [...this.open.values()];
     for (const { session } of open) if (session.wallMs === null) session.expire('unknown');
-    for (const { reservation } of open)
-      if (reservation !== null) this.reservations.release(reservation);
+    for (const one of open) this.unblock(one);
   }
 
   /** @throws {RingletError} RINGLET_SNAPSHOT_EXPIRED */
   private sessionOf(id: number): SnapshotSession {
     const session = this.open.get(id)?.session;
     if (session === undefined || session.wallMs === null) throw expiredError('unknown');
-    const { time, client } = this.options;
-    const collectedMs = client.collectedExpiryMs ?? 0;
-    // The bound is rounded up to a minute, so it can pass a young snapshot without affecting it.
-    const isOld = time.wallMs - session.wallMs >= RETENTION_MS;
-    if (isOld && collectedMs > session.wallMs) session.expire('collected');
+
     session.checkOpen();
     return session;
   }
@@ -195,7 +226,7 @@ export class Snapshots {
     if (current === null) return null;
     const items = locations.map(({ recordKey }, at) => {
       session.addReadKey(recordKey);
-      return session.replacedItem(recordKey) ?? current[at]!;
+      return session.itemOf(recordKey, current[at]!);
     });
     const pause = cached.onHit('get', items.length, locations[0]!.recordKey);
     if (pause !== null) yield* awaited(pause);
@@ -211,8 +242,7 @@ export class Snapshots {
     const key = location.recordKey;
     const wallMs = session.wallMs!;
     session.addReadKey(key);
-    const replaced = session.replacedItem(key);
-    if (replaced !== null) return replaced;
+    if (session.replacedItem(key) !== null) return session.itemOf(key, null);
     let item = yield* sequencer.read(location, settings);
     // A get omits a value that has expired since the snapshot began.
     if (
@@ -223,20 +253,17 @@ export class Snapshots {
     ) {
       item = itemAt(yield* sequencer.readLocked(location, settings), wallMs);
     }
-    return session.replacedItem(key) ?? (item.expiresMs > wallMs ? item : { ...item, value: null });
+    return session.itemOf(key, item.expiresMs > wallMs ? item : { ...item, value: null });
   }
 
   /** @param items The items that were read together with the ranges, all of which belong to one map. */
   replacedIn(
     id: number,
     scanned: readonly KeyRange[],
-    knownCount: number,
+
     items: readonly ItemLocation[] = [],
   ): ItemState[] {
-    const session = this.sessionOf(id);
-    for (const { recordKey } of items) session.addReadKey(recordKey);
-    for (const range of scanned) session.addReadRange(range);
-    return scanned.length === 0 ? [] : session.replacedIn(scanned[0]!, knownCount);
+    return this.sessionOf(id).replacedIn(scanned, items);
   }
 
   /** Returns the Unix time of a snapshot. */
@@ -247,9 +274,40 @@ export class Snapshots {
   // --------------------------------------------------------------------------------- Validation
 
   /**
-   * Checks that a transaction may write some keys now.
+   * Starts a commit. The items that the transaction has seen must still be live, or its retry must have held them.
+   *
+   * @throws {RingletError} A definite error, after which the transaction must run again.
+   */
+  holdExpiring(id: number, expiring: readonly ExpiringRange[]): void {
+    if (expiring.length === 0) return;
+    const session = this.sessionOf(id);
+    const { holds } = this.open.get(id)!;
+    const { wallMs } = this.options.time;
+    const held = new RangeSet(holds[0]?.ranges);
+    let firstMs = NO_EXPIRY;
+    for (const range of expiring) {
+      firstMs = Math.min(firstMs, range.expiresMs);
+      if (
+        range.expiresMs <= wallMs &&
+        !held.contains(range) &&
+        !held.contains(mapRangeOf(range.from))
+      )
+        session.conflicts.add(range);
+    }
+    if (session.conflicts.size > 0) session.validate();
+    holds.push(this.sequencer.holds.add(expiring, firstMs, id));
+  }
+
+  /** Lets the writes that wait for a transaction go ahead, because it has to wait for a lock itself. */
+  yieldToWrites(id: number): void {
+    this.open.get(id)?.reservation?.yieldToWrites();
+  }
+
+  /**
+   * Checks that a transaction may write some items and index entries now.
    *
    * @param unchanged The keys that it deletes although they are already absent, which count as read.
+   * @param taken Receives the transaction's holds, if its commit begins now. The caller must release them.
    * @returns What it has read, or `null` if it has read only those keys, whose locks protect them.
    * @throws {RingletError} A definite error, after which the transaction must run again.
    */
@@ -257,15 +315,25 @@ export class Snapshots {
     id: number,
     keys: readonly RecordKey[],
     unchanged: readonly RecordKey[],
-  ): ReadSet | null {
+    taken?: ExpiryHold[],
+  ): RangeSet | null {
+    const { reservations } = this.sequencer;
     const session = this.sessionOf(id);
     for (const key of unchanged) session.addReadKey(key);
-    const { reservation } = this.open.get(id)!;
-    if (!this.reservations.isEmpty) {
+    const { reservation, holds } = this.open.get(id)!;
+    for (const holder of reservations.isEmpty ? [] : reservations.holdersOf(keys)) {
+      if (holder === reservation) continue;
+      // The next attempt may write other keys in the same range, so it queues for all of that.
       for (const key of keys)
-        if (this.reservations.isReserved(key, reservation)) session.conflicts.add(rangeOfKey(key));
+        if (holder.ranges.has(key))
+          session.conflicts.add(holder.ranges.wideAround(key) ?? rangeOfKey(key));
     }
     session.validate();
-    return session.hasReadMoreThan(keys) ? session : null;
+    if (holds.some(({ state }) => state === 'ended')) throw conflictError();
+    for (const hold of taken === undefined ? [] : holds.splice(0)) {
+      hold.state = 'firm';
+      taken!.push(hold);
+    }
+    return session.hasReadMoreThan(keys) ? session.reads : null;
   }
 }

@@ -2,11 +2,12 @@
 import { allKeys } from '../../api/bucket/scan.ts';
 import { mapPrefix, type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import type { ItemLocation } from '../../map-contract/format/item.ts';
-import { groupOf } from '../../map-contract/format/key-ranges.ts';
+import { groupOf, type KeyRange } from '../../map-contract/format/key-ranges.ts';
 import {
   BEGUN,
   createStampCounters,
   ENDED,
+  holdNameOf,
   slotOf,
 } from '../../map-contract/format/stamp-counters.ts';
 import type { Commit, WriteObserver, WriteTracker } from './write-tracker.ts';
@@ -32,6 +33,11 @@ export class WriteStamps implements WriteObserver {
 
   onAbort(commit: Commit): void {
     this.onCommit(commit);
+  }
+
+  countHold(ranges: readonly KeyRange[], counter: number): void {
+    for (const { from } of ranges)
+      Atomics.add(this.counters, slotOf(holdNameOf(from)) + counter, 1);
   }
 
   private count(key: RecordKey, counter: number): void {

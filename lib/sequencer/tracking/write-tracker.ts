@@ -61,6 +61,8 @@ export interface Commit {
   readonly lossCount: number;
   /** True once reads show these pending writes, because only a full disk keeps them from completing. */
   isShown?: true;
+  /** See {@link WriteTracker.afterEnd}. */
+  waiters: (() => void)[] | null;
 }
 
 /** An event after which the nodes may return something other than the committed writes. */
@@ -72,11 +74,8 @@ export interface Loss {
 
 /** Follows the writes of a key range. Its methods must not throw. */
 export interface WriteObserver extends KeyRange {
-  /**
-   * Makes unconditional writes in the range read the values that they replace. If that read fails, the
-   * write fails too if the values are `required`, and goes ahead if they are `wanted`.
-   */
-  readonly oldValues?: 'required' | 'wanted';
+  /** Makes unconditional writes in the range read the values that they replace, and fail if they cannot. */
+  readonly oldValues?: 'required';
   /** Called for each key in the range, with either its `entry` or its `written` item. */
   onBegin?(
     location: ItemLocation,
@@ -110,8 +109,8 @@ export class WriteTracker {
   /** The latest write of each pending or failed entry. */
   private readonly entries = new Map<RecordKey, PendingEntry>();
   private readonly commits = new Set<Commit>();
-  private deferred: (() => void)[] = [];
-  private lossCount = 0;
+
+  lossCount = 0;
   private ringEpoch: number;
   private repairCount: number;
 
@@ -132,15 +131,16 @@ export class WriteTracker {
     this.observers = this.observers.filter((other) => other !== observer);
   }
 
-  needsOldValue(key: RecordKey, need: WriteObserver['oldValues'] = 'required'): boolean {
+  needsOldValue(key: RecordKey): boolean {
     for (const one of this.observers)
-      if (one.oldValues === need && isInRange(one, key)) return true;
+      if (one.oldValues !== undefined && isInRange(one, key)) return true;
     return false;
   }
 
-  /** Lets an observer of a commit or an abort run `work` after all other observers. */
-  afterNotifying(work: () => void): void {
-    this.deferred.push(work);
+  /** Runs `work` once a pending commit has ended, and all observers have been notified. */
+  afterEnd(commit: Commit, work: () => void): void {
+    commit.waiters ??= [];
+    commit.waiters.push(work);
   }
 
   /** True if a write of the key is in flight or in doubt. */
@@ -192,7 +192,7 @@ export class WriteTracker {
     this.end(commit, 'committed');
     for (const observer of this.observers)
       if (observer.onCommit !== undefined && overlaps(observer, commit)) observer.onCommit(commit);
-    this.runDeferred();
+    if (commit.waiters !== null) for (const work of commit.waiters.splice(0)) work();
   }
 
   /** Reports entries that a backfill has stored. They were never pending, because no query uses them yet. */
@@ -219,14 +219,7 @@ export class WriteTracker {
     this.end(commit, 'failed');
     for (const observer of this.observers)
       if (observer.onAbort !== undefined && overlaps(observer, commit)) observer.onAbort(commit);
-    this.runDeferred();
-  }
-
-  private runDeferred(): void {
-    const { deferred } = this;
-    if (deferred.length === 0) return;
-    this.deferred = [];
-    for (const work of deferred) work();
+    if (commit.waiters !== null) for (const work of commit.waiters.splice(0)) work();
   }
 
   /** Forgets the write of an entry. A later write keeps the entry pending. */
@@ -238,7 +231,16 @@ export class WriteTracker {
   private createCommit(items: Commit['items'], changes: Commit['items'], isBulk: boolean): Commit {
     this.checkLosses();
     const { lossCount } = this;
-    return { items, changes, entries: [], isBulk, state: 'writing', isCertain: false, lossCount };
+    return {
+      items,
+      changes,
+      entries: [],
+      isBulk,
+      state: 'writing',
+      isCertain: false,
+      lossCount,
+      waiters: null,
+    };
   }
 
   private notifyBegin(

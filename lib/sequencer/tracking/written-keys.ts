@@ -1,77 +1,74 @@
 /**
- * Collects the keys of a range whose writes overlap a scan. It must be created before the scan starts,
+ * Finds the keys of a range whose writes overlap a scan. It must be created before the scan starts,
  * and closed afterward.
  *
  * Invariant: if a key is unchanged, no write of it has been in flight or in doubt since this object was
  * created. The scan's majority has then returned the key's newest write.
  */
-import { keyAfter, type RecordKey } from '../../core/base/address.ts';
+import { isIndexKey, keyAfter, type RecordKey } from '../../core/base/address.ts';
 import type { FoundItem, Item, ItemLocation } from '../../map-contract/format/item.ts';
 import { isInRange, type KeyRange } from '../../map-contract/format/key-ranges.ts';
 import type { ScannedItem } from '../../map-contract/store/item-change.ts';
-import type { Commit, WriteObserver, WriteTracker } from './write-tracker.ts';
+import type { HistoryReader, WriteHistory } from './write-history.ts';
+import type { WriteTracker } from './write-tracker.ts';
 
-/** If more keys are written, no key counts as unchanged. */
-const KEY_COUNT_MAX = 16_384;
+export class WrittenKeys {
+  private readonly history: WriteHistory;
+  private readonly range: { from: RecordKey; readonly to: RecordKey };
+  private readonly reader: HistoryReader;
+  /** The entries that were still being removed after their commits when the scan began. */
+  private readonly obsolete: ItemLocation[] = [];
+  /** The tracker's count of losses when the scan began, or -1 once this object is closed. */
+  private lossCount: number;
 
-export class WrittenKeys implements WriteObserver {
-  from: RecordKey;
-  readonly to: RecordKey;
-  private readonly tracker: WriteTracker;
-  private written: Map<RecordKey, ItemLocation> | null = new Map();
-
-  constructor(tracker: WriteTracker, { from, to }: KeyRange) {
-    this.tracker = tracker;
-    this.from = from;
-    this.to = to;
-    tracker.add(this);
-    for (const [key, { items }] of tracker.pendingItems) {
-      if (!isInRange(this, key) || this.written?.has(key) !== false) continue;
-      for (const { location } of items) this.onBegin(location);
-    }
+  constructor(history: WriteHistory, { from, to }: KeyRange) {
+    const { tracker } = history;
+    tracker.checkLosses();
+    this.history = history;
+    this.range = { from, to };
+    this.reader = history.open(this.range, 'keys');
+    this.lossCount = tracker.lossCount;
+    if (!isIndexKey(from)) return;
     for (const { entry, state } of tracker.pendingEntries.values())
-      if (state !== 'failed') this.onBegin(entry);
+      if (state === 'committed' && isInRange(this.range, entry.recordKey))
+        this.obsolete.push(entry);
   }
 
-  /** Returns the written keys, or `null` if they are unknown, after a loss or once it is closed. */
-  get locations(): ReadonlyMap<RecordKey, ItemLocation> | null {
-    this.tracker.checkLosses();
-    return this.written;
+  /** False after a loss, and once this object is closed. */
+  private get isComplete(): boolean {
+    const { history } = this;
+    history.tracker.checkLosses();
+    return (
+      this.lossCount === history.tracker.lossCount && !history.isLost(this.reader, this.range.from)
+    );
   }
 
-  onBegin(location: ItemLocation): void {
-    if (this.written === null || !isInRange(this, location.recordKey)) return;
-    if (this.written.set(location.recordKey, location).size > KEY_COUNT_MAX) this.close();
+  /** Returns the written keys in a part of the range, or `null` if they are unknown. */
+  locationsIn(part: KeyRange): ReadonlyMap<RecordKey, ItemLocation> | null {
+    if (!this.isComplete) return null;
+    const changed = this.history.changesIn(this.reader, part).map(([first]) => first!.location);
+    const obsolete = this.obsolete.filter(({ recordKey }) => isInRange(part, recordKey));
+    return new Map([...changed, ...obsolete].map((location) => [location.recordKey, location]));
   }
 
-  /** The backfill or repair of an entry is not pending while it is in flight. */
-  onCommit({ entries }: Commit): void {
-    for (const { entry } of entries) this.onBegin(entry);
-  }
-
-  onLoss(): void {
-    this.close();
-  }
-
-  /**
-   * Returns the item of an ascending scan if it is still current, or `null` if it must be read again.
+  /** Returns the item of an ascending scan if it is still current, or `null` if it must be read again.
    * The caller must hold its lock. The keys up to this one are no longer tracked.
    *
    * @param tracker The caller's tracker, which belongs to another sequencer after a failover.
    */
   confirm(tracker: WriteTracker, key: RecordKey, item: Item): FoundItem | null {
     const { ticket, value, expiresMs } = item;
-    if (tracker !== this.tracker || this.locations === null || key < this.from) return null;
-    this.from = keyAfter(key);
+    if (tracker !== this.history.tracker || !this.isComplete || key < this.range.from) return null;
+    this.range.from = keyAfter(key);
     // A scan omits an expired value, which still has index entries.
-    if (this.written!.delete(key) || value === null) return null;
+    if (this.history.changesOf(this.reader, key).length > 0 || value === null) return null;
     if (tracker.mayBeCollected(expiresMs)) return null;
     return { sequenceNumber: ticket, value, expiresMs, isOnMajority: false };
   }
 
   close(): void {
-    if (this.written !== null) this.tracker.remove(this);
-    this.written = null;
+    this.history.close(this.reader);
+    this.lossCount = -1;
   }
 }
 

@@ -56,7 +56,7 @@ export class IsolationCalls {
     return [...new Set(Array.from({ length }, () => this.drawKey()))];
   }
 
-  /** @param isInView True for a read in a snapshot or a transaction, where a listing needs no limit. */
+  /** @param isInView True for a read in a snapshot or a transaction, where no item expires during a listing. */
   drawQuery(isInView: boolean): RangeQuery {
     const { random, variants } = this;
     const kind = random.pick(['get', 'get', 'getMany', 'list', 'page', 'count', 'count']);
@@ -66,7 +66,7 @@ export class IsolationCalls {
     if (kind === 'count') return countOf(selection);
     const limit = random.pick([1, 2, 5, LIMIT_MAX, LIMIT_MAX]);
     if (kind === 'page') return pageOf(selection, limit, random.chance(0.5), drawOffset(variants));
-    const isUnlimited = isInView && limit === LIMIT_MAX;
+    const isUnlimited = (isInView || this.ttlRate === 0) && limit === LIMIT_MAX;
     return variedListOf(
       variants,
       selection,

@@ -2,8 +2,7 @@
  * The checker for strict serializability (I34). It searches for an order of all operations that respects
  * real time, and in which the model of `serial-model.ts` returns the same results.
  *
- * The search is that of Wing and Gong, with Lowe's memoization. Two rules keep it short. An operation that
- * writes nothing is placed as soon as it matches. Values are unique, so none is replaced while an
+ * The search is that of Wing and Gong, with Lowe's memoization. Two rules keep it short. An operation that changes nothing is placed as soon as it matches. Values are unique, so none is replaced while an
  * operation that has returned it is still to be placed.
  *
  * A write in doubt may take effect after its call has ended, or never. It cannot follow a completed write
@@ -22,8 +21,6 @@ export interface Operation extends AtomicSteps {
   /** Logical times, which come from {@link SerialHistory.tick}. */
   readonly began: number;
   readonly ended: number;
-  /** A `read` has no effect. Its writes are those of an attempt, which only its own later steps see. */
-  readonly effect: 'read' | 'committed' | 'in doubt';
 }
 
 /** A search that visits more positions reports a violation, so that no history passes unchecked. */
@@ -109,7 +106,7 @@ class Search {
     const { placed } = this;
     const firstEnd = remaining[0]!.ended;
     const enabled = remaining.filter(({ began }) => began < firstEnd);
-    const read = enabled.find((one) => one.effect === 'read' && applySteps(state, one) !== null);
+    const read = enabled.find((one) => one.effect === 'read' && applySteps(state, one) === state);
     if (read !== undefined) return this.place(read, state, remaining);
     for (const [write, later] of this.optional)
       if (write.began < firstEnd && !placed.has(write) && !later.some((one) => placed.has(one)))
@@ -123,7 +120,7 @@ class Search {
       this.furthest = { order: [...placed], state, enabled };
     }
     return enabled.some((write) => {
-      const next = write.effect === 'read' ? null : applySteps(state, write);
+      const next = applySteps(state, write);
       if (next === null || (next === state && write.effect === 'in doubt')) return false;
       return !this.replacesTooEarly(write, state, next) && this.place(write, next, remaining);
     });

@@ -4,7 +4,7 @@
  */
 import type { WrittenValue } from './range-history.ts';
 
-/** The items that are stored, including those that have expired. */
+/** The items that are stored. An item that has expired is deleted by the first operation that depends on that. */
 export type ModelState = ReadonlyMap<string, WrittenValue>;
 
 export interface ReadStep {
@@ -38,6 +38,8 @@ export type Step = ReadStep | SetStep | DeleteStep;
 /** Steps that take effect atomically. */
 export interface AtomicSteps {
   readonly steps: readonly Step[];
+  /** A `read` has no effect. Its writes are those of an attempt, which only its own later steps see. */
+  readonly effect: 'read' | 'committed' | 'in doubt';
   /** All steps see the items that are live at one Unix time between these two. */
   readonly fromMs: number;
   readonly untilMs: number;
@@ -48,10 +50,27 @@ export interface AtomicSteps {
 /** Returns the state after some steps, or `null` if their reads cannot have seen the given state. */
 export function applySteps(state: ModelState, atomic: AtomicSteps): ModelState | null {
   const { fromMs, untilMs } = atomic;
-  let next = applyAt(state, atomic, fromMs);
-  for (const { expiresMs } of state.values())
-    if (fromMs < expiresMs && expiresMs <= untilMs) next ??= applyAt(state, atomic, expiresMs);
-  return next;
+  const times = [...state.values()]
+    .map(({ expiresMs }) => expiresMs)
+    .filter((expiresMs) => fromMs < expiresMs && expiresMs <= untilMs);
+  for (const wallMs of [fromMs, ...times.sort((one, other) => one - other)]) {
+    const written = applyAt(state, atomic, wallMs);
+    if (written === null) continue;
+    const next = atomic.effect === 'read' ? state : written;
+    const isSeenExpired = ([key, value]: readonly [string, WrittenValue]) =>
+      value === state.get(key) &&
+      value.expiresMs <= wallMs &&
+      applyAt(
+        new Map(state).set(key, { ...value, expiresMs: Math.floor(wallMs) + 1 }),
+        atomic,
+        wallMs,
+      ) === null;
+    const kept = [...next].filter(
+      (item) => item[1].expiresMs <= atomic.collectedMs || !isSeenExpired(item),
+    );
+    return kept.length === next.size ? next : new Map(kept);
+  }
+  return null;
 }
 
 function applyAt(

@@ -104,7 +104,12 @@ export function* countedRecord(
   if (random.chance(0.5)) {
     const range = { home: partition, from: recordKey, to: keyAfter(recordKey) };
     const direct = yield* wait<DirectCount>((onDone, onFailed) =>
-      client.startCount({ ...range, wallMs: 0, overrides: new Map() }, settings, onDone, onFailed),
+      client.startCount(
+        { ...range, wallMs: 0, overrides: { between: () => new Map() } },
+        settings,
+        onDone,
+        onFailed,
+      ),
     );
     if (direct.remaining.length === 0) return direct.count === 0 ? null : 'omitted';
   }

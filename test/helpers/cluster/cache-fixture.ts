@@ -5,6 +5,7 @@ import { CountCache } from '../../../lib/sequencer/cache/count-cache.ts';
 import type { CacheSize } from '../../../lib/sequencer/cache/row-budget.ts';
 import { RowCache } from '../../../lib/sequencer/cache/row-cache.ts';
 import type { PartitionFilter } from '../../../lib/sequencer/tracking/outage-tracker.ts';
+import { WriteHistory } from '../../../lib/sequencer/tracking/write-history.ts';
 import { WriteTracker } from '../../../lib/sequencer/tracking/write-tracker.ts';
 
 export const PARTITION_COUNT = 4;
@@ -32,7 +33,14 @@ export class CacheFixture {
     };
     const tracker = new WriteTracker({ client, outages: { takePartitionsAtRisk } });
     this.tracker = tracker;
-    this.rows = new RowCache({ ...size, tracker, time, client, isSettled: () => true });
+    this.rows = new RowCache({
+      ...size,
+      tracker,
+      history: new WriteHistory(tracker, 2 ** 24),
+      time,
+      client,
+      isSettled: () => true,
+    });
     this.counts = new CountCache({
       tracker,
       time,

@@ -77,10 +77,16 @@ test('a direct count leaves out a group that is written while its requests are i
   const { fixture, cluster, map } = await open({ nodes: 3 });
   const client = fixture.world.clients[0]!;
   const { partition, key } = fixture.locate('k');
-  const overrides = new Map<typeof key, { partition: typeof partition }>();
+  const overrides = new Map<typeof key, { partition: typeof partition; expiresMs: number }>();
   const [inject] = eachRound();
-  inject!(fixture, () => overrides.set(key, { partition }));
-  const wanted = { home: partition, from: key, to: `${key}\0` as typeof key, wallMs: 0, overrides };
+  inject!(fixture, () => overrides.set(key, { partition, expiresMs: 0 }));
+  const wanted = {
+    home: partition,
+    from: key,
+    to: `${key}\0` as typeof key,
+    wallMs: 0,
+    overrides: { between: () => overrides },
+  };
   const settings = {
     replication: cluster.config.replication,
     timeoutMs: 1000,

@@ -187,10 +187,11 @@ export function testIndexChanges(test: Suite): void {
 
   test('a query fails if its index is removed concurrently', async (t, { both }) => {
     const [mine, theirs] = both({ indexes: { a: 'a' } });
-    await theirs.setMany(Object.entries({ x: { a: 1 }, y: { a: 2 } }));
+    // A cluster reads a shorter listing at its first step.
+    await theirs.setMany(upTo(70).map((a) => [keyAt(a), { a }]));
     const list = async () => {
       for await (const key of mine.keys({ index: 'a' })) {
-        if (key === 'x') await theirs.removeIndex('a');
+        if (key === keyAt(0)) await theirs.removeIndex('a');
       }
     };
     await t.throwsAsync(list(), { message: /index "a" was removed while the query was running/ });

@@ -41,23 +41,22 @@ test('the sequencer keeps working after it has executed corrupted batches [slow]
   items.watch({ ...range, isInitial: true, isLatestOnly: false }, settings).close();
   const { isolation } = items;
   const follower = await isolation.follow(range, settings);
-  await isolation.commitsOf(follower, range, settings);
+  await isolation.commitsOf(follower, [range], true, settings);
   await isolation.count(range, 0, settings);
   await isolation.close(follower, settings);
   const request = { leaseMs: settings.timeoutMs, reserved: [range] };
   const { session } = await isolation.openSnapshot(request, 0, settings);
   await isolation.readSnapshot(session, [a, b], settings);
-  await isolation.replacedIn(session, range, 0, settings);
+  await isolation.replacedIn(session, [range], settings);
   const selected = [{ start: '', ranges: [range] }];
   await isolation.list(
     { map: 'm', index: 0, selected, order: 'ascending', after: null, count: 2, unreadCount: 1 },
-    0,
     0,
     settings,
   );
   await isolation.readMany([a, b], settings);
   await isolation.countItems(range, 0, settings);
-  await isolation.commit(session, [{ location: a, next }], NO_EXPIRY, settings);
+  await isolation.commit(session, [{ location: a, next }], [], settings);
   await isolation.close(session, settings);
   const valid = [...batches];
 

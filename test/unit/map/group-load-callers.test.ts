@@ -7,6 +7,7 @@ import type { DirectPage, FoundRecord } from '../../../lib/core/scan/compare-row
 import { Cluster } from '../../../lib/index.ts';
 import { GroupLoader } from '../../../lib/sequencer/cache/group-loader.ts';
 import { RowCache } from '../../../lib/sequencer/cache/row-cache.ts';
+import { WriteHistory } from '../../../lib/sequencer/tracking/write-history.ts';
 import { WriteTracker } from '../../../lib/sequencer/tracking/write-tracker.ts';
 
 const partition = 0 as PartitionId;
@@ -19,7 +20,11 @@ function open() {
     outages: { takePartitionsAtRisk: () => null },
   });
   const options = { bytesMax: 2 ** 20, tracker, client: {}, isSettled: () => true };
-  const rows = new RowCache({ ...options, time: {} as never });
+  const rows = new RowCache({
+    ...options,
+    history: new WriteHistory(tracker, 2 ** 20),
+    time: {} as never,
+  });
   let onPage!: (page: DirectPage) => void;
   const loader = new GroupLoader(rows, {
     startRange: (_request, _settings, onDone) => {

@@ -27,7 +27,7 @@ test('a session ends if its close is late, if the client is at its limit, or if 
   await items.isolation.close(1, { ...settings, timeoutMs: 0 });
   await askUntil(() => !open.has(1));
   t.deepEqual([...open], [2, 3]);
-  items.isolation.commitsOf(3, null, settings).catch(() => {});
+  items.isolation.commitsOf(3, [], false, settings).catch(() => {});
   await items.isolation.close(2, settings);
   await askUntil(() => !open.has(2));
   t.deepEqual([...open], [3]);

@@ -248,8 +248,8 @@ function checkLimit(limit = Number.POSITIVE_INFINITY): number {
   return checkInteger('limit', limit, 0, Number.MAX_SAFE_INTEGER);
 }
 
-function keysOf({ recordKey: key, partition }: ItemLocation): ListedKey[] {
-  return [{ key, partition, isKnownToExist: true }];
+function keysOf({ recordKey: key, partition }: ItemLocation, { expiresMs }: Item): ListedKey[] {
+  return [{ key, partition, expiresMs, isKnownToExist: true }];
 }
 
 /**

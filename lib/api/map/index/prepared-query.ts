@@ -18,7 +18,6 @@ import { entryBytesMax } from '../../../map-contract/format/entry-keys.ts';
 import type { Item, ItemLocation } from '../../../map-contract/format/item.ts';
 import {
   type EntryRange,
-  entireIndex,
   isInRanges,
   mapRangeOf,
   type SelectedEntries,
@@ -36,7 +35,13 @@ import { type Page, type PageOptions, rangeAfter, readPage } from '../../bucket/
 import type { RequestSettings } from '../../client/client.ts';
 import type { ListingUse } from '../reads/one-state.ts';
 import { listInOneState, untilAborted } from '../reads/one-state.ts';
-import { type RowSource, sliceOfListing } from '../reads/row-source.ts';
+import { mayExpireInLoop, whileLive } from '../reads/pinned-listing.ts';
+import {
+  LISTED_COUNT_MAX,
+  type RowSource,
+  SHORT_COUNT_MAX,
+  sliceOfListing,
+} from '../reads/row-source.ts';
 import { type Conditions, equalCountOf, equalsNull, startLengthOf } from './entry-ranges.ts';
 import {
   entriesOfItem,
@@ -89,8 +94,6 @@ type Records = readonly IndexedRecord[] | null;
 
 /** After this many attempts to count entries, a count lists them instead. */
 const COUNT_ATTEMPT_COUNT_MAX = 8;
-/** A listing with a higher limit is read from the cache at once only if it has fewer results than this. */
-const SHORT_COUNT_MAX = 64;
 
 export class PreparedQuery {
   private readonly map: QueriedMap;
@@ -243,13 +246,13 @@ export class PreparedQuery {
 
   /** Returns `null` if the results must be listed. */
   private countUnlisted(): Promise<number | null> | null {
-    const { index, reader } = this.plan;
+    const { reader } = this.plan;
     if (!this.mayTrustEntries) return null;
     if (reader.snapshot === undefined) return this.countEntries();
-    const scanned = entireIndex(this.map.name, index.id);
+
     return reader.snapshot.count({
-      scanned,
-      items: mapRangeOf(scanned.from),
+      scanned: this.selection.ranges,
+      items: mapRangeOf(this.indexStart),
       countAtOnce: (session) =>
         this.map.environment.items.isolation!.countEntries(
           this.selection,
@@ -288,9 +291,9 @@ export class PreparedQuery {
     const isUnchanged = async () => (await indexes.exactVersion(again, plan.settings)) === version;
     const { snapshot } = plan.reader;
     if (snapshot === undefined) return isUnchanged;
-    const scanned = entireIndex(selection.map, selection.id);
+
     return async () =>
-      (await isUnchanged()) && (await snapshot.differencesIn(scanned)).length === 0;
+      (await isUnchanged()) && (await snapshot.differencesIn(selection.ranges)).length === 0;
   }
 
   // -------------------------------------------------------------------------------------- Reads
@@ -308,7 +311,12 @@ export class PreparedQuery {
     const { index, selected, order, reader, settings, confirm } = this.plan;
     const { after, offset, limit } = slice;
     const longCount = use === 'count' ? LOOKUP_COUNT_MAX : SHORT_COUNT_MAX;
-    const count = offset + (limit > LOOKUP_COUNT_MAX ? longCount : limit);
+    const count =
+      offset +
+      Math.min(
+        limit > (use === 'page' ? LOOKUP_COUNT_MAX : LISTED_COUNT_MAX) ? longCount : limit,
+        map.environment.pageCountMax ?? limit,
+      );
     if (limit === 0 || Math.max(count, selected.length) > LOOKUP_COUNT_MAX)
       return confirm?.().then(() => null) ?? null;
     const unreadCount = map.trustsEntries ? (content === 'keys' ? count : offset) : 0;
@@ -325,7 +333,12 @@ export class PreparedQuery {
   }
 
   private async ask(request: ListRequest, slice: Slice): Promise<Records> {
-    const listing = await this.plan.reader.listAtOnce!(request);
+    const entriesOf = (key: RecordKey, item: Item) =>
+      locateEntriesOf(this.map, this.plan.index, key, item);
+    const listing = await this.plan.reader.listAtOnce!(request, {
+      limit: slice.offset + slice.limit,
+      entriesOf,
+    });
     if (listing === null) {
       await this.plan.confirm?.();
       return null;
@@ -367,14 +380,24 @@ export class PreparedQuery {
     const { reader, settings } = this.plan;
     const records = reading instanceof Promise ? await reading : reading;
     if (records === null) yield* this.read(slice, content, use);
+    else if (use === 'iterator' && mayExpireInLoop(reader, slice, records))
+      yield* whileLive(this.map.environment, this.sourceOf(content), records, settings);
     else yield reader.whileActive?.(records) ?? untilAborted(records, settings.signal);
   }
 
   private read(slice: Slice, content: Content, use: ListingUse): Batches<IndexedRecord> {
-    const { environment, name } = this.map;
-    const { index, order, reader, settings } = this.plan;
+    const { reader, settings } = this.plan;
+    const source = this.sourceOf(content);
+    return reader.mayBeStale
+      ? listSlice(source, slice)
+      : listInOneState(this.map.environment, source, slice, settings, use);
+  }
+
+  private sourceOf(content: Content): RowSource<IndexedRecord> {
+    const { name } = this.map;
+    const { index, order } = this.plan;
     const positionOf = (found: IndexedRecord) => this.positionOf(found);
-    const source: RowSource<IndexedRecord> = {
+    return {
       order,
       items: mapRangeOf(indexPrefix(name, index.id) as RecordKey),
       keyStart: null,
@@ -383,8 +406,6 @@ export class PreparedQuery {
       positionOf,
       rowsOf: ({ recordKey }, item) => this.recordsOf(recordKey, item),
     };
-    if (reader.mayBeStale) return listSlice(source, slice);
-    return listInOneState(environment, source, slice, settings, use);
   }
 
   /** Yields the results after a position as the store returns them, which need not be one state. */

@@ -7,7 +7,7 @@ import { currentMeter, type WorkMeter } from '../../../core/base/work-counts.ts'
 import type { Row } from '../../../map-contract/reads/slices.ts';
 import type { Decide } from '../../../map-contract/store/item-change.ts';
 import type { MapServices } from '../../../map-contract/store/map-environment.ts';
-import { LISTED_COUNT_MAX } from './one-state.ts';
+import { LISTED_COUNT_MAX } from './row-source.ts';
 
 /** The options of a listing that determine its work. They must have been validated. */
 interface ListingOptions {

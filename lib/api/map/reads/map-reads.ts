@@ -28,7 +28,7 @@ import {
   skippedRowsOf,
 } from '../../../map-contract/reads/slices.ts';
 import type { ItemRange } from '../../../map-contract/store/change-source.ts';
-import { LOOKUP_COUNT_MAX } from '../../../map-contract/store/host-access.ts';
+import { type HostAccess, LOOKUP_COUNT_MAX } from '../../../map-contract/store/host-access.ts';
 import type {
   CopyChoice,
   ItemReader,
@@ -37,7 +37,7 @@ import type {
   ListedRecord,
 } from '../../../map-contract/store/item-reads.ts';
 import type { MapServices, StoreEnvironment } from '../../../map-contract/store/map-environment.ts';
-import { recordRead } from '../../bucket/nested-writes.ts';
+import { recordRead, withEnclosing } from '../../bucket/nested-writes.ts';
 import { checkCoordinator } from '../../bucket/options.ts';
 import { type Listing, rangeAfter } from '../../bucket/page.ts';
 import { readScanOptions, type Scan } from '../../bucket/scan.ts';
@@ -55,7 +55,13 @@ import {
 import { readSelection } from '../options/selection-options.ts';
 import { NodeReads } from './node-reads.ts';
 import { listInOneState, untilAborted } from './one-state.ts';
-import { listItemsAtOnce, type RowSource } from './row-source.ts';
+import { mayExpireInLoop, whileLive } from './pinned-listing.ts';
+import {
+  LISTED_COUNT_MAX,
+  listItemsAtOnce,
+  type RowSource,
+  SHORT_COUNT_MAX,
+} from './row-source.ts';
 import { checkCopy } from './single-replica-reads.ts';
 
 export class MapReads {
@@ -70,7 +76,7 @@ export class MapReads {
   }
 
   settingsOf(given: ItemOptions): RequestSettings {
-    const { settings } = this.store;
+    const settings = withEnclosing(this.store.settings);
     if (given === noOptions) return withMeter(settings);
     const { timeoutMs = settings.timeoutMs, signal, coordinator } = given;
     return {
@@ -82,6 +88,7 @@ export class MapReads {
       coordinatorId: checkCoordinator(coordinator),
       location: coordinator === undefined ? settings.location : undefined,
       meter: currentMeter(),
+      enclosing: settings.enclosing,
     };
   }
 
@@ -106,11 +113,30 @@ export class MapReads {
       const source = sourceOf(reader, scan, '', rowsOf!, (rest) =>
         slice.offset === 0 ? list(reader, rest) : listExisting(reader, rest, list),
       );
+      const {
+        items: { host },
+        pageCountMax = slice.limit > LISTED_COUNT_MAX ? SHORT_COUNT_MAX : LOOKUP_COUNT_MAX,
+      } = this.environment;
+      // On the sequencer's thread, only a listing that would need a snapshot gains from a single step.
+      const own =
+        host === null || reader.mayBeStale || slice.limit <= LISTED_COUNT_MAX
+          ? reader
+          : cachedListerOf(host, settings);
       const found =
-        rowsOf !== undefined && isShort(reader, slice)
-          ? await listItemsAtOnce<Found>(reader, scan, '', slice, rowsOf !== (recordsOf as unknown))
-          : null;
-      if (found !== null) yield reader.whileActive?.(found) ?? untilAborted(found, settings.signal);
+        rowsOf === undefined
+          ? null
+          : await listItemsAtOnce<Found>(
+              own,
+              scan,
+              '',
+              slice,
+              rowsOf !== (recordsOf as unknown),
+              pageCountMax,
+            );
+      if (found !== null && mayExpireInLoop(reader, slice, found))
+        yield* whileLive(this.environment, source, found, settings);
+      else if (found !== null)
+        yield reader.whileActive?.(found) ?? untilAborted(found, settings.signal);
       else if (rowsOf === undefined || reader.mayBeStale) yield* listSlice(source, slice);
       else yield* listInOneState(this.environment, source, slice, settings, 'iterator');
     } catch (error) {
@@ -283,4 +309,18 @@ async function* listShort(
   const found = await listItemsAtOnce<ListedRecord>(reader, scan, start, slice, false);
   if (found === null) yield* listSteps(slice);
   else yield found;
+}
+
+function cachedListerOf(
+  host: HostAccess,
+  settings: RequestSettings,
+): Pick<ItemReader, 'listAtOnce'> {
+  return {
+    async listAtOnce(request) {
+      const listing = host.listCached(request, settings);
+      if (listing?.hasEnded !== true) return null;
+      await host.onListed(request, listing);
+      return listing;
+    },
+  };
 }

@@ -1,6 +1,6 @@
 /**
  * Makes one call that reads several items see one state. The call reads as usual, while the sequencer
- * collects the commits that overlap it (`commit-follower.ts`). Applying those to the result gives the
+ * collects the commits that overlap it (`write-history.ts`). Applying those to the result gives the
  * state at the end of the read. A listing that has become too short then reads on, so busy writers can
  * delay it, but it never starts over.
  *
@@ -9,14 +9,10 @@
  *
  * A worker thread first reads without the sequencer, and keeps that result if no write has overlapped it.
  */
-import { keyAfter, type RecordKey } from '../../../core/base/address.ts';
 import type { Batches } from '../../../core/base/batches.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { checkAborted } from '../../../core/errors.ts';
-import type { ItemState } from '../../../map-contract/format/item.ts';
-import type { KeyRange } from '../../../map-contract/format/key-ranges.ts';
-import { groupOf, mapRangeOf } from '../../../map-contract/format/key-ranges.ts';
-import { RESTART_COUNT_MAX, unlessWritten } from '../../../map-contract/reads/named-items.ts';
+import { unlessWritten } from '../../../map-contract/reads/named-items.ts';
 import {
   afterSkipping,
   expiryOfRow,
@@ -25,12 +21,20 @@ import {
   type SkippedRow,
   type Slice,
 } from '../../../map-contract/reads/slices.ts';
+import type { FollowedCommits } from '../../../map-contract/store/isolation-access.ts';
 import type { MapServices } from '../../../map-contract/store/map-environment.ts';
 import type { RequestSettings } from '../../client/client.ts';
-import { applyStates, type RowSource } from './row-source.ts';
+import { PinnedListing } from './pinned-listing.ts';
+import {
+  applyStates,
+  isSkipped,
+  LISTED_COUNT_MAX,
+  type RowSource,
+  scannedRangeOf,
+  stampNameOf,
+} from './row-source.ts';
 
-/** A listing with a higher limit is streamed instead, and so is one whose values exceed the fraction. */
-export const LISTED_COUNT_MAX = 1000;
+/** A listing whose values exceed this fraction of the memory budget is read in steps (`pinned-listing.ts`). */
 const LISTED_FRACTION_MAX = 1 / 32;
 /** Only the last rows that a higher offset skips are counted in the state of the result. */
 const SKIPPED_COUNT_MAX = 10_000;
@@ -39,12 +43,7 @@ const ROW_BYTES = 200;
 /** A listing that has become too short reads at least this many further rows. */
 const EXTRA_COUNT_MIN = 8;
 
-type Environment = Pick<MapServices, 'items' | 'time' | 'limits'>;
-
-/** Returns the name under which writes to a range are counted in shared memory (`write-stamps.ts`). */
-export function stampNameOf({ from, isHomeOnly }: RowSource<Row>['items']): string {
-  return (isHomeOnly === true && groupOf(from)) || mapRangeOf(from).from;
-}
+type Environment = Pick<MapServices, 'items' | 'time' | 'limits' | 'ring' | 'pageCountMax'>;
 
 /** The kind of call that reads a listing. A page buffers all rows, and the others stream above a size limit. */
 export type ListingUse = 'page' | 'iterator' | 'count';
@@ -60,14 +59,16 @@ export function listInOneState<Found extends Row>(
   const { from, to } = source.items;
   const { offset, limit } = slice;
   const isStreamed = use === 'iterator' && limit > LISTED_COUNT_MAX;
-  if (environment.items.isolation === undefined || isStreamed || limit === 0 || from >= to)
+  if (environment.items.isolation === undefined || limit === 0 || from >= to)
     return listSlice(source, slice);
   const bytesMax =
     use === 'page'
       ? Number.POSITIVE_INFINITY
       : LISTED_FRACTION_MAX * environment.limits.memoryBytesMax;
   const list = (own: Slice) =>
-    new OneStateListing(environment, source, own, settings, bytesMax).batches();
+    isStreamed
+      ? new PinnedListing(environment, source, own, settings, true).batches()
+      : new OneStateListing(environment, source, own, settings, bytesMax).batches();
   if (offset <= SKIPPED_COUNT_MAX) return list(slice);
   return afterSkipping(source, slice.after, offset - SKIPPED_COUNT_MAX, (after) =>
     list({ after, offset: SKIPPED_COUNT_MAX, limit }),
@@ -87,10 +88,6 @@ function* checkedRows<Found>(rows: readonly Found[], signal: AbortSignal): Itera
     checkAborted('Scan', signal);
     yield row;
   }
-}
-
-function isSkipped(row: Row): row is SkippedRow {
-  return 'skippedAt' in row;
 }
 
 class OneStateListing<Found extends Row> {
@@ -132,11 +129,15 @@ class OneStateListing<Found extends Row> {
       yield untilAborted(unskipped(limit - 1), signal);
       throw error;
     }
-    yield untilAborted(found ?? unskipped(limit), signal);
-    const leftCount = offset + limit - this.rows.length;
-    if (found !== null || this.hasEnded || leftCount <= 0) return;
-    const rest = { offset: Math.max(0, leftCount - limit), limit: Math.min(leftCount, limit) };
-    yield* listSlice(this.source, { after: this.last, ...rest });
+    if (found !== null) return yield untilAborted(found, signal);
+    this.rows = [];
+    yield* new PinnedListing(
+      this.environment,
+      this.source,
+      this.slice,
+      this.settings,
+      false,
+    ).batches();
   }
 
   /** Returns the rows of one state, or `null` if the listing has exceeded a limit. */
@@ -146,26 +147,27 @@ class OneStateListing<Found extends Row> {
     const isolation = items.isolation!;
     if (items.writeStamps) {
       const found = await unlessWritten(items, [stampNameOf(source.items)], () =>
-        this.readWith(async () => []),
+        this.readWith(async () => ({ states: [], wallMs: this.environment.time.wallMs })),
       );
       if (found !== null || this.bytes > this.bytesMax) return found;
     }
-    for (let restartCount = 0; ; restartCount++) {
-      const session = await isolation.follow(source.items, settings);
-      try {
-        const found = await this.readWith(() =>
-          isolation.commitsOf(session, this.scanned, settings),
-        );
-        if (found !== null) return found;
-        if (this.bytes > this.bytesMax || restartCount === RESTART_COUNT_MAX) return null;
-      } finally {
-        void isolation.close(session, settings);
-      }
+    const session = await isolation.follow(source.items, settings);
+    try {
+      return await this.readWith(() =>
+        isolation.commitsOf(
+          session,
+          [scannedRangeOf(source, this.slice.after, this.hasEnded ? null : this.last)],
+          source.keyStart !== null,
+          settings,
+        ),
+      );
+    } finally {
+      void isolation.close(session, settings);
     }
   }
 
   private async readWith(
-    statesOf: () => Promise<readonly ItemState[] | null>,
+    statesOf: () => Promise<FollowedCommits | null>,
   ): Promise<readonly Found[] | null> {
     const { offset, limit } = this.slice;
     this.rows = [];
@@ -224,25 +226,11 @@ class OneStateListing<Found extends Row> {
     return row === undefined ? this.slice.after : this.positionOf(row);
   }
 
-  /** The keys that the rows cover. */
-  private get scanned(): KeyRange | null {
-    const { keyStart, items, order } = this.source;
-    if (keyStart === null) return null;
-    const [first, last] = [this.slice.after, this.hasEnded ? null : this.last];
-    const [low, high] = order === 'ascending' ? [first, last] : [last, first];
-    const from = low === null ? items.from : keyStart + low;
-    const to = high === null ? items.to : keyAfter(keyStart + high);
-    return {
-      from: (from > items.from ? from : items.from) as RecordKey,
-      to: to < items.to ? to : items.to,
-    };
-  }
-
-  private apply(states: readonly ItemState[]): readonly (Found | SkippedRow)[] {
+  private apply({ states, wallMs }: FollowedCommits): readonly (Found | SkippedRow)[] {
     const { source, hasEnded } = this;
     const { after } = this.slice;
     if (states.length === 0 && this.expiresMs === NO_EXPIRY) return this.rows;
-    const { wallMs } = this.environment.time;
+
     const live = this.rows.filter((row) => expiryOfRow(row) > wallMs);
     return applyStates<Found, SkippedRow>(
       source,

@@ -1,11 +1,22 @@
 /** Corrects the rows of a listing with the states of the items that differ from what was read. */
-import { type KeyOrder, splitRecordKey } from '../../../core/base/address.ts';
+import {
+  type KeyOrder,
+  keyAfter,
+  type RecordKey,
+  splitRecordKey,
+} from '../../../core/base/address.ts';
 import type { Item, ItemLocation, ItemState } from '../../../map-contract/format/item.ts';
-import { isInRange } from '../../../map-contract/format/key-ranges.ts';
+import {
+  groupOf,
+  isInRange,
+  type KeyRange,
+  mapRangeOf,
+} from '../../../map-contract/format/key-ranges.ts';
 import { ownCopy } from '../../../map-contract/reads/named-items.ts';
 import {
   expiryOfRow,
   type Row,
+  type SkippedRow,
   type Slice,
   type SlicedSource,
 } from '../../../map-contract/reads/slices.ts';
@@ -111,15 +122,17 @@ export function sliceOfListing<Found extends Row>(
 
 /** Reads a slice of a range of items in one call. Returns `null` if the caller must scan the range. */
 export async function listItemsAtOnce<Found extends Row>(
-  reader: ItemReader,
+  reader: Pick<ItemReader, 'listAtOnce'>,
   { from, to, order, home, isHomeOnly }: ItemScan,
   start: string,
   slice: Slice,
   keysOnly: boolean,
+  countMax: number = LOOKUP_COUNT_MAX,
 ): Promise<readonly Found[] | null> {
   const { after, offset, limit } = slice;
-  if (reader.listAtOnce === undefined || limit === 0 || from >= to) return null;
-  const count = Math.min(offset + limit, LOOKUP_COUNT_MAX);
+  if (reader.listAtOnce === undefined || limit === 0 || from >= to || offset >= countMax)
+    return null;
+  const count = Math.min(offset + limit, countMax);
   const selected = [{ start, ranges: [{ from, to, partition: isHomeOnly ? home! : null }] }];
   const request = {
     map: splitRecordKey(from).name,
@@ -130,7 +143,7 @@ export async function listItemsAtOnce<Found extends Row>(
     count,
     unreadCount: keysOnly ? count : offset,
   };
-  const listing = await reader.listAtOnce(request);
+  const listing = await reader.listAtOnce(request, { limit: offset + limit });
   if (listing === null) return null;
   const rowOf = (
     { recordKey: key, partition }: ItemLocation,
@@ -146,4 +159,35 @@ export async function listItemsAtOnce<Found extends Row>(
   return sliceOfListing<Found>(source, request, listing, slice, ({ location, listed }, item) =>
     rowOf(location, item, listed.expiresMs),
   );
+}
+
+/** A listing without a small limit is read in one call only if it has fewer results than this. */
+export const SHORT_COUNT_MAX = 64;
+
+/** A listing of up to this many items sees one state. */
+export const LISTED_COUNT_MAX = 1000;
+
+/** Returns the name under which writes to a range are counted in shared memory (`write-stamps.ts`). */
+export function stampNameOf({ from, isHomeOnly }: RowSource<Row>['items']): string {
+  return (isHomeOnly === true && groupOf(from)) || mapRangeOf(from).from;
+}
+
+export function isSkipped(row: Row): row is SkippedRow {
+  return 'skippedAt' in row;
+}
+
+/** Returns the items that can have a row between two positions of a listing. */
+export function scannedRangeOf(
+  { keyStart, items, order }: Pick<RowSource<Row>, 'keyStart' | 'items' | 'order'>,
+  after: string | null,
+  last: string | null,
+): KeyRange {
+  if (keyStart === null) return items;
+  const [low, high] = order === 'ascending' ? [after, last] : [last, after];
+  const from = low === null ? items.from : keyStart + low;
+  const to = high === null ? items.to : keyAfter(keyStart + high);
+  return {
+    from: (from > items.from ? from : items.from) as RecordKey,
+    to: to < items.to ? to : items.to,
+  };
 }

@@ -12,13 +12,17 @@ import type { ViewState } from './view-state.ts';
  */
 export function checkCallback(state: ViewState, { items, time }: MapServices): void {
   if (state.writes.size === 0) return;
-  if (state.runningReadCount > 0) {
+  const advice =
+    'Await every call and helper function in the callback. Use `for...of` instead of `forEach`.';
+  if (state.calls.hasLateRead) {
     const problem =
-      'transaction(): the callback returned while one of its reads was in flight, so the writes that follow that read are not part of the transaction';
-    const advice =
-      'Await every call and helper function in the callback. Use `for...of` instead of `forEach`.';
+      'transaction(): the callback returned while one of its reads was in flight, so an error of the code that awaits that read cannot abort the transaction';
     reportSuspicious(time, 'RINGLET_TRANSACTION_BYPASSED', problem, advice);
-  }
+  } else if (state.calls.hasLateCall)
+    time.warn?.(
+      'RINGLET_TRANSACTION_BYPASSED',
+      `transaction(): the callback returned before it had made all of its writes. The commit has waited for them. ${advice}`,
+    );
   for (const { environment, format } of state.usedReads as Set<MapReads>) {
     if (environment.items !== items || !writesTo(state, format.prefix)) continue;
     const problem = `transaction(): the callback writes the map ${show(format.publicName)}, but has read it without \`tx\`, so a concurrent change of what it read goes unnoticed`;
@@ -27,6 +31,5 @@ export function checkCallback(state: ViewState, { items, time }: MapServices): v
 }
 
 function writesTo({ writes }: ViewState, prefix: string): boolean {
-  for (const key of writes.keys()) if (key.startsWith(prefix)) return true;
-  return false;
+  return writes.all().some(({ location }) => location.recordKey.startsWith(prefix));
 }

@@ -1,14 +1,13 @@
 /** The caller's side of a cluster's snapshot. */
-import { isIndexKey, type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import { splitBySize } from '../../../core/base/lists.ts';
 import type { Item, ItemLocation, ItemState } from '../../../map-contract/format/item.ts';
-import { isInRange, type KeyRange } from '../../../map-contract/format/key-ranges.ts';
+import type { KeyRange } from '../../../map-contract/format/key-ranges.ts';
 import {
+  type ExpiringRange,
   type IsolationAccess,
   pollSession,
   type SnapshotRequest,
 } from '../../../map-contract/store/isolation-access.ts';
-import { expiredError } from '../../../map-contract/store/isolation-errors.ts';
 import type { ItemAccess } from '../../../map-contract/store/item-access.ts';
 import type { ListRequest, ListResult } from '../../../map-contract/store/listing.ts';
 import type { PlannedWrite } from '../../../map-contract/store/many-writes.ts';
@@ -40,8 +39,6 @@ class ClusterSnapshot implements SnapshotSource {
   readonly session: number;
   private isClosed = false;
   private readonly settings: RequestSettings;
-  /** The replaced items that the sequencer has returned so far, by the name of their map. */
-  private readonly replaced = new Map<string, Map<RecordKey, ItemState>>();
 
   constructor(items: ItemAccess, session: number, wallMs: number, settings: RequestSettings) {
     this.isolation = items.isolation!;
@@ -63,46 +60,23 @@ class ClusterSnapshot implements SnapshotSource {
     return items;
   }
 
-  async replacedIn(
-    scanned: KeyRange,
+  replacedIn(
+    scanned: readonly KeyRange[],
     settings: RequestSettings,
-  ): Promise<ReadonlyMap<RecordKey, ItemState>> {
-    const known = this.replacedOf(splitRecordKey(scanned.from).name);
-    for (const state of await this.isolation.replacedIn(
-      this.session,
-      scanned,
-      known.size,
-      settings,
-    ))
-      known.set(state.location.recordKey, state);
-    for (const [key, { item }] of known) {
-      // An item whose value is unknown may have had any index entry.
-      if (item === null && (isIndexKey(scanned.from) || isInRange(scanned, key)))
-        throw expiredError('item');
-    }
-    return known;
+  ): Promise<readonly ItemState[]> {
+    return this.isolation.replacedIn(this.session, scanned, settings);
   }
 
-  async list(request: ListRequest, settings: RequestSettings): Promise<ListResult> {
-    const known = this.replacedOf(request.map);
-    const listing = await this.isolation.list(request, this.session, known.size, settings);
-    for (const state of listing?.states ?? []) known.set(state.location.recordKey, state);
-    if (listing === null || known.size === 0) return listing;
-    const states = [...known.values()];
-    return states.some(({ item }) => item === null) ? null : { ...listing, states };
-  }
-
-  private replacedOf(map: string): Map<RecordKey, ItemState> {
-    if (!this.replaced.has(map)) this.replaced.set(map, new Map());
-    return this.replaced.get(map)!;
+  list(request: ListRequest, settings: RequestSettings): Promise<ListResult> {
+    return this.isolation.list(request, this.session, settings);
   }
 
   async commit(
     writes: readonly PlannedWrite[],
-    validUntilMs: number,
+    expiring: readonly ExpiringRange[],
     settings: RequestSettings,
   ): Promise<void> {
-    await this.isolation.commit(this.session, writes, validUntilMs, settings);
+    await this.isolation.commit(this.session, writes, expiring, settings);
     this.isClosed = true;
   }
 

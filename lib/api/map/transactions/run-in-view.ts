@@ -26,14 +26,19 @@ import {
 import type { KeyRange } from '../../../map-contract/format/key-ranges.ts';
 import { mapRangeOf } from '../../../map-contract/format/key-ranges.ts';
 import { RangeSet, rangeOfKey } from '../../../map-contract/format/range-set.ts';
-import { TransactionSize } from '../../../map-contract/format/transaction-limits.ts';
 import type { SnapshotRequest } from '../../../map-contract/store/isolation-access.ts';
 import type { StoreEnvironment } from '../../../map-contract/store/map-environment.ts';
 import type { SnapshotSource } from '../../../map-contract/store/snapshot-source.ts';
-import { checkNotNested, endTransaction, runInTransaction } from '../../bucket/nested-writes.ts';
+import {
+  checkNotNested,
+  endTransaction,
+  runInTransaction,
+  withEnclosing,
+} from '../../bucket/nested-writes.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import { closedError, TIMEOUT_ADVICE } from '../../client/request-errors.ts';
 import { readsOf } from '../reads/map-reads.ts';
+import { BufferBudget } from './buffer-budget.ts';
 import { checkCallback } from './callback-checks.ts';
 import { openClusterSnapshot } from './cluster-snapshot.ts';
 import { ViewState } from './view-state.ts';
@@ -68,9 +73,10 @@ const SNAPSHOT_TIMEOUT_MS = 60_000;
 const ATTEMPT_COUNT_MAX = 100;
 /** The number of retries after a snapshot has failed for a reason that no reservation removes. */
 const EXPIRY_COUNT_MAX = 3;
-/** After this many conflicts, or with more ranges than this, a retry reserves entire maps. */
-const NARROW_CONFLICT_COUNT_MAX = 3;
-const RESERVED_COUNT_MAX = 1024;
+/** A retry holds the expiry of what it has read from this attempt on, and of those entire maps if that fails. */
+const HOLDING_ATTEMPT = 3;
+/** A transaction that reads other keys in each attempt finally reserves entire maps. */
+const NARROW_ATTEMPT_COUNT_MAX = 10;
 
 const SLOW_CALLBACK_ADVICE =
   'Raise `timeoutMs`, or do slow work such as network requests before the transaction.';
@@ -94,10 +100,10 @@ export async function runSnapshot<Result>(
   const source = await openSource(
     environment,
     request,
-    { ...readsOf(environment).settings, signal },
+    withEnclosing({ ...readsOf(environment).settings, signal }),
     () => {},
   );
-  const state = new ViewState('snapshot', source, environment.time);
+  const state = new ViewState('snapshot', source, environment);
   const onAbort = () => state.end(() => abortError('snapshot()', signal!, true));
   signal?.addEventListener('abort', onAbort);
   try {
@@ -127,19 +133,23 @@ export async function runTransaction<Result>(
     if (time.nowMs >= endMs) throw timeoutError('other transactions on the same items');
   };
   let reserved: readonly KeyRange[] = [];
+  let held: readonly KeyRange[] = [];
   for (let attemptCount = 1, expiryCount = 0; ; attemptCount++) {
     checkWaiting();
     const leaseMs = totalMs === null ? settings.timeoutMs : Math.max(1, endMs - time.nowMs);
     const own = leaseMs < settings.timeoutMs ? { ...settings, timeoutMs: leaseMs } : settings;
-    const source = await openSource(environment, { leaseMs, reserved }, own, checkWaiting);
+    const source = await openSource(environment, { leaseMs, reserved, held }, own, checkWaiting);
     const attempt = new Attempt(
       environment,
       source,
       settings,
       Math.min(endMs, time.nowMs + leaseMs),
     );
+    if (attemptCount > 1) attempt.state.enclosing = source.session;
     try {
-      const result = await attempt.run(callback);
+      const result = await attempt
+        .run(callback)
+        .finally(() => BufferBudget.of(environment).release(attempt.state));
       source.close();
       return result;
     } catch (error) {
@@ -151,7 +161,13 @@ export async function runTransaction<Result>(
       const isExpiry = conflicts.length === 0 && !isRingletError(error, 'RINGLET_CONTEXT_STALE');
       if (isExpiry && ++expiryCount > EXPIRY_COUNT_MAX) throw error;
       const wanted = [...reserved, ...conflicts, ...attempt.writtenKeys.map(rangeOfKey)];
-      reserved = widen(wanted, attemptCount);
+      reserved = widen(wanted, attemptCount >= NARROW_ATTEMPT_COUNT_MAX);
+      const expiring = [...attempt.state.expiring.values()];
+      if (
+        attemptCount + 1 >= HOLDING_ATTEMPT &&
+        expiring.some(({ expiresMs }) => expiresMs <= time.wallMs)
+      )
+        held = widen([...held, ...expiring], held.length > 0);
       if (source.backOff) await source.backOff(attemptCount - 1, endMs - time.nowMs);
     }
   }
@@ -175,12 +191,8 @@ async function openSource(
   }
 }
 
-/** Removes duplicates from the ranges to reserve, and extends them to entire maps if they do not help. */
-function widen(ranges: readonly KeyRange[], conflictCount: number): KeyRange[] {
-  const distinct = new RangeSet(ranges);
-  if (conflictCount < NARROW_CONFLICT_COUNT_MAX && distinct.size <= RESERVED_COUNT_MAX)
-    return distinct.toArray();
-  return new RangeSet(ranges.map(({ from }) => mapRangeOf(from))).toArray();
+function widen(ranges: readonly KeyRange[], toEntireMaps: boolean): KeyRange[] {
+  return new RangeSet(toEntireMaps ? ranges.map(({ from }) => mapRangeOf(from)) : ranges).toArray();
 }
 
 /** One run of a transaction's callback, and its commit. */
@@ -188,7 +200,7 @@ class Attempt {
   /** True if the attempt has failed without any effect, for a reason that another attempt can avoid. */
   mayRetry = false;
   private readonly environment: StoreEnvironment;
-  private readonly state: ViewState;
+  readonly state: ViewState;
   private readonly settings: RequestSettings;
   private readonly endMs: number;
 
@@ -199,13 +211,13 @@ class Attempt {
     endMs: number,
   ) {
     this.environment = environment;
-    this.state = new ViewState('transaction', source, environment.time);
+    this.state = new ViewState('transaction', source, environment);
     this.settings = settings;
     this.endMs = endMs;
   }
 
   get writtenKeys(): RecordKey[] {
-    return [...this.state.writes.keys()];
+    return this.state.writes.all().map(({ location }) => location.recordKey);
   }
 
   async run<Result>(callback: (tx: Transaction) => Result | Promise<Result>): Promise<Result> {
@@ -220,7 +232,7 @@ class Attempt {
       reject(reason());
     };
     const deadline = deadlines.add(endMs, () => {
-      const hasRequest = state.runningReadCount > 0 || state.running.size > 0;
+      const hasRequest = state.calls.runningCount > 0;
       stop(() =>
         hasRequest
           ? timeoutError('a request of its callback', TIMEOUT_ADVICE)
@@ -241,7 +253,9 @@ class Attempt {
     } catch (error) {
       if (state.expiry !== null && time.nowMs >= endMs) throw timeoutError('its callback');
       this.mayRetry = state.expiry !== null && !state.hasEnded;
-      throw state.failures.some((failure) => failure.error === error) ? asDiscarded(error) : error;
+      throw state.calls.failures.some((failure) => failure.error === error)
+        ? asDiscarded(error)
+        : error;
     } finally {
       deadlines.cancel(deadline);
       signal?.removeEventListener('abort', onAbort);
@@ -257,29 +271,26 @@ class Attempt {
     callback: (tx: Transaction) => Result | Promise<Result>,
   ): Promise<Result> {
     const { state, environment } = this;
-    const { running } = state;
+
     const result = await runInTransaction(state, () => callback(viewOf(state, environment)));
-    // A write that the callback has not awaited still belongs to the transaction.
-    while (running.size > 0) await Promise.all(running);
-    for (const { call, error, isPartial } of state.failures)
-      if (isPartial || !call.isObserved) throw error;
+    await state.calls.drain(environment.time);
+    if (state.overflow !== null) throw state.overflow;
+    for (const { error, isFatal } of state.calls.failures) if (isFatal()) throw error;
     checkCallback(state, environment);
     return result;
   }
 
   private async commit(): Promise<void> {
     const { state } = this;
-    const { time, limits } = this.environment;
-    const writes = [...state.writes.values()];
-    const size = new TransactionSize(writes.length, limits);
-    for (const { location, next } of writes) size.add(location, next.value, 'new');
+    const { time } = this.environment;
+    const writes = state.writes.all();
 
     const timeoutMs = this.endMs - time.nowMs;
     if (timeoutMs <= 0) throw timeoutError('its callback');
     // The commit looks up each item that it writes.
     this.settings.meter?.addRows(writes.length);
     try {
-      await state.source.commit(writes, state.validUntilMs, {
+      await state.source.commit(writes, [...state.expiring.values()], {
         ...this.settings,
         location: state.settings!.location,
         constraints: state.settings!.constraints,

@@ -8,7 +8,7 @@
 import type { RecordKey } from '../../../core/base/address.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import type { Item, ItemState } from '../../../map-contract/format/item.ts';
-import { isInRange, type KeyRange } from '../../../map-contract/format/key-ranges.ts';
+import type { KeyRange } from '../../../map-contract/format/key-ranges.ts';
 import type { ItemAccess } from '../../../map-contract/store/item-access.ts';
 import type { SnapshotCount, SnapshotReads } from '../../../map-contract/store/item-reads.ts';
 import type { RequestSettings } from '../../client/client.ts';
@@ -31,8 +31,8 @@ export class SnapshotShortcuts implements SnapshotReads {
     this.settings = settings;
   }
 
-  async differencesIn(scanned: KeyRange): Promise<ItemState[]> {
-    return [...(await this.view.differencesIn(scanned, this.settings)).values()];
+  differencesIn(scanned: readonly KeyRange[]): Promise<readonly ItemState[]> {
+    return this.view.replacedIn(scanned, this.settings);
   }
 
   async count(count: SnapshotCount): Promise<number | null> {
@@ -55,7 +55,7 @@ export class SnapshotShortcuts implements SnapshotReads {
       item.value !== null && item.expiresMs > wallMs ? count.rowCountOf(key, item) : 0;
     const session = await isolation.follow(count.items, settings);
     try {
-      const changed = await this.changedItemsOf(count);
+      const changed = await this.differencesIn(count.scanned);
       if (changed.length > DIFFERENCE_COUNT_MAX) return null;
       let adjustment = 0;
       for (const { location, item } of changed) {
@@ -67,18 +67,13 @@ export class SnapshotShortcuts implements SnapshotReads {
       }
       const total = await count.countCurrent();
       if (total === null) return null;
-      const commits = await isolation.commitsOf(session, null, settings);
+      const commits = await isolation.commitsOf(session, [count.items], false, settings);
       // This call fails if the snapshot has expired, or a write has replaced an unknown value.
-      await this.changedItemsOf(count);
-      return commits?.length === 0 ? total + adjustment : 'retry';
+      await this.differencesIn(count.scanned);
+      return commits?.states.length === 0 ? total + adjustment : 'retry';
     } finally {
       void isolation.close(session, settings);
     }
-  }
-
-  private async changedItemsOf({ scanned, items }: SnapshotCount): Promise<ItemState[]> {
-    const states = await this.differencesIn(scanned);
-    return states.filter(({ location }) => isInRange(items, location.recordKey));
   }
 }
 

@@ -29,7 +29,7 @@ import {
 } from '../../../map-contract/format/transaction-limits.ts';
 import type { ItemAccess } from '../../../map-contract/store/item-access.ts';
 import { type Decide, expiringAt, type NewValue } from '../../../map-contract/store/item-change.ts';
-import { runCallback } from '../../bucket/nested-writes.ts';
+import { recordRead, runCallback } from '../../bucket/nested-writes.ts';
 import type { ItemHandle } from '../calls/item-handle.ts';
 import {
   checkKeepExpiry,
@@ -45,7 +45,7 @@ import {
   type TransactionOptions,
   transactionOptionNames,
 } from '../options/options.ts';
-import { ClusterMap, environmentOfMap, handleOf } from '../public/cluster-map.ts';
+import { ClusterMap, environmentOfMap, handleOf, partsOf } from '../public/cluster-map.ts';
 import { countedDecide } from '../reads/counted-reads.ts';
 import { type Run, SlicedRuns } from './sliced-runs.ts';
 
@@ -131,6 +131,7 @@ export async function transact<Items extends readonly ItemOf[]>(
     });
   }
   checkSameLocation(parts);
+  if (change === undefined) for (const [map] of items) recordRead(partsOf(map).reads);
   let settings = parts[0]!.settingsOf(given);
   if (change !== undefined) for (const part of parts) settings = part.constrain(settings);
   if (change !== undefined) checkFunction('change', change);

@@ -13,7 +13,8 @@ import { ClusterMap } from '../public/cluster-map.ts';
 import type { ViewState } from './view-state.ts';
 
 /** These methods use only the `parts` of their map. */
-const READ_METHODS = ['get', 'getMany', 'has', 'entry', 'first', 'page', 'count'] as const;
+const READ_METHODS = ['get', 'getMany', 'has', 'entry'] as const;
+const LISTING_METHODS = ['first', 'page', 'count'] as const;
 const ITERATOR_METHODS = ['entries', 'items', 'keys', 'values'] as const;
 
 export class ViewMap<T> {
@@ -22,21 +23,24 @@ export class ViewMap<T> {
   private readonly state: ViewState;
 
   static {
-    for (const method of ITERATOR_METHODS)
-      Object.defineProperty(ViewMap.prototype, method, { value: ClusterMap.prototype[method] });
-    for (const method of READ_METHODS) {
-      const read = ClusterMap.prototype[method] as (...args: unknown[]) => Promise<unknown>;
-      Object.defineProperty(ViewMap.prototype, method, {
-        async value(this: ViewMap<unknown>, ...args: unknown[]) {
-          this.state.runningReadCount++;
-          try {
-            return await read.apply(this, args);
-          } finally {
-            this.state.runningReadCount--;
-          }
-        },
-      });
-    }
+    const define = <Result>(
+      names: readonly (keyof ClusterMap<unknown>)[],
+      run: (state: ViewState, start: () => Result) => Result,
+    ): void => {
+      for (const name of names) {
+        const method = ClusterMap.prototype[name] as (...args: unknown[]) => Result;
+        Object.defineProperty(ViewMap.prototype, name, {
+          value(this: ViewMap<unknown>, ...args: unknown[]): Result {
+            return this.state.kind === 'snapshot'
+              ? method.apply(this, args)
+              : run(this.state, () => method.apply(this, args));
+          },
+        });
+      }
+    };
+    define<Promise<unknown>>(READ_METHODS, (state, start) => state.runRead(start()));
+    define(LISTING_METHODS, runListing);
+    define(ITERATOR_METHODS, iterate);
   }
 
   constructor(parts: MapParts<T>, state: ViewState) {
@@ -78,5 +82,35 @@ export class ViewMap<T> {
       this.state.checkRanges();
       return start();
     }, true);
+  }
+}
+
+function runListing(state: ViewState, start: () => Promise<unknown>): Promise<unknown> {
+  let read!: Promise<unknown>;
+  const mark = state.beginListing(() => {
+    read = start();
+  });
+  return state.runRead(read.finally(() => state.endListing(mark)));
+}
+
+async function* iterate(
+  state: ViewState,
+  start: () => AsyncGenerator<unknown, void, void>,
+): AsyncGenerator<unknown, void, void> {
+  const rows = start();
+  let first!: Promise<IteratorResult<unknown>>;
+  const mark = state.beginListing(() => {
+    first = rows.next();
+  });
+  try {
+    for (
+      let next = await state.runRead(first);
+      next.done !== true;
+      next = await state.runRead(rows.next())
+    )
+      yield next.value;
+  } finally {
+    state.endListing(mark);
+    await rows.return();
   }
 }

@@ -8,7 +8,7 @@
 import { isIndexKey, keyAfter, type RecordKey } from '../../../core/base/address.ts';
 import type { Batches } from '../../../core/base/batches.ts';
 import { checkAborted, RingletError } from '../../../core/errors.ts';
-import type { Item, ItemLocation } from '../../../map-contract/format/item.ts';
+import type { Item, ItemLocation, ItemState } from '../../../map-contract/format/item.ts';
 import { isInRange, type KeyRange } from '../../../map-contract/format/key-ranges.ts';
 import { ownCopy } from '../../../map-contract/reads/named-items.ts';
 import type { Row } from '../../../map-contract/reads/slices.ts';
@@ -23,6 +23,7 @@ import type {
 import type { ListedKey } from '../../../map-contract/store/listing.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import { countAsOf, countedRangeOf } from '../reads/item-count.ts';
+import { collectPage } from '../reads/pinned-listing.ts';
 import { listItemsAtOnce } from '../reads/row-source.ts';
 import { SnapshotShortcuts } from './snapshot-shortcuts.ts';
 import type { ViewState } from './view-state.ts';
@@ -30,7 +31,6 @@ import type { ViewState } from './view-state.ts';
 /** A scan without a limit starts with the first of these page sizes, and doubles it up to the second. */
 const FIRST_COUNT = 128;
 const PAGE_COUNT_MAX = 2048;
-const PAGE_BYTES_MAX = 4 * 1024 * 1024;
 
 export class ViewReads implements ItemReads {
   readonly settings: RequestSettings;
@@ -61,7 +61,7 @@ export class ViewReads implements ItemReads {
     this.view.checkRanges();
     const range = { from: scan.from, to: scan.to };
     const counted = await reader.snapshot?.count({
-      scanned: range,
+      scanned: [range],
       items: range,
       countAtOnce: async (session) =>
         scan.from >= scan.to
@@ -81,6 +81,7 @@ export class ViewReads implements ItemReads {
       '',
       { after: null, offset: 0, limit: scan.limit },
       true,
+      this.view.environment.pageCountMax,
     );
     if (keys !== null) return keys.length;
     let count = 0;
@@ -101,6 +102,7 @@ class ViewReader implements ItemReader {
   readonly mayBeStale = true;
   readonly listAtOnce: ItemReader['listAtOnce'];
   readonly snapshot: SnapshotReads | undefined;
+  private readonly mark: number;
   private readonly view: ViewState;
   private readonly store: ItemReads;
   private readonly settings: RequestSettings;
@@ -112,19 +114,20 @@ class ViewReader implements ItemReader {
     snapshot: SnapshotReads | undefined,
   ) {
     this.snapshot = snapshot;
+    this.mark = view.startingMark;
     if (view.source.list !== undefined && settings.location === undefined)
-      this.listAtOnce = (request) => view.list(request, settings);
+      this.listAtOnce = (request, wanted) => view.list(request, wanted, this.mark, settings);
     this.view = view;
     this.store = store;
     this.settings = settings;
   }
 
   async read(location: ItemLocation): Promise<Item> {
-    return (await this.view.read([location], this.settings))[0]!;
+    return (await this.view.read([location], this.settings, this.mark))[0]!;
   }
 
   readMany(locations: readonly ItemLocation[]): Promise<Item[]> {
-    return this.view.read(locations, this.settings);
+    return this.view.read(locations, this.settings, this.mark);
   }
 
   async *list(scan: ItemScan): Batches<ListedRecord> {
@@ -172,20 +175,29 @@ class ViewReader implements ItemReader {
     view.checkRanges();
     const reader = this.store.readerOf(undefined, settings);
     let { from, to, limit } = scan;
+    const { pageCountMax = PAGE_COUNT_MAX } = view.environment;
     for (
-      let count = Math.min(limit, FIRST_COUNT);
+      let count = Math.min(limit, FIRST_COUNT, pageCountMax);
       limit > 0 && from < to;
-      count = Math.min(2 * count, PAGE_COUNT_MAX)
+      count = Math.min(2 * count, pageCountMax)
     ) {
-      const { rows, isLast } = await collect(
+      const rows: Found[] = [];
+      const isLast = await collectPage(
         list(reader, { ...scan, from, to, limit: count, asOfMs: wallMs }),
         count,
+        rows,
+        view.environment.limits,
       );
+      if (typeof isLast !== 'boolean') throw isLast.error;
       const last = isLast ? null : rows.at(-1)!.key;
       const covered: KeyRange = isAscending
         ? { from, to: last === null ? to : keyAfter(last) }
         : { from: last ?? from, to };
-      const differences = await view.differencesIn(covered, settings);
+      const replaced = await view.replacedIn([covered], settings);
+      const differences = new Map<RecordKey, ItemState>();
+      const wanted = { ...scan, ...covered, limit: isIndex ? limit : Number.POSITIVE_INFINITY };
+      for (const state of [...replaced, ...view.writes.within(wanted, this.mark)])
+        differences.set(state.location.recordKey, state);
       const byKey = new Map<RecordKey, Found>();
       for (const row of rows) if (!differences.has(row.key)) byKey.set(row.key, row);
       for (const { location, item } of differences.values()) {
@@ -197,7 +209,7 @@ class ViewReader implements ItemReader {
       let page = [...byKey.values()];
       if (differences.size > 0)
         page.sort((one, other) => (one.key < other.key === isAscending ? -1 : 1));
-      if (!isIndex) page = await this.existing(page);
+      if (!isIndex) page = await this.existing(page, covered);
       if (page.length > limit) page.length = limit;
       limit -= page.length;
       yield page;
@@ -208,6 +220,7 @@ class ViewReader implements ItemReader {
 
   private async existing<Found extends Row & Partial<ListedKey>>(
     rows: readonly Found[],
+    covered: KeyRange,
   ): Promise<Found[]> {
     const found: Found[] = [];
     for (const row of rows) {
@@ -216,27 +229,11 @@ class ViewReader implements ItemReader {
         if ((await this.read({ recordKey, partition: partition! })).value !== null)
           found.push({ ...row, isKnownToExist: true });
       } else if (isKnownToExist === true || item!.value !== null) {
-        if (!this.view.writes.has(recordKey)) this.view.dependOn(expiresMs ?? item!.expiresMs);
+        if (this.view.writes.get(recordKey, this.mark) === null)
+          this.view.dependOn(covered, expiresMs ?? item!.expiresMs);
         found.push(row);
       }
     }
     return found;
   }
-}
-
-/** Collects a page, which ends early if its values are large. */
-async function collect<Found extends Row>(
-  batches: Batches<Found>,
-  count: number,
-): Promise<{ readonly rows: Found[]; readonly isLast: boolean }> {
-  const rows: Found[] = [];
-  let bytes = 0;
-  for await (const batch of batches) {
-    for (const row of batch) {
-      rows.push(row);
-      bytes += row.item?.value?.length ?? 0;
-      if (bytes > PAGE_BYTES_MAX) return { rows, isLast: false };
-    }
-  }
-  return { rows, isLast: rows.length < count };
 }

@@ -5,62 +5,58 @@
  * Invariant: once the view has ended, every read and write fails, including those that were in flight.
  */
 import type { RecordKey } from '../../../core/base/address.ts';
-import { mapPrefix } from '../../../core/base/address.ts';
 import { withYield } from '../../../core/base/yielding-calls.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { isRingletError, RingletError } from '../../../core/errors.ts';
 import type { ItemLocation, ItemState } from '../../../map-contract/format/item.ts';
 import { type Item, writeAsItem } from '../../../map-contract/format/item.ts';
-import { isInRange, type KeyRange, mapRangeOf } from '../../../map-contract/format/key-ranges.ts';
-import { ITEM_COUNT_MAX } from '../../../map-contract/format/transaction-limits.ts';
+import { type KeyRange, mapRangeOf } from '../../../map-contract/format/key-ranges.ts';
+import { rangeOfKey } from '../../../map-contract/format/range-set.ts';
 import { ownCopy } from '../../../map-contract/reads/named-items.ts';
 import { withConstraints } from '../../../map-contract/store/constraints.ts';
+import type { ExpiringRange } from '../../../map-contract/store/isolation-access.ts';
 import { type NewValue, writeOf } from '../../../map-contract/store/item-change.ts';
+import type { WantedRows } from '../../../map-contract/store/item-reads.ts';
 import type { ListRequest, ListResult } from '../../../map-contract/store/listing.ts';
-import type { PlannedWrite } from '../../../map-contract/store/many-writes.ts';
+import { coveredBy } from '../../../map-contract/store/listing.ts';
 import type { MapServices } from '../../../map-contract/store/map-environment.ts';
 import type { SnapshotSource } from '../../../map-contract/store/snapshot-source.ts';
 import type { RequestSettings } from '../../client/client.ts';
-import { WatchedPromise } from './watched-promise.ts';
+import { BufferBudget } from './buffer-budget.ts';
+import { LATEST, OwnWrites } from './own-writes.ts';
+import { RunningCalls } from './running-calls.ts';
 
 export type ViewKind = 'snapshot' | 'transaction';
 
-interface OwnWrite extends PlannedWrite, ItemState {
-  readonly item: Item;
-}
-
-interface FailedWrite {
-  readonly call: WatchedPromise<unknown>;
-  readonly error: unknown;
-  /** True if the call may have buffered some of its writes, so that the transaction must not commit. */
-  readonly isPartial: boolean;
-}
+/** Beyond this many ranges with expiring items, a transaction depends on their entire maps. */
+const EXPIRING_COUNT_MAX = 1024;
 
 export class ViewState {
   readonly kind: ViewKind;
   readonly source: SnapshotSource;
-  readonly writes = new Map<RecordKey, OwnWrite>();
-  /** The calls of write methods that have not ended. */
-  readonly running = new Set<Promise<unknown>>();
-  /** The calls of write methods that have failed. */
-  readonly failures: FailedWrite[] = [];
-  /** The number of calls of read methods that have not ended. */
-  runningReadCount = 0;
+  readonly writes: OwnWrites = new OwnWrites();
+  readonly calls: RunningCalls;
+  /** The mark of the listing that is taking its first step (`own-writes.ts`). */
+  startingMark: number = LATEST;
+  /** The transaction's session if it is a retry. */
+  enclosing: number | undefined;
   readonly usedReads = new Set<object>();
-  /** No item that was read expires before this time. */
-  validUntilMs: number = NO_EXPIRY;
+  /** The ranges in which the transaction has seen items that expire, by their bounds. */
+  readonly expiring: Map<string, ExpiringRange> = new Map();
+  /** The error of a write that has exceeded a limit. The transaction fails even if its callback catches it. */
+  overflow: unknown = null;
   /** The error with which the snapshot has failed. The callback may have caught it. */
   expiry: RingletError | null = null;
   /** The settings of the first map that the callback has used, with the constraints of all its writes. */
   settings: RequestSettings | null = null;
-  private readonly time: MapServices['time'];
+  readonly environment: MapServices;
   private endReason: (() => RingletError) | null = null;
-  private writeCount = 0;
 
-  constructor(kind: ViewKind, source: SnapshotSource, time: MapServices['time']) {
+  constructor(kind: ViewKind, source: SnapshotSource, environment: MapServices) {
     this.kind = kind;
     this.source = source;
-    this.time = time;
+    this.environment = environment;
+    this.calls = new RunningCalls();
   }
 
   get hasEnded(): boolean {
@@ -73,23 +69,35 @@ export class ViewState {
   }
 
   checkActive(): void {
-    if (this.endReason !== null) throw this.endReason();
+    if (this.endReason === null) return;
+    const error = this.endReason();
+    // Nothing may await this call, and many servers only log an unhandled rejection.
+    if (this.calls.hasDrained)
+      this.environment.time.warn?.('RINGLET_TRANSACTION_BYPASSED', error.message);
+    throw error;
   }
 
   // -------------------------------------------------------------------------------------- Reads
 
-  async read(locations: readonly ItemLocation[], settings: RequestSettings): Promise<Item[]> {
+  async read(
+    locations: readonly ItemLocation[],
+    settings: RequestSettings,
+    mark: number = LATEST,
+  ): Promise<Item[]> {
     this.checkActive();
     const { writes } = this;
     const unwritten =
-      writes.size === 0 ? locations : locations.filter(({ recordKey }) => !writes.has(recordKey));
+      writes.size === 0
+        ? locations
+        : locations.filter(({ recordKey }) => writes.get(recordKey, mark) === null);
     const found =
       unwritten.length === 0 ? [] : await this.use(this.source.read(unwritten, settings));
-    for (const { value, expiresMs } of found) if (value !== null) this.dependOn(expiresMs);
     let at = 0;
     return locations.map((location) => {
       const item = unwritten[at] === location ? found[at++] : undefined;
-      return ownCopy(writes.get(location.recordKey)?.item ?? item!);
+      if (item?.value && item.expiresMs !== NO_EXPIRY)
+        this.dependOn(rangeOfKey(location.recordKey), item.expiresMs);
+      return ownCopy(writes.get(location.recordKey, mark)?.item ?? item!);
     });
   }
 
@@ -103,38 +111,77 @@ export class ViewState {
     throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
   }
 
-  /** Returns the items of a scanned map that may differ from the store's current state, by their keys. */
-  async differencesIn(
-    scanned: KeyRange,
+  /** See `SnapshotSource.replacedIn`. */
+  replacedIn(
+    scanned: readonly KeyRange[],
     settings: RequestSettings,
-  ): Promise<ReadonlyMap<RecordKey, ItemState>> {
-    const replaced = await this.use(this.source.replacedIn!(scanned, settings));
-    const map = mapRangeOf(scanned.from);
-    const own = [...this.writes].filter(([key]) => isInRange(map, key));
-    return own.length === 0 ? replaced : new Map([...replaced, ...own]);
+  ): Promise<readonly ItemState[]> {
+    return this.use(this.source.replacedIn!(scanned, settings));
   }
 
   /** Reads a short listing, whose states include the transaction's own writes. */
-  async list(request: ListRequest, settings: RequestSettings): Promise<ListResult> {
+  async list(
+    request: ListRequest,
+    wanted: WantedRows,
+    mark: number,
+    settings: RequestSettings,
+  ): Promise<ListResult> {
     const listing = await this.use(this.source.list!(request, settings));
     if (listing === null || this.kind === 'snapshot') return listing;
     const { rows, items, wallMs } = listing;
+    const covered = coveredBy(request, listing);
     const states = new Map(listing.states.map((state) => [state.location.recordKey, state]));
-    for (const { item } of states.values())
-      if (item!.value !== null && item!.expiresMs > wallMs) this.dependOn(item!.expiresMs);
-    for (const [key, write] of this.writes)
-      if (key.startsWith(mapPrefix(request.map))) states.set(key, write);
+    let firstMs = NO_EXPIRY;
+    const see = (key: RecordKey, expiresMs: number): void => {
+      const own = this.writes.get(key, mark);
+      if (own !== null) states.set(key, own);
+      else if (expiresMs > wallMs) firstMs = Math.min(firstMs, expiresMs);
+    };
+    for (const { location, item } of listing.states)
+      see(location.recordKey, item!.value ? item!.expiresMs : 0);
     for (const [at, { location, listed }] of rows.entries()) {
       const item = items[at - rows.length + items.length];
-      if (item?.value !== null && !states.has(location.recordKey))
-        this.dependOn(item?.expiresMs ?? listed.expiresMs!);
+      if (!states.has(location.recordKey))
+        see(location.recordKey, item?.value === null ? 0 : (item?.expiresMs ?? listed.expiresMs!));
     }
-    return { ...listing, states: [...states.values()] };
+    for (const range of covered) {
+      this.dependOn(range, firstMs);
+      for (const write of this.writes.within({ ...range, ...wanted, order: request.order }, mark))
+        states.set(write.location.recordKey, write);
+    }
+    return states.size === 0 ? listing : { ...listing, states: [...states.values()] };
   }
 
-  /** Records that the callback has seen an item which expires at a time. */
-  dependOn(expiresMs: number): void {
-    if (expiresMs < this.validUntilMs) this.validUntilMs = expiresMs;
+  /** Records that the callback has seen an item in a range which expires at a time. */
+  dependOn(range: KeyRange, expiresMs: number): void {
+    if (expiresMs === NO_EXPIRY || this.kind === 'snapshot') return;
+    const { from, to } = this.expiring.size < EXPIRING_COUNT_MAX ? range : mapRangeOf(range.from);
+    const bounds = `${from.length} ${from}${to}`;
+    if (expiresMs < (this.expiring.get(bounds)?.expiresMs ?? NO_EXPIRY))
+      this.expiring.set(bounds, { from, to, expiresMs });
+  }
+
+  /** Starts a listing, whose reader takes the mark that this returns. The caller must call {@link endListing}. */
+  beginListing(start: () => void): number {
+    const mark = this.writes.count;
+    this.writes.marks.push(mark);
+    this.startingMark = mark;
+    try {
+      start();
+      return mark;
+    } finally {
+      this.startingMark = LATEST;
+    }
+  }
+
+  endListing(mark: number): void {
+    const { marks } = this.writes;
+    marks.splice(marks.lastIndexOf(mark), 1);
+  }
+
+  /** Runs a read method of a map. A transaction waits for it, even if its callback does not. */
+  runRead<Result>(read: Promise<Result>): Promise<Result> {
+    return this.kind === 'snapshot' || this.hasEnded ? read : this.calls.addRead(read);
   }
 
   /** Waits for a read of the snapshot. */
@@ -154,42 +201,39 @@ export class ViewState {
 
   /** Runs a write method of a map. The transaction waits for it, even if its callback does not. */
   runWrite<Result>(start: () => Promise<Result>, isBulk = false): Promise<Result> {
-    const { writeCount } = this;
-    const write = withYield(
-      this.time,
-      (async () => {
-        this.checkWritable();
-        return await start();
-      })(),
-    );
+    const { writes, environment } = this;
+    const { count } = writes;
+    const run = async (): Promise<Result> => {
+      this.checkWritable();
+      const result = await start();
+      const pause = this.hasEnded
+        ? null
+        : BufferBudget.of(environment).charge(this, writes.keyBytes + writes.valueBytes);
+      if (pause !== null) await pause;
+      return result;
+    };
+    const write = withYield(environment.time, run());
     // A call after the end belongs to no transaction, so its error must stay unhandled.
     if (this.hasEnded || this.kind === 'snapshot') return write;
-    const call = WatchedPromise.following(write);
-    const end = () => this.running.delete(write);
-    this.running.add(write);
-    write.then(end, (error) => {
-      this.failures.push({ call, error, isPartial: isBulk && this.writeCount > writeCount });
-      end();
-    });
-    return call;
+    return this.calls.addWrite(write, () => isBulk && writes.count > count);
   }
 
   /** Buffers a write, and returns the version that the item has until the commit. */
   write(location: ItemLocation, given: NewValue, { constraints }: RequestSettings): number {
     const { writes } = this;
     this.checkWritable();
-    if (writes.size >= ITEM_COUNT_MAX && !writes.has(location.recordKey)) {
-      const problem = `transaction(): a transaction can write up to ${ITEM_COUNT_MAX} items`;
-      throw new RingletError('RINGLET_OPTION_INVALID', problem, {
-        advice: 'Split it into smaller transactions.',
-      });
-    }
+
     this.settings = withConstraints(this.settings!, constraints);
     const { value, ttlMs, expiresMs, indexer } = given;
     // Stored versions are far below this one, so a provisional version never matches after the commit.
-    const version = Number.MAX_SAFE_INTEGER - this.writeCount++;
-    const item = writeAsItem(writeOf(given, version, this.time.wallMs));
-    writes.set(location.recordKey, { location, next: { value, ttlMs, expiresMs, indexer }, item });
+    const version = Number.MAX_SAFE_INTEGER - writes.count;
+    const item = writeAsItem(writeOf(given, version, this.environment.time.wallMs));
+    try {
+      writes.add(location, { value, ttlMs, expiresMs, indexer }, item, this.environment.limits);
+    } catch (error) {
+      if (isRingletError(error, 'RINGLET_VALUE_TOO_LARGE')) this.overflow ??= error;
+      throw error;
+    }
     return version;
   }
 

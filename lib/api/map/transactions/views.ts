@@ -4,6 +4,7 @@ import { invalidOption, show } from '../../../core/base/check.ts';
 import type { ItemKey } from '../../../core/base/key.ts';
 import { RingletError } from '../../../core/errors.ts';
 import type { StoreEnvironment } from '../../../map-contract/store/map-environment.ts';
+import { recordRead } from '../../bucket/nested-writes.ts';
 import type { MapParts } from '../calls/map-parts.ts';
 import type { IndexConditions } from '../options/options.ts';
 import { ClusterMap, partsOf } from '../public/cluster-map.ts';
@@ -79,6 +80,8 @@ export function viewOf(state: ViewState, store: StoreEnvironment): Transaction {
       state.checkActive();
       if (!views.has(map)) {
         const parts = checkedPartsOf(map, state, store);
+        // A transaction that encloses a snapshot does not validate its reads.
+        if (state.kind === 'snapshot') recordRead(parts.reads);
         const reads = new ViewReads(state, parts.reads.store, store.items);
         views.set(map, new ViewMap(parts.inView({ ...parts.environment, items, reads }), state));
       }

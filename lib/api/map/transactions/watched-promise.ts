@@ -1,6 +1,8 @@
 /** A promise that records whether anyone has awaited it or attached a callback to it. */
 export class WatchedPromise<Result> extends Promise<Result> {
   isObserved = false;
+  /** True once `catch` was called. */
+  isCaught = false;
 
   static override get [Symbol.species](): PromiseConstructor {
     return Promise;
@@ -11,6 +13,7 @@ export class WatchedPromise<Result> extends Promise<Result> {
     const watched = new WatchedPromise<Result>((resolve, reject) => source.then(resolve, reject));
     watched.catch(() => {});
     watched.isObserved = false;
+    watched.isCaught = false;
     return watched;
   }
 
@@ -20,6 +23,7 @@ export class WatchedPromise<Result> extends Promise<Result> {
     onRejected?: ((reason: unknown) => Rejected | PromiseLike<Rejected>) | null,
   ): Promise<Fulfilled | Rejected> {
     this.isObserved = true;
+    this.isCaught ||= !onFulfilled;
     return super.then(onFulfilled, onRejected);
   }
 }

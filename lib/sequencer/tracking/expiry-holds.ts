@@ -1,0 +1,209 @@
+/**
+ * Gives expiry its place in the serial order. An expiry acts like a delete that follows every change which has
+ * seen the item as live. Such a change therefore *holds* the expiry until it has committed, and a read that
+ * would see the item as expired waits for it. A hold costs readers nothing until one of its items expires.
+ *
+ * Invariants:
+ *
+ * 1. A hold is added at a time when its items are live, so no reader can have seen them as expired.
+ * 2. A transaction that has not been validated delays nobody indefinitely. A reader revokes its hold before it
+ *    would time out, and a change that has locks does so at once. The transaction then runs again.
+ */
+import type { RequestSettings } from '../../api/client/request.ts';
+import { TIMEOUT_ADVICE } from '../../api/client/request-errors.ts';
+import {
+  indexPrefix,
+  isIndexKey,
+  type RecordKey,
+  splitRecordKey,
+} from '../../core/base/address.ts';
+import { type Steps, Task, wait } from '../../core/base/steps.ts';
+import type { StepTime } from '../../core/base/time.ts';
+import { NO_EXPIRY } from '../../core/clock/version-set.ts';
+import { checkAborted, RingletError } from '../../core/errors.ts';
+import { type ItemValue, type ItemWrite, itemAt } from '../../map-contract/format/item.ts';
+import type { KeyRange } from '../../map-contract/format/key-ranges.ts';
+import { rangeOfKey } from '../../map-contract/format/range-set.ts';
+import { BEGUN, ENDED } from '../../map-contract/format/stamp-counters.ts';
+import type { WriteStamps } from './write-stamps.ts';
+import type { WriteTracker } from './write-tracker.ts';
+
+export interface ExpiryHold {
+  /** The items or index entries whose expiry is held. */
+  readonly ranges: readonly KeyRange[];
+  /** None of the held items expires before this Unix time. */
+  readonly fromMs: number;
+  /** The session of the holder, or 0 for a change that has locked the items. */
+  readonly owner: number;
+  state: 'revocable' | 'firm' | 'in-doubt' | 'ended';
+  /** Run when the hold ends or is in doubt. */
+  readonly waiters: (() => void)[];
+}
+
+interface ExpiryHoldsOptions {
+  readonly time: StepTime;
+  readonly tracker: WriteTracker;
+  /** True if an item may have several entries in an index. */
+  readonly isMultiValued: (map: string, id: number) => boolean;
+}
+
+/** A reader revokes a hold after this fraction of its timeout. */
+const PATIENCE_FRACTION = 0.75;
+const NO_HOLDS: readonly ExpiryHold[] = [];
+
+export class ExpiryHolds {
+  /** Tells other threads about the holds, once there are any such threads. */
+  stamps: WriteStamps | null = null;
+  /** The number of callers that are waiting in {@link pass}. */
+  waitingCount = 0;
+  private readonly options: ExpiryHoldsOptions;
+  /** Each hold has the stamps that have counted it. */
+  private readonly holds = new Map<ExpiryHold, WriteStamps | null>();
+  /** No hold is due before this time. */
+  private dueMs = NO_EXPIRY;
+
+  constructor(options: ExpiryHoldsOptions) {
+    this.options = options;
+  }
+
+  add(ranges: readonly KeyRange[], fromMs: number, owner: number): ExpiryHold {
+    const hold: ExpiryHold = {
+      ranges,
+      fromMs,
+      owner,
+      state: owner === 0 ? 'firm' : 'revocable',
+      waiters: [],
+    };
+    this.holds.set(hold, this.stamps);
+    this.stamps?.countHold(ranges, BEGUN);
+    this.dueMs = Math.min(this.dueMs, fromMs);
+    return hold;
+  }
+
+  /** Holds a locked item that a change has seen at a time, if it is live then and has an expiry. */
+  addLocked(key: RecordKey, { value, expiresMs }: ItemValue, seenMs: number): ExpiryHold | null {
+    return value === null || expiresMs === NO_EXPIRY || expiresMs <= seenMs
+      ? null
+      : this.add([rangeOfKey(key)], expiresMs, 0);
+  }
+
+  release(hold: ExpiryHold): void {
+    this.holds.get(hold)?.countHold(hold.ranges, ENDED);
+    this.holds.delete(hold);
+    hold.state = 'ended';
+    for (const wake of hold.waiters.splice(0)) wake();
+  }
+
+  /** Releases the holds of a change that has ended. If its write is in doubt, they last until that is completed. */
+  releaseAfter(holds: readonly ExpiryHold[], lockedKeys: readonly RecordKey[]): void {
+    const { tracker } = this.options;
+    const commit = tracker.pendingItems.get(
+      lockedKeys.find((key) => tracker.pendingItems.has(key))!,
+    );
+    for (const hold of holds) {
+      if (commit === undefined) this.release(hold);
+      else {
+        hold.state = 'in-doubt';
+        tracker.afterEnd(commit, () => this.release(hold));
+        for (const wake of hold.waiters.splice(0)) wake();
+      }
+    }
+  }
+
+  get isAnyDue(): boolean {
+    return this.due().length > 0;
+  }
+
+  /** Returns the holds whose items may have expired, except those of one session. */
+  due(own?: number): readonly ExpiryHold[] {
+    if (this.holds.size === 0) return NO_HOLDS;
+    const { wallMs } = this.options.time;
+    if (wallMs < this.dueMs) return NO_HOLDS;
+    const all = [...this.holds.keys()];
+    this.dueMs = all.reduce((first, { fromMs }) => Math.min(first, fromMs), NO_EXPIRY);
+    return all.filter(({ fromMs, owner }) => fromMs <= wallMs && owner !== own);
+  }
+
+  /** True if a range may contain one of a hold's items, or an index entry of one. */
+  overlaps(hold: ExpiryHold, { from, to }: KeyRange): boolean {
+    const { name } = splitRecordKey(from);
+    const id = indexIdOf(from);
+    return hold.ranges.some((held) => {
+      if (splitRecordKey(held.from).name !== name) return false;
+      const isComparable =
+        indexIdOf(held.from) === id && (id === 0 || !this.options.isMultiValued(name, id));
+      return !isComparable || (held.from < to && from < held.to);
+    });
+  }
+
+  /** True if an item is absent because of an expiry that may be held. */
+  hides(hold: ExpiryHold, key: RecordKey, { value, expiresMs }: ItemValue): boolean {
+    return value === null && expiresMs >= hold.fromMs && this.overlaps(hold, rangeOfKey(key));
+  }
+
+  /**
+   * Waits until no expiry is held in some ranges. For `null`, it waits for all holds that are not in doubt.
+   *
+   * @throws {RingletError} Always definite.
+   */
+  pass(ranges: readonly KeyRange[] | null, settings: RequestSettings): Steps<void> {
+    const isAwaited = (hold: ExpiryHold) =>
+      ranges?.some((range) => this.overlaps(hold, range)) ?? hold.state !== 'in-doubt';
+    return this.awaitEach(isAwaited, settings.enclosing, PATIENCE_FRACTION, settings);
+  }
+
+  /** Works like {@link pass} for the items that a change has locked and read. */
+  passLocked(
+    keys: readonly RecordKey[],
+    found: readonly (ItemWrite | null)[],
+    settings: RequestSettings,
+  ): Steps<void> {
+    const isAwaited = (hold: ExpiryHold) =>
+      (hold.owner !== 0 || hold.state === 'in-doubt') &&
+      found.some(
+        (item, at) =>
+          item?.value && this.hides(hold, keys[at]!, itemAt(item, this.options.time.wallMs)),
+      );
+    return this.awaitEach(isAwaited, settings.snapshot ?? settings.enclosing, 0, settings);
+  }
+
+  private *awaitEach(
+    isAwaited: (hold: ExpiryHold) => boolean,
+    own: number | undefined,
+    patience: number,
+    { timeoutMs, signal }: RequestSettings,
+  ): Steps<void> {
+    const { time } = this.options;
+    const startMs = time.nowMs;
+    for (;;) {
+      const hold = this.due(own).find(isAwaited);
+      if (hold === undefined) return;
+      checkAborted('Map request', signal);
+      const leftMs = startMs + (hold.state === 'revocable' ? patience : 1) * timeoutMs - time.nowMs;
+      if (leftMs > 0) {
+        const task = new Task(wait<void>((onDone) => hold.waiters.push(onDone)));
+        const wake = () => task.wake();
+        signal?.addEventListener('abort', wake);
+        this.waitingCount++;
+        yield* task.waitAtMost(time, leftMs);
+        this.waitingCount--;
+        signal?.removeEventListener('abort', wake);
+      } else if (hold.state === 'revocable') this.release(hold);
+      else {
+        const problem =
+          'The request timed out waiting for a write that depends on an item which has just expired';
+        throw new RingletError('RINGLET_TIMEOUT', problem, {
+          definite: true,
+          advice: TIMEOUT_ADVICE,
+        });
+      }
+    }
+  }
+}
+
+/** Returns the ID of an entry's index, or 0 for an item. */
+function indexIdOf(key: RecordKey): number {
+  if (!isIndexKey(key)) return 0;
+  const end = indexPrefix(splitRecordKey(key).name, 1).length;
+  return (key.charCodeAt(end - 2) << 8) | key.charCodeAt(end - 1);
+}
