@@ -56,6 +56,7 @@ export class ReceivedRequest implements Receiver {
       timeoutMs,
       signal,
       required: EMPTY_VECTOR,
+      enclosing: request.enclosing || undefined,
       coordinatorId: request.coordinator,
       location: request.clientLocation,
       isBatched,

@@ -22,8 +22,15 @@ import { withYield } from '../../lib/core/base/yielding-calls.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import { abortError, isRingletError, RingletError, withCaller } from '../../lib/core/errors.ts';
 import type { ItemLocation } from '../../lib/map-contract/format/item.ts';
-import { findItem, type Item, itemAt } from '../../lib/map-contract/format/item.ts';
+import {
+  type FoundItem,
+  findItem,
+  hasExpired,
+  type Item,
+  itemAt,
+} from '../../lib/map-contract/format/item.ts';
 import { stampOf } from '../../lib/map-contract/format/stamp-counters.ts';
+import { unlessWritten } from '../../lib/map-contract/reads/named-items.ts';
 import type { ChangeSource } from '../../lib/map-contract/store/change-source.ts';
 import type { IndexAccess } from '../../lib/map-contract/store/index-access.ts';
 import type { IsolationAccess } from '../../lib/map-contract/store/isolation-access.ts';
@@ -228,10 +235,17 @@ export class RemoteItems implements ItemAccess {
     const { partition, recordKey } = location;
     client.shareItems?.();
     const startMs = hostTime.nowMs;
-    try {
+    const read = async (): Promise<FoundItem | null> => {
       const { record, isAgreed } = await client.get(partition, recordKey, 'quorum', settings);
-      if (isAgreed && this.hasNoPendingWrite(location))
-        return itemAt(findItem(record, isAgreed), hostTime.wallMs);
+      return isAgreed && this.hasNoPendingWrite(location) ? findItem(record, isAgreed) : null;
+    };
+    try {
+      let found = await read();
+      const { wallMs } = hostTime;
+      // A change that has seen the item as live may still be running.
+      if (found !== null && hasExpired(found, wallMs))
+        found = this.writeStamps ? await unlessWritten(this, [recordKey], read) : null;
+      if (found !== null) return itemAt(found, wallMs);
     } catch (error) {
       throw withCaller(error);
     }
@@ -297,8 +311,8 @@ export class RemoteItems implements ItemAccess {
       this.hostFor(session === 0 && request.index === 0).list(request, session, ...rest),
     countItems: (range, session, settings) =>
       this.hostFor(session === 0).countItems(range, session, settings),
-    commit: async (session, writes, validUntilMs, settings) => {
-      await this.remote.isolation.commit(session, writes, validUntilMs, settings);
+    commit: async (session, writes, expiring, settings) => {
+      await this.remote.isolation.commit(session, writes, expiring, settings);
       for (const { next } of writes) countWrite(settings, next);
     },
   };
