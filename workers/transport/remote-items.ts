@@ -546,6 +546,7 @@ function requestOf<Body>(
     coordinatorId: coordinator,
     location: clientLocation,
     isBatched = false,
+    enclosing = 0,
     constraints = [],
   }: RequestSettings,
   callbacks = 0,
@@ -562,6 +563,7 @@ function requestOf<Body>(
     callbacks,
     trace,
     isBatched,
+    enclosing,
     constraints,
     body,
   };
