@@ -4,6 +4,7 @@ import type { Mutant } from '../mutant.ts';
 
 const updateMany = 'lib/api/map/bulk/update-many.ts';
 
+const history = 'lib/sequencer/tracking/write-history.ts';
 const tracker = 'lib/sequencer/tracking/written-keys.ts';
 
 const bulk = {
@@ -23,7 +24,9 @@ export const bulkMutants: readonly Mutant[] = [
   {
     id: 'scan-tracker-misses-writes',
     bug: 'A bulk operation uses a scanned item that has been written since.',
-    changes: [{ file: tracker, replace: 'this.written!.delete(key) || ', by: '' }],
+    changes: [
+      { file: tracker, replace: 'this.history.changesOf(this.reader, key).length > 0 || ', by: '' },
+    ],
     checkers: ['test'],
     test: {
       file: 'test/sim/bulk-reads.test.ts',
@@ -34,7 +37,7 @@ export const bulkMutants: readonly Mutant[] = [
     id: 'scan-tracker-misses-in-flight',
     bug: '`updateMany` overwrites a write that was in flight when it started.',
     checkers: ['test'],
-    changes: [{ file: tracker, replace: 'tracker.pendingItems', by: '[]' }],
+    changes: [{ file: history, replace: 'of this.tracker.pendingCommits)', by: 'of [])' }],
     test: {
       file: 'test/sim/bulk-reads.test.ts',
       title: 'keeps a write that is in flight when it starts',
@@ -46,9 +49,9 @@ export const bulkMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: tracker,
-        replace: 'tracker.pendingItems',
-        by: "[...tracker.pendingItems].filter(([, { state }]) => state === 'writing')",
+        file: history,
+        replace: 'of this.tracker.pendingCommits)',
+        by: "of [...this.tracker.pendingCommits].filter(({ state }) => state === 'writing'))",
       },
     ],
     test: {

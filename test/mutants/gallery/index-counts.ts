@@ -4,6 +4,8 @@ import type { Mutant } from '../mutant.ts';
 
 const tracker = 'lib/sequencer/index/entry-tracker.ts';
 const counter = 'lib/sequencer/counts/entry-counter.ts';
+const history = 'lib/sequencer/tracking/write-history.ts';
+const overrides = 'lib/sequencer/tracking/count-overrides.ts';
 const verifier = 'lib/sequencer/counts/entry-verifier.ts';
 const indexes = 'lib/sequencer/index/item-indexes.ts';
 const sequencer = 'lib/sequencer/sequencer.ts';
@@ -28,9 +30,7 @@ export const indexCountMutants: readonly Mutant[] = [
     id: 'count-adds-pending-entries',
     bug: 'a count includes an entry that is being removed',
     checkers: ['I23'],
-    changes: [
-      { file: counter, replace: 'isCounted: expiresMs > validFromMs', by: 'isCounted: true' },
-    ],
+    changes: [{ file: overrides, replace: 'expiresMs: afterMs', by: 'expiresMs: Infinity' }],
     plan: { ...busyMap, syncMs: 1, mapSessions: 4, operationsPerSecond: 20_000, durationMs: 600 },
   },
   {
@@ -94,7 +94,7 @@ export const indexCountMutants: readonly Mutant[] = [
     id: 'count-ignores-later-writes',
     bug: 'a count does not notice the writes that start after it',
     checkers: ['test'],
-    changes: [{ file: counter, replace: 'this.sequencer.tracker.add(observer);', by: '' }],
+    changes: [{ file: history, replace: 'tracker.add(this);', by: '' }],
     test: { file, title: 'during a slow count' },
   },
   {
@@ -103,9 +103,9 @@ export const indexCountMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: counter,
-        replace: 'for (const pending of included)',
-        by: 'for (const pending of [])',
+        file: history,
+        replace: 'of this.tracker.pendingCommits)',
+        by: 'of [])',
       },
     ],
     test: { file, title: 'moves during a count' },
@@ -116,9 +116,9 @@ export const indexCountMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: counter,
-        replace: "pending.state === 'committed' ? pending.afterMs : pending.beforeMs",
-        by: 'pending.afterMs',
+        file: overrides,
+        replace: ': first.beforeMs',
+        by: ': first.afterMs',
       },
     ],
     test: { file, title: 'a concurrent write that fails' },

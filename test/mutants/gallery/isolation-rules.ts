@@ -11,7 +11,7 @@ export const isolationRuleMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'lib/api/map/transactions/run-in-view.ts',
-        replace: 'widen(wanted, attemptCount)',
+        replace: 'widen(wanted, attemptCount >= NARROW_ATTEMPT_COUNT_MAX)',
         by: '[]',
       },
     ],
@@ -23,8 +23,8 @@ export const isolationRuleMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/sequencer/access/isolation-host.ts',
-        replace: 'validUntilMs <= this.options.time.wallMs',
+        file: 'lib/sequencer/isolation/snapshots.ts',
+        replace: 'range.expiresMs <= wallMs',
         by: 'false',
       },
     ],
@@ -49,9 +49,9 @@ export const isolationRuleMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/sequencer/isolation/undo-log.ts',
-        replace: 'this.heldBytes <= this.bytesMax',
-        by: 'true',
+        file: 'lib/sequencer/tracking/write-history.ts',
+        replace: 'this.bytes > 0.875 * this.bytesMax',
+        by: 'false',
       },
     ],
     test: { file: 'test/sim/isolation/snapshots.test.ts', title: 'exceed its memory' },
@@ -62,8 +62,8 @@ export const isolationRuleMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/sequencer/tracking/pending-commits.ts',
-        replace: 'isShown ? write : before',
+        file: 'lib/sequencer/tracking/write-history.ts',
+        replace: 'shownAt <= position ? write : before',
         by: 'before',
       },
     ],

@@ -3,7 +3,8 @@ import { busyMap } from '../map-plans.ts';
 import type { Mutant } from '../mutant.ts';
 
 const session = 'lib/sequencer/isolation/snapshot-session.ts';
-const overrides = 'lib/sequencer/isolation/count-overrides.ts';
+const overrides = 'lib/sequencer/tracking/count-overrides.ts';
+const history = 'lib/sequencer/tracking/write-history.ts';
 const committer = 'lib/sequencer/commit/committer.ts';
 
 type Detector = Pick<Mutant, 'checkers' | 'test' | 'plan' | 'isBulk'>;
@@ -40,9 +41,9 @@ function mutant(
 
 export const isolationMutants: readonly Mutant[] = [
   mutant('phantom', 'a transaction ignores an insert into a range that it has read', isolationRun, [
-    session,
-    'if (isInRange(range, key)) this.conflicts.add(range);',
-    'if (isInRange(range, key) && this.replaced.get(key)!.before?.value) this.conflicts.add(range);',
+    history,
+    '.some(isEffective)) return true;',
+    '.some((one) => isEffective(one) && one.before?.value)) return true;',
   ]),
   mutant(
     'write-skew',
@@ -50,23 +51,24 @@ export const isolationMutants: readonly Mutant[] = [
     isolationRun,
     [
       'lib/sequencer/isolation/snapshots.ts',
-      'session.validate();',
-      'if (keys.some((key) => session.has(key))) session.validate();',
+      '\n    session.validate();',
+      'if (keys.some((key) => session.reads.has(key))) session.validate();',
     ],
   ),
   mutant('torn-read', 'a read of several items ignores the commits that overlap it', isolationRun, [
     'lib/sequencer/access/isolation-host.ts',
-    'this.followers.get(session)?.statesIn(scanned) ?? null',
+    'ranges.flatMap((range) => history.changesIn(reader, range))',
     '[]',
   ]),
   mutant('torn-snapshot', 'a scan in a snapshot shows later writes', isolationRun, [
     session,
-    '.slice(knownCount)',
-    '.slice(0, 0)',
+    'add(version!.item);',
+    ';',
   ]),
   mutant('snapshot-includes-pending-write', 'a snapshot shows a write in flight', isolationRun, [
     session,
-    'for (const record of this.log.pendingRecords()) this.copy(record);',
+    '.find(isEffective)',
+    '.find((one) => isEffective(one) && one.endedAt !== Infinity)',
   ]),
   mutant(
     'commit-ignores-expiry-in-history',
@@ -74,7 +76,7 @@ export const isolationMutants: readonly Mutant[] = [
     isolationRun,
     [
       'lib/sequencer/access/isolation-host.ts',
-      'if (validUntilMs <= this.options.time.wallMs) throw conflictError();',
+      'this.options.sequencer.snapshots.holdExpiring(session, expiring);',
     ],
   ),
   mutant(
@@ -82,7 +84,7 @@ export const isolationMutants: readonly Mutant[] = [
     'a transaction ignores a write in doubt to a key that it has read',
     byTest('a write in doubt that it has read past'),
     [
-      'lib/sequencer/isolation/undo-log.ts',
+      history,
       'of this.tracker.pendingCommits)',
       "of [...this.tracker.pendingCommits].filter(({ state }) => state !== 'in-doubt'))",
     ],
@@ -119,12 +121,16 @@ export const isolationMutants: readonly Mutant[] = [
     'item-count-includes-pending-writes',
     'a count shows a part of a transaction in flight',
     renaming,
-    [overrides, 'for (const written of commit.items) this.add(commit, written);', ';'],
+    [history, 'of this.tracker.pendingCommits)', 'of [])'],
   ),
   mutant(
     'item-count-includes-later-writes',
     'a count shows some of the writes that overlap it',
     renaming,
-    [overrides, 'if (written !== null && this.wallMs !== null) this.add(commit, written);'],
+    [
+      overrides,
+      'this.history.changesIn(this.reader, { from, to })',
+      '(this.first ??= this.history.changesIn(this.reader, this.range))',
+    ],
   ),
 ];

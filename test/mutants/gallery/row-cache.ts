@@ -59,8 +59,8 @@ const fillMutants = [
   ]),
   mutant('range-fill-outlives-a-loss', 'a page caches values that were lost meanwhile', model, [
     'lib/sequencer/tracking/written-keys.ts',
-    'onLoss(): void {\n    this.close();',
-    'onLoss(): void {',
+    'this.lossCount === history.tracker.lossCount',
+    'this.lossCount !== -1',
   ]),
   mutant('fill-despite-writes-in-doubt', 'a group is cached before a crash is resolved', inDoubt, [
     rowCache,
