@@ -173,6 +173,7 @@ export class Sequencer {
         item.value === null && startMs < item.expiresMs && item.expiresMs <= time.wallMs;
       if (!hasJustExpired && !overdue.some((hold) => holds.hides(hold, key, item)))
         return caller.onDone(item);
+      if (this.reads.absentUnderLock.has(item)) return caller.onDone(item);
       run(
         holds.pass([rangeOfKey(key)], settings),
         () => this.startGet(location, settings, caller),

@@ -65,6 +65,8 @@ export interface ReadCaller {
 }
 
 export class LinearizableReads {
+  /** The results that were absent under their locks, so that no running change precedes their expiry. */
+  readonly absentUnderLock: WeakSet<Item> = new WeakSet();
   private readonly options: LinearizableReadsOptions;
 
   constructor(options: LinearizableReadsOptions) {
@@ -233,6 +235,7 @@ export class LinearizableReads {
     };
     try {
       yield* this.options.change(location, decide, settings, skipsQueue);
+      if (item.value === null) this.absentUnderLock.add(item);
       return item;
     } catch (error) {
       if (!this.options.requests.isOfFullDisk(error)) throw error;
