@@ -203,6 +203,8 @@ test('an index that is removed during its backfill stays removed', async (t) => 
 
 test('an index query fails if its index is removed and recreated while it runs', async (t) => {
   const { cluster, plain, declare } = await openIndexed();
+  // A shorter listing is read at its first step.
+  await cluster.settle(plain.setMany(Array.from({ length: 70 }, (_, at) => [`k${at}`, { v: 3 }])));
   const list = async () => {
     for await (const key of plain.keys({ index: 'v' })) {
       if (key !== 'a') continue;
