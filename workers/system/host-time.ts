@@ -60,6 +60,7 @@ const dateNow = isNative(Date.now) ? Date.now : (runInNewContext('Date.now') as 
 
 const { Date: RealDate } = globalThis;
 const { nextTick } = process;
+const finalizers = new FinalizationRegistry<() => void>((cleanUp) => cleanUp());
 
 /** Creates a date with the `Date` class that existed when the package was loaded. */
 export function dateAt(wallMs: number): Date {
@@ -82,6 +83,10 @@ export const hostTime: HostTime = {
     }),
   yieldIfDue: createLoopBudget(performance.now, setImmediate),
   afterMicrotasks: areFakes ? undefined : () => new Promise((resolve) => nextTick(resolve)),
+  afterCollected(target, cleanUp) {
+    finalizers.register(target, cleanUp, target);
+    return () => finalizers.unregister(target);
+  },
   onKeepsFailing: backgroundWarnings(performance.now),
   warn: warnOnce,
 };

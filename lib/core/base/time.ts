@@ -21,6 +21,8 @@ export interface HostTime {
   yieldIfDue?(): Promise<void> | null;
   /** Resolves when no other microtask is waiting. It must be called from a microtask. */
   readonly afterMicrotasks?: (() => Promise<void>) | undefined;
+  /** Runs `cleanUp` once an object has been garbage-collected. Returns a function that cancels this. */
+  afterCollected?(target: object, cleanUp: () => void): () => void;
   /**
    * Warns the application of a background task that keeps failing (see `failure-streak.ts`). The
    * simulator omits it, because its failures are injected.

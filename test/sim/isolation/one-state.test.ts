@@ -60,3 +60,14 @@ test('listings above the limits on rows and bytes are streamed, and return every
     t.is((await texts.page({ limit: 11 })).items.length, 11);
   });
 });
+
+test('a slow loop lists the items whose TTL is extended in time, on every page', async (t) => {
+  const { cluster, numbers, run } = openRows();
+  const leases = Array.from({ length: 100 }, (_, at) => [`k${100 + at}`, at] as const);
+  await run(() => numbers.setMany(leases, { ttlMs: 5000 }));
+  const keys = numbers.keys();
+  await run(() => keys.next());
+  await run(() => numbers.setMany(leases.slice(0, 90), { ttlMs: 60_000 }));
+  await cluster.run(6000);
+  t.is((await run(() => listOf(keys))).length, 89);
+});

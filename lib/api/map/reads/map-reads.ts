@@ -96,7 +96,7 @@ export class MapReads {
    * Validates the options of a scan and runs it.
    *
    * @param list Requests either the items or only their keys from the reader.
-   * @param rowsOf Builds the result for an item. With it, a scan with a small limit sees one state.
+   * @param rowsOf Builds the result for an item. With it, a scan of up to 1,000 items sees one state.
    */
   async *scan<Found extends Row>(
     options: ItemListOptions,
@@ -110,8 +110,10 @@ export class MapReads {
     const slice = { after: null, offset: checkOffset(offset), limit: scan.limit };
     try {
       const reader = this.readerOf(copy, settings);
+      const seesOneState = rowsOf !== undefined && !reader.mayBeStale;
+      // If the loop had to check whether an item exists, it would see a later state.
       const source = sourceOf(reader, scan, '', rowsOf!, (rest) =>
-        slice.offset === 0 ? list(reader, rest) : listExisting(reader, rest, list),
+        slice.offset === 0 && !seesOneState ? list(reader, rest) : listExisting(reader, rest, list),
       );
       const {
         items: { host },
@@ -137,7 +139,7 @@ export class MapReads {
         yield* whileLive(this.environment, source, found, settings);
       else if (found !== null)
         yield reader.whileActive?.(found) ?? untilAborted(found, settings.signal);
-      else if (rowsOf === undefined || reader.mayBeStale) yield* listSlice(source, slice);
+      else if (!seesOneState) yield* listSlice(source, slice);
       else yield* listInOneState(this.environment, source, slice, settings, 'iterator');
     } catch (error) {
       throw withCaller(error);

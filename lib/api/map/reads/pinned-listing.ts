@@ -13,7 +13,7 @@ import { checkAborted, isRingletError } from '../../../core/errors.ts';
 import { partitionOfItem } from '../../../core/ring/item-locations.ts';
 import type { ItemState } from '../../../map-contract/format/item.ts';
 import { type KeyRange, mapRangeOf } from '../../../map-contract/format/key-ranges.ts';
-import { stampOf } from '../../../map-contract/format/stamp-counters.ts';
+import { holdNameOf, stampOf } from '../../../map-contract/format/stamp-counters.ts';
 import {
   expiryOfRow,
   type Row,
@@ -50,7 +50,6 @@ export class PinnedListing<Found extends Row> {
   private readonly slice: Slice;
   private readonly settings: RequestSettings;
   private readonly isStreamed: boolean;
-  private pinning: Promise<number> | null = null;
   private session: number | null = null;
   /** In a worker thread, the stamp of the range from before the snapshot, unless a write was pending. */
   private stamp: number | null = null;
@@ -78,13 +77,17 @@ export class PinnedListing<Found extends Row> {
       isSkipped(row) ? row.skippedAt : source.positionOf(row);
     let { after, offset, limit } = this.slice;
     let pinnedCount = this.isStreamed ? LISTED_COUNT_MAX + 1 : limit;
+    this.stamp = this.currentStamp();
+    const pinning = items.isolation!.pin(source.items, settings);
+    const release = releaseOf(environment, pinning, settings);
+    let forget: (() => void) | undefined;
     try {
-      this.stamp = this.currentStamp();
-      this.pinning = items.isolation!.pin(source.items, settings);
       this.session = await this.within(
         this.stamp === null ? LONG_PATIENCE_MS : SHORT_PATIENCE_MS,
-        this.pinning,
+        pinning,
       );
+      // A later time would drop the items whose TTL is extended during the loop.
+      const { wallMs } = time;
       // Without a snapshot, one page leaves the least time for a write.
       for (
         let size = this.session === null ? PAGE_COUNT_MAX : FIRST_COUNT, isFirst = true;
@@ -108,9 +111,10 @@ export class PinnedListing<Found extends Row> {
           this.stamp !== this.currentStamp()
         ) {
           this.stamp = null;
-          this.session = await this.within(LONG_PATIENCE_MS, this.pinning);
+          this.session = await this.within(LONG_PATIENCE_MS, pinning);
           continue;
         }
+        if (this.session === null && last !== null) await this.adopt(pinning);
         const states = await this.statesIn(scannedRangeOf(source, after, last));
         const all = applyStates<Found, SkippedRow>(
           source,
@@ -118,14 +122,16 @@ export class PinnedListing<Found extends Row> {
           rows,
           states,
           { after, last },
-          time.wallMs,
+          wallMs,
         );
         const page = all.slice(0, offset > 0 ? offset : limit);
         after = page.length < all.length ? positionOf(page.at(-1)!) : last;
         if (offset > 0) offset -= page.length;
         else {
           pinnedCount -= page.length;
-          if (after === null || pinnedCount <= 0) this.release();
+          if (after === null || pinnedCount <= 0) release();
+          // A consumer that calls `next()` itself may never close the iterator.
+          else forget ??= time.afterCollected?.(this, release);
           limit -= yield* whileLive(
             this.isStreamed ? environment : null,
             source,
@@ -137,7 +143,8 @@ export class PinnedListing<Found extends Row> {
         if (typeof end !== 'boolean' && after === last) throw end.error;
       }
     } finally {
-      this.release();
+      forget?.();
+      release();
       if (this.isMixed && (pinnedCount > 0 || !this.isStreamed))
         reportMixedStates(time, source.items.from);
     }
@@ -146,9 +153,14 @@ export class PinnedListing<Found extends Row> {
 
   private currentStamp(): number | null {
     const { writeStamps } = this.environment.items;
-    return writeStamps === undefined
-      ? null
-      : stampOf(writeStamps, [stampNameOf(this.source.items)]);
+    const { items } = this.source;
+    return writeStamps ? stampOf(writeStamps, [stampNameOf(items), holdNameOf(items.from)]) : null;
+  }
+
+  /** Uses a snapshot that has arrived late, if nothing has been written since the listing began. */
+  private async adopt(pinning: Promise<number>): Promise<void> {
+    const session = await Promise.race([pinning, null]).catch(() => null);
+    if (this.stamp !== null && this.stamp === this.currentStamp()) this.session = session;
   }
 
   /** Returns `null` if a worker thread that can read the nodes gets no response from the host in time. */
@@ -176,14 +188,23 @@ export class PinnedListing<Found extends Row> {
     this.isMixed = true;
     return [];
   }
+}
 
-  private release(): void {
-    this.pinning?.then(
-      (session) => this.environment.items.isolation!.close(session, this.settings),
-      () => {},
-    );
-    this.pinning = null;
-  }
+/** Returns a function that closes a snapshot once. It does not keep the listing from being garbage-collected. */
+function releaseOf(
+  { items }: Environment,
+  pinning: Promise<number>,
+  settings: RequestSettings,
+): () => void {
+  let isReleased = false;
+  return () => {
+    if (!isReleased)
+      pinning.then(
+        (session) => items.isolation!.close(session, settings),
+        () => {},
+      );
+    isReleased = true;
+  };
 }
 
 /** Reads a page, which ends early if its values are large. Returns whether it is the last, or the error that ends it. */
