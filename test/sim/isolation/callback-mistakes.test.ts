@@ -76,3 +76,19 @@ test('closing the cluster rejects a transaction whose callback is running', asyn
   await cluster.close();
   t.like(await failed, { definite: true });
 });
+
+test('a read of an earlier snapshot is reported only inside the transaction', async (t) => {
+  const { cluster, numbers, run } = openRows({ strictMode: true });
+  await run(() =>
+    cluster.snapshot(async (view) => {
+      const old = view.map(numbers);
+      const next = async () => ((await old.get('a')) ?? 0) + 1;
+      const value = await next();
+      await cluster.transaction((tx) => tx.map(numbers).set('a', value));
+      await t.throwsAsync(
+        cluster.transaction(async (tx) => tx.map(numbers).set('a', await next())),
+        { message: /has read it without `tx`/ },
+      );
+    }),
+  );
+});

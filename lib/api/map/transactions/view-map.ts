@@ -4,12 +4,14 @@
  */
 import { noOptions } from '../../../core/base/check.ts';
 import type { ItemKey } from '../../../core/base/key.ts';
+import { recordRead } from '../../bucket/nested-writes.ts';
 import { clear } from '../bulk/clear.ts';
 import { setMany } from '../bulk/set-many.ts';
 import { BulkUpdate } from '../bulk/update-many.ts';
 import { addItem, deleteItem, setItem, updateItem } from '../calls/item-writes.ts';
 import type { MapParts } from '../calls/map-parts.ts';
 import { ClusterMap } from '../public/cluster-map.ts';
+import type { MapReads } from '../reads/map-reads.ts';
 import type { ViewState } from './view-state.ts';
 
 /** These methods use only the `parts` of their map. */
@@ -21,6 +23,8 @@ export class ViewMap<T> {
   readonly name: string;
   private readonly parts: MapParts<T>;
   private readonly state: ViewState;
+  /** The reads of the same map outside the view. */
+  private readonly origin: MapReads;
 
   static {
     const define = <Result>(
@@ -31,9 +35,11 @@ export class ViewMap<T> {
         const method = ClusterMap.prototype[name] as (...args: unknown[]) => Result;
         Object.defineProperty(ViewMap.prototype, name, {
           value(this: ViewMap<unknown>, ...args: unknown[]): Result {
-            return this.state.kind === 'snapshot'
-              ? method.apply(this, args)
-              : run(this.state, () => method.apply(this, args));
+            if (this.state.kind === 'transaction')
+              return run(this.state, () => method.apply(this, args));
+            // A transaction does not validate what its callback reads from a snapshot.
+            recordRead(this.origin);
+            return method.apply(this, args);
           },
         });
       }
@@ -43,10 +49,11 @@ export class ViewMap<T> {
     define(ITERATOR_METHODS, iterate);
   }
 
-  constructor(parts: MapParts<T>, state: ViewState) {
+  constructor(parts: MapParts<T>, state: ViewState, origin: MapReads) {
     this.name = parts.name;
     this.parts = parts;
     this.state = state;
+    this.origin = origin;
   }
 
   set(key: ItemKey, value: T, options = noOptions): Promise<unknown> {

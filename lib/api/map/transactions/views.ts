@@ -4,7 +4,6 @@ import { invalidOption, show } from '../../../core/base/check.ts';
 import type { ItemKey } from '../../../core/base/key.ts';
 import { RingletError } from '../../../core/errors.ts';
 import type { StoreEnvironment } from '../../../map-contract/store/map-environment.ts';
-import { recordRead } from '../../bucket/nested-writes.ts';
 import type { MapParts } from '../calls/map-parts.ts';
 import type { IndexConditions } from '../options/options.ts';
 import { ClusterMap, partsOf } from '../public/cluster-map.ts';
@@ -37,6 +36,7 @@ export type SnapshotMap<
 
 /**
  * A map inside a transaction. Its reads see the transaction's own writes, which take effect at the commit.
+ * A listing sees only the writes that precede its first step, so a loop never meets its own writes.
  * The version of an item that the transaction has written is valid only inside the transaction.
  * A bulk write that fails midway aborts the transaction, even if you catch its error.
  */
@@ -59,7 +59,7 @@ export interface Snapshot {
   ): SnapshotMap<T, K, I, Q>;
 }
 
-/** One attempt of a transaction. It can be used only until the callback of `transaction()` has ended. */
+/** One attempt of a transaction. It can be used only until its callback and the calls that it has started have ended. */
 export interface Transaction {
   /** Returns a map whose reads and writes are part of the transaction. */
   map<T, K extends ItemKey, I extends string, Q extends IndexConditions>(
@@ -80,10 +80,9 @@ export function viewOf(state: ViewState, store: StoreEnvironment): Transaction {
       state.checkActive();
       if (!views.has(map)) {
         const parts = checkedPartsOf(map, state, store);
-        // A transaction that encloses a snapshot does not validate its reads.
-        if (state.kind === 'snapshot') recordRead(parts.reads);
         const reads = new ViewReads(state, parts.reads.store, store.items);
-        views.set(map, new ViewMap(parts.inView({ ...parts.environment, items, reads }), state));
+        const own = parts.inView({ ...parts.environment, items, reads });
+        views.set(map, new ViewMap(own, state, parts.reads));
       }
       return views.get(map) as TransactionMap<T, K, I, Q>;
     },
