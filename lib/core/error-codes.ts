@@ -443,8 +443,10 @@ export const errorCodes = {
   },
   /**
    * A snapshot can no longer be read. Its `timeoutMs` has passed, the values that writes have replaced
-   * exceed its memory, or the host process of a shared data directory has exited. It can also concern a
-   * single item, if a write could not read the value that it replaced. On a DynamoDB table, an item
+   * in the map exceed their memory, or the host process of a shared data directory has exited. It can also
+   * concern a single item, if a write could not read the value that it replaced, or if the item has
+   * expired during a write whose outcome is unknown. A large transaction also fails with this code if
+   * the keys that open transactions have read exceed their memory. On a DynamoDB table, an item
    * that the snapshot has read may also have changed or expired.
    */
   RINGLET_SNAPSHOT_EXPIRED: { definite: true, advice: 'Open a new snapshot.' },

@@ -49,11 +49,7 @@ export interface FollowedCommits {
 }
 
 export interface IsolationAccess {
-  /**
-   * Reads a short listing as of one state. It is that of a snapshot, unless `session` is 0.
-   *
-   *
-   */
+  /** Reads a short listing as of one state. It is that of a snapshot, unless `session` is 0. */
   list(request: ListRequest, session: number, settings: RequestSettings): Promise<ListResult>;
   /** Reads items of one map as of one state. Returns `null` if the caller must read them one by one. */
   readMany(

@@ -16,7 +16,7 @@ export interface SnapshotSource {
   read(locations: readonly ItemLocation[], settings: RequestSettings): Promise<readonly Item[]>;
   /**
    * Call this after a scan of the store's current state. It returns the items of those ranges that may
-   * differ in the snapshot, and adds the range to what a transaction has read. A store that cannot read
+   * differ in the snapshot, and adds the ranges to what a transaction has read. A store that cannot read
    * ranges in a snapshot omits this method.
    */
   replacedIn?(
@@ -26,7 +26,7 @@ export interface SnapshotSource {
   /**
    * Writes items atomically, unless something that was read has changed.
    *
-   *
+   * @param expiring The ranges in which the transaction has seen items that expire.
    * @throws {RingletError} RINGLET_CONTEXT_STALE or RINGLET_SNAPSHOT_EXPIRED if the transaction must run
    * again, and the errors of a transaction
    */

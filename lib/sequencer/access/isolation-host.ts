@@ -31,7 +31,6 @@ import type { ShortReads } from './short-reads.ts';
 interface IsolationHostOptions {
   readonly sequencer: Sequencer;
   readonly time: HostTime;
-
   readonly reads: ShortReads;
   /** Returns the environment of the maps in this thread. */
   readonly environmentOf: () => MapEnvironment;

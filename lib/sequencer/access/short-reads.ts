@@ -88,7 +88,6 @@ export class ShortReads {
   async list(
     request: ListRequest,
     session: number,
-
     settings: RequestSettings,
   ): Promise<ListResult> {
     const { snapshots } = this.options.sequencer;
@@ -100,7 +99,6 @@ export class ShortReads {
       const states = snapshots.replacedIn(
         session,
         coveredBy(request, listing),
-
         request.index === 0 ? NONE : listing.rows.map(itemOf),
       );
       listing = { ...listing, states };

@@ -51,7 +51,8 @@ export class WrittenKeys {
     return new Map([...changed, ...obsolete].map((location) => [location.recordKey, location]));
   }
 
-  /** Returns the item of an ascending scan if it is still current, or `null` if it must be read again.
+  /**
+   * Returns the item of an ascending scan if it is still current, or `null` if it must be read again.
    * The caller must hold its lock. The keys up to this one are no longer tracked.
    *
    * @param tracker The caller's tracker, which belongs to another sequencer after a failover.

@@ -378,8 +378,8 @@ export class ClusterMap<
    * Scans one group in key order, and yields `[[group, key], value]` pairs. It queries only the
    * nodes that store this group.
    *
-   * With a `limit` of up to 1,000, a scan of a cluster sees one state. Otherwise, an item that is added
-   * or deleted concurrently may or may not appear.
+   * In a cluster, a scan of up to 1,000 items sees one state of the writes. In a longer one, an item that
+   * is added or deleted concurrently may or may not appear.
    *
    * @throws {RingletError} The iterator throws the same errors as {@link get}.
    * @example
@@ -396,8 +396,12 @@ export class ClusterMap<
    * Scans the map in key order, or a secondary index in its order, and yields `[key, value]` pairs.
    * A scan without `group` queries all nodes. To paginate, use {@link page}.
    *
-   * With a `limit` of up to 1,000, a scan of a cluster sees one state. Otherwise, an item that is written
-   * or deleted concurrently may or may not appear. Use `snapshot()` for a consistent scan of any length.
+   * In a cluster, a scan of up to 1,000 items sees one state of the writes. In a longer one, an item that
+   * is written or deleted concurrently may or may not appear. Use `snapshot()` for a consistent scan of
+   * any length.
+   *
+   * Unless its `limit` is at most 1,000, a scan skips the items that expire during its loop. If such an
+   * item has since been written with a later expiry, the scan yields its current value.
    *
    * @throws {RingletError} The iterator throws the same errors as {@link get}.
    */

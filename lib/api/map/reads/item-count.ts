@@ -22,8 +22,7 @@ import type { ScannedRecord } from '../../bucket/live-records.ts';
 import { rangeAfter } from '../../bucket/page.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import { listInOneState } from './one-state.ts';
-import type { RowSource } from './row-source.ts';
-import { stampNameOf } from './row-source.ts';
+import { type RowSource, stampNameOf } from './row-source.ts';
 
 /** @throws The same errors as {@link scanItemBatches}. */
 export async function countItems(

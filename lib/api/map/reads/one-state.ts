@@ -45,7 +45,7 @@ const EXTRA_COUNT_MIN = 8;
 
 type Environment = Pick<MapServices, 'items' | 'time' | 'limits' | 'ring' | 'pageCountMax'>;
 
-/** The kind of call that reads a listing. A page buffers all rows, and the others stream above a size limit. */
+/** The kind of call that reads a listing. A page buffers all rows, and the others read in steps above a size limit. */
 export type ListingUse = 'page' | 'iterator' | 'count';
 
 /** Yields the rows of a slice as of one state. */

@@ -120,8 +120,12 @@ export abstract class MapAccess {
    * visible. A snapshot never blocks writes. While it is open, they read the values that they replace,
    * and keep them in memory.
    *
-   * If those values exceed their memory, the oldest snapshot ends first. A snapshot that is more than a
-   * minute old also ends if items that have expired since it was opened may have been garbage-collected.
+   * If those values exceed their memory, the oldest snapshots can no longer read the map that uses the most
+   * of it. After a minute, the reads of a map also fail if items that have expired since the snapshot was
+   * opened may have been garbage-collected. In both cases, the other maps stay readable.
+   *
+   * A transaction does not validate what its callback reads from a snapshot. If it writes the same map,
+   * such a read warns, and the transaction fails in strict mode.
    *
    * On a DynamoDB table, a snapshot can read up to 100 named keys, but no ranges. A table keeps no earlier
    * versions, so a read of a new key fails if an item that was read before has since changed or expired.
@@ -160,11 +164,17 @@ export abstract class MapAccess {
    * If another write has changed a key or range that it has read, the callback runs again, so it should
    * have no other side effects. It never runs again after a commit whose outcome is unknown.
    *
-   * A retry first reserves the items that it wrote and conflicted on, and other writes of those items
-   * wait for it until their timeout. After a timeout in the callback, nothing is written. Expiry is
-   * checked when the commit begins, so an item that the transaction has read can expire during the
-   * commit.
+   * A retry first reserves the keys that it wrote and the keys and ranges that it conflicted on, and other
+   * writes there wait for it until their timeout. After a timeout in the callback, nothing is written.
    *
+   * The expiry of an item that the transaction has read conflicts like a delete. In a cluster, reads that
+   * would see the item as expired wait during the commit, and during a retry after repeated conflicts.
+   * On a DynamoDB table, the item can expire during the commit.
+   *
+   * Await every call. If the callback returns early, the commit waits for the chains that await only `tx`
+   * calls. Any later call fails and warns.
+   *
+   * A write that exceeds the size limit aborts the transaction, even if you catch its error.
    * A transaction can write up to 5,000 items. On a DynamoDB table, it can use up to 100 named keys,
    * counting both reads and writes, and write up to 4 MB. A range fails there with RINGLET_OPTION_INVALID.
    *
