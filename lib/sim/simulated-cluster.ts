@@ -260,6 +260,7 @@ export class SimulatedCluster extends MapAccess implements MapStore {
     const host = this.createNetworkHost();
     const clock: HostTime = Object.create(this, {
       yieldIfDue: { value: createInstantBudget(this) },
+      onProgress: { value: () => this.time.restartRounds() },
     });
     this.clientTime = withStrictMode(clock, this.config.strictMode);
     this.network = new ClusterNetwork(this.names, host, undefined, this.clientTime);

@@ -21,6 +21,8 @@ export interface HostTime {
   yieldIfDue?(): Promise<void> | null;
   /** Resolves when no other microtask is waiting. It must be called from a microtask. */
   readonly afterMicrotasks?: (() => Promise<void>) | undefined;
+  /** Reports a step that has needed no message, so that the simulator does not advance its clock yet. */
+  onProgress?(): void;
   /** Runs `cleanUp` once an object has been garbage-collected. Returns a function that cancels this. */
   afterCollected?(target: object, cleanUp: () => void): () => void;
   /**

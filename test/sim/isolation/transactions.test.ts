@@ -242,3 +242,17 @@ test('tx.map() has the types of its map', async (t) => {
   );
   t.is(age, 30);
 });
+
+test('a loop and the wait for unawaited calls take no virtual time', async (t) => {
+  const { cluster, numbers, run } = openRows();
+  await run(() => numbers.setMany(Array.from({ length: 100 }, (_, at) => [`k${at}`, at])));
+  const startMs = cluster.nowMs;
+  await run(async () => {
+    for await (const _ of numbers.keys());
+    await cluster.transaction(async (tx) => {
+      for await (const [key, value] of tx.map(numbers).entries())
+        await tx.map(numbers).set(key, value + 1);
+    });
+  });
+  t.true(cluster.nowMs - startMs < 100);
+});

@@ -53,7 +53,10 @@ export async function* listItems<T, K extends ItemKey, Listed>(
     ? queried(map, options, (query, limit) => query.items(limit))
     : map.reads.scan(options, scanItems, recordsOf);
   for await (const batch of countedListing(map.environment, options, 'items', batches)) {
-    for (const found of batch) if (found.item.value !== null) yield decodeListed(map, found, view);
+    for (const found of batch) {
+      map.environment.time.onProgress?.();
+      if (found.item.value !== null) yield decodeListed(map, found, view);
+    }
   }
 }
 
@@ -64,7 +67,10 @@ export async function* listKeys<T, K extends ItemKey>(
   if (isQuery(options)) {
     const batches = queried(map, options, (query, limit) => query.keys(limit));
     for await (const batch of countedListing(map.environment, options, 'keys', batches))
-      for (const { key } of batch) yield map.format.keyOf(key) as K;
+      for (const { key } of batch) {
+        map.environment.time.onProgress?.();
+        yield map.format.keyOf(key) as K;
+      }
     return;
   }
   if (options?.copy !== undefined) {
@@ -76,6 +82,7 @@ export async function* listKeys<T, K extends ItemKey>(
   const batches = map.reads.scan(options, scanKeys, keysOf);
   for await (const batch of countedListing(map.environment, options, 'keys', batches)) {
     for (const { key, isKnownToExist } of batch) {
+      map.environment.time.onProgress?.();
       const itemKey = map.format.keyOf(key) as K;
       if (isKnownToExist || (await map.reads.has(itemKey, noOptions, currentMeter())))
         yield itemKey;

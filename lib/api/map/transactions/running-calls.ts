@@ -66,7 +66,7 @@ export class RunningCalls {
           this.onIdle = resolve;
         });
       if (time.afterMicrotasks !== undefined) await time.afterMicrotasks();
-      else for (let round = 0; round < MICROTASK_COUNT; round++) await null;
+      else for (let round = 0; round < MICROTASK_COUNT; round++) await time.onProgress?.();
     }
     this.hasDrained = true;
   }
