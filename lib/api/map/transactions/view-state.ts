@@ -227,7 +227,9 @@ export class ViewState {
     const { value, ttlMs, expiresMs, indexer } = given;
     // Stored versions are far below this one, so a provisional version never matches after the commit.
     const version = Number.MAX_SAFE_INTEGER - writes.count;
-    const item = writeAsItem(writeOf(given, version, this.environment.time.wallMs));
+    // A TTL starts now. An expiry time is compared with the snapshot's, or a write that keeps it could hide its item.
+    const { wallMs } = ttlMs === NO_EXPIRY ? this.source : this.environment.time;
+    const item = writeAsItem(writeOf(given, version, wallMs));
     try {
       writes.add(location, { value, ttlMs, expiresMs, indexer }, item, this.environment.limits);
     } catch (error) {
