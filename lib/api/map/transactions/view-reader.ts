@@ -195,7 +195,7 @@ class ViewReader implements ItemReader {
         : { from: last ?? from, to };
       const replaced = await view.replacedIn([covered], settings);
       const differences = new Map<RecordKey, ItemState>();
-      const wanted = { ...scan, ...covered, limit: isIndex ? limit : Number.POSITIVE_INFINITY };
+      const wanted = { ...scan, ...covered, limit };
       for (const state of [...replaced, ...view.writes.within(wanted, this.mark)])
         differences.set(state.location.recordKey, state);
       const byKey = new Map<RecordKey, Found>();
