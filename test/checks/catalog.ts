@@ -20,10 +20,10 @@ const hasSlowTests = /\[slow\]['"`]|['"`]\[slow\]|\/(store-contract|open-suite)\
  * Matches the source of files that cannot share a process. Changed environment variables and per-test
  * hooks would affect the tests of other files, and counts of timers and threads would include theirs.
  * `SyncedFiles` watches all files of a process. `runOverload` lowers the process's priority, which
- * only root could raise again.
+ * only root could raise again. Coverage counters must start before the source is loaded.
  */
 const needsOwnProcess =
-  /\bprocess\.env\.\w+ = |\btest\.(before|after)Each|\bgetActiveResourcesInfo\(|\/(synced-files|power-losses|load\/overload)\.ts/;
+  /\bprocess\.env\.\w+ = |\btest\.(before|after)Each|\bgetActiveResourcesInfo\(|\bstartPreciseCoverage\b|\/(synced-files|power-losses|load\/overload)\.ts/;
 
 const usesMounts = /\/(containers|mounted-disk|partitioned-disk|(shared|disks)\/suite)\.ts'/;
 

@@ -23,6 +23,7 @@ import { indexCountMutants } from './gallery/index-counts.ts';
 import { indexExpiryMutants } from './gallery/index-expiry.ts';
 import { indexQueryMutants } from './gallery/index-queries.ts';
 import { isolationMutants } from './gallery/isolation.ts';
+import { isolationEdgeMutants } from './gallery/isolation-edges.ts';
 import { isolationRuleMutants } from './gallery/isolation-rules.ts';
 import { jobMutants } from './gallery/jobs.ts';
 import { listingMutants } from './gallery/listings.ts';
@@ -65,6 +66,7 @@ export const gallery: readonly Mutant[] = [
   ...transactionMutants,
   ...isolationRuleMutants,
   ...isolationMutants,
+  ...isolationEdgeMutants,
   ...uniqueMutants,
   ...indexCountMutants,
   ...indexQueryMutants,

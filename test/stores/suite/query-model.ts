@@ -6,7 +6,7 @@ import { listOf } from '../../helpers/runner/list-of.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { keyAt, type Suite, upTo } from './fixture.ts';
 
-interface Post {
+export interface Post {
   readonly author: number;
   readonly rank: number;
   readonly tags: number[];
@@ -26,7 +26,7 @@ interface Filter {
   lt?: number;
 }
 
-const indexes = {
+export const indexes = {
   author: ['author'],
   feed: ['author', 'rank'],
   tag: ['tags'],
@@ -73,7 +73,7 @@ function expectedKeys(model: Model, { index, equals, anyOf, gte = 0, lt = 10 }: 
   return [...positions].sort().map((position) => position.split(' ')[1]!);
 }
 
-async function checkReads(
+export async function checkReads(
   t: ExecutionContext,
   random: Prng,
   posts: SnapshotMap<Post>,
@@ -121,7 +121,7 @@ async function checkReads(
   for (const check of random.shuffle(checks)) await check();
 }
 
-async function change(t: ExecutionContext, random: Prng, posts: Posts, model: Model) {
+export async function change(t: ExecutionContext, random: Prng, posts: Posts, model: Model) {
   const filter = drawFilter(random);
   const keys = new Set(expectedKeys(model, filter));
   const options = filter as { index: string };
@@ -145,7 +145,7 @@ async function change(t: ExecutionContext, random: Prng, posts: Posts, model: Mo
   for (const [key, post] of added) model.set(key, post);
 }
 
-async function load(t: ExecutionContext, posts: ClusterMap<Post>, label: string) {
+export async function load(t: ExecutionContext, posts: ClusterMap<Post>, label: string) {
   t.log(`seed ${seed}`);
   const random = new Prng(seed).split(label);
   const model: Model = new Map(upTo(KEY_COUNT).map((at) => [keyAt(at), drawPost(random)]));

@@ -1,0 +1,183 @@
+/** Mutants of the rules for own writes, unawaited calls, expiry and listings. */
+import type { Mutant } from '../mutant.ts';
+
+const views = 'lib/api/map/transactions';
+const pinned = 'lib/api/map/reads/pinned-listing.ts';
+const host = 'lib/sequencer/access/isolation-host.ts';
+const session = 'lib/sequencer/isolation/snapshot-session.ts';
+
+type Replacement = [file: string, replace: string, by?: string];
+
+/** Returns a function that defines the mutants of one test file. */
+function detectedIn(name: string) {
+  return (id: string, bug: string, title: string, ...changes: Replacement[]): Mutant => ({
+    id,
+    bug,
+    checkers: ['test'],
+    changes: changes.map(([file, replace, by = '']) => ({ file, replace, by })),
+    test: { file: `test/${name}.test.ts`, title },
+  });
+}
+
+const own = detectedIn('sim/isolation/own-writes');
+const unawaited = detectedIn('sim/isolation/unawaited-calls');
+const expiry = detectedIn('sim/isolation/expiry-order');
+const listing = detectedIn('sim/isolation/listing-states');
+const history = detectedIn('sim/isolation/shared-history');
+const threads = detectedIn('threads/shared/blocked-host-reads');
+const collections = detectedIn('property/map/key-collections');
+const checker = detectedIn('unit/sim/serial-expiry');
+
+export const isolationEdgeMutants: readonly Mutant[] = [
+  own(
+    'loop-meets-own-writes',
+    'a loop in a transaction sees the writes of its body',
+    'a loop over 9',
+    [`${views}/view-reader.ts`, 'view.startingMark', 'Infinity'],
+  ),
+  own(
+    'kept-expiry-hides-own-write',
+    'an item disappears from the transaction that updates it',
+    'keeps the expiry',
+    [`${views}/view-state.ts`, 'ttlMs === NO_EXPIRY ? this.source : '],
+  ),
+  unawaited(
+    'commit-cuts-chain',
+    'a transaction commits the start of an unawaited chain',
+    'commits completely',
+    [`${views}/running-calls.ts`, 'count < this.startedCount; )', 'count === 0; )'],
+  ),
+  unawaited(
+    'failed-chain-commits',
+    'a transaction commits although an unawaited chain has failed midway',
+    'second call fails',
+    [`${views}/running-calls.ts`, ' || (isLate && !call.isCaught)'],
+  ),
+  unawaited(
+    'snapshot-bypass-is-silent',
+    'a transaction writes what it has read in a snapshot without a report',
+    'a snapshot in a transaction',
+    [`${views}/view-map.ts`, 'recordRead(this.origin)'],
+  ),
+  expiry(
+    'transaction-holds-no-expiry',
+    'a snapshot sees an expiry before a commit that has seen the item',
+    'a snapshot sees an expiry',
+    ['lib/sequencer/isolation/snapshots.ts', 'holds.add(expiring,', 'holds.add([],'],
+    ['lib/sequencer/isolation/snapshots.ts', 'Math.min(firstMs, range.expiresMs)', 'NO_EXPIRY'],
+  ),
+  expiry(
+    'update-holds-no-expiry',
+    'an item that an update renews expires and then reappears',
+    'a page never misses',
+    ['lib/sequencer/tracking/expiry-holds.ts', 'expiresMs <= seenMs', 'true'],
+  ),
+  expiry(
+    'transaction-get-ignores-hold',
+    'a get in a transaction sees a held expiry',
+    ': a transaction sees an expiry',
+    [session, 'of this.overdue)', 'of [])'],
+  ),
+  expiry(
+    'transaction-range-ignores-hold',
+    'a listing in a transaction sees a held expiry',
+    'a range in a transaction sees',
+    [session, 'this.overdue.some(', '[].some('],
+  ),
+  expiry('get-ignores-hold', 'a get sees a held expiry', 'a get sees', [
+    'lib/sequencer/sequencer.ts',
+    'holds.due(settings.enclosing)',
+    '[]',
+  ]),
+  expiry('page-ignores-hold', 'a page sees a held expiry', 'a page sees', [
+    host,
+    'yield* holds.pass(ranges, settings)',
+  ]),
+  expiry('cached-listing-ignores-hold', 'a cached listing sees a held expiry', 'a listing sees', [
+    'lib/sequencer/access/short-reads.ts',
+    '.some(isHeld)',
+    '.some(() => false)',
+  ]),
+  expiry('listing-ignores-hold', 'a listing without a limit sees a held expiry', 'a listing sees', [
+    host,
+    'yield* holds.pass([range], settings);\n  }',
+    ';\n  }',
+  ]),
+  expiry(
+    'count-ignores-hold',
+    'a count sees a held expiry',
+    'a count sees',
+    [host, 'yield* holds.pass([range], settings);\n    const', ';\n    const'],
+    [host, 'yield* this.settle(range, settings);'],
+  ),
+  expiry(
+    'index-count-ignores-hold',
+    'a count of an index sees a held expiry',
+    'an index count sees',
+    ['lib/sequencer/counts/entry-counter.ts', 'holds.pass(selection.ranges,', 'holds.pass([],'],
+    ['lib/sequencer/counts/entry-counter.ts', 'holds.pass(ranges,', 'holds.pass([],'],
+  ),
+  expiry(
+    'read-waits-for-own-transaction',
+    'a read waits for the retry whose callback has started it',
+    'keep expiring',
+    ['lib/api/map/reads/map-reads.ts', 'withEnclosing(this.store.settings)', 'this.store.settings'],
+  ),
+  threads('thread-ignores-hold', 'a worker thread sees a held expiry', 'is renewing', [
+    'lib/sequencer/tracking/write-stamps.ts',
+    'of ranges)',
+    'of [])',
+  ]),
+  listing(
+    'unlimited-listing-is-torn',
+    'a short listing without a limit mixes states',
+    'ignores the writes',
+    [pinned, 'return states;', 'return [];'],
+  ),
+  listing(
+    'large-listing-is-torn',
+    'a limited listing of large values mixes states',
+    'large values sees',
+    [
+      'lib/api/map/reads/one-state.ts',
+      'yield* new PinnedListing(',
+      'return yield* listSlice(this.source, this.slice); new PinnedListing(',
+    ],
+  ),
+  listing(
+    'mixed-listing-is-silent',
+    'a listing mixes states without a warning',
+    'loses its history',
+    [pinned, 'this.isMixed = true;'],
+  ),
+  history(
+    'buffered-writes-are-unlimited',
+    'open transactions buffer any amount of writes',
+    'wait for the memory',
+    [`${views}/view-state.ts`, 'await pause'],
+  ),
+  collections(
+    'sorted-map-skips-key',
+    'a descending range omits the last key of a chunk',
+    'SortedMap',
+    ['lib/core/base/sorted-map.ts', '?? 0) - 1', '?? 0) - 2'],
+  ),
+  collections(
+    'range-set-shrinks',
+    'a range that is merged with another loses its end',
+    'RangeSet',
+    ['lib/map-contract/format/range-set.ts', 'merged.to = old.to'],
+  ),
+  collections(
+    'range-index-forgets-lengths',
+    'deleting one owner hides the ranges of the others',
+    'RangeIndex',
+    ['lib/sequencer/tracking/range-index.ts', 'if (this.isEmpty) '],
+  ),
+  checker(
+    'checker-forgets-expiry',
+    'the checker lets a write see an item after a read has seen its expiry',
+    'sees an expiry',
+    ['lib/sim/checkers/serial-model.ts', '!isSeenExpired(item)', 'true'],
+  ),
+];

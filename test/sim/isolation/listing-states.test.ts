@@ -1,0 +1,88 @@
+/** Tests that listings see one state of the writes, and warn if they cannot. */
+import test from 'ava';
+import {
+  keyAt,
+  openTuned,
+  readPaths,
+  rowsUpTo,
+  upTo,
+} from '../../helpers/isolation/tuned-cluster.ts';
+
+for (const [path, tuning] of readPaths) {
+  for (const [by, query] of Object.entries({ key: {}, index: { index: 'value' as const } })) {
+    test(`${path}: a listing by ${by} without a limit ignores the writes during its loop`, async (t) => {
+      const { rows, warnings, run } = openTuned({ ...tuning, pageCountMax: 2 });
+      await run(async () => {
+        await rows.setMany(rowsUpTo(10));
+        const seen = [];
+        for await (const entry of rows.entries(query)) {
+          if (seen.push(entry) > 1) continue;
+          await rows.delete(keyAt(7));
+          await rows.setMany([
+            [keyAt(0), { value: 20 }],
+            [keyAt(8), { value: -1 }],
+            ['z', { value: 30 }],
+          ]);
+        }
+        t.deepEqual([seen, warnings], [rowsUpTo(10), []]);
+      });
+    });
+
+    test(`${path}: a listing by ${by} skips the items that expire during its loop, unless they are renewed`, async (t) => {
+      const { cluster, rows, run } = openTuned(tuning);
+      await run(async () => {
+        // The second round finds the items in the cache.
+        for (const _ of upTo(2)) {
+          await rows.setMany(rowsUpTo(4), { ttlMs: 500 });
+          const seen = [];
+          for await (const key of rows.keys(query)) {
+            seen.push(key);
+            await rows.set(keyAt(2), { value: 2 }, { ttlMs: 5000 });
+            await cluster.sleep(600);
+          }
+          t.deepEqual(seen, [keyAt(0), keyAt(2)]);
+        }
+      });
+    });
+  }
+}
+
+test('a listing of 1,000 items sees one state, and leaving it early reads little [slow]', async (t) => {
+  const { numbers, counts, run } = openTuned();
+  await run(async () => {
+    await numbers.setMany(upTo(1000).map((at) => [keyAt(at), at]));
+    const seen = [];
+    for await (const value of numbers.values())
+      if (seen.push(value) === 1)
+        await numbers.setMany([
+          [keyAt(999), -1],
+          ['z', -1],
+        ]);
+    t.deepEqual(seen, upTo(1000));
+    const completeCount = counts.scan;
+    for await (const _ of numbers.values()) break;
+    t.true(counts.scan - completeCount < completeCount / 2);
+  });
+});
+
+for (const hasHistory of [true, false]) {
+  test(`a limited listing of large values ${hasHistory ? 'sees one state' : 'warns in strict mode if it loses its history'}`, async (t) => {
+    const { texts, warnings, run } = openTuned({
+      memoryBytesMax: 2 ** 20,
+      pageCountMax: 2,
+      historyBytesMax: hasHistory ? 2 ** 20 : 4096,
+    });
+    const fill = (letter: string) =>
+      texts.setMany(upTo(8).map((at) => [keyAt(at), letter.repeat(10_000)]));
+    await run(async () => {
+      await fill('a');
+      let seen = '';
+      for await (const text of texts.values({ limit: 8 })) {
+        if (seen === '') await fill('b');
+        seen += text[0];
+      }
+      t.regex(seen, hasHistory ? /^a{8}$/ : /^a[ab]{6}b$/);
+      t.deepEqual(warnings, hasHistory ? [] : ['RINGLET_MIXED_STATES']);
+    });
+  });
+}
