@@ -21,7 +21,7 @@ import type { World } from './world/world.ts';
  * callers can react. If a promise chain is longer, its next request starts slightly later in
  * virtual time, but still deterministically.
  */
-const CALLER_ROUNDS = 64;
+const CALLER_ROUNDS = 128;
 
 /**
  * How many times {@link VirtualTime.settle} yields to the microtask queue before it gives up on a
