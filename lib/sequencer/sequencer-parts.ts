@@ -13,22 +13,23 @@ import { partitionOf, type Ring } from '../core/ring/ring.ts';
 import type { Probe } from '../core/runtime/actor.ts';
 import type { HostEvent, RestoredBackup } from '../core/runtime/host.ts';
 import type { FoundItem, ItemLocation } from '../map-contract/format/item.ts';
-import { type Indexer, indexerOf } from '../map-contract/format/value-indexer.ts';
+import { indexerOf } from '../map-contract/format/value-indexer.ts';
 import type { Decide } from '../map-contract/store/item-change.ts';
 import { reportSharedName } from '../map-contract/store/queue-maps.ts';
 import { CachedReads, type CachingClient } from './cache/cached-reads.ts';
 import { CountCache } from './cache/count-cache.ts';
 import type { CacheSize } from './cache/row-budget.ts';
 import { RowCache } from './cache/row-cache.ts';
-import { ChangeCombiner } from './combining/change-combiner.ts';
 import { Committer } from './commit/committer.ts';
-import { Reservations } from './commit/reservations.ts';
 import { EntryTracker } from './index/entry-tracker.ts';
 import { IndexDefinitions } from './index/index-definitions.ts';
 import { ItemIndexes } from './index/item-indexes.ts';
 import { AppliedIntents } from './intents/applied-intents.ts';
 import { IntentRecords } from './intents/intent-records.ts';
 import { UnfinishedChanges } from './intents/unfinished-changes.ts';
+import { ChangeRunner } from './pipeline/change-runner.ts';
+import { Pipeline, type PipelineOptions } from './pipeline/pipeline.ts';
+import { Reservations } from './pipeline/reservations.ts';
 import { LinearizableReads } from './reads/linearizable-reads.ts';
 import { LockedReads } from './reads/locked-reads.ts';
 import { InDoubtReadQueue } from './recovery/in-doubt-read-queue.ts';
@@ -111,6 +112,7 @@ export interface SequencerEnvironment {
   readonly requireUniqueFormat?: (() => Promise<void>) | undefined;
   /** Lets the simulator count the writes that store several changes. */
   readonly onCombinedWrite?: (itemCount: number) => void;
+  readonly onStaged?: PipelineOptions['onStaged'];
   /** Lets the simulator count the rare states of the caches. */
   readonly probe?: Pick<Probe, 'sometimes'>;
 }
@@ -152,7 +154,8 @@ export interface SequencerParts {
   readonly holds: ExpiryHolds;
   readonly reservations: Reservations;
   readonly committer: Committer;
-  readonly combiner: ChangeCombiner;
+  readonly pipeline: Pipeline;
+  readonly runner: ChangeRunner;
   readonly rows: RowCache;
   readonly counts: CountCache;
   readonly cached: CachedReads | undefined;
@@ -163,8 +166,6 @@ export interface SequencerParts {
   readonly indexes: IndexDefinitions;
   readonly itemIndexes: ItemIndexes;
   readonly holders: ValueHolders;
-  /** The indexer for writes that do not provide one, such as writes of raw bytes. */
-  readonly bytesIndexer: Indexer;
 }
 
 export function createSequencerParts(
@@ -221,7 +222,10 @@ export function createSequencerParts(
     settings,
     onResolved: () => indexes.onInDoubtResolved(),
   });
+  const awaitStaged = (key: RecordKey, timed: TimedSettings): Steps<unknown> | null =>
+    pipeline.latest.has(key) ? pipeline.awaitKey(key, timed) : null;
   const lockedReads = new LockedReads({
+    awaitStaged,
     time,
     limits,
     client,
@@ -271,7 +275,8 @@ export function createSequencerParts(
     indexes,
     lockedReads,
     mayBeInDoubt: (partition) => inDoubtWrites.mayBeIn(partition),
-    borrow: (key) => combiner.borrow(key),
+    borrow: (key) => runner.borrow(key),
+    awaitStaged,
     deleteExpired: sequencer.deleteExpired,
   });
   const claims = new UniqueClaims({
@@ -280,7 +285,6 @@ export function createSequencerParts(
     requests,
     tracker,
     indexes,
-    itemIndexes,
     holders,
     cached,
     settings,
@@ -298,35 +302,35 @@ export function createSequencerParts(
     intents,
     appliedIntents,
     unfinished,
-    indexes,
     itemIndexes,
-    claims,
     tracker,
-    history,
-    reservations,
-    lockedReads,
   });
-  const combiner = new ChangeCombiner({
-    time,
-    requests,
-    queue,
+  const shared = { time, tracker, claims, lockedReads, isHealthy };
+  const pipeline: Pipeline = new Pipeline({
+    ...shared,
+    history,
     committer,
-    appliedIntents,
     intentPartition: partition,
-    isHealthy,
-    mayBeInDoubt: (location) =>
-      unfinished.has(location.recordKey) || inDoubtWrites.mayBeIn(location.partition),
-    lockedReads,
-    indexes,
-    itemIndexes,
-    holds,
-    tracker,
-    unfinished,
-    bytesIndexer,
-    current: (location, settings) => lockedReads.current(location, settings),
-    nextSequenceNumber,
     watchBytesMax: limits.watchBytesMax,
     onCombinedWrite: environment.onCombinedWrite,
+    onStaged: environment.onStaged,
+  });
+  const runner: ChangeRunner = new ChangeRunner({
+    ...shared,
+    pipeline,
+    requests,
+    queue,
+    holds,
+    reservations,
+    unfinished,
+    indexes,
+    itemIndexes,
+    bytesIndexer,
+    nextSequenceNumber,
+    mayBeInDoubt: ({ recordKey, partition }) =>
+      pipeline.latest.has(recordKey) ||
+      unfinished.has(recordKey) ||
+      inDoubtWrites.mayBeIn(partition),
   });
   const recovery = new Recovery({
     hadEqualReplicas: environment.restored?.hasEqualReplicas === true,
@@ -345,6 +349,7 @@ export function createSequencerParts(
     requests,
     rows,
     loaders: cached,
+    awaitKey: (key, timed) => pipeline.awaitKey(key, timed),
     tracker,
     unfinished,
     inDoubtWrites,
@@ -365,7 +370,8 @@ export function createSequencerParts(
     reservations,
     tracker,
     committer,
-    combiner,
+    pipeline,
+    runner,
     rows,
     counts,
     cached,
@@ -376,7 +382,6 @@ export function createSequencerParts(
     indexes,
     itemIndexes,
     holders,
-    bytesIndexer,
   };
 }
 

@@ -6,15 +6,14 @@
  * it. Only one process at a time holds the lock of the data directory, so the nodes need no
  * consensus protocol. A change has these steps:
  *
- * 1. Lock the keys in memory. Changes of the same key wait in a queue. Those that have waited
- *    together are applied in order and share one write (`combining/change-combiner.ts`).
+ * 1. Lock the keys in memory. Changes of the same key wait in a queue. 
  * 2. Complete any earlier write of these keys whose outcome is unknown (`unfinished-changes.ts`).
- * 3. For {@link Sequencer.change}, read the items from the cache or from a majority, and let the
+ * 3. For {@link Sequencer.change}, read the staged or committed items, and let the
  *    caller decide on their new values. {@link Sequencer.set} writes unconditionally, and normally
  *    skips the read.
  * 4. Assign the write a sequence number that is greater than all earlier ones
  *    (`sequence-numbers.ts`).
- * 5. Commit the write (`commit/committer.ts`), and release the locks. A change of several keys is
+ * 5. Stage the write, release the locks, and wait for its commit (`pipeline/`). A change of several keys is
  *    first stored as one intent record, which makes it atomic across a crash.
  *
  * A read takes no lock, unless the item has an unfinished change, may have an in-doubt write from
@@ -55,8 +54,6 @@ import {
   type FoundItem,
   hasExpired,
   type Item,
-  itemAt,
-  NO_ITEM,
   removalWith,
   writeAsItem,
 } from '../map-contract/format/item.ts';
@@ -66,17 +63,15 @@ import type { CacheSupport } from '../map-contract/store/cache-support.ts';
 import {
   BULK_UPDATE,
   type Decide,
-  type Decision,
   type NewValue,
   type ScannedItem,
-  writeOf,
 } from '../map-contract/store/item-change.ts';
 import type { CachedReads } from './cache/cached-reads.ts';
-import type { Reservations } from './commit/reservations.ts';
 import type { IndexDefinitions } from './index/index-definitions.ts';
 import type { ItemIndexes } from './index/item-indexes.ts';
 import type { UnfinishedChanges } from './intents/unfinished-changes.ts';
 import { Snapshots } from './isolation/snapshots.ts';
+import type { Reservations } from './pipeline/reservations.ts';
 import type { LinearizableReads, ReadCaller } from './reads/linearizable-reads.ts';
 import type { TimedSettings } from './requests/item-requests.ts';
 import {
@@ -85,11 +80,10 @@ import {
   type SequencerParts,
 } from './sequencer-parts.ts';
 import type { ChangeFeed } from './tracking/change-feed.ts';
-import type { ExpiryHold, ExpiryHolds } from './tracking/expiry-holds.ts';
+import type { ExpiryHolds } from './tracking/expiry-holds.ts';
 import type { WriteHistory } from './tracking/write-history.ts';
 import type { WriteTracker } from './tracking/write-tracker.ts';
 import { confirmScanned, WrittenKeys } from './tracking/written-keys.ts';
-import type { StagedWrite } from './unique/unique-claims.ts';
 import type { ValueHolders } from './unique/value-holders.ts';
 
 const BACKGROUND_TIMEOUT_MS = 5000;
@@ -124,11 +118,13 @@ export class Sequencer {
   readonly holders: ValueHolders;
   isClosed = false;
   private hasShownWrites = false;
+  private lastRank = 0;
 
   constructor(environment: SequencerEnvironment) {
     this.environment = environment;
     this.parts = createSequencerParts(environment, {
-      change: this.changeByDeadline.bind(this),
+      change: (locations, decide, settings, skipsQueue) =>
+        this.changeByDeadline(locations, decide, settings, false, skipsQueue),
       deleteExpired: this.deleteExpired.bind(this),
       lock: this.waitForLocks.bind(this),
       nextSequenceNumber: this.nextSequenceNumber.bind(this),
@@ -196,60 +192,19 @@ export class Sequencer {
     next: NewValue,
     settings: RequestSettings,
   ): Steps<number> {
-    const { combiner, lockedReads, bytesIndexer, committer, queue } = this.parts;
     const { recordKey } = location;
-    if (settings.location !== undefined) this.checkReachable(operation, location, settings);
+
     // A repair restores a corrupt index entry without knowing whether its item has it.
     if (isIndexKey(recordKey) && next.value !== null) {
       yield* this.ready(settings);
       this.indexes.tracker.untrack(splitRecordKey(recordKey).name);
     }
-    const keys = [recordKey];
-    // 1. Lock the key. The first change of a process also waits for recovery.
-    let timed = this.withDeadline(operation, settings);
-    const { reservations } = this;
-    if (!reservations.isEmpty) yield* reservations.pass(keys, timed);
-    if (!this.tryLock(keys)) {
-      timed = yield* this.awaitRecovery(timed);
-      const request = {
-        locations: [location],
-        keys,
-        action: next,
-        settings: timed,
-        skipsQueue: false,
-      };
-      const combined = yield* combiner.lockOrApply(request);
-      if (combined !== null) return combined[0]!;
-    }
-    try {
-      if (this.indexes.lacksConstraint(timed)) yield* this.indexes.restoreConstraints(timed);
-      // 2. Complete an earlier write to the key whose outcome is unknown.
-      if (this.unfinished.size > 0) yield* this.unfinished.finishFirst(recordKey, timed);
-      // 3. Read the old value if watches must report it, or if its index entries must be removed.
-      const indexed = this.indexes.of(recordKey);
-      const needsOldValue = indexed !== null || this.tracker.needsOldValue(recordKey);
-      let found = next.isNew === true ? NO_ITEM : null;
-      if (found === null && needsOldValue)
-        found = yield* lockedReads.currentUnlessCorrupt(location, timed);
-      if (next.ifConfirmed === true && !(yield* lockedReads.confirmExists(location, found, timed)))
-        return 0;
-      const seenMs = this.environment.time.wallMs;
-      const entries = next.indexer ?? bytesIndexer;
-      for (;;) {
-        // 4. Assign a sequence number greater than all earlier ones, which makes this the newest
-        //    write.
-        const sequenceNumber = this.nextSequenceNumber(found?.sequenceNumber ?? 0, timed);
-        const write = writeOf(next, sequenceNumber, seenMs);
-        // 5. Commit the write.
-        if (yield* committer.commit([{ location, write, before: found, seenMs, entries }], timed))
-          return sequenceNumber;
-        if (found !== null && hasExpired(found, seenMs))
-          found = yield* lockedReads.currentUnlessCorrupt(location, timed);
-      }
-    } finally {
-      // 6. Release the lock, which starts the next change of the key.
-      queue.release(keys);
-    }
+    return (yield* this.changeByDeadline(
+      [location],
+      next,
+      this.withDeadline(operation, settings),
+      true,
+    ))[0]!;
   }
 
   /**
@@ -269,27 +224,15 @@ export class Sequencer {
     scanned?: ScannedItem,
   ): Steps<readonly number[]> {
     const timed = this.withDeadline(operation, settings);
-    if (settings.snapshot === undefined && this.reservations.isEmpty)
-      return this.changeByDeadline(locations, decide, timed, false, scanned);
-    return this.changeAmongTransactions(
+    const { snapshot } = settings;
+    return this.changeByDeadline(
       locations,
       decide,
-      { ...timed, snapshot: settings.snapshot },
+      snapshot === undefined ? timed : { ...timed, snapshot },
+      true,
+      false,
       scanned,
     );
-  }
-
-  private *changeAmongTransactions(
-    locations: readonly ItemLocation[],
-    decide: Decide,
-    settings: TimedSettings,
-    scanned?: ScannedItem,
-  ): Steps<readonly number[]> {
-    const keys = mapList(locations, ({ recordKey }) => recordKey);
-    // A transaction that has already lost need not wait for its locks.
-    if (settings.snapshot !== undefined) this.snapshots.validate(settings.snapshot, keys, []);
-    else if (settings.enclosing === undefined) yield* this.reservations.pass(keys, settings);
-    return yield* this.changeByDeadline(locations, decide, settings, false, scanned);
   }
 
   /** Starts tracking the writes to the keys with a prefix. Returns `null` if in-doubt writes may exist. */
@@ -319,127 +262,42 @@ export class Sequencer {
     if (error !== null) throw error;
   }
 
+  /** @param isOfCaller True for an application's write, which waits for the retries that have reserved its keys. */
   private *changeByDeadline(
     locations: readonly ItemLocation[],
-    decide: Decide,
-    settings: TimedSettings,
+    action: Decide | NewValue,
+    given: TimedSettings,
+    isOfCaller: boolean,
     skipsQueue = false,
     scanned?: ScannedItem,
   ): Steps<readonly number[]> {
-    const { recovery, combiner, lockedReads, committer, queue } = this.parts;
-    if (settings.location !== undefined) {
-      for (const item of locations) this.checkReachable(settings.caller, item, settings);
-    }
+    const { recovery, runner, reservations } = this.parts;
+    if (given.location !== undefined)
+      for (const item of locations) this.checkReachable(given.caller, item, given);
     const keys = mapList(locations, ({ recordKey }) => recordKey);
-    const held: ExpiryHold[] = [];
-    let timed = settings;
-    if (!this.tryLock(keys)) {
-      if (settings.snapshot !== undefined) this.snapshots.yieldToWrites(settings.snapshot);
-      try {
-        timed = yield* this.awaitRecovery(settings);
-      } catch (error) {
-        return yield* recovery.changeWithoutWriting(locations, decide, settings, error);
-      }
-      const request = { locations, keys, action: decide, settings: timed, skipsQueue };
-      const combined = yield* combiner.lockOrApply(request);
-      if (combined !== null) return combined;
-    }
+    const transaction =
+      given.snapshot === undefined ? null : this.snapshots.commitOf(given.snapshot);
+    // A transaction that has already lost need not wait for its locks.
+    if (transaction !== null) transaction.validate(keys, []);
+    else if (isOfCaller && !reservations.isEmpty && given.enclosing === undefined)
+      yield* reservations.pass(keys, given);
+    let settings = given;
     try {
-      if (this.indexes.lacksConstraint(timed)) yield* this.indexes.restoreConstraints(timed);
-      const confirmed = confirmScanned(this.tracker, keys[0]!, scanned);
-      let found =
-        confirmed === null ? yield* lockedReads.currentOfAll(locations, timed) : [confirmed];
-      if (this.holds.isAnyDue) yield* this.holds.passLocked(keys, found, timed);
-      const seenMs = this.environment.time.wallMs;
-      const items = mapList(found, (item) => itemAt(item, seenMs));
-      for (let at = 0; at < keys.length; at++) {
-        const hold = this.holds.addLocked(keys[at]!, found[at]!, seenMs);
-        if (hold !== null) held.push(hold);
-      }
-      let decision: Decision;
-      try {
-        const decided = decide(items);
-        decision = 'then' in decided ? yield* awaited(decided) : decided;
-      } catch (error) {
-        // The callback's error may depend on the values that the callback saw. Those values must
-        // therefore be on a majority of the replicas before the error is reported.
-        yield* lockedReads.writeBack(locations, found, timed);
-        throw error;
-      }
-      if (decision.includes(null)) yield* lockedReads.writeBack(locations, found, timed);
-      let above = 0;
-      for (const item of found) above = Math.max(above, item.sequenceNumber);
-      const { snapshot } = settings;
-      const validate =
-        snapshot === undefined
-          ? null
-          : (entries: readonly RecordKey[]) =>
-              this.validate(snapshot, [...keys, ...entries], decision, held);
-      for (;;) {
-        const writes = this.writesOf(decision, locations, found, seenMs, above, timed);
-        const first = writes[0];
-        if (first === undefined) {
-          validate?.([]);
-          return items.map((item) => item.ticket);
-        }
-        if (!(yield* committer.commit(writes, timed, undefined, validate, keys))) {
-          if (found.some((item) => hasExpired(item, seenMs)))
-            found = yield* lockedReads.currentOfAll(locations, timed);
-          continue;
-        }
-        const { sequenceNumber } = first.write;
-        return mapList(items, (item, index) =>
-          decision[index] === null ? item.ticket : sequenceNumber,
-        );
-      }
-    } finally {
-      if (held.length > 0) this.holds.releaseAfter(held, keys);
-      queue.release(keys);
+      if (this.isClosed || !recovery.isDone) settings = yield* this.awaitRecovery(given);
+    } catch (error) {
+      if (typeof action !== 'function') throw error;
+      return yield* recovery.changeWithoutWriting(locations, action, given, error);
     }
-  }
-
-  private validate(
-    snapshot: number,
-    keys: readonly RecordKey[],
-    decision: Decision,
-    held: ExpiryHold[],
-  ): RangeSet | null {
-    const written = keys.filter((_, at) => decision[at] !== null);
-    const unchanged = keys.filter((_, at) => decision[at] === null);
-    return this.snapshots.validate(snapshot, written, unchanged, held);
-  }
-
-  /**
-   * Converts the new values that a change's callback returned into writes, which all share one
-   * sequence number that is greater than `above`.
-   */
-  private writesOf(
-    decision: Decision,
-    locations: readonly ItemLocation[],
-    found: readonly FoundItem[],
-    seenMs: number,
-    above: number,
-    settings: TimedSettings,
-  ): StagedWrite[] {
-    const writes: StagedWrite[] = [];
-    for (let index = 0; index < decision.length; index++) {
-      const next = decision[index]!;
-      if (next === null) continue;
-      const write = writeOf(
-        next,
-        writes[0]?.write.sequenceNumber ?? this.nextSequenceNumber(above, settings),
-        this.environment.time.wallMs,
-      );
-      const before = found[index]!;
-      writes.push({
-        location: locations[index]!,
-        write,
-        before,
-        seenMs,
-        entries: next.indexer ?? this.parts.bytesIndexer,
-      });
-    }
-    return writes;
+    return yield* runner.apply({
+      rank: ++this.lastRank,
+      locations,
+      keys,
+      action,
+      settings,
+      skipsQueue,
+      scanned,
+      transaction,
+    });
   }
 
   /**
@@ -474,7 +332,7 @@ export class Sequencer {
     const write = removalWith(this.nextSequenceNumber(found.sequenceNumber, settings), wallMs);
     // The item's index entries have expired with it.
     const staged = { location, write, before: found, seenMs: wallMs, entries: null };
-    yield* this.parts.committer.commit([staged], settings);
+    yield* this.parts.runner.writeLocked(staged, settings);
     return writeAsItem(write);
   }
 
@@ -508,16 +366,24 @@ export class Sequencer {
     return item;
   }
 
-  /** Waits until the changes that have started so far are complete, for all keys or for some. */
-  *awaitChanges(settings: RequestSettings, only?: RangeSet): Steps<void> {
+  /** Waits until the changes that have started so far are complete or only staged, for all keys or for some. */
+  *awaitChanges(settings: RequestSettings, only?: RangeSet, onlyStaging = false): Steps<void> {
     const isAwaited = (key: RecordKey) => only?.has(key) ?? true;
     const timed = yield* this.lock([], this.withDeadline('map', settings));
     const keys = only?.wide.every(({ from }) => isIndexKey(from))
       ? [...only.keys].filter((key) => this.parts.queue.isLocked(key))
       : (this.parts.queue.lockedKeys as readonly RecordKey[]).filter(isAwaited);
     yield* all(keys.map((key) => this.passThrough(key, timed)));
+    for (const change of onlyStaging ? [] : [...this.parts.pipeline.changes]) {
+      if (
+        change.writes.some(({ location }) => isAwaited(location.recordKey)) ||
+        change.entries.some(({ entry }) => isAwaited(entry.recordKey))
+      )
+        yield* this.parts.pipeline.awaitChange(change, timed);
+    }
     for (const { location } of [...this.unfinished.values()]) {
       const commit = this.tracker.pendingItems.get(location.recordKey);
+      if (commit?.state === 'writing') continue;
       const hasEntry =
         commit?.items[0]?.location === location &&
         commit.entries.some(({ entry }) => isAwaited(entry.recordKey));
@@ -544,10 +410,19 @@ export class Sequencer {
     const settings = this.backgroundSettings(BACKGROUND_TIMEOUT_MS);
     return {
       bytesMax: this.environment.itemCache?.bytesMax,
-      observeLocks: (observer) => this.parts.queue.observe(observer),
+      observeLocks: (observer) => {
+        const { queue, pipeline } = this.parts;
+        const stop = queue.observe(observer);
+        pipeline.observers.add(observer);
+        return () => {
+          stop();
+          pipeline.observers.delete(observer);
+        };
+      },
       mayCache: ({ partition, recordKey }) =>
         this.environment.readCache !== false &&
         !this.parts.queue.isLocked(recordKey) &&
+        !this.parts.pipeline.latest.has(recordKey) &&
         !this.unfinished.has(recordKey) &&
         this.environment.client.mayRecall?.(partition, settings) === true,
       collectedExpiryMs: () => this.environment.client.collectedExpiryMs ?? 0,
@@ -657,7 +532,13 @@ export class Sequencer {
     this.snapshots.endWaits();
     inDoubtWrites.close();
     appliedIntents.removeAll();
-    return isFirst && this.isSettled && this.unfinished.size === 0 && queue.isIdle;
+    return (
+      isFirst &&
+      this.isSettled &&
+      this.unfinished.size === 0 &&
+      queue.isIdle &&
+      this.parts.pipeline.changes.size === 0
+    );
   }
 
   /**
@@ -690,11 +571,6 @@ export class Sequencer {
   }
 
   // ------------------------------------------------------------------------ Locks and deadlines
-
-  /** Locks the keys if that needs no waiting, which is cheaper than the coroutine {@link lock}. */
-  private tryLock(keys: readonly RecordKey[]): boolean {
-    return !this.isClosed && this.parts.recovery.isDone && this.parts.queue.tryAcquire(keys);
-  }
 
   /** Waits for recovery, and then locks the keys. The caller must release the locks. */
   private *lock(keys: readonly RecordKey[], settings: TimedSettings): Steps<TimedSettings> {

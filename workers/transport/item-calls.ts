@@ -191,6 +191,7 @@ function declare(partitionCount: number): {
       leaseMs: checked(milliseconds, (ms) => ms <= TIMEOUT_MS_MAX),
       reserved: optional(list(formats.range)),
       held: omissible(list(formats.range)),
+      patienceMs: omissible(milliseconds),
     }),
   );
   const ids = listOf(integer());
@@ -267,7 +268,12 @@ function declare(partitionCount: number): {
       readSnapshot: [[session, locations, settings], items, asGet],
       replacedIn: [[session, plain(list(formats.range)), settings], formats.states, asScan],
       commit: [
-        [session, writes(areDistinct), plain(list(formats.expiring)), settings],
+        [
+          session,
+          writes((all) => all.length === 0 || areDistinct(all)),
+          plain(list(formats.expiring)),
+          settings,
+        ],
         nothing,
         { operation: 'transaction', isMeasured },
       ],

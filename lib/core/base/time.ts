@@ -52,7 +52,9 @@ export type Clocks = Pick<HostTime, 'nowMs' | 'wallMs'>;
  * simulator's `sleep` returns a thenable instead of a promise (see {@link sleepOf}), so that the
  * callback runs within the current simulation step.
  */
-export interface StepTime extends Clocks, Pick<HostTime, 'onKeepsFailing' | 'warn' | 'yieldIfDue'> {
+export interface StepTime
+  extends Clocks,
+    Pick<HostTime, 'onKeepsFailing' | 'warn' | 'yieldIfDue' | 'afterMicrotasks'> {
   sleep(durationMs: number, isIdle?: boolean): { then(task: () => void): unknown };
 }
 

@@ -48,6 +48,14 @@ export class RangeSet {
     return this.hasStartIn(other) || other.hasStartIn(this);
   }
 
+  /** Returns a copy without some single keys. */
+  without(keys: readonly RecordKey[]): RangeSet {
+    const rest = new RangeSet(this.wide);
+    for (const key of this.keys) rest.keys.add(key);
+    for (const key of keys) rest.keys.delete(key);
+    return rest;
+  }
+
   toArray(): KeyRange[] {
     return [...Array.from(this.keys, rangeOfKey), ...this.wide];
   }

@@ -1,8 +1,8 @@
 /**
  * What the sequencer offers for keeping caches of items in other processes coherent.
  *
- * Invariant: an item changes only while its key is locked or has an unfinished change, and a change
- * becomes unfinished only under the lock. A value that was current while
+ * Invariant: an item changes only while its key is locked or has a staged change, and a change
+ * is staged only under the lock. A value that was current while
  * {@link CacheSupport.mayCache} held therefore stays current until its key is locked again.
  */
 import type { RecordKey } from '../../core/base/address.ts';

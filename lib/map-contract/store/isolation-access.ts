@@ -35,6 +35,11 @@ export interface SnapshotRequest {
   readonly reserved: readonly KeyRange[] | null;
   /** The ranges whose items stay live for the transaction until it has ended (`expiry-holds.ts`). */
   readonly held?: readonly KeyRange[] | undefined;
+  /**
+   * How long a transaction that is expected to write may wait at hot keys (`hot-keys.ts`). It can then see staged
+   * writes, so it must commit even if it writes nothing or throws. @default it sees only commits
+   */
+  readonly patienceMs?: number | undefined;
 }
 
 /** A range in which a transaction has seen items, the first of which expires at a Unix time. */

@@ -25,7 +25,7 @@ import type { MapEnvironment } from '../../map-contract/store/map-environment.ts
 import type { Sequencer } from '../sequencer.ts';
 import { CountOverrides } from '../tracking/count-overrides.ts';
 import { awaitCommits } from '../tracking/pending-commits.ts';
-import { type HistoryReader, PENDING, stateBefore } from '../tracking/write-history.ts';
+import { type HistoryReader, PENDING, stateAt } from '../tracking/write-history.ts';
 import type { ShortReads } from './short-reads.ts';
 
 interface IsolationHostOptions {
@@ -119,7 +119,12 @@ export class IsolationHost implements IsolationAccess {
       const mayBeSeen =
         commit !== undefined && (isScan || commit.state !== 'writing' || commit.isShown);
       const state =
-        (mayBeSeen ? stateBefore(history, last) : null) ??
+        (mayBeSeen
+          ? stateAt(
+              history.position,
+              versions.filter(({ endedAt }) => endedAt === PENDING),
+            )
+          : null) ??
         versions.findLast(({ endedAt, isVoid }) => endedAt !== PENDING && !isVoid)?.write;
       if (state) states.push({ location: last.location, item: writeAsItem(state) });
     }
@@ -233,7 +238,9 @@ export class IsolationHost implements IsolationAccess {
   }
 
   readonly commit: IsolationAccess['commit'] = async (session, writes, expiring, settings) => {
-    this.options.sequencer.snapshots.holdExpiring(session, expiring);
+    const { snapshots } = this.options.sequencer;
+    if (writes.length === 0 && !snapshots.needsValidation(session)) return this.closeNow(session);
+    snapshots.holdExpiring(session, expiring);
     const decide: Decide = (found) =>
       writes.map(({ next }, at) =>
         next.value === null && found[at]!.value === null ? null : next,

@@ -9,6 +9,7 @@ import { rangeAfter } from '../../api/bucket/page.ts';
 import type { RequestSettings } from '../../api/client/request.ts';
 import { indexPrefix, mapPrefix, type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { mapList } from '../../core/base/map-list.ts';
+import { run } from '../../core/base/steps.ts';
 import { isRingletError } from '../../core/errors.ts';
 import { partitionOfItem } from '../../core/ring/item-locations.ts';
 import type { Item, ItemLocation } from '../../map-contract/format/item.ts';
@@ -88,19 +89,26 @@ export class ShortReads {
   async list(
     request: ListRequest,
     session: number,
+
     settings: RequestSettings,
   ): Promise<ListResult> {
     const { snapshots } = this.options.sequencer;
     const asOfMs = session === 0 ? undefined : snapshots.timeOf(session);
     const cached = this.listCached(request, settings, asOfMs, RESULT_BYTES_MAX);
-    let listing = cached ?? (await this.listMissed(request, session, asOfMs, settings));
+    let listing =
+      cached ??
+      (await this.listMissed(request, session, asOfMs, settings).finally(
+        snapshots.beginCall(session),
+      ));
     if (listing === null) return listing;
     if (session !== 0) {
-      const states = snapshots.replacedIn(
-        session,
-        coveredBy(request, listing),
-        request.index === 0 ? NONE : listing.rows.map(itemOf),
-      );
+      const covered = coveredBy(request, listing);
+      const items = request.index === 0 ? NONE : listing.rows.map(itemOf);
+      if (snapshots.mayWait(session))
+        await new Promise((resolve, reject) =>
+          run(snapshots.awaitTurns(session, covered, items), resolve, reject),
+        ).finally(snapshots.beginCall(session));
+      const states = snapshots.replacedIn(session, covered, items);
       listing = { ...listing, states };
     }
     const pause = cached && this.onListed(request, cached);

@@ -66,6 +66,8 @@ export interface EntryChange {
   readonly indexer: Indexer;
   /** The indexes that cannot store the new value, and must fail before it is written. */
   readonly failed?: readonly FailedIndex[] | undefined;
+  /** The result of {@link ItemIndexes.changedEntries}, once it is known. */
+  changed?: readonly PendingEntry[] | undefined;
 }
 
 /** Removes the entries that a write has made obsolete. Call it once the write is committed. */
@@ -90,31 +92,10 @@ export class ItemIndexes {
   }
 
   /**
-   * Stores the index entries that a write adds. The caller must hold the item's lock, and write the
-   * item next.
+   * Computes the entries of an item before and after a write. The caller must hold the item's lock.
    *
-   * @param carried Takes the entries that the caller will store together with an intent instead.
-   * @throws {RingletError} Always definite: RINGLET_VALUE_TYPE if a field has no sort order, or an
-   * error of {@link ItemRequests.store}.
+   * @throws {RingletError} Always definite, such as RINGLET_VALUE_TYPE if a field has no sort order.
    */
-  *add(
-    commit: Commit,
-    written: WrittenItem,
-    indexer: Indexer,
-    settings: TimedSettings,
-    carried: CarriedEntries | null,
-  ): Steps<EntryCleanup> {
-    const { location, before, write } = written;
-    // The write waits before it computes its entries, which can take much more memory than its value.
-    const { entryWindow } = this.options.requests;
-    if (entryWindow.isFull) yield* entryWindow.awaitRoom(settings);
-    const map = this.options.indexes.of(location.recordKey);
-    if (map === null) return removeNothing;
-    const change = yield* this.compare(map, location, before, write, indexer, settings);
-    return yield* this.store(commit, written, change, settings, carried);
-  }
-
-  /** The first step of {@link add}, which computes the entries and writes nothing. */
   *compare(
     map: IndexedMap,
     location: ItemLocation,
@@ -187,7 +168,11 @@ export class ItemIndexes {
     }
   }
 
-  /** The second step of {@link add}, which stores the new entries. */
+  /**
+   * Stores the entries that a write adds. The caller must write the item next.
+   *
+   * @param carried Takes the entries that the caller will store together with an intent instead.
+   */
   *store(
     commit: Commit,
     { location, before, write }: WrittenItem,
@@ -199,12 +184,9 @@ export class ItemIndexes {
     const { indexes, writes } = this.options;
     if (before === null || entries === null || oldEntries === null)
       indexes.tracker.discard(map.name);
-    const changed = this.changedEntries(
-      change,
-      location,
-      before?.expiresMs ?? ABSENT_MS,
-      write.expiresMs,
-    );
+    const changed =
+      change.changed ??
+      this.changedEntries(change, location, before?.expiresMs ?? ABSENT_MS, write.expiresMs);
     writes.beginEntries(commit, changed);
     if (failed !== undefined) yield* indexes.fail(map.name, failed, settings);
     if (entries === null) yield* indexes.markIncomplete(map.name, settings);

@@ -66,7 +66,7 @@ export class UnfinishedChanges extends Map<RecordKey, Unfinished> {
     } catch (error) {
       throw asDefinite(error);
     }
-    this.delete(key);
+    if (this.get(key) === unfinished) this.delete(key);
   }
 
   /** Returns the writes of the transactions that are committed, but not completely applied. */

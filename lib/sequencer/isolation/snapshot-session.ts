@@ -2,7 +2,10 @@
  * One snapshot on the sequencer, which is a position in the history of writes. For a transaction, it also has the
  * keys and ranges that were read, which it validates at the commit.
  *
- * Invariant: a snapshot shows exactly the commits that the write tracker had reported at its position.
+ * A transaction that has waited for its turn moves on to the staged writes, if nothing that it has read has changed.
+ *
+ * Invariant: all reads show one state. It consists of the commits that the write tracker had reported at the
+ * snapshot's position, or of the changes that were staged at a later one.
  */
 import { isIndexKey, type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import type { Clocks } from '../../core/base/time.ts';
@@ -23,12 +26,8 @@ import {
   expiredError,
 } from '../../map-contract/store/isolation-errors.ts';
 import type { ExpiryHold, ExpiryHolds } from '../tracking/expiry-holds.ts';
-import {
-  type HistoryReader,
-  isEffective,
-  stateBefore,
-  type WriteHistory,
-} from '../tracking/write-history.ts';
+import { type HistoryReader, stateAt, type WriteHistory } from '../tracking/write-history.ts';
+import type { StagedChange } from '../tracking/write-tracker.ts';
 
 /** The state that all sessions share. */
 export interface SessionContext {
@@ -52,6 +51,12 @@ export class SnapshotSession {
   readonly reads: RangeSet = new RangeSet();
   /** The ranges on which the transaction has conflicted. */
   readonly conflicts: RangeSet = new RangeSet();
+  /** True for a transaction that is expected to write. Only that may see staged writes. */
+  isWriter = false;
+  /** True from the transaction's turn at a hot key or a reservation, until one of its reads is overwritten. */
+  followsStaging = false;
+  /** The staged changes that the transaction has read. */
+  readonly seen: Set<StagedChange> = new Set();
   private readonly context: SessionContext;
   /** The ranges that the transaction has reserved, or `null` if the snapshot belongs to none. */
   private readonly reserved: RangeSet | null;
@@ -74,7 +79,7 @@ export class SnapshotSession {
   /** Makes writes read the values that they replace, without taking the snapshot yet. */
   prepare(range: KeyRange | null): void {
     this.checkOpen();
-    this.reader ??= this.context.history.open(range, 'before');
+    this.reader ??= this.context.history.open(range, this.isWriter ? 'both' : 'before');
   }
 
   begin(enclosing: number | undefined): number {
@@ -118,9 +123,37 @@ export class SnapshotSession {
   // -------------------------------------------------------------------------------------- Reads
 
   /** Fails a read. A transaction then runs again, with a reservation of the range. */
-  private fail(range: KeyRange, reason: ExpiryReason): never {
+  fail(range: KeyRange, reason: ExpiryReason): never {
     if (this.reserved !== null) this.conflicts.add(range);
     throw expiredError(reason);
+  }
+
+  /** Moves a transaction to the latest staged state before it reads some ranges or items, if they have changed. */
+  catchUp(ranges: readonly KeyRange[], items: readonly ItemLocation[]): void {
+    if (!this.followsStaging) return;
+    const { history } = this.context;
+    const reader = this.reader!;
+    if (
+      !items.some(({ recordKey }) => history.hasUnseen(reader, recordKey)) &&
+      !ranges.some((range) => history.hasUnseenIn(reader, range))
+    )
+      return;
+    this.findConflicts(this.reads);
+    this.followsStaging = this.conflicts.size === 0;
+    if (this.followsStaging) reader.cut = history.position;
+  }
+
+  /** True if the transaction has moved on to the staged writes. */
+  get hasCaughtUp(): boolean {
+    return this.reader?.cut !== undefined;
+  }
+
+  /** Call this before a read returns. Without a change that it has seen, the transaction has no consistent state. */
+  checkSeen(): void {
+    for (const change of this.seen) {
+      if (!change.isSound) this.fail(rangeOfKey(change.writes[0]!.location.recordKey), 'item');
+      if (change.commit?.state === 'committed') this.seen.delete(change);
+    }
   }
 
   /** Returns an item as it was in the snapshot, or `null` if it has not been written since. */
@@ -128,10 +161,12 @@ export class SnapshotSession {
     const { history } = this.context;
     this.checkOpen();
     if (history.isLost(this.reader!, key)) this.fail(rangeOfKey(key), 'memory');
-    const first = history.changesOf(this.reader!, key).find(isEffective);
-    return first === undefined
-      ? null
-      : (stateBefore(this.reader!, first) ?? this.fail(rangeOfKey(key), 'item'));
+    const reader = this.reader!;
+    const seen = history.lastSeen(reader, key);
+    if (seen?.change) this.seen.add(seen.change);
+    const state =
+      seen === undefined ? stateAt(reader.position, history.changesOf(reader, key)) : seen.write;
+    return state === null ? this.fail(rangeOfKey(key), 'item') : (state ?? null);
   }
 
   /** Returns an item of the snapshot, given one that was read from the current state. */
@@ -155,6 +190,7 @@ export class SnapshotSession {
       const before = this.replacedItem(location.recordKey);
       if (before !== null) states.set(location.recordKey, { location, item: writeAsItem(before) });
     };
+    this.catchUp(scanned, items);
     const first = scanned[0]?.from;
     const hasUnknownEntries =
       first !== undefined && isIndexKey(first) && history.hasUnknownEntries(reader, first);
@@ -174,6 +210,7 @@ export class SnapshotSession {
       this.addReadKey(location.recordKey);
       add(location);
     }
+    this.checkSeen();
     return [...states.values()];
   }
 
@@ -207,11 +244,6 @@ export class SnapshotSession {
 
   // --------------------------------------------------------------------------------- Validation
 
-  /** True if the transaction has read anything other than these keys. */
-  hasReadMoreThan(keys: readonly RecordKey[]): boolean {
-    return keys.reduce((sum, key) => sum + Number(this.reads.keys.has(key)), 0) < this.reads.size;
-  }
-
   /**
    * Checks that nothing which the transaction has read has been written since, or is being written.
    *
@@ -219,6 +251,7 @@ export class SnapshotSession {
    */
   validate(): void {
     this.checkOpen();
+    this.checkSeen();
     this.findConflicts(this.reads);
     if (this.conflicts.size > 0) throw conflictError();
   }
@@ -227,13 +260,13 @@ export class SnapshotSession {
     const { history } = this.context;
     const reader = this.reader!;
     for (const key of keys)
-      if (history.isLost(reader, key) || history.changesOf(reader, key).some(isEffective))
+      if (history.isLost(reader, key) || history.hasUnseen(reader, key))
         this.conflicts.keys.add(key);
     for (const range of wide) {
       const isUnknown =
         history.isLost(reader, range.from) ||
         (isIndexKey(range.from) && history.hasUnknownEntries(reader, range.from));
-      if (isUnknown || history.hasChangeIn(reader, range)) this.conflicts.add(range);
+      if (isUnknown || history.hasUnseenIn(reader, range)) this.conflicts.add(range);
     }
   }
 }

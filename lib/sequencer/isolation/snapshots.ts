@@ -19,11 +19,13 @@ import { RangeSet, rangeOfKey } from '../../map-contract/format/range-set.ts';
 import type { ExpiringRange, SnapshotRequest } from '../../map-contract/store/isolation-access.ts';
 import { conflictError, expiredError } from '../../map-contract/store/isolation-errors.ts';
 import type { CachedReads } from '../cache/cached-reads.ts';
-import { Reservation, type Reservations } from '../commit/reservations.ts';
+import type { CommittingTransaction } from '../pipeline/change-request.ts';
+import { lockNameOf, Reservation, type Reservations } from '../pipeline/reservations.ts';
 import type { ExpiryHold, ExpiryHolds } from '../tracking/expiry-holds.ts';
 import { awaitCommits } from '../tracking/pending-commits.ts';
 import type { WriteHistory } from '../tracking/write-history.ts';
 import type { WriteTracker } from '../tracking/write-tracker.ts';
+import { Contender, HotKeys } from './hot-keys.ts';
 import { type SessionContext, SnapshotSession } from './snapshot-session.ts';
 
 /** The snapshot of a listing lasts this long, in case its consumer abandons it without closing it. */
@@ -32,6 +34,7 @@ const PIN_MS = 300_000;
 interface OpenSnapshot {
   readonly session: SnapshotSession;
   readonly reservation: Reservation | null;
+  readonly contender: Contender;
   /** The transaction's holds, until its commit takes them over. The first is that of a retry, if it has one. */
   readonly holds: ExpiryHold[];
   deadline: Deadline | null;
@@ -47,7 +50,7 @@ interface Sequencer {
   readonly cached: Pick<CachedReads, 'accepts' | 'peekAll' | 'onHit'> | undefined;
   showUnapplied(): unknown;
   readyToRead(settings: RequestSettings): Steps<boolean>;
-  awaitChanges(settings: RequestSettings, awaited: RangeSet): Steps<void>;
+  awaitChanges(settings: RequestSettings, awaited: RangeSet, onlyStaging: boolean): Steps<void>;
   read(location: ItemLocation, settings: RequestSettings): Steps<Item>;
   readLocked(location: ItemLocation, settings: RequestSettings): Steps<FoundItem>;
 }
@@ -62,6 +65,7 @@ export class Snapshots {
   private readonly options: SnapshotsOptions;
   private readonly context: SessionContext;
   private readonly deadlines: Deadlines;
+  private readonly hotKeys: HotKeys;
   /** An expired snapshot stays here until it is closed, so that its reads report the reason. */
   private readonly open = new Map<number, OpenSnapshot>();
 
@@ -71,19 +75,21 @@ export class Snapshots {
     const { history, holds } = sequencer;
     const collectedExpiryOf = (key: RecordKey) => options.client.collectedExpiryOf?.(key) ?? 0;
     this.context = { history, holds, time: options.time, collectedExpiryOf, readBytes: 0 };
+    this.hotKeys = new HotKeys(options.time, sequencer.reservations.requests);
     this.deadlines = new Deadlines(options.time);
   }
 
   /** Opens a snapshot once its ranges are reserved, and returns its Unix time. */
   *begin(
     id: number,
-    { leaseMs, reserved, held = [] }: SnapshotRequest,
+    { leaseMs, reserved, held = [], patienceMs }: SnapshotRequest,
     settings: RequestSettings,
   ): Steps<number> {
     const { sequencer } = this;
     const { holds } = sequencer;
     const open = this.add(id, reserved && new RangeSet(reserved));
     const { session, reservation } = open;
+    session.isWriter = patienceMs !== undefined;
     this.renew(id, settings.timeoutMs);
     // Recovery replays transactions without reporting them to the write tracker.
     if (!sequencer.isRecovered || settings.location !== undefined)
@@ -106,13 +112,16 @@ export class Snapshots {
       yield* sequencer.reservations.acquire(reservation);
       session.checkOpen();
       this.renew(id, leaseMs);
-      yield* sequencer.awaitChanges(settings, reservation.ranges);
+      this.hotKeys.setReserved(reservation.lockNames, open.contender, true);
+      session.followsStaging = session.isWriter;
+      yield* sequencer.awaitChanges(settings, reservation.ranges, session.isWriter);
       // Waiting readers go first, or overlapping retries could keep them waiting indefinitely.
       if (held.length > 0 && holds.waitingCount > 0) yield* holds.pass(null, settings);
       yield* holds.pass([...reserved, ...held], settings);
     }
     sequencer.showUnapplied();
     const wallMs = session.begin(settings.enclosing);
+    if (reservation === null) open.contender.patienceMs = patienceMs ?? 0;
     if (held.length > 0) open.holds.push(holds.add(held, wallMs, id));
     this.setDeadline(open, leaseMs);
     return wallMs;
@@ -144,14 +153,23 @@ export class Snapshots {
       this.deadlines.cancel(open.deadline);
       this.unblock(open);
     });
-    const open: OpenSnapshot = { session, reservation, holds: [], deadline: null };
+    const open: OpenSnapshot = {
+      session,
+      reservation,
+      holds: [],
+      contender: new Contender(),
+      deadline: null,
+    };
     this.open.set(id, open);
     return open;
   }
 
-  private unblock({ holds, reservation }: OpenSnapshot): void {
+  private unblock({ holds, reservation, contender }: OpenSnapshot): void {
     for (const hold of holds) this.sequencer.holds.release(hold);
-    if (reservation !== null) this.sequencer.reservations.release(reservation);
+    this.hotKeys.release(contender);
+    if (reservation === null) return;
+    this.hotKeys.setReserved(reservation.lockNames, contender, false);
+    this.sequencer.reservations.release(reservation);
   }
 
   /** Extends the deadline of a snapshot that has not begun, because its caller is still waiting. */
@@ -179,6 +197,7 @@ export class Snapshots {
   conflictsOf(id: number): readonly KeyRange[] {
     const open = this.open.get(id);
     const conflicts = open?.session.conflicts.toArray() ?? [];
+    for (const range of conflicts) this.hotKeys.heat(lockNameOf(range));
     if (!open?.reservation) return conflicts;
     const maps = new Set(conflicts.map(({ from }) => splitRecordKey(from).name));
     return [
@@ -207,11 +226,53 @@ export class Snapshots {
 
   *read(id: number, locations: readonly ItemLocation[], settings: RequestSettings): Steps<Item[]> {
     const session = this.sessionOf(id);
-    const items =
-      (yield* this.readCached(session, locations, settings)) ??
-      (yield* all(locations.map((location) => this.readItem(session, location, settings))));
-    this.sessionOf(id);
-    return items;
+    const endCall = this.beginCall(id);
+    try {
+      if (this.mayWait(id)) yield* this.awaitTurns(id, [], locations);
+      session.catchUp([], locations);
+      const items =
+        (yield* this.readCached(session, locations, settings)) ??
+        (yield* all(locations.map((location) => this.readItem(session, location, settings))));
+      this.sessionOf(id).checkSeen();
+      return items;
+    } finally {
+      endCall();
+    }
+  }
+
+  /** Shows that a transaction's callback is not idle, until the returned function is called. */
+  beginCall(id: number): () => void {
+    const contender = this.open.get(id)?.contender ?? new Contender();
+    contender.callCount++;
+    contender.idleCount = 0;
+    return () => void contender.callCount--;
+  }
+
+  mayWait(id: number): boolean {
+    return !this.hotKeys.isEmpty && (this.open.get(id)?.contender.patienceMs ?? 0) > 0;
+  }
+
+  /** Waits for a transaction's turn at the hot ones among some ranges and items. */
+  *awaitTurns(
+    id: number,
+    ranges: readonly KeyRange[],
+    items: readonly ItemLocation[],
+  ): Steps<void> {
+    const { session, contender } = this.open.get(id)!;
+    const keys = items.map(({ recordKey }) => recordKey).filter((key) => this.hotKeys.isHot(key));
+    for (const range of [...ranges, ...keys.sort().map(rangeOfKey)]) {
+      const name = lockNameOf(range);
+      if (!this.hotKeys.isHot(name)) continue;
+      const mayContinue = yield* this.hotKeys.take(name, contender);
+      session.checkOpen();
+      if (!mayContinue) {
+        for (const key of session.reads.keys)
+          if (contender.turns.includes(key)) session.conflicts.keys.add(key);
+        this.hotKeys.release(contender);
+        session.fail(range, 'contended');
+      }
+      session.followsStaging = session.conflicts.size === 0;
+    }
   }
 
   /** Returns the items if all of them are cached, which saves a coroutine for each. */
@@ -298,29 +359,37 @@ export class Snapshots {
     holds.push(this.sequencer.holds.add(expiring, firstMs, id));
   }
 
-  /** Lets the writes that wait for a transaction go ahead, because it has to wait for a lock itself. */
-  yieldToWrites(id: number): void {
-    this.open.get(id)?.reservation?.yieldToWrites();
+  /** True if the result of a transaction without writes must be validated, because it has seen staged writes. */
+  needsValidation(id: number): boolean {
+    return this.sessionOf(id).hasCaughtUp;
   }
 
-  /**
-   * Checks that a transaction may write some items and index entries now.
-   *
-   * @param unchanged The keys that it deletes although they are already absent, which count as read.
-   * @param taken Receives the transaction's holds, if its commit begins now. The caller must release them.
-   * @returns What it has read, or `null` if it has read only those keys, whose locks protect them.
-   * @throws {RingletError} A definite error, after which the transaction must run again.
-   */
-  validate(
-    id: number,
+  /** @throws {RingletError} RINGLET_SNAPSHOT_EXPIRED */
+  commitOf(id: number): CommittingTransaction {
+    const { reads, seen } = this.sessionOf(id);
+    const open = this.open.get(id)!;
+    this.beginCall(id);
+    return {
+      reads,
+      seen,
+      isContended: open.reservation !== null || open.contender.turns.length > 0,
+      validate: (written, unchanged) => this.validate(open, written, unchanged),
+      takeHolds: () => {
+        for (const hold of open.holds) hold.state = 'firm';
+        return open.holds.splice(0);
+      },
+      onStaged: () => this.unblock(open),
+      onBlocked: () => open.reservation?.yieldToWrites(),
+    };
+  }
+
+  private validate(
+    { session, reservation, holds }: OpenSnapshot,
     keys: readonly RecordKey[],
     unchanged: readonly RecordKey[],
-    taken?: ExpiryHold[],
-  ): RangeSet | null {
+  ): void {
     const { reservations } = this.sequencer;
-    const session = this.sessionOf(id);
     for (const key of unchanged) session.addReadKey(key);
-    const { reservation, holds } = this.open.get(id)!;
     for (const holder of reservations.isEmpty ? [] : reservations.holdersOf(keys)) {
       if (holder === reservation) continue;
       // The next attempt may write other keys in the same range, so it queues for all of that.
@@ -330,10 +399,5 @@ export class Snapshots {
     }
     session.validate();
     if (holds.some(({ state }) => state === 'ended')) throw conflictError();
-    for (const hold of taken === undefined ? [] : holds.splice(0)) {
-      hold.state = 'firm';
-      taken!.push(hold);
-    }
-    return session.hasReadMoreThan(keys) ? session.reads : null;
   }
 }

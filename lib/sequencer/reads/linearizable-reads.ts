@@ -18,10 +18,12 @@
 
 import type { Client, GetResult, RequestSettings } from '../../api/client/client.ts';
 import { remainingSettings } from '../../api/client/read-exchanges.ts';
+import type { RecordKey } from '../../core/base/address.ts';
 import { type Resume, run, type Steps } from '../../core/base/steps.ts';
 import type { StepTime } from '../../core/base/time.ts';
 import type { ItemLocation } from '../../map-contract/format/item.ts';
 import { type Item, type ItemWrite, itemAt } from '../../map-contract/format/item.ts';
+import { ownCopy } from '../../map-contract/reads/named-items.ts';
 import type { Decide } from '../../map-contract/store/item-change.ts';
 import type { CachedReads } from '../cache/cached-reads.ts';
 import { type Lookup, newestWriteOf, type RowCache } from '../cache/row-cache.ts';
@@ -47,6 +49,8 @@ interface LinearizableReadsOptions {
   readonly recovery: Recovery;
   /** Adds a deadline to the settings of a read. */
   readonly withDeadline: (settings: RequestSettings) => TimedSettings;
+  /** See `Pipeline.awaitKey`. */
+  readonly awaitKey: (key: RecordKey, settings: TimedSettings) => Steps<ItemWrite | null>;
   /** Runs a change of one item. */
   readonly change: (
     location: ItemLocation,
@@ -234,6 +238,8 @@ export class LinearizableReads {
       return [null];
     };
     try {
+      const write = yield* this.options.awaitKey(location.recordKey, settings);
+      if (write !== null) return ownCopy(itemAt(write, this.options.time.wallMs));
       yield* this.options.change(location, decide, settings, skipsQueue);
       if (item.value === null) this.absentUnderLock.add(item);
       return item;

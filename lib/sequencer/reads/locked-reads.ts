@@ -9,6 +9,7 @@
  */
 
 import type { Client } from '../../api/client/client.ts';
+import type { RecordKey } from '../../core/base/address.ts';
 import { all, type Steps } from '../../core/base/steps.ts';
 import type { StepTime } from '../../core/base/time.ts';
 import { asDefinite, isRingletError } from '../../core/errors.ts';
@@ -27,6 +28,8 @@ interface LockedReadsOptions {
   readonly requests: ItemRequests;
   readonly client: Partial<Pick<Client, 'mayRecall' | 'isObserved'>>;
   readonly rows: RowCache;
+  /** Waits for the staged writes of a key (`pipeline.ts`). Returns `null` if it has none. */
+  readonly awaitStaged: (key: RecordKey, settings: TimedSettings) => Steps<unknown> | null;
   readonly unfinished: UnfinishedChanges;
   readonly inDoubtWrites: InDoubtWrites;
 }
@@ -61,6 +64,13 @@ export class LockedReads {
    * it.
    */
   *current(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
+    const staged = this.options.awaitStaged(location.recordKey, settings);
+    if (staged !== null) yield* staged;
+    return yield* this.committed(location, settings);
+  }
+
+  /** Works like {@link current} for the batch that writes the item next, which needs no lock. */
+  *committed(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
     return this.cached(location, settings) ?? (yield* this.read(location, settings));
   }
 

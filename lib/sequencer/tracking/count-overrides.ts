@@ -45,11 +45,12 @@ export class CountOverrides implements Overrides {
     const found = new Map([...this.known].filter(([key]) => key >= from && key < to));
     for (const versions of this.history.changesIn(this.reader, { from, to })) {
       const first = versions.find(
-        ({ beforeMs, afterMs }) => beforeMs === null || beforeMs !== afterMs,
+        ({ isSent, beforeMs, afterMs }) => isSent && (beforeMs === null || beforeMs !== afterMs),
       );
       if (first === undefined || found.has(first.location.recordKey)) continue;
       const { recordKey, partition } = first.location;
-      const expiresMs = first.shownAt <= this.reader.position ? first.afterMs : first.beforeMs;
+      const shown = versions.findLast(({ shownAt }) => shownAt <= this.reader.position);
+      const expiresMs = shown === undefined ? first.beforeMs : shown.afterMs;
       if (expiresMs === null) this.hasUnknownKey = true;
       else found.set(recordKey, { partition, expiresMs });
     }

@@ -26,7 +26,7 @@ import type { KeyRange } from '../../map-contract/format/key-ranges.ts';
 import { rangeOfKey } from '../../map-contract/format/range-set.ts';
 import { BEGUN, ENDED } from '../../map-contract/format/stamp-counters.ts';
 import type { WriteStamps } from './write-stamps.ts';
-import type { WriteTracker } from './write-tracker.ts';
+import type { Commit, WriteTracker } from './write-tracker.ts';
 
 export interface ExpiryHold {
   /** The items or index entries whose expiry is held. */
@@ -38,6 +38,13 @@ export interface ExpiryHold {
   state: 'revocable' | 'firm' | 'in-doubt' | 'ended';
   /** Run when the hold ends or is in doubt. */
   readonly waiters: (() => void)[];
+}
+
+/** The batch of a change, which continues if that change is abandoned. */
+interface HoldingBatch {
+  readonly isRunning: boolean;
+  readonly commit: Commit | null;
+  onSettled(resume: () => void): void;
 }
 
 interface ExpiryHoldsOptions {
@@ -95,16 +102,13 @@ export class ExpiryHolds {
   }
 
   /** Releases the holds of a change that has ended. If its write is in doubt, they last until that is completed. */
-  releaseAfter(holds: readonly ExpiryHold[], lockedKeys: readonly RecordKey[]): void {
-    const { tracker } = this.options;
-    const commit = tracker.pendingItems.get(
-      lockedKeys.find((key) => tracker.pendingItems.has(key))!,
-    );
+  releaseAfter(holds: readonly ExpiryHold[], batch: HoldingBatch | undefined): void {
+    if (batch?.isRunning === true) return batch.onSettled(() => this.releaseAfter(holds, batch));
     for (const hold of holds) {
-      if (commit === undefined) this.release(hold);
+      if (batch?.commit?.state !== 'in-doubt') this.release(hold);
       else {
         hold.state = 'in-doubt';
-        tracker.afterEnd(commit, () => this.release(hold));
+        this.options.tracker.afterEnd(batch.commit, () => this.release(hold));
         for (const wake of hold.waiters.splice(0)) wake();
       }
     }
@@ -159,7 +163,6 @@ export class ExpiryHolds {
     settings: RequestSettings,
   ): Steps<void> {
     const isAwaited = (hold: ExpiryHold) =>
-      (hold.owner !== 0 || hold.state === 'in-doubt') &&
       found.some(
         (item, at) =>
           item?.value && this.hides(hold, keys[at]!, itemAt(item, this.options.time.wallMs)),

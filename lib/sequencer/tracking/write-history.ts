@@ -3,6 +3,8 @@
  * counts and scans read their current state, and look up here what has changed in their keys and ranges. Each of
  * them holds only a position in the order of commits. Nothing is recorded while there is no reader.
  *
+ * A write enters the history when it is staged. Until it is sent, only transactions take notice of it.
+ *
  * Invariants:
  *
  * 1. A write is in the history before it is sent. A reader that checks the history after its read from the
@@ -20,6 +22,7 @@ import {
   ABSENT_MS,
   type Commit,
   type PendingEntry,
+  type StagedChange,
   type WriteObserver,
   type WriteTracker,
   type WrittenItem,
@@ -35,8 +38,12 @@ export interface Version {
   /** The new write of an item, or `null` if no reader needs it. */
   write: ItemWrite | null;
   /** The expiry times before and after the write. They are `ABSENT_MS` without a value, and `null` if unknown. */
-  readonly beforeMs: number | null;
+  beforeMs: number | null;
   afterMs: number | null;
+  /** The change that the write belongs to, until it ends. */
+  change: StagedChange | null;
+  stagedAt: number;
+  isSent: boolean;
   /** The position at which the write has ended, or {@link PENDING}. */
   endedAt: number;
   /** The position from which reads show the write although a full disk keeps it pending, or {@link PENDING}. */
@@ -49,9 +56,11 @@ export interface HistoryReader {
   /** The keys of one map that the reader follows, or `null` for all maps. */
   readonly range: KeyRange | null;
   /** The values that the reader needs. Unconditional writes read their old values for `before` and `expiry`. */
-  readonly needs: 'keys' | 'expiry' | 'before' | 'write';
+  readonly needs: 'keys' | 'expiry' | 'before' | 'write' | 'both';
   /** The reader sees the writes that have ended at or before this position. */
   position: number;
+  /** A transaction also sees the writes that were staged at or before this position. */
+  cut?: number;
   /** Called before the reader loses the history of a map. It can still avoid that by advancing its position. */
   onLosing?(map: string): void;
 }
@@ -74,7 +83,7 @@ interface WriteGroup {
 /** Some readers, and how many of them have each need. */
 class Readers {
   readonly all = new Set<HistoryReader>();
-  readonly counts = { keys: 0, expiry: 0, before: 0, write: 0 };
+  readonly counts = { keys: 0, expiry: 0, before: 0, write: 0, both: 0 };
 }
 
 class MapHistory {
@@ -102,9 +111,11 @@ export class WriteHistory implements WriteObserver {
   bytes = 0;
   /** Returns the current index definitions of an item's map. */
   indexesOf: (key: RecordKey) => object | null = () => null;
+  /** The pipeline's changes, in the order of their staging. */
+  staged: Iterable<StagedChange> = [];
   private readonly maps = new Map<string, MapHistory>();
   private readonly readersOfAll = new Readers();
-  private readonly pending = new Map<Commit, PendingVersion[]>();
+  private readonly pending = new Map<Commit | StagedChange, PendingVersion[]>();
   /** The pending commits that replace an item without having read it. */
   private readonly blind = new Set<Commit>();
   private readerCount = 0;
@@ -161,9 +172,25 @@ export class WriteHistory implements WriteObserver {
     return changes;
   }
 
-  hasChangeIn(reader: HistoryReader, { from, to }: KeyRange): boolean {
+  /** Returns the last write of a key that a transaction sees, if that is among its {@link changesOf}. */
+  lastSeen({ position, cut = -1 }: HistoryReader, key: RecordKey): Version | undefined {
+    const last =
+      cut < 0
+        ? undefined
+        : this.find(key)
+            ?.chains.get(key)
+            ?.findLast(({ stagedAt, isVoid }) => !isVoid && stagedAt <= cut);
+    return last !== undefined && last.endedAt > position ? last : undefined;
+  }
+
+  /** True if a key has a write that a transaction does not see. */
+  hasUnseen(reader: HistoryReader, key: RecordKey): boolean {
+    return endsUnseen(reader, this.find(key)?.chains.get(key) ?? NO_VERSIONS);
+  }
+
+  hasUnseenIn(reader: HistoryReader, { from, to }: KeyRange): boolean {
     for (const chain of this.find(from)?.chains.between(from, to) ?? [])
-      if (versionsSince(reader, chain).some(isEffective)) return true;
+      if (endsUnseen(reader, chain)) return true;
     return false;
   }
 
@@ -210,11 +237,17 @@ export class WriteHistory implements WriteObserver {
   private startRecording(): void {
     this.isRecording = true;
     this.sweepBytes = Math.min(SWEEP_BYTES_MIN, this.bytesMax);
+    for (const change of this.staged) if (!this.hasEnded(change)) this.stage(change);
     for (const commit of this.tracker.pendingCommits) {
       for (const written of commit.items) this.onBegin(written.location, null, commit, written);
       for (const pending of commit.entries) this.onBegin(pending.entry, pending, commit, null);
       if (commit.isShown) this.onShown(commit);
     }
+  }
+
+  /** True for a change whose commit is being reported, and which the pipeline has not removed yet. */
+  private hasEnded({ commit }: StagedChange): boolean {
+    return commit !== null && !this.tracker.pendingCommits.has(commit);
   }
 
   private stopRecording(): void {
@@ -223,13 +256,27 @@ export class WriteHistory implements WriteObserver {
     for (const all of [this.maps, this.pending, this.blind]) if (all.size > 0) all.clear();
   }
 
-  onBegin(
+  stage(change: StagedChange): void {
+    if (!this.isRecording || change.writes.length === 0) return;
+    this.position++;
+    const versions = change.writes.map((written) =>
+      this.add(written.location, null, written, change),
+    );
+    for (const pending of change.entries)
+      versions.push(this.add(pending.entry, pending, null, change));
+    this.pending.set(change, versions);
+  }
+
+  withdraw(change: StagedChange): void {
+    if (this.pending.has(change)) this.endAll(this.take([change]), true);
+  }
+
+  private add(
     location: ItemLocation,
     entry: PendingEntry | null,
-    commit: Commit,
     written: WrittenItem | null,
-  ): void {
-    if (!this.isRecording) return;
+    change: StagedChange | null,
+  ): PendingVersion {
     const key = location.recordKey;
     const map = this.mapOf(key);
     const { before = null, write = null } = written ?? {};
@@ -240,6 +287,9 @@ export class WriteHistory implements WriteObserver {
       write,
       beforeMs: entry?.beforeMs ?? expiryOf(before),
       afterMs: entry?.afterMs ?? expiryOf(write),
+      change,
+      stagedAt: this.position,
+      isSent: change === null,
       endedAt: PENDING,
       shownAt: PENDING,
       isVoid: false,
@@ -247,34 +297,70 @@ export class WriteHistory implements WriteObserver {
     const chain = map.chains.get(key);
     if (chain === undefined) map.chains.set(key, [version]);
     else chain.push(version);
-    // The repair of an entry is never pending, and an abandoned commit can still add entries.
-    if (!this.tracker.pendingCommits.has(commit))
-      return this.endAll([{ version, map, group: null }], true);
-    let group: WriteGroup | null = null;
-    if (written !== null) {
-      const indexes = before && this.indexesOf(key);
-      group = map.groups.get(indexes) ?? { pendingCount: 0, endedAt: 0 };
-      group.pendingCount++;
-      map.groups.set(indexes, group);
-      if (before === null) this.blind.add(commit);
+    if (written === null) return { version, map, group: null };
+    const indexes = before && this.indexesOf(key);
+    const group = map.groups.get(indexes) ?? { pendingCount: 0, endedAt: 0 };
+    group.pendingCount++;
+    map.groups.set(indexes, group);
+    return { version, map, group };
+  }
+
+  onBegin(
+    location: ItemLocation,
+    entry: PendingEntry | null,
+    commit: Commit,
+    written: WrittenItem | null,
+  ): void {
+    if (!this.isRecording) return;
+    if (written?.before === null) this.blind.add(commit);
+    if (commit.staged.length > 0) {
+      if (written === commit.items[0]) this.markSent(commit);
+      return;
     }
-    if (!this.pending.has(commit)) this.pending.set(commit, []);
-    this.pending.get(commit)!.push({ version, map, group });
+    const added = this.add(location, entry, written, null);
+    // The repair of an entry is never pending.
+    if (this.tracker.pendingCommits.has(commit))
+      this.pending.set(commit, [...(this.pending.get(commit) ?? []), added]);
+    else this.endAll([added], true);
+  }
+
+  private markSent({ staged, changes }: Commit): void {
+    let at = 0;
+    for (const change of staged) {
+      for (const { version, group } of this.pending.get(change) ?? []) {
+        version.isSent = true;
+        if (group === null) continue;
+        // An unconditional write reads its old value just before it is sent.
+        version.before = changes[at++]!.before;
+        version.beforeMs = expiryOf(version.before);
+      }
+    }
+  }
+
+  private take(owners: readonly (Commit | StagedChange)[]): PendingVersion[] {
+    const versions: PendingVersion[] = [];
+    for (const owner of owners) {
+      for (const version of this.pending.get(owner) ?? []) versions.push(version);
+      this.pending.delete(owner);
+    }
+    return versions;
   }
 
   onShown(commit: Commit): void {
     this.position++;
-    for (const { version } of this.pending.get(commit) ?? []) version.shownAt = this.position;
+    for (const owner of [commit, ...commit.staged])
+      for (const { version } of this.pending.get(owner) ?? []) version.shownAt = this.position;
   }
 
   onCommit(commit: Commit): void {
     if (!this.isRecording) return;
     if (commit.items.length === 0)
       for (const pending of commit.entries) this.onBegin(pending.entry, pending, commit, null);
-    const versions = this.pending.get(commit) ?? [];
-    this.pending.delete(commit);
     this.blind.delete(commit);
-    this.endAll(versions, commit.state === 'failed');
+    this.endAll(
+      this.take(commit.staged.length > 0 ? commit.staged : [commit]),
+      commit.state === 'failed',
+    );
   }
 
   onAbort(commit: Commit): void {
@@ -287,8 +373,13 @@ export class WriteHistory implements WriteObserver {
       const { counts } = map.readers;
       version.endedAt = endedAt;
       version.isVoid = isVoid;
+      version.change = null;
       if (counts.before + this.readersOfAll.all.size === 0) version.before = null;
-      if (isVoid || (counts.write === 0 && version.shownAt === PENDING)) version.write = null;
+      if (
+        isVoid ||
+        (counts.write + this.readersOfAll.counts.both === 0 && version.shownAt === PENDING)
+      )
+        version.write = null;
       this.bytes += bytesOf(version);
       if (group === null) continue;
       group.pendingCount--;
@@ -323,6 +414,9 @@ export class WriteHistory implements WriteObserver {
   /** Removes what no reader needs. Returns the size of the pending versions, without their values. */
   private sweep(): number {
     const ofAll = positionsOf(this.readersOfAll.all);
+    const cuts = [...this.readersOfAll.all]
+      .flatMap(({ cut }) => cut ?? [])
+      .sort((one, other) => one - other);
     let pendingCount = 0;
     this.bytes = 0;
     for (const [name, map] of this.maps) {
@@ -337,7 +431,7 @@ export class WriteHistory implements WriteObserver {
       map.chains = new SortedMap();
       map.bytes = 0;
       for (const [key, chain] of chains.entries()) {
-        const kept = compact(chain, followed.has(key) ? inside : outside);
+        const kept = compact(chain, followed.has(key) ? inside : outside, cuts);
         if (kept.length === 0) continue;
         isUsed = true;
         map.chains.set(key, kept);
@@ -356,14 +450,6 @@ export class WriteHistory implements WriteObserver {
   }
 }
 
-/** Returns an item as a reader must see it, given its first change. It is `null` if that is unknown. */
-export function stateBefore(
-  { position }: Pick<HistoryReader, 'position'>,
-  { before, write, shownAt }: Version,
-): ItemWrite | null {
-  return shownAt <= position ? write : before;
-}
-
 export function isEffective({ isVoid }: Version): boolean {
   return !isVoid;
 }
@@ -378,24 +464,30 @@ function versionsSince({ position }: HistoryReader, chain: readonly Version[]): 
 }
 
 /** Drops the versions that all readers have passed, and merges those that have no reader between them. */
-function compact(chain: readonly Version[], positions: readonly number[]): Version[] {
+function compact(
+  chain: readonly Version[],
+  positions: readonly number[],
+  cuts: readonly number[],
+): Version[] {
   const kept: Version[] = [];
   for (const version of chain) {
     const { endedAt } = version;
     const last = kept.at(-1);
     const readerCount = upperBound(positions, endedAt - 1);
     if (endedAt === PENDING) kept.push(version);
-    else if (readerCount === 0) continue;
+    else if (readerCount === 0 || !version.isSent) continue;
     else if (
       last === undefined ||
       last.endedAt <= positions[readerCount - 1]! ||
       last.endedAt > endedAt ||
       last.isVoid !== version.isVoid ||
-      last.shownAt !== PENDING
+      last.shownAt !== PENDING ||
+      upperBound(cuts, last.stagedAt - 1) !== upperBound(cuts, version.stagedAt - 1)
     )
       kept.push(version);
     else {
       last.endedAt = endedAt;
+      last.stagedAt = version.stagedAt;
       last.write = version.write;
       if (last.afterMs !== version.afterMs) last.afterMs = null;
     }
@@ -418,4 +510,24 @@ function bytesOf({ location, before, write }: Version): number {
     (before?.value?.length ?? 0) +
     (write?.value?.length ?? 0)
   );
+}
+
+/**
+ * Returns an item as of a position in the order of commits, given its later changes. The result is `undefined` if
+ * the nodes still have that state, and `null` if it is unknown.
+ */
+export function stateAt(
+  position: number,
+  versions: readonly Version[],
+): ItemWrite | null | undefined {
+  const first = versions.find(isEffective);
+  if (first?.isSent !== true) return undefined;
+  return first.shownAt > position
+    ? first.before
+    : versions.findLast(({ shownAt }) => shownAt <= position)!.write;
+}
+
+function endsUnseen({ position, cut = -1 }: HistoryReader, chain: readonly Version[]): boolean {
+  const last = chain.findLast(isEffective);
+  return last !== undefined && last.endedAt > position && last.stagedAt > cut;
 }

@@ -7,7 +7,7 @@
  * 1. A key is pending, and its observers are notified, before a write of it is sent. It stays pending
  *    until that write has committed or has definitely failed.
  * 2. Observers receive the commits in one order, in which a transaction is a single event. They receive
- *    a commit before its caller does, and before the next change of its items starts.
+ *    a commit before its caller does, and before the next commit of its items begins.
  * 3. Observers are notified in the order in which they were added.
  */
 import { allPartitions, type RecordKey } from '../../core/base/address.ts';
@@ -44,6 +44,15 @@ export interface PendingEntry {
   state: WriteState;
 }
 
+/** A change that has been decided and validated, but may still wait for earlier commits (`pipeline.ts`). */
+export interface StagedChange {
+  readonly writes: readonly WrittenItem[];
+  readonly entries: readonly PendingEntry[];
+  /** False once it has been withdrawn, and while it is in doubt. */
+  readonly isSound: boolean;
+  readonly commit: Commit | null;
+}
+
 /** The writes that take effect together. */
 export interface Commit {
   /** The last write of each item. */
@@ -52,6 +61,8 @@ export interface Commit {
   readonly changes: readonly WrittenItem[];
   readonly entries: PendingEntry[];
   readonly isBulk: boolean;
+  /** The same changes as the history knows them. */
+  staged: readonly StagedChange[];
   state: WriteState;
   /**
    * False if the nodes may not hold exactly these writes, because the commit was in doubt or overlapped
@@ -100,6 +111,8 @@ interface WriteTrackerOptions {
   };
   readonly outages: Pick<OutageTracker, 'takePartitionsAtRisk'>;
 }
+
+const NO_CHANGES: readonly StagedChange[] = [];
 
 export class WriteTracker {
   private readonly options: WriteTrackerOptions;
@@ -165,9 +178,15 @@ export class WriteTracker {
 
   // ------------------------------------------------------------------------------------- Writes
 
-  /** Call this under the locks of the items, before anything is sent. */
-  begin(items: readonly WrittenItem[], changes = items, isBulk = false): Commit {
+  /** Call this before anything is sent, and after the earlier commits of the items have ended. */
+  begin(
+    items: readonly WrittenItem[],
+    changes = items,
+    isBulk = false,
+    staged = NO_CHANGES,
+  ): Commit {
     const commit = this.createCommit(items, changes, isBulk);
+    commit.staged = staged;
     if (items.length > 0) this.commits.add(commit);
     for (const written of items) {
       this.items.set(written.location.recordKey, commit);
@@ -240,6 +259,7 @@ export class WriteTracker {
       isCertain: false,
       lossCount,
       waiters: null,
+      staged: NO_CHANGES,
     };
   }
 

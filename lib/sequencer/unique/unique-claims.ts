@@ -41,7 +41,7 @@ import type { Row } from '../../map-contract/reads/slices.ts';
 import { BULK_UPDATE } from '../../map-contract/store/item-change.ts';
 import type { CachedReads } from '../cache/cached-reads.ts';
 import type { IndexDefinitions } from '../index/index-definitions.ts';
-import type { EntryChange, ItemIndexes } from '../index/item-indexes.ts';
+import type { EntryChange } from '../index/item-indexes.ts';
 import type { ItemRequests, TimedSettings } from '../requests/item-requests.ts';
 import type { Commit, WriteTracker, WrittenItem } from '../tracking/write-tracker.ts';
 import type { ValueHolders } from './value-holders.ts';
@@ -49,8 +49,8 @@ import { type ScanRecords, type SearchResult, ValueSearch } from './value-search
 
 /** A write that is ready to be committed. */
 export interface StagedWrite extends WrittenItem {
-  /** The change of its index entries, the indexer that computes it, or `null` to write no entries. */
-  readonly entries: EntryChange | Indexer | null;
+  /** The change of its index entries, or `null` to write no entries. */
+  readonly entries: EntryChange | null;
 }
 
 interface OwnClaim extends Claim {
@@ -90,7 +90,7 @@ interface UniqueClaimsOptions {
   readonly ring: Ring;
   readonly requests: ItemRequests;
   readonly tracker: WriteTracker;
-  readonly itemIndexes: ItemIndexes;
+
   readonly holders: ValueHolders;
   readonly cached: Pick<CachedReads, 'entriesOfValue'> | undefined;
 }
@@ -103,7 +103,7 @@ const BACKOFF: Backoff = { firstMs: 1, maxMs: 50 };
 const BULK_PATIENCE_MS = 1000;
 
 /** Returns the values of unique indexes that a write adds. */
-export function claimsOfWrite(written: WrittenItem, change: EntryChange): Claim[] {
+function claimsOfWrite(written: WrittenItem, change: EntryChange): Claim[] {
   const { location, before, seenMs } = written;
   const { map, entries, oldEntries } = change;
   if (entries === null || !hasUniqueIndex(map)) return [];
@@ -133,12 +133,8 @@ export class UniqueClaims {
   }
 
   /** True if a write may add a value to a unique index. */
-  readonly concerns = ({ location, write, entries }: StagedWrite): boolean => {
-    if (entries === null || write.value === null) return false;
-    const map =
-      typeof entries === 'function' ? this.options.indexes.of(location.recordKey) : entries.map;
-    return map !== null && hasUniqueIndex(map);
-  };
+  readonly concerns = ({ write, entries }: StagedWrite): boolean =>
+    entries !== null && write.value !== null && hasUniqueIndex(entries.map);
 
   /**
    * Locks and checks the values that some writes add. The caller must {@link release} them.
@@ -148,17 +144,15 @@ export class UniqueClaims {
    * @throws {RingletError} Always definite: RINGLET_UNIQUE_VIOLATION, or the error of a read or an indexer.
    */
   *acquire(
-    staged: readonly StagedWrite[],
+    writes: readonly StagedWrite[],
     lockedKeys: Iterable<RecordKey>,
     settings: TimedSettings,
   ): Steps<ClaimedWrites | null> {
-    const writes = [...staged];
     const claims = new Map<RecordKey, OwnClaim>();
     try {
-      for (const [at, written] of staged.entries()) {
+      for (const written of writes) {
         if (!this.concerns(written)) continue;
-        const entries = yield* this.changeOf(written, settings);
-        writes[at] = { ...written, entries };
+        const entries = written.entries!;
         for (const claim of claimsOfWrite(written, entries)) {
           const rival = claims.get(claim.prefix);
           if (rival !== undefined) throw violationError(claim, rival.item);
@@ -176,16 +170,9 @@ export class UniqueClaims {
   /** @param commit The commit of the writes, or `null` if it did not begin. */
   release({ claims }: ClaimedWrites, commit: Commit | null): void {
     if (claims.length === 0) return;
-    if (commit?.state === 'in-doubt') this.inDoubt.set(commit, claims);
+    if (commit?.state === 'in-doubt')
+      this.inDoubt.set(commit, [...(this.inDoubt.get(commit) ?? []), ...claims]);
     this.locks.release(claims.map(({ prefix }) => prefix));
-  }
-
-  private *changeOf(written: StagedWrite, settings: TimedSettings): Steps<EntryChange> {
-    const { indexes, itemIndexes } = this.options;
-    const { location, before, write, entries } = written;
-    if (typeof entries !== 'function') return entries!;
-    const map = indexes.of(location.recordKey)!;
-    return yield* itemIndexes.compare(map, location, before, write, entries, settings);
   }
 
   /** Returns false, without any locked value, if the writes must be staged again. */

@@ -8,7 +8,7 @@
  */
 import type { PartitionId, RecordKey } from '../../core/base/address.ts';
 import type { KeyQueue } from '../../core/base/key-queue.ts';
-import { awaited, type Steps } from '../../core/base/steps.ts';
+import { all, awaited, type Steps } from '../../core/base/steps.ts';
 import type { StepTime } from '../../core/base/time.ts';
 import { isValueError } from '../../map-contract/format/index-failure.ts';
 import type { ItemLocation } from '../../map-contract/format/item.ts';
@@ -49,6 +49,8 @@ interface ValueHoldersOptions {
   readonly tracker: WriteTracker;
   readonly indexes: IndexDefinitions;
   readonly lockedReads: LockedReads;
+  /** Waits for the staged writes of a key. Returns `null` if it has none. */
+  readonly awaitStaged: (key: RecordKey, settings: TimedSettings) => Steps<unknown> | null;
   /** True if a partition may contain in-doubt writes of an earlier process. */
   readonly mayBeInDoubt: (partition: PartitionId) => boolean;
   /** Deletes a locked item that has expired. */
@@ -77,6 +79,7 @@ export class ValueHolders {
     const keys = isLocked ? [] : [location.recordKey];
     if (!queue.tryAcquire(keys)) {
       if (isPatient) return 'busy';
+      yield* this.options.awaitStaged(location.recordKey, settings) ?? all([]);
       const verdict = yield* this.examineBusy(location, probe, mayExpire, settings);
       if (verdict !== 'busy' || !borrow(location.recordKey)) return verdict;
     }
@@ -116,6 +119,8 @@ export class ValueHolders {
       if (before === null || !hasExpired(before, seenMs)) continue;
       const map = indexes.of(location.recordKey);
       if (map === null || !hasUniqueIndex(map)) continue;
+      // The expired value is not durable yet, so the caller must first wait for it.
+      if (this.options.awaitStaged(location.recordKey, settings) !== null) return true;
       yield* deleteExpired(location, before, settings);
       hasDeleted = true;
     }

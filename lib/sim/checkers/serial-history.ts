@@ -77,7 +77,7 @@ class Search {
     this.required = operations
       .filter(({ effect }) => effect !== 'in doubt')
       .sort((one, other) => one.ended - other.ended);
-    for (const reader of this.required)
+    for (const reader of this.required.filter(({ staged }) => staged === undefined))
       for (const id of returnedIds(reader))
         this.readers.set(id, [...(this.readers.get(id) ?? []), reader]);
     for (const write of operations.filter(({ effect }) => effect === 'in doubt')) {

@@ -7,6 +7,9 @@ import type { WrittenValue } from './range-history.ts';
 /** The items that are stored. An item that has expired is deleted by the first operation that depends on that. */
 export type ModelState = ReadonlyMap<string, WrittenValue>;
 
+/** The last staged write of each key. */
+export type StagedWrites = ReadonlyMap<string, WrittenValue | null>;
+
 export interface ReadStep {
   readonly kind: 'read';
   readonly description: string;
@@ -38,6 +41,8 @@ export type Step = ReadStep | SetStep | DeleteStep;
 /** Steps that take effect atomically. */
 export interface AtomicSteps {
   readonly steps: readonly Step[];
+  /** The prefixes of the staged order, one of which an attempt may have seen instead of the commits. */
+  readonly staged?: readonly StagedWrites[] | undefined;
   /** A `read` has no effect. Its writes are those of an attempt, which only its own later steps see. */
   readonly effect: 'read' | 'committed' | 'in doubt';
   /** All steps see the items that are live at one Unix time between these two. */
@@ -49,7 +54,12 @@ export interface AtomicSteps {
 
 /** Returns the state after some steps, or `null` if their reads cannot have seen the given state. */
 export function applySteps(state: ModelState, atomic: AtomicSteps): ModelState | null {
-  const { fromMs, untilMs } = atomic;
+  const { fromMs, untilMs, staged } = atomic;
+  if (staged !== undefined) {
+    const hasSeen = (writes: StagedWrites) =>
+      applySteps(withWrites(state, writes), { ...atomic, staged: undefined }) !== null;
+    return [new Map(), ...staged].some(hasSeen) ? state : null;
+  }
   const times = [...state.values()]
     .map(({ expiresMs }) => expiresMs)
     .filter((expiresMs) => fromMs < expiresMs && expiresMs <= untilMs);
@@ -94,6 +104,10 @@ function applyAt(
       }
     } else if (!matches(step, liveValueOf, mayBeCollected)) return null;
   }
+  return withWrites(state, own);
+}
+
+function withWrites(state: ModelState, own: StagedWrites): ModelState {
   if (own.size === 0) return state;
   const next = new Map(state);
   for (const [key, value] of own) {

@@ -6,6 +6,9 @@
  * then runs again, with a reservation of what it wrote and conflicted on (`reservations.ts`). On a DynamoDB table,
  * it runs again after a backoff instead.
  *
+ * A transaction that is expected to write first waits at hot keys (`hot-keys.ts`), and can then see writes that are not
+ * durable yet. Its result or error counts only once the sequencer has confirmed those.
+ *
  * Invariant: the callback runs again only if its commit has definitely not been applied.
  */
 
@@ -43,6 +46,7 @@ import { checkCallback } from './callback-checks.ts';
 import { openClusterSnapshot } from './cluster-snapshot.ts';
 import { ViewState } from './view-state.ts';
 import { type Snapshot, type Transaction, viewOf } from './views.ts';
+import { WritePredictor } from './write-predictor.ts';
 
 /** The options of `snapshot()`. */
 export interface SnapshotOptions {
@@ -70,6 +74,9 @@ export interface InteractiveTransactionOptions {
 
 const optionNames = { timeoutMs: true, signal: true } as const;
 const SNAPSHOT_TIMEOUT_MS = 60_000;
+/** An attempt may wait at hot keys for this fraction of its timeout, which is extended by as much. */
+const PATIENCE_FRACTION = 1 / 4;
+const LEASE_MS_MAX = 2 ** 31 - 1;
 const ATTEMPT_COUNT_MAX = 100;
 /** The number of retries after a snapshot has failed for a reason that no reservation removes. */
 const EXPIRY_COUNT_MAX = 3;
@@ -134,11 +141,23 @@ export async function runTransaction<Result>(
   };
   let reserved: readonly KeyRange[] = [];
   let held: readonly KeyRange[] = [];
+  const predictor = new WritePredictor(environment.items, callback);
+  let mayFollowStaging = environment.items.isolation !== undefined;
   for (let attemptCount = 1, expiryCount = 0; ; attemptCount++) {
     checkWaiting();
-    const leaseMs = totalMs === null ? settings.timeoutMs : Math.max(1, endMs - time.nowMs);
+    const patienceMs =
+      mayFollowStaging && predictor.willWrite ? PATIENCE_FRACTION * settings.timeoutMs : undefined;
+    const leaseMs =
+      totalMs === null
+        ? Math.min(LEASE_MS_MAX, settings.timeoutMs + (patienceMs ?? 0))
+        : Math.max(1, endMs - time.nowMs);
     const own = leaseMs < settings.timeoutMs ? { ...settings, timeoutMs: leaseMs } : settings;
-    const source = await openSource(environment, { leaseMs, reserved, held }, own, checkWaiting);
+    const source = await openSource(
+      environment,
+      { leaseMs, reserved, held, patienceMs },
+      own,
+      checkWaiting,
+    );
     const attempt = new Attempt(
       environment,
       source,
@@ -148,7 +167,7 @@ export async function runTransaction<Result>(
     if (attemptCount > 1) attempt.state.enclosing = source.session;
     try {
       const result = await attempt
-        .run(callback)
+        .run(callback, patienceMs !== undefined, predictor)
         .finally(() => BufferBudget.of(environment).release(attempt.state));
       source.close();
       return result;
@@ -158,6 +177,11 @@ export async function runTransaction<Result>(
         throw error;
       }
       const conflicts = await source.takeConflicts();
+      if (attempt.isUnconfirmed) {
+        mayFollowStaging = false;
+        reserved = [];
+        continue;
+      }
       const isExpiry = conflicts.length === 0 && !isRingletError(error, 'RINGLET_CONTEXT_STALE');
       if (isExpiry && ++expiryCount > EXPIRY_COUNT_MAX) throw error;
       const wanted = [...reserved, ...conflicts, ...attempt.writtenKeys.map(rangeOfKey)];
@@ -199,6 +223,9 @@ function widen(ranges: readonly KeyRange[], toEntireMaps: boolean): KeyRange[] {
 class Attempt {
   /** True if the attempt has failed without any effect, for a reason that another attempt can avoid. */
   mayRetry = false;
+  /** True if the attempt has written nothing, and what it has read has changed or has not become durable. */
+  isUnconfirmed = false;
+  private hasThrown = false;
   private readonly environment: StoreEnvironment;
   readonly state: ViewState;
   private readonly settings: RequestSettings;
@@ -220,7 +247,43 @@ class Attempt {
     return this.state.writes.all().map(({ location }) => location.recordKey);
   }
 
-  async run<Result>(callback: (tx: Transaction) => Result | Promise<Result>): Promise<Result> {
+  async run<Result>(
+    callback: (tx: Transaction) => Result | Promise<Result>,
+    maySeeStaged: boolean,
+    predictor: WritePredictor,
+  ): Promise<Result> {
+    let result: Result;
+    try {
+      result = await this.runCallback(callback);
+    } catch (error) {
+      if (this.hasThrown) predictor.record(false);
+      if (this.hasThrown && maySeeStaged) await this.confirm();
+      throw error;
+    }
+    predictor.record(this.state.writes.size > 0);
+    if (this.state.writes.size > 0) await this.commit();
+    else if (maySeeStaged) await this.confirm();
+    return result;
+  }
+
+  /** Waits until everything that the callback has read is durable. If that fails, it runs again on durable state. */
+  private async confirm(): Promise<void> {
+    const { state, settings } = this;
+    const timeoutMs = Math.max(
+      1,
+      Math.min(settings.timeoutMs, this.endMs - this.environment.time.nowMs) / 4,
+    );
+    try {
+      await state.source.commit([], [...state.expiring.values()], { ...settings, timeoutMs });
+    } catch (error) {
+      this.mayRetry = this.isUnconfirmed = true;
+      throw error;
+    }
+  }
+
+  private async runCallback<Result>(
+    callback: (tx: Transaction) => Result | Promise<Result>,
+  ): Promise<Result> {
     const { state, settings, endMs } = this;
     const { time, closed } = this.environment;
     const { signal } = settings;
@@ -253,6 +316,7 @@ class Attempt {
     } catch (error) {
       if (state.expiry !== null && time.nowMs >= endMs) throw timeoutError('its callback');
       this.mayRetry = state.expiry !== null && !state.hasEnded;
+      this.hasThrown = state.expiry === null && !state.hasEnded;
       throw state.calls.failures.some((failure) => failure.error === error)
         ? asDiscarded(error)
         : error;
@@ -263,7 +327,6 @@ class Attempt {
       state.end();
       endTransaction(state);
     }
-    if (state.writes.size > 0) await this.commit();
     return result;
   }
 

@@ -1,5 +1,5 @@
 /**
- * Reads the uncontended items of transactions that wait for a hot key, so that a batch does not have
+ * Reads the uncontended items of transactions that wait for a hot key, so that they do not have
  * to read them one after the other.
  *
  * Invariant: a result is used only by a transaction that has held the item's lock since before the read.
@@ -11,13 +11,13 @@ import { type Steps, Task } from '../../core/base/steps.ts';
 import type { FoundItem, ItemLocation } from '../../map-contract/format/item.ts';
 import type { LockedReads } from '../reads/locked-reads.ts';
 import type { ItemRequests } from '../requests/item-requests.ts';
-import type { ChangeRequest } from './waiting-change.ts';
+import type { ChangeRequest } from './change-request.ts';
 
 export interface PrefetcherOptions {
   readonly queue: KeyQueue;
   readonly requests: ItemRequests;
   readonly lockedReads: Pick<LockedReads, 'isCached'>;
-  /** True if an item may have an unfinished or in-doubt write, which a read has to resolve first. */
+  /** True if an item may have a staged, unfinished or in-doubt write, which a read has to resolve first. */
   readonly mayBeInDoubt: (location: ItemLocation) => boolean;
 }
 

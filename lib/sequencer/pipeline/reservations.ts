@@ -12,11 +12,11 @@
  * 1. A holder gets all of its ranges at once, and waits only for earlier requests, so holders cannot deadlock.
  * 2. Requests for the same key or range are granted in order, and waiting writes go ahead between two holders.
  */
-import { isIndexKey, type RecordKey } from '../../core/base/address.ts';
+import { isIndexKey, keyAfter, type RecordKey } from '../../core/base/address.ts';
 import { KeyQueue } from '../../core/base/key-queue.ts';
 import { type Steps, Task, wait } from '../../core/base/steps.ts';
 import type { StepTiming } from '../../core/base/time.ts';
-import { mapRangeOf } from '../../map-contract/format/key-ranges.ts';
+import { type KeyRange, mapRangeOf } from '../../map-contract/format/key-ranges.ts';
 import { RangeSet } from '../../map-contract/format/range-set.ts';
 import type { TimedSettings } from '../requests/item-requests.ts';
 import { RangeIndex } from '../tracking/range-index.ts';
@@ -38,10 +38,7 @@ export class Reservation {
   }
 
   get lockNames(): string[] {
-    return [
-      ...this.ranges.keys,
-      ...this.ranges.wide.map(({ from, to }) => `${from.length} ${from}${to}`),
-    ];
+    return [...this.ranges.keys, ...this.ranges.wide.map(lockNameOf)];
   }
 
   yieldToWrites(): void {
@@ -50,7 +47,7 @@ export class Reservation {
   }
 }
 
-/** A commit on maps with indexes that has passed the reservations. */
+/** A change that has passed the reservations, and is checking its unique values. */
 export interface Passage {
   readonly keys: readonly RecordKey[];
   readonly waiters: (() => void)[];
@@ -58,8 +55,8 @@ export interface Passage {
 
 export class Reservations {
   private readonly time: StepTiming;
-  /** Orders the requests for the same keys and ranges. */
-  private readonly requests: KeyQueue;
+  /** Orders the requests for the same keys and ranges, together with the turns at hot keys (`hot-keys.ts`). */
+  readonly requests: KeyQueue;
   /** The requests that have left that queue, including the holders. */
   private readonly admitted = new Set<Reservation>();
   private readonly admittedByKey = new RangeIndex<Reservation>();
@@ -162,7 +159,7 @@ export class Reservations {
     }
   }
 
-  /** Makes the next holders of index ranges wait for a commit. The caller must call {@link endPassage}. */
+  /** Makes the next holders of index ranges wait for a change. The caller must call {@link endPassage}. */
   beginPassage(keys: readonly RecordKey[]): Passage {
     const passage = { keys, waiters: [] };
     this.passages.add(passage);
@@ -173,4 +170,8 @@ export class Reservations {
     this.passages.delete(passage);
     for (const resume of passage.waiters) resume();
   }
+}
+
+export function lockNameOf({ from, to }: KeyRange): string {
+  return to === keyAfter(from) ? from : `${from.length} ${from}${to}`;
 }

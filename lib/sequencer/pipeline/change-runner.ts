@@ -1,0 +1,510 @@
+/**
+ * The path of every write. It locks the keys, reads their latest values, decides, computes the index entries, claims
+ * unique values, validates, stages the writes, unlocks the keys, and waits for the commit (`pipeline.ts`).
+ *
+ * Invariant: a caller gets no result, and no error of its callback, until everything that it has seen is durable.
+ */
+import { type PartitionId, type RecordKey, splitRecordKey } from '../../core/base/address.ts';
+import { mapList } from '../../core/base/map-list.ts';
+import { all, awaited, type Steps, Task, wait } from '../../core/base/steps.ts';
+import { TimeSlices } from '../../core/base/time-slices.ts';
+import { isRingletError } from '../../core/errors.ts';
+import {
+  type FoundItem,
+  type Item,
+  type ItemLocation,
+  itemAt,
+  NO_ITEM,
+} from '../../map-contract/format/item.ts';
+import { RangeSet, rangeOfKey } from '../../map-contract/format/range-set.ts';
+import { GROUP_COUNT_MAX } from '../../map-contract/format/transaction-limits.ts';
+import type { Indexer } from '../../map-contract/format/value-indexer.ts';
+import { ownCopy } from '../../map-contract/reads/named-items.ts';
+import { type Decision, type NewValue, writeOf } from '../../map-contract/store/item-change.ts';
+import type { IndexDefinitions } from '../index/index-definitions.ts';
+import type { ItemIndexes } from '../index/item-indexes.ts';
+import type { UnfinishedChanges } from '../intents/unfinished-changes.ts';
+import type { LockedReads } from '../reads/locked-reads.ts';
+import type { TimedSettings } from '../requests/item-requests.ts';
+import type { ExpiryHold, ExpiryHolds } from '../tracking/expiry-holds.ts';
+import { ABSENT_MS } from '../tracking/write-tracker.ts';
+import { confirmScanned } from '../tracking/written-keys.ts';
+import type { StagedWrite } from '../unique/unique-claims.ts';
+import { abandonedWaitError, Change, NONE, type Outcome, waitInTime } from './batch.ts';
+import type { ChangeRequest } from './change-request.ts';
+import type { Pipeline, PipelineOptions } from './pipeline.ts';
+import { type PrefetchedItems, Prefetcher, type PrefetcherOptions } from './prefetcher.ts';
+import type { Reservations } from './reservations.ts';
+
+interface ChangeRunnerOptions
+  extends PrefetcherOptions,
+    Pick<PipelineOptions, 'time' | 'tracker' | 'claims' | 'isHealthy'> {
+  readonly pipeline: Pipeline;
+  readonly lockedReads: LockedReads;
+  readonly holds: ExpiryHolds;
+  readonly reservations: Reservations;
+  readonly unfinished: UnfinishedChanges;
+  readonly indexes: IndexDefinitions;
+  readonly itemIndexes: ItemIndexes;
+  /** The indexer for writes that do not provide one, such as writes of raw bytes. */
+  readonly bytesIndexer: Indexer;
+  readonly nextSequenceNumber: (above: number, settings: TimedSettings) => number;
+}
+
+/** A partition that has answered a probe counts as available for this long. */
+const PROBED_MS = 100;
+/** After a wrong assumption that an item is new, its map's items are read first for this long. */
+const CAUTIOUS_MS = 60_000;
+const CAUTIOUS_COUNT_MAX = 1000;
+
+export class ChangeRunner {
+  private readonly options: ChangeRunnerOptions;
+  private readonly prefetcher: Prefetcher;
+  private readonly probedUntilMs = new Map<PartitionId, number>();
+  private readonly cautiousUntilMs = new Map<string, number>();
+
+  constructor(options: ChangeRunnerOptions) {
+    this.options = options;
+    this.prefetcher = new Prefetcher(options);
+  }
+
+  /** Returns the sequence number of each item after the change. */
+  *apply(request: ChangeRequest): Steps<readonly number[]> {
+    const { queue, pipeline, holds } = this.options;
+    const { reruns } = pipeline;
+    const { keys, settings, action, transaction } = request;
+    const held: ExpiryHold[] = [];
+    // A write with `ifConfirmed` checks its item on the nodes.
+    let isAlone =
+      keys.length > GROUP_COUNT_MAX ||
+      (typeof action !== 'function' && action.ifConfirmed === true);
+    let change: Change | null = null;
+    try {
+      for (;;) {
+        if (reruns.isBlocked(request))
+          yield* waitInTime(pipeline.deadlines, settings, (resume) => reruns.add(request, resume));
+        const prefetched = queue.tryAcquire(keys) ? undefined : yield* this.lock(request);
+        change = new Change(request, settings, isAlone);
+        try {
+          const refusal = reruns.isBlocked(request)
+            ? 'rerun'
+            : yield* this.stage(request, change, held, prefetched);
+          if (refusal !== null) {
+            reruns.add(request);
+            change.end(refusal);
+          } else if (isAlone || isFarBehind(change)) {
+            // Keeping the locks makes later changes wait without being decided, which is backpressure.
+            transaction?.onStaged();
+            yield change.ending;
+          }
+        } finally {
+          queue.release(keys);
+        }
+        if (change.outcome === null) transaction?.onStaged();
+        const outcome = (yield change.ending) as Outcome;
+        if (outcome === 'done' && change.result === null) throw change.error;
+        if (outcome === 'done') return change.result!;
+        isAlone ||= outcome === 'rerun-alone';
+        for (const hold of held) if (hold.owner === 0) holds.release(hold);
+      }
+    } finally {
+      reruns.remove(request);
+      if (held.length > 0) holds.releaseAfter(held, change?.batch);
+    }
+  }
+
+  /** Commits a write without index entries, for a caller that keeps the item's lock. It belongs to no call. */
+  *writeLocked(written: StagedWrite, settings: TimedSettings): Steps<void> {
+    const { pipeline } = this.options;
+    for (let outcome: unknown = 'rerun'; outcome === 'rerun'; ) {
+      const change = new Change({ rank: 0, keys: NONE }, { ...settings, meter: undefined }, true);
+      change.writes = [written];
+      change.result = NONE;
+      pipeline.stage(change);
+      outcome = yield change.ending;
+      pipeline.reruns.remove(change.turn);
+      if (change.result === null) throw change.error;
+    }
+  }
+
+  /** Takes the lock of a key from a change that has not started. The caller must release it. */
+  borrow(key: RecordKey): boolean {
+    const lender = this.options.queue.borrow(key);
+    // The borrower may write the item, so the lender must read it again.
+    if (lender !== null && 'request' in lender)
+      this.prefetcher.remove(lender.request as ChangeRequest);
+    return lender !== null;
+  }
+
+  private *lock(request: ChangeRequest): Steps<PrefetchedItems | undefined> {
+    const { prefetcher } = this;
+    const { keys, action, settings, skipsQueue, transaction } = request;
+    const { caller: operation, endMs, signal } = settings;
+    const bytes = typeof action === 'function' ? 0 : (action.value?.length ?? 0);
+    const caller = { operation, endMs, signal, bytes, skipsQueue, request };
+    transaction?.onBlocked();
+    if (keys.length <= GROUP_COUNT_MAX) prefetcher.add(request);
+    try {
+      yield* wait<void>((begin, reject) => {
+        this.options.queue.acquire(keys, caller, begin, reject);
+        prefetcher.start();
+      });
+    } catch (error) {
+      prefetcher.remove(request);
+      throw error;
+    }
+    prefetcher.start();
+    return prefetcher.remove(request);
+  }
+
+  /** Decides a locked change, and stages it unless it needs no commit. Returns `null`, or how it must run again. */
+  private *stage(
+    request: ChangeRequest,
+    change: Change,
+    held: ExpiryHold[],
+    prefetched: PrefetchedItems | undefined,
+  ): Steps<Outcome | null> {
+    const { time, pipeline, lockedReads, indexes, holds, reservations } = this.options;
+    const { locations, keys, action, settings, transaction } = request;
+    if (indexes.lacksConstraint(settings)) yield* indexes.restoreConstraints(settings);
+    for (const earlier of (transaction?.seen ?? NONE) as Iterable<Change>) {
+      if (change.isAlone) yield* pipeline.awaitChange(earlier, settings);
+      change.seen.push(earlier);
+    }
+    change.isContended = transaction?.isContended === true;
+    let found: readonly (FoundItem | null)[];
+    if (typeof action !== 'function')
+      found = [
+        this.stagedOf(keys[0]!, change) ??
+          (yield* this.readReplaced(locations[0]!, action, settings)),
+      ];
+    else {
+      found = yield* change.isAlone
+        ? lockedReads.currentOfAll(locations, settings)
+        : this.readLatest(request, change, prefetched);
+      if (holds.isAnyDue) yield* holds.passLocked(keys, found, settings);
+    }
+    const seenMs = time.wallMs;
+    let decision: Decision = NONE;
+    try {
+      if (typeof action === 'function') {
+        const decided = action(this.itemsOf(keys, found as FoundItem[], seenMs, held));
+        decision = 'then' in decided ? yield* awaited(decided) : decided;
+      } else if (
+        action.ifConfirmed !== true ||
+        (yield* lockedReads.confirmExists(locations[0]!, found[0]!, settings))
+      )
+        decision = [action];
+      else found = [null];
+      this.prepareWrites(change, locations, decision, found, seenMs);
+      if (!indexes.isEmpty) yield* this.prepareEntries(change, decision);
+    } catch (error) {
+      change.error = error;
+      change.result = null;
+      change.writes = change.entries = decision = NONE;
+    }
+    const unchanged =
+      change.writes.length === keys.length ? NONE : keys.filter((_, at) => !decision[at]);
+    // What the caller learns about an item must be on a majority of its replicas.
+    if (unchanged.length > 0 && typeof action === 'function')
+      yield* lockedReads.writeBack(locations, found as FoundItem[], settings);
+    const doubtful =
+      change.isAlone || pipeline.conflictsOf(change).length === 0
+        ? NONE
+        : pipeline.doubtfulOf(change);
+    if (doubtful.length > 0 && !(yield* this.probe(change, doubtful))) return 'rerun-alone';
+    if (change.entries.length > 0 && transaction === null && !reservations.isEmpty)
+      yield* reservations.passEntries(
+        change.entries.map(({ entry }) => entry.recordKey),
+        keys,
+        settings,
+      );
+    if (change.writes.some(this.options.claims.concerns) && !(yield* this.claim(request, change)))
+      return 'rerun-alone';
+    return this.validateAndStage(request, change, unchanged, held);
+  }
+
+  private validateAndStage(
+    request: ChangeRequest,
+    change: Change,
+    unchanged: readonly RecordKey[],
+    held: ExpiryHold[],
+  ): Outcome | null {
+    const { pipeline, claims } = this.options;
+    const { keys, transaction, settings } = request;
+    const { writes, entries, seen, claimed } = change;
+    try {
+      transaction?.validate(
+        [
+          ...writes.map(({ location }) => location.recordKey),
+          ...entries.map(({ entry }) => entry.recordKey),
+        ],
+        unchanged,
+      );
+      if (!seen.every(({ isSound }) => isSound) || pipeline.reruns.isBlocked(request))
+        return 'rerun';
+      if (settings.signal?.aborted === true) throw abandonedWaitError(settings, true);
+      pipeline.reruns.remove(request);
+      const isRead = writes.length === 0 && change.assumptions.length === 0;
+      if (isRead && pipeline.conflictsOf(change).length === 0) change.end('done');
+      else if (isRead && keys.length === 1 && transaction === null) pipeline.addFollower(change);
+      else {
+        if (transaction !== null) held.push(...transaction.takeHolds());
+        if (transaction !== null)
+          change.ranges = transaction.reads.without(
+            writes.map(({ location }) => location.recordKey),
+          );
+        else if (unchanged.length > 0) change.ranges = new RangeSet(unchanged.map(rangeOfKey));
+        pipeline.stage(change);
+      }
+      return null;
+    } finally {
+      if (claimed !== null && change.order === 0) claims.release(claimed, null);
+    }
+  }
+
+  /** Locks and checks the unique values of a change. Returns false if it must be decided again on durable values. */
+  private *claim({ keys, settings, transaction }: ChangeRequest, change: Change): Steps<boolean> {
+    const { claims, reservations } = this.options;
+    const passage = reservations.beginPassage(keys);
+    try {
+      change.claimed = yield* claims.acquire(change.writes, keys, settings);
+      return change.claimed !== null;
+    } catch (error) {
+      if (!isRingletError(error, 'RINGLET_UNIQUE_VIOLATION')) throw error;
+      // A transaction that saw the value as free must run again, because it may then decide otherwise.
+      transaction?.validate(NONE, NONE);
+      if (
+        change.assumptions.length > 0 ||
+        change.seen.some(({ batch }) => batch.state !== 'committed')
+      )
+        return false;
+      throw error;
+    } finally {
+      reservations.endPassage(passage);
+    }
+  }
+
+  // -------------------------------------------------------------------------------------- Reads
+
+  /** Returns the staged write of an item if the change may build on it. */
+  private stagedOf(key: RecordKey, change: Change): FoundItem | null {
+    const staged = this.options.pipeline.latest.get(key);
+    if (change.isAlone || staged?.change.isSound !== true) return null;
+    change.seen.push(staged.change);
+    const { sequenceNumber, value, expiresMs } = staged.write;
+    return { sequenceNumber, value, expiresMs, isOnMajority: true };
+  }
+
+  private *readLatest(
+    request: ChangeRequest,
+    change: Change,
+    prefetched: PrefetchedItems | undefined,
+  ): Steps<FoundItem[]> {
+    const { lockedReads, tracker, pipeline } = this.options;
+    const { locations, settings, scanned } = request;
+    const reads: Steps<void>[] = [];
+    const found: FoundItem[] = [];
+    for (const location of locations) {
+      const key = location.recordKey;
+      const known = pipeline.latest.has(key)
+        ? this.stagedOf(key, change)
+        : (confirmScanned(tracker, key, scanned) ??
+          lockedReads.cached(location, settings) ??
+          this.assumeNew(request, change, location));
+      if (known === null)
+        reads.push(this.readInto(found, found.length, location, prefetched?.get(key), settings));
+      found.push(known!);
+    }
+    if (reads.length > 0) yield* all(reads);
+    return found;
+  }
+
+  private *readInto(
+    found: FoundItem[],
+    at: number,
+    location: ItemLocation,
+    prefetch: Task<FoundItem | null> | undefined,
+    settings: TimedSettings,
+  ): Steps<void> {
+    found[at] =
+      (prefetch && (yield* prefetch.join())) ??
+      (yield* this.options.lockedReads.current(location, settings));
+  }
+
+  /**
+   * An item that a transaction writes without reading it is normally new. If others queue behind the transaction, it
+   * assumes so instead of waiting for the nodes, and its batch checks that before it sends anything.
+   */
+  private assumeNew(
+    { transaction, settings }: ChangeRequest,
+    change: Change,
+    location: ItemLocation,
+  ): FoundItem | null {
+    const { time, mayBeInDoubt, isHealthy } = this.options;
+    const { recordKey, partition } = location;
+    if (
+      !change.isContended ||
+      transaction!.reads.has(recordKey) ||
+      mayBeInDoubt(location) ||
+      !isHealthy(partition, settings)
+    )
+      return null;
+    if ((this.cautiousUntilMs.get(splitRecordKey(recordKey).name) ?? 0) > time.nowMs) return null;
+    change.assumptions = [...change.assumptions, new Task(this.checkNew(location, change))];
+    return NO_ITEM;
+  }
+
+  private *checkNew(location: ItemLocation, { settings }: Change): Steps<boolean> {
+    const { time, requests } = this.options;
+    try {
+      if (
+        (yield* requests.read(location, { ...settings, signal: null, isBatched: true }))
+          .sequenceNumber === 0
+      )
+        return true;
+    } catch {
+      // The change reads the item again when it runs alone, and reports the error then.
+    }
+    if (this.cautiousUntilMs.size === CAUTIOUS_COUNT_MAX) this.cautiousUntilMs.clear();
+    this.cautiousUntilMs.set(splitRecordKey(location.recordKey).name, time.nowMs + CAUTIOUS_MS);
+    return false;
+  }
+
+  /** Reads the value that an unconditional write replaces, if an index or a watch needs it. */
+  private *readReplaced(
+    location: ItemLocation,
+    { isNew }: NewValue,
+    settings: TimedSettings,
+  ): Steps<FoundItem | null> {
+    const { pipeline, unfinished, indexes, tracker, lockedReads } = this.options;
+    const key = location.recordKey;
+    if (pipeline.latest.has(key)) yield* pipeline.awaitKey(key, settings);
+    if (unfinished.size > 0) yield* unfinished.finishFirst(key, settings);
+    if (isNew === true) return NO_ITEM;
+    return indexes.of(key) === null && !tracker.needsOldValue(key)
+      ? null
+      : yield* lockedReads.currentUnlessCorrupt(location, settings);
+  }
+
+  /** Returns the items for a callback, and holds the expiry of those that are live. */
+  private itemsOf(
+    keys: readonly RecordKey[],
+    found: readonly FoundItem[],
+    seenMs: number,
+    held: ExpiryHold[],
+  ): Item[] {
+    const { holds, pipeline } = this.options;
+    return mapList(found, (write, at) => {
+      const hold = holds.addLocked(keys[at]!, write, seenMs);
+      if (hold !== null) held.push(hold);
+      // A codec may pass the bytes of a staged write to a callback that mutates them.
+      return pipeline.latest.has(keys[at]!)
+        ? ownCopy(itemAt(write, seenMs))
+        : itemAt(write, seenMs);
+    });
+  }
+
+  // ------------------------------------------------------------------------------------- Writes
+
+  /** The writes of a change share one sequence number, which is greater than all earlier ones. */
+  private prepareWrites(
+    change: Change,
+    locations: readonly ItemLocation[],
+    decision: Decision,
+    found: readonly (FoundItem | null)[],
+    seenMs: number,
+  ): void {
+    const { time, nextSequenceNumber } = this.options;
+    const numbers = mapList(found, (item) => item?.sequenceNumber ?? 0);
+    const writes: StagedWrite[] = [];
+    const { wallMs } = time;
+    let sequenceNumber = 0;
+    for (let at = 0; at < decision.length; at++) {
+      const next = decision[at]!;
+      if (next === null) continue;
+      sequenceNumber ||= nextSequenceNumber(Math.max(...numbers), change.settings);
+      numbers[at] = sequenceNumber;
+      writes.push({
+        location: locations[at]!,
+        write: writeOf(next, sequenceNumber, wallMs),
+        before: found[at]!,
+        seenMs,
+        entries: null,
+      });
+    }
+    change.writes = writes;
+    change.result = numbers;
+  }
+
+  /** Every value is indexed, even if it is never stored, so that an invalid one fails only its own call. */
+  private *prepareEntries(change: Change, decision: Decision): Steps<void> {
+    const { time, indexes, bytesIndexer, requests } = this.options;
+    const { writes, settings } = change;
+    if (writes.every(({ location }) => indexes.of(location.recordKey) === null)) return;
+    // The write waits before it computes its entries, which can take much more memory than its value.
+    if (requests.entryWindow.isFull) yield* requests.entryWindow.awaitRoom(settings);
+    const slices = writes.length > GROUP_COUNT_MAX ? new TimeSlices(time) : null;
+    const steps: Steps<StagedWrite>[] = [];
+    for (const next of decision) {
+      if (next === null) continue;
+      if (slices?.admit() === false) yield* slices.pause();
+      const step = this.withEntries(writes[steps.length]!, next.indexer ?? bytesIndexer, settings);
+      steps.push(slices === null ? step : new Task(step).join());
+    }
+    change.writes = yield* all(steps);
+    change.entries =
+      writes.length === 1
+        ? (change.writes[0]!.entries?.changed ?? NONE)
+        : change.writes.flatMap(({ entries }) => entries?.changed ?? NONE);
+  }
+
+  private *withEntries(
+    written: StagedWrite,
+    indexer: Indexer,
+    settings: TimedSettings,
+  ): Steps<StagedWrite> {
+    const { indexes, itemIndexes } = this.options;
+    const { location, before, write, seenMs } = written;
+    const map = indexes.of(location.recordKey);
+    if (map === null) return written;
+    const entries = yield* itemIndexes.compare(map, location, before, write, indexer, settings);
+    entries.changed = itemIndexes.changedEntries(
+      entries,
+      location,
+      before?.expiresMs ?? ABSENT_MS,
+      write.expiresMs,
+    );
+    return { location, write, before, seenMs, entries };
+  }
+
+  /** Returns true if the partitions of some records respond within a quarter of the remaining time. */
+  private *probe(change: Change, locations: readonly ItemLocation[]): Steps<boolean> {
+    const { time, requests } = this.options;
+    const unknown = new Map<PartitionId, ItemLocation>();
+    for (const one of locations)
+      if ((this.probedUntilMs.get(one.partition) ?? 0) <= time.nowMs)
+        unknown.set(one.partition, one);
+    const settings = {
+      ...change.settings,
+      endMs: time.nowMs + (change.settings.endMs - time.nowMs) / 4,
+    };
+    try {
+      yield* all(Array.from(unknown.values(), (location) => requests.read(location, settings)));
+    } catch {
+      return false;
+    }
+    for (const partition of unknown.keys())
+      this.probedUntilMs.set(partition, time.nowMs + PROBED_MS);
+    change.isProbed = true;
+    return true;
+  }
+}
+
+/** True if two full batches are waiting ahead of a change. */
+function isFarBehind({ batch, order }: Change): boolean {
+  return (
+    order > 0 &&
+    batch.predecessors.some(({ predecessors }) => predecessors.some(({ isWaiting }) => isWaiting))
+  );
+}

@@ -1,0 +1,429 @@
+/**
+ * Pipelined group commit. A decided change is staged here, and releases its locks before any fsync. If it conflicts
+ * with no pending change, it commits by itself. Otherwise, it joins the batch that follows those changes. A batch has
+ * one intent, and writes each item once.
+ *
+ * Invariants:
+ *
+ * 1. Two changes conflict if one writes what the other reads or writes. They commit in the order of their staging,
+ *    or together.
+ * 2. A batch sends nothing until its predecessors have committed. If one fails or is in doubt, all of its successors
+ *    are withdrawn, and their changes run again. The changes of a failed batch run again alone.
+ * 3. A change shares a commit only if its partitions are available, because an intent cannot be withdrawn.
+ * 4. A batch never waits for the lock of an item or of a unique value. Unique values stay locked until it ends.
+ */
+import { type PartitionId, type RecordKey, SEQUENCE_KEY } from '../../core/base/address.ts';
+import { callName } from '../../core/base/check.ts';
+import { Deadlines } from '../../core/base/deadlines.ts';
+import type { LockObserver } from '../../core/base/key-queue.ts';
+import { all, run, type Steps } from '../../core/base/steps.ts';
+import type { StepTime } from '../../core/base/time.ts';
+import { NO_EXPIRY } from '../../core/clock/version-set.ts';
+import { isRingletError, problemOf, reworded } from '../../core/errors.ts';
+import type { ItemLocation, ItemWrite } from '../../map-contract/format/item.ts';
+import { GROUP_COUNT_MAX } from '../../map-contract/format/transaction-limits.ts';
+import { CHANGE_BYTES } from '../../map-contract/store/change-queue.ts';
+import type { Committer } from '../commit/committer.ts';
+import { countWrites } from '../commit/counted-writes.ts';
+import type { LockedReads } from '../reads/locked-reads.ts';
+import type { TimedSettings } from '../requests/item-requests.ts';
+import { RangeIndex } from '../tracking/range-index.ts';
+import type { WriteHistory } from '../tracking/write-history.ts';
+import type { StagedChange, WriteTracker } from '../tracking/write-tracker.ts';
+import type { StagedWrite, UniqueClaims } from '../unique/unique-claims.ts';
+import {
+  abandonedWaitError,
+  Batch,
+  byRank,
+  type Change,
+  coalesce,
+  NONE,
+  waitInTime,
+} from './batch.ts';
+import { RerunOrder } from './rerun-order.ts';
+
+export interface PipelineOptions {
+  readonly time: StepTime;
+  readonly tracker: WriteTracker;
+  readonly history: WriteHistory;
+  readonly committer: Committer;
+  readonly claims: UniqueClaims;
+  readonly lockedReads: LockedReads;
+  readonly intentPartition: PartitionId;
+  /** True if a majority of a partition's replica nodes is known to be up and reachable. */
+  readonly isHealthy: (partition: PartitionId, settings: TimedSettings) => boolean;
+  readonly watchBytesMax: number;
+  /** Lets the simulator follow the order of staging. */
+  readonly onStaged?: ((change: StagedChange, isWithdrawn: boolean) => void) | undefined;
+  /** Called before a commit of several changes is sent, with the number of its items. */
+  readonly onCombinedWrite?: ((itemCount: number) => void) | undefined;
+}
+
+/** The latest write of an item that has not been committed. */
+export interface StagedItem {
+  readonly change: Change;
+  readonly write: ItemWrite;
+}
+
+/** The limits of a batch, all of whose values stay in memory until they are published. */
+const BATCH_BYTES_MAX = 4 * 1024 * 1024;
+const BATCH_CHANGE_COUNT_MAX = 2048;
+
+export class Pipeline {
+  /** The changes that are staged or in doubt, in the order of their staging. */
+  readonly changes: Set<Change> = new Set();
+  readonly latest: Map<RecordKey, StagedItem> = new Map();
+  readonly reruns: RerunOrder = new RerunOrder();
+  readonly deadlines: Deadlines;
+  /** The caches of other processes, for which a key counts as locked until its write has committed. */
+  readonly observers: Set<LockObserver> = new Set();
+  private readonly options: PipelineOptions;
+  private readonly readers = new RangeIndex<Change>();
+  private lastOrder = 0;
+
+  constructor(options: PipelineOptions) {
+    this.options = options;
+    this.deadlines = new Deadlines(options.time);
+    options.history.staged = this.changes;
+  }
+
+  // ------------------------------------------------------------------------------------ Staging
+
+  /** Returns the pending batches with which a change conflicts. */
+  conflictsOf({ seen, writes, entries }: Change): readonly Batch[] {
+    if (seen.length === 0 && this.readers.isEmpty) return NONE;
+    const batches: Batch[] = [];
+    const readers = this.readers.isEmpty
+      ? NONE
+      : this.readers.ownersOf([
+          ...writes.map(({ location }) => location.recordKey),
+          ...entries.map(({ entry }) => entry.recordKey),
+        ]);
+    for (const others of [seen, readers])
+      for (const { batch } of others)
+        if (batch.state !== 'committed' && !batches.includes(batch)) batches.push(batch);
+    return batches;
+  }
+
+  /** Returns the records that a change adds to a shared commit, and whose partitions may be unavailable. */
+  doubtfulOf({ writes, entries, settings }: Change): readonly ItemLocation[] {
+    const { isHealthy, intentPartition } = this.options;
+    const first = writes[0];
+    // A write that expires or deletes an item may first have to remove an applied intent.
+    const needsIntent = writes.length > 1 || first?.write.expiresMs !== NO_EXPIRY;
+    if (
+      first === undefined ||
+      (!needsIntent && entries.length === 0 && this.latest.has(first.location.recordKey))
+    )
+      return NONE;
+    const locations = [
+      ...writes.map(({ location }) => location),
+      ...entries.map(({ entry }) => entry),
+    ];
+    if (needsIntent) locations.push({ partition: intentPartition, recordKey: SEQUENCE_KEY });
+    return locations.filter(({ partition }) => !isHealthy(partition, settings));
+  }
+
+  /** The caller must hold the locks of the written items, and everything that the change has seen must be sound. */
+  stage(change: Change): void {
+    const conflicts = this.conflictsOf(change);
+    const mayShare =
+      (conflicts.length > 0 || change.isContended) &&
+      !change.isAlone &&
+      (change.isProbed || this.doubtfulOf(change).length === 0);
+    const batch = mayShare ? this.batchFor(change, conflicts) : new Batch();
+    if (!mayShare) batch.state = 'sealed';
+    for (const other of conflicts)
+      if (other !== batch && other.changes.length > 0) batch.follow(other);
+    change.order = ++this.lastOrder;
+    change.batch = batch;
+    change.seen.length = 0;
+    batch.changes.push(change);
+    this.changes.add(change);
+    this.publish(change);
+    if (change.ranges.size > 0) this.readers.add(change);
+    this.options.history.stage(change);
+    this.options.onStaged?.(change, false);
+    if (batch.changes.length === 1) this.startIfReady(batch);
+    if (batch.isWaiting) this.startTiming(change);
+  }
+
+  /** Lets a change of one key that writes nothing share the outcome of the write that it has seen. */
+  addFollower(change: Change): void {
+    change.batch = change.seen[0]!.batch;
+    change.batch.followers ??= [];
+    change.batch.followers.push(change);
+    this.startTiming(change);
+  }
+
+  private startTiming(change: Change): void {
+    change.deadline = this.deadlines.add(change.settings.endMs, () => this.abandon(change));
+    change.settings.signal?.addEventListener('abort', change.deadline.onDue);
+  }
+
+  private publish(change: Change): void {
+    for (const { location, write } of change.writes)
+      this.latest.set(location.recordKey, { change, write });
+  }
+
+  /** Merges the open batches among a change's conflicts, or returns a new one if that would exceed a limit. */
+  private batchFor({ writes, settings }: Change, conflicts: readonly Batch[]): Batch {
+    const open = conflicts.filter(({ state }) => state === 'open');
+    let [itemCount, changeCount, ownBytes] = [0, 1, 0];
+    for (const { location, write } of writes) {
+      if (this.latest.get(location.recordKey)?.change.batch.state !== 'open') itemCount++;
+      ownBytes += CHANGE_BYTES + (write.value?.length ?? 0);
+    }
+    let bytes = ownBytes;
+    for (const other of open) {
+      itemCount += other.itemCount;
+      changeCount += other.changes.length;
+      bytes += other.bytes;
+    }
+    // A watch receives all changes at once, with their old values, and must have room for them.
+    const fits =
+      itemCount <= GROUP_COUNT_MAX &&
+      changeCount <= BATCH_CHANGE_COUNT_MAX &&
+      bytes <= Math.min(BATCH_BYTES_MAX, this.options.watchBytesMax / 8);
+    // Writes of single items need no intent, so they must not come to depend on its partition.
+    const addsIntent =
+      itemCount > 1 && writes.length <= 1 && open.every((other) => other.itemCount <= 1);
+    const mayJoin =
+      open.length > 0 &&
+      fits &&
+      !addsIntent &&
+      conflicts.every(({ state }) => state !== 'in-doubt') &&
+      open.every(({ changes }) => haveSameRoute(changes[0]!.settings, settings));
+    const batch = mayJoin ? open[0]! : new Batch();
+    batch.itemCount = mayJoin ? itemCount : writes.length;
+    batch.bytes = mayJoin ? bytes : ownBytes;
+    if (mayJoin && open.length > 1) this.merge(batch, open.slice(1));
+    return batch;
+  }
+
+  private merge(batch: Batch, others: readonly Batch[]): void {
+    for (const other of others) {
+      other.state = 'failed';
+      for (const change of other.changes) change.batch = batch;
+      batch.changes.push(...other.changes.splice(0));
+      for (const earlier of other.predecessors) batch.follow(earlier);
+      batch.followers = [...(batch.followers ?? NONE), ...(other.followers ?? NONE)];
+      batch.onSettled(() => other.wake());
+    }
+    batch.changes.sort((one, other) => one.order - other.order);
+  }
+
+  // --------------------------------------------------------------------------------- Committing
+
+  private startIfReady(batch: Batch, mayLinger = true): void {
+    const { afterMicrotasks } = this.options.time;
+    if (!batch.isWaiting || batch.predecessors.length > 0) return;
+    if (mayLinger && batch.state === 'open' && afterMicrotasks !== undefined) {
+      // The callers that the last commit has answered can then join this batch, instead of the one after it.
+      void Promise.resolve()
+        .then(afterMicrotasks)
+        .then(() => this.startIfReady(batch, false));
+      return;
+    }
+    batch.state = 'writing';
+    if (batch.changes.length === 1) this.stopTiming(batch.changes[0]!);
+    const { settings } = batch;
+    run(
+      this.store(batch, settings),
+      (culprits) =>
+        culprits === null ? this.onCommitted(batch) : this.withdraw([batch], culprits),
+      (error) => this.onFailed(batch, error, settings),
+    );
+  }
+
+  /** Returns `null` if the batch has committed. Otherwise, it had no effect, and the returned changes must run alone. */
+  private *store(batch: Batch, settings: TimedSettings): Steps<readonly Change[] | null> {
+    const { tracker, committer, onCombinedWrite } = this.options;
+    const { changes } = batch;
+    const isShared = changes.length > 1;
+    for (const change of changes)
+      for (const check of change.assumptions) if (!(yield* check.join())) return [change];
+    let each = isShared ? changes.flatMap(({ writes }) => writes) : changes[0]!.writes;
+    if (each.length === 0) return null;
+    if (each.some(this.wantsOldValue))
+      each = yield* all(each.map((one) => this.withOldValue(one, settings)));
+    const writes = isShared ? coalesce(each) : each;
+    if (isShared) onCombinedWrite?.(writes.length);
+    batch.commit = tracker.begin(writes, each, settings.isBatched === true, changes);
+    return (yield* committer.commit(batch.commit, writes, settings)) ? null : changes;
+  }
+
+  private readonly wantsOldValue = ({ location, before }: StagedWrite): boolean =>
+    before === null && this.options.history.wantsOldValue(location.recordKey);
+
+  /** The read gets half of the remaining time, so that the write can still succeed without it. */
+  private *withOldValue(written: StagedWrite, settings: TimedSettings): Steps<StagedWrite> {
+    const { lockedReads, time } = this.options;
+    try {
+      const endMs = (time.nowMs + settings.endMs) / 2;
+      return {
+        ...written,
+        before:
+          written.before ??
+          (yield* lockedReads.committed(written.location, { ...settings, endMs })),
+      };
+    } catch {
+      return written;
+    }
+  }
+
+  private onCommitted(batch: Batch): void {
+    const { changes } = batch;
+    const successors = batch.successors ?? NONE;
+    batch.state = 'committed';
+    batch.successors = null;
+    for (const change of changes) this.remove(change);
+    for (const next of successors) {
+      next.predecessors = next.predecessors.filter((other) => other !== batch);
+      // A batch must not keep collecting predecessors that are younger than itself.
+      if (
+        next.state === 'open' &&
+        next.predecessors.length > 0 &&
+        changes[0]!.order > next.changes[0]!.order
+      )
+        next.state = 'sealed';
+    }
+    for (const observer of this.observers)
+      for (const { location } of batch.commit?.items ?? NONE)
+        observer.onUnlocked(location.recordKey);
+    // Reads that wait for this commit go ahead of the next one.
+    batch.wake();
+    for (const next of successors) this.startIfReady(next);
+    for (const change of batch.callers) {
+      const { settings, writes, entries } = change;
+      if (settings.meter !== undefined && writes.length > 0) countWrites(settings, writes, entries);
+      this.release(change);
+      change.end('done');
+    }
+  }
+
+  private remove(change: Change): void {
+    this.changes.delete(change);
+    if (change.ranges.size > 0) this.readers.delete(change);
+    for (const { location } of change.writes)
+      if (this.latest.get(location.recordKey)?.change === change)
+        this.latest.delete(location.recordKey);
+  }
+
+  private release(change: Change): void {
+    const { claimed } = change;
+    this.stopTiming(change);
+    change.claimed = null;
+    if (claimed !== null) this.options.claims.release(claimed, change.batch.commit);
+  }
+
+  private stopTiming({ deadline, settings }: Change): void {
+    if (deadline === null) return;
+    this.deadlines.cancel(deadline);
+    settings.signal?.removeEventListener('abort', deadline.onDue);
+  }
+
+  // ----------------------------------------------------------------------------------- Failures
+
+  private onFailed(batch: Batch, error: unknown, { caller }: TimedSettings): void {
+    const { changes, commit } = batch;
+    if (commit?.state !== 'in-doubt') {
+      this.withdraw([batch], changes, () => changes.length === 1 && changes[0]!.reject(error));
+      return;
+    }
+    batch.state = 'in-doubt';
+    this.options.tracker.afterEnd(commit, () =>
+      commit.state === 'committed' ? this.onCommitted(batch) : this.withdraw([batch], NONE),
+    );
+    this.withdraw(batch.successors ?? NONE, NONE, () => {
+      for (const change of batch.callers) {
+        this.release(change);
+        change.reject(
+          changes.length === 1 && change === changes[0]
+            ? error
+            : sharedError(error, caller, change),
+        );
+      }
+      batch.wake();
+    });
+  }
+
+  /**
+   * Removes batches that have stored nothing, together with all of their successors.
+   *
+   * @param report Rejects the callers that must not run again.
+   */
+  private withdraw(
+    first: readonly Batch[],
+    culprits: readonly Change[],
+    report?: () => void,
+  ): void {
+    const batches = new Set(first);
+    for (const { successors } of batches) for (const next of successors ?? NONE) batches.add(next);
+    const pending = [...batches].filter(({ state }) => state !== 'failed');
+    const changes = pending.flatMap((batch) => batch.callers).sort(byRank);
+    for (const batch of pending) batch.state = 'failed';
+    for (const change of changes) {
+      this.remove(change);
+      this.options.history.withdraw(change);
+      this.options.onStaged?.(change, true);
+      if (change.outcome === null) this.reruns.add(change.turn);
+    }
+    // The writes that the withdrawn ones have replaced are the latest again.
+    if (pending.some(({ predecessors }) => predecessors.length > 0))
+      for (const change of this.changes) this.publish(change);
+    for (const change of changes) this.release(change);
+    report?.();
+    const alone = new Set(culprits);
+    for (const change of changes) change.end(alone.has(change) ? 'rerun-alone' : 'rerun');
+    for (const batch of pending) batch.wake();
+  }
+
+  /** Fails a change whose signal is aborted or whose deadline has passed. */
+  private abandon(change: Change): void {
+    const { batch, writes, settings } = change;
+    this.stopTiming(change);
+    if (batch.isWaiting && writes.length > 0) {
+      // Staged again, the others would be withdrawn once more at each further deadline.
+      const late = settings.signal?.aborted === true ? NONE : batch.changes;
+      this.withdraw([batch], late, () => change.reject(abandonedWaitError(settings, true)));
+    } else change.reject(abandonedWaitError(settings, writes.length === 0));
+  }
+
+  // ------------------------------------------------------------------------------------ Waiting
+
+  /**
+   * Waits until a change has committed, has been withdrawn or is in doubt.
+   *
+   * @throws {RingletError} Always definite.
+   */
+  *awaitChange({ batch }: Change, settings: TimedSettings): Steps<void> {
+    if (batch.isRunning)
+      yield* waitInTime(this.deadlines, settings, (resume) => batch.onSettled(resume));
+  }
+
+  /** Works like {@link awaitChange} for the writes of a key so far. Returns the last one if it has committed. */
+  *awaitKey(key: RecordKey, settings: TimedSettings): Steps<ItemWrite | null> {
+    for (let staged = this.latest.get(key); staged !== undefined; staged = this.latest.get(key)) {
+      yield* this.awaitChange(staged.change, settings);
+      const { state, commit } = staged.change.batch;
+      if (state === 'committed')
+        return commit!.items.find(({ location }) => location.recordKey === key)!.write;
+      if (state === 'in-doubt') break;
+    }
+    return null;
+  }
+}
+
+/** True if two changes have the same coordinator and write quorum. */
+function haveSameRoute(one: TimedSettings, other: TimedSettings): boolean {
+  return one.coordinatorId === other.coordinatorId && one.replication.w === other.replication.w;
+}
+
+/** Returns a change's own copy of the error of a shared commit, which names the operation `writer`. */
+function sharedError(error: unknown, writer: string, { settings, writes }: Change): unknown {
+  if (!isRingletError(error)) return error;
+  return reworded(error, problemOf(error).replace(callName(writer), callName(settings.caller)), {
+    definite: writes.length === 0,
+  });
+}
