@@ -1,7 +1,7 @@
 /** Mutants that make a request fail or wait although its keys have a responsive quorum. */
 import type { Mutant } from '../mutant.ts';
 
-const combined = 'lib/sequencer/combining/combined-write.ts';
+const pipeline = 'lib/sequencer/pipeline/pipeline.ts';
 const failover = 'lib/api/client/failover.ts';
 
 export const availabilityMutants: readonly Mutant[] = [
@@ -61,20 +61,13 @@ export const availabilityMutants: readonly Mutant[] = [
     bug: 'updates of different items share a transaction, and fail if the intent partition is unavailable',
     checkers: ['test'],
     changes: [
+      { file: pipeline, replace: '!addsIntent &&', by: '' },
+      // The updates would otherwise succeed when they run again alone.
       {
-        file: combined,
-        replace:
-          '    if (addsItem && (this.items.size === 1 || writes.length === 1)) return false;\n',
-        by: '',
+        file: pipeline,
+        replace: 'changes.length === 1 && changes[0]!.reject(error)',
+        by: 'changes.map((one) => one.reject(error))',
       },
-      // The batch keeps the locks of a read-only transaction, which connect the items.
-      {
-        file: 'lib/sequencer/combining/change-batch.ts',
-        replace: '      this.releaseUnused(keys);\n',
-        by: '',
-      },
-      { file: combined, replace: 'if (this.changes.length === 1) {', by: '{' },
-      { file: combined, replace: 'changes.length > 1 && isRingletError(error)', by: 'false' },
     ],
     test: {
       file: 'test/sim/map-combining-isolation.test.ts',

@@ -117,8 +117,8 @@ export const indexCountMutants: readonly Mutant[] = [
     changes: [
       {
         file: overrides,
-        replace: ': first.beforeMs',
-        by: ': first.afterMs',
+        replace: '? first.beforeMs',
+        by: '? first.afterMs',
       },
     ],
     test: { file, title: 'a concurrent write that fails' },

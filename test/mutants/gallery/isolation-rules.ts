@@ -63,8 +63,8 @@ export const isolationRuleMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'lib/sequencer/tracking/write-history.ts',
-        replace: 'shownAt <= position ? write : before',
-        by: 'before',
+        replace: 'first.shownAt > position',
+        by: 'true',
       },
     ],
     test: { file: 'test/sim/isolation/full-disk.test.ts', title: 'on a full disk' },

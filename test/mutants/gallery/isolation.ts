@@ -5,7 +5,7 @@ import type { Mutant } from '../mutant.ts';
 const session = 'lib/sequencer/isolation/snapshot-session.ts';
 const overrides = 'lib/sequencer/tracking/count-overrides.ts';
 const history = 'lib/sequencer/tracking/write-history.ts';
-const committer = 'lib/sequencer/commit/committer.ts';
+const runner = 'lib/sequencer/pipeline/change-runner.ts';
 
 type Detector = Pick<Mutant, 'checkers' | 'test' | 'plan' | 'isBulk'>;
 
@@ -42,8 +42,8 @@ function mutant(
 export const isolationMutants: readonly Mutant[] = [
   mutant('phantom', 'a transaction ignores an insert into a range that it has read', isolationRun, [
     history,
-    '.some(isEffective)) return true;',
-    '.some((one) => isEffective(one) && one.before?.value)) return true;',
+    'if (endsUnseen(reader, chain))',
+    'if (endsUnseen(reader, chain.filter((one) => one.before?.value)))',
   ]),
   mutant(
     'write-skew',
@@ -66,7 +66,7 @@ export const isolationMutants: readonly Mutant[] = [
     ';',
   ]),
   mutant('snapshot-includes-pending-write', 'a snapshot shows a write in flight', isolationRun, [
-    session,
+    history,
     '.find(isEffective)',
     '.find((one) => isEffective(one) && one.endedAt !== Infinity)',
   ]),
@@ -74,10 +74,7 @@ export const isolationMutants: readonly Mutant[] = [
     'commit-ignores-expiry-in-history',
     'a transaction commits although an item that it has read has expired',
     isolationRun,
-    [
-      'lib/sequencer/access/isolation-host.ts',
-      'this.options.sequencer.snapshots.holdExpiring(session, expiring);',
-    ],
+    ['lib/sequencer/access/isolation-host.ts', 'snapshots.holdExpiring(session, expiring);'],
   ),
   mutant(
     'validation-ignores-write-in-doubt',
@@ -100,16 +97,16 @@ export const isolationMutants: readonly Mutant[] = [
     ],
   ),
   mutant(
-    'commit-has-no-read-guard',
+    'write-overtakes-reader',
     'a write overtakes a transaction that has read its key',
     byTest('whose commit is slow'),
-    [committer, 'if (reads !== null) this.guards.add(commit, reads);'],
+    [runner, 'change.ranges = transaction.reads', 'transaction.reads'],
   ),
   mutant(
-    'commit-in-doubt-has-no-read-guard',
+    'write-overtakes-reader-in-doubt',
     'a write overtakes a transaction in doubt that has locked its key',
     byTest('in doubt that has read its key'),
-    [committer, 'if (locked.size > writes.length) this.guards.add(commit, locked);'],
+    [runner, 'change.ranges = new RangeSet(unchanged.map(rangeOfKey))'],
   ),
   mutant(
     'count-after-crash-is-torn',

@@ -6,7 +6,7 @@ import type { Mutant } from '../mutant.ts';
 
 const unfinished = 'lib/sequencer/intents/unfinished-changes.ts';
 const writer = 'lib/sequencer/commit/committer.ts';
-const combined = 'lib/sequencer/combining/combined-write.ts';
+const pipeline = 'lib/sequencer/pipeline/pipeline.ts';
 const indexes = 'lib/sequencer/index/item-indexes.ts';
 const inDoubtWrites = 'lib/sequencer/recovery/in-doubt-writes.ts';
 const requests = 'lib/sequencer/requests/item-requests.ts';
@@ -57,9 +57,9 @@ export const mapMutants: readonly Mutant[] = [
     checkers: ['I19', 'I20'],
     changes: [
       {
-        file: combined,
-        replace: '    try {\n      const { committer }',
-        by: '    for (const decided of changes) if (decided.writes.length > 0) report(decided);\n    try {\n      const { committer }',
+        file: pipeline,
+        replace: 'if (isShared) onCombinedWrite?.(writes.length);',
+        by: "if (isShared) for (const change of changes) change.end('done');",
       },
       // Without a watch, only the loss of an acknowledged write can reveal the bug.
       {
@@ -76,9 +76,9 @@ export const mapMutants: readonly Mutant[] = [
     checkers: ['I19', 'I20'],
     changes: [
       {
-        file: combined,
-        replace: ' && !change.request.keys.some((key) => this.items.has(key))',
-        by: '',
+        file: 'lib/sequencer/pipeline/change-runner.ts',
+        replace: 'isRead && pipeline.conflictsOf(change).length === 0',
+        by: 'isRead',
       },
     ],
     plan: contended,

@@ -4,6 +4,7 @@ import type { Mutant } from '../mutant.ts';
 
 const claims = 'lib/sequencer/unique/unique-claims.ts';
 const holders = 'lib/sequencer/unique/value-holders.ts';
+const runner = 'lib/sequencer/pipeline/change-runner.ts';
 const search = 'lib/sequencer/unique/value-search.ts';
 
 type Detector = Pick<Mutant, 'checkers' | 'test' | 'plan' | 'isBulk'>;
@@ -73,16 +74,10 @@ export const uniqueMutants: readonly Mutant[] = [
     'false &&',
   ]),
   mutant('combined-claims', 'a shared write hides a duplicate', byTest('queued writes'), [
-    'lib/sequencer/combining/combined-write.ts',
-    'return writes.some((one) => one.entries !== null && claimsOfWrite(one, one.entries).length > 0);',
-    'return false;',
+    runner,
+    'change.writes.some(this.options.claims.concerns)',
+    'change.seen.length === 0 && change.writes.some(this.options.claims.concerns)',
   ]),
-  mutant(
-    'deletes-queued-write',
-    'a claim deletes an item after its next write',
-    byTest('survives the reuse'),
-    ['lib/sequencer/combining/change-batch.ts', 'if (this.write.isExclusive) return;'],
-  ),
   mutant(
     'expired-swap',
     'writers of expired items wait for each other',
@@ -91,7 +86,8 @@ export const uniqueMutants: readonly Mutant[] = [
   ),
   mutant('forgets-doubt', 'the claim of a transaction in doubt is lost', byTest('in doubt'), [
     claims,
-    "if (commit?.state === 'in-doubt') this.inDoubt.set(commit, claims);",
+    "commit?.state === 'in-doubt'",
+    'false',
   ]),
   mutant('early-release', 'a value is reused before its release commits', byTest('commit order'), [
     holders,
@@ -99,7 +95,7 @@ export const uniqueMutants: readonly Mutant[] = [
     "return 'free';",
   ]),
   mutant('stale-violation', 'a transaction is rejected instead of retried', byTest('runs again'), [
-    'lib/sequencer/commit/committer.ts',
-    "if (isRingletError(error, 'RINGLET_UNIQUE_VIOLATION')) validate?.();",
+    runner,
+    'transaction?.validate(NONE, NONE);',
   ]),
 ];
