@@ -517,7 +517,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
    * outcome, and counts their work. The trace includes read repairs and hinted handoffs. Tracing does
    * not change the path of a request, unless you pass `useCoordinators`.
    *
-   * Concurrent requests from other code are not recorded, but a combined write appears in the traces of
+   * Concurrent requests from other code are not recorded, but a shared commit appears in the traces of
    * all its callers. Requests from a client in another thread cannot be traced.
    *
    * @param work The function to trace. If it throws, reading the trace's `result` throws that

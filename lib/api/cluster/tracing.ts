@@ -141,7 +141,7 @@ export class TraceRecorder {
 
 interface RecordedRequest {
   readonly requestId: RequestId;
-  /** A combined write belongs to the traces of all its changes. */
+  /** A shared commit belongs to the traces of all its changes. */
   readonly recorders: readonly TraceRecorder[];
   isSent: boolean;
 }
@@ -270,7 +270,7 @@ export class Tracing implements ClientTracer {
   }
 
   onSend(target: ActorAddress, message: Message): Message {
-    // Another tracer has already added the trace ID if it shares a combined write with this one.
+    // Another tracer has already added the trace ID if it shares a commit with this one.
     const sent = message.kind === MessageKind.TracedRequest ? message.request : message;
     if (!isTraceable(sent)) return message;
     const { requestId } = sent;

@@ -124,7 +124,7 @@ export class WorkMeter {
   }
 }
 
-/** Passes the requests of a combined write on to the meters of all its changes. */
+/** Passes the requests of a shared commit on to the meters of all its changes. */
 export class SharedMeter extends WorkMeter {
   private readonly meters: ReadonlySet<WorkMeter>;
 

@@ -1,6 +1,6 @@
 /**
  * Counts the records that a committed change has written (`work-counts.ts`). A change counts as if it had
- * run alone, because write combining depends on timing.
+ * run alone, because batching depends on timing.
  */
 import type { RequestSettings } from '../../api/client/client.ts';
 import { splitRecordKey } from '../../core/base/address.ts';

@@ -1,6 +1,6 @@
 /**
  * The change feed, which converts the commits of the write tracker into changes of single items. The
- * changes of each item arrive in order, exactly once, and before the item's next change starts.
+ * changes of each item arrive in order, exactly once, and before the item's next commit starts.
  */
 
 import { writeAsItem } from '../../map-contract/format/item.ts';

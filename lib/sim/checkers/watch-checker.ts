@@ -32,7 +32,7 @@ export class WatchChecker {
   readonly onChange = ({ recordKey, item, before }: StoredChange): void => {
     const last = this.delivered.get(recordKey);
     if (last === undefined || this.losses.mayRevertItems) {
-      // Earlier numbers are kept, because combined changes are all delivered before any completes.
+      // Earlier numbers are kept, because batched changes are all delivered before any completes.
       const sequenceNumbers = (last?.sequenceNumbers ?? new Set<number>()).add(item.ticket);
       this.delivered.set(recordKey, { sequenceNumbers, item });
       return;

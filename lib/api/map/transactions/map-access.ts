@@ -164,6 +164,9 @@ export abstract class MapAccess {
    * If another write has changed a key or range that it has read, the callback runs again, so it should
    * have no other side effects. It never runs again after a commit whose outcome is unknown.
    *
+   * At a hot key, the callback can wait for other transactions, and see their writes before they are durable.
+   * You receive its result or its error only after those writes have committed.
+   *
    * A retry first reserves the keys that it wrote and the keys and ranges that it conflicted on, and other
    * writes there wait for it until their timeout. After a timeout in the callback, nothing is written.
    *

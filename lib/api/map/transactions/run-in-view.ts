@@ -63,7 +63,8 @@ export interface SnapshotOptions {
 /** The options of `transaction()` with an asynchronous callback. */
 export interface InteractiveTransactionOptions {
   /**
-   * The time in milliseconds for the entire transaction, including all attempts.
+   * The time in milliseconds for the entire transaction, including all attempts. Without it, an attempt that may
+   * wait at hot keys gets 25% more than the default time.
    *
    * @default no limit on the total, and the cluster's `requestTimeoutMs` for each attempt
    */
