@@ -163,7 +163,7 @@ export class Sequencer {
     const { onFailed, resume } = caller;
     const key = location.recordKey;
     const startMs = time.wallMs;
-    const overdue = holds.due(settings.enclosing);
+    const overdue = holds.due(settings.enclosing, [key]);
     const onDone = (item: Item): void => {
       const hasJustExpired =
         item.value === null && startMs < item.expiresMs && item.expiresMs <= time.wallMs;

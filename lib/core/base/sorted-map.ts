@@ -1,6 +1,6 @@
 /**
  * A map whose keys can be listed by range. New keys are sorted in only when a range is listed, so a map that is
- * never listed costs little more than a `Map`. To remove keys, build a new one.
+ * never listed costs little more than a `Map`. 
  */
 import { firstIndexOf, upperBound } from './search.ts';
 
@@ -10,7 +10,11 @@ const CHUNK_LENGTH_MAX = 512;
 export class SortedMap<Key extends string, Value> {
   private readonly values = new Map<Key, Value>();
   private readonly chunks: Key[][] = [];
-  private unsorted: Key[] = [];
+  private readonly unsorted = new Set<Key>();
+
+  get size(): number {
+    return this.values.size;
+  }
 
   get(key: Key): Value | undefined {
     return this.values.get(key);
@@ -18,7 +22,15 @@ export class SortedMap<Key extends string, Value> {
 
   set(key: Key, value: Value): void {
     const { size } = this.values;
-    if (this.values.set(key, value).size > size) this.unsorted.push(key);
+    if (this.values.set(key, value).size > size) this.unsorted.add(key);
+  }
+
+  delete(key: Key): void {
+    if (!this.values.delete(key) || this.unsorted.delete(key)) return;
+    const at = this.chunkOf(key);
+    const chunk = this.chunks[at]!;
+    chunk.splice(upperBound(chunk, key) - 1, 1);
+    if (chunk.length === 0) this.chunks.splice(at, 1);
   }
 
   /** Returns all entries in the order of their insertion. */
@@ -29,7 +41,7 @@ export class SortedMap<Key extends string, Value> {
   /** Yields the values of the keys from `from` (inclusive) to `to` (exclusive). */
   *between(from: Key, to: Key, isDescending = false): Iterable<Value> {
     const { chunks, values } = this;
-    if (this.unsorted.length > 0) this.sort();
+    if (this.unsorted.size > 0) this.sort();
     if (chunks.length === 0) return;
     const [start, step] = isDescending ? [to, -1] : [from, 1];
     let at = this.chunkOf(start);
@@ -52,7 +64,7 @@ export class SortedMap<Key extends string, Value> {
 
   private sort(): void {
     const { chunks } = this;
-    if (chunks.length === 0) chunks.push([this.unsorted.pop()!]);
+    if (chunks.length === 0) chunks.push([]);
     for (const key of this.unsorted) {
       const at = this.chunkOf(key);
       const chunk = chunks[at]!;
@@ -60,6 +72,6 @@ export class SortedMap<Key extends string, Value> {
       if (chunk.length > CHUNK_LENGTH_MAX)
         chunks.splice(at + 1, 0, chunk.splice(CHUNK_LENGTH_MAX / 2));
     }
-    this.unsorted = [];
+    this.unsorted.clear();
   }
 }

@@ -36,7 +36,7 @@ import type { Clocks } from '../../core/base/time.ts';
 import type { Ring } from '../../core/ring/ring.ts';
 import { isQueueIndex } from '../../map-contract/format/internal-indexes.ts';
 import type { ItemLocation } from '../../map-contract/format/item.ts';
-import { type EntryRange, entireIndex, isInRanges } from '../../map-contract/format/key-ranges.ts';
+import { type EntryRange, entireIndex } from '../../map-contract/format/key-ranges.ts';
 import type { MapIndex } from '../../map-contract/format/map-index.ts';
 import {
   hasFailed,
@@ -211,7 +211,11 @@ export class EntryTracker implements WriteObserver {
   }
 
   pendingIn(ranges: readonly EntryRange[]): PendingEntry[] {
-    return this.pending.filter(({ entry }) => isInRanges(ranges, entry.recordKey));
+    return [
+      ...new Set(
+        ranges.flatMap(({ from, to }) => [...this.options.writes.pendingEntries.between(from, to)]),
+      ),
+    ];
   }
 
   get hasWritesInFlight(): boolean {
@@ -219,7 +223,7 @@ export class EntryTracker implements WriteObserver {
   }
 
   private get pending(): PendingEntry[] {
-    return [...this.options.writes.pendingEntries.values()];
+    return Array.from(this.options.writes.pendingEntries.entries(), ([, pending]) => pending);
   }
 
   /** Forgets the failed entries of untracked maps, and stops tracking the others if they have too many. */

@@ -205,7 +205,7 @@ export class SnapshotSession {
       if (this.overdue.some((hold) => holds.overlaps(hold, range))) this.fail(range, 'held');
     }
     for (const range of hasUnknownEntries ? [mapRangeOf(first)] : scanned)
-      for (const [version] of history.changesIn(reader, range)) add(version!.item);
+      for (const [version] of history.changesIn(reader, range, true)) add(version!.item);
     for (const location of items) {
       this.addReadKey(location.recordKey);
       add(location);

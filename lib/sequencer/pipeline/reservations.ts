@@ -91,10 +91,7 @@ export class Reservations {
     );
     if (!isAdmitted) return;
     if (signal.aborted) return this.requests.release(lockNames);
-    const earlier =
-      ranges.wide.length === 0
-        ? this.admittedByKey.ownersOf(ranges.keys)
-        : [...this.admitted].filter((other) => ranges.overlaps(other.ranges));
+    const earlier = this.admittedByKey.overlapping(ranges);
     this.admitted.add(reservation);
     this.admittedByKey.add(reservation);
     for (const other of earlier)

@@ -14,6 +14,7 @@ import { TIMEOUT_ADVICE } from '../../api/client/request-errors.ts';
 import {
   indexPrefix,
   isIndexKey,
+  keyAfter,
   type RecordKey,
   splitRecordKey,
 } from '../../core/base/address.ts';
@@ -66,6 +67,8 @@ export class ExpiryHolds {
   private readonly options: ExpiryHoldsOptions;
   /** Each hold has the stamps that have counted it. */
   private readonly holds = new Map<ExpiryHold, WriteStamps | null>();
+  /** The holds of single items by their keys, and all others under `null`. */
+  private readonly byKey = new Map<RecordKey | null, Set<ExpiryHold>>();
   /** No hold is due before this time. */
   private dueMs = NO_EXPIRY;
 
@@ -82,6 +85,8 @@ export class ExpiryHolds {
       waiters: [],
     };
     this.holds.set(hold, this.stamps);
+    for (const key of ranges.map(itemKeyOf))
+      this.byKey.set(key, (this.byKey.get(key) ?? new Set()).add(hold));
     this.stamps?.countHold(ranges, BEGUN);
     this.dueMs = Math.min(this.dueMs, fromMs);
     return hold;
@@ -97,6 +102,10 @@ export class ExpiryHolds {
   release(hold: ExpiryHold): void {
     this.holds.get(hold)?.countHold(hold.ranges, ENDED);
     this.holds.delete(hold);
+    for (const key of hold.ranges.map(itemKeyOf)) {
+      const others = this.byKey.get(key);
+      if (others?.delete(hold) && others.size === 0) this.byKey.delete(key);
+    }
     hold.state = 'ended';
     for (const wake of hold.waiters.splice(0)) wake();
   }
@@ -115,17 +124,31 @@ export class ExpiryHolds {
   }
 
   get isAnyDue(): boolean {
-    return this.due().length > 0;
+    if (this.holds.size === 0) return false;
+    const { wallMs } = this.options.time;
+    if (wallMs < this.dueMs) return false;
+    let firstMs = NO_EXPIRY;
+    for (const { fromMs } of this.holds.keys()) {
+      if (fromMs <= wallMs) return true;
+      firstMs = Math.min(firstMs, fromMs);
+    }
+    this.dueMs = firstMs;
+    return false;
   }
 
-  /** Returns the holds whose items may have expired, except those of one session. */
-  due(own?: number): readonly ExpiryHold[] {
-    if (this.holds.size === 0) return NO_HOLDS;
+  /**
+   * Returns the holds whose items may have expired, except those of one session.
+   *
+   * @param keys The only items that concern the caller.
+   */
+  due(own?: number, keys?: readonly RecordKey[]): readonly ExpiryHold[] {
+    if (!this.isAnyDue) return NO_HOLDS;
     const { wallMs } = this.options.time;
-    if (wallMs < this.dueMs) return NO_HOLDS;
-    const all = [...this.holds.keys()];
-    this.dueMs = all.reduce((first, { fromMs }) => Math.min(first, fromMs), NO_EXPIRY);
-    return all.filter(({ fromMs, owner }) => fromMs <= wallMs && owner !== own);
+    const candidates =
+      keys === undefined
+        ? [...this.holds.keys()]
+        : [null, ...keys].flatMap((key) => [...(this.byKey.get(key) ?? NO_HOLDS)]);
+    return candidates.filter(({ fromMs, owner }) => fromMs <= wallMs && owner !== own);
   }
 
   /** True if a range may contain one of a hold's items, or an index entry of one. */
@@ -153,7 +176,12 @@ export class ExpiryHolds {
   pass(ranges: readonly KeyRange[] | null, settings: RequestSettings): Steps<void> {
     const isAwaited = (hold: ExpiryHold) =>
       ranges?.some((range) => this.overlaps(hold, range)) ?? hold.state !== 'in-doubt';
-    return this.awaitEach(isAwaited, settings.enclosing, PATIENCE_FRACTION, settings);
+    const keys = ranges?.every(itemKeyOf) ? ranges.map(({ from }) => from) : undefined;
+    return this.awaitEach(
+      () => this.due(settings.enclosing, keys).find(isAwaited),
+      PATIENCE_FRACTION,
+      settings,
+    );
   }
 
   /** Works like {@link pass} for the items that a change has locked and read. */
@@ -167,19 +195,22 @@ export class ExpiryHolds {
         (item, at) =>
           item?.value && this.hides(hold, keys[at]!, itemAt(item, this.options.time.wallMs)),
       );
-    return this.awaitEach(isAwaited, settings.snapshot ?? settings.enclosing, 0, settings);
+    return this.awaitEach(
+      () => this.due(settings.snapshot ?? settings.enclosing, keys).find(isAwaited),
+      0,
+      settings,
+    );
   }
 
   private *awaitEach(
-    isAwaited: (hold: ExpiryHold) => boolean,
-    own: number | undefined,
+    nextHold: () => ExpiryHold | undefined,
     patience: number,
     { timeoutMs, signal }: RequestSettings,
   ): Steps<void> {
     const { time } = this.options;
     const startMs = time.nowMs;
     for (;;) {
-      const hold = this.due(own).find(isAwaited);
+      const hold = nextHold();
       if (hold === undefined) return;
       checkAborted('Map request', signal);
       const leftMs = startMs + (hold.state === 'revocable' ? patience : 1) * timeoutMs - time.nowMs;
@@ -202,6 +233,11 @@ export class ExpiryHolds {
       }
     }
   }
+}
+
+/** Returns the key of a range that holds a single item. */
+function itemKeyOf({ from, to }: KeyRange): RecordKey | null {
+  return to === keyAfter(from) && !isIndexKey(from) ? from : null;
 }
 
 /** Returns the ID of an entry's index, or 0 for an item. */

@@ -3,10 +3,11 @@
  * prefix of its bounds, so a lookup tries one prefix of its key for each length that is in use.
  */
 import type { RecordKey } from '../../core/base/address.ts';
+import { SortedMap } from '../../core/base/sorted-map.ts';
 import type { RangeSet } from '../../map-contract/format/range-set.ts';
 
 export class RangeIndex<Owner extends { readonly ranges: RangeSet }> {
-  private readonly byPrefix = new Map<string, Set<Owner>>();
+  private readonly byPrefix = new SortedMap<string, Set<Owner>>();
   private readonly lengths = new Set<number>();
 
   get isEmpty(): boolean {
@@ -35,6 +36,22 @@ export class RangeIndex<Owner extends { readonly ranges: RangeSet }> {
           if (owner.ranges.has(key)) found.add(owner);
       }
     }
+    return found;
+  }
+
+  /** Returns the owners whose ranges overlap some others. */
+  overlapping(ranges: RangeSet): Set<Owner> {
+    const candidates = new Set<Owner>();
+    for (const { from, to } of ranges.wide) {
+      const around = Array.from(
+        this.lengths,
+        (length) => this.byPrefix.get(from.slice(0, length)) ?? [],
+      );
+      for (const owners of [...around, ...this.byPrefix.between(from, to)])
+        for (const owner of owners) candidates.add(owner);
+    }
+    const found = this.ownersOf(ranges.keys);
+    for (const owner of candidates) if (ranges.overlaps(owner.ranges)) found.add(owner);
     return found;
   }
 

@@ -156,23 +156,27 @@ export class WriteHistory implements WriteObserver {
     return position < (this.find(key)?.keptFrom ?? 0);
   }
 
-  /** Returns the writes of a key that are pending or have ended since a reader's position, in their order. */
+  /** Returns the writes of a key since a reader's position, up to the first that replaces what the reader sees. */
   changesOf(reader: HistoryReader, key: RecordKey): readonly Version[] {
     const chain = this.find(key)?.chains.get(key);
-    return chain === undefined ? NO_VERSIONS : versionsSince(reader, chain);
+    return chain === undefined ? NO_VERSIONS : versionsSince(reader, chain, true);
   }
 
-  /** Works like {@link changesOf} for each changed key in a range of one map. */
-  changesIn(reader: HistoryReader, { from, to }: KeyRange): (readonly Version[])[] {
+  /** Returns all such writes of each changed key in a range of one map, or only those of {@link changesOf}. */
+  changesIn(
+    reader: HistoryReader,
+    { from, to }: KeyRange,
+    onlyFirst = false,
+  ): (readonly Version[])[] {
     const changes: (readonly Version[])[] = [];
     for (const chain of this.find(from)?.chains.between(from, to) ?? []) {
-      const versions = versionsSince(reader, chain);
+      const versions = versionsSince(reader, chain, onlyFirst);
       if (versions.length > 0) changes.push(versions);
     }
     return changes;
   }
 
-  /** Returns the last write of a key that a transaction sees, if that is among its {@link changesOf}. */
+  /** Returns the last write of a key that a transaction sees, unless that had ended at its position. */
   lastSeen({ position, cut = -1 }: HistoryReader, key: RecordKey): Version | undefined {
     const last =
       cut < 0
@@ -454,13 +458,27 @@ export function isEffective({ isVoid }: Version): boolean {
   return !isVoid;
 }
 
-function versionsSince({ position }: HistoryReader, chain: readonly Version[]): readonly Version[] {
-  // A void write of an entry can end while an earlier write of it is still pending.
-  let start = chain.length;
-  while (start > 0 && (chain[start - 1]!.endedAt > position || chain[start - 1]!.isVoid)) start--;
-  return start === chain.length
-    ? NO_VERSIONS
-    : chain.slice(start).filter(({ endedAt }) => endedAt > position);
+function versionsSince(
+  { position }: HistoryReader,
+  chain: readonly Version[],
+  onlyFirst: boolean,
+): readonly Version[] {
+  // Only effective writes end in their order, because a void one can end while an earlier write is still pending.
+  let start = 0;
+  for (let end = chain.length; start < end; ) {
+    const middle = (start + end) >>> 1;
+    let at = middle;
+    while (at < end && chain[at]!.isVoid) at++;
+    if (at < end && chain[at]!.endedAt <= position) start = at + 1;
+    else end = middle;
+  }
+  const versions: Version[] = [];
+  for (let at = start; at < chain.length; at++) {
+    const version = chain[at]!;
+    if (version.endedAt > position) versions.push(version);
+    if (onlyFirst && !version.isVoid && version.shownAt > position) break;
+  }
+  return versions;
 }
 
 /** Drops the versions that all readers have passed, and merges those that have no reader between them. */

@@ -11,6 +11,7 @@
  * 3. Observers are notified in the order in which they were added.
  */
 import { allPartitions, type RecordKey } from '../../core/base/address.ts';
+import { SortedMap } from '../../core/base/sorted-map.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import type { Ring } from '../../core/ring/ring.ts';
 import type { FoundItem, ItemLocation, ItemWrite } from '../../map-contract/format/item.ts';
@@ -120,7 +121,7 @@ export class WriteTracker {
   private observers: readonly WriteObserver[] = [];
   private readonly items = new Map<RecordKey, Commit>();
   /** The latest write of each pending or failed entry. */
-  private readonly entries = new Map<RecordKey, PendingEntry>();
+  private readonly entries = new SortedMap<RecordKey, PendingEntry>();
   private readonly commits = new Set<Commit>();
 
   lossCount = 0;
@@ -172,7 +173,7 @@ export class WriteTracker {
   }
 
   /** Returns the entries that are pending or have failed, by their keys. */
-  get pendingEntries(): ReadonlyMap<RecordKey, PendingEntry> {
+  get pendingEntries(): Pick<SortedMap<RecordKey, PendingEntry>, 'between' | 'entries'> {
     return this.entries;
   }
 

@@ -29,9 +29,8 @@ export class WrittenKeys {
     this.reader = history.open(this.range, 'keys');
     this.lossCount = tracker.lossCount;
     if (!isIndexKey(from)) return;
-    for (const { entry, state } of tracker.pendingEntries.values())
-      if (state === 'committed' && isInRange(this.range, entry.recordKey))
-        this.obsolete.push(entry);
+    for (const { entry, state } of tracker.pendingEntries.between(from, to))
+      if (state === 'committed') this.obsolete.push(entry);
   }
 
   /** False after a loss, and once this object is closed. */

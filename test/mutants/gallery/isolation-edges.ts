@@ -86,7 +86,7 @@ export const isolationEdgeMutants: readonly Mutant[] = [
   ),
   expiry('get-ignores-hold', 'a get sees a held expiry', 'a get sees', [
     'lib/sequencer/sequencer.ts',
-    'holds.due(settings.enclosing)',
+    'holds.due(settings.enclosing, [key])',
     '[]',
   ]),
   expiry('page-ignores-hold', 'a page sees a held expiry', 'a page sees', [

@@ -44,6 +44,8 @@ test(`SortedMap agrees with a model (seed ${seed})`, (t) => {
     for (let count = 0; count < round; count++) {
       const [key, value] = [drawKey(), random.int(1e6)];
       for (const one of [map, model]) one.set(key, value);
+      const deleted = drawKey();
+      if (count % 3 === 0) for (const one of [map, model]) one.delete(deleted);
     }
   }
   t.is([...map.entries()].join(), [...model].join());
@@ -92,6 +94,11 @@ test(`RangeIndex agrees with a model (seed ${seed})`, (t) => {
       owners.push({ id, given, ranges: new RangeSet(given) });
       index.add(owners.at(-1)!);
     }
+    const others = drawRanges(random);
+    t.is(
+      idsOf([...index.overlapping(new RangeSet(others))]),
+      idsOf(owners.filter(({ given }) => keysIn(others).some((key) => has(given, key)))),
+    );
     const wanted = [random.pick(keys), random.pick(keys)];
     t.is(
       idsOf([...index.ownersOf(wanted)]),

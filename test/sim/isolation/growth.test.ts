@@ -157,13 +157,6 @@ const workloads: Record<string, Workload> = {
   },
 };
 
-/** These costs are still quadratic. AVA reports them as known failures, and fails once one of them is fixed. */
-const quadraticWorkloads = [
-  'open transactions with separate index ranges',
-  'open snapshots of one hot key',
-  'gets of items whose expiry is held',
-];
-
 /** Returns the count of each function's busiest block since the last call. */
 async function takeCounts(): Promise<Map<string, number>> {
   const counts = new Map<string, number>();
@@ -197,25 +190,21 @@ async function measure(workload: Workload, tuning: Tuning, size: number) {
 }
 
 for (const [name, workload] of Object.entries(workloads)) {
-  const declare = quadraticWorkloads.includes(name) ? test.failing : test;
   // The caches matter only to the reads of one caller.
   for (const isCached of /^(open|gets)/.test(name) ? [true] : [false, true]) {
-    declare(
-      `${isCached ? 'cached' : 'uncached'}: ${name} have no quadratic cost [slow]`,
-      async (t) => {
-        const small = await measure(workload, { isCached }, SMALL);
-        const large = await measure(workload, { isCached }, LARGE);
-        t.true(Math.max(...large.counts.values()) >= LARGE);
-        const quadratic = [...large.counts]
-          .filter(
-            ([place, count]) =>
-              count > Math.max(COUNT_MIN, GROWTH_MAX * (small.counts.get(place) ?? 0)),
-          )
-          .map(([place, count]) => `${place}: from ${small.counts.get(place) ?? 0} to ${count}`);
-        t.log(`The memory grows from ${small.bytes} to ${large.bytes} bytes.`);
-        t.deepEqual(quadratic, []);
-        t.true(large.bytes < BYTES_GROWTH_MAX * Math.max(BYTES_MIN, small.bytes));
-      },
-    );
+    test(`${isCached ? 'cached' : 'uncached'}: ${name} have no quadratic cost [slow]`, async (t) => {
+      const small = await measure(workload, { isCached }, SMALL);
+      const large = await measure(workload, { isCached }, LARGE);
+      t.true(Math.max(...large.counts.values()) >= LARGE);
+      const quadratic = [...large.counts]
+        .filter(
+          ([place, count]) =>
+            count > Math.max(COUNT_MIN, GROWTH_MAX * (small.counts.get(place) ?? 0)),
+        )
+        .map(([place, count]) => `${place}: from ${small.counts.get(place) ?? 0} to ${count}`);
+      t.log(`The memory grows from ${small.bytes} to ${large.bytes} bytes.`);
+      t.deepEqual(quadratic, []);
+      t.true(large.bytes < BYTES_GROWTH_MAX * Math.max(BYTES_MIN, small.bytes));
+    });
   }
 }
