@@ -349,7 +349,7 @@ export function createSequencerParts(
     requests,
     rows,
     loaders: cached,
-    awaitKey: (key, timed) => pipeline.awaitKey(key, timed),
+    awaitKey: (key, timed) => pipeline.awaitReadable(key, timed),
     tracker,
     unfinished,
     inDoubtWrites,

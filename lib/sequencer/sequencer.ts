@@ -6,7 +6,7 @@
  * it. Only one process at a time holds the lock of the data directory, so the nodes need no
  * consensus protocol. A change has these steps:
  *
- * 1. Lock the keys in memory. Changes of the same key wait in a queue. 
+ * 1. Lock the keys in memory. Changes of the same key wait in a queue.
  * 2. Complete any earlier write of these keys whose outcome is unknown (`unfinished-changes.ts`).
  * 3. For {@link Sequencer.change}, read the staged or committed items, and let the
  *    caller decide on their new values. {@link Sequencer.set} writes unconditionally, and normally

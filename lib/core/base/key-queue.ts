@@ -289,6 +289,16 @@ export class KeyQueue {
     }
   }
 
+  /** Counts the memory of a caller that waits elsewhere, until {@link refund}. Throws RINGLET_OVERLOADED at the limit. */
+  charge(caller: Caller & { readonly bytes: number }): void {
+    if (!this.hasRoom(caller.bytes)) throw this.overload(caller);
+    this.heldBytes += caller.bytes;
+  }
+
+  refund(bytes: number): void {
+    this.heldBytes -= bytes;
+  }
+
   private async waitForKeys(keys: readonly string[], caller: Caller): Promise<void> {
     // `run` has already counted the caller's bytes, so the wait must not count them again.
     const waiter = { ...caller, bytes: 0 };

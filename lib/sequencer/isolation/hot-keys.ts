@@ -43,6 +43,7 @@ export class HotKeys {
   /** The transactions that have a turn or a reservation, by the name of its lock. */
   private readonly holders = new Map<string, Contender>();
   private readonly waiting = new Set<Contender>();
+  private readonly withTurns = new Set<Contender>();
   private readonly alarm: Alarm;
 
   constructor(time: StepTiming, queue: KeyQueue) {
@@ -99,6 +100,7 @@ export class HotKeys {
   /** Ends the turns and the wait of a transaction, which takes no further ones. */
   release(contender: Contender): void {
     contender.patienceMs = 0;
+    this.withTurns.delete(contender);
     const turns = contender.turns.splice(0);
     for (const name of turns) this.holders.delete(name);
     if (contender.wait !== null) this.endWait(contender, false);
@@ -108,6 +110,8 @@ export class HotKeys {
   private grant(name: string, contender: Contender): true {
     this.holders.set(name, contender);
     contender.turns.push(name);
+    this.withTurns.add(contender);
+    this.alarm.set(this.time.nowMs + CHECK_MS);
     return true;
   }
 
@@ -133,7 +137,7 @@ export class HotKeys {
       wait: contender.wait!,
       holder: this.holders.get(contender.wait!.name),
     }));
-    for (const holder of new Set(waits.map((one) => one.holder)))
+    for (const holder of new Set([...this.withTurns, ...waits.map((one) => one.holder)]))
       if (holder?.callCount === 0) holder.idleCount++;
     for (const { contender, wait, holder } of waits) {
       if (contender.wait !== wait) continue;
@@ -144,6 +148,9 @@ export class HotKeys {
         if (contender.wait === wait) this.endWait(contender, true);
       }
     }
-    if (this.waiting.size > 0) this.alarm.set(nowMs + CHECK_MS);
+    // A retry may be waiting to reserve the key.
+    for (const holder of this.withTurns)
+      if (holder.idleCount >= IDLE_CHECK_COUNT_MAX) this.release(holder);
+    if (this.waiting.size + this.withTurns.size > 0) this.alarm.set(nowMs + CHECK_MS);
   }
 }

@@ -101,6 +101,8 @@ export class SnapshotSession {
   expire(reason: ExpiryReason): void {
     if (this.expiry !== null) return;
     this.expiry = reason;
+    // Each change refers to its transaction, so this would keep all predecessors at a hot key in memory.
+    this.seen.clear();
     this.context.readBytes -= this.readBytes;
     if (this.reader !== null) this.context.history.close(this.reader);
     this.onEnd();

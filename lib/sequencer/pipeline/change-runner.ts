@@ -79,8 +79,16 @@ export class ChangeRunner {
       keys.length > GROUP_COUNT_MAX ||
       (typeof action !== 'function' && action.ifConfirmed === true);
     let change: Change | null = null;
+    // A value that waits in a batch counts toward the same limit as one that waits for its lock.
+    const bytes =
+      typeof action !== 'function' && pipeline.latest.has(keys[0]!) && !queue.isLocked(keys[0]!)
+        ? (action.value?.length ?? 0)
+        : 0;
+    if (bytes > 0) queue.charge({ operation: settings.caller, bytes });
     try {
       for (;;) {
+        // A write that waits for this transaction may be the one that must go first.
+        if (reruns.isBlocked(request)) transaction?.onBlocked();
         if (reruns.isBlocked(request))
           yield* waitInTime(pipeline.deadlines, settings, (resume) => reruns.add(request, resume));
         const prefetched = queue.tryAcquire(keys) ? undefined : yield* this.lock(request);
@@ -105,9 +113,10 @@ export class ChangeRunner {
         if (outcome === 'done' && change.result === null) throw change.error;
         if (outcome === 'done') return change.result!;
         isAlone ||= outcome === 'rerun-alone';
-        for (const hold of held) if (hold.owner === 0) holds.release(hold);
+        for (const hold of held) holds.loosen(hold);
       }
     } finally {
+      queue.refund(bytes);
       reruns.remove(request);
       if (held.length > 0) holds.releaseAfter(held, change?.batch);
     }
@@ -230,7 +239,7 @@ export class ChangeRunner {
     unchanged: readonly RecordKey[],
     held: ExpiryHold[],
   ): Outcome | null {
-    const { pipeline, claims } = this.options;
+    const { pipeline, claims, holds } = this.options;
     const { keys, transaction, settings } = request;
     const { writes, entries, seen, claimed } = change;
     try {
@@ -244,7 +253,7 @@ export class ChangeRunner {
       if (!seen.every(({ isSound }) => isSound) || pipeline.reruns.isBlocked(request))
         return 'rerun';
       if (settings.signal?.aborted === true) throw abandonedWaitError(settings, true);
-      pipeline.reruns.remove(request);
+      for (const hold of held) if (hold.owner !== 0) holds.tighten(hold);
       const isRead = writes.length === 0 && change.assumptions.length === 0;
       if (isRead && pipeline.conflictsOf(change).length === 0) change.end('done');
       else if (isRead && keys.length === 1 && transaction === null) pipeline.addFollower(change);
@@ -257,6 +266,8 @@ export class ChangeRunner {
         else if (unchanged.length > 0) change.ranges = new RangeSet(unchanged.map(rangeOfKey));
         pipeline.stage(change);
       }
+      // This resumes other changes, so it must not come between the validation and the staging.
+      if (change.outcome === null) pipeline.reruns.remove(request);
       return null;
     } finally {
       if (claimed !== null && change.order === 0) claims.release(claimed, null);

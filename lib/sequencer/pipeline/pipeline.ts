@@ -384,8 +384,11 @@ export class Pipeline {
     const { batch, writes, settings } = change;
     this.stopTiming(change);
     if (batch.isWaiting && writes.length > 0) {
-      // Staged again, the others would be withdrawn once more at each further deadline.
-      const late = settings.signal?.aborted === true ? NONE : batch.changes;
+      // If the late ones were staged again, each of their deadlines would withdraw the batch once more.
+      const { nowMs } = this.options.time;
+      const late = batch.changes.filter(
+        ({ settings: { endMs, timeoutMs } }) => endMs - nowMs < timeoutMs / 2,
+      );
       this.withdraw([batch], late, () => change.reject(abandonedWaitError(settings, true)));
     } else change.reject(abandonedWaitError(settings, writes.length === 0));
   }
@@ -405,13 +408,31 @@ export class Pipeline {
   /** Works like {@link awaitChange} for the writes of a key so far. Returns the last one if it has committed. */
   *awaitKey(key: RecordKey, settings: TimedSettings): Steps<ItemWrite | null> {
     for (let staged = this.latest.get(key); staged !== undefined; staged = this.latest.get(key)) {
-      yield* this.awaitChange(staged.change, settings);
-      const { state, commit } = staged.change.batch;
-      if (state === 'committed')
-        return commit!.items.find(({ location }) => location.recordKey === key)!.write;
-      if (state === 'in-doubt') break;
+      const write = yield* this.awaitWrite(staged.change, key, settings);
+      if (write !== null || staged.change.batch.state === 'in-doubt') return write;
     }
     return null;
+  }
+
+  /** Works like {@link awaitKey} for a read, which can ignore the writes behind the one that is in flight. */
+  *awaitReadable(key: RecordKey, settings: TimedSettings): Steps<ItemWrite | null> {
+    const sent = this.options.tracker.pendingItems.get(key)?.staged[0] as Change | undefined;
+    return (
+      (sent && (yield* this.awaitWrite(sent, key, settings))) ??
+      (yield* this.awaitKey(key, settings))
+    );
+  }
+
+  private *awaitWrite(
+    change: Change,
+    key: RecordKey,
+    settings: TimedSettings,
+  ): Steps<ItemWrite | null> {
+    yield* this.awaitChange(change, settings);
+    const { state, commit } = change.batch;
+    return state === 'committed'
+      ? commit!.items.find(({ location }) => location.recordKey === key)!.write
+      : null;
   }
 }
 

@@ -49,7 +49,7 @@ interface LinearizableReadsOptions {
   readonly recovery: Recovery;
   /** Adds a deadline to the settings of a read. */
   readonly withDeadline: (settings: RequestSettings) => TimedSettings;
-  /** See `Pipeline.awaitKey`. */
+  /** See `Pipeline.awaitReadable`. */
   readonly awaitKey: (key: RecordKey, settings: TimedSettings) => Steps<ItemWrite | null>;
   /** Runs a change of one item. */
   readonly change: (

@@ -26,6 +26,7 @@ import { type ItemValue, type ItemWrite, itemAt } from '../../map-contract/forma
 import type { KeyRange } from '../../map-contract/format/key-ranges.ts';
 import { rangeOfKey } from '../../map-contract/format/range-set.ts';
 import { BEGUN, ENDED } from '../../map-contract/format/stamp-counters.ts';
+import { conflictError } from '../../map-contract/store/isolation-errors.ts';
 import type { WriteStamps } from './write-stamps.ts';
 import type { Commit, WriteTracker } from './write-tracker.ts';
 
@@ -108,6 +109,19 @@ export class ExpiryHolds {
     }
     hold.state = 'ended';
     for (const wake of hold.waiters.splice(0)) wake();
+  }
+
+  /** Lets others pass the hold of a change that has been withdrawn, because it may now have to wait for them. */
+  loosen(hold: ExpiryHold): void {
+    if (hold.owner === 0) this.release(hold);
+    if (hold.state === 'firm') hold.state = 'revocable';
+    for (const wake of hold.waiters.splice(0)) wake();
+  }
+
+  /** Undoes {@link loosen} for a transaction. It conflicts if its hold has been revoked meanwhile. */
+  tighten(hold: ExpiryHold): void {
+    if (hold.state === 'ended') throw conflictError();
+    hold.state = 'firm';
   }
 
   /** Releases the holds of a change that has ended. If its write is in doubt, they last until that is completed. */

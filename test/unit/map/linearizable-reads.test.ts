@@ -60,6 +60,7 @@ function read(changes: Partial<typeof normal>): unknown[] {
       prepareReads: () => step('recovery', {}),
     },
     withDeadline: () => ({}),
+    awaitKey: () => wait((onDone) => onDone(null)),
     change: (_: ItemLocation, decide: Decide) => step('lock', decide([{} as Item])),
   };
   new LinearizableReads(options as never).start({} as ItemLocation, {} as RequestSettings, {

@@ -12,9 +12,10 @@ const byClient = new WeakMap<ItemAccess, Map<string, { score: number }>>();
 export class WritePredictor {
   private readonly runs: { score: number };
 
-  constructor(client: ItemAccess, callback: object) {
+  constructor(client: ItemAccess, callback: { readonly name: string }) {
     const known = byClient.get(client) ?? byClient.set(client, new Map()).get(client)!;
-    const source: string = Function.prototype.toString.call(callback);
+    // All bound functions have the same source text.
+    const source = callback.name + Function.prototype.toString.call(callback);
     if (known.size >= CALLBACK_COUNT_MAX) known.clear();
     this.runs = known.get(source) ?? known.set(source, { score: 0 }).get(source)!;
   }
