@@ -305,10 +305,9 @@ export function createSequencerParts(
     itemIndexes,
     tracker,
   });
-  const shared = { time, tracker, claims, lockedReads, isHealthy };
+  const shared = { time, tracker, history, claims, lockedReads, isHealthy };
   const pipeline: Pipeline = new Pipeline({
     ...shared,
-    history,
     committer,
     intentPartition: partition,
     watchBytesMax: limits.watchBytesMax,

@@ -305,3 +305,27 @@ test('a scan stops at its limit, also while a node that is down may hold in-doub
     t.deepEqual(found, [1, 2, 3].slice(0, limit));
   }
 });
+
+test('after a crash with a node down, a set behind transactions that have listed its key is stored', async (t) => {
+  const crashed = SimulatedCluster.open({ seed: 1, nodes: 3, partitions: 8, syncMs: 50 });
+  await crashed.settle(crashed.map<number>('counters').set('hot', 0));
+  const cluster = crashed.fork();
+  cluster.node('a').kill();
+  const [counters, map] = [cluster.map<number>('counters'), cluster.map<number>('m')];
+  await cluster.settle(counters.set('hot', 0));
+  const keys = ['a', 'b', 'c', 'd'];
+  const count = (key: string, at: number) =>
+    cluster.transaction(async (tx) => {
+      await tx.map(map).count({ prefix: key });
+      await tx.map(counters).set('hot', at);
+      await tx.map(counters).set('other', at);
+    });
+  for (const key of keys) {
+    const set = cluster.sleep(20).then(() => map.set(key, 1));
+    await cluster.settle(Promise.all([count(key, 1), count(key, 2), set]));
+  }
+  cluster.node('a').restart();
+  await cluster.run(1000);
+  const later = cluster.fork();
+  t.deepEqual(await later.settle(listOf(later.map('m').keys())), keys);
+});

@@ -38,7 +38,7 @@ import type { Reservations } from './reservations.ts';
 
 interface ChangeRunnerOptions
   extends PrefetcherOptions,
-    Pick<PipelineOptions, 'time' | 'tracker' | 'claims' | 'isHealthy'> {
+    Pick<PipelineOptions, 'time' | 'tracker' | 'history' | 'claims' | 'isHealthy'> {
   readonly pipeline: Pipeline;
   readonly lockedReads: LockedReads;
   readonly holds: ExpiryHolds;
@@ -388,12 +388,13 @@ export class ChangeRunner {
     { isNew }: NewValue,
     settings: TimedSettings,
   ): Steps<FoundItem | null> {
-    const { pipeline, unfinished, indexes, tracker, lockedReads } = this.options;
+    const { pipeline, unfinished, indexes, tracker, history, lockedReads } = this.options;
     const key = location.recordKey;
     if (pipeline.latest.has(key)) yield* pipeline.awaitKey(key, settings);
     if (unfinished.size > 0) yield* unfinished.finishFirst(key, settings);
     if (isNew === true) return NO_ITEM;
-    return indexes.of(key) === null && !tracker.needsOldValue(key)
+    const isForSnapshots = history.wantsOldValue(key) && lockedReads.mayRewrite(location);
+    return indexes.of(key) === null && !tracker.needsOldValue(key) && !isForSnapshots
       ? null
       : yield* lockedReads.currentUnlessCorrupt(location, settings);
   }

@@ -130,6 +130,8 @@ export class Pipeline {
     const mayShare =
       (conflicts.length > 0 || change.isContended) &&
       !change.isAlone &&
+      // Only the write of a single item notices that the unread item has a higher sequence number.
+      change.writes[0]?.before !== null &&
       (change.isProbed || this.doubtfulOf(change).length === 0);
     const batch = mayShare ? this.batchFor(change, conflicts) : new Batch();
     if (!mayShare) batch.state = 'sealed';
@@ -253,8 +255,15 @@ export class Pipeline {
     return (yield* committer.commit(batch.commit, writes, settings)) ? null : changes;
   }
 
-  private readonly wantsOldValue = ({ location, before }: StagedWrite): boolean =>
-    before === null && this.options.history.wantsOldValue(location.recordKey);
+  /** Resolving an in-doubt write gives the old value a new sequence number, so it must precede the staging. */
+  private readonly wantsOldValue = ({ location, before }: StagedWrite): boolean => {
+    const { history, tracker, lockedReads } = this.options;
+    return (
+      before === null &&
+      (history.wantsOldValue(location.recordKey) || tracker.needsOldValue(location.recordKey)) &&
+      !lockedReads.mayRewrite(location)
+    );
+  };
 
   /** The read gets half of the remaining time, so that the write can still succeed without it. */
   private *withOldValue(written: StagedWrite, settings: TimedSettings): Steps<StagedWrite> {
@@ -430,9 +439,8 @@ export class Pipeline {
   ): Steps<ItemWrite | null> {
     yield* this.awaitChange(change, settings);
     const { state, commit } = change.batch;
-    return state === 'committed'
-      ? commit!.items.find(({ location }) => location.recordKey === key)!.write
-      : null;
+    if (state !== 'committed') return null;
+    return commit!.items.find(({ location }) => location.recordKey === key)!.write;
   }
 }
 

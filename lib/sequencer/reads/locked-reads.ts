@@ -74,6 +74,11 @@ export class LockedReads {
     return this.cached(location, settings) ?? (yield* this.read(location, settings));
   }
 
+  /** True if reading an item may store it again, to override an in-doubt write of an earlier process. */
+  mayRewrite({ partition }: ItemLocation): boolean {
+    return this.options.inDoubtWrites.mayBeIn(partition);
+  }
+
   private *read(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
     const { unfinished, inDoubtWrites } = this.options;
     if (unfinished.size > 0) yield* unfinished.finishFirst(location.recordKey, settings);
