@@ -33,6 +33,7 @@ import { majorityMutants } from './gallery/majorities.ts';
 import { mapMutants } from './gallery/maps.ts';
 import { pageMutants } from './gallery/pages.ts';
 import { passMutants } from './gallery/passes.ts';
+import { pipelineMutants } from './gallery/pipeline.ts';
 import { quorumMutants } from './gallery/quorums.ts';
 import { requestMutants } from './gallery/requests.ts';
 import { ringMutants } from './gallery/ring.ts';
@@ -67,6 +68,7 @@ export const gallery: readonly Mutant[] = [
   ...isolationRuleMutants,
   ...isolationMutants,
   ...isolationEdgeMutants,
+  ...pipelineMutants,
   ...uniqueMutants,
   ...indexCountMutants,
   ...indexQueryMutants,

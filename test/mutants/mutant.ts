@@ -42,3 +42,16 @@ export interface Mutant {
 export function invariantOf(checker: string): string {
   return checker.split(' ')[0]!;
 }
+
+type Replacement = [file: string, replace: string, by?: string];
+
+/** Returns a function that defines the mutants of one test file. */
+export function detectedIn(name: string) {
+  return (id: string, bug: string, title: string, ...changes: Replacement[]): Mutant => ({
+    id,
+    bug,
+    checkers: ['test'],
+    changes: changes.map(([file, replace, by = '']) => ({ file, replace, by })),
+    test: { file: `test/${name}.test.ts`, title },
+  });
+}

@@ -1,23 +1,10 @@
 /** Mutants of the rules for own writes, unawaited calls, expiry and listings. */
-import type { Mutant } from '../mutant.ts';
+import { detectedIn, type Mutant } from '../mutant.ts';
 
 const views = 'lib/api/map/transactions';
 const pinned = 'lib/api/map/reads/pinned-listing.ts';
 const host = 'lib/sequencer/access/isolation-host.ts';
 const session = 'lib/sequencer/isolation/snapshot-session.ts';
-
-type Replacement = [file: string, replace: string, by?: string];
-
-/** Returns a function that defines the mutants of one test file. */
-function detectedIn(name: string) {
-  return (id: string, bug: string, title: string, ...changes: Replacement[]): Mutant => ({
-    id,
-    bug,
-    checkers: ['test'],
-    changes: changes.map(([file, replace, by = '']) => ({ file, replace, by })),
-    test: { file: `test/${name}.test.ts`, title },
-  });
-}
 
 const own = detectedIn('sim/isolation/own-writes');
 const unawaited = detectedIn('sim/isolation/unawaited-calls');

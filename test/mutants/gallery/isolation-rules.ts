@@ -15,7 +15,7 @@ export const isolationRuleMutants: readonly Mutant[] = [
         by: '[]',
       },
     ],
-    test: { file, title: '200 concurrent increments' },
+    test: { file: 'test/sim/isolation/retries.test.ts', title: 'a retry blocks the writers' },
   },
   {
     id: 'commit-ignores-expiry',
@@ -67,6 +67,6 @@ export const isolationRuleMutants: readonly Mutant[] = [
         by: 'true',
       },
     ],
-    test: { file: 'test/sim/isolation/full-disk.test.ts', title: 'on a full disk' },
+    test: { file: 'test/sim/pipeline/visibility.test.ts', title: 'on a full disk' },
   },
 ];

@@ -80,11 +80,7 @@ export const isolationMutants: readonly Mutant[] = [
     'validation-ignores-write-in-doubt',
     'a transaction ignores a write in doubt to a key that it has read',
     byTest('a write in doubt that it has read past'),
-    [
-      history,
-      'of this.tracker.pendingCommits)',
-      "of [...this.tracker.pendingCommits].filter(({ state }) => state !== 'in-doubt'))",
-    ],
+    [history, 'if (!this.hasEnded(change))', 'if (!this.hasEnded(change) && change.isSound)'],
   ),
   mutant(
     'get-returns-uncommitted-write',

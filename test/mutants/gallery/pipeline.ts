@@ -1,0 +1,174 @@
+/** Mutants of the safety rules of pipelined group commit and of hot keys. */
+import { detectedIn, type Mutant } from '../mutant.ts';
+
+const pipeline = 'lib/sequencer/pipeline/pipeline.ts';
+const runner = 'lib/sequencer/pipeline/change-runner.ts';
+const hotKeys = 'lib/sequencer/isolation/hot-keys.ts';
+const session = 'lib/sequencer/isolation/snapshot-session.ts';
+const attempts = 'lib/api/map/transactions/run-in-view.ts';
+
+const order = detectedIn('sim/pipeline/order');
+const failures = detectedIn('sim/pipeline/failures');
+const visibility = detectedIn('sim/pipeline/visibility');
+const unique = detectedIn('sim/pipeline/unique');
+const turns = detectedIn('sim/pipeline/hot-keys');
+
+export const pipelineMutants: readonly Mutant[] = [
+  order('pipeline-shares-nothing', 'dependent transactions commit one at a time', 'share commits', [
+    pipeline,
+    'open.length > 0 &&',
+    'false &&',
+  ]),
+  order('pipeline-has-no-hot-keys', 'transactions at a hot key run twice', 'share commits', [
+    hotKeys,
+    'this.untilMs.set(name, this.time.nowMs + HOT_MS);',
+  ]),
+  order(
+    'pipeline-ignores-readers',
+    'a write overtakes a staged transaction that has read its range',
+    'has read its range',
+    [pipeline, 'of [seen, readers]', 'of [seen]'],
+  ),
+  order(
+    'pipeline-mixes-states',
+    'a transaction moves to staged writes although its reads have changed',
+    'contradict its reads',
+    [session, 'this.followsStaging = this.conflicts.size === 0;'],
+  ),
+  order(
+    'pipeline-sends-early',
+    'a batch is sent before its predecessor has committed',
+    'sends nothing',
+    [pipeline, ' || batch.predecessors.length > 0) return;', ') return;'],
+  ),
+  failures(
+    'pipeline-fails-all-members',
+    'the members of a failed batch do not run again',
+    'the members of a failed batch',
+    [
+      pipeline,
+      'changes.length === 1 && changes[0]!.reject(error)',
+      'changes.map((one) => one.reject(error))',
+    ],
+  ),
+  failures(
+    'pipeline-hides-doubt',
+    'the writers of a batch in doubt get definite errors',
+    'the write of intent is lost',
+    [pipeline, 'definite: writes.length === 0', 'definite: true'],
+  ),
+  failures(
+    'pipeline-trusts-failed-write',
+    'a transaction commits what it has read from a failed batch',
+    'a running callback',
+    [session, 'if (seen?.change) this.seen.add(seen.change);'],
+  ),
+  failures(
+    'pipeline-reorders-reruns',
+    'a later call overtakes a change that runs again',
+    'the order of their calls',
+    ['lib/sequencer/pipeline/rerun-order.ts', 'this.listed.size > 0 &&', 'false &&'],
+  ),
+  failures(
+    'pipeline-trusts-assumption',
+    'a batch does not check that an item is new',
+    'a wrong assumption',
+    [pipeline, 'of change.assumptions)', 'of [])'],
+  ),
+  failures(
+    'pipeline-skips-probe',
+    'a change on an unavailable partition fails an entire batch',
+    'does not join a batch',
+    [pipeline, '!isHealthy(partition, settings)', 'false'],
+  ),
+  failures(
+    'pipeline-joins-unrelated',
+    'a change follows batches with which it has no conflict',
+    'an unrelated change',
+    [
+      pipeline,
+      'const conflicts = this.conflictsOf(change);',
+      'const conflicts = [...new Set([...this.changes].map(({ batch }) => batch))];',
+    ],
+  ),
+  visibility(
+    'pipeline-returns-staged',
+    'a read-only transaction returns a write that is never stored',
+    'a read-only attempt reports only a durable write: failed',
+    [attempts, 'else if (maySeeStaged) await this.confirm();'],
+  ),
+  visibility(
+    'pipeline-throws-staged',
+    'an error reveals a write that is never stored',
+    'a throwing attempt reports only a durable write: failed',
+    [attempts, 'this.hasThrown && maySeeStaged', 'false'],
+  ),
+  visibility(
+    'pipeline-misses-earlier-commit',
+    'a read-only transaction returns a state that no snapshot can have',
+    'does not miss a write',
+    [
+      'lib/sequencer/isolation/snapshots.ts',
+      '\n    session.validate();',
+      'if (keys.length > 0) session.validate();',
+    ],
+  ),
+  visibility(
+    'pipeline-snapshot-shows-staged',
+    'a snapshot shows a write that has not been sent',
+    'omit staged writes',
+    [
+      'lib/sequencer/tracking/write-history.ts',
+      'if (first?.isSent !== true) return undefined;',
+      'if (first?.isSent !== true) return first?.write;',
+    ],
+  ),
+  visibility(
+    'pipeline-watch-skips-changes',
+    'a watch gets only the last change of each item in a batch',
+    'a watch gets each change',
+    [
+      pipeline,
+      'tracker.begin(writes, each, settings.isBatched === true, changes);',
+      'Object.assign(tracker.begin(writes, each, settings.isBatched === true, changes), { changes: writes });',
+    ],
+  ),
+  unique(
+    'pipeline-unlocks-value-early',
+    'a unique value is unlocked when its write is staged',
+    'stays locked',
+    [
+      runner,
+      'claimed !== null && change.order === 0',
+      '((change.claimed = null), claimed !== null)',
+    ],
+  ),
+  unique(
+    'pipeline-forgets-members-claims',
+    'a batch in doubt keeps only the unique values of its last member',
+    'all of its members',
+    ['lib/sequencer/unique/unique-claims.ts', '...(this.inDoubt.get(commit) ?? []), '],
+  ),
+  unique(
+    'pipeline-reports-staged-duplicate',
+    'a unique violation reveals a write that is never stored',
+    'derived from a failed write',
+    [runner, "change.seen.some(({ batch }) => batch.state !== 'committed')", 'false'],
+  ),
+  turns(
+    'pipeline-idle-keeps-turn',
+    'an idle callback keeps its turn at a hot key',
+    'a slow callback',
+    [hotKeys, 'const IDLE_CHECK_COUNT_MAX = ', 'const IDLE_CHECK_COUNT_MAX = Infinity * '],
+  ),
+  turns(
+    'pipeline-turns-deadlock',
+    'transactions wait for each other at two hot keys',
+    'opposite orders',
+    [hotKeys, 'skipsQueue && this.mayDeadlock(name, contender)', 'false'],
+  ),
+  turns('pipeline-readers-queue', 'a read-only transaction waits at a hot key', 'does not queue', [
+    attempts,
+    ' && predictor.willWrite',
+  ]),
+];

@@ -1,0 +1,205 @@
+/** Tests what happens to the members and successors of a batch that fails or is in doubt. */
+
+import { handleOf } from '../../../lib/api/map/public/cluster-map.ts';
+import { RingletError } from '../../../lib/index.ts';
+import { replaceSequencer } from '../../helpers/cluster/replace-sequencer.ts';
+import { upTo } from '../../helpers/isolation/tuned-cluster.ts';
+import { listOf } from '../../helpers/runner/list-of.ts';
+import { type Fixture, outcomesOf, pipelineTest, WRITE_MS } from './fixture.ts';
+
+pipelineTest(
+  'the successors of a failed batch run again',
+  async (t, { script, inOrder, increment, numbers, seen }) => {
+    script('a', 'failed');
+    const [first, ...others] = await inOrder(() => numbers.set('a', 10), increment, increment);
+    t.deepEqual([first, others.sort()], ['failed', [1, 2]]);
+    t.deepEqual(seen.slice(0, 2), [10, 11]);
+    t.is(await numbers.get('a'), 2);
+  },
+);
+
+pipelineTest(
+  'the members of a failed batch run again alone',
+  async (t, { script, inOrder, increment, numbers }) => {
+    script('a', 'ok', 'failed', 'failed');
+    const outcomes = await inOrder(increment, increment, increment, increment);
+    t.deepEqual(outcomes.sort(), [1, 2, 3, 'failed']);
+    t.is(await numbers.get('a'), 3);
+  },
+);
+
+for (const record of ['intent', 'c']) {
+  pipelineTest(
+    `a batch in doubt is applied once, before its successors, if the write of ${record} is lost`,
+    async (t, { cluster, script, inOrder, increment, numbers }) => {
+      const copy = () => increment('a', (tx, value) => tx.map(numbers).set('c', value));
+      const successor = () => cluster.sleep(WRITE_MS).then(copy);
+      script(record, 'in doubt');
+      const outcomes = await inOrder(increment, copy, copy, successor, successor);
+      t.deepEqual(outcomes.slice(0, 3), [1, 'in doubt', 'in doubt']);
+      t.deepEqual(outcomes.slice(3).sort(), [4, 5]);
+      t.deepEqual(await numbers.getMany(['a', 'c']), [5, 5]);
+    },
+  );
+}
+
+pipelineTest(
+  'a running callback does not commit what it has read from a failed batch',
+  async (t, { cluster, script, inOrder, increment, numbers, seen }) => {
+    script('a', 'failed');
+    const slow = () => increment('a', () => cluster.sleep(2 * WRITE_MS));
+    t.deepEqual(await inOrder(() => numbers.set('a', 10), slow), ['failed', 1]);
+    t.deepEqual(seen, [10, 0]);
+  },
+);
+
+pipelineTest(
+  'an aborted member of a waiting batch has no effect on the others',
+  async (t, { inOrder, increment, numbers }) => {
+    const controller = new AbortController();
+    const aborted = () => numbers.set('a', 10, { signal: controller.signal });
+    t.deepEqual(await inOrder(increment, aborted, increment, async () => controller.abort()), [
+      1,
+      'failed',
+      2,
+      undefined,
+    ]);
+    t.is(await numbers.get('a'), 2);
+  },
+);
+
+pipelineTest(
+  'changes that run again keep the order of their calls',
+  async (t, { cluster, environment, script, inOrder, numbers }) => {
+    const append = (digit: number) => () => numbers.update('a', (value) => 10 * value! + digit);
+    const { location, settingsOf } = handleOf(numbers, 'a');
+    // A slow callback holds the lock during the failure, so later calls are queued ahead of the withdrawn ones.
+    const stall = async () => {
+      await environment.items.change(
+        'update',
+        [location],
+        () => cluster.sleep(WRITE_MS).then(() => [null]),
+        settingsOf({}),
+      );
+    };
+    script('a', 'failed');
+    t.deepEqual(await inOrder(append(1), append(2), append(3), stall, append(4), append(5)), [
+      'failed',
+      2,
+      23,
+      undefined,
+      234,
+      2345,
+    ]);
+  },
+);
+
+pipelineTest(
+  'a wrong assumption that an item is new affects neither indexes nor watches',
+  async (t, { cluster, rows }) => {
+    await rows.setMany([['old', { value: 7 }]]);
+    await cluster.map<string>('texts').set('old', 'text');
+    await cluster.sleep(1000);
+    await Reflect.get(cluster, 'mapEnvironment').items.close();
+    // A new sequencer has nothing in its cache.
+    replaceSequencer(cluster);
+    const numbers = cluster.map<number>('numbers');
+    const texts = cluster.map<string>('texts');
+    const indexed = cluster.map<{ value: number }>('rows', { indexes: { value: 'value' } });
+    const increment = (write?: 'indexed' | 'watched') =>
+      cluster.transaction(async (tx) => {
+        await tx.map(numbers).update('a', (value) => value! + 1);
+        if (write === 'indexed') await tx.map(indexed).set('old', { value: 8 });
+        if (write === 'watched') await tx.map(texts).set('old', 'new');
+      });
+    await indexed.set('other', { value: 1 });
+    await cluster.sleep(1000);
+    const watch = texts.watch();
+    await Promise.all([increment(), increment(), increment()]);
+    await Promise.all([increment(), increment('indexed'), increment()]);
+    await Promise.all([increment(), increment('watched'), increment()]);
+    t.like((await watch.next()).value, { before: 'text', value: 'new' });
+    t.is(await indexed.count({ index: 'value' }), 2);
+    t.deepEqual(await listOf(indexed.keys({ index: 'value' })), ['other', 'old']);
+    t.is(await numbers.get('a'), 9);
+  },
+);
+
+pipelineTest('thousands of updates run again in order', async (t, { script, numbers }) => {
+  script('a', 'failed');
+  const calls = upTo(3000).map(() => numbers.update('a', (value) => value! + 1));
+  t.deepEqual(await outcomesOf(calls), ['failed', ...upTo(3000).slice(1)]);
+});
+
+pipelineTest('thousands of followers run again', async (t, { script, numbers }) => {
+  script('new', 'failed');
+  const calls = upTo(3000).map(() => numbers.add('new', 1));
+  t.deepEqual(await outcomesOf(calls), ['failed', true, ...upTo(2998).map(() => false)]);
+});
+
+/** Makes the partition of an item unavailable. */
+function disconnect({ environment: { client }, numbers }: Fixture, key: string): void {
+  const lost = handleOf(numbers, key).location.partition;
+  const { startGet, startPut, mayRecall } = client;
+  const error = new RingletError('RINGLET_UNAVAILABLE', 'injected', { definite: true });
+  Object.assign(client, {
+    mayRecall: (...call: Parameters<typeof mayRecall>) =>
+      call[0] !== lost && mayRecall.apply(client, call),
+    startGet: (...call: Parameters<typeof startGet>) =>
+      call[0] === lost ? call[5](error) : startGet.apply(client, call),
+    startPut: (...call: Parameters<typeof startPut>) =>
+      call[0] === lost ? call[5](error) : startPut(...call),
+  });
+}
+
+pipelineTest(
+  'a transaction on an unavailable partition does not join a batch',
+  async (t, fixture) => {
+    const { inOrder, increment, numbers } = fixture;
+    const doomed = () =>
+      fixture.cluster.transaction(
+        [
+          [numbers, 'a'],
+          [numbers, 'c'],
+        ],
+        () => {
+          disconnect(fixture, 'c');
+          return [10, 10];
+        },
+      );
+    const [first, second, third] = await inOrder(increment, increment, doomed);
+    t.deepEqual([first, second], [1, 2]);
+    t.regex(String(third), /failed|in doubt/);
+  },
+);
+
+pipelineTest(
+  'an unrelated change neither waits for a batch nor shares its failure',
+  async (t, { script, inOrder, increment, time }) => {
+    script('a', 'ok', 'in doubt');
+    const unrelated = async () => {
+      const startMs = time.nowMs;
+      const [outcome] = await outcomesOf([increment('b')]);
+      t.true(time.nowMs - startMs < 1.5 * WRITE_MS);
+      return outcome;
+    };
+    t.deepEqual(await inOrder(increment, increment, unrelated), [1, 'in doubt', 1]);
+  },
+);
+
+pipelineTest(
+  'after an outage that outlasts all deadlines, only the write in doubt is applied',
+  async (t, { cluster, inOrder, increment, numbers }) => {
+    cluster.network.rule('outage', { kinds: ['ReplicaPut'] }, { type: 'drop' });
+    const update = () => numbers.update('a', (value) => value! + 1);
+    t.deepEqual(await inOrder(increment, increment, update, increment), [
+      'in doubt',
+      'failed',
+      'failed',
+      'failed',
+    ]);
+    cluster.network.heal();
+    await cluster.sleep(5000);
+    t.is(await increment(), 2);
+  },
+);

@@ -1,0 +1,64 @@
+/** Tests that conflicting changes commit in the order of their staging, or together. */
+import { upTo } from '../../helpers/isolation/tuned-cluster.ts';
+import { listOf } from '../../helpers/runner/list-of.ts';
+import { pipelineTest, WRITE_MS } from './fixture.ts';
+
+pipelineTest(
+  'dependent transactions share commits, and each runs once',
+  async (t, { increments, numbers, seen, sent }) => {
+    t.deepEqual(await Promise.all(increments(20)), upTo(21).slice(1));
+    t.deepEqual(seen, upTo(20));
+    t.true(sent.length <= 2, sent.join());
+    t.is(await numbers.get('a'), 20);
+  },
+);
+
+pipelineTest(
+  'a batch has one intent, and writes each item once',
+  async (t, { inOrder, increment, numbers, sent }) => {
+    const copy = () => increment('a', (tx, value) => tx.map(numbers).set('c', value));
+    t.deepEqual(await inOrder(increment, copy, copy, copy), [1, 2, 3, 4]);
+    t.deepEqual(sent, ['a', 'intent', 'a', 'c']);
+    t.deepEqual(await numbers.getMany(['a', 'c']), [4, 4]);
+  },
+);
+
+for (const read of ['key', 'range'] as const) {
+  pipelineTest(
+    `a write follows a staged transaction that has read its ${read}`,
+    async (t, { cluster, inOrder, increment, numbers, texts }) => {
+      const reader = () =>
+        increment('a', (tx) =>
+          read === 'key' ? tx.map(texts).get('new') : listOf(tx.map(texts).keys()),
+        );
+      const writer = async () => {
+        await texts.set('new', 'text');
+        return cluster.snapshot((view) => view.map(numbers).get('a'));
+      };
+      t.deepEqual(await inOrder(increment, reader, writer), [1, 2, 2]);
+    },
+  );
+}
+
+pipelineTest(
+  'a transaction does not move to staged writes that contradict its reads',
+  async (t, { cluster, asWriter, inOrder, increment, numbers }) => {
+    const reader = () =>
+      asWriter(async (tx) => {
+        const copy = await tx.map(numbers).get('c');
+        await cluster.sleep(WRITE_MS / 2);
+        t.is(await tx.map(numbers).get('a'), copy);
+        await tx.map(numbers).set('d', copy!);
+        return copy;
+      });
+    const writer = () => increment('a', (tx, value) => tx.map(numbers).set('c', value));
+    t.deepEqual(await inOrder(reader, writer), [1, 1]);
+  },
+);
+
+pipelineTest(
+  'a batch sends nothing until its predecessor has committed',
+  async (t, { inOrder, increment, sent }) => {
+    t.deepEqual(await inOrder(increment, increment, async () => sent.length), [1, 2, 1]);
+  },
+);
