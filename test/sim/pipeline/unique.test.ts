@@ -1,5 +1,6 @@
 /** Tests unique indexes while the writes that claim or free their values are staged. */
-import { mapPrefix } from '../../../lib/core/base/address.ts';
+import { isIndexKey, mapPrefix } from '../../../lib/core/base/address.ts';
+import { RingletError } from '../../../lib/index.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { type Fixture, pipelineTest } from './fixture.ts';
 
@@ -41,14 +42,26 @@ pipelineTest('the value of a failed batch becomes free', async (t, fixture) => {
 });
 
 pipelineTest('a batch in doubt keeps the values of all of its members', async (t, fixture) => {
-  const { inOrder, increment, script } = fixture;
+  const {
+    inOrder,
+    increment,
+    environment: { client },
+  } = fixture;
   const { set, register } = await openUsers(fixture);
-  script('intent', 'in doubt');
+  const { startPut } = client;
+  const error = new RingletError('RINGLET_ABORTED', 'injected', { definite: false });
+  // The intent carries the index entries, but they are not stored, so a listing cannot find them.
+  Object.assign(client, {
+    mayRecall: () => true,
+    startPut: (...put: Parameters<typeof startPut>) =>
+      isIndexKey(put[1]) ? put[5](error) : startPut(...put),
+  });
   t.deepEqual(await inOrder(increment, register('bob', 'x'), register('cy', 'y')), [
     1,
     'in doubt',
     'in doubt',
   ]);
+  Object.assign(client, { startPut });
   t.deepEqual(await inOrder(set('dan', 'x'), set('eve', 'y')), ['duplicate', 'duplicate']);
 });
 
