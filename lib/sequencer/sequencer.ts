@@ -288,7 +288,7 @@ export class Sequencer {
       if (typeof action !== 'function') throw error;
       return yield* recovery.changeWithoutWriting(locations, action, given, error);
     }
-    return yield* runner.apply({
+    const request = {
       rank: ++this.lastRank,
       locations,
       keys,
@@ -297,7 +297,12 @@ export class Sequencer {
       skipsQueue,
       scanned,
       transaction,
-    });
+    };
+    const staged = runner.stageAtOnce(request);
+    const outcome = staged && (yield staged.ending);
+    return outcome === 'done'
+      ? runner.resultOf(staged!)
+      : yield* runner.apply(request, outcome === 'rerun-alone');
   }
 
   /**

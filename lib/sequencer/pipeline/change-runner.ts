@@ -56,6 +56,7 @@ const PROBED_MS = 100;
 /** After a wrong assumption that an item is new, its map's items are read first for this long. */
 const CAUTIOUS_MS = 60_000;
 const CAUTIOUS_COUNT_MAX = 1000;
+const UNREAD = [null];
 
 export class ChangeRunner {
   private readonly options: ChangeRunnerOptions;
@@ -68,14 +69,45 @@ export class ChangeRunner {
     this.prefetcher = new Prefetcher(options);
   }
 
+  /**
+   * Stages an unconditional write that has nothing to read or to wait for, which saves the coroutines of
+   * {@link apply}. Returns `null` for any other request. If the change is withdrawn, the caller must apply it.
+   */
+  stageAtOnce(request: ChangeRequest): Change | null {
+    const { time, queue, pipeline, indexes, tracker, mayBeInDoubt } = this.options;
+    const { locations, keys, action, settings } = request;
+    if (
+      typeof action === 'function' ||
+      action.ifConfirmed === true ||
+      action.isNew === true ||
+      settings.signal?.aborted === true ||
+      mayBeInDoubt(locations[0]!) ||
+      indexes.of(keys[0]!) !== null ||
+      indexes.lacksConstraint(settings) ||
+      tracker.needsOldValue(keys[0]!) ||
+      pipeline.reruns.isBlocked(request) ||
+      !queue.tryAcquire(keys)
+    )
+      return null;
+    try {
+      const change = new Change(request, settings, false);
+      this.prepareWrites(change, locations, [action], UNREAD, time.wallMs);
+      pipeline.stage(change);
+      return change;
+    } finally {
+      queue.release(keys);
+    }
+  }
+
   /** Returns the sequence number of each item after the change. */
-  *apply(request: ChangeRequest): Steps<readonly number[]> {
+  *apply(request: ChangeRequest, mustRunAlone: boolean): Steps<readonly number[]> {
     const { queue, pipeline, holds } = this.options;
     const { reruns } = pipeline;
     const { keys, settings, action, transaction } = request;
     const held: ExpiryHold[] = [];
     // A write with `ifConfirmed` checks its item on the nodes.
     let isAlone =
+      mustRunAlone ||
       keys.length > GROUP_COUNT_MAX ||
       (typeof action !== 'function' && action.ifConfirmed === true);
     let change: Change | null = null;
@@ -84,8 +116,10 @@ export class ChangeRunner {
       typeof action !== 'function' && pipeline.latest.has(keys[0]!) && !queue.isLocked(keys[0]!)
         ? (action.value?.length ?? 0)
         : 0;
-    if (bytes > 0) queue.charge({ operation: settings.caller, bytes });
+    let chargedBytes = 0;
     try {
+      if (bytes > 0) queue.charge({ operation: settings.caller, bytes });
+      chargedBytes = bytes;
       for (;;) {
         // A write that waits for this transaction may be the one that must go first.
         if (reruns.isBlocked(request)) transaction?.onBlocked();
@@ -110,16 +144,22 @@ export class ChangeRunner {
         }
         if (change.outcome === null) transaction?.onStaged();
         const outcome = (yield change.ending) as Outcome;
-        if (outcome === 'done' && change.result === null) throw change.error;
-        if (outcome === 'done') return change.result!;
+        if (outcome === 'done') return this.resultOf(change);
         isAlone ||= outcome === 'rerun-alone';
         for (const hold of held) holds.loosen(hold);
       }
     } finally {
-      queue.refund(bytes);
+      queue.refund(chargedBytes);
       reruns.remove(request);
       if (held.length > 0) holds.releaseAfter(held, change?.batch);
     }
+  }
+
+  /** Returns the result of a change that is done, or throws its error. */
+  resultOf({ turn, result, error }: Change): readonly number[] {
+    if (result !== null) return result;
+    this.options.pipeline.reruns.remove(turn);
+    throw error;
   }
 
   /** Commits a write without index entries, for a caller that keeps the item's lock. It belongs to no call. */
