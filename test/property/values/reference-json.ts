@@ -221,7 +221,7 @@ class JsonCheck {
         throw this.unsupported('a Promise', 'Await it, and store its result.');
       throw this.unsupported(
         `an instance of ${classOf(value)}, whose contents would be lost`,
-        `Convert it to a plain object or array, or ${USE_STRUCTURED}.`,
+        `Convert it ${value instanceof Uint8Array ? 'with `Buffer.from(value)`' : 'to a plain object or array'}, or ${USE_STRUCTURED}.`,
       );
     } else {
       for (const name of Object.keys(value)) {

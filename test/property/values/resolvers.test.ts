@@ -151,7 +151,7 @@ class FlakyKey implements BucketSource {
   bucket<T>(): Bucket<T> {
     const update = (_: string, change: (count?: Count) => Count) => this.update(change);
     const createId = () => `w${this.idCount++}`;
-    return { update, createId } as unknown as Bucket<T>;
+    return { update, createId, environment: {} } as unknown as Bucket<T>;
   }
 
   private async update(change: (count?: Count) => Count): Promise<void> {
