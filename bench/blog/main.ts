@@ -4,17 +4,16 @@ import path from 'node:path';
 import { Command } from 'commander';
 import { integer } from '../../lib/terminal/options.ts';
 import { formatCount } from '../../lib/terminal/output.ts';
-import { diskMiB } from '../footprint/usage.ts';
 import { runCommand } from '../harness/command.ts';
 import { listPhases } from '../scale/arguments.ts';
-import { compareStage, type Run, sidesOfTrial } from '../stages/compare-stage.ts';
 import {
   addComparisonOptions,
   type ComparisonArguments,
   createRoot,
   runComparison,
 } from '../stages/comparison.ts';
-import { measured, otherRows, rowNames, type Stage, selectRows, stages } from './catalog.ts';
+import { runTrials } from '../stages/trials.ts';
+import { measured, otherRows, rowNames, selectRows, stages } from './catalog.ts';
 import { SIZE_FILE } from './site.ts';
 
 interface BlogArguments extends ComparisonArguments {
@@ -34,20 +33,6 @@ Examples:
   npm run bench -- blog --checkout ../before
   npm run bench -- blog --articles 3000 --trials 1 --only cold
   npm run bench -- blog --trials 1 --only steady-mix --profile ../profiles`;
-
-/** A trial starts with empty stores, and all sides finish a stage before the next stage starts. */
-async function runTrials(run: Run<Stage>): Promise<void> {
-  for (let trial = 0; trial < run.trials; trial++) {
-    const sides = sidesOfTrial(run, trial);
-    for (const stage of Object.keys(stages) as Stage[]) {
-      await compareStage(run, stage, sides, `Trial ${trial + 1} of ${run.trials}`);
-    }
-    for (const { label, sideDir } of sides) {
-      run.report.add('diskMiB', 'load', label, diskMiB(path.join(sideDir, 'loaded')));
-      fs.rmSync(sideDir, { recursive: true });
-    }
-  }
-}
 
 function runBlog(given: BlogArguments, signal: AbortSignal): Promise<void> {
   const { articles } = given;

@@ -6,7 +6,7 @@ import { labels } from '../cost/sides.ts';
 import { SMALL_HEAP_FLAGS } from '../footprint/container.ts';
 import { median } from '../harness/measurement.ts';
 import { splitProfiles } from './profiles.ts';
-import type { Report } from './report.ts';
+import type { Metric, Report } from './report.ts';
 import type { StageResult, StageSetup } from './stage.ts';
 
 export interface Side extends Omit<StageSetup, 'rows'> {
@@ -47,7 +47,7 @@ export async function compareStage<Stage extends string>(
   for (const side of sides) results.set(side.label, await runStage(run, side, rows));
   for (const [label, result] of results) {
     for (const name of rows) {
-      const { answer, cpuMs } = result.rows[name]!;
+      const { answer, cpuMs, figures = {} } = result.rows[name]!;
       const actual = JSON.stringify(answer);
       const expected = JSON.stringify(results.get(labels.sqlite)!.rows[name]!.answer);
       if (actual !== expected) {
@@ -56,6 +56,9 @@ export async function compareStage<Stage extends string>(
         );
       }
       if (cpuMs.length > 0) run.report.add('cpuMs', name, label, median(cpuMs));
+      for (const [metric, figure] of Object.entries(figures)) {
+        run.report.add(metric as Metric, name, label, figure);
+      }
     }
     run.report.add('peakMiB', stage, label, result.peakMiB);
   }

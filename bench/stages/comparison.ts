@@ -25,6 +25,8 @@ export interface ComparisonArguments extends CheckoutArguments {
 
 interface Comparison<Stage extends string> extends Pick<Run<Stage>, 'stages' | 'selected'> {
   readonly title: string;
+  /** Says what a successful run has checked, if the results of the sides may differ. */
+  readonly verdict?: string;
   /** The size of the workload, as the JSON output reports it. */
   readonly size: object;
   /** The directory from {@link createRoot}, which contains the input files. */
@@ -83,7 +85,7 @@ export async function runComparison<Stage extends string>(
   }
   const limit = containerMiB === undefined ? '' : `, with a limit of ${containerMiB} MiB`;
   output.say(`\nRinglet's highest memory usage was ${Math.ceil(report.peakMiB)} MiB${limit}.`);
-  output.say('All sides returned the same results.');
+  output.say(comparison.verdict ?? 'All sides returned the same results.');
   output.result({ ...environment, ...comparison.size, containerMiB, ...report.figures });
 }
 

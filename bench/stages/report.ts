@@ -5,17 +5,27 @@ import { formatFigure, median } from '../harness/measurement.ts';
 
 const titles = {
   cpuMs: 'CPU time (ms)',
+  perSecond: 'Throughput (ops/s)',
+  p99Ms: 'p99 latency (ms)',
+  attempts: 'Attempts per operation',
+  fsyncs: 'Fsyncs per operation',
+  failures: 'Failed operations',
   peakMiB: 'Peak memory (MiB)',
   diskMiB: 'Disk (MiB)',
 } as const;
 
-type Metric = keyof typeof titles;
+export type Metric = keyof typeof titles;
 type TrialsBySide = Record<string, number[]>;
 
 export class Report {
   /** The figure of each trial, by metric, row and side. */
   readonly figures: Record<Metric, Record<string, TrialsBySide>> = {
     cpuMs: {},
+    perSecond: {},
+    p99Ms: {},
+    attempts: {},
+    fsyncs: {},
+    failures: {},
     peakMiB: {},
     diskMiB: {},
   };

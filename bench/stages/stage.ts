@@ -3,6 +3,7 @@
  * which runs some rows on one side in a new process.
  */
 import type { Checkout } from '../scale/workload.ts';
+import type { Metric } from './report.ts';
 
 export interface StageSetup<RowName extends string = string> {
   readonly rows: readonly RowName[];
@@ -28,6 +29,8 @@ export interface RowResult {
   /** The CPU time per operation in each measured round. A row that only checks data has none. */
   readonly cpuMs: readonly number[];
   readonly periods: readonly Period[];
+  /** The row's figures other than its CPU time. */
+  readonly figures?: Partial<Record<Metric, number>>;
   /** The results or their checksums, which must be the same on all sides. */
   readonly answer: unknown;
 }
