@@ -26,7 +26,7 @@ export const isolationEdgeMutants: readonly Mutant[] = [
     'kept-expiry-hides-own-write',
     'an item disappears from the transaction that updates it',
     'keeps the expiry',
-    [`${views}/view-state.ts`, 'ttlMs === NO_EXPIRY ? this.source : '],
+    [`${views}/view-state.ts`, 'isKept ? this.source : '],
   ),
   unawaited(
     'commit-cuts-chain',

@@ -104,3 +104,18 @@ test('a loop of buffered writes takes no virtual time', async (t) => {
     }),
   );
 });
+
+test('a write whose expiry time has passed since the snapshot is a delete', async (t) => {
+  const { cluster, numbers, run } = openTuned();
+  const found = await run(() =>
+    cluster.transaction(async (tx) => {
+      const own = tx.map(numbers);
+      await own.set('a', 1, { ttlMs: 10 });
+      const { expiresMs } = await own.entry('a');
+      await cluster.sleep(20);
+      await own.set('b', 1, { expiresMs });
+      return own.get('b');
+    }),
+  );
+  t.is(found, undefined);
+});

@@ -34,7 +34,7 @@ export function viewItemsOf(view: ViewState, { indexes }: ItemAccess): ItemAcces
         const decided = decide(items);
         const decision = 'then' in decided ? await decided : decided;
         return decision.map((next, at) =>
-          next === null ? items[at]!.ticket : view.write(locations[at]!, next, settings),
+          next === null ? items[at]!.ticket : view.write(locations[at]!, next, settings, items[at]),
         );
       }),
     ready: async () => true,

@@ -219,7 +219,12 @@ export class ViewState {
   }
 
   /** Buffers a write, and returns the version that the item has until the commit. */
-  write(location: ItemLocation, given: NewValue, { constraints }: RequestSettings): number {
+  write(
+    location: ItemLocation,
+    given: NewValue,
+    { constraints }: RequestSettings,
+    old?: Item,
+  ): number {
     const { writes } = this;
     this.checkWritable();
 
@@ -227,8 +232,9 @@ export class ViewState {
     const { value, ttlMs, expiresMs, indexer } = given;
     // Stored versions are far below this one, so a provisional version never matches after the commit.
     const version = Number.MAX_SAFE_INTEGER - writes.count;
-    // A TTL starts now. An expiry time is compared with the snapshot's, or a write that keeps it could hide its item.
-    const { wallMs } = ttlMs === NO_EXPIRY ? this.source : this.environment.time;
+    // An expiry time that the write keeps is compared with the snapshot's time, or the write could hide its item.
+    const isKept = ttlMs === NO_EXPIRY && expiresMs === old?.expiresMs;
+    const { wallMs } = isKept ? this.source : this.environment.time;
     const item = writeAsItem(writeOf(given, version, wallMs));
     try {
       writes.add(location, { value, ttlMs, expiresMs, indexer }, item, this.environment.limits);
