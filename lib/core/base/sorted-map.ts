@@ -1,6 +1,6 @@
 /**
  * A map whose keys can be listed by range. New keys are sorted in only when a range is listed, so a map that is
- * never listed costs little more than a `Map`. 
+ * never listed costs little more than a `Map`.
  */
 import { firstIndexOf, upperBound } from './search.ts';
 

@@ -39,6 +39,8 @@ export interface ItemReader {
   readonly listAtOnce?:
     | ((request: ListRequest, wanted: WantedRows) => Promise<ListResult>)
     | undefined;
+  /** Reads the first row of a listing. Only the reader of a transaction with writes has this method. */
+  readonly first?: (<Found>(read: FirstRead<Found>) => Promise<Found | undefined>) | undefined;
   /** Returns rows whose iteration fails once the reader's snapshot or transaction has ended. */
   whileActive?<Found>(rows: readonly Found[]): Iterable<Found>;
   read(location: ItemLocation): Promise<Item>;
@@ -53,6 +55,19 @@ export interface ItemReader {
   readonly mayBeStale: boolean;
   /** Only the reader of a cluster's snapshot has this. */
   readonly snapshot?: SnapshotReads | undefined;
+}
+
+/** The read of the first row of a listing without an offset. */
+export interface FirstRead<Found> {
+  /** Identifies the listing's ranges, positions and order. */
+  readonly name: string;
+  readonly source: {
+    readonly order: ItemScan['order'];
+    readonly items: KeyRange;
+    positionOf(found: Found): string;
+    rowsOf(location: ItemLocation, item: Item): readonly Found[];
+  };
+  readonly read: (after: string | null) => Promise<Found | undefined>;
 }
 
 /** Relates a snapshot to the store's current state. */

@@ -109,6 +109,10 @@ const workloads: Record<string, Workload> = {
   'find-or-creates in one transaction': inOneTransaction(
     async (rows, at) => (await rows.first(withValue(-at))) ?? rows.add(`new ${at}`, { value: -at }),
   ),
+  'pops in one transaction': inOneTransaction(async (rows) => {
+    await rows.first({ index: 'value' });
+    await rows.delete((await rows.first())!.key);
+  }),
   'appends in one transaction': inOneTransaction(async (rows, at) => {
     await rows.first({ reverse: true });
     await rows.first({ index: 'value', reverse: true });

@@ -119,3 +119,31 @@ test('a write whose expiry time has passed since the snapshot is a delete', asyn
   );
   t.is(found, undefined);
 });
+
+for (const [name, tuning] of readPaths) {
+  test(`${name}: first() finds a row that is added where earlier rows were removed`, async (t) => {
+    const { cluster, rows, run } = openTuned(tuning);
+    for (const query of [{}, { index: 'value' }]) {
+      for (const reverse of [false, true]) {
+        await run(() => rows.setMany(rowsUpTo(6)));
+        const popped: number[] = [];
+        await run(() =>
+          cluster.transaction(async (tx) => {
+            const own = tx.map(rows);
+            for (;;) {
+              const first = await own.first({ ...query, reverse });
+              if (first === undefined) return;
+              await own.delete(first.key);
+              if (popped.push(first.value.value) === 4)
+                await own.set(keyAt(popped[2]!), { value: popped[2]! });
+            }
+          }),
+        );
+        t.deepEqual(
+          popped,
+          [0, 1, 2, 3, 2, 4, 5].map((value) => (reverse ? 5 - value : value)),
+        );
+      }
+    }
+  });
+}

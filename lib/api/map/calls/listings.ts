@@ -124,10 +124,8 @@ async function firstScanned<T>(
 ): Promise<ListedRecord | undefined> {
   const { limit, ...scan } = readSelection('scan option', options, listOptionNames);
   reportIfUnrestricted(map.environment.time, map.name, 'map.first()', options);
-  let first: ListedRecord | undefined;
-  for await (const batch of map.reads.listing(scan).list(null, Math.min(checkLimit(limit), 1)))
-    for (const found of batch) first = found;
-  return first;
+  const listing = map.reads.listing(scan);
+  return checkLimit(limit) === 0 ? undefined : await listing.first();
 }
 
 export async function listPage<T, K extends ItemKey>(

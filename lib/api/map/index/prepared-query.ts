@@ -116,9 +116,19 @@ export class PreparedQuery {
   }
 
   /** @param limit 1, or 0 to read nothing. */
-  async first(limit: number): Promise<IndexedRecord | undefined> {
+  first(limit: number): Promise<IndexedRecord | undefined> {
     if (this.plan.index.unique && equalsNull(this.plan.conditions)) this.reportNullLookup();
-    const slice = this.sliceOf(null, limit);
+    const { reader, offset, order, selected } = this.plan;
+    if (reader.first === undefined || offset > 0 || limit === 0)
+      return this.firstOf(this.sliceOf(null, limit));
+    return reader.first({
+      name: JSON.stringify([order, selected]),
+      source: this.sourceOf('items'),
+      read: (after) => this.firstOf(this.sliceOf(after, 1)),
+    });
+  }
+
+  private async firstOf(slice: Slice): Promise<IndexedRecord | undefined> {
     const reading = this.readAtOnce(slice, 'items', 'iterator');
     const records = reading instanceof Promise ? await reading : reading;
     if (records !== null) return records[0];

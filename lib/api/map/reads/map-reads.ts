@@ -160,7 +160,9 @@ export class MapReads {
   }
 
   /** Prepares a scan for pagination. A listing with a limit sees one state. */
-  listing(options: Omit<ItemListOptions, 'limit'>): Listing<ListedRecord> {
+  listing(
+    options: Omit<ItemListOptions, 'limit'>,
+  ): Listing<ListedRecord> & { first(): Promise<ListedRecord | undefined> } {
     const { group, timeoutMs, signal, copy, offset, ...bounds } = options;
     const skippedCount = checkOffset(offset);
     const settings = this.settingsOf({ timeoutMs, signal });
@@ -180,14 +182,24 @@ export class MapReads {
       reader.mayBeStale || slice.limit === Number.POSITIVE_INFINITY
         ? listSlice(source, slice)
         : listInOneState(this.environment, source, slice, settings, 'page');
+    const list = (after: string | null, limit: number): Batches<ListedRecord> => {
+      const slice = { after, offset: after === null ? skippedCount : 0, limit };
+      return isShort(reader, slice)
+        ? listShort(reader, scan, start, slice, listSteps)
+        : listSteps(slice);
+    };
+    const read = async (after: string | null): Promise<ListedRecord | undefined> => {
+      let first: ListedRecord | undefined;
+      for await (const batch of list(after, 1)) for (const found of batch) first = found;
+      return first;
+    };
     return {
       scope: { kind: 'map', name, selection, order: range.order, positionBytesMax },
-      list: (after, limit) => {
-        const slice = { after, offset: after === null ? skippedCount : 0, limit };
-        return isShort(reader, slice)
-          ? listShort(reader, scan, start, slice, listSteps)
-          : listSteps(slice);
-      },
+      list,
+      first: () =>
+        reader.first === undefined || skippedCount > 0
+          ? read(null)
+          : reader.first({ name: JSON.stringify([start, scan]), source, read }),
       positionOf: source.positionOf,
     };
   }

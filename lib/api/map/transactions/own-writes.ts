@@ -69,6 +69,11 @@ export class OwnWrites {
     return write;
   }
 
+  /** Returns the items that were written between two marks, as of the later one. */
+  between(earlier: number, mark: number): OwnWrite[] {
+    return this.log.slice(earlier, mark).flatMap((key) => this.get(key, mark) ?? []);
+  }
+
   /** @throws {RingletError} if the transaction would exceed a limit, in which case nothing changes */
   add(location: ItemLocation, next: NewValue, item: Item, limits: MemoryLimit): void {
     const key = location.recordKey;

@@ -25,6 +25,8 @@ import type { RequestSettings } from '../../client/client.ts';
 import { countAsOf, countedRangeOf } from '../reads/item-count.ts';
 import { collectPage } from '../reads/pinned-listing.ts';
 import { listItemsAtOnce } from '../reads/row-source.ts';
+import { DrainedRanges } from './drained-ranges.ts';
+import { LATEST } from './own-writes.ts';
 import { SnapshotShortcuts } from './snapshot-shortcuts.ts';
 import type { ViewState } from './view-state.ts';
 
@@ -101,6 +103,7 @@ class ViewReader implements ItemReader {
   /** The view differs from the current state, so it must not trust or repair the current index entries. */
   readonly mayBeStale = true;
   readonly listAtOnce: ItemReader['listAtOnce'];
+  readonly first: ItemReader['first'];
   readonly snapshot: SnapshotReads | undefined;
   private readonly mark: number;
   private readonly view: ViewState;
@@ -115,6 +118,11 @@ class ViewReader implements ItemReader {
   ) {
     this.snapshot = snapshot;
     this.mark = view.startingMark;
+    if (this.mark > 0 && this.mark !== LATEST)
+      this.first = (read) => {
+        view.drained ??= new DrainedRanges(view.writes);
+        return view.drained.first(read, this.mark);
+      };
     if (view.source.list !== undefined && settings.location === undefined)
       this.listAtOnce = (request, wanted) => view.list(request, wanted, this.mark, settings);
     this.view = view;

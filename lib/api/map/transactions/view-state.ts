@@ -23,6 +23,7 @@ import type { MapServices } from '../../../map-contract/store/map-environment.ts
 import type { SnapshotSource } from '../../../map-contract/store/snapshot-source.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import { BufferBudget } from './buffer-budget.ts';
+import type { DrainedRanges } from './drained-ranges.ts';
 import { LATEST, OwnWrites } from './own-writes.ts';
 import { RunningCalls } from './running-calls.ts';
 
@@ -32,6 +33,7 @@ export type ViewKind = 'snapshot' | 'transaction';
 const EXPIRING_COUNT_MAX = 1024;
 
 export class ViewState {
+  drained: DrainedRanges | null = null;
   readonly kind: ViewKind;
   readonly source: SnapshotSource;
   readonly writes: OwnWrites = new OwnWrites();
