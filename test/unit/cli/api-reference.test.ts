@@ -67,6 +67,7 @@ test('API reference: public signatures use only approved types that are not expo
       'TestServer',
       'VersionVector',
       'VersionVectorEntry',
+      'WithGroup',
     ],
     'Export the new type, or start the comment of the member that uses it with "For internal use".',
   );
