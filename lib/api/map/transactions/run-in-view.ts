@@ -148,9 +148,11 @@ export async function runTransaction<Result>(
     checkWaiting();
     const patienceMs =
       mayFollowStaging && predictor.willWrite ? PATIENCE_FRACTION * settings.timeoutMs : undefined;
+    // A retry with a reservation does not wait at hot keys, and must end before the writes behind it time out.
+    const extraMs = reserved.length === 0 ? (patienceMs ?? 0) : 0;
     const leaseMs =
       totalMs === null
-        ? Math.min(LEASE_MS_MAX, settings.timeoutMs + (patienceMs ?? 0))
+        ? Math.min(LEASE_MS_MAX, settings.timeoutMs + extraMs)
         : Math.max(1, endMs - time.nowMs);
     const own = leaseMs < settings.timeoutMs ? { ...settings, timeoutMs: leaseMs } : settings;
     const source = await openSource(
