@@ -43,6 +43,8 @@ interface IsolationHostOptions {
 
 /** A call waits for at most this fraction of its timeout, so that another process gets a response in time. */
 const WAIT_FRACTION = 1 / 4;
+/** A count that has lost the history of its map starts again, before it mixes several states. */
+const COUNT_ATTEMPT_COUNT_MAX = 3;
 /** Session IDs follow the clock, so that a later sequencer does not reuse them. */
 const IDS_PER_MS = 1000;
 
@@ -171,7 +173,11 @@ export class IsolationHost implements IsolationAccess {
     return this.poll(session, settings, () => this.countAtOneMoment(range, settings));
   }
 
-  private *countAtOneMoment(range: CountedRange, settings: RequestSettings): Steps<number> {
+  private *countAtOneMoment(
+    range: CountedRange,
+    settings: RequestSettings,
+    attempt = 1,
+  ): Steps<number> {
     const { sequencer, time, environmentOf } = this.options;
     const { history, holds, cached } = sequencer;
     if (range.asOfMs === undefined && holds.isAnyDue) yield* holds.pass([range], settings);
@@ -199,14 +205,17 @@ export class IsolationHost implements IsolationAccess {
       try {
         tally = yield* awaited(countOnNodes(environmentOf(), range, settings, overrides));
         if (!overrides.isComplete && range.asOfMs !== undefined) return UNKNOWN_COUNT;
-        if (!overrides.isComplete) reportMixedStates(time, range.from);
-        return tally.validFromMs > (range.asOfMs ?? NO_EXPIRY) ? UNKNOWN_COUNT : tally.count;
+        if (attempt === COUNT_ATTEMPT_COUNT_MAX || !history.isLost(reader, range.from)) {
+          if (!overrides.isComplete) reportMixedStates(time, range.from);
+          return tally.validFromMs > (range.asOfMs ?? NO_EXPIRY) ? UNKNOWN_COUNT : tally.count;
+        }
       } finally {
         if (measuring !== null) counts!.end(measuring, overrides.isComplete ? tally : null);
       }
     } finally {
       history.close(reader);
     }
+    return yield* this.countAtOneMoment(range, settings, attempt + 1);
   }
 
   async openSnapshot(
