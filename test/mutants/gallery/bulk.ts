@@ -37,7 +37,7 @@ export const bulkMutants: readonly Mutant[] = [
     id: 'scan-tracker-misses-in-flight',
     bug: '`updateMany` overwrites a write that was in flight when it started.',
     checkers: ['test'],
-    changes: [{ file: history, replace: 'of this.tracker.pendingCommits)', by: 'of [])' }],
+    changes: [{ file: history, replace: 'of this.staged)', by: 'of [])' }],
     test: {
       file: 'test/sim/bulk-reads.test.ts',
       title: 'keeps a write that is in flight when it starts',
@@ -50,8 +50,13 @@ export const bulkMutants: readonly Mutant[] = [
     changes: [
       {
         file: history,
-        replace: 'of this.tracker.pendingCommits)',
-        by: "of [...this.tracker.pendingCommits].filter(({ state }) => state === 'writing'))",
+        replace: 'of this.staged)',
+        by: 'of [...this.staged].filter(({ isSound }) => isSound))',
+      },
+      {
+        file: 'lib/sequencer/pipeline/change-runner.ts',
+        replace: 'known = pipeline.latest.has(key)',
+        by: 'known = pipeline.latest.get(key)?.change.isSound',
       },
     ],
     test: {

@@ -108,7 +108,11 @@ export const isolationMutants: readonly Mutant[] = [
     'count-after-crash-is-torn',
     'after a crash, a count ignores the commits that overlap it',
     byTest('of a crashed process'),
-    ['lib/api/map/reads/item-count.ts', "settings,\n    'count',", "settings,\n    'iterator',"],
+    [
+      'lib/api/map/reads/item-count.ts',
+      'const batch of rows)',
+      'const batch of source.list(null))',
+    ],
   ),
   mutant(
     'item-count-includes-pending-writes',

@@ -34,7 +34,7 @@ async function readAll(map: SnapshotMap<Row>, hasRanges: boolean): Promise<unkno
 export function testIsolation(suite: Suite): void {
   const test = suite.needing('transactions');
 
-  test('every read of a snapshot ignores later writes', async (t, { one, both, traits }) => {
+  suite('every read of a snapshot ignores later writes', async (t, { one, both, traits }) => {
     const [mine, theirs] = both<Row>({ indexes });
     await mine.setMany(rows);
     const before = await readAll(mine, traits.hasNodes);
@@ -50,7 +50,7 @@ export function testIsolation(suite: Suite): void {
     });
   });
 
-  test('every read of a snapshot shows the items that have expired since', async (t, {
+  suite('every read of a snapshot shows the items that have expired since', async (t, {
     one,
     both,
     traits,
