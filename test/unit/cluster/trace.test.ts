@@ -231,11 +231,13 @@ test('a trace shows direct reads and cache hits, or coordinators on request', as
       '1 call, 6 rows examined, 5 rows returned, 35 bytes read, 6 cache hits, 0 round trips',
     ].join('\n'),
   );
+  // A loop reads its first page as one state, even if it stops early.
+  const { items } = await cluster.settle(orders.page({ limit: 100 }));
   const abandoned = await trace(async () => {
     for await (const _ of orders.values()) break;
   });
   t.deepEqual(rootsOf(abandoned), ['scan null map orders: read directly']);
-  t.is(abandoned.counts.cacheHits, 1);
+  t.is(abandoned.counts.cacheHits, items.length);
   const query = () => orders.page({ index: 'byC', equals: 1 });
   await trace(query);
   t.deepEqual(rootsOf(await trace(query)), [
