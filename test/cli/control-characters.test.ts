@@ -27,7 +27,9 @@ test('the REPL, inspect and errors escape control characters, and JSON keeps the
     asJson,
     await runBriefly(start, { input: `replicas ${QUOTED}\n${TEXT}\ndrop ${QUOTED}x` }),
     await runBriefly(['inspect', dataDir]),
-    await runBriefly(['import', dataDir], { input: JSON.stringify({ [TEXT]: 1 }) }),
+    await runBriefly(['import', dataDir], {
+      input: JSON.stringify({ map: 'm', key: 'k', [TEXT]: 1 }),
+    }),
   ];
   for (const { stdout, stderr } of others) {
     t.true(`${stdout}${stderr}`.includes('\\u009b'), stderr);
