@@ -1,5 +1,7 @@
 /** Tests that listings see one state of the writes, and warn if they cannot. */
 import test from 'ava';
+import { runBulkSeed } from '../../../lib/sim/bulk/run-bulk-seed.ts';
+import { drawPlan } from '../../../lib/simulator.ts';
 import {
   keyAt,
   openTuned,
@@ -86,3 +88,8 @@ for (const hasHistory of [true, false]) {
     });
   });
 }
+
+test('a count that loses its history starts again [slow]', async (t) => {
+  const { violation } = await runBulkSeed(drawPlan(20_490), {}, ['I34']);
+  t.is(violation, null);
+});
