@@ -1,4 +1,4 @@
-/** What only the sequencer's own thread can use: its caches, which it reads synchronously. */
+/** Synchronous access to the sequencer's caches, which only its own thread has. */
 import type { ScannedRecord } from '../../api/bucket/live-records.ts';
 import type { Scan } from '../../api/bucket/scan.ts';
 import type { RequestSettings } from '../../api/client/request.ts';

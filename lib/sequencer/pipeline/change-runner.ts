@@ -122,6 +122,7 @@ export class ChangeRunner {
       chargedBytes = bytes;
       for (;;) {
         // A write that waits for this transaction may be the one that must go first.
+        // Resuming that write can unblock this request, so the condition is checked again.
         if (reruns.isBlocked(request)) transaction?.onBlocked();
         if (reruns.isBlocked(request))
           yield* waitInTime(pipeline.deadlines, settings, (resume) => reruns.add(request, resume));
@@ -254,7 +255,7 @@ export class ChangeRunner {
     }
     const unchanged =
       change.writes.length === keys.length ? NONE : keys.filter((_, at) => !decision[at]);
-    // What the caller learns about an item must be on a majority of its replicas.
+    // An unchanged item is written back to a majority, so that no later read returns an older value.
     if (unchanged.length > 0 && typeof action === 'function')
       yield* lockedReads.writeBack(locations, found as FoundItem[], settings);
     const doubtful =
