@@ -9,7 +9,7 @@ import type { ItemKey } from '../../../core/base/key.ts';
 import { countCall } from '../../../core/base/work-counts.ts';
 import { isRingletError } from '../../../core/errors.ts';
 import type { Item, ItemLocation } from '../../../map-contract/format/item.ts';
-import { expiringAt } from '../../../map-contract/store/item-change.ts';
+import { type Decision, expiringAt } from '../../../map-contract/store/item-change.ts';
 import { nothingReturned } from '../../bucket/entry.ts';
 import { runCallback } from '../../bucket/nested-writes.ts';
 import { reportIfUndefined } from '../../bucket/undefined-options.ts';
@@ -85,15 +85,7 @@ export async function addItem<T>(
     isAdded = item!.value === null;
     return [isAdded ? next : null];
   };
-  const settings = map.constrain(map.reads.settingsOf(given));
-  const declaring = map.ensureIndexes(settings);
-  if (declaring !== null) await declaring;
-  await map.environment.items.change(
-    'add',
-    [location],
-    countedDecide(settings.meter, 'keys', decide),
-    settings,
-  );
+  await changeItem(map, 'add', location, decide, given);
   return isAdded;
 }
 
@@ -129,16 +121,23 @@ export async function updateItem<T>(
       reportDroppedExpiry(time, 'map.update()', map.name);
     return [keptMs !== null && expiry === given ? expiringAt(next, keptMs) : next];
   });
-  const [location, settings] = [map.format.locate(key), map.constrain(map.reads.settingsOf(given))];
-  const declaring = map.ensureIndexes(settings);
-  if (declaring !== null) await declaring;
-  await map.environment.items.change(
-    'update',
-    [location],
-    countedDecide(settings.meter, 'items', decide),
-    settings,
-  );
+  const location = map.format.locate(key);
+  await changeItem(map, 'update', location, decide, given);
   return changed;
+}
+
+/** Submits a change once the map's indexes are declared. */
+function changeItem<T>(
+  map: MapParts<T>,
+  caller: 'add' | 'update',
+  location: ItemLocation,
+  decide: (items: readonly Item[]) => Decision,
+  options: ChangeOptions,
+): Promise<unknown> {
+  const settings = map.constrain(map.reads.settingsOf(options));
+  const counted = countedDecide(settings.meter, caller === 'add' ? 'keys' : 'items', decide);
+  const submit = () => map.environment.items.change(caller, [location], counted, settings);
+  return map.ensureIndexes(settings)?.then(submit) ?? submit();
 }
 
 export async function deleteItem<T>(
