@@ -192,6 +192,7 @@ function declare(partitionCount: number): {
       reserved: optional(list(formats.range)),
       held: omissible(list(formats.range)),
       patienceMs: omissible(milliseconds),
+      idleMsMax: omissible(milliseconds),
     }),
   );
   const ids = listOf(integer());

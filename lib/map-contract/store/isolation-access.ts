@@ -40,6 +40,8 @@ export interface SnapshotRequest {
    * writes, so it must commit even if it writes nothing or throws. @default it sees only commits
    */
   readonly patienceMs?: number | undefined;
+  /** The reservation is revoked if the transaction makes no call for this long. @default no limit */
+  readonly idleMsMax?: number | undefined;
 }
 
 /** A range in which a transaction has seen items, the first of which expires at a Unix time. */

@@ -77,6 +77,8 @@ const optionNames = { timeoutMs: true, signal: true } as const;
 const SNAPSHOT_TIMEOUT_MS = 60_000;
 /** An attempt may wait at hot keys for this fraction of its timeout, which is extended by as much. */
 const PATIENCE_FRACTION = 1 / 4;
+/** An idle retry keeps its reservation for this fraction of its timeout, plus twice the previous attempt's duration. */
+const IDLE_FRACTION = 1 / 20;
 const LEASE_MS_MAX = 2 ** 31 - 1;
 const ATTEMPT_COUNT_MAX = 100;
 /** The number of retries after a snapshot has failed for a reason that no reservation removes. */
@@ -142,6 +144,7 @@ export async function runTransaction<Result>(
   };
   let reserved: readonly KeyRange[] = [];
   let held: readonly KeyRange[] = [];
+  let idleMsMax: number | undefined;
   const predictor = new WritePredictor(environment.items, callback);
   let mayFollowStaging = environment.items.isolation !== undefined;
   for (let attemptCount = 1, expiryCount = 0; ; attemptCount++) {
@@ -157,16 +160,12 @@ export async function runTransaction<Result>(
     const own = leaseMs < settings.timeoutMs ? { ...settings, timeoutMs: leaseMs } : settings;
     const source = await openSource(
       environment,
-      { leaseMs, reserved, held, patienceMs },
+      { leaseMs, reserved, held, patienceMs, idleMsMax },
       own,
       checkWaiting,
     );
-    const attempt = new Attempt(
-      environment,
-      source,
-      settings,
-      Math.min(endMs, time.nowMs + leaseMs),
-    );
+    const startMs = time.nowMs;
+    const attempt = new Attempt(environment, source, settings, Math.min(endMs, startMs + leaseMs));
     if (attemptCount > 1) attempt.state.enclosing = source.session;
     try {
       const result = await attempt
@@ -179,6 +178,8 @@ export async function runTransaction<Result>(
         source.close();
         throw error;
       }
+      // An attempt that loses its reservation at least doubles this limit, so a slow callback still succeeds.
+      idleMsMax = IDLE_FRACTION * settings.timeoutMs + 2 * (time.nowMs - startMs);
       const conflicts = await source.takeConflicts();
       if (attempt.isUnconfirmed) {
         mayFollowStaging = false;
