@@ -12,6 +12,8 @@ export class RerunOrder {
   private readonly byKey = new Map<RecordKey, Turn[]>();
   /** The listed changes, with the functions that resume those which are waiting. */
   private readonly listed = new Map<Turn, (() => void) | null>();
+  /** The changes that have become the first of a key, while {@link remove} resumes them. */
+  private readonly firsts: Turn[] = [];
 
   add(turn: Turn, resume: (() => void) | null = null): void {
     for (const key of this.listed.has(turn) ? NONE : turn.keys) {
@@ -35,12 +37,17 @@ export class RerunOrder {
 
   remove(turn: Turn): void {
     if (this.listed.size === 0 || !this.listed.delete(turn)) return;
-    const firsts = turn.keys.flatMap((key) => {
+    const { firsts } = this;
+    const isNested = firsts.length > 0;
+    for (const key of turn.keys) {
       const turns = this.byKey.get(key)!;
       turns.splice(turns.indexOf(turn), 1);
       if (turns.length === 0) this.byKey.delete(key);
-      return turns[0] ?? NONE;
-    });
+      else firsts.push(turns[0]!);
+    }
+    // A resumed change may end at once. The outer loop then resumes the next, which avoids a stack overflow.
+    if (isNested) return;
     for (const first of firsts) if (!this.isBlocked(first)) this.listed.get(first)?.();
+    firsts.length = 0;
   }
 }
