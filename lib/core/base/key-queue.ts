@@ -227,19 +227,6 @@ export class KeyQueue {
   }
 
   /**
-   * Reverses {@link takeOver}: the caller waits ahead of all others, except those that skip the queue.
-   * The holder must still have all of the keys, and must release them afterward.
-   */
-  requeue(
-    keys: readonly string[],
-    caller: Caller,
-    begin: () => void,
-    reject: (error: unknown) => void,
-  ): void {
-    this.wait(keys, caller, begin, reject, true);
-  }
-
-  /**
    * Takes a key from a caller with a deadline that holds it, but is still waiting for other keys. That caller
    * gets it back when it is released, which must happen without waiting for any of those other keys.
    *
@@ -271,8 +258,7 @@ export class KeyQueue {
   ): Promise<Result> {
     const { bytes = 0 } = caller;
     const each = keys.length > 1 ? [...new Set(keys)] : keys;
-    if (!this.hasRoom(bytes)) throw withCaller(this.overload(caller));
-    this.heldBytes += bytes;
+    this.charge(caller);
     try {
       if (!this.tryAcquire(each)) await this.waitForKeys(each, caller);
       let hasFailed = false;
@@ -285,14 +271,15 @@ export class KeyQueue {
         this.release(each, hasFailed);
       }
     } finally {
-      this.heldBytes -= bytes;
+      this.refund(bytes);
     }
   }
 
-  /** Counts the memory of a caller that waits elsewhere, until {@link refund}. Throws RINGLET_OVERLOADED at the limit. */
-  charge(caller: Caller & { readonly bytes: number }): void {
-    if (!this.hasRoom(caller.bytes)) throw this.overload(caller);
-    this.heldBytes += caller.bytes;
+  /** Counts the memory of a caller until {@link refund}. Throws RINGLET_OVERLOADED at the limit. */
+  charge(caller: Caller): void {
+    const { bytes = 0 } = caller;
+    if (!this.hasRoom(bytes)) throw withCaller(this.overload(caller));
+    this.heldBytes += bytes;
   }
 
   refund(bytes: number): void {
@@ -314,7 +301,6 @@ export class KeyQueue {
     caller: Caller,
     begin: () => void,
     reject: (error: unknown) => void,
-    isRequeued = false,
   ): void {
     const { operation, endMs = Number.POSITIVE_INFINITY, signal, bytes = 0 } = caller;
     if (signal?.aborted === true) {
@@ -322,7 +308,7 @@ export class KeyQueue {
       return;
     }
     const { waitingCountMax = WAITING_COUNT_MAX, time } = this.options;
-    if (!isRequeued && (this.waitingCount >= waitingCountMax || !this.hasRoom(bytes))) {
+    if (this.waitingCount >= waitingCountMax || !this.hasRoom(bytes)) {
       reject(this.overload(caller));
       return;
     }
@@ -339,7 +325,7 @@ export class KeyQueue {
     };
     for (const key of keys) {
       if (this.tryAcquire([key])) waiter.held.push(key);
-      else waiter.entries.add(this.enqueue(key, waiter, isRequeued));
+      else waiter.entries.add(this.enqueue(key, waiter, false));
     }
     this.waitingCount++;
     this.heldBytes += bytes;
