@@ -5,6 +5,7 @@
  *
  * Invariant: a turn is advisory, because validation alone makes transactions correct. A wait ends if it would
  * deadlock, if it takes too long, or if the callback that has the turn makes no call for about 30 ms.
+ * The same check revokes the reservation of an idle retry, after a longer time that its caller chooses.
  */
 import { Alarm } from '../../core/base/alarm.ts';
 import type { KeyQueue } from '../../core/base/key-queue.ts';
@@ -27,6 +28,8 @@ export class Contender {
   /** The number of its calls that are running, and of the checks since its last call. */
   callCount = 0;
   idleCount = 0;
+  /** It loses its turns or its reservation after this many such checks. */
+  idleCountMax: number = IDLE_CHECK_COUNT_MAX;
 }
 
 interface Wait {
@@ -43,7 +46,8 @@ export class HotKeys {
   /** The transactions that have a turn or a reservation, by the name of its lock. */
   private readonly holders = new Map<string, Contender>();
   private readonly waiting = new Set<Contender>();
-  private readonly withTurns = new Set<Contender>();
+  /** The running holders, with the functions that revoke their locks. */
+  private readonly revocable = new Map<Contender, () => void>();
   private readonly alarm: Alarm;
 
   constructor(time: StepTiming, queue: KeyQueue) {
@@ -74,6 +78,14 @@ export class HotKeys {
     }
   }
 
+  /** Calls `revoke` if a holder makes no call for some time, unless {@link release} is called first. */
+  revokeIfIdle(contender: Contender, idleMsMax: number, revoke: () => void): void {
+    contender.idleCount = 0;
+    contender.idleCountMax = idleMsMax / CHECK_MS;
+    this.revocable.set(contender, revoke);
+    this.alarm.set(this.time.nowMs + CHECK_MS);
+  }
+
   /** Waits for a turn. Returns false if the transaction should instead run again with a reservation. */
   *take(name: string, contender: Contender): Steps<boolean> {
     const { time, queue } = this;
@@ -100,7 +112,7 @@ export class HotKeys {
   /** Ends the turns and the wait of a transaction, which takes no further ones. */
   release(contender: Contender): void {
     contender.patienceMs = 0;
-    this.withTurns.delete(contender);
+    this.revocable.delete(contender);
     const turns = contender.turns.splice(0);
     for (const name of turns) this.holders.delete(name);
     if (contender.wait !== null) this.endWait(contender, false);
@@ -110,8 +122,7 @@ export class HotKeys {
   private grant(name: string, contender: Contender): true {
     this.holders.set(name, contender);
     contender.turns.push(name);
-    this.withTurns.add(contender);
-    this.alarm.set(this.time.nowMs + CHECK_MS);
+    this.revokeIfIdle(contender, IDLE_CHECK_COUNT_MAX * CHECK_MS, () => this.release(contender));
     return true;
   }
 
@@ -137,7 +148,7 @@ export class HotKeys {
       wait: contender.wait!,
       holder: this.holders.get(contender.wait!.name),
     }));
-    for (const holder of new Set([...this.withTurns, ...waits.map((one) => one.holder)]))
+    for (const holder of new Set([...this.revocable.keys(), ...waits.map((one) => one.holder)]))
       if (holder?.callCount === 0) holder.idleCount++;
     for (const { contender, wait, holder } of waits) {
       if (contender.wait !== wait) continue;
@@ -148,9 +159,9 @@ export class HotKeys {
         if (contender.wait === wait) this.endWait(contender, true);
       }
     }
-    // A retry may be waiting to reserve the key.
-    for (const holder of this.withTurns)
-      if (holder.idleCount >= IDLE_CHECK_COUNT_MAX) this.release(holder);
-    if (this.waiting.size + this.withTurns.size > 0) this.alarm.set(nowMs + CHECK_MS);
+    // Retries and plain writes may also be waiting, although they are not listed here.
+    for (const [holder, revoke] of this.revocable)
+      if (holder.idleCount >= holder.idleCountMax) revoke();
+    if (this.waiting.size + this.revocable.size > 0) this.alarm.set(nowMs + CHECK_MS);
   }
 }

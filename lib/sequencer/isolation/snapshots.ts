@@ -82,7 +82,7 @@ export class Snapshots {
   /** Opens a snapshot once its ranges are reserved, and returns its Unix time. */
   *begin(
     id: number,
-    { leaseMs, reserved, held = [], patienceMs }: SnapshotRequest,
+    { leaseMs, reserved, held = [], patienceMs, idleMsMax }: SnapshotRequest,
     settings: RequestSettings,
   ): Steps<number> {
     const { sequencer } = this;
@@ -122,6 +122,8 @@ export class Snapshots {
     sequencer.showUnapplied();
     const wallMs = session.begin(settings.enclosing);
     if (reservation === null) open.contender.patienceMs = patienceMs ?? 0;
+    else if (idleMsMax !== undefined)
+      this.hotKeys.revokeIfIdle(open.contender, idleMsMax, () => this.unlock(open));
     if (held.length > 0) open.holds.push(holds.add(held, wallMs, id));
     this.setDeadline(open, leaseMs);
     return wallMs;
@@ -164,8 +166,13 @@ export class Snapshots {
     return open;
   }
 
-  private unblock({ holds, reservation, contender }: OpenSnapshot): void {
-    for (const hold of holds) this.sequencer.holds.release(hold);
+  private unblock(open: OpenSnapshot): void {
+    for (const hold of open.holds) this.sequencer.holds.release(hold);
+    this.unlock(open);
+  }
+
+  /** Releases the turns and the reservation of a transaction. */
+  private unlock({ reservation, contender }: OpenSnapshot): void {
     this.hotKeys.release(contender);
     if (reservation === null) return;
     this.hotKeys.setReserved(reservation.lockNames, contender, false);

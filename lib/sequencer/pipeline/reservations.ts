@@ -6,6 +6,7 @@
  * Validation alone makes transactions correct. A reservation only keeps other writes away. The commit of another
  * transaction fails as a conflict. An ordinary write waits for the holders of its keys before it locks them. Its
  * index entries are known only under those locks, so it waits for their holders there, for a limited time.
+ * A holder that stays idle loses its reservation (`hot-keys.ts`), but can still commit if it passes validation.
  *
  * Invariants:
  *

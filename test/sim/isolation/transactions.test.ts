@@ -61,7 +61,7 @@ test('200 concurrent increments of one key succeed with at most two attempts eac
   t.is(await run(() => numbers.get('hot')), 200);
 });
 
-test('a callback that hangs with a reservation blocks writes only until its deadline', async (t) => {
+test('a callback that hangs with a reservation blocks writes only briefly', async (t) => {
   const { cluster, numbers, run } = openRows();
   const interfere = onceOutside(() => numbers.set('hot', 1));
   const hanging = Promise.withResolvers<void>();
@@ -72,13 +72,13 @@ test('a callback that hangs with a reservation blocks writes only until its dead
     if (++runCount > 1) await new Promise(() => hanging.resolve());
   };
   await run(async () => {
-    const endMs = cluster.nowMs + 1000;
-    const failure = t.throwsAsync(cluster.transaction(callback, { timeoutMs: 1000 }));
+    const failure = t.throwsAsync(cluster.transaction(callback, { timeoutMs: 60_000 }));
     await hanging.promise;
+    const startMs = cluster.nowMs;
     await numbers.set('cold', 1);
-    t.true(cluster.nowMs < endMs);
+    t.true(cluster.nowMs < startMs + 50);
     t.is(await numbers.update('hot', (count = 0) => count + 1), 2);
-    t.true(cluster.nowMs >= endMs && cluster.nowMs < endMs + 100);
+    t.true(cluster.nowMs > startMs + 50 && cluster.nowMs < startMs + 1000);
     t.like(await failure, { code: 'RINGLET_TIMEOUT', definite: true });
   });
 });

@@ -106,7 +106,8 @@ const increment = (map: ClusterMap<number>) => (tx: Transaction) =>
 test('contending transactions of two processes all succeed, and a killed client blocks nobody [slow]', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   await using cluster = await Cluster.open({ ...sharedOptions, dataDir });
-  const client = await SharedProcess.start(t, { dataDir });
+  // With this timeout, the client's idle reservation would outlast the writes that wait for it.
+  const client = await SharedProcess.start(t, { dataDir, requestTimeoutMs: 3_600_000 });
   const incrementOften = async (cluster: Cluster) => {
     const map = cluster.map<number>('m');
     const add = (tx: Transaction) => tx.map(map).update('sum', (count = 0) => count + 1);
@@ -125,6 +126,21 @@ test('contending transactions of two processes all succeed, and a killed client 
   await client.kill();
   await Promise.all(waiting);
   t.is(await map.get('hot'), 3);
+});
+
+test('a stopped client loses its reservation [slow]', async (t) => {
+  const dataDir = path.join(temporaryFolder(t), 'data');
+  await using cluster = await Cluster.open({ ...sharedOptions, dataDir });
+  const client = await SharedProcess.start(t, { dataDir });
+  const map = cluster.map<number>('m');
+  await client.call(hangWithReservation);
+  await client.suspend();
+  await Promise.all([
+    cluster.transaction(increment(map)),
+    map.update('hot', (count = 0) => count + 1),
+  ]);
+  t.is(await map.get('hot'), 3);
+  await client.kill();
 });
 
 test('close() fails the calls that wait for a reservation, and those of a running callback', async (t) => {

@@ -168,7 +168,8 @@ export abstract class MapAccess {
    * You receive its result or its error only after those writes have committed.
    *
    * A retry first reserves the keys that it wrote and the keys and ranges that it conflicted on, and other
-   * writes there wait for it until their timeout. After a timeout in the callback, nothing is written.
+   * writes there wait for it until their timeout. It loses the reservation if it is idle for much longer than
+   * its previous attempt took. After a timeout in the callback, nothing is written.
    *
    * The expiry of an item that the transaction has read conflicts like a delete. In a cluster, reads that
    * would see the item as expired wait during the commit, and during a retry after repeated conflicts.
