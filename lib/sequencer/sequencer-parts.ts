@@ -111,7 +111,7 @@ export interface SequencerEnvironment {
   /** Makes earlier releases refuse the cluster's files, because they would ignore a unique index. */
   readonly requireUniqueFormat?: (() => Promise<void>) | undefined;
   /** Lets the simulator count the writes that store several changes. */
-  readonly onCombinedWrite?: (itemCount: number) => void;
+  readonly onSharedCommit?: (itemCount: number) => void;
   readonly onStaged?: PipelineOptions['onStaged'];
   /** Lets the simulator count the rare states of the caches. */
   readonly probe?: Pick<Probe, 'sometimes'>;
@@ -311,7 +311,7 @@ export function createSequencerParts(
     committer,
     intentPartition: partition,
     watchBytesMax: limits.watchBytesMax,
-    onCombinedWrite: environment.onCombinedWrite,
+    onSharedCommit: environment.onSharedCommit,
     onStaged: environment.onStaged,
   });
   const runner: ChangeRunner = new ChangeRunner({

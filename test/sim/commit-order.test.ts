@@ -50,10 +50,10 @@ const copyNamed: Copy = (cluster, map) =>
     ],
     ([, b]) => [b! + 1, b],
   );
-const copyCombined: Copy = (cluster, map) =>
+const copyBatched: Copy = (cluster, map) =>
   Promise.all([map.set('b', 0), copyNamed(cluster, map), copyNamed(cluster, map)]);
 
-for (const [name, copy] of Object.entries({ copyInCallback, copyNamed, copyCombined })) {
+for (const [name, copy] of Object.entries({ copyInCallback, copyNamed, copyBatched })) {
   test(`${name}: a write follows a transaction in doubt that has read its key`, async (t) => {
     const { cluster, map, inDoubt, snapshot } = await open();
     t.is(await inDoubt('a', () => copy(cluster, map)), 'RINGLET_TIMEOUT');

@@ -234,7 +234,7 @@ test('an index covers an item that is written as raw bytes at any point of the b
 // ------------------------------------------------------------------------------- failed indexes
 
 test('an unindexable write during a backfill fails the index, although its item is already done', async (t) => {
-  // Concurrent writes of one key are combined, and take another path than a single write.
+  // Concurrent writes of one key are batched, and take another path than a single write.
   for (const values of [[UNINDEXABLE], [{ v: 1 }, { v: 1 }, { v: 1 }, UNINDEXABLE]]) {
     const { cluster, plain, declare, delays, countEntries } = await open();
     delays.request = (key) => (key.startsWith(ENTRIES) && key.endsWith('b') ? 300 : 0);

@@ -122,7 +122,7 @@ test('network partition: an in-flight write from the minority side does not bloc
   t.deepEqual(await outcomesOf(rejected), [REJECTED]);
   t.deepEqual(await outcomesOf([inFlight, ...accepted.slice(0, 1)]), ['ok']);
   t.deepEqual(await outcomesOf(accepted), ['ok']);
-  // One round trip completes the write in flight, and one stores the combined updates.
+  // One round trip completes the write in flight, and one stores the batched updates.
   t.true(cluster.nowMs - startMs < 5 * LATENCY_MS, `took ${cluster.nowMs - startMs} ms`);
   t.is(await cluster.settle(mapAt('zone-3').get('k0')), 1 + KEYS.length);
 });

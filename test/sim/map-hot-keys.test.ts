@@ -76,7 +76,7 @@ test('concurrent updates of a key are applied in order, in batches of a limited 
   t.is(state.writeCount, 3);
 });
 
-test('changes that are combined into one write each get their own result, version and watch event', async (t) => {
+test('changes that are batched into one write each get their own result, version and watch event', async (t) => {
   const { cluster, map, state, outcomesOf } = await open();
   const watch = map.watch();
   const [first, second, ...others] = await outcomesOf([
@@ -107,7 +107,7 @@ test('changes that are combined into one write each get their own result, versio
   t.is(new Set(changes.map(({ version }) => version)).size, 5);
 });
 
-test('a combined write does not overflow the buffer of a watch that keeps up', async (t) => {
+test('a batched write does not overflow the buffer of a watch that keeps up', async (t) => {
   const { map, outcomesOf } = await open({}, 65_536);
   const consume = async () => {
     for await (const { value } of map.watch()) if (value === 500) return 'complete';
@@ -118,7 +118,7 @@ test('a combined write does not overflow the buffer of a watch that keeps up', a
 });
 
 for (const fault of ['definite', 'indefinite'] as const) {
-  test(`no call returns a result that depends on a combined write that failed: ${fault} error`, async (t) => {
+  test(`no call returns a result that depends on a batched write that failed: ${fault} error`, async (t) => {
     const { map, faults, outcomesOf } = await open();
     faults.set(2, fault);
     const outcomes = await outcomesOf([
@@ -138,21 +138,21 @@ for (const fault of ['definite', 'indefinite'] as const) {
   });
 }
 
-test('a read does not return a combined write that is not durable yet', async (t) => {
+test('a read does not return a batched write that is not durable yet', async (t) => {
   const { map, time, outcomesOf } = await open();
   const updates = range(3).map(() => map.update('hot', increment));
   const read = time.sleep(1.5 * WRITE_MS).then(() => map.get('hot'));
   t.deepEqual(await outcomesOf([...updates, read]), [1, 2, 3, 1]);
 });
 
-test('combined updates are retried if a newer write supersedes theirs', async (t) => {
+test('batched updates are retried if a newer write supersedes theirs', async (t) => {
   const { map, faults, outcomesOf } = await open();
   faults.set(2, 'superseded');
   t.deepEqual(await outcomesOf(range(3).map(() => map.update('hot', increment))), [1, 2, 3]);
   t.deepEqual(await outcomesOf([map.get('hot')]), [3]);
 });
 
-test('a timeout or abort fails only its own call among the combined updates of a hot key', async (t) => {
+test('a timeout or abort fails only its own call among the batched updates of a hot key', async (t) => {
   const { map, time, outcomesOf, updateSlowly } = await open();
   const controller = new AbortController();
   void time.sleep(1.5 * WRITE_MS).then(() => controller.abort());
@@ -185,7 +185,7 @@ test('a slow callback runs again if the value that it received was not stored', 
   t.deepEqual(await outcomesOf(calls), [true, 'RINGLET_ABORTED true', 2]);
 });
 
-test('concurrent transactions on one hot key are combined into few writes', async (t) => {
+test('concurrent transactions on one hot key are batched into few writes', async (t) => {
   const { cluster, map, items, state, outcomesOf } = await open();
   const order = (id: number) =>
     transact(
@@ -203,7 +203,7 @@ test('concurrent transactions on one hot key are combined into few writes', asyn
   t.is(await cluster.settle(map.count({ prefix: 'order' })), 299);
 });
 
-test('an index has the last combined value, and an invalid value fails only its call', async (t) => {
+test('an index has the last batched value, and an invalid value fails only its call', async (t) => {
   const { map, state, outcomesOf } = await open<{ tag: unknown }>({ indexes: { tag: ['tag'] } });
   const tags = ['a', 'b', {}, 'c', 'c', {}];
   const outcomes = await outcomesOf(tags.map((tag) => map.set('hot', { tag }).then(() => tag)));

@@ -6,6 +6,7 @@ import type { Deadline, Deadlines } from '../../core/base/deadlines.ts';
 import { type Begin, type Steps, type Task, wait } from '../../core/base/steps.ts';
 import { SharedMeter } from '../../core/base/work-counts.ts';
 import { abortError, RingletError } from '../../core/errors.ts';
+import type { ItemWrite } from '../../map-contract/format/item.ts';
 import { RangeSet } from '../../map-contract/format/range-set.ts';
 import type { TimedSettings } from '../requests/item-requests.ts';
 import type { Commit, PendingEntry, StagedChange, WriteState } from '../tracking/write-tracker.ts';
@@ -101,6 +102,7 @@ export class Batch {
   commit: Commit | null = null;
   /** Run when the batch has ended or is in doubt. */
   waiters: (() => void)[] | null = null;
+  private writesByKey: Map<RecordKey, ItemWrite> | null = null;
 
   /** The changes and their followers, in the order of their calls. */
   get callers(): readonly Change[] {
@@ -134,6 +136,15 @@ export class Batch {
       meter: meters.length === 0 ? undefined : new SharedMeter(meters),
       traces: last.traces && [...new Set(each.flatMap(({ traces }) => traces ?? NONE))],
     };
+  }
+
+  /** Returns the last write of one of its items, or `null` unless the batch has committed. */
+  committedWriteOf(key: RecordKey): ItemWrite | null {
+    if (this.state !== 'committed') return null;
+    this.writesByKey ??= new Map(
+      this.commit!.items.map((one) => [one.location.recordKey, one.write]),
+    );
+    return this.writesByKey.get(key)!;
   }
 
   follow(earlier: Batch): void {

@@ -32,7 +32,7 @@ import { confirmScanned } from '../tracking/written-keys.ts';
 import type { StagedWrite } from '../unique/unique-claims.ts';
 import { abandonedWaitError, Change, NONE, type Outcome, waitInTime } from './batch.ts';
 import type { ChangeRequest } from './change-request.ts';
-import type { Pipeline, PipelineOptions } from './pipeline.ts';
+import { BATCH_CHANGE_COUNT_MAX, type Pipeline, type PipelineOptions } from './pipeline.ts';
 import { type PrefetchedItems, Prefetcher, type PrefetcherOptions } from './prefetcher.ts';
 import type { Reservations } from './reservations.ts';
 
@@ -74,7 +74,7 @@ export class ChangeRunner {
    * {@link apply}. Returns `null` for any other request. If the change is withdrawn, the caller must apply it.
    */
   stageAtOnce(request: ChangeRequest): Change | null {
-    const { time, queue, pipeline, indexes, tracker, mayBeInDoubt } = this.options;
+    const { time, queue, pipeline, indexes, mayBeInDoubt } = this.options;
     const { locations, keys, action, settings } = request;
     if (
       typeof action === 'function' ||
@@ -82,9 +82,8 @@ export class ChangeRunner {
       action.isNew === true ||
       settings.signal?.aborted === true ||
       mayBeInDoubt(locations[0]!) ||
-      indexes.of(keys[0]!) !== null ||
+      this.needsReplaced(locations[0]!) ||
       indexes.lacksConstraint(settings) ||
-      tracker.needsOldValue(keys[0]!) ||
       pipeline.reruns.isBlocked(request) ||
       !queue.tryAcquire(keys)
     )
@@ -423,21 +422,27 @@ export class ChangeRunner {
     return false;
   }
 
-  /** Reads the value that an unconditional write replaces, if an index or a watch needs it. */
+  /** Reads the value that an unconditional write replaces, if it is needed. */
   private *readReplaced(
     location: ItemLocation,
     { isNew }: NewValue,
     settings: TimedSettings,
   ): Steps<FoundItem | null> {
-    const { pipeline, unfinished, indexes, tracker, history, lockedReads } = this.options;
+    const { pipeline, unfinished, lockedReads } = this.options;
     const key = location.recordKey;
     if (pipeline.latest.has(key)) yield* pipeline.awaitKey(key, settings);
     if (unfinished.size > 0) yield* unfinished.finishFirst(key, settings);
     if (isNew === true) return NO_ITEM;
+    if (!this.needsReplaced(location)) return null;
+    return yield* lockedReads.currentUnlessCorrupt(location, settings);
+  }
+
+  /** True if an index, a watch or a snapshot needs the old value of an item before its write is staged. */
+  private needsReplaced(location: ItemLocation): boolean {
+    const { indexes, tracker, history, lockedReads } = this.options;
+    const key = location.recordKey;
     const isForSnapshots = history.wantsOldValue(key) && lockedReads.mayRewrite(location);
-    return indexes.of(key) === null && !tracker.needsOldValue(key) && !isForSnapshots
-      ? null
-      : yield* lockedReads.currentUnlessCorrupt(location, settings);
+    return indexes.of(key) !== null || tracker.needsOldValue(key) || isForSnapshots;
   }
 
   /** Returns the items for a callback, and holds the expiry of those that are live. */
@@ -554,10 +559,11 @@ export class ChangeRunner {
   }
 }
 
-/** True if two full batches are waiting ahead of a change. */
-function isFarBehind({ batch, order }: Change): boolean {
-  return (
-    order > 0 &&
-    batch.predecessors.some(({ predecessors }) => predecessors.some(({ isWaiting }) => isWaiting))
+/** True if two full batches are waiting ahead of a change, or if it follows a batch that has too many followers. */
+function isFarBehind({ batch, order, outcome }: Change): boolean {
+  if (outcome !== null) return false;
+  if (order === 0) return batch.followers!.length >= BATCH_CHANGE_COUNT_MAX;
+  return batch.predecessors.some(({ predecessors }) =>
+    predecessors.some(({ isWaiting }) => isWaiting),
   );
 }

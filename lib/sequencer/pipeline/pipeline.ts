@@ -56,7 +56,7 @@ export interface PipelineOptions {
   /** Lets the simulator follow the order of staging. */
   readonly onStaged?: ((change: StagedChange, isWithdrawn: boolean) => void) | undefined;
   /** Called before a commit of several changes is sent, with the number of its items. */
-  readonly onCombinedWrite?: ((itemCount: number) => void) | undefined;
+  readonly onSharedCommit?: ((itemCount: number) => void) | undefined;
 }
 
 /** The latest write of an item that has not been committed. */
@@ -67,7 +67,7 @@ export interface StagedItem {
 
 /** The limits of a batch, all of whose values stay in memory until they are published. */
 const BATCH_BYTES_MAX = 4 * 1024 * 1024;
-const BATCH_CHANGE_COUNT_MAX = 2048;
+export const BATCH_CHANGE_COUNT_MAX = 2048;
 
 export class Pipeline {
   /** The changes that are staged or in doubt, in the order of their staging. */
@@ -240,7 +240,7 @@ export class Pipeline {
 
   /** Returns `null` if the batch has committed. Otherwise, it had no effect, and the returned changes must run alone. */
   private *store(batch: Batch, settings: TimedSettings): Steps<readonly Change[] | null> {
-    const { tracker, committer, onCombinedWrite } = this.options;
+    const { tracker, committer, onSharedCommit } = this.options;
     const { changes } = batch;
     const isShared = changes.length > 1;
     for (const change of changes)
@@ -250,7 +250,7 @@ export class Pipeline {
     if (each.some(this.wantsOldValue))
       each = yield* all(each.map((one) => this.withOldValue(one, settings)));
     const writes = isShared ? coalesce(each) : each;
-    if (isShared) onCombinedWrite?.(writes.length);
+    if (isShared) onSharedCommit?.(writes.length);
     batch.commit = tracker.begin(writes, each, settings.isBatched === true, changes);
     return (yield* committer.commit(batch.commit, writes, settings)) ? null : changes;
   }
@@ -438,9 +438,7 @@ export class Pipeline {
     settings: TimedSettings,
   ): Steps<ItemWrite | null> {
     yield* this.awaitChange(change, settings);
-    const { state, commit } = change.batch;
-    if (state !== 'committed') return null;
-    return commit!.items.find(({ location }) => location.recordKey === key)!.write;
+    return change.batch.committedWriteOf(key);
   }
 }
 

@@ -130,7 +130,7 @@ export class MapProcess {
       limits: world.config.limits,
       ...itemCacheOf(plan),
       probe: { sometimes },
-      onCombinedWrite: (itemCount) => {
+      onSharedCommit: (itemCount) => {
         sometimes('maps: changes of one item share a write', itemCount === 1);
         sometimes('maps: changes of several items share a transaction', itemCount > 1);
       },

@@ -1,6 +1,7 @@
 /** A simulated cluster in strict mode whose internal limits a test can lower, and whose writes it can delay. */
 import { AsyncResource } from 'node:async_hooks';
 import type { Transaction } from '../../../lib/index.ts';
+import type { Change } from '../../../lib/sequencer/pipeline/batch.ts';
 import { SimulatedCluster } from '../../../lib/simulator.ts';
 import { replaceSequencer } from '../cluster/replace-sequencer.ts';
 
@@ -12,6 +13,7 @@ export interface Tuning {
   readonly pageCountMax?: number | undefined;
   readonly historyBytesMax?: number | undefined;
   readonly memoryBytesMax?: number;
+  readonly onStaged?: (change: Change) => void;
 }
 
 export interface Row {

@@ -57,7 +57,7 @@ export const availabilityMutants: readonly Mutant[] = [
     },
   },
   {
-    id: 'combined-write-joins-unrelated-items',
+    id: 'batched-write-joins-unrelated-items',
     bug: 'updates of different items share a transaction, and fail if the intent partition is unavailable',
     checkers: ['test'],
     changes: [
@@ -70,7 +70,7 @@ export const availabilityMutants: readonly Mutant[] = [
       },
     ],
     test: {
-      file: 'test/sim/map-combining-isolation.test.ts',
+      file: 'test/sim/pipeline/independence.test.ts',
       title: 'updates behind a read-only transaction succeed',
     },
   },

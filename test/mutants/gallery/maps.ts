@@ -52,13 +52,13 @@ const inDoubtRead = {
 
 export const mapMutants: readonly Mutant[] = [
   {
-    id: 'combined-write-is-acknowledged-early',
-    bug: 'combined changes are acknowledged before their write is durable',
+    id: 'batched-write-is-acknowledged-early',
+    bug: 'batched changes are acknowledged before their write is durable',
     checkers: ['I19', 'I20'],
     changes: [
       {
         file: pipeline,
-        replace: 'if (isShared) onCombinedWrite?.(writes.length);',
+        replace: 'if (isShared) onSharedCommit?.(writes.length);',
         by: "if (isShared) for (const change of changes) change.end('done');",
       },
       // Without a watch, only the loss of an acknowledged write can reveal the bug.
@@ -84,8 +84,8 @@ export const mapMutants: readonly Mutant[] = [
     plan: contended,
   },
   {
-    id: 'combined-write-is-cached-early',
-    bug: 'reads find the value of a combined write in the cache before it is durable',
+    id: 'batched-write-is-cached-early',
+    bug: 'reads find the value of a batched write in the cache before it is durable',
     checkers: ['test'],
     changes: [
       {
@@ -96,7 +96,7 @@ export const mapMutants: readonly Mutant[] = [
     ],
     test: {
       file: 'test/sim/map-hot-keys.test.ts',
-      title: 'a read does not return a combined write',
+      title: 'a read does not return a batched write',
     },
   },
   {

@@ -73,7 +73,7 @@ export const uniqueMutants: readonly Mutant[] = [
     'earlier?.values === values &&',
     'false &&',
   ]),
-  mutant('combined-claims', 'a shared write hides a duplicate', byTest('queued writes'), [
+  mutant('batched-claims', 'a shared write hides a duplicate', byTest('queued writes'), [
     runner,
     'change.writes.some(this.options.claims.concerns)',
     'change.seen.length === 0 && change.writes.some(this.options.claims.concerns)',

@@ -203,3 +203,77 @@ pipelineTest(
     t.is(await increment(), 2);
   },
 );
+
+pipelineTest(
+  'the other members still share a commit after one short timeout',
+  async (t, { inOrder, numbers, sent }) => {
+    const update = (timeoutMs = 10_000) =>
+      numbers.update('a', (value) => value! + 1, { timeoutMs });
+    const impatient = () => update(WRITE_MS / 2);
+    t.deepEqual(await inOrder(update, impatient, update, update, update), [1, 'failed', 2, 3, 4]);
+    t.deepEqual(sent, ['a', 'a']);
+  },
+);
+
+pipelineTest(
+  'a rerun does not wait for the reservation of a transaction behind it',
+  async (t, { cluster, asWriter, inOrder, numbers, outside, rows, script, time }) => {
+    await rows.set('first', { value: 1 });
+    let earlier: Promise<unknown[]> | undefined;
+    const failing = () => numbers.set('a', 10);
+    const withdrawn = () =>
+      cluster.transaction(
+        [
+          [numbers, 'a'],
+          [rows, 'shared'],
+        ],
+        () => [1, { value: 1 }],
+      );
+    script('a', 'failed');
+    const startMs = time.nowMs;
+    await asWriter(async (tx) => {
+      if (earlier === undefined) {
+        await listOf(tx.map(rows).keys({ index: 'value' }));
+        await tx.map(numbers).set('c', 1);
+        earlier = outside(() => inOrder(failing, withdrawn));
+        await cluster.sleep(WRITE_MS / 2);
+      } else {
+        // The rerun meanwhile starts to wait for the index range, which this retry has reserved.
+        await cluster.sleep(WRITE_MS);
+        await tx.map(rows).set('shared', { value: 2 });
+      }
+    });
+    t.true(time.nowMs - startMs < 20 * WRITE_MS);
+    t.deepEqual(await earlier, ['failed', [1, { value: 1 }]]);
+    t.deepEqual(await rows.get('shared'), { value: 2 });
+  },
+);
+
+pipelineTest(
+  'a rerun revokes the expiry hold of a transaction behind it',
+  async (t, { cluster, asWriter, inOrder, numbers, script }) => {
+    // The item expires after all three calls are staged, and before the first one fails.
+    await numbers.set('lease', 7, { ttlMs: 1.7 * WRITE_MS });
+    const earlier = () =>
+      cluster.transaction(
+        [
+          [numbers, 'a'],
+          [numbers, 'lease'],
+        ],
+        ([, lease]) => [1, lease],
+      );
+    const leases: unknown[] = [];
+    const later = () =>
+      asWriter(async (tx) => {
+        leases.push(await tx.map(numbers).get('lease'));
+        await tx.map(numbers).set('a', 2);
+        return leases;
+      });
+    script('a', 'failed');
+    t.deepEqual(await inOrder(() => numbers.set('a', 10), earlier, later), [
+      'failed',
+      [1, undefined],
+      [7, undefined],
+    ]);
+  },
+);

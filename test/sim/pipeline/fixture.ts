@@ -35,7 +35,7 @@ export function outcomesOf(calls: readonly Promise<unknown>[]): Promise<unknown[
 }
 
 /** In the map `numbers`, the items `a`, `b` and `c` are 0, and `a` and `b` are hot. */
-async function openPipeline(tuning: Tuning) {
+export async function openPipeline(tuning: Tuning) {
   const tuned = openTuned({ ...tuning, strictMode: false });
   const { cluster, numbers } = tuned;
   const environment = Reflect.get(cluster, 'mapEnvironment') as MapEnvironment & { client: Client };

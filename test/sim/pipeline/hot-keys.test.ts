@@ -1,6 +1,6 @@
-/** Tests that a turn at a hot key delays other transactions only briefly. */
+/** Tests that a turn at a hot key or a reservation delays others only briefly. */
 import type { Transaction } from '../../../lib/index.ts';
-import { pipelineTest, WRITE_MS } from './fixture.ts';
+import { type Fixture, outcomesOf, pipelineTest, WRITE_MS } from './fixture.ts';
 
 for (const [name, delayMs, outcome] of [
   ['a slow callback', 2000, 4],
@@ -50,5 +50,92 @@ pipelineTest(
     };
     const writer = () => increment('a', () => cluster.sleep(15));
     t.deepEqual(await inOrder(writer, writer, writer, reader), [1, 2, 3, 0]);
+  },
+);
+
+pipelineTest(
+  'a bound read-only callback is not mistaken for a bound writer',
+  async (t, { cluster, inOrder, numbers }) => {
+    const write = (key: string, tx: Transaction) => tx.map(numbers).set(key, 1);
+    const read = (key: string, tx: Transaction) => tx.map(numbers).get(key);
+    await cluster.transaction(write.bind(null, 'c'));
+    const reader = () => cluster.transaction(read.bind(null, 'a'));
+    t.deepEqual(await inOrder(() => numbers.update('a', () => 1), reader), [1, 0]);
+  },
+);
+
+pipelineTest(
+  'an idle turn does not block a retry',
+  async (t, { cluster, attemptsOf, inOrder, increment, numbers, outside }) => {
+    const retry = () =>
+      attemptsOf(async (tx, attempt) => {
+        await tx.map(numbers).update('a', (value) => value! + 10);
+        if (attempt === 1) await outside(() => numbers.set('a', 0));
+      }).then(() => cluster.nowMs < endMs);
+    const endMs = cluster.nowMs + 2000;
+    t.deepEqual(await inOrder(() => increment('a', () => cluster.sleep(2000)), retry), [11, true]);
+  },
+);
+
+/** Starts an increment of `c` that conflicts, and returns once its retry has reserved the key. */
+async function startRetry(
+  { increment, numbers, outside }: Fixture,
+  inRetry: (tx: Transaction) => Promise<unknown>,
+) {
+  const reserved = Promise.withResolvers<void>();
+  let attemptCount = 0;
+  const call = increment('c', (tx) => {
+    if (++attemptCount === 1) return outside(() => numbers.set('c', 0));
+    reserved.resolve();
+    return inRetry(tx);
+  });
+  await reserved.promise;
+  return { outcome: outcomesOf([call]).then(([result]) => [result, attemptCount]) };
+}
+
+for (const waiter of ['update', 'transaction'])
+  pipelineTest(`an idle retry loses its reservation to a waiting ${waiter}`, async (t, fixture) => {
+    const { increment, numbers, time } = fixture;
+    const resumed = Promise.withResolvers<void>();
+    const { outcome } = await startRetry(fixture, () => resumed.promise);
+    const startMs = time.nowMs;
+    t.is(
+      await (waiter === 'update' ? numbers.update('c', (value) => value! + 1) : increment('c')),
+      1,
+    );
+    t.true(time.nowMs - startMs < 10 * WRITE_MS);
+    resumed.resolve();
+    t.deepEqual(await outcome, [2, 3]);
+  });
+
+pipelineTest(
+  'a retry that has lost its reservation commits unless it conflicts',
+  async (t, fixture) => {
+    const { outcome } = await startRetry(fixture, () => fixture.cluster.sleep(3000));
+    t.deepEqual(await outcome, [1, 2]);
+  },
+);
+
+pipelineTest(
+  'a callback that becomes slow succeeds despite constant writes',
+  async (t, fixture) => {
+    const { outcome } = await startRetry(fixture, () => fixture.cluster.sleep(3000));
+    for (let count = 0; count < 100; count++) await fixture.numbers.set('c', 0);
+    t.deepEqual(await outcome, [1, 3]);
+  },
+);
+
+pipelineTest(
+  'a busy retry keeps its reservation, but times out before the writes behind it',
+  async (t, fixture) => {
+    const { cluster, numbers, time } = fixture;
+    const { outcome } = await startRetry(fixture, async (tx) => {
+      for (;;) await cluster.sleep(WRITE_MS).then(() => tx.map(numbers).get(`${time.nowMs}`));
+    });
+    await cluster.sleep(3 * WRITE_MS);
+    const startMs = time.nowMs;
+    await numbers.set('c', 5);
+    t.true(time.nowMs - startMs > 9000);
+    t.deepEqual(await outcome, ['failed', 2]);
   },
 );

@@ -1,7 +1,11 @@
-/** Tests that conflicting changes commit in the order of their staging, or together. */
+/** Tests that conflicting changes commit in the order of their staging, or together, in bounded memory. */
+import test from 'ava';
+import type { ChangeRequest } from '../../../lib/sequencer/pipeline/change-request.ts';
+import { BATCH_CHANGE_COUNT_MAX } from '../../../lib/sequencer/pipeline/pipeline.ts';
+import { replaceSequencer } from '../../helpers/cluster/replace-sequencer.ts';
 import { upTo } from '../../helpers/isolation/tuned-cluster.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
-import { pipelineTest, WRITE_MS } from './fixture.ts';
+import { openPipeline, outcomesOf, pipelineTest, WRITE_MS } from './fixture.ts';
 
 pipelineTest(
   'dependent transactions share commits, and each runs once',
@@ -62,3 +66,51 @@ pipelineTest(
     t.deepEqual(await inOrder(increment, increment, async () => sent.length), [1, 2, 1]);
   },
 );
+
+pipelineTest(
+  'further followers of a full batch wait for the lock',
+  async (t, { cluster, numbers }) => {
+    const refusal = new Error('refused');
+    let decidedCount = 0;
+    const refuse = () => {
+      decidedCount++;
+      throw refusal;
+    };
+    const write = numbers.set('a', 1);
+    const outcomes = outcomesOf(
+      upTo(BATCH_CHANGE_COUNT_MAX + 10).map(() => numbers.update('a', refuse)),
+    );
+    await cluster.sleep(WRITE_MS / 2);
+    t.is(decidedCount, BATCH_CHANGE_COUNT_MAX);
+    await write;
+    t.deepEqual(new Set(await outcomes), new Set(['refused']));
+  },
+);
+
+pipelineTest(
+  'staged values count toward the byte limit until they commit',
+  async (t, { cluster }) => {
+    replaceSequencer(cluster, { clientHeldBytesMax: 2500 });
+    const texts = cluster.map<string>('texts');
+    const set = () => texts.set('a', 'x'.repeat(1000)).then(() => 'ok');
+    await set();
+    for (const _ of upTo(2))
+      t.deepEqual(await outcomesOf(upTo(4).map(set)), ['ok', 'ok', 'ok', 'failed']);
+  },
+);
+
+test('a committed transaction does not keep its predecessors in memory', async (t) => {
+  const references: ReadonlySet<unknown>[] = [];
+  const { run, increments } = await openPipeline({
+    onStaged: ({ turn }) => {
+      const seen = (turn as ChangeRequest).transaction?.seen;
+      if (seen?.size) references.push(seen);
+    },
+  });
+  references.length = 0;
+  await run(() => Promise.all(increments(3)));
+  t.deepEqual(
+    references.map(({ size }) => size),
+    [0, 0],
+  );
+});

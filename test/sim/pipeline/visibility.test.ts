@@ -126,3 +126,13 @@ pipelineTest(
     );
   },
 );
+
+pipelineTest(
+  'a get waits only for the write in flight',
+  async (t, { cluster, delays, inOrder, increment, numbers }) => {
+    // The get finds the first write on the nodes before it is acknowledged.
+    delays.answer = () => WRITE_MS;
+    const get = () => cluster.sleep(1.5 * WRITE_MS).then(() => numbers.get('a'));
+    t.deepEqual(await inOrder(increment, increment, get), [1, 2, 1]);
+  },
+);

@@ -198,7 +198,7 @@ test('the requests of a map update appear only in the trace of its caller', asyn
   t.is(await counts.get('k'), 24);
 });
 
-test.serial('a combined write appears in the traces of all its updates', async (t) => {
+test.serial('a batched write appears in the traces of all its updates', async (t) => {
   await using cluster = await Cluster.open({
     nodes: 3,
     threads: 1,

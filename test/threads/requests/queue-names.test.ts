@@ -95,7 +95,7 @@ async function checkRejections(t: ExecutionContext, store: MapStore): Promise<vo
     () => posts.clear(),
     () => new JobQueue(store, 'posts: done').add('task'),
   ];
-  // Concurrent writes to one key are combined, which must not hide an error.
+  // Concurrent writes to one key are batched, which must not hide an error.
   await Promise.all(writes.map((write) => t.throwsAsync(write, suspicious)));
   t.deepEqual([await store.maps(), await queue.jobs.clear()], [['posts', 'users'], 1]);
 }

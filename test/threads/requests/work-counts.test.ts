@@ -87,7 +87,7 @@ const writes: typeof reads = [
   ['new entry', ({ orders }) => orders.set('new', order(7)), [1, 0, 0, 0, 1, 7, 6]],
   ['moved entry', ({ orders }) => orders.set('new', order(8)), [1, 0, 0, 0, 1, 7, 9]],
   [
-    'combined writes',
+    'batched writes',
     ({ orders }) => Promise.all([5, 6, 7].map((c) => orders.set('new', order(c)))),
     [3, 0, 0, 0, 3, 21, 27],
   ],

@@ -1,14 +1,14 @@
-/** Tests that a combined change depends only on the partitions and callers that it would need alone. */
+/** Tests that a change in a batch depends only on the partitions and callers that it would need alone. */
 import test from 'ava';
-import type { ClusterEnvironment } from '../../lib/api/cluster/cluster.ts';
-import type { ItemOptions, MapOptions } from '../../lib/api/map/options/options.ts';
-import { ClusterMap, handleOf } from '../../lib/api/map/public/cluster-map.ts';
-import { transact } from '../../lib/api/map/transactions/transact.ts';
-import { INTENT_PREFIX, type PartitionId } from '../../lib/core/base/address.ts';
-import { RingletError } from '../../lib/core/errors.ts';
-import { partitionOf } from '../../lib/core/ring/ring.ts';
-import { openItems } from '../../lib/sequencer/access/open-items.ts';
-import { SimulatedCluster } from '../../lib/simulator.ts';
+import type { ClusterEnvironment } from '../../../lib/api/cluster/cluster.ts';
+import type { ItemOptions, MapOptions } from '../../../lib/api/map/options/options.ts';
+import { ClusterMap, handleOf } from '../../../lib/api/map/public/cluster-map.ts';
+import { transact } from '../../../lib/api/map/transactions/transact.ts';
+import { INTENT_PREFIX, type PartitionId } from '../../../lib/core/base/address.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
+import { partitionOf } from '../../../lib/core/ring/ring.ts';
+import { openItems } from '../../../lib/sequencer/access/open-items.ts';
+import { SimulatedCluster } from '../../../lib/simulator.ts';
 
 type Client = ClusterEnvironment['client'];
 type Fault = 'unavailable' | 'unresponsive';
