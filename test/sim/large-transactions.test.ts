@@ -1,5 +1,6 @@
 /** Tests transactions with thousands of items, in virtual time. */
 import test from 'ava';
+import { isIndexKey } from '../../lib/core/base/address.ts';
 import { json, type MapOptions } from '../../lib/index.ts';
 import type { SimulatedCluster } from '../../lib/simulator.ts';
 import { endOf, openSmallCluster } from '../helpers/cluster/interruptions.ts';
@@ -170,12 +171,19 @@ for (const count of [256, 700]) {
   test(`a transaction of ${count} items ${count > 256 ? 'yields' : 'does not yield'} while it decodes, encodes and indexes`, async (t) => {
     const cluster = openSmallCluster();
     const { codec, counts } = countingCodec(cluster);
-    const { time } = replaceSequencer(cluster).environment;
+    const { environment, delays } = replaceSequencer(cluster);
+    const { time } = environment;
+    const entryTimes: number[] = [];
+    delays.request = (key) => {
+      if (isIndexKey(key)) entryTimes.push(cluster.nowMs);
+      return 0;
+    };
     // A yield takes no virtual time, so it is extended to tell the slices apart.
     time.sleep = (durationMs) => cluster.sleep(Math.max(1, durationMs));
     const items = itemsOf(cluster, count, 'm', { codec, indexes: { n: 'n' } });
     const map = items[0]![0];
     await cluster.settle(map.count({ index: 'n' }));
+    entryTimes.length = 0;
     for (const n of [1, 2]) {
       counts.clear();
       await cluster.settle(cluster.transaction(items, (values) => values.map(() => ({ n }))));
@@ -183,6 +191,7 @@ for (const count of [256, 700]) {
     // The last slice of the encoding can run together with the first slice of the indexing.
     const most = Math.max(...counts.values());
     t.true(count > 256 ? most <= 2 * 256 : most === 3 * 256, `${most} calls`);
+    t.is(entryTimes.filter((sentMs) => sentMs === entryTimes[0]).length, 256);
     t.is(await cluster.settle(map.count({ index: 'n', equals: 2 })), count);
     t.is(await cluster.settle(map.count({ index: 'n' })), count);
   });

@@ -1,6 +1,7 @@
 /** Tests unique indexes under races, outages and crashes, in virtual time. */
 
 import test from 'ava';
+import { handleOf } from '../../lib/api/map/public/cluster-map.ts';
 import { isIndexKey } from '../../lib/core/base/address.ts';
 import { RingletError } from '../../lib/index.ts';
 import { checkIndexes } from '../../lib/map-contract/format/map-index.ts';
@@ -137,6 +138,31 @@ test('the commit order frees a value before another item gets it', async (t) => 
   const change = users.set('ann', { email: 'b' });
   await cluster.run(30);
   t.deepEqual(await ends(change, users.set('bob', { email: 'a' })), ['ok', 'ok']);
+  const [first, second] = await cluster.settle(Promise.all([watch.next(), watch.next()]));
+  t.deepEqual([first.value?.key, second.value?.key], ['ann', 'bob']);
+});
+
+test('the commit order also holds if a locked item frees its value while it is examined', async (t) => {
+  const { cluster, users, delays, ends, environment, items } = await open({ ann: { email: 'a' } });
+  const { client } = environment;
+  const { startGet } = client;
+  const ann = handleOf(users, 'ann');
+  const watch = users.watch();
+  const decision = Promise.withResolvers<[null]>();
+  const lock = items.change('update', [ann.location], () => decision.promise, ann.settingsOf({}));
+  const change = users.set('ann', { email: 'b' });
+  await cluster.run(30);
+  delays.answer = (key) => (key === ann.location.recordKey ? 100 : 0);
+  // The next read unlocks the item, and finds its new value before that write is acknowledged.
+  Object.assign(client, {
+    startGet: (...get: Parameters<typeof startGet>) => {
+      if (get[1] !== ann.location.recordKey) return startGet.apply(client, get);
+      Object.assign(client, { startGet });
+      decision.resolve([null]);
+      return void cluster.sleep(50).then(() => startGet.apply(client, get));
+    },
+  });
+  t.deepEqual(await ends(lock, change, users.set('bob', { email: 'a' })), ['ok', 'ok', 'ok']);
   const [first, second] = await cluster.settle(Promise.all([watch.next(), watch.next()]));
   t.deepEqual([first.value?.key, second.value?.key], ['ann', 'bob']);
 });

@@ -5,6 +5,7 @@ import type { ClusterMap, ItemChange, ItemChanges, ItemKey } from '../../lib/ind
 import type { WorldObserver } from '../../lib/sim/world/observers.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 import { isScanRequest } from '../helpers/cluster/read-traffic.ts';
+import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
 import { seed as firstSeed } from '../helpers/runner/seed.ts';
 
 type Change = ItemChange<number>;
@@ -79,6 +80,8 @@ test('a watch that starts during `clear` reports the delete of each item that a 
     for (let delayMs = 0; delayMs < 6; delayMs++) {
       // Without a cache, `clear` asks the nodes whether an item exists, but does not read its value.
       const cluster = SimulatedCluster.open({ seed: 3, links: { latencyMs: 1 }, readCache: false });
+      // A read can then overtake a delete that was sent before the watch started.
+      replaceSequencer(cluster).delays.request = () => 10;
       const map = cluster.map<number>('m');
       const work = async () => {
         await map.set('a', 1);

@@ -123,7 +123,7 @@ const writeMutants = [
 ];
 
 const expiryMutants = [
-  mutant('cursor-ignores-expiry', 'a cached scan lists an expired item', rangeRun, [
+  mutant('cursor-ignores-expiry', 'a cached scan lists an expired item', model, [
     cursor,
     '(expiresMs === NO_EXPIRY || expiresMs > time.wallMs)',
     'true',

@@ -92,6 +92,19 @@ export const transactionMutants: readonly Mutant[] = [
     id: 'large-transaction-indexes-at-once',
     bug: 'a large transaction computes its index entries without yielding',
     checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/sequencer/pipeline/change-runner.ts',
+        replace: 'writes.length > GROUP_COUNT_MAX',
+        by: 'false',
+      },
+    ],
+    test: yields,
+  },
+  {
+    id: 'large-transaction-sends-entries-at-once',
+    bug: 'a large transaction sends its index entries without yielding',
+    checkers: ['test'],
     changes: [{ file: committer, replace: 'steps.length > GROUP_COUNT_MAX', by: 'false' }],
     test: yields,
   },
