@@ -70,6 +70,10 @@ export class HotKeys {
     return untilMs !== undefined && (untilMs > this.time.nowMs || !this.untilMs.delete(name));
   }
 
+  isAnyTaken(names: readonly string[]): boolean {
+    return names.some((name) => this.holders.has(name));
+  }
+
   /** Records that a retry has been granted, or has given up, the locks of its reservation. */
   setReserved(names: readonly string[], contender: Contender, isHeld: boolean): void {
     for (const name of names) {

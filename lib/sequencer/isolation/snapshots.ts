@@ -376,9 +376,11 @@ export class Snapshots {
     const { reads, seen } = this.sessionOf(id);
     const open = this.open.get(id)!;
     this.beginCall(id);
+    const turns = [...open.contender.turns];
     return {
       reads,
       seen,
+      isFollowed: turns.length === 0 ? null : () => this.hotKeys.isAnyTaken(turns),
       isContended: open.reservation !== null || open.contender.turns.length > 0,
       validate: (written, unchanged) => this.validate(open, written, unchanged),
       takeHolds: () => {

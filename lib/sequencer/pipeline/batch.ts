@@ -42,6 +42,8 @@ export class Change implements StagedChange {
   isProbed = false;
   /** True if other transactions are likely to follow it on the same keys. */
   isContended = false;
+  /** Returns true while a transaction is running that will probably join its batch. */
+  isFollowed: (() => boolean) | null = null;
   /** Its position in the order of staging. */
   order = 0;
   batch!: Batch;
@@ -100,6 +102,8 @@ export class Batch {
   itemCount = 0;
   bytes = 0;
   commit: Commit | null = null;
+  /** The end of the commit delay, during which the batch waits for running transactions to join. */
+  delay: Deadline | null = null;
   /** Run when the batch has ended or is in doubt. */
   waiters: (() => void)[] | null = null;
   private writesByKey: Map<RecordKey, ItemWrite> | null = null;

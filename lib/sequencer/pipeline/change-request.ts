@@ -26,6 +26,8 @@ export interface CommittingTransaction {
   readonly seen: ReadonlySet<StagedChange>;
   /** True if other transactions queue behind it. */
   readonly isContended: boolean;
+  /** Returns true while another transaction has its turn at one of the same hot keys. */
+  readonly isFollowed: (() => boolean) | null;
   /**
    * Checks that the transaction may write some items and index entries now.
    *

@@ -221,6 +221,7 @@ export class ChangeRunner {
       change.seen.push(earlier);
     }
     change.isContended = transaction?.isContended === true;
+    change.isFollowed = transaction?.isFollowed ?? null;
     let found: readonly (FoundItem | null)[];
     if (typeof action !== 'function')
       found = [

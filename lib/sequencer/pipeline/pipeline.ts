@@ -68,6 +68,8 @@ export interface StagedItem {
 /** The limits of a batch, all of whose values stay in memory until they are published. */
 const BATCH_BYTES_MAX = 4 * 1024 * 1024;
 export const BATCH_CHANGE_COUNT_MAX = 2048;
+/** A batch waits at most this long for the transactions that queue at its hot keys, like PostgreSQL's `commit_delay`. */
+const DELAY_MS_MAX = 25;
 
 export class Pipeline {
   /** The changes that are staged or in doubt, in the order of their staging. */
@@ -146,7 +148,9 @@ export class Pipeline {
     if (change.ranges.size > 0) this.readers.add(change);
     this.options.history.stage(change);
     this.options.onStaged?.(change, false);
-    if (batch.changes.length === 1) this.startIfReady(batch);
+    for (const other of conflicts)
+      if (other !== batch && other.delay !== null) this.startIfReady(other);
+    if (batch.changes.length === 1 || batch.delay !== null) this.startIfReady(batch);
     if (batch.isWaiting) this.startTiming(change);
   }
 
@@ -217,16 +221,31 @@ export class Pipeline {
 
   // --------------------------------------------------------------------------------- Committing
 
-  private startIfReady(batch: Batch, mayLinger = true): void {
+  private startIfReady(batch: Batch): void {
     const { afterMicrotasks } = this.options.time;
     if (!batch.isWaiting || batch.predecessors.length > 0) return;
-    if (mayLinger && batch.state === 'open' && afterMicrotasks !== undefined) {
+    if (batch.state === 'open' && afterMicrotasks !== undefined) {
       // The callers that the last commit has answered can then join this batch, instead of the one after it.
       void Promise.resolve()
         .then(afterMicrotasks)
-        .then(() => this.startIfReady(batch, false));
-      return;
-    }
+        .then(() => this.startOrDelay(batch));
+    } else this.startOrDelay(batch);
+  }
+
+  private startOrDelay(batch: Batch): void {
+    const last = batch.changes.at(-1);
+    if (batch.state !== 'open' || last!.isFollowed?.() !== true) return this.start(batch);
+    const { nowMs } = this.options.time;
+    batch.delay ??= this.deadlines.add(
+      nowMs + Math.min(DELAY_MS_MAX, last!.settings.timeoutMs / 64),
+      () => this.start(batch),
+    );
+    if (nowMs >= batch.delay.endMs) this.start(batch);
+  }
+
+  private start(batch: Batch): void {
+    if (!batch.isWaiting || batch.predecessors.length > 0) return;
+    this.deadlines.cancel(batch.delay);
     batch.state = 'writing';
     if (batch.changes.length === 1) this.stopTiming(batch.changes[0]!);
     const { settings } = batch;
