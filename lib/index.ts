@@ -22,7 +22,11 @@ import { applyHeapLimit } from '../workers/system/heap-limit.ts';
 import { hostTime } from '../workers/system/host-time.ts';
 import { assertUnbundled, explainChangedPackage } from '../workers/thread/assert-unbundled.ts';
 import { preloadServices, registerService } from '../workers/transport/load-service.ts';
-import type { LatencyReport, RequestLatencies } from '../workers/transport/request-latencies.ts';
+import type {
+  LatencyReport,
+  QueueLatencies,
+  RequestLatencies,
+} from '../workers/transport/request-latencies.ts';
 import type { NodeStats, ThreadStats } from '../workers/transport/thread-messages.ts';
 import { RunningCluster } from './api/cluster/cluster.ts';
 import { peerFiller } from './api/cluster/peer-stats.ts';
@@ -45,7 +49,11 @@ export type {
   RestoreResult,
 } from '../workers/backup/restore/restore-options.ts';
 export type { RemoteClient } from '../workers/transport/remote-client.ts';
-export type { LatencyReport, LatencySummary } from '../workers/transport/request-latencies.ts';
+export type {
+  LatencyReport,
+  LatencySummary,
+  QueueLatencies,
+} from '../workers/transport/request-latencies.ts';
 export type {
   BackupProgress,
   NodeStats,
@@ -341,6 +349,7 @@ export class Cluster extends RunningCluster<NodeStats> {
     };
     this.backUp = (name, options) => opened.host.backUp(name, options);
     this.requests = opened.latencies;
+    this.mapEnvironment.items.admission!.waits = opened.latencies.queue;
     this.readStats = async () => {
       const threads = await opened.host.stats();
       const fill = peerFiller(opened.host);
@@ -394,7 +403,7 @@ export class Cluster extends RunningCluster<NodeStats> {
    *
    * @example console.log(cluster.latencies().put.p99Ms);
    */
-  latencies(): LatencyReport {
+  latencies(): LatencyReport & QueueLatencies {
     return this.requests.report();
   }
 

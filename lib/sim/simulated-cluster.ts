@@ -41,6 +41,7 @@ import { resolveLocation } from '../core/config/location.ts';
 import { clusterQuorums } from '../core/config/replication.ts';
 import { messageOf } from '../core/errors.ts';
 import type { LinkSettings, NetworkCommandOptions } from '../core/network/rules.ts';
+import { withAdmission } from '../map-contract/store/admitted-items.ts';
 import type { OwnItems } from '../map-contract/store/item-access.ts';
 import type { MapEnvironment } from '../map-contract/store/map-environment.ts';
 import { openItems } from '../sequencer/access/open-items.ts';
@@ -275,7 +276,12 @@ export class SimulatedCluster extends MapAccess implements MapStore {
     const shared = this.environmentOf(this.createClient(0, false, null));
     this.items = openItems({ ...shared, readCache: this.config.readCache });
     const random = this.random.split('maps');
-    this.mapEnvironment = { ...shared, items: this.items, random, closed: this.closed.signal };
+    this.mapEnvironment = withAdmission({
+      ...shared,
+      items: this.items,
+      random,
+      closed: this.closed.signal,
+    });
   }
 
   /** Returns the parts of the cluster that both buckets and maps depend on. */

@@ -375,6 +375,18 @@ function collectLatencies(latencies: RequestLatencies): MetricFamily[] {
       ),
     },
     {
+      type: 'histogram',
+      name: 'admission_wait_seconds',
+      help: 'Time that map calls waited before they started, in seconds.',
+      samples: [histogramSample({}, latencies.queue.successBuckets())],
+    },
+    {
+      type: 'counter',
+      name: 'admission_rejected_total',
+      help: 'Map calls that failed before they started.',
+      samples: [{ labels: {}, value: latencies.queue.buckets().failedCount }],
+    },
+    {
       type: 'counter',
       name: 'requests_failed_total',
       help: 'Application requests that failed.',

@@ -5,6 +5,7 @@
  * {@link attachClient} serves both threads and processes. {@link RemoteClient} is the client that
  * an application thread gets for a port from `cluster.client()`.
  */
+
 import { MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import { Bucket, type BucketEnvironment } from '../../lib/api/bucket/bucket.ts';
 import { type BucketsOptions, listNames } from '../../lib/api/bucket/names.ts';
@@ -22,6 +23,7 @@ import { withStrictMode } from '../../lib/core/base/suspicious-call.ts';
 import { withYield } from '../../lib/core/base/yielding-calls.ts';
 import { clusterQuorums } from '../../lib/core/config/replication.ts';
 import { RingletError } from '../../lib/core/errors.ts';
+import { withAdmission } from '../../lib/map-contract/store/admitted-items.ts';
 import type { MapEnvironment } from '../../lib/map-contract/store/map-environment.ts';
 import {
   clearTimeout,
@@ -34,7 +36,7 @@ import { isSameRelease, releaseName } from '../system/release.ts';
 import { ClientEndpoint } from './client-endpoint.ts';
 import type { MessageLink } from './message-link.ts';
 import { RemoteItems } from './remote-items.ts';
-import type { LatencyReport } from './request-latencies.ts';
+import type { LatencyReport, QueueLatencies } from './request-latencies.ts';
 import type { ClientNotice, OpenNotice } from './thread-messages.ts';
 
 interface AttachOptions {
@@ -181,7 +183,13 @@ export class RemoteClient extends MapAccess {
       random: new Prng(notice.randomSeed).split('bucket'),
     };
     const closed = this.closed.signal;
-    this.mapEnvironment = { ...this.environment, client: endpoint.client, items, closed };
+    this.mapEnvironment = withAdmission({
+      ...this.environment,
+      client: endpoint.client,
+      items,
+      closed,
+    });
+    this.mapEnvironment.items.admission!.waits = endpoint.latencies.queue;
     const onNotice = (later: ClientNotice | Uint8Array) => {
       receive(later);
       if (!isBytes(later) && later.type === 'attach') unrefPort(later.port);
@@ -218,7 +226,7 @@ export class RemoteClient extends MapAccess {
   }
 
   /** Returns latency percentiles for this client's requests, like `cluster.latencies`. */
-  latencies(): LatencyReport {
+  latencies(): LatencyReport & QueueLatencies {
     return this.endpoint.latencies.report();
   }
 

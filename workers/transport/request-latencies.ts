@@ -36,6 +36,12 @@ export interface LatencySummary {
 /** The result of `cluster.latencies()`: latency statistics for reads (`get`) and writes (`put`). */
 export type LatencyReport = Readonly<Record<MeasuredOperation, LatencySummary>>;
 
+/** The part of `cluster.latencies()` that describes admission control. */
+export interface QueueLatencies {
+  /** The waits of the map calls that could not start at once. `failedCount` counts those that never started. */
+  readonly queue: LatencySummary;
+}
+
 /**
  * The upper bounds of the buckets in the latency histogram for metrics. Slower requests appear only
  * in the total count.
@@ -145,6 +151,8 @@ function createRecorders(): Readonly<Record<MeasuredOperation, LatencyRecorder>>
 /** Records the latencies of one client's reads and writes. */
 export class RequestLatencies {
   private operations = createRecorders();
+  /** The waits for admission. */
+  readonly queue: LatencyRecorder = new LatencyRecorder();
 
   /**
    * The number of failed requests for a page of a listing. Successful ones are not measured, because
@@ -174,8 +182,9 @@ export class RequestLatencies {
     this.failedScanCount = 0;
   }
 
-  report(): LatencyReport {
-    return { get: this.operations.get.summary(), put: this.operations.put.summary() };
+  report(): LatencyReport & QueueLatencies {
+    const { get, put } = this.operations;
+    return { get: get.summary(), put: put.summary(), queue: this.queue.summary() };
   }
 
   buckets(operation: MeasuredOperation): ReturnType<LatencyRecorder['buckets']> {

@@ -71,7 +71,7 @@ export function endTransaction(attempt: RunningAttempt): void {
   if (attempts.size === 0) currentAttempt?.disable();
 }
 
-function isInTransaction(): boolean {
+export function isInTransaction(): boolean {
   return attempts.size > 0 && attempts.has(currentAttempt?.getStore() as RunningAttempt);
 }
 

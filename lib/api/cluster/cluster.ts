@@ -25,6 +25,7 @@ import type {
   RestoredBackup,
 } from '../../core/runtime/host.ts';
 import type { ItemLocation } from '../../map-contract/format/item.ts';
+import { withAdmission } from '../../map-contract/store/admitted-items.ts';
 import type { ItemAccess, OwnItems } from '../../map-contract/store/item-access.ts';
 import type { MapEnvironment } from '../../map-contract/store/map-environment.ts';
 import { cacheSettingsOf, openItems } from '../../sequencer/access/open-items.ts';
@@ -199,7 +200,11 @@ export class RunningCluster<NodeStats> extends MapAccess {
       parts.serveItems?.(items);
       this.items = items;
     } else this.items = parts.items;
-    this.mapEnvironment = { ...this.environment, items: this.items, closed: this.closed.signal };
+    this.mapEnvironment = withAdmission({
+      ...this.environment,
+      items: this.items,
+      closed: this.closed.signal,
+    });
     const { traceSequencer } = parts.environment;
     this.tracing = new Tracing({ client, host: parts.host, time, scope, nameOf, traceSequencer });
     for (const event of parts.openEvents) this.dispatch(event);
@@ -314,7 +319,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
       return new Map(nodes.map(({ id, counters }) => [id, counters.hintCount]));
     };
     return exportLines(
-      { ...this.environment, client, time, items: this.items, countHints },
+      { ...this.environment, client, time, items: this.mapEnvironment.items, countHints },
       options,
     );
   }
@@ -358,7 +363,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
     options: ImportOptions = {},
   ): Promise<ImportResult> {
     return importLines(
-      { ...this.environment, items: this.items, closed: this.closed.signal },
+      { ...this.environment, items: this.mapEnvironment.items, closed: this.closed.signal },
       lines,
       options,
     );

@@ -101,7 +101,7 @@ export interface HintStats {
 }
 
 interface ExportEnvironment extends AllBucketsEnvironment {
-  readonly items: Pick<OwnItems, 'ready' | 'read' | 'unappliedWrites'>;
+  readonly items: Pick<OwnItems, 'admission' | 'ready' | 'read' | 'unappliedWrites'>;
   readonly time: AllBucketsEnvironment['time'] & Timing & CallPolicy;
   /** Returns the number of undelivered hints on each node that is up, by node ID. */
   countHints(): Promise<ReadonlyMap<string, number>>;
@@ -205,6 +205,7 @@ async function chooseItemScanner(
   // lower `r`, a majority may be unreachable.
   const isWhole = options.r === undefined && (await hasAny(environment, allKeys.maps, settings));
   if (await hasAny(environment, allKeys.transactions, settings)) {
+    await environment.items.admission?.awaitWrites('export', settings);
     await environment.items.ready(settings);
     if ((await environment.items.unappliedWrites(settings)).length > 0)
       return (...request) => flatten(scanItemByItem(...request));

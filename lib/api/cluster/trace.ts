@@ -91,6 +91,8 @@ export class Trace<T> {
   readonly omittedCount: number;
   /** The work that the function caused until it returned. It includes messages that were not recorded. */
   readonly counts: Readonly<WorkCounts>;
+  /** The total time that the function's map calls waited for admission, in milliseconds. */
+  readonly queuedMs: number;
   private readonly outcome: PromiseSettledResult<T>;
 
   /** For internal use. Get a trace from `cluster.trace`. */
@@ -99,7 +101,9 @@ export class Trace<T> {
     spans: readonly TraceSpan[],
     omittedCount: number,
     counts: WorkCounts = emptyWorkCounts(),
+    queuedMs = 0,
   ) {
+    this.queuedMs = queuedMs;
     this.counts = counts;
     this.outcome = outcome;
     this.spans = spans;
@@ -127,6 +131,7 @@ export class Trace<T> {
         ? []
         : [`(${omittedCount} more messages were not recorded because the trace is full)`];
     const summary = counts.calls + counts.roundTrips === 0 ? [] : [formatCounts(counts)];
+    if (this.queuedMs > 0) summary.push(`${this.queuedMs.toFixed(2)} ms in the admission queue`);
     const failure =
       outcome.status === 'rejected' ? [`The function failed: ${messageOf(outcome.reason)}`] : [];
     return [...formatSpans(spans), ...omitted, ...summary, ...failure].join('\n');

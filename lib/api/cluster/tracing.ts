@@ -20,7 +20,12 @@ import {
   readOptions,
 } from '../../core/base/check.ts';
 import type { HostTime } from '../../core/base/time.ts';
-import { countWork, emptyWorkCounts } from '../../core/base/work-counts.ts';
+import {
+  countWork,
+  currentMeter,
+  emptyWorkCounts,
+  type WorkMeter,
+} from '../../core/base/work-counts.ts';
 import { RingletError } from '../../core/errors.ts';
 import type { VerdictEvent } from '../../core/network/observers.ts';
 import { describeKey } from '../../core/protocol/describe.ts';
@@ -172,15 +177,20 @@ export class Tracing implements ClientTracer {
     checkFunction('trace', work);
     const recorder = new TraceRecorder(checkBoolean('useCoordinators', useCoordinators));
     const counts = emptyWorkCounts();
+    let meter: WorkMeter | undefined;
+    const metered = () => {
+      meter = currentMeter();
+      return work();
+    };
     const { scope, traceSequencer } = this.options;
     const stopRemote = traceSequencer && (await traceSequencer(recorder));
     try {
       await this.begin(recorder);
       const [outcome] = await Promise.allSettled([
-        scope.run(recorder, () => countWork(counts, work)),
+        scope.run(recorder, () => countWork(counts, metered)),
       ]);
       const spans = await this.waitForLateSpans(recorder, { waitMs, onProgress, signal });
-      return new Trace(outcome, spans, recorder.omittedCount, counts);
+      return new Trace(outcome, spans, recorder.omittedCount, counts, meter?.queuedMs);
     } finally {
       await this.end(recorder);
       if (stopRemote) await stopRemote();

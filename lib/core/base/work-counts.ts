@@ -88,6 +88,8 @@ export function addWorkCounts(total: WorkCounts, added: Readonly<WorkCounts>): v
 /** Collects the work of one {@link countWork} call. */
 export class WorkMeter {
   readonly counts: WorkCounts = emptyWorkCounts();
+  /** The total time that the calls have waited for admission. */
+  queuedMs = 0;
   /** The requests in flight, each with its position in a chain of round trips. */
   private readonly rounds = new Map<object, number>();
 

@@ -22,7 +22,7 @@ export interface Linked<T> {
 export class RequestList<T extends Linked<T>> {
   count = 0;
   first: T | null = null;
-  private last: T | null = null;
+  last: T | null = null;
 
   add(request: T): void {
     assert(request.previous === null && request.next === null, 'it is in no list');

@@ -14,7 +14,7 @@ import {
   type Tracer,
   trace as traceApi,
 } from '@opentelemetry/api';
-import type { Cluster, LatencyReport, MetricFamily, Trace, TraceSpan } from '../../index.ts';
+import type { Cluster, MetricFamily, Trace, TraceSpan } from '../../index.ts';
 
 /** The value of the `quantile` attribute for each latency percentile. */
 const quantiles = { p50Ms: 0.5, p99Ms: 0.99, p999Ms: 0.999 } as const;
@@ -50,7 +50,7 @@ export async function observeCluster(cluster: Cluster, meter: Meter): Promise<()
       for (const { value, labels } of family.samples) result.observe(instrument, value, labels);
     }
     const latencies = cluster.latencies();
-    for (const operation of Object.keys(latencies) as (keyof LatencyReport)[]) {
+    for (const operation of ['get', 'put'] as const) {
       const summary = latencies[operation];
       result.observe(requests, summary.count, { operation });
       for (const name of Object.keys(quantiles) as (keyof typeof quantiles)[]) {

@@ -1,4 +1,5 @@
 /** Synchronous access to the sequencer's caches, which only its own thread has. */
+
 import type { ScannedRecord } from '../../api/bucket/live-records.ts';
 import type { Scan } from '../../api/bucket/scan.ts';
 import type { RequestSettings } from '../../api/client/request.ts';
@@ -6,6 +7,8 @@ import type { PartitionId, RecordKey } from '../../core/base/address.ts';
 import type { Batches } from '../../core/base/batches.ts';
 import type { Item, ItemLocation } from '../format/item.ts';
 import type { MapIndex } from '../format/map-index.ts';
+import type { EntrySelection } from './index-access.ts';
+import type { CountedRange } from './isolation-access.ts';
 import type { ScanTracker } from './item-change.ts';
 import type { ListedRow } from './item-reads.ts';
 import type { ListRequest, ShortListing } from './listing.ts';
@@ -20,6 +23,8 @@ export interface HostAccess {
   indexesOf(map: string, settings: RequestSettings): readonly MapIndex[] | null;
   /** Works like `IsolationAccess.list` if all rows are cached. The caller must pass the result to {@link onListed}. */
   listCached(request: ListRequest, settings: RequestSettings): ShortListing | null;
+  /** True if a count of some items or index entries needs no message. */
+  hasCount(counted: CountedRange | EntrySelection, settings: RequestSettings): boolean;
   /** Counts a listing that needed no message. Returns a promise if other work must run first. */
   onListed(request: ListRequest, listing: ShortListing): Promise<void> | null;
   /**

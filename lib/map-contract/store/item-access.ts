@@ -5,6 +5,7 @@
 
 import type { RequestSettings } from '../../api/client/client.ts';
 import type { RecordKey } from '../../core/base/address.ts';
+import type { Admission } from '../admission/admission.ts';
 import type { Item, ItemLocation, LocatedWrite } from '../format/item.ts';
 import type { MapIndex } from '../format/map-index.ts';
 import type { CacheSupport } from './cache-support.ts';
@@ -23,6 +24,8 @@ import type { CallService } from './services.ts';
 export interface ItemAccess {
   /** It is `null` outside the sequencer's thread, in a view, and on a table. */
   readonly host: HostAccess | null;
+  /** Only the clients of a cluster have it. Writes pass through it by themselves, and reads must ask it. */
+  readonly admission?: Admission | undefined;
   /** The order of the commits. Without it, a call that reads several items reads them independently. */
   readonly isolation?: IsolationAccess | undefined;
   /** The shared counters of the writes (`write-stamps.ts`). Only a worker thread has them. */

@@ -34,7 +34,6 @@ interface IsolationHostOptions {
   readonly reads: ShortReads;
   /** Returns the environment of the maps in this thread. */
   readonly environmentOf: () => MapEnvironment;
-  /** Runs a change after the writes that wait for admission. */
   readonly change: ItemAccess['change'];
   readonly ready: ItemAccess['ready'];
   /** Runs a coroutine and returns a promise for its result. */

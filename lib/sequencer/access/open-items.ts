@@ -10,7 +10,7 @@ import { resumeIn, run, runInBackground, type Steps } from '../../core/base/step
 import { withStrictMode } from '../../core/base/suspicious-call.ts';
 import type { HostTime } from '../../core/base/time.ts';
 import type { ClusterConfig } from '../../core/config/cluster-config.ts';
-import { hasSmallBudget, type Limits } from '../../core/config/limits.ts';
+import type { Limits } from '../../core/config/limits.ts';
 import type { ItemAccess, OwnItems } from '../../map-contract/store/item-access.ts';
 import { REMOVAL } from '../../map-contract/store/item-change.ts';
 import { bulkWindowOf, type ItemWriter, writeMany } from '../../map-contract/store/many-writes.ts';
@@ -25,7 +25,6 @@ import { ItemWatches } from '../watch/item-watches.ts';
 import { IsolationHost } from './isolation-host.ts';
 import { openIndexes } from './open-indexes.ts';
 import { ShortReads } from './short-reads.ts';
-import { WriteAdmission } from './write-admission.ts';
 
 interface AccessEnvironment
   extends SequencerEnvironment,
@@ -53,15 +52,14 @@ export function openItems(environment: AccessEnvironment): OwnItems {
   const callService = hostServices(environmentOf);
   const counter = new EntryCounter(sequencer, environment);
   const reads = new ShortReads({ sequencer, counter, environmentOf });
-  const change: ItemAccess['change'] = (...request) =>
-    (admission?.methods ?? items).change(...request);
+  const change: ItemAccess['change'] = (...request) => items.change(...request);
   const isolation: IsolationHost = new IsolationHost({
     sequencer,
     time,
     reads,
     environmentOf,
     change,
-    ready: (settings) => (admission?.methods ?? items).ready(settings),
+    ready: (settings) => items.ready(settings),
     promised,
   });
   const items: ItemAccess = {
@@ -69,6 +67,11 @@ export function openItems(environment: AccessEnvironment): OwnItems {
       cached: sequencer.cached,
       indexesOf: (map, settings) => reads.indexesOf(map, settings),
       listCached: (request, settings) => reads.listCached(request, settings),
+      hasCount: (counted, settings) =>
+        'ranges' in counted
+          ? counter.isCached(counted, settings)
+          : sequencer.cached?.accepts(counted.partition, settings) === true &&
+            sequencer.cached.counts.get(counted, null) !== null,
       onListed: (request, listing) => reads.onListed(request, listing),
       trackScan: (...request) => promised(sequencer.trackScan(...request)),
     },
@@ -121,12 +124,10 @@ export function openItems(environment: AccessEnvironment): OwnItems {
     ...items,
     ready: (settings) => promised(sequencer.ready(settings)),
   });
-  const admission = hasSmallBudget(limits) ? new WriteAdmission(items, environment) : null;
-  if (admission !== null && sequencer.cached !== undefined)
-    sequencer.cached.hasQueuedWrites = () => admission.hasWaitingCalls;
+
   return {
     ...items,
-    ...admission?.methods,
+
     isolation,
     shareStamps: () => {
       sequencer.holds.stamps ??= new WriteStamps(sequencer.tracker);
@@ -142,8 +143,6 @@ export function openItems(environment: AccessEnvironment): OwnItems {
     },
     deleteEphemeral: (location) => {
       if (keepsEphemeral) return;
-      // The delete must not overtake the client's last write of the item.
-      admission?.flush();
       runInBackground(
         sequencer.set(
           'delete',
@@ -157,7 +156,6 @@ export function openItems(environment: AccessEnvironment): OwnItems {
       keepsEphemeral = true;
     },
     close: () => {
-      admission?.flush();
       watches.close();
       const loss = sequencer.isClosed ? null : sequencer.recordLoss();
       const steps = sequencer.close() ? sequencer.recordCleanShutdown() : loss;

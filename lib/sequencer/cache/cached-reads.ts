@@ -60,8 +60,6 @@ export class CachedReads {
   readonly maps: MapLoader;
   /** The number of bytes after which a listing counts as a stream, and stops displacing other rows. */
   readonly allowanceBytes: number;
-  /** True while earlier writes wait for admission. Reads must then wait behind them. */
-  hasQueuedWrites: () => boolean = () => false;
   private readonly options: CachedReadsOptions;
 
   constructor(options: CachedReadsOptions) {
@@ -75,7 +73,7 @@ export class CachedReads {
   /** True if a read of one partition, or of all if it is `null`, may use the caches now. */
   accepts(partition: PartitionId | null, settings: RequestSettings): boolean {
     const { rows, client, isReadable } = this.options;
-    if (!rows.isEnabled || !isReadable() || this.hasQueuedWrites()) return false;
+    if (!rows.isEnabled || !isReadable()) return false;
     return client.mayRecallRange(partition, settings);
   }
 

@@ -108,6 +108,11 @@ export class EntryCounter {
     return isMerged === true && this.sequencer.indexes.tracker.isMultiValued(map, id);
   }
 
+  isCached(selection: EntrySelection, settings: RequestSettings): boolean {
+    const tracked = this.sequencer.indexes.tracker.of(selection.map);
+    return tracked !== null && this.recall(selection, tracked, settings).missing.length === 0;
+  }
+
   private countCacheOf({ partition }: EntryRange, settings: RequestSettings): CountCache | null {
     const { cached } = this.sequencer;
     return cached?.accepts(partition, settings) ? cached.counts : null;

@@ -75,6 +75,7 @@ export async function drop<T>(
   const { indexes, reads } = target;
   const settings = reads.settingsOf(given);
   checkAborted('drop()', settings.signal);
+  await target.environment.items.admission?.awaitWrites('drop', settings, target.format.name);
   const filter = await deleteFilterOf('drop', target, given);
   let hadIndexes = false;
   try {

@@ -4,6 +4,7 @@ import { indexPrefix, type KeyOrder, type RecordKey } from '../../../core/base/a
 import { checkBoolean, noOptions, show } from '../../../core/base/check.ts';
 import { type Codec, decodeShared } from '../../../core/base/codec.ts';
 import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
+import type { Admission } from '../../../map-contract/admission/admission.ts';
 import { isInternalIndex } from '../../../map-contract/format/internal-indexes.ts';
 import type { MapIndex } from '../../../map-contract/format/map-index.ts';
 import { isJsonVariant } from '../../../map-contract/format/value-indexer.ts';
@@ -48,6 +49,7 @@ export interface CheckedQuery {
   /** How long to wait for the backfill of the index. */
   readonly waitMs: number;
   readonly reader: ItemReader;
+  readonly admission: Admission | undefined;
   readonly settings: RequestSettings;
 }
 
@@ -127,7 +129,8 @@ export class IndexQueries {
     }
     const checksTypes = !mixedTypes && !hasMixedBounds;
     const waitMs = timeoutMs ?? Number.POSITIVE_INFINITY;
-    return { name, conditions, order, offset, checksTypes, waitMs, reader, settings };
+    const { admission } = reads.environment.items;
+    return { name, conditions, order, offset, checksTypes, waitMs, reader, admission, settings };
   }
 
   /** Waits for the index of a query. It returns no promise if this thread knows that it is complete. */
@@ -168,7 +171,7 @@ export class IndexQueries {
     index: MapIndex,
     confirm: QueryPlan['confirm'] = null,
   ): PreparedQuery | Promise<PreparedQuery> {
-    const { conditions, order, offset, reader, settings } = query;
+    const { conditions, order, offset, reader, admission, settings } = query;
     const selected = selectEntries(this.map, index, conditions);
     const isChecked = query.checksTypes && !isInternalIndex(index);
     const check = isChecked ? () => this.checkTypes(index, conditions, settings) : null;
@@ -176,7 +179,18 @@ export class IndexQueries {
     // type. A wrong type then need not leave the result empty.
     const checksFirst = isChecked && (hasNullBound(conditions) || mixesAlternatives(conditions));
     const onEmpty = checksFirst ? null : check;
-    const plan = { index, conditions, selected, order, offset, reader, settings, onEmpty, confirm };
+    const plan = {
+      index,
+      conditions,
+      selected,
+      order,
+      offset,
+      reader,
+      admission,
+      settings,
+      onEmpty,
+      confirm,
+    };
     const prepared = new PreparedQuery(this.map, plan);
     return checksFirst ? check!().then(() => prepared) : prepared;
   }

@@ -2,6 +2,7 @@
  * A validated query on a complete index. The sequencer normally reads a short result as a whole (`short-reads.ts`), and does so synchronously for its own
  * thread. Otherwise, the query scans the index, and `one-state.ts` applies the commits that overlap the scan.
  */
+
 import {
   indexPrefix,
   type KeyOrder,
@@ -14,6 +15,7 @@ import { show } from '../../../core/base/check.ts';
 import type { CursorScope } from '../../../core/base/cursor.ts';
 import { binaryKey } from '../../../core/base/key.ts';
 import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
+import type { Admission, Query } from '../../../map-contract/admission/admission.ts';
 import { entryBytesMax } from '../../../map-contract/format/entry-keys.ts';
 import type { Item, ItemLocation } from '../../../map-contract/format/item.ts';
 import {
@@ -73,6 +75,8 @@ export interface QueryPlan {
   readonly order: KeyOrder;
   readonly offset: number;
   readonly reader: ItemReader;
+  /** A query in a snapshot or a transaction has none, because it is part of an admitted operation. */
+  readonly admission: Admission | undefined;
   readonly settings: RequestSettings;
   /** Called if no item matches. */
   readonly onEmpty: (() => Promise<void>) | null;
@@ -129,7 +133,21 @@ export class PreparedQuery {
   }
 
   private async firstOf(slice: Slice): Promise<IndexedRecord | undefined> {
-    const reading = this.readAtOnce(slice, 'items', 'iterator');
+    const { admission } = this.plan;
+    const read = () => this.readAtOnce(slice, 'items', 'iterator');
+    const isImmediate = this.mayReadNow;
+    const reading = isImmediate ? read() : null;
+    if (reading !== null && !(reading instanceof Promise)) return reading[0];
+    if (reading !== null || admission === undefined) return await this.firstIn(slice, reading);
+    return await admission.query(this.query, () =>
+      this.firstIn(slice, isImmediate ? null : read()),
+    );
+  }
+
+  private async firstIn(
+    slice: Slice,
+    reading: Records | Promise<Records>,
+  ): Promise<IndexedRecord | undefined> {
     const records = reading instanceof Promise ? await reading : reading;
     if (records !== null) return records[0];
     let first: IndexedRecord | undefined;
@@ -160,14 +178,27 @@ export class PreparedQuery {
   }
 
   /** Returns the number of items that {@link items} would yield. */
-  async count(limit: number): Promise<number> {
+  count(limit: number): Promise<number> {
+    const { admission, settings } = this.plan;
+    const isCached = () =>
+      limit === Number.POSITIVE_INFINITY &&
+      this.map.environment.items.host?.hasCount(this.selection, settings) === true;
+    const count = () => this.countNow(limit);
+    return (
+      admission?.query({ caller: 'count', map: this.map.name, settings, isCached }, count) ??
+      count()
+    );
+  }
+
+  private async countNow(limit: number): Promise<number> {
     const { offset, onEmpty } = this.plan;
     let total = limit === Number.POSITIVE_INFINITY ? await this.countUnlisted() : null;
     if (total === 0) await onEmpty?.();
     if (total === null) {
       total = 0;
       const slice = { after: null, offset: 0, limit: offset + limit };
-      for await (const batch of this.list(slice, 'keys', 'count')) for (const _ of batch) total++;
+      for await (const batch of this.listNow(slice, 'keys', 'count'))
+        for (const _ of batch) total++;
     }
     return Math.max(0, total - offset);
   }
@@ -181,7 +212,8 @@ export class PreparedQuery {
 
   /** Yields the keys of the items that may match, without reading them. A key can appear several times. */
   candidates(after: string | null): Batches<Pick<IndexedRecord, 'key'>> {
-    return this.scan(after, Number.POSITIVE_INFINITY, 'candidates');
+    const open = () => this.scan(after, Number.POSITIVE_INFINITY, 'candidates');
+    return this.plan.admission?.listing(this.query, open) ?? open();
   }
 
   matches(key: RecordKey, item: Item): boolean {
@@ -308,11 +340,37 @@ export class PreparedQuery {
 
   // -------------------------------------------------------------------------------------- Reads
 
+  private get query(): Query {
+    return { caller: 'scan', map: this.map.name, settings: this.plan.settings };
+  }
+
+  /** True if {@link readAtOnce} needs no admission. On the sequencer's thread, it only reads the cache. */
+  private get mayReadNow(): boolean {
+    const { admission, reader } = this.plan;
+    return (
+      admission === undefined ||
+      (reader.listAtOnce === undefined && !admission.hasWaitingWrites(this.map.name))
+    );
+  }
+
   private list(slice: Slice, content: Content, use: ListingUse): Batches<IndexedRecord> {
+    const { admission } = this.plan;
+    return this.mayReadNow
+      ? this.listNow(slice, content, use, admission)
+      : admission!.listing(this.query, () => this.listNow(slice, content, use));
+  }
+
+  /** @param admission Admits the listing if it cannot be read at once. */
+  private listNow(
+    slice: Slice,
+    content: Content,
+    use: ListingUse,
+    admission?: Admission,
+  ): Batches<IndexedRecord> {
     const reading = this.readAtOnce(slice, content, use);
-    return reading === null
-      ? this.read(slice, content, use)
-      : this.serve(slice, reading, content, use);
+    if (reading !== null) return this.serve(slice, reading, content, use);
+    const open = () => this.read(slice, content, use);
+    return admission?.listing(this.query, open) ?? open();
   }
 
   /** Returns the entire result if the sequencer can read it in one call, and otherwise `null`. */

@@ -53,12 +53,14 @@ import {
   readOptionNames,
 } from '../options/options.ts';
 import { readSelection } from '../options/selection-options.ts';
+import { countedRangeOf } from './item-count.ts';
 import { NodeReads } from './node-reads.ts';
 import { listInOneState, untilAborted } from './one-state.ts';
 import { mayExpireInLoop, whileLive } from './pinned-listing.ts';
 import {
   LISTED_COUNT_MAX,
   listItemsAtOnce,
+  listRequestOf,
   type RowSource,
   SHORT_COUNT_MAX,
 } from './row-source.ts';
@@ -98,7 +100,7 @@ export class MapReads {
    * @param list Requests either the items or only their keys from the reader.
    * @param rowsOf Builds the result for an item. With it, a scan of up to 1,000 items sees one state.
    */
-  async *scan<Found extends Row>(
+  scan<Found extends Row>(
     options: ItemListOptions,
     list: ListRows<Found>,
     rowsOf?: RowSource<Found>['rowsOf'],
@@ -108,8 +110,45 @@ export class MapReads {
     const settings = this.settingsOf({ timeoutMs, signal });
     const scan = this.withHome(this.rangeOf(group, bounds));
     const slice = { after: null, offset: checkOffset(offset), limit: scan.limit };
+    const reader = this.readerOf(copy, settings);
+    return this.admitted(scan, '', slice, settings, () =>
+      this.scanNow(reader, scan, slice, settings, list, rowsOf),
+    );
+  }
+
+  private admitted<Found>(
+    scan: ItemScan,
+    start: string,
+    slice: Slice,
+    settings: RequestSettings,
+    open: () => Batches<Found>,
+  ): Batches<Found> {
+    const { items } = this.environment;
+    const isCached = (): boolean => {
+      const countMax = slice.limit > LISTED_COUNT_MAX ? SHORT_COUNT_MAX : LOOKUP_COUNT_MAX;
+      const listing = items.host?.listCached(
+        listRequestOf(scan, start, slice, true, countMax),
+        settings,
+      );
+      return !!listing && (listing.hasEnded || slice.offset + slice.limit <= countMax);
+    };
+    return (
+      items.admission?.listing(
+        { caller: 'scan', map: this.format.name, settings, isCached },
+        open,
+      ) ?? open()
+    );
+  }
+
+  private async *scanNow<Found extends Row>(
+    reader: ItemReader,
+    scan: ItemScan,
+    slice: Slice,
+    settings: RequestSettings,
+    list: ListRows<Found>,
+    rowsOf?: RowSource<Found>['rowsOf'],
+  ): Batches<Found> {
     try {
-      const reader = this.readerOf(copy, settings);
       const seesOneState = rowsOf !== undefined && !reader.mayBeStale;
       // If the loop had to check whether an item exists, it would see a later state.
       const source = sourceOf(reader, scan, '', rowsOf!, (rest) =>
@@ -152,8 +191,14 @@ export class MapReads {
     const { group, timeoutMs, signal, ...bounds } = given;
     const settings = this.settingsOf({ timeoutMs, signal });
     const scan = this.withHome(this.rangeOf(group, bounds));
+    const { items } = this.environment;
+    const isCached = () => items.host?.hasCount(countedRangeOf(scan), settings) === true;
+    const count = () => this.store.count(scan, settings);
     try {
-      return await this.store.count(scan, settings);
+      return await (items.admission?.query(
+        { caller: 'count', map: this.format.name, settings, isCached },
+        count,
+      ) ?? count());
     } catch (error) {
       throw withCaller(error);
     }
@@ -184,9 +229,11 @@ export class MapReads {
         : listInOneState(this.environment, source, slice, settings, 'page');
     const list = (after: string | null, limit: number): Batches<ListedRecord> => {
       const slice = { after, offset: after === null ? skippedCount : 0, limit };
-      return isShort(reader, slice)
-        ? listShort(reader, scan, start, slice, listSteps)
-        : listSteps(slice);
+      return this.admitted(scan, start, slice, settings, () =>
+        isShort(reader, slice)
+          ? listShort(reader, scan, start, slice, listSteps)
+          : listSteps(slice),
+      );
     };
     const read = async (after: string | null): Promise<ListedRecord | undefined> => {
       let first: ListedRecord | undefined;
@@ -240,8 +287,16 @@ export class MapReads {
     const settings = this.settingsOf(given);
     const location = this.format.locate(key);
     recordRead(this);
-    if (given.copy === undefined) return this.environment.items.read(location, settings);
-    return this.readerFor(given, settings).read(location);
+    const { items } = this.environment;
+    const reader = given.copy === undefined ? items : this.readerFor(given, settings);
+    return items.admission?.isWaiting(location)
+      ? items.admission.afterWrites(
+          'get',
+          settings,
+          (waited) => reader.read(location, waited.settings),
+          [location],
+        )
+      : reader.read(location, settings);
   }
 
   /** Returns whether an item exists. */
@@ -259,7 +314,19 @@ export class MapReads {
     const given = readOptions('getMany option', options, readOptionNames);
     const settings = this.settingsOf(given);
     recordRead(this);
-    return readInOneState(this.environment, this.readerFor(given, settings), locations, settings);
+    const { items } = this.environment;
+    const { admission } = items;
+    const reader = this.readerFor(given, settings);
+    const read = () => readInOneState(this.environment, reader, locations, settings);
+    if (admission === undefined || locations.length === 0) return read();
+    const mayUseCache = !reader.mayBeStale && !locations.some((one) => admission.isWaiting(one));
+    return (
+      (mayUseCache ? items.readCached?.(locations, settings) : null) ??
+      admission.query(
+        { caller: 'getMany', map: this.format.name, settings, items: locations },
+        read,
+      )
+    );
   }
 
   private readerFor({ copy, coordinator }: ReadOptions, settings: RequestSettings): ItemReader {

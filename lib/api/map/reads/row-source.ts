@@ -120,29 +120,33 @@ export function sliceOfListing<Found extends Row>(
   return mayLackValues && result.some(({ item }) => !item?.value) ? null : result;
 }
 
+export function listRequestOf(
+  { from, to, order, home, isHomeOnly }: ItemScan,
+  start: string,
+  { after, offset, limit }: Slice,
+  keysOnly: boolean,
+  countMax: number,
+): ListRequest {
+  const count = Math.min(offset + limit, countMax);
+  const selected = [{ start, ranges: [{ from, to, partition: isHomeOnly ? home! : null }] }];
+  const unreadCount = keysOnly ? count : offset;
+  return { map: splitRecordKey(from).name, index: 0, selected, order, after, count, unreadCount };
+}
+
 /** Reads a slice of a range of items in one call. Returns `null` if the caller must scan the range. */
 export async function listItemsAtOnce<Found extends Row>(
   reader: Pick<ItemReader, 'listAtOnce'>,
-  { from, to, order, home, isHomeOnly }: ItemScan,
+  scan: ItemScan,
   start: string,
   slice: Slice,
   keysOnly: boolean,
   countMax: number = LOOKUP_COUNT_MAX,
 ): Promise<readonly Found[] | null> {
-  const { after, offset, limit } = slice;
+  const { from, to, order } = scan;
+  const { offset, limit } = slice;
   if (reader.listAtOnce === undefined || limit === 0 || from >= to || offset >= countMax)
     return null;
-  const count = Math.min(offset + limit, countMax);
-  const selected = [{ start, ranges: [{ from, to, partition: isHomeOnly ? home! : null }] }];
-  const request = {
-    map: splitRecordKey(from).name,
-    index: 0,
-    selected,
-    order,
-    after,
-    count,
-    unreadCount: keysOnly ? count : offset,
-  };
+  const request = listRequestOf(scan, start, slice, keysOnly, countMax);
   const listing = await reader.listAtOnce(request, { limit: offset + limit });
   if (listing === null) return null;
   const rowOf = (

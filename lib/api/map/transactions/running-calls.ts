@@ -25,7 +25,7 @@ export class RunningCalls {
   /** True once the callback and all of its calls have ended. */
   hasDrained = false;
   private hasReturned = false;
-  private startedCount = 0;
+  startedCount = 0;
   private onIdle: (() => void) | null = null;
 
   async addRead<Result>(read: Promise<Result>): Promise<Result> {

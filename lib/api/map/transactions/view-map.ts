@@ -35,11 +35,12 @@ export class ViewMap<T> {
         const method = ClusterMap.prototype[name] as (...args: unknown[]) => Result;
         Object.defineProperty(ViewMap.prototype, name, {
           value(this: ViewMap<unknown>, ...args: unknown[]): Result {
-            if (this.state.kind === 'transaction')
-              return run(this.state, () => method.apply(this, args));
+            const { state } = this;
             // A transaction does not validate what its callback reads from a snapshot.
-            recordRead(this.origin);
-            return method.apply(this, args);
+            if (state.kind === 'snapshot') recordRead(this.origin);
+            return state.tracksReads
+              ? run(state, () => method.apply(this, args))
+              : method.apply(this, args);
           },
         });
       }

@@ -38,6 +38,8 @@ export class ViewState {
   readonly source: SnapshotSource;
   readonly writes: OwnWrites = new OwnWrites();
   readonly calls: RunningCalls;
+  /** False if `calls` omits the reads, as it does for a snapshot unless admission control follows them. */
+  tracksReads: boolean;
   /** The mark of the listing that is taking its first step (`own-writes.ts`). */
   startingMark: number = LATEST;
   /** The transaction's session if it is a retry. */
@@ -56,6 +58,7 @@ export class ViewState {
 
   constructor(kind: ViewKind, source: SnapshotSource, environment: MapServices) {
     this.kind = kind;
+    this.tracksReads = kind === 'transaction';
     this.source = source;
     this.environment = environment;
     this.calls = new RunningCalls();
@@ -183,7 +186,7 @@ export class ViewState {
 
   /** Runs a read method of a map. A transaction waits for it, even if its callback does not. */
   runRead<Result>(read: Promise<Result>): Promise<Result> {
-    return this.kind === 'snapshot' || this.hasEnded ? read : this.calls.addRead(read);
+    return !this.tracksReads || this.hasEnded ? read : this.calls.addRead(read);
   }
 
   /** Waits for a read of the snapshot. */

@@ -9,13 +9,16 @@ const CALLBACK_COUNT_MAX = 1000;
 const SCORE_MAX = 4;
 const byClient = new WeakMap<ItemAccess, Map<string, { score: number }>>();
 
+/** Identifies a callback across its closures. The name is needed because all bound functions have the same text. */
+export function sourceOf(callback: { readonly name: string }): string {
+  return callback.name + Function.prototype.toString.call(callback);
+}
+
 export class WritePredictor {
   private readonly runs: { score: number };
 
-  constructor(client: ItemAccess, callback: { readonly name: string }) {
+  constructor(client: ItemAccess, source: string) {
     const known = byClient.get(client) ?? byClient.set(client, new Map()).get(client)!;
-    // All bound functions have the same source text.
-    const source = callback.name + Function.prototype.toString.call(callback);
     if (known.size >= CALLBACK_COUNT_MAX) known.clear();
     this.runs = known.get(source) ?? known.set(source, { score: 0 }).get(source)!;
   }

@@ -1,0 +1,58 @@
+/**
+ * The number of operations that may run at once, which follows their latency as in TCP Vegas. The window doubles with
+ * each round of fast operations, and halves with each round of slow ones. It exceeds its usual size only while that
+ * adds no latency, which means that the operations wait for disks or links instead of the CPU.
+ */
+export interface WindowSizes {
+  readonly min: number;
+  readonly initial: number;
+  /** A larger window uses more CPU time for each operation, because more reads and writes overlap. */
+  readonly usual: number;
+  readonly max: number;
+}
+
+/** An operation is fast if it takes less than this fraction of its timeout, and slow above twice as much. */
+const FAST_FRACTION = 1 / 20;
+
+export class ConcurrencyWindow {
+  size: number;
+  /** A moving average of the latency. */
+  latencyMs = 0;
+  private baseMs = Number.POSITIVE_INFINITY;
+  private readonly sizes: WindowSizes;
+  private readonly timeoutMs: number;
+
+  constructor(sizes: WindowSizes, timeoutMs: number) {
+    this.sizes = sizes;
+    this.timeoutMs = timeoutMs;
+    this.size = sizes.initial;
+  }
+
+  /** The next burst may consist of much slower operations. */
+  reset(): void {
+    this.size = this.sizes.initial;
+    this.baseMs = Number.POSITIVE_INFINITY;
+    this.latencyMs = 0;
+  }
+
+  /** @param weight The operation's share of the window, or 0 to keep the size. */
+  onCompleted(latencyMs: number, weight: number): void {
+    const { sizes, timeoutMs } = this;
+    this.latencyMs += (latencyMs - this.latencyMs) / (this.latencyMs === 0 ? 1 : 16);
+    if (weight === 0) return;
+    this.baseMs = Math.min(this.baseMs, latencyMs);
+    const isLoaded =
+      latencyMs > 2 * this.baseMs &&
+      (this.size > sizes.usual || latencyMs > 2 * FAST_FRACTION * timeoutMs);
+    if (isLoaded || latencyMs > timeoutMs / 2)
+      this.size = Math.max(sizes.min, this.size - weight / 2);
+    else if (latencyMs < 1.5 * this.baseMs && latencyMs < timeoutMs / 4)
+      this.size = Math.min(sizes.max, this.size + weight);
+    else this.growIfFast(latencyMs, weight);
+  }
+
+  growIfFast(latencyMs: number, step: number): void {
+    if (latencyMs < FAST_FRACTION * this.timeoutMs && this.size < this.sizes.usual)
+      this.size = Math.min(this.sizes.usual, this.size + step);
+  }
+}

@@ -1,0 +1,96 @@
+/** Puts admission control between the maps of a client and their store. */
+import { Admission, type AdmissionOptions } from '../admission/admission.ts';
+import type { ItemAccess } from './item-access.ts';
+import { type BulkWindow, bulkWindowOf, type PlannedWrite } from './many-writes.ts';
+import type { MapEnvironment } from './map-environment.ts';
+
+export function withAdmission(environment: MapEnvironment & AdmissionOptions): MapEnvironment {
+  const { items: store, closed } = environment;
+  const admission = new Admission(environment);
+  closed?.addEventListener('abort', () => admission.flush());
+  const items: ItemAccess = {
+    admission,
+    get host() {
+      return store.host;
+    },
+    get writeStamps() {
+      return store.writeStamps;
+    },
+    isolation: store.isolation,
+    indexes: store.indexes,
+    read: (location, settings) => store.read(location, settings),
+    readCached: (locations, settings) => store.readCached?.(locations, settings) ?? null,
+    set: (caller, location, next, given) =>
+      admission.write(caller, [location], next.value?.length ?? 0, given, ({ settings }) =>
+        store.set(caller, location, next, settings),
+      ),
+    change: (caller, locations, decide, given, scanned) =>
+      admission.write(caller, locations, 0, given, ({ settings }) =>
+        store.change(caller, locations, decide, settings, scanned),
+      ),
+    setMany: (writes, settings, firstIndex) => {
+      const { first, bytes, rest } = readAhead(writes, bulkWindowOf(environment));
+      const start = () =>
+        store.setMany(rest === null ? first : concat(first, rest), settings, firstIndex);
+      if (first.length === 0) return start();
+      const writing = admission.write(
+        'setMany',
+        first.map(({ location }) => location),
+        bytes,
+        settings,
+        start,
+        rest !== null,
+      );
+      return rest === null ? writing : writing.catch((error) => closeAndThrow(rest, error));
+    },
+    knownIndexes: (key) => store.knownIndexes?.(key),
+    ready: (settings) => store.ready(settings),
+    unappliedWrites: (settings) => store.unappliedWrites(settings),
+    watch: (...request) => store.watch(...request),
+    setEphemeral: (...request) => store.setEphemeral(...request),
+    callService: (...request) => store.callService(...request),
+  };
+  return { ...environment, items };
+}
+
+interface WritesAhead {
+  readonly first: PlannedWrite[];
+  readonly bytes: number;
+  readonly rest: Iterator<PlannedWrite> | null;
+}
+
+/** Takes the first window of writes, because the application may reuse those entries once the call returns. */
+function readAhead(
+  writes: Iterable<PlannedWrite>,
+  { countMax, bytesMax }: BulkWindow,
+): WritesAhead {
+  const rest = writes[Symbol.iterator]();
+  const first: PlannedWrite[] = [];
+  let bytes = 0;
+  try {
+    while (first.length < countMax && bytes < bytesMax) {
+      const { done, value } = rest.next();
+      if (done === true) return { first, bytes, rest: null };
+      first.push(value);
+      bytes += value.next.value?.length ?? 0;
+    }
+    return { first, bytes, rest };
+  } catch (error) {
+    // The writes before an invalid one are stored.
+    return { first, bytes, rest: { next: () => closeAndThrow(rest, error) } };
+  }
+}
+
+function* concat(first: PlannedWrite[], rest: Iterator<PlannedWrite>): Iterable<PlannedWrite> {
+  for (first.reverse(); first.length > 0; ) yield first.pop()!;
+  yield* { [Symbol.iterator]: () => rest };
+}
+
+function closeAndThrow(source: Iterator<unknown>, error: unknown): never {
+  try {
+    source.return?.();
+  } catch {
+    // As in a loop, the first error takes precedence.
+  }
+  throw error;
+}
