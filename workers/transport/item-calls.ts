@@ -40,7 +40,14 @@ import {
 export interface StoreCalls {
   readonly items: Omit<
     ItemAccess,
-    'host' | 'indexes' | 'isolation' | 'writeStamps' | 'readCached' | 'knownIndexes' | 'watch'
+    | 'admission'
+    | 'host'
+    | 'indexes'
+    | 'isolation'
+    | 'writeStamps'
+    | 'readCached'
+    | 'knownIndexes'
+    | 'watch'
   >;
   readonly indexes: IndexAccess;
   readonly isolation: IsolationAccess;

@@ -73,8 +73,10 @@ export class AdmissionQueue {
   private load = 0;
   /** It exists from the first wait until the queue is idle. */
   private overload: OverloadDetector | null = null;
-  /** The latest admission of an operation that has succeeded. */
-  private overtakenMs = Number.NEGATIVE_INFINITY;
+  private lastRank = 0;
+  /** The highest rank of an operation that has succeeded. */
+  private succeededRank = 0;
+  private succeededMs = 0;
   private advancedMs = 0;
   private sweepMs = 0;
   private checkMs = Number.POSITIVE_INFINITY;
@@ -89,6 +91,11 @@ export class AdmissionQueue {
 
   get count(): number {
     return this.waiting.count + this.running.count;
+  }
+
+  /** The approximate number of requests that the operations need. */
+  get demand(): number {
+    return this.waiting.count + Math.min(this.load, this.running.count);
   }
 
   get lastFlowName(): string | number {
@@ -149,6 +156,7 @@ export class AdmissionQueue {
     if (flow.runningCount++ === 0 && flow.failureCount === 0) flow.progressMs = nowMs;
     operation.sinceMs = operation.stepMs = this.advancedMs = nowMs;
     this.load += operation.weight;
+    operation.rank = ++this.lastRank;
     this.running.add(operation);
     return attempt(start, operation).then(
       (result) => {
@@ -164,6 +172,7 @@ export class AdmissionQueue {
 
   private end(operation: Operation, error: unknown): void {
     const { flow } = operation;
+    this.context.time.onProgress?.();
     this.running.remove(operation);
     if (operation.isCounted) this.load -= operation.weight;
     flow.runningCount--;
@@ -184,12 +193,13 @@ export class AdmissionQueue {
     this.advance();
   }
 
-  private onSucceeded({ flow, sinceMs, weight, isTypical }: Operation): void {
+  private onSucceeded({ flow, rank, sinceMs, weight, isTypical }: Operation): void {
     const { nowMs } = this.context.time;
     flow.progressMs = nowMs;
     flow.failureCount = 0;
     flow.isStalled = false;
-    this.overtakenMs = Math.max(this.overtakenMs, sinceMs);
+    this.succeededRank = Math.max(this.succeededRank, rank);
+    this.succeededMs = nowMs;
     this.window.onCompleted(nowMs - sinceMs, isTypical && this.waiting.count > 0 ? weight : 0);
     if (this.overload !== null && nowMs - sinceMs > this.context.timeoutMs / 2)
       this.slowSuccess = { startMs: sinceMs, endMs: nowMs };
@@ -228,6 +238,7 @@ export class AdmissionQueue {
       }
       // The timer of the deadline would not keep the process alive.
       if (error === TOO_LATE) return void time.sleep(deadline!.endMs - time.nowMs + CHECK_MS);
+      time.onProgress?.();
       deadlines.cancel(deadline);
       signal?.removeEventListener('abort', onAbort!);
       context.onWaited(time.nowMs - sinceMs, error !== null);
@@ -341,8 +352,9 @@ export class AdmissionQueue {
     this.load = 0;
     for (let operation = this.running.first; operation !== null; operation = operation.next) {
       const { callback, flow, sinceMs } = operation;
-      if (operation.stepCount !== (callback?.startedCount ?? -1)) operation.stepMs = nowMs;
-      operation.stepCount = callback?.startedCount ?? -1;
+      const stepCount = callback === null ? -1 : 2 * callback.startedCount - callback.runningCount;
+      if (operation.stepCount !== stepCount) operation.stepMs = nowMs;
+      operation.stepCount = stepCount;
       const stepMs = nowMs - operation.stepMs;
       const isIdle =
         callback?.runningCount === 0 &&
@@ -359,15 +371,10 @@ export class AdmissionQueue {
         mayHaveHotKey &&
         (hasIdleHolder || (!operation.isCounted && stepMs > 0)) &&
         stepMs > BLOCKED_MS + BLOCKED_FACTOR * context.commitMs;
+      const isPassed = this.succeededRank > operation.rank;
       const isOvertaken =
-        this.overtakenMs - sinceMs > BLOCKED_MS &&
-        nowMs - sinceMs > BLOCKED_MS + BLOCKED_FACTOR * window.latencyMs;
-      if (
-        isOvertaken &&
-        nowMs - flow.progressMs > timeoutMs / 4 &&
-        flow.progressMs < this.overtakenMs
-      )
-        flow.isStalled = true;
+        isPassed && this.succeededMs - sinceMs > BLOCKED_MS + BLOCKED_FACTOR * window.latencyMs;
+      if (isPassed && this.succeededMs - flow.progressMs > timeoutMs / 4) flow.isStalled = true;
       if ((isIdle || isBehindHolder) && operation.isTypical) {
         operation.isTypical = false;
         window.growIfFast(0, 1);

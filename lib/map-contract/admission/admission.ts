@@ -133,7 +133,7 @@ export class Admission {
       const countMax = this.waitingKeys.has(items[0]!.recordKey)
         ? this.pendingCountMax
         : Math.min(clientCountMax, clientSentCountMax + clientHeldCountMax);
-      if (writes.count >= countMax || (bytes > 0 && this.waitingBytes > clientHeldBytesMax))
+      if (writes.demand >= countMax || (bytes > 0 && this.waitingBytes > clientHeldBytesMax))
         return this.reject(caller, writes);
     }
     return writes.run(operation, start);

@@ -42,6 +42,8 @@ export class Operation implements Linked<Operation> {
   bytes = 0;
   /** The time of the call, and later the time of the admission. */
   sinceMs = 0;
+  /** Its position in the order of admission. */
+  rank = 0;
   hasWaited = false;
   /** Removes it from the queue, and starts it unless there is an error. */
   leave: ((error: unknown) => void) | null = null;
@@ -52,7 +54,7 @@ export class Operation implements Linked<Operation> {
   callback: CallbackActivity | null = null;
   /** True for a transaction that may have a reservation. */
   isRetry = false;
-  /** The number of the callback's calls at the last check, and the time since which that is unchanged. */
+  /** The starts and ends of the callback's calls until the last check, and the time since which that is unchanged. */
   stepCount = -1;
   stepMs = 0;
 

@@ -179,6 +179,8 @@ export class IsolationHost implements IsolationAccess {
   ): Steps<number> {
     const { sequencer, time, environmentOf } = this.options;
     const { history, holds, cached } = sequencer;
+    if (cached !== undefined)
+      yield* cached.counts.awaitMeasurement(range, time, settings.timeoutMs);
     if (range.asOfMs === undefined && holds.isAnyDue) yield* holds.pass([range], settings);
     const cacheOf = () =>
       cached?.accepts(range.partition, settings) === true ? cached.counts : null;

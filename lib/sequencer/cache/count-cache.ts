@@ -5,6 +5,7 @@
  * Invariant: a stored count includes exactly the committed writes, at all times from `validFromMs` until
  * just before `validUntilMs`. It is dropped if a write's effect on it is unknown.
  */
+
 import {
   END_KEY,
   indexPrefix,
@@ -15,6 +16,8 @@ import {
   splitRecordKey,
 } from '../../core/base/address.ts';
 import { GROUP_SEPARATOR } from '../../core/base/key.ts';
+import { type Steps, Task, wait } from '../../core/base/steps.ts';
+import type { StepTiming } from '../../core/base/time.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import type { ItemLocation, ItemValue } from '../../map-contract/format/item.ts';
 import { isInRange, type KeyRange } from '../../map-contract/format/key-ranges.ts';
@@ -35,6 +38,8 @@ export interface CachedCount extends KeyRange, Tally {
   readonly basis: object | null;
   /** True until the nodes have returned the count. */
   isMeasuring: boolean;
+  /** The other counts of the range that wait for this measurement. */
+  waiters?: (() => void)[];
 }
 
 interface CountCacheOptions {
@@ -111,14 +116,25 @@ export class CountCache implements WriteObserver {
 
   /** @param tally The result, or `null` if the count has failed. */
   end(cached: CachedCount, tally: Tally | null): void {
-    if (tally === null) {
-      this.drop(cached);
-      return;
+    if (tally === null) this.drop(cached);
+    else {
+      cached.count += tally.count;
+      cached.validFromMs = Math.max(cached.validFromMs, tally.validFromMs);
+      cached.validUntilMs = Math.min(cached.validUntilMs, tally.validUntilMs);
+      cached.isMeasuring = false;
     }
-    cached.count += tally.count;
-    cached.validFromMs = Math.max(cached.validFromMs, tally.validFromMs);
-    cached.validUntilMs = Math.min(cached.validUntilMs, tally.validUntilMs);
-    cached.isMeasuring = false;
+    for (const resume of cached.waiters?.splice(0) ?? []) resume();
+  }
+
+  /** Waits briefly if the nodes are counting a range, so that a burst of counts shares one result. */
+  *awaitMeasurement(range: KeyRange, time: StepTiming, timeoutMs: number): Steps<void> {
+    const cached = this.find(range);
+    if (cached?.isMeasuring !== true) return;
+    cached.waiters ??= [];
+    yield* new Task(wait<void>((onDone) => cached.waiters!.push(onDone))).waitAtMost(
+      time,
+      timeoutMs / 2,
+    );
   }
 
   private find(range: KeyRange): CachedCount | undefined {

@@ -75,6 +75,13 @@ export class EntryCounter {
     indexer: Indexer,
     settings: RequestSettings,
   ): Steps<EntryCount> {
+    const { cached } = this.sequencer;
+    if (cached !== undefined && selection.ranges.length === 1)
+      yield* cached.counts.awaitMeasurement(
+        selection.ranges[0]!,
+        this.environment.time,
+        settings.timeoutMs,
+      );
     if (selection.asOfMs === undefined && this.sequencer.holds.isAnyDue)
       yield* this.sequencer.holds.pass(selection.ranges, settings);
     const { map, ranges } = selection;

@@ -70,8 +70,11 @@ export class HotKeys {
     return untilMs !== undefined && (untilMs > this.time.nowMs || !this.untilMs.delete(name));
   }
 
-  isAnyTaken(names: readonly string[]): boolean {
-    return names.some((name) => this.holders.has(name));
+  /** True if another transaction has, or waits for, one of the turns that a transaction has had. */
+  isFollowed(contender: Contender, turns: readonly string[]): boolean {
+    if (contender.turns.length === 0) return turns.some((name) => this.holders.has(name));
+    for (const other of this.waiting) if (turns.includes(other.wait!.name)) return true;
+    return false;
   }
 
   /** Records that a retry has been granted, or has given up, the locks of its reservation. */

@@ -380,7 +380,7 @@ export class Snapshots {
     return {
       reads,
       seen,
-      isFollowed: turns.length === 0 ? null : () => this.hotKeys.isAnyTaken(turns),
+      isFollowed: turns.length === 0 ? null : () => this.hotKeys.isFollowed(open.contender, turns),
       isContended: open.reservation !== null || open.contender.turns.length > 0,
       validate: (written, unchanged) => this.validate(open, written, unchanged),
       takeHolds: () => {

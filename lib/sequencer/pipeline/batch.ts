@@ -119,6 +119,10 @@ export class Batch {
     return this.state === 'open' || this.state === 'sealed';
   }
 
+  get isReady(): boolean {
+    return this.isWaiting && this.predecessors.length === 0;
+  }
+
   /** True until the batch has ended or is in doubt. */
   get isRunning(): boolean {
     return this.isWaiting || this.state === 'writing';

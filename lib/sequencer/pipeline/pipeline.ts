@@ -223,7 +223,7 @@ export class Pipeline {
 
   private startIfReady(batch: Batch): void {
     const { afterMicrotasks } = this.options.time;
-    if (!batch.isWaiting || batch.predecessors.length > 0) return;
+    if (!batch.isReady) return;
     if (batch.state === 'open' && afterMicrotasks !== undefined) {
       // The callers that the last commit has answered can then join this batch, instead of the one after it.
       void Promise.resolve()
@@ -244,7 +244,7 @@ export class Pipeline {
   }
 
   private start(batch: Batch): void {
-    if (!batch.isWaiting || batch.predecessors.length > 0) return;
+    if (!batch.isReady) return;
     this.deadlines.cancel(batch.delay);
     batch.state = 'writing';
     if (batch.changes.length === 1) this.stopTiming(batch.changes[0]!);

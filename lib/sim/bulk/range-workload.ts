@@ -76,7 +76,7 @@ export class RangeWorkload implements Workload {
   finalSteps(): readonly (() => Promise<boolean>)[] {
     // Some faults rule out the caches, so the sessions also run after they have been healed.
     const play = async () => {
-      for (let count = 0; count < SETTLE_COUNT_MAX && !this.process.items.isSettled; count++)
+      for (let count = 0; count < SETTLE_COUNT_MAX && !this.process.sequencer.isSettled; count++)
         await this.options.time.sleep(SETTLE_MS);
       await this.playSessions();
       return true;

@@ -296,7 +296,7 @@ export class UniqueWorkload implements Workload {
   /** Queries the index, which resumes its backfill or checks it again, and caches its entries. */
   private async query(): Promise<Outcome<unknown>> {
     const { history, options } = this;
-    const { isSettled } = this.process.items;
+    const { isSettled } = this.process.sequencer;
     const page = this.map(false).page({ index: 'byName', timeoutMs: options.requestTimeoutMs });
     const outcome = await this.outcomeOf('query', history.tick(), page);
     if (outcome.status === 'completed' && isSettled)

@@ -2,6 +2,7 @@
 
 import type { Client } from '../../../lib/api/client/client.ts';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
+import { withAdmission } from '../../../lib/map-contract/store/admitted-items.ts';
 import type { MapEnvironment } from '../../../lib/map-contract/store/map-environment.ts';
 import { openItems } from '../../../lib/sequencer/access/open-items.ts';
 import type { SimulatedCluster } from '../../../lib/simulator.ts';
@@ -49,8 +50,9 @@ export function replaceSequencer(
   const time: MapEnvironment['time'] = Object.create(before.time, { wallMs });
   const shared = { ...before, client, time, limits: { ...before.limits, ...limits } };
   const items = openItems(shared);
-  const environment = { ...shared, items };
+  const environment = { ...withAdmission({ ...shared, items }), client };
   Reflect.set(cluster, 'mapEnvironment', environment);
+  Reflect.set(cluster, 'items', items);
   /** Stops the sequencer without a clean shutdown. Its further writes never reach the nodes. */
   const crash = () => {
     Object.assign(client, { startPut: () => {} });

@@ -13,6 +13,7 @@ export interface Tuning {
   readonly pageCountMax?: number | undefined;
   readonly historyBytesMax?: number | undefined;
   readonly memoryBytesMax?: number;
+  readonly windowMax?: number;
   readonly onStaged?: (change: Change) => void;
 }
 

@@ -36,7 +36,7 @@ export const isolationRuleMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/map/transactions/run-in-view.ts',
+        file: 'lib/api/map/transactions/attempt.ts',
         replace: "(isExpiry || isRingletError(error, 'RINGLET_CONTEXT_STALE')) && error.definite",
         by: 'true',
       },

@@ -6,6 +6,7 @@ const runner = 'lib/sequencer/pipeline/change-runner.ts';
 const hotKeys = 'lib/sequencer/isolation/hot-keys.ts';
 const session = 'lib/sequencer/isolation/snapshot-session.ts';
 const attempts = 'lib/api/map/transactions/run-in-view.ts';
+const attempt = 'lib/api/map/transactions/attempt.ts';
 
 const order = detectedIn('sim/pipeline/order');
 const failures = detectedIn('sim/pipeline/failures');
@@ -39,7 +40,7 @@ export const pipelineMutants: readonly Mutant[] = [
     'pipeline-sends-early',
     'a batch is sent before its predecessor has committed',
     'sends nothing',
-    [pipeline, ' || batch.predecessors.length > 0) return;', ') return;'],
+    ['lib/sequencer/pipeline/batch.ts', ' && this.predecessors.length === 0'],
   ),
   failures(
     'pipeline-fails-all-members',
@@ -95,13 +96,13 @@ export const pipelineMutants: readonly Mutant[] = [
     'pipeline-returns-staged',
     'a read-only transaction returns a write that is never stored',
     'a read-only attempt reports only a durable write: failed',
-    [attempts, 'else if (maySeeStaged) await this.confirm();'],
+    [attempt, 'else if (maySeeStaged) await this.confirm();'],
   ),
   visibility(
     'pipeline-throws-staged',
     'an error reveals a write that is never stored',
     'a throwing attempt reports only a durable write: failed',
-    [attempts, 'this.hasThrown && maySeeStaged', 'false'],
+    [attempt, 'this.hasThrown && maySeeStaged', 'false'],
   ),
   visibility(
     'pipeline-misses-earlier-commit',

@@ -100,7 +100,7 @@ pipelineTest(
     await rows.setMany([['old', { value: 7 }]]);
     await cluster.map<string>('texts').set('old', 'text');
     await cluster.sleep(1000);
-    await Reflect.get(cluster, 'mapEnvironment').items.close();
+    await Reflect.get(cluster, 'items').close();
     // A new sequencer has nothing in its cache.
     replaceSequencer(cluster);
     const numbers = cluster.map<number>('numbers');

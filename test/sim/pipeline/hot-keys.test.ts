@@ -139,3 +139,13 @@ pipelineTest(
     t.deepEqual(await outcome, ['failed', 2]);
   },
 );
+
+pipelineTest(
+  'a commit waits briefly for the transactions at its hot key',
+  async (t, { cluster, increment, sent }) => {
+    await increment();
+    sent.length = 0;
+    await Promise.all([increment('a', () => cluster.sleep(2)), increment('a', () => cluster.sleep(2))]);
+    t.deepEqual(sent, ['a']);
+  },
+);

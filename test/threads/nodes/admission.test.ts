@@ -2,7 +2,6 @@
 import test, { type ExecutionContext } from 'ava';
 import { defaultLimits, type Limits } from '../../../lib/core/config/limits.ts';
 import { Cluster } from '../../../lib/index.ts';
-import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 
 const smallLimits = { memoryBytesMax: 128 * 2 ** 20, clientSentCountMax: 2 };
 
@@ -88,19 +87,12 @@ for (const [title, limits] of Object.entries({
   });
 }
 
-test('waiting calls survive a short stall, and fail together in a long one', async (t) => {
-  const fixture = new VirtualFixture({ seed: 1, nodes: 3, limits: smallLimits });
-  const { cluster, world, nodes } = fixture;
-  const map = cluster.map<string>('items');
-  await fixture.settle(map.set('key', ''));
-  for (const node of nodes) world.pause(node);
-  const errors = new Map<number, unknown>();
-  for (let index = 0; index < 100; index++)
-    map.set(`k${index}`, '', { timeoutMs: 100 }).catch((error) => errors.set(index, error));
-  await cluster.run(290);
-  t.true(errors.has(0));
-  t.false(errors.has(99));
-  await cluster.run(700);
-  t.is(errors.size, 100);
-  t.like(errors.get(99), { code: 'RINGLET_TIMEOUT', definite: true });
+test('stats, metrics and traces show the time in the queue', async (t) => {
+  const { cluster, map, burst } = await open(t);
+  t.is((await cluster.trace(() => map.set('key', ''))).queuedMs, 0);
+  const trace = await cluster.trace(() => Promise.all(burst(10)));
+  t.true(trace.queuedMs > 0);
+  t.regex(String(trace), /ms in the admission queue/);
+  t.like(cluster.latencies().queue, { count: 8, failedCount: 0 });
+  t.regex(await cluster.metrics(), /^ringlet_admission_wait_seconds_count(\{\})? 8$/m);
 });

@@ -1,0 +1,345 @@
+/** Tests bursts and sustained overload in virtual time, on a cluster whose writes have a fixed capacity. */
+import test, { type ExecutionContext } from 'ava';
+import { partsOf } from '../../../lib/api/map/public/cluster-map.ts';
+import { RingletError, type Transaction } from '../../../lib/index.ts';
+import { keyAt, openTuned, type Tuning, upTo } from '../../helpers/isolation/tuned-cluster.ts';
+
+const TIMEOUT_MS = 10_000;
+
+function open(tuning: Tuning) {
+  const tuned = openTuned({ isCached: true, ...tuning });
+  const { cluster, delays, numbers } = tuned;
+  /** Returns a function that gives the delay of each request to a server with one queue. */
+  const serverOf = (serviceMs: number) => {
+    let freeMs = 0;
+    return () => {
+      freeMs = Math.max(freeMs, cluster.nowMs) + serviceMs;
+      return freeMs - cluster.nowMs;
+    };
+  };
+  return {
+    ...tuned,
+    serverOf,
+    limitWrites(serviceMs: number) {
+      delays.request = serverOf(serviceMs);
+    },
+    sets: (count: number, options = {}) =>
+      upTo(count).map((at) => numbers.set(keyAt(at), at, options)),
+    async timed(call: Promise<unknown>) {
+      const startMs = cluster.nowMs;
+      const error = await call.then(
+        () => null,
+        (thrown: RingletError) => thrown,
+      );
+      return {
+        code: error?.code ?? 'ok',
+        isDefinite: error?.definite,
+        startMs,
+        ms: cluster.nowMs - startMs,
+      };
+    },
+  };
+}
+
+function burstTest(
+  title: string,
+  body: (t: ExecutionContext, fixture: ReturnType<typeof open>) => Promise<void>,
+  tuning: Tuning = {},
+) {
+  test.serial(title, async (t) => {
+    const fixture = open(tuning);
+    await fixture.run(async () => {
+      await fixture.rows.set('first', { value: -1 });
+      await fixture.cluster.sleep(1000);
+      await body(t, fixture);
+    });
+  });
+}
+
+burstTest(
+  'a burst of writes that outlasts several timeouts succeeds',
+  async (t, { limitWrites, sets, timed }) => {
+    limitWrites(20);
+    const { code, ms } = await timed(Promise.all(sets(2000)));
+    t.is(code, 'ok');
+    t.true(ms > 3 * TIMEOUT_MS && ms < 1.05 * 2000 * 20);
+  },
+);
+
+for (const isRemote of [false, true]) {
+  const place = isRemote ? 'another process' : 'the host';
+  burstTest(
+    `a burst of bookings in ${place} succeeds and overbooks nothing`,
+    async (t, { cluster, rows, limitWrites }) => {
+      limitWrites(30);
+      const book = (at: number) =>
+        cluster.transaction(async (tx) => {
+          if ((await tx.map(rows).count({ index: 'value', equals: at % 150 })) < 2)
+            await tx.map(rows).set(keyAt(at), { value: at % 150 });
+        });
+      await Promise.all(upTo(450).map(book));
+      t.is(await rows.count({ prefix: 'k' }), 300);
+    },
+    { isRemote },
+  );
+
+  burstTest(
+    `reads in ${place} follow the waiting writes`,
+    async (t, { cluster, rows }) => {
+      const query = { index: 'value', equals: 7 };
+      await rows.page(query);
+      await rows.getMany(['first', 'last']);
+      // The reads start after the last write has started, by which time the one in the middle has committed.
+      const writes = upTo(30).map((at) =>
+        rows.set(at === 10 ? 'last' : keyAt(at), { value: at === 10 ? 7 : 0 }),
+      );
+      const reads = [
+        rows.get('last'),
+        rows.getMany(['first', 'last']).then((values) => values[1]),
+        rows.first(query).then((item) => item?.value),
+        rows.page(query).then(({ items }) => items[0]?.value),
+        rows
+          .values({ prefix: 'l' })
+          .next()
+          .then(({ value }) => value),
+        rows.count(query).then((count) => ({ value: 7 * count })),
+        cluster.snapshot((view) => view.map(rows).get('last')),
+        cluster.transaction((tx) => tx.map(rows).get('last')),
+      ];
+      t.deepEqual(
+        await Promise.all(reads),
+        reads.map(() => ({ value: 7 })),
+      );
+      await Promise.all(writes);
+    },
+    { isRemote, windowMax: 2 },
+  );
+}
+
+burstTest(
+  'cached reads do not queue',
+  async (t, { rows, texts, sets, limitWrites, timed, delays }) => {
+    const query = { index: 'value', equals: -1 };
+    const read = () =>
+      Promise.all([
+        rows.get('first'),
+        rows.getMany(['first', 'x']),
+        rows.page(),
+        rows.page(query),
+        rows.count(),
+        rows.count(query),
+      ]);
+    await read();
+    await read();
+    limitWrites(100);
+    delays.pageMs = 500;
+    const others = [...sets(20), ...upTo(20).map(() => texts.page({ copy: 'any' }))];
+    t.like(await timed(read()), { code: 'ok', ms: 0 });
+    await Promise.all(others);
+  },
+  { windowMax: 2 },
+);
+
+burstTest(
+  'callbacks that wait for each other all start',
+  async (t, { cluster, numbers, timed }) => {
+    const barrier = Promise.withResolvers<void>();
+    let count = 0;
+    const meet = async (view: Pick<Transaction, 'map'>) => {
+      await view.map(numbers).get('a');
+      if (++count === 1000) barrier.resolve();
+      await barrier.promise;
+    };
+    const { code, ms } = await timed(
+      Promise.all(
+        upTo(1000).map((at) =>
+          at % 2 ? cluster.transaction(meet) : cluster.snapshot(meet as never),
+        ),
+      ),
+    );
+    t.is(code, 'ok');
+    t.true(ms < 500, `${ms}`);
+  },
+);
+
+burstTest(
+  'callbacks that queue for a thread pool succeed, and a hung one times out',
+  async (t, { cluster, numbers, serverOf, timed }) => {
+    const hash = serverOf(300);
+    const signUp = (at: number) =>
+      cluster.transaction(async (tx) => {
+        await cluster.sleep(at === 0 ? 3_000_000 : hash());
+        await tx.map(numbers).set(keyAt(at), at);
+      });
+    const [hung, ...others] = await Promise.all(upTo(100).map((at) => timed(signUp(at))));
+    t.deepEqual(
+      others.filter(({ code }) => code !== 'ok'),
+      [],
+    );
+    t.is(hung!.code, 'RINGLET_TIMEOUT');
+    t.true(hung!.ms < 100 * 300 + 1.1 * TIMEOUT_MS);
+  },
+);
+
+for (const callbackMs of [15, 100]) {
+  burstTest(
+    `a hot key whose callbacks take ${callbackMs} ms does not block other keys`,
+    async (t, { cluster, numbers, timed }) => {
+      const increment = (key: string) =>
+        cluster.transaction(async (tx) => {
+          await tx.map(numbers).update(key, (value = 0) => value + 1);
+          await cluster.sleep(callbackMs);
+        });
+      await Promise.all(upTo(3).map(() => increment('hot')));
+      const outcomes = await Promise.all(
+        upTo(400).map((at) => timed(increment(at === 350 ? 'cold' : 'hot'))),
+      );
+      t.true(outcomes[350]!.ms < 1500, `${outcomes[350]!.ms}`);
+      t.is(await numbers.get('hot'), 402);
+    },
+  );
+}
+
+burstTest(
+  'a write overtakes those of other partitions, but not those of its keys',
+  async (t, { cluster, numbers, limitWrites, timed }) => {
+    const partitionOf = (key: string) => partsOf(numbers).format.locate(key).partition;
+    const [hot, one, other] = new Map(
+      upTo(20).map((at) => [partitionOf(keyAt(at)), keyAt(at)]),
+    ).values();
+    limitWrites(100);
+    const calls = upTo(500).map(() => numbers.update(hot!, (value = 0) => value + 1));
+    const copy = cluster.transaction(
+      [
+        [numbers, one!],
+        [numbers, hot!],
+      ],
+      ([, value]) => [value, value],
+    );
+    t.true((await timed(numbers.set(other!, 1))).ms < 500);
+    t.deepEqual(await copy, [500, 500]);
+    await Promise.all(calls);
+  },
+  { windowMax: 2 },
+);
+
+burstTest(
+  'writes to a silent partition fail in time while the others advance',
+  async (t, { cluster, numbers, limitWrites, sets, timed }) => {
+    const { client } = Reflect.get(cluster, 'mapEnvironment');
+    const { startPut } = client;
+    const isSilent = (at: number) => partsOf(numbers).format.locate(keyAt(at)).partition === 3;
+    client.startPut = (...request: never[]) => {
+      const [partition, , , { timeoutMs }, , onFailed] = request as unknown as [
+        number,
+        0,
+        0,
+        { timeoutMs: number },
+        0,
+        (error: Error) => void,
+      ];
+      if (partition !== 3) startPut(...request);
+      else
+        void cluster
+          .sleep(timeoutMs)
+          .then(() => onFailed(new RingletError('RINGLET_TIMEOUT', 'silent', { definite: true })));
+    };
+    limitWrites(20);
+    const outcomes = await Promise.all(sets(1500).map(timed));
+    t.deepEqual(
+      outcomes
+        .filter(({ code, ms }, at) =>
+          isSilent(at) ? code !== 'RINGLET_TIMEOUT' || ms > 1.3 * TIMEOUT_MS : code !== 'ok',
+        )
+        .slice(0, 3),
+      [],
+    );
+    t.true(outcomes.some(({ ms }) => ms > 2 * TIMEOUT_MS));
+  },
+);
+
+for (const kind of ['set', 'page', 'transaction'] as const) {
+test.serial(`a burst of ${kind}() on unresponsive nodes fails about as soon as without a queue`, async (t) => {
+ const lastFailureMs = (hasQueue: boolean) => {
+  const { cluster, run, timed } = open({});
+  if (!hasQueue) Reflect.get(cluster, 'mapEnvironment').items = Reflect.get(cluster, 'items');
+  const map = cluster.map<number>('map');
+  const calls = { set: (key: string) => map.set(key, 1), page: () => map.page(), transaction: (key: string) => cluster.transaction((tx) => tx.map(map).set(key, 1)) };
+  return run(async () => {
+   await map.set('first', 1);
+   for (const node of cluster.world.nodes) cluster.world.pause(node);
+   const outcomes = await Promise.all(upTo(600).map((at) => timed(calls[kind](keyAt(at)))));
+   t.true(outcomes.every(({ code }) => code === 'RINGLET_TIMEOUT'));
+   return Math.max(...outcomes.map(({ ms }) => ms));
+  });
+ };
+ const [queuedMs, directMs] = [await lastFailureMs(true), await lastFailureMs(false)];
+ t.log({ queuedMs, directMs });
+ t.true(queuedMs < 1.1 * directMs);
+});
+}
+
+burstTest(
+  'an explicit timeout includes the wait',
+  async (t, { numbers, limitWrites, sets, timed }) => {
+    limitWrites(20);
+    const outcomes = await Promise.all(sets(200, { timeoutMs: 1000 }).map(timed));
+    t.is(
+      outcomes.find(({ ms }) => ms > 1010),
+      undefined,
+    );
+    t.like(outcomes.at(-1), { code: 'RINGLET_TIMEOUT', isDefinite: true });
+    t.is(await numbers.count(), outcomes.filter(({ code }) => code === 'ok').length);
+  },
+  { windowMax: 4 },
+);
+
+for (const factor of [2, 5]) {
+  burstTest(
+    `arrivals at ${factor} times the capacity are shed, and useful work continues`,
+    async (t, { cluster, numbers, limitWrites, timed }) => {
+      const serviceMs = 100;
+      limitWrites(serviceMs);
+      const calls: ReturnType<typeof timed>[] = [];
+      const offer = async (load: number, durationMs: number) => {
+        for (
+          const endMs = cluster.nowMs + durationMs;
+          cluster.nowMs < endMs;
+          await cluster.sleep(serviceMs / load)
+        )
+          calls.push(timed(numbers.set(keyAt(calls.length), 1)));
+      };
+      await offer(factor, 60_000);
+      const endMs = cluster.nowMs;
+      await offer(0.5, 20_000);
+      const outcomes = await Promise.all(calls);
+      const stored = outcomes.filter(({ code }) => code === 'ok');
+      t.deepEqual(
+        new Set(outcomes.map(({ code, isDefinite }) => `${code} ${isDefinite}`)),
+        new Set(['ok undefined', 'RINGLET_OVERLOADED true']),
+      );
+      t.true(
+        stored.filter(({ startMs, ms }) => startMs + ms < endMs).length >
+          (0.95 * 60_000) / serviceMs,
+      );
+      t.true(stored.every(({ startMs, ms }) => startMs < endMs - 30_000 || ms < TIMEOUT_MS / 2));
+      t.true(outcomes.slice(-20).every(({ code, ms }) => code === 'ok' && ms < 2 * serviceMs));
+      t.is(await numbers.count(), stored.length);
+    },
+    { windowMax: 8 },
+  );
+}
+
+burstTest(
+  'a fixed number of callers is never shed',
+  async (t, { numbers, limitWrites }) => {
+    limitWrites(100);
+    await Promise.all(
+      upTo(300).map(async (at) => {
+        for (const round of upTo(3)) await numbers.set(keyAt(at), round);
+      }),
+    );
+    t.is(await numbers.count(), 300);
+  },
+  { windowMax: 8 },
+);
