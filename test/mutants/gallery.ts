@@ -5,6 +5,7 @@
  * mutant reveals a bug in a checker.
  */
 
+import { admissionMutants } from './gallery/admission.ts';
 import { antiEntropyMutants } from './gallery/anti-entropy.ts';
 import { availabilityMutants } from './gallery/availability.ts';
 import { benchmarkMutants } from './gallery/benchmarks.ts';
@@ -69,6 +70,7 @@ export const gallery: readonly Mutant[] = [
   ...isolationMutants,
   ...isolationEdgeMutants,
   ...pipelineMutants,
+  ...admissionMutants,
   ...uniqueMutants,
   ...indexCountMutants,
   ...indexQueryMutants,

@@ -259,24 +259,30 @@ burstTest(
 );
 
 for (const kind of ['set', 'page', 'transaction'] as const) {
-test.serial(`a burst of ${kind}() on unresponsive nodes fails about as soon as without a queue`, async (t) => {
- const lastFailureMs = (hasQueue: boolean) => {
-  const { cluster, run, timed } = open({});
-  if (!hasQueue) Reflect.get(cluster, 'mapEnvironment').items = Reflect.get(cluster, 'items');
-  const map = cluster.map<number>('map');
-  const calls = { set: (key: string) => map.set(key, 1), page: () => map.page(), transaction: (key: string) => cluster.transaction((tx) => tx.map(map).set(key, 1)) };
-  return run(async () => {
-   await map.set('first', 1);
-   for (const node of cluster.world.nodes) cluster.world.pause(node);
-   const outcomes = await Promise.all(upTo(600).map((at) => timed(calls[kind](keyAt(at)))));
-   t.true(outcomes.every(({ code }) => code === 'RINGLET_TIMEOUT'));
-   return Math.max(...outcomes.map(({ ms }) => ms));
-  });
- };
- const [queuedMs, directMs] = [await lastFailureMs(true), await lastFailureMs(false)];
- t.log({ queuedMs, directMs });
- t.true(queuedMs < 1.1 * directMs);
-});
+  test.serial(
+    `a burst of ${kind}() on unresponsive nodes fails about as soon as without a queue`,
+    async (t) => {
+      const lastFailureMs = (hasQueue: boolean) => {
+        const { cluster, run, timed } = open({});
+        if (!hasQueue) Reflect.get(cluster, 'mapEnvironment').items = Reflect.get(cluster, 'items');
+        const map = cluster.map<number>('map');
+        const calls = {
+          set: (key: string) => map.set(key, 1),
+          page: () => map.page(),
+          transaction: (key: string) => cluster.transaction((tx) => tx.map(map).set(key, 1)),
+        };
+        return run(async () => {
+          await map.set('first', 1);
+          for (const node of cluster.world.nodes) cluster.world.pause(node);
+          const outcomes = await Promise.all(upTo(600).map((at) => timed(calls[kind](keyAt(at)))));
+          t.true(outcomes.every(({ code }) => code === 'RINGLET_TIMEOUT'));
+          return Math.max(...outcomes.map(({ ms }) => ms));
+        });
+      };
+      const [queuedMs, directMs] = [await lastFailureMs(true), await lastFailureMs(false)];
+      t.true(queuedMs < 1.1 * directMs, `${queuedMs} ms, and ${directMs} ms without a queue`);
+    },
+  );
 }
 
 burstTest(

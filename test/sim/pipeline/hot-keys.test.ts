@@ -1,6 +1,7 @@
 /** Tests that a turn at a hot key or a reservation delays others only briefly. */
+import test from 'ava';
 import type { Transaction } from '../../../lib/index.ts';
-import { type Fixture, outcomesOf, pipelineTest, WRITE_MS } from './fixture.ts';
+import { type Fixture, openPipeline, outcomesOf, pipelineTest, WRITE_MS } from './fixture.ts';
 
 for (const [name, delayMs, outcome] of [
   ['a slow callback', 2000, 4],
@@ -140,12 +141,10 @@ pipelineTest(
   },
 );
 
-pipelineTest(
-  'a commit waits briefly for the transactions at its hot key',
-  async (t, { cluster, increment, sent }) => {
-    await increment();
-    sent.length = 0;
-    await Promise.all([increment('a', () => cluster.sleep(2)), increment('a', () => cluster.sleep(2))]);
-    t.deepEqual(sent, ['a']);
-  },
-);
+test('a commit waits briefly for the transactions at its hot key', async (t) => {
+  const { cluster, increment, run, sent } = await openPipeline({ isCached: true });
+  await run(increment);
+  sent.length = 0;
+  await run(() => Promise.all([1, 2, 3].map(() => increment('a', () => cluster.sleep(2)))));
+  t.deepEqual(sent, ['a']);
+});

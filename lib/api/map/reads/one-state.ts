@@ -125,8 +125,9 @@ class OneStateListing<Found extends Row> {
     try {
       found = await this.read();
     } catch (error) {
-      // As in any listing, the consumer gets the rows before the one that has failed.
-      yield untilAborted(unskipped(limit - 1), signal);
+      // An iterator yields the rows before the one that has failed. A page has no use for them.
+      const before = Number.isFinite(this.bytesMax) ? unskipped(limit - 1) : [];
+      if (before.length > 0) yield untilAborted(before, signal);
       throw error;
     }
     if (found !== null) return yield untilAborted(found, signal);

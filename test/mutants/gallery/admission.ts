@@ -1,0 +1,72 @@
+/** Mutants of admission control. */
+import { detectedIn, type Mutant } from '../mutant.ts';
+
+const admission = 'lib/map-contract/admission/admission.ts';
+const queue = 'lib/map-contract/admission/admission-queue.ts';
+const detector = 'lib/map-contract/admission/overload-detector.ts';
+const bursts = detectedIn('sim/admission/bursts');
+
+export const admissionMutants: readonly Mutant[] = [
+  bursts('admission-starts-all', 'a burst starts at once', 'outlasts several timeouts', [
+    queue,
+    'skipsQueue || this.hasRoom',
+    'true',
+  ]),
+  bursts(
+    'admission-get-overtakes',
+    'a get overtakes a waiting write of its key',
+    'follow the waiting writes',
+    [admission, 'this.waitingKeys.size > 0', 'false'],
+  ),
+  bursts(
+    'admission-scan-overtakes',
+    'a scan overtakes the waiting writes',
+    'follow the waiting writes',
+    [admission, 'this.waitingMaps.size > 0', 'false'],
+  ),
+  bursts(
+    'admission-reorders-key',
+    'a write overtakes an earlier one of its key',
+    'not those of its keys',
+    [queue, 'passed.has(recordKey)', 'false'],
+  ),
+  bursts(
+    'admission-queues-cached',
+    'a cached read waits behind others',
+    'cached reads do not queue',
+    [admission, 'isCached?.() === true', 'false'],
+  ),
+  bursts('admission-counts-idle', 'idle callbacks block the queue', 'wait for each other', [
+    queue,
+    'callback?.runningCount === 0',
+    'false',
+  ]),
+  bursts(
+    'admission-hot-key-blocks',
+    'the transactions at a slow hot key fill the window',
+    'does not block other keys',
+    [queue, 'context.idleHolderMs = nowMs', 'void 0'],
+  ),
+  bursts(
+    'admission-hides-outage',
+    'the progress of other partitions delays a timeout',
+    'silent partition',
+    [queue, 'flow.failureCount > 0 || flow.isStalled) return t', 'false) return t'],
+  ),
+  bursts('admission-never-sheds', 'a backlog grows without limit', 'are shed', [
+    detector,
+    'hasBegun || this.hasRejected',
+    'false',
+  ]),
+  bursts('admission-sheds-bursts', 'a constant backlog counts as overload', 'never shed', [
+    detector,
+    'backlogCount > this.peak + this.endedCount / 10',
+    'true',
+  ]),
+  bursts(
+    'admission-keeps-deadline',
+    'callbacks time out in the queue of a thread pool',
+    'thread pool',
+    [queue, 'this.slowSuccess = { startMs: sinceMs, endMs: nowMs }', 'void 0'],
+  ),
+];
