@@ -461,7 +461,7 @@ export const errorCodes = {
     advice: 'Check the ID, and add the job with `keepMs` so that its result is retained.',
   },
   /**
-   * Backpressure: more requests are queued in the client than `limits.clientHeldCountMax` or
+   * Backpressure: calls keep arriving faster than the cluster completes them, or more requests are queued in the client than `limits.clientHeldCountMax` or
    * `limits.clientHeldBytesMax` allows. `backup()` also fails with this code while another backup runs.
    */
   RINGLET_OVERLOADED: {
