@@ -17,6 +17,11 @@ const rows: readonly (readonly [name: string, file: string, description: string]
   ['micro', 'bench/micro/main.ts', 'time single functions'],
   ['failover', 'bench/failover.ts', 'count the requests that fail when a node is killed or frozen'],
   ['hot-key', 'bench/hot-key.ts', 'measure concurrent updates of one key'],
+  [
+    'overload',
+    'bench/overload/main.ts',
+    'measure transactions that arrive faster than they commit',
+  ],
   ['unique', 'bench/unique.ts', 'compare a unique index with a second map'],
   ['move', 'bench/move.ts', 'measure `ringlet move` while it is killed and resumed'],
   ['page', 'test/helpers/browser/page-cost.ts', 'measure the overhead of the web UI'],

@@ -23,3 +23,13 @@ test.serial('the unique index benchmark reports a ratio for each kind of write',
   const { rows } = JSON.parse(await run('run.ts', 'unique', ...small));
   t.is(rows.filter(({ ratio }: { ratio: number }) => ratio > 0).length, 6);
 });
+
+test.serial(
+  'the overload benchmark offers a multiple of the capacity of each workload',
+  async (t) => {
+    const { rows } = JSON.parse(await run('run.ts', 'overload', '--smoke', '--json'));
+    const steps = (workload: string) => [null, 2].map((load) => ({ workload, load }));
+    t.like(rows, [...steps('transfers'), ...steps('bookings')]);
+    t.true(rows[0].opsPerSecond > 0 && rows[2].opsPerSecond > 0 && rows[3].peakMiB > 0);
+  },
+);

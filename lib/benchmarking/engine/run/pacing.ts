@@ -48,22 +48,31 @@ export const timerClock: Timing = {
   sleep: (durationMs) => setTimeout(Math.max(0, durationMs)),
 };
 
-/** The longest time for which the load generator starts operations without yielding. */
-const BUSY_MS_MAX = 10;
+/** The usual time for which the load generator starts operations without yielding. */
+const BUSY_MS = 10;
+
+/**
+ * After a long pause, an open loop may run for a multiple of that pause to start the operations that are
+ * due. Otherwise, a busy thread would throttle the arrivals, and the target would never be overloaded.
+ */
+const CATCH_UP = { ratio: 4, msMax: 400 } as const;
 
 /**
  * Returns a function that makes the load generator yield to the event loop at regular intervals.
  * Operations that complete without I/O, such as cached reads, would otherwise starve timers and
  * signal handlers. The function returns a promise to wait for, or `null` if no pause is due.
  */
-export function createEventLoopPause(): () => Promise<void> | null {
-  let dueMs = performance.now() + BUSY_MS_MAX;
+export function createEventLoopPause(isOpenLoop = false): () => Promise<void> | null {
+  let dueMs = performance.now() + BUSY_MS;
   let pause: Promise<void> | null = null;
   return () => {
     if (pause === null && performance.now() >= dueMs) {
+      const startMs = performance.now();
       pause = setImmediate().then(() => {
         pause = null;
-        dueMs = performance.now() + BUSY_MS_MAX;
+        const nowMs = performance.now();
+        const catchUpMs = Math.min(CATCH_UP.msMax, CATCH_UP.ratio * (nowMs - startMs));
+        dueMs = nowMs + Math.max(BUSY_MS, isOpenLoop ? catchUpMs : 0);
       });
     }
     return pause;

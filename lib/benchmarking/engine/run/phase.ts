@@ -90,7 +90,7 @@ export async function runPhase(
     targetPerSecond,
     dueMs: (index) => schedule!.next(index),
     errorDelayMs: ERROR_DELAY_MS,
-    pause: createEventLoopPause(),
+    pause: createEventLoopPause(isOpenLoop),
     next(client) {
       const nowMs = performance.now();
       fullLoad.onReady?.(client, nowMs);
