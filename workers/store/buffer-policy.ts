@@ -8,6 +8,9 @@
  * A buffer is full when it reaches a configured limit, its part of the node's share, or a multiple of
  * the store's live data. The last bound keeps the logs of a small data set small.
  *
+ * A large buffer saves work for overwrites and for keys in random order, which touch pages throughout the
+ * store. It saves little for new keys in ascending order, so such a bulk load fills a buffer much sooner.
+ *
  * Invariant: the bounds change only in {@link BufferPolicy.update} and when a buffer is created.
  * Otherwise a store could become stalled without a commit that starts its flush.
  */
@@ -43,6 +46,11 @@ const BASE_LIVE_FRACTION = 0.6;
 /** The bytes by which a log may grow for each further byte of live data. */
 const LOG_GROWTH_FACTOR = 4;
 
+/** The size of the appended records that fill a buffer. */
+const APPENDED_BYTES_MIN = 8 * MIB;
+/** Writes would stall if a flush had to write more than one record for this many appended bytes. */
+const APPENDED_BYTES_PER_FLUSHED_RECORD = 192;
+
 /** The size of SQLite's WAL that starts a checkpoint, relative to the buffer limit and the log. */
 const CHECKPOINT_LIMIT_FRACTION = 1 / 16;
 const CHECKPOINT_LOG_FRACTION = 1 / 4;
@@ -62,6 +70,7 @@ export class BufferPolicy {
   private memoryBytesMax = 0;
   private cacheBytesMax = 0;
   private baseLogBytes = 0;
+  private appendedBytesMax = APPENDED_BYTES_MIN;
   /** An estimate of the store's live data, which does not decrease while a buffer fills. */
   private liveBytes = 0;
 
@@ -119,12 +128,13 @@ export class BufferPolicy {
   }
 
   /** Returns the fraction of a buffer that is filled, which is at least 1 if the buffer is full. */
-  usedFraction({ count, walBytes }: WriteBuffer): number {
+  usedFraction({ count, walBytes, appendedBytes }: WriteBuffer): number {
     const { bufferCountMax, bufferBytesMax } = this.options.limits;
     return Math.max(
       count / bufferCountMax,
       walBytes / Math.min(bufferBytesMax, this.logBytesMax),
       (walBytes + count * INDEX_BYTES_PER_KEY) / this.memoryBytesMax,
+      appendedBytes / this.appendedBytesMax,
     );
   }
 
@@ -149,6 +159,8 @@ export class BufferPolicy {
    */
   createBuffer(full?: WriteBuffer): WriteBuffer {
     this.liveBytes = Math.max(this.database.bytes, full?.bytes ?? 0);
+    const pacedBytes = APPENDED_BYTES_PER_FLUSHED_RECORD * (full?.count ?? 0);
+    this.appendedBytesMax = Math.max(APPENDED_BYTES_MIN, pacedBytes);
     const bytesMax = Math.min(this.options.limits.bufferBytesMax, this.memoryBytesMax);
     if (full === undefined && this.liveBytes < bytesMax) return new WriteBuffer();
     return WriteBuffer.preallocated(Math.min(bytesMax, this.logBytesMax));

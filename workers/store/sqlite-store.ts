@@ -56,7 +56,7 @@ import { performance } from '../system/host-time.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
 import { type DiskSteps, runBlocking } from '../wal/disk-steps.ts';
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
-import { WriteBuffer } from '../wal/write-buffer.ts';
+import { INDEX_BYTES_PER_KEY, WriteBuffer } from '../wal/write-buffer.ts';
 import { BackgroundWriter } from './background-writer.ts';
 import { BackupFlush } from './backup-flush.ts';
 import type { BatchedReplay } from './batched-replay.ts';
@@ -109,6 +109,9 @@ interface StoreParts {
   readonly reportProgress: () => void;
 }
 
+/** After each run of this many bytes, the store checks whether a put is part of a bulk load. */
+const SAMPLE_BYTES = 16 * 1024;
+
 export class SqliteStore extends KeyspaceStore implements NodeStore {
   readonly openReport: OpenReport;
   readonly isRestored: boolean;
@@ -150,6 +153,8 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
 
   private commitCount = 0;
   private putCount = 0;
+  private unsampledBytes = 0;
+  private sampledKey = '';
   private getCount = 0;
   private readonly damagedCount: number;
   /** The `loadCount` of the tables at the last check of {@link prepareLookup}. */
@@ -213,6 +218,8 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     assert(this.state === 'open', 'a failed or closed store takes no puts');
     assert(!isRemoval(record), 'no record is empty');
     if (this.isReadOnly) return false;
+    this.unsampledBytes += key.length + record.length + INDEX_BYTES_PER_KEY;
+    if (this.unsampledBytes >= SAMPLE_BYTES) this.samplePut(keyspaceId, key);
     // The buffer copies the record into the WAL row of the next commit, where reads see it
     // immediately.
     this.current.put(keyspaceId, key, record);
@@ -220,6 +227,16 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     this.hasUncommitted = true;
     if (!this.isPatient) this.isUrgent = true;
     return true;
+  }
+
+  /** Records whether a put appends a key. It reads no file, because the node has just looked up that key. */
+  private samplePut(keyspaceId: KeyspaceId, key: RecordKey): void {
+    const size = this.current.sizeOf(keyspaceId, key) ?? this.frozen?.sizeOf(keyspaceId, key);
+    const isNew = typeof size !== 'number' && this.tables.rulesOut(keyspaceId, key);
+    const change = isNew && key > this.sampledKey ? this.unsampledBytes : -this.unsampledBytes;
+    this.current.appendedBytes = Math.max(0, this.current.appendedBytes + change);
+    this.sampledKey = key;
+    this.unsampledBytes = 0;
   }
 
   remove(keyspaceId: KeyspaceId, key: RecordKey): boolean {

@@ -98,6 +98,8 @@ export class WriteBuffer implements BufferLayer, KeySource {
   bytes = 0;
   /** The total size of the completed WAL rows, including overwritten records. */
   walBytes = 0;
+  /** The store's estimate of the bytes that were put under new, ascending keys, minus all other bytes. */
+  appendedBytes = 0;
   /** The offsets of the index entries, in the order of their keys. */
   readonly sorted: SortedIndex = new SortedIndex(this);
 

@@ -101,6 +101,25 @@ test('the logs grow with the live data, not with the number of writes', (t) => {
   t.true(largestLogBytes() > 6 * MIB);
 });
 
+test('a load in key order gets small buffers, and overwrites and random keys get large ones', (t) => {
+  const { store } = openStore(t, {});
+  /** Looks up each key before it writes it, as a node does. */
+  const peakMiBOf = (nameAt: (index: number) => string): number => {
+    let peakBytes = 0;
+    for (let index = 0; index < 400; index++) {
+      const key = keyOf(nameAt(index));
+      store.get(p0, key);
+      store.put(p0, key, new Uint8Array(60_000));
+      store.commit();
+      peakBytes = Math.max(peakBytes, store['current'].memoryBytes);
+    }
+    return peakBytes / MIB;
+  };
+  t.true(peakMiBOf((index) => `k${1000 + index}`) < 9);
+  t.true(peakMiBOf((index) => `k${1000 + index}`) > 22);
+  t.true(peakMiBOf((index) => `new${(index * 499) % 1000}`) > 44);
+});
+
 test('a flush and a close free their buffers, and earlier reads stay valid', (t) => {
   const { store } = openStore(t, { memory, nodeCount: () => 8 });
   const activeBlock = () => store['current']['block'];
