@@ -35,7 +35,7 @@ import {
 } from '../../core/clock/version-set.ts';
 import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { checkTtl } from '../../core/config/durations.ts';
-import type { Limits } from '../../core/config/limits.ts';
+import { acceptedCountOf, type Limits } from '../../core/config/limits.ts';
 import { resolveLocation } from '../../core/config/location.ts';
 import {
   currentQuorums,
@@ -282,8 +282,14 @@ export class Bucket<T> {
     const fanout = checkFanout(given.fanout);
     const settings = { ...this.settingsOf(given), isBatched: true };
     const located = checkEach('keys', keys, (key) => this.format.locate(key));
+    const countMax = acceptedCountOf(this.environment.limits);
     try {
-      return await requestEach('keys', located, (one) => this.read(one, fanout, settings));
+      return await requestEach(
+        'keys',
+        located,
+        (one) => this.read(one, fanout, settings),
+        countMax,
+      );
     } catch (error) {
       throw renameGet(error, 'getMany');
     }
@@ -388,8 +394,11 @@ export class Bucket<T> {
     const outcomes: BatchOutcome[][] = [];
     for (const group of splitBySize(writes, ({ bytes }) => bytes)) {
       outcomes.push(
-        await requestEach('operations', group, ({ type, write }) =>
-          batchOutcome(() => this.requests[type](write, settings)),
+        await requestEach(
+          'operations',
+          group,
+          ({ type, write }) => batchOutcome(() => this.requests[type](write, settings)),
+          acceptedCountOf(this.environment.limits),
         ),
       );
     }

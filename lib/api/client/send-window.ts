@@ -6,12 +6,7 @@
  * Invariant: the window always has room for one request, so every queued request is eventually
  * sent.
  */
-
-/**
- * The initial size of the send window, as a fraction of the maximum. A larger window returns to
- * this size whenever no request is in flight. A smaller window keeps its size.
- */
-const FIRST_SHARE = 1 / 4;
+import { FIRST_WINDOW_SHARE } from '../../core/config/limits.ts';
 
 /**
  * After the first slow response, the send window grows by this fraction of its maximum for each
@@ -38,7 +33,7 @@ export class SendWindow {
   private readonly countMax: number;
   private readonly bytesMax: number;
   /** The current window, as a fraction of the limits on both count and bytes. */
-  private share = FIRST_SHARE;
+  private share = FIRST_WINDOW_SHARE;
   /** True during slow start, which lasts until the first slow response or rejection of a burst. */
   private isSlowStart = true;
   private count = 0;
@@ -74,7 +69,7 @@ export class SendWindow {
 
   onBegun(bytes: number): void {
     if (this.count === 0) {
-      this.share = Math.min(this.share, FIRST_SHARE);
+      this.share = Math.min(this.share, FIRST_WINDOW_SHARE);
       this.isSlowStart = true;
     }
     this.count++;
@@ -96,7 +91,7 @@ export class SendWindow {
     if (latencyMs > timeoutMs * LATE_SHARE) this.shrink(bytes, LATE_SHARE_MIN);
     // The response to the last request in flight does not grow the window beyond its initial size.
     // An idle client's window is capped at that size anyway.
-    else if (this.share < (this.count === 1 ? FIRST_SHARE : 1)) {
+    else if (this.share < (this.count === 1 ? FIRST_WINDOW_SHARE : 1)) {
       const step = this.isSlowStart ? this.share : Math.min(STEP, this.share);
       this.share = Math.min(1, this.share + this.partOf(bytes) * step);
     }

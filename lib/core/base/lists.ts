@@ -50,6 +50,7 @@ export function checkEach<Item, Checked>(
  * Sends a request for each item, at most {@link REQUEST_COUNT_MAX} at a time. No further request
  * starts after a failure.
  *
+ * @param countMax A further limit on the concurrent requests.
  * @returns the results, in the order of the items
  * @throws the error of the first failed request, prefixed with the item's index
  */
@@ -57,9 +58,10 @@ export async function requestEach<Item, Result>(
   name: string,
   items: readonly Item[],
   request: (item: Item, index: number) => Result | Promise<Result>,
+  countMax: number = REQUEST_COUNT_MAX,
 ): Promise<Result[]> {
   const results = new Array<Result>(items.length);
-  await inParallel(items, REQUEST_COUNT_MAX, async (item, index) => {
+  await inParallel(items, Math.min(countMax, REQUEST_COUNT_MAX), async (item, index) => {
     try {
       results[index] = await request(item, index);
     } catch (error) {

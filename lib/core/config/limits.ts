@@ -130,7 +130,8 @@ export interface Limits {
   /**
    * The maximum size in bytes of a node's write buffer, including overwritten records. Each of a
    * node's two log files grows to the size of the buffer. The buffer stays smaller if the node holds
-   * little data or has a small share of the memory budget. A smaller value makes writes more expensive.
+   * little data, has a small share of the memory budget, or is loading new keys in ascending order.
+   * A smaller value makes writes more expensive.
    *
    * @default 58720256 (56 MiB), or more with a larger memory budget
    */
@@ -280,3 +281,16 @@ export const TRANSACTION_BYTES_MAX: number = 2 ** 30;
  * of the write-ahead log holds up to 2 GiB, and the remainder is reserved for keys and metadata.
  */
 export const COMMIT_BYTES_MAX: number = 1.75 * 2 ** 30;
+
+/**
+ * The initial size of a client's send window, as a fraction of the maximum. A larger window returns to
+ * this size whenever no request is in flight. A smaller window keeps its size.
+ */
+export const FIRST_WINDOW_SHARE: number = 1 / 4;
+
+/** Returns how many concurrent requests an idle cluster accepts from one client, whatever their keys. */
+export function acceptedCountOf(limits: Limits): number {
+  const firstCount = Math.floor(FIRST_WINDOW_SHARE * limits.clientSentCountMax);
+  const sentCount = Math.min(firstCount, limits.coordinatorCountMax);
+  return Math.min(limits.clientCountMax, Math.max(1, sentCount, limits.clientHeldCountMax));
+}

@@ -11,6 +11,7 @@ import { type Batches, mapBatches } from '../../core/base/batches.ts';
 import { requestEach } from '../../core/base/lists.ts';
 import { expiryOfRecord, mayExpire, SiblingCursor } from '../../core/clock/sibling-cursor.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
+import { acceptedCountOf } from '../../core/config/limits.ts';
 import type { ItemLocation } from '../format/item.ts';
 import { currentItem, type Item } from '../format/item.ts';
 import { type CacheReads, LOOKUP_COUNT_MAX } from '../store/host-access.ts';
@@ -102,8 +103,9 @@ export class MajorityReader implements ItemReader {
     name: string | null,
     known: readonly (Item | null)[],
   ): Promise<Item[]> {
+    const countMax = acceptedCountOf(this.environment.limits);
     if (name !== null)
-      return requestEach(name, locations, (one, at) => known[at] ?? this.read(one));
+      return requestEach(name, locations, (one, at) => known[at] ?? this.read(one), countMax);
     const settings = this.batchedSettings();
     return Promise.all(
       locations.map((one, at) => known[at] ?? readListedItem(this.environment, one, settings)),

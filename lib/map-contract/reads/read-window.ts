@@ -5,7 +5,7 @@
  * allowed value, and later reads assume the largest recent one. Large items can still follow small
  * ones, so a small memory budget also lowers the maximum number of items.
  */
-import { defaultLimits, type Limits } from '../../core/config/limits.ts';
+import { acceptedCountOf, defaultLimits, type Limits } from '../../core/config/limits.ts';
 
 const COUNT_MAX = 64;
 /** The lowest maximum, which keeps reads of small items fast if the limit for values is very high. */
@@ -14,8 +14,9 @@ const COUNT_MAX_FLOOR = 8;
 const DECAY = 1 - 1 / COUNT_MAX;
 
 /** Returns how many items of unknown size may be read at once. */
-export function readCountMax({ memoryBytesMax, valueBytesMax }: Limits): number {
-  return Math.min(COUNT_MAX, Math.max(COUNT_MAX_FLOOR, Math.floor(memoryBytesMax / valueBytesMax)));
+export function readCountMax(limits: Limits): number {
+  const fittingCount = Math.floor(limits.memoryBytesMax / limits.valueBytesMax);
+  return Math.min(COUNT_MAX, Math.max(COUNT_MAX_FLOOR, fittingCount), acceptedCountOf(limits));
 }
 
 /** Bounds the memory of an application that creates a map for each customer. */

@@ -2,7 +2,7 @@
 
 import { withIndex } from '../../core/base/lists.ts';
 import { startInWindow } from '../../core/base/sliding-window.ts';
-import type { Limits } from '../../core/config/limits.ts';
+import { acceptedCountOf, type Limits } from '../../core/config/limits.ts';
 import { indefinite, isRingletError } from '../../core/errors.ts';
 import type { ItemLocation } from '../format/item.ts';
 import type { NewValue } from './item-change.ts';
@@ -27,6 +27,8 @@ export interface BulkWindow {
 }
 
 const COUNT_MAX = 1024;
+/** The window of a long `setMany`. More writes in flight would grow the heap without saving CPU time. */
+const SUSTAINED_COUNT_MAX = 512;
 /** Writes in flight survive minor GCs and grow the heap, so each needs this much of the memory budget. */
 const BUDGET_BYTES_PER_WRITE = 256 * 1024;
 
@@ -35,10 +37,10 @@ export function bulkWindowOf(store: {
   readonly limits: Limits;
   readonly bulkWindow?: BulkWindow;
 }): BulkWindow {
-  const { clientCountMax, linkCreditBytes, memoryBytesMax } = store.limits;
+  const { linkCreditBytes, memoryBytesMax } = store.limits;
   const fittingCount = Math.ceil(memoryBytesMax / BUDGET_BYTES_PER_WRITE);
   // Half of the client's requests are left for the rest of the application.
-  const countMax = Math.min(COUNT_MAX, fittingCount, Math.ceil(clientCountMax / 2));
+  const countMax = Math.min(COUNT_MAX, fittingCount, Math.ceil(acceptedCountOf(store.limits) / 2));
   return store.bulkWindow ?? { countMax, bytesMax: linkCreditBytes };
 }
 
@@ -56,8 +58,17 @@ export async function writeMany(
 ): Promise<void> {
   let nextIndex = firstIndex;
   let definiteFailureCount = 0;
+  const { countMax, bytesMax } = writer.window;
+  const window = {
+    // The first writes fill the whole window, so that they are captured and ordered at the call.
+    get countMax() {
+      return nextIndex === firstIndex ? countMax : Math.min(countMax, SUSTAINED_COUNT_MAX);
+    },
+    bytesMax,
+    bytesOf,
+  };
   try {
-    await startInWindow(writes, { ...writer.window, bytesOf }, (write, onStored, onFailed) => {
+    await startInWindow(writes, window, (write, onStored, onFailed) => {
       const index = nextIndex++;
       writer.begin(write, onStored, (error) => {
         if (isRingletError(error) && error.definite) definiteFailureCount++;

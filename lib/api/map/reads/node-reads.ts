@@ -7,6 +7,7 @@ import { isIndexKey } from '../../../core/base/address.ts';
 import { type Batches, mapBatches } from '../../../core/base/batches.ts';
 import { requestEach } from '../../../core/base/lists.ts';
 import { EMPTY_VECTOR } from '../../../core/clock/version-vector.ts';
+import { acceptedCountOf } from '../../../core/config/limits.ts';
 import { withCaller } from '../../../core/errors.ts';
 import type { ItemLocation } from '../../../map-contract/format/item.ts';
 import { findItem, type Item, itemAt } from '../../../map-contract/format/item.ts';
@@ -104,7 +105,7 @@ export class NodeReads implements ItemReads {
     mayBeStale: boolean,
     readListed: ItemReader['read'] = read,
   ): ItemReader {
-    const { time } = this.environment;
+    const { time, limits } = this.environment;
     return {
       list: (scan) =>
         mapBatches(records({ ...scan, keysOnly: false }), (found) =>
@@ -114,7 +115,9 @@ export class NodeReads implements ItemReads {
       keys: (scan) => mapBatches(records({ ...scan, keysOnly: !isIndexKey(scan.from) }), listedKey),
       read,
       readMany: (locations, name) =>
-        name === null ? Promise.all(locations.map(readListed)) : requestEach(name, locations, read),
+        name === null
+          ? Promise.all(locations.map(readListed))
+          : requestEach(name, locations, read, acceptedCountOf(limits)),
       mayBeStale,
     };
   }
