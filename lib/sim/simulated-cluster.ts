@@ -314,7 +314,12 @@ export class SimulatedCluster extends MapAccess implements MapStore {
    * a real cluster. Pass the promise to {@link settle}.
    */
   maps(options: BucketsOptions = {}): Promise<string[]> {
-    return listNames('maps', this.environmentOf(this.createClient(0, false, null)), options);
+    return listNames(
+      'maps',
+      this.environmentOf(this.createClient(0, false, null)),
+      options,
+      this.mapEnvironment.items.admission,
+    );
   }
 
   /**

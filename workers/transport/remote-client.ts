@@ -209,12 +209,16 @@ export class RemoteClient extends MapAccess {
 
   /** Returns a bucket whose requests use this client. It works like `cluster.bucket`. */
   bucket<T = Uint8Array>(name: string, options: BucketOptions<T> = {}): Bucket<T> {
-    return new Bucket<T>(name, options, this.environment);
+    const { admission } = this.mapEnvironment.items;
+    return new Bucket<T>(name, options, { ...this.environment, admission });
   }
 
   /** Returns the sorted names of all maps that contain at least one item, like `cluster.maps`. */
   maps(options: BucketsOptions = {}): Promise<string[]> {
-    return withYield(hostTime, listNames('maps', this.environment, options));
+    return withYield(
+      hostTime,
+      listNames('maps', this.environment, options, this.mapEnvironment.items.admission),
+    );
   }
 
   /**

@@ -56,6 +56,7 @@ import {
 } from './batch.ts';
 import { Entry, nothingReturned, type PutResult, tokenOf } from './entry.ts';
 import { BucketFormat, type Located } from './format.ts';
+import type { ListingAdmission } from './listing-admission.ts';
 import type { ScannedRecord } from './live-records.ts';
 import { guardWrites, runCallback } from './nested-writes.ts';
 import {
@@ -115,6 +116,7 @@ export interface BucketEnvironment extends RetryEnvironment, RequestEnvironment 
   readonly limits: Limits;
   readonly replication: Replication;
   readonly requestTimeoutMs: number;
+  readonly admission?: ListingAdmission | undefined;
   /** The client's default location. @default none */
   readonly location?: string | null;
   /**
@@ -708,7 +710,9 @@ export class Bucket<T> {
     try {
       const checking = this.requests.replicationCheck?.beforeRead(settings);
       if (checking) await checking;
-      yield* scanRecordBatches(this.environment, scan, settings);
+      const open = () => scanRecordBatches(this.environment, scan, settings);
+      const query = { caller: 'scan', map: this.format.prefix, settings };
+      yield* this.environment.admission?.listing(query, open) ?? open();
     } catch (error) {
       throw withCaller(error);
     }

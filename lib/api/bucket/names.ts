@@ -2,11 +2,13 @@
  * Lists the buckets or maps that have keys. Nodes keep no catalog, so this is a skip scan: it finds
  * the first key, then the first key after that bucket or map, and so on.
  */
+
 import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { readOptions } from '../../core/base/check.ts';
 import { publicKey } from '../../core/base/key.ts';
 import { ALL_REPLICAS, MAJORITY } from '../../core/base/quorum-size.ts';
 import { resolveLocation } from '../../core/config/location.ts';
+import type { ListingAdmission } from './listing-admission.ts';
 import {
   type AllBucketsEnvironment,
   allKeys,
@@ -47,6 +49,7 @@ export async function listNames(
   kind: 'buckets' | 'maps',
   environment: AllBucketsEnvironment,
   options: BucketsOptions,
+  admission?: ListingAdmission,
 ): Promise<string[]> {
   const given = readOptions(`${kind} option`, options, namesOptionNames);
   const location = resolveLocation(
@@ -56,6 +59,7 @@ export async function listNames(
   );
   const quorum = kind === 'maps' ? MAJORITY : ALL_REPLICAS;
   const settings = { ...readAllBucketsSettings(environment, given, quorum), location };
+  await admission?.awaitWrites(kind, settings);
   const names: string[] = [];
   const all = allKeys[kind];
   let from: RecordKey | null = all.from;

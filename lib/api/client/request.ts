@@ -273,6 +273,11 @@ export interface RequestSettings extends RequestTiming {
   readonly constraints?: readonly Constraint[] | undefined;
   /** The session of the retried transaction whose callback makes this request. @default none */
   readonly enclosing?: number | undefined;
+  /**
+   * A write of a bulk call that is `underway` is never shed. An `urgent` one, such as a heartbeat, skips admission
+   * control. @default none
+   */
+  readonly priority?: 'underway' | 'urgent';
   /** True if a get is one of many, and may share its messages with the others. @default false */
   readonly isBatched?: boolean | undefined;
   /** True for the reads of a long listing, which must not displace cached map items. @default false */

@@ -222,7 +222,8 @@ export class RunningCluster<NodeStats> extends MapAccess {
    * const carts = cluster.bucket('carts', { codec: json<Cart>(), resolve: mergeCarts });
    */
   bucket<T = Uint8Array>(name: string, options: BucketOptions<T> = {}): Bucket<T> {
-    return new Bucket<T>(name, options, this.environment);
+    const { admission } = this.mapEnvironment.items;
+    return new Bucket<T>(name, options, { ...this.environment, admission });
   }
 
   /**
@@ -246,7 +247,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
    * @example for (const name of await cluster.maps()) console.log(name);
    */
   maps(options: BucketsOptions = {}): Promise<string[]> {
-    return listNames('maps', this.environment, options);
+    return listNames('maps', this.environment, options, this.mapEnvironment.items.admission);
   }
 
   /**

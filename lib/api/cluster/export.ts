@@ -201,11 +201,11 @@ async function chooseItemScanner(
   options: ExportOptions,
   settings: RequestSettings,
 ): Promise<typeof scanItems> {
+  await environment.items.admission?.awaitWrites('export', settings);
   // In-doubt writes of map items are resolved with majority reads only if `r` is not given. With a
   // lower `r`, a majority may be unreachable.
   const isWhole = options.r === undefined && (await hasAny(environment, allKeys.maps, settings));
   if (await hasAny(environment, allKeys.transactions, settings)) {
-    await environment.items.admission?.awaitWrites('export', settings);
     await environment.items.ready(settings);
     if ((await environment.items.unappliedWrites(settings)).length > 0)
       return (...request) => flatten(scanItemByItem(...request));

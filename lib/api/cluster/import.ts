@@ -412,7 +412,7 @@ class Importer {
     const declaring = uniqueDeclarationsOf(items.indexes)?.inFlight;
     if (declaring?.size) await Promise.all(declaring.values());
     try {
-      await items.change('import', locations, decide, settings);
+      await items.change('import', locations, decide, { ...settings, priority: 'underway' });
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT') || writes.length > 1) throw error;
       // The item is corrupt and cannot be read, so it is overwritten unconditionally.

@@ -133,6 +133,15 @@ export function changeItem<T>(
   return ensureIndexes(settings)?.then(write) ?? write();
 }
 
+/** Writes an item ahead of the client's waiting calls, even those of the same item. */
+export function setUrgently<T>(map: ClusterMap<T>, key: ItemKey, value: T): Promise<unknown> {
+  const { items, location, settingsOf, encode } = handleOf(map, key);
+  return items.set('set', location, encode(value, noOptions), {
+    ...settingsOf(noOptions),
+    priority: 'urgent',
+  });
+}
+
 /** Waits for recovery, and returns true if the map's store can have no in-doubt writes. */
 export function isSettled<T>(map: ClusterMap<T>): Promise<boolean> {
   const { items, settingsOf } = handleOf(map, 'k');

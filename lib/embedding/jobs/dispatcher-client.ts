@@ -6,8 +6,14 @@
  * Invariant: no response of a session is returned after that session was abandoned. A new session
  * therefore lists every job that the worker will ever run from the earlier ones.
  */
+
 import { ownProcessName } from '../../../workers/system/processes.ts';
-import { type ServiceCaller, serviceCallerOf, setEphemeral } from '../../api/map/internal.ts';
+import {
+  type ServiceCaller,
+  serviceCallerOf,
+  setEphemeral,
+  setUrgently,
+} from '../../api/map/internal.ts';
 import { backoffMs } from '../../core/base/backoff.ts';
 import type { FailureStreak } from '../../core/base/failure-streak.ts';
 import { isRingletError } from '../../core/errors.ts';
@@ -222,7 +228,11 @@ export class DispatcherClient<Task> {
         const reserving = this.store.reserveName();
         if (reserving !== null) await reserving;
         const epoch = await setEphemeral(held, key, true);
-        await held.set(key, { leaseMs: settings.leaseMs, ...epoch, process: ownProcessName() });
+        await setUrgently(held, key, {
+          leaseMs: settings.leaseMs,
+          ...epoch,
+          process: ownProcessName(),
+        });
         this.renewalFailures.reset();
         return { term: epoch.term };
       } catch (error) {

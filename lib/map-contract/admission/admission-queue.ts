@@ -8,10 +8,12 @@
  *
  * Invariants:
  * 1. Operations that share an item start in the order of their calls.
- * 2. A default timeout counts from the later of the call and the last progress of its flow.
+ * 2. A default timeout counts from the admission. If the flow has stalled, it counts from its last progress.
  * 3. An operation that fails in the queue has not started, so its error is definite.
  */
+
 import { rejected } from '../../api/bucket/requests.ts';
+import type { RequestSettings } from '../../api/client/request.ts';
 import { queueTimeoutError } from '../../api/client/request-errors.ts';
 import { bindContext, runDetached } from '../../core/base/async-context.ts';
 import { callName } from '../../core/base/check.ts';
@@ -41,8 +43,8 @@ export interface QueueContext {
 
 interface QueueOptions {
   readonly sizes: WindowSizes;
-  /** False for the later steps of operations that have already been admitted. @default true */
-  readonly mayShed?: boolean;
+  /** Resolves once the cluster has responded. Without it, only younger operations show that others are blocked. */
+  readonly ping?: (settings: RequestSettings) => Promise<unknown>;
   /** Called with 1 when an operation enters the queue, and with -1 before it leaves. */
   readonly onWaiting?: (operation: Operation, change: number) => void;
 }
@@ -77,6 +79,9 @@ export class AdmissionQueue {
   /** The highest rank of an operation that has succeeded. */
   private succeededRank = 0;
   private succeededMs = 0;
+  /** The operations up to this rank have made no progress although the cluster was responsive. */
+  private blockedRank = 0;
+  private isPinging = false;
   private advancedMs = 0;
   private sweepMs = 0;
   private checkMs = Number.POSITIVE_INFINITY;
@@ -96,10 +101,6 @@ export class AdmissionQueue {
   /** The approximate number of requests that the operations need. */
   get demand(): number {
     return this.waiting.count + Math.min(this.load, this.running.count);
-  }
-
-  get lastFlowName(): string | number {
-    return this.waiting.last!.flowName;
   }
 
   get hasRoom(): boolean {
@@ -148,8 +149,8 @@ export class AdmissionQueue {
     const key = items.length === 1 ? items[0]!.recordKey : undefined;
     if (key !== undefined && key === flow.lastKey && flow.runningCount > 0)
       operation.weight += REPEATED_WEIGHT - 1;
-    if (operation.weight > Math.max(1, this.window.size / 2)) {
-      operation.weight = Math.ceil(this.window.size / 2);
+    if (operation.weight > Math.max(1, this.window.size / 4)) {
+      operation.weight = Math.ceil(this.window.size / 4);
       operation.isTypical = false;
     }
     flow.lastKey = key;
@@ -288,16 +289,15 @@ export class AdmissionQueue {
   }: Operation): number {
     const { nowMs } = this.context.time;
     if (countsWaiting === true) return timeoutMs - (nowMs - sinceMs);
-    const stalledMs = nowMs - Math.max(sinceMs, flow.progressMs);
-    if (flow.failureCount > 0 || flow.isStalled) return timeoutMs - stalledMs;
     // Without such evidence, this thread or the host may just have been blocked.
-    return timeoutMs - (flow.runningCount === 0 ? 0 : Math.min(stalledMs, timeoutMs / 4));
+    const hasStalled = flow.failureCount > 0 || flow.isStalled;
+    return hasStalled ? timeoutMs - (nowMs - Math.max(sinceMs, flow.progressMs)) : timeoutMs;
   }
 
   private sheds({ weight, settings }: Operation, aheadCount: number): boolean {
     return (
       weight > 0 &&
-      this.options.mayShed !== false &&
+      settings.priority === undefined &&
       this.overload?.rejects(
         aheadCount,
         settings.countsWaiting === true ? settings.timeoutMs : null,
@@ -321,21 +321,40 @@ export class AdmissionQueue {
     this.pastLagMs = this.lagMs;
     this.checkMs = Number.POSITIVE_INFINITY;
     const callbackCount = this.recount(nowMs, isLagging);
-    if (this.overload?.update(this.count, nowMs) === true) {
+    if (this.overload?.update(this.demand, nowMs) === true) {
       for (const [at, operation] of waiting.all().entries())
         if (this.sheds(operation, at)) operation.leave!(overloadError(operation));
     }
     this.advance();
     if (nowMs >= this.sweepMs) this.sweep(nowMs);
-    // If the newest call succeeds, the running ones are blocked by something other than the load.
-    if (
-      !isLagging &&
-      nowMs - this.advancedMs > PROBE_MS &&
-      waiting.last?.mayOvertake &&
-      waiting.last.items.length === 0
-    )
-      this.admit(waiting.last);
+    if (!isLagging && waiting.count > 0 && nowMs - this.advancedMs > PROBE_MS) this.probe(nowMs);
     if (waiting.count > 0 || callbackCount > this.options.sizes.min) this.scheduleCheck();
+  }
+
+  /** Finds out whether the running operations are blocked by something other than the load. */
+  private probe(nowMs: number): void {
+    const { ping } = this.options;
+    const { time, timeoutMs } = this.context;
+    const newest = this.waiting.last!;
+    if (ping === undefined) return this.admit(newest);
+    if (
+      this.isPinging ||
+      nowMs - this.advancedMs < Math.min(2 * this.window.latencyMs, timeoutMs / 4)
+    )
+      return;
+    const itemCount = this.running.all().reduce((sum, { items }) => sum + items.length, 0);
+    if (itemCount >= BLOCKED_FACTOR * this.options.sizes.max) return;
+    const onResponse = (): void => {
+      this.isPinging = false;
+      if (time.nowMs - nowMs < LAG_MS_MAX && this.advancedMs < nowMs)
+        this.blockedRank = this.lastRank;
+      this.advancedMs = time.nowMs;
+    };
+    this.isPinging = true;
+    ping({ ...newest.settings, timeoutMs, signal: null, meter: undefined }).then(
+      onResponse,
+      onResponse,
+    );
   }
 
   /** Decides which operations occupy the window. Returns the number of running callbacks. */
@@ -371,7 +390,9 @@ export class AdmissionQueue {
         mayHaveHotKey &&
         (hasIdleHolder || (!operation.isCounted && stepMs > 0)) &&
         stepMs > BLOCKED_MS + BLOCKED_FACTOR * context.commitMs;
-      const isPassed = this.succeededRank > operation.rank;
+      // A bulk write takes longer than others without being blocked.
+      const isBulk = !operation.isTypical && operation.items.length > 0;
+      const isPassed = !isBulk && this.succeededRank > operation.rank;
       const isOvertaken =
         isPassed && this.succeededMs - sinceMs > BLOCKED_MS + BLOCKED_FACTOR * window.latencyMs;
       if (isPassed && this.succeededMs - flow.progressMs > timeoutMs / 4) flow.isStalled = true;
@@ -379,7 +400,12 @@ export class AdmissionQueue {
         operation.isTypical = false;
         window.growIfFast(0, 1);
       }
-      operation.isCounted = !((isIdle && !isBackedUp) || isBehindHolder || isOvertaken);
+      operation.isCounted = !(
+        (isIdle && !isBackedUp) ||
+        isBehindHolder ||
+        isOvertaken ||
+        operation.rank <= this.blockedRank
+      );
       if (operation.isCounted) this.load += operation.weight;
       if (callback !== null) callbackCount++;
     }
@@ -390,7 +416,9 @@ export class AdmissionQueue {
   private sweep(nowMs: number): void {
     const goesAhead = ({ runningCount, failureCount, progressMs }: Flow): boolean =>
       runningCount < failureCount ||
-      (runningCount === 0 && nowMs - progressMs > PROBE_MS && this.load < 2 * this.window.size);
+      (runningCount === 0 &&
+        nowMs - progressMs > PROBE_MS &&
+        Math.min(this.load, this.running.count) < 2 * this.window.size);
     if (
       ![...this.flows.values()].some(
         (flow) => goesAhead(flow) || flow.failureCount > 0 || flow.isStalled,

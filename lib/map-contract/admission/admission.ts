@@ -8,6 +8,7 @@
  * Invariant: a read starts after its client's earlier writes of its keys, a listing after those of its map, and a
  * transaction or a snapshot after all of them.
  */
+
 import { isInTransaction } from '../../api/bucket/nested-writes.ts';
 import type { RequestSettings } from '../../api/client/request.ts';
 import { queueFullError } from '../../api/client/request-errors.ts';
@@ -16,6 +17,7 @@ import type { Batches } from '../../core/base/batches.ts';
 import { Deadlines } from '../../core/base/deadlines.ts';
 import type { Scope } from '../../core/base/steps.ts';
 import type { HostTime } from '../../core/base/time.ts';
+import { queueMicrotask } from '../../core/base/time.ts';
 import { defaultLimits, type Limits } from '../../core/config/limits.ts';
 import type { ItemLocation } from '../format/item.ts';
 import { AdmissionQueue, type QueueContext, type Start } from './admission-queue.ts';
@@ -51,11 +53,13 @@ export interface AdmittedCallback {
 const WRITES: WindowSizes = { min: 32, initial: 256, usual: 512, max: 1024 };
 const QUERIES: WindowSizes = { min: 16, initial: 64, usual: 64, max: 1024 };
 /** The first window is small, because each callback may block the event loop, for example to hash a password. */
-const CALLBACKS: WindowSizes = { min: 8, initial: 16, usual: 128, max: 1024 };
+const CALLBACKS: WindowSizes = { min: 6, initial: 8, usual: 128, max: 1024 };
 /** Beyond this many queues of callbacks, the idle ones are removed. */
 const CALLBACK_COUNT_MAX = 1000;
 /** A value takes one more place in the window for this many bytes. */
 const BYTES_PER_WEIGHT = 64 * 1024;
+const GET_SAMPLE_COUNT = 128;
+const GET_COUNT_MAX = 1024;
 
 export class Admission {
   /** Receives the time that each call has waited, and whether it was then rejected. */
@@ -71,10 +75,11 @@ export class Admission {
   private readonly waitingMaps = new Map<string, number>();
   /** The size of the values of the waiting writes. */
   private waitingBytes = 0;
+  private getCount = 0;
   /** The rejected calls of one burst share an error, because each error takes several KiB. */
   private full: { readonly caller: string; readonly result: Promise<never> } | null = null;
 
-  constructor(options: AdmissionOptions) {
+  constructor(options: AdmissionOptions, ping: (settings: RequestSettings) => Promise<unknown>) {
     const { time, traceScope, limits } = options;
     this.options = options;
     this.context = {
@@ -88,10 +93,11 @@ export class Admission {
     };
     this.writes = new AdmissionQueue(this.context, {
       sizes: this.capped(WRITES, limits.clientSentCountMax),
+      ping,
       onWaiting: (operation, change) => this.onWaitingWrite(operation, change),
     });
     this.queries = new AdmissionQueue(this.context, { sizes: this.capped(QUERIES) });
-    this.commits = new AdmissionQueue(this.context, { sizes: this.capped(WRITES), mayShed: false });
+    this.commits = new AdmissionQueue(this.context, { sizes: this.capped(WRITES) });
   }
 
   private capped({ min, initial, usual, max }: WindowSizes, limit = max): WindowSizes {
@@ -120,10 +126,11 @@ export class Admission {
     const operation = new Operation(
       caller,
       settings,
-      items[0]!.partition,
+      hasMoreItems ? 'bulk' : items[0]!.partition,
       items.length + Math.floor(bytes / BYTES_PER_WEIGHT),
       items,
     );
+    if (settings.priority === 'urgent') return start(operation);
     operation.bytes = bytes;
     operation.mayOvertake = !hasMoreItems;
     if (!writes.hasRoom) {
@@ -163,6 +170,18 @@ export class Admission {
 
   // -------------------------------------------------------------------------------------- Reads
 
+  /**
+   * True if a get may start without admission. Following each get would add much to the cost of a cached one, so only
+   * those of a long synchronous run are admitted. That run is detected by a microtask after every few gets.
+   */
+  mayGet(location: ItemLocation): boolean {
+    if (++this.getCount === GET_SAMPLE_COUNT)
+      queueMicrotask(() => {
+        this.getCount = 0;
+      });
+    return this.getCount <= GET_COUNT_MAX && !this.isWaiting(location);
+  }
+
   isWaiting({ recordKey }: ItemLocation): boolean {
     return this.waitingKeys.size > 0 && this.waitingKeys.has(recordKey);
   }
@@ -181,13 +200,7 @@ export class Admission {
   ): Promise<Result> {
     const { writes } = this;
     if (writes.count >= this.pendingCountMax) return this.reject(caller, writes);
-    const operation = new Operation(
-      caller,
-      settings,
-      items?.[0]?.partition ?? writes.lastFlowName,
-      0,
-      items,
-    );
+    const operation = new Operation(caller, settings, items?.[0]?.partition ?? 'reads', 0, items);
     operation.mayOvertake = items !== undefined;
     return writes.run(operation, start);
   }
@@ -197,7 +210,10 @@ export class Admission {
     if (this.hasWaitingWrites(map)) await this.afterWrites(caller, settings, async () => {});
   }
 
-  query<Result>(query: Query, start: () => Promise<Result>): Promise<Result> {
+  query<Result>(
+    query: Query,
+    start: (settings: RequestSettings) => Promise<Result>,
+  ): Promise<Result> {
     const { caller, map, settings, items } = query;
     return this.hasWaitingWrites(map) && (items?.some((item) => this.isWaiting(item)) ?? true)
       ? this.afterWrites(
@@ -212,12 +228,14 @@ export class Admission {
   private runQuery<Result>(
     { caller, map, isCached }: Query,
     settings: RequestSettings,
-    start: () => Promise<Result>,
+    start: (settings: RequestSettings) => Promise<Result>,
   ): Promise<Result> {
     const { queries } = this;
-    if (!queries.hasRoom && (isInTransaction() || isCached?.() === true)) return start();
+    if (!queries.hasRoom && (isInTransaction() || isCached?.() === true)) return start(settings);
     if (queries.count >= this.pendingCountMax) return this.reject(caller, queries);
-    return queries.run(new Operation(caller, settings, map), start);
+    return queries.run(new Operation(caller, settings, map), (admitted) =>
+      start(admitted.settings),
+    );
   }
 
   /** Admits the first step of a listing. Later steps occupy the window too, but never wait. */

@@ -1,12 +1,22 @@
 /** Puts admission control between the maps of a client and their store. */
+
+import type { RequestSettings } from '../../api/client/request.ts';
+import { SEQUENCE_KEY } from '../../core/base/address.ts';
+import { partitionOf } from '../../core/ring/ring.ts';
 import { Admission, type AdmissionOptions } from '../admission/admission.ts';
 import type { ItemAccess } from './item-access.ts';
 import { type BulkWindow, bulkWindowOf, type PlannedWrite } from './many-writes.ts';
 import type { MapEnvironment } from './map-environment.ts';
 
 export function withAdmission(environment: MapEnvironment & AdmissionOptions): MapEnvironment {
-  const { items: store, closed } = environment;
-  const admission = new Admission(environment);
+  const { items: store, client, ring, closed } = environment;
+  // These calls have no effect. The first needs the sequencer's thread, and the second the nodes.
+  const ping = (settings: RequestSettings) =>
+    Promise.all([
+      store.unappliedWrites(settings),
+      client.get(partitionOf(ring, SEQUENCE_KEY), SEQUENCE_KEY, 'quorum', settings),
+    ]);
+  const admission = new Admission(environment, ping);
   closed?.addEventListener('abort', () => admission.flush());
   const items: ItemAccess = {
     admission,
@@ -37,7 +47,7 @@ export function withAdmission(environment: MapEnvironment & AdmissionOptions): M
         'setMany',
         first.map(({ location }) => location),
         bytes,
-        settings,
+        firstIndex ? { ...settings, priority: 'underway' } : settings,
         start,
         rest !== null,
       );

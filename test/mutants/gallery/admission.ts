@@ -51,8 +51,23 @@ export const admissionMutants: readonly Mutant[] = [
     'admission-hides-outage',
     'the progress of other partitions delays a timeout',
     'silent partition',
-    [queue, 'flow.failureCount > 0 || flow.isStalled) return t', 'false) return t'],
+    [queue, 'return hasStalled', 'return false'],
   ),
+  bursts('admission-delays-heartbeats', 'a worker loses its lease during a burst', 'heartbeats', [
+    admission,
+    "settings.priority === 'urgent'",
+    'false',
+  ]),
+  bursts('admission-counts-blocked', 'blocked writes fill the window', 'wait for a reservation', [
+    queue,
+    'this.blockedRank = this.lastRank',
+    'void 0',
+  ]),
+  bursts('admission-sheds-idle', 'idle callbacks count as a backlog', 'no backlog', [
+    queue,
+    'update(this.demand',
+    'update(this.count',
+  ]),
   bursts('admission-never-sheds', 'a backlog grows without limit', 'are shed', [
     detector,
     'hasBegun || this.hasRejected',

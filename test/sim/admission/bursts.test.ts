@@ -1,6 +1,8 @@
 /** Tests bursts and sustained overload in virtual time, on a cluster whose writes have a fixed capacity. */
+
 import test, { type ExecutionContext } from 'ava';
 import { partsOf } from '../../../lib/api/map/public/cluster-map.ts';
+import { JobQueue } from '../../../lib/embedding/jobs/job-queue.ts';
 import { RingletError, type Transaction } from '../../../lib/index.ts';
 import { keyAt, openTuned, type Tuning, upTo } from '../../helpers/isolation/tuned-cluster.ts';
 
@@ -346,6 +348,73 @@ burstTest(
       }),
     );
     t.is(await numbers.count(), 300);
+  },
+  { windowMax: 8 },
+);
+
+burstTest(
+  'idle callbacks are no backlog',
+  async (t, { cluster }) => {
+    const calls: Promise<void>[] = [];
+    for (const _ of upTo(14)) {
+      calls.push(...upTo(20).map(() => cluster.snapshot(() => cluster.sleep(40_000))));
+      await cluster.sleep(2000);
+    }
+    await t.notThrowsAsync(Promise.all(calls));
+  },
+  { windowMax: 2 },
+);
+
+burstTest(
+  'writes that wait for a reservation do not block other maps',
+  async (t, { cluster, numbers, texts, sets, outside, attemptsOf, timed }) => {
+    let blocked: Promise<unknown>[] = [];
+    let other!: ReturnType<typeof timed>;
+    await attemptsOf(async (tx, attempt) => {
+      await tx.map(numbers).count();
+      if (attempt === 1) await outside(() => numbers.set('conflict', 1));
+      else
+        outside(() => {
+          blocked = sets(600);
+          other = timed(cluster.transaction((own) => own.map(texts).set('key', '')));
+        });
+      await cluster.sleep(3000);
+      await tx.map(numbers).set('total', 1);
+    });
+    t.true((await other).ms < 1000);
+    await Promise.all(blocked);
+  },
+);
+
+burstTest(
+  'a long setMany does not make the writes behind it time out',
+  async (t, { numbers, texts, delays }) => {
+    delays.request = () => 4000;
+    const load = numbers.setMany(upTo(4200).map((at) => [keyAt(at), at]));
+    await t.notThrowsAsync(Promise.all([load, ...upTo(60).map((at) => texts.set(keyAt(at), ''))]));
+  },
+  { windowMax: 8 },
+);
+
+burstTest(
+  "a job worker's heartbeats do not wait behind a burst",
+  async (t, { cluster, sets, limitWrites, delays }) => {
+    const stop = new AbortController();
+    const working = new JobQueue(cluster, 'queue', { leaseMs: 1000 }).work(async () => {}, {
+      signal: stop.signal,
+    });
+    await cluster.sleep(1000);
+    limitWrites(20);
+    const { request } = delays;
+    let heartbeatCount = 0;
+    delays.request = (key) => {
+      if (key.includes('queue: held')) heartbeatCount++;
+      return request(key);
+    };
+    await Promise.all(sets(500));
+    t.true(heartbeatCount >= 15, `${heartbeatCount}`);
+    stop.abort();
+    await working;
   },
   { windowMax: 8 },
 );

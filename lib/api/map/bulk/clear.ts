@@ -115,8 +115,9 @@ async function deleteKeys<T>(
   target: MapParts<T>,
   listed: Batches<{ readonly key: RecordKey }>,
   filter: ItemFilter | null,
-  settings: RequestSettings,
+  given: RequestSettings,
 ): Promise<number> {
+  const settings: RequestSettings = { ...given, priority: 'underway' };
   const { environment, format } = target;
   const removal = target.values.removal();
   const confirmedRemoval = { ...removal, ifConfirmed: true };

@@ -103,7 +103,7 @@ export class BulkUpdate<T, K extends ItemKey> {
     this.change = change;
     this.onProgress = onProgress;
     this.settings = target.constrain(target.reads.settingsOf({ timeoutMs, signal }));
-    this.writeSettings = target.reads.settingsOf({ timeoutMs });
+    this.writeSettings = { ...target.reads.settingsOf({ timeoutMs }), priority: 'underway' };
     this.source = isQuery(selection)
       ? new QuerySource(target, selection)
       : rangeSourceOf(target, selection);

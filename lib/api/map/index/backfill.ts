@@ -161,7 +161,7 @@ export async function purgeIndex(target: BulkTarget, id: number): Promise<void> 
   const entries = flatten(reader.keys(scanOf(indexPrefix(map, id))));
   await runInWindow(entries, bulkWindowOf(environment), async ({ key, partition }) => {
     const location = { partition, recordKey: key };
-    await items.set('removeIndex', location, REMOVAL, settings);
+    await items.set('removeIndex', location, REMOVAL, { ...settings, priority: 'underway' });
   });
   await items.indexes.forget(map, id, settings);
 }

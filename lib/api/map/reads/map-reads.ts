@@ -289,14 +289,17 @@ export class MapReads {
     recordRead(this);
     const { items } = this.environment;
     const reader = given.copy === undefined ? items : this.readerFor(given, settings);
-    return items.admission?.isWaiting(location)
-      ? items.admission.afterWrites(
-          'get',
-          settings,
-          (waited) => reader.read(location, waited.settings),
-          [location],
-        )
-      : reader.read(location, settings);
+    const { admission } = items;
+    if (admission === undefined || admission.mayGet(location))
+      return reader.read(location, settings);
+    const read = (own: RequestSettings) => reader.read(location, own);
+    if (admission.isWaiting(location))
+      return admission.afterWrites('get', settings, (waited) => read(waited.settings), [location]);
+    const cached = reader === items ? items.readCached?.([location], settings) : null;
+    return (
+      cached?.then(([item]) => item!) ??
+      admission.query({ caller: 'get', map: this.format.name, settings, items: [location] }, read)
+    );
   }
 
   /** Returns whether an item exists. */
@@ -317,7 +320,13 @@ export class MapReads {
     const { items } = this.environment;
     const { admission } = items;
     const reader = this.readerFor(given, settings);
-    const read = () => readInOneState(this.environment, reader, locations, settings);
+    const read = (own = settings) =>
+      readInOneState(
+        this.environment,
+        own === settings ? reader : this.readerFor(given, own),
+        locations,
+        own,
+      );
     if (admission === undefined || locations.length === 0) return read();
     const mayUseCache = !reader.mayBeStale && !locations.some((one) => admission.isWaiting(one));
     return (

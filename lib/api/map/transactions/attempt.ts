@@ -187,8 +187,9 @@ export class Attempt {
     // The commit looks up each item that it writes.
     this.settings.meter?.addRows(writes.length);
     const { location, constraints } = state.settings!;
-    const settings = {
+    const settings: RequestSettings = {
       ...this.settings,
+      priority: 'underway',
       location,
       constraints,
       timeoutMs,
