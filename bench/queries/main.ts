@@ -44,7 +44,7 @@ SQLite and each variant of each checkout take turns, and must return the same
 results. Figures are medians for one call, after ${WARM_UP_ROUNDS} rounds of warm-up. Each round
 draws new random arguments, and "messages" are those that nodes receive.
 
-"cold" is the CPU time in the first round of a new process, and "warm" is that of
+"cold" is the CPU time in the first round of a new process, and "repeated" is that of
 rounds that repeat the same queries. Neither includes the writes before a count.
 Only the variants healthy and large have a cold figure.
 

@@ -144,5 +144,8 @@ export function formatRow(row: string, all: readonly Figures[]): string[] {
   });
   const ratios = others.map((side) => `CPU vs ${side}`);
   if (hasVariants) ratios.push('CPU vs healthy', 'rate vs healthy');
-  return formatTable([[row, 'CPU µs', 'cold', 'warm', 'calls/s', 'messages', ...ratios], ...lines]);
+  return formatTable([
+    [row, 'CPU µs', 'cold', 'repeated', 'calls/s', 'messages', ...ratios],
+    ...lines,
+  ]);
 }
