@@ -290,8 +290,7 @@ export class Cluster extends RunningCluster<NodeStats> {
    * A backup that has lost records or has been opened is used only as a last resort. If the source has
    * backups of several clusters, the newest one is restored with a warning.
    *
-   * If the restore fails or is killed, the directory has the old data or the restored data, or it
-   * does not open until you repeat the restore.
+   * If the restore is interrupted, repeat it.
    *
    * @param source A backup, or a directory of scheduled or continuous backups, of which the newest
    * intact one is restored.
@@ -447,8 +446,7 @@ export class Cluster extends RunningCluster<NodeStats> {
    * Writes an online backup of the cluster to a new directory. The backup is a consistent snapshot
    * that includes every write acknowledged before the call.
    *
-   * The backup is verified before it counts. If that reveals corruption, the affected nodes are
-   * salvaged and repaired, and the backup is taken again.
+   * The backup is [verified](backups.md#verification).
    *
    * Restore the backup with {@link Cluster.restore}, or examine it with `ringlet inspect`. A
    * failed backup leaves no files behind. The target briefly needs twice the space for the records in

@@ -395,7 +395,7 @@ export const errorCodes = {
     advice:
       'Make sure that all nodes are up, run `cluster.repair()`, and retry. If the read still fails, restore a backup or run `ringlet recover`. Writing or deleting the key discards any value that could be recovered. In a bucket, a read with a smaller `r` may still succeed.',
   },
-  /** The disk of a node or of a new directory is full. Reads still work. */
+  /** The disk of a node or of a new directory is full. [Most reads](troubleshooting.md#the-disk-is-full) still work. */
   RINGLET_DISK_FULL: {
     definite: true,
     advice: 'Free disk space. Nodes resume writing automatically.',
@@ -466,7 +466,7 @@ export const errorCodes = {
    */
   RINGLET_OVERLOADED: {
     definite: true,
-    advice: 'Reduce the number of concurrent requests, and retry with backoff.',
+    advice: 'Retry with backoff, or lower the request rate.',
   },
   /**
    * The node that was coordinating the request was killed, or its thread or process exited, and the

@@ -292,15 +292,11 @@ export class RunningCluster<NodeStats> extends MapAccess {
   }
 
   /**
-   * Exports the contents of buckets and maps as JSON Lines, with one line per key and no line
-   * terminators: `{"bucket":"carts","key":"cart:42","json":{"items":["book"]}}`. The export is
-   * lossless for every codec.
+   * Exports the contents of buckets and maps as [JSON Lines](export.md#export-format), without line
+   * terminators. The export is lossless for every codec.
    *
-   * A value is written as `json` if its bytes are exactly what `JSON.stringify` would produce, as
-   * `text` if they are other text, and as `base64` otherwise. A key that is not text is also
-   * written as `base64`. A key with siblings has a `siblings` array of such values. Map items have
-   * `map` instead of `bucket`, and a grouped key is a two-element array. A JSON value with dates or
-   * Buffers is written as `json` and `types`. The first line of a map also has its `indexes`.
+   * A value is written as `json` if its bytes are exactly what `JSON.stringify` would produce, as `text`
+   * if they are other text, and as `base64` otherwise.
    *
    * The export is not a snapshot: as with `bucket.entries`, concurrent writes may or may not be
    * included. By default every replica must respond, so the export fails while a node is down. Pass

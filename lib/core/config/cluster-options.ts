@@ -110,9 +110,7 @@ export interface ClusterOptions {
   readonly durability?: Durability | undefined;
   /**
    * The default [request timeout](errors.md#timeouts) in milliseconds, greater than 0 and at most one
-   * hour. A request that gets no response this long after it was sent fails with RINGLET_TIMEOUT.
-   * A write to a map counts from the call instead. A request that is still queued fails if no node
-   * responds for three times as long.
+   * hour. A request that is still queued fails if no node responds for three times as long.
    *
    * @default 5000
    */

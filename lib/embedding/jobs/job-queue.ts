@@ -424,7 +424,7 @@ export class JobQueue<Task> {
 
   /**
    * Returns the number of jobs in each state, the number of workers, and the ages of the oldest
-   * jobs. Like {@link counts}, it reads every job and is not a snapshot.
+   * jobs. Like {@link counts}, it reads every unfinished job and is not a snapshot.
    */
   stats(): Promise<JobStats> {
     return statsOf(this.store);

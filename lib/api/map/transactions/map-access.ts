@@ -117,24 +117,20 @@ export abstract class MapAccess {
 
   /**
    * Calls a function that can read all maps as they were at one moment. Items that expire later stay
-   * visible. A snapshot never blocks writes. While it is open, they read the values that they replace,
-   * and keep them in memory.
+   * visible.
    *
-   * If those values exceed their memory, the oldest snapshots can no longer read the map that uses the most
-   * of it. After a minute, the reads of a map also fail if items that have expired since the snapshot was
-   * opened may have been garbage-collected. In both cases, the other maps stay readable.
+   * If the values that writes have replaced exceed their memory, the oldest snapshots can no longer read
+   * the map that uses the most of it. After a minute, the reads of a map also fail if items that have
+   * expired since the snapshot was opened may have been garbage-collected. In both cases, the other maps
+   * stay readable.
    *
-   * A transaction does not validate what its callback reads from a snapshot. If it writes the same map,
-   * such a read warns, and the transaction fails in strict mode.
-   *
-   * On a DynamoDB table, a snapshot can read up to 100 named keys, but no ranges. A table keeps no earlier
-   * versions, so a read of a new key fails if an item that was read before has since changed or expired.
-   * The callback never runs twice. To avoid that error, read all keys at once, or use {@link transaction}.
+   * The callback never runs twice. A DynamoDB table has [further
+   * limits](migrate-to-dynamodb.md#differences-from-a-local-cluster).
    *
    * @returns The result of the callback.
-   * @throws {RingletError} A read fails with RINGLET_SNAPSHOT_EXPIRED after `timeoutMs`, after a failover,
-   * or once the replaced values exceed 1/16 of `limits.memoryBytesMax`. On a table, it fails with that code
-   * after `timeoutMs` or such a change, and with RINGLET_OPTION_INVALID for a range or too many keys.
+   * @throws {RingletError} A read fails with RINGLET_SNAPSHOT_EXPIRED after `timeoutMs`, after a
+   * failover, or once the replaced values exceed 1/16 of `limits.memoryBytesMax`. On a table, a range or
+   * too many keys fail with RINGLET_OPTION_INVALID.
    * @example
    * const { page, total } = await cluster.snapshot(async (view) => ({
    *   page: await view.map(orders).page({ limit: 20 }),
@@ -164,23 +160,19 @@ export abstract class MapAccess {
    * If another write has changed a key or range that it has read, the callback runs again, so it should
    * have no other side effects. It never runs again after a commit whose outcome is unknown.
    *
-   * At a hot key, the callback can wait for other transactions, and see their writes before they are durable.
-   * You receive its result or its error only after those writes have committed.
-   *
-   * A retry first reserves the keys that it wrote and the keys and ranges that it conflicted on, and other
-   * writes there wait for it until their timeout. It loses the reservation if it is idle for much longer than
-   * its previous attempt took. After a timeout in the callback, nothing is written.
+   * At a [hot key](maps.md#hot-keys), the callback can wait, and see writes that are not durable yet.
+   * After a timeout in the callback, nothing is written.
    *
    * The expiry of an item that the transaction has read conflicts like a delete. In a cluster, reads that
    * would see the item as expired wait during the commit, and during a retry after repeated conflicts.
    * On a DynamoDB table, the item can expire during the commit.
    *
-   * Await every call. If the callback returns early, the commit waits for the chains that await only `tx`
-   * calls. Any later call fails and warns.
+   * Await every call. If the callback returns early, the commit waits for the chains that await only
+   * `tx` calls. Strict mode rejects a chain that is still reading. Any later call fails and warns.
    *
-   * A write that exceeds the size limit aborts the transaction, even if you catch its error.
-   * A transaction can write up to 5,000 items. On a DynamoDB table, it can use up to 100 named keys,
-   * counting both reads and writes, and write up to 4 MB. A range fails there with RINGLET_OPTION_INVALID.
+   * A write that exceeds the [size limit](configuration.md#fixed-limits) aborts the transaction, even if
+   * you catch its error. A DynamoDB table has [lower
+   * limits](migrate-to-dynamodb.md#differences-from-a-local-cluster).
    *
    * @returns The result of the callback.
    * @throws {RingletError} The same errors as `map.update()`.
@@ -207,9 +199,8 @@ export abstract class MapAccess {
    * Reads several map items as a consistent snapshot and updates them atomically. Either all writes
    * are applied or none is, even if the process crashes.
    *
-   * A transaction can write up to 1 GiB. With more than 256 items, its reads and its writes are
-   * each limited to 1/32 of `limits.memoryBytesMax`. The timeout covers the entire transaction, so
-   * raise `timeoutMs` for thousands of items. Index entries do not count as items.
+   * Transactions have [size limits](configuration.md#fixed-limits). The timeout covers the entire
+   * transaction, so raise `timeoutMs` for thousands of items. Index entries do not count as items.
    *
    * A transaction with more than 256 items yields to the event loop while it decodes and encodes
    * them. Do not modify the objects that its callback returns until the call has settled.
