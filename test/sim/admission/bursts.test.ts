@@ -60,9 +60,16 @@ function burstTest(
 
 burstTest(
   'a burst of writes that outlasts several timeouts succeeds',
-  async (t, { limitWrites, sets, timed }) => {
-    limitWrites(20);
+  async (t, { serverOf, delays, sets, timed }) => {
+    const serve = serverOf(20);
+    let slowestMs = 0;
+    delays.request = () => {
+      const delayMs = serve();
+      slowestMs = Math.max(slowestMs, delayMs);
+      return delayMs;
+    };
     const { code, ms } = await timed(Promise.all(sets(2000)));
+    t.true(slowestMs < TIMEOUT_MS);
     t.is(code, 'ok');
     t.true(ms > 3 * TIMEOUT_MS && ms < 1.05 * 2000 * 20);
   },
