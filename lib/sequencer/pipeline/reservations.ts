@@ -39,7 +39,7 @@ export class Reservation {
   }
 
   get lockNames(): string[] {
-    return [...this.ranges.keys, ...this.ranges.wide.map(lockNameOf)];
+    return [...new Set([...this.ranges.keys, ...this.ranges.wide.map(lockNameOf)])];
   }
 
   yieldToWrites(): void {
@@ -170,6 +170,11 @@ export class Reservations {
   }
 }
 
+/**
+ * A listing with a limit ends at a key that changes with each write, as when transactions take the first free seat. The
+ * name of a range therefore has only the bound at which such a listing starts. Ranges with the same name overlap.
+ */
 export function lockNameOf({ from, to }: KeyRange): string {
-  return to === keyAfter(from) ? from : `${from.length} ${from}${to}`;
+  if (to === keyAfter(from)) return from;
+  return to === keyAfter(to.slice(0, -1)) ? `from ${from}` : `to ${to}`;
 }

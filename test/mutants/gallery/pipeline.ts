@@ -20,6 +20,18 @@ export const pipelineMutants: readonly Mutant[] = [
     'open.length > 0 &&',
     'false &&',
   ]),
+  turns(
+    'pipeline-range-never-hot',
+    'transactions that take the first item of a range run twice',
+    'take turns at the',
+    ['lib/sequencer/pipeline/reservations.ts', 'to === keyAfter(to.slice(0, -1))', 'false'],
+  ),
+  turns(
+    'pipeline-never-delays',
+    'a batch does not wait for the next transaction',
+    'waits briefly for',
+    [pipeline, 'last!.isFollowed?.() !== true', 'true'],
+  ),
   order('pipeline-has-no-hot-keys', 'transactions at a hot key run twice', 'share commits', [
     hotKeys,
     'this.untilMs.set(name, this.time.nowMs + HOT_MS);',

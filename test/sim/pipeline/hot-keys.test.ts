@@ -148,3 +148,24 @@ test('a commit waits briefly for the transactions at its hot key', async (t) => 
   await run(() => Promise.all([1, 2, 3].map(() => increment('a', () => cluster.sleep(2)))));
   t.deepEqual(sent, ['a']);
 });
+
+for (const reverse of [false, true]) {
+  test(`transactions take turns at the ${reverse ? 'last' : 'first'} item of a range`, async (t) => {
+    const { asWriter, texts, run } = await openPipeline({ isCached: true });
+    await run(() =>
+      texts.setMany(Array.from({ length: 400 }, (_, at) => [`seat${at}`, ''] as const)),
+    );
+    let attemptCount = 0;
+    const take = () =>
+      asWriter(async (tx) => {
+        attemptCount++;
+        const { key } = (await tx.map(texts).first({ reverse }))!;
+        await tx.map(texts).delete(key);
+        return key;
+      });
+    await run(() => Promise.all([take(), take()]));
+    attemptCount = 0;
+    t.is(new Set(await run(() => Promise.all(Array.from({ length: 6 }, take)))).size, 6);
+    t.is(attemptCount, 6);
+  });
+}
