@@ -21,7 +21,7 @@ import type { Deadlines } from '../../core/base/deadlines.ts';
 import { resumeIn, type Scope } from '../../core/base/steps.ts';
 import type { HostTime } from '../../core/base/time.ts';
 import { isTransient } from '../../core/base/transient.ts';
-import { abortError, isRingletError, RingletError } from '../../core/errors.ts';
+import { abortError, isRingletError } from '../../core/errors.ts';
 import { RequestList } from '../../core/runtime/request-list.ts';
 import { ConcurrencyWindow, type WindowSizes } from './concurrency-window.ts';
 import { Flow, type Operation } from './operation.ts';
@@ -39,6 +39,7 @@ export interface QueueContext {
   idleHolderMs: number;
   /** The duration of the last commit of a transaction. */
   commitMs: number;
+  waitingCount: number;
 }
 
 interface QueueOptions {
@@ -48,6 +49,8 @@ interface QueueOptions {
   /** Called with 1 when an operation enters the queue, and with -1 before it leaves. */
   readonly onWaiting?: (operation: Operation, change: number) => void;
 }
+
+type SheddingSettings = Pick<RequestSettings, 'priority' | 'countsWaiting' | 'timeoutMs'>;
 
 export type Start<Result> = (operation: Operation) => Promise<Result>;
 
@@ -59,6 +62,8 @@ const BLOCKED_MS = 30;
 const BLOCKED_FACTOR = 4;
 /** A flow or a queue without progress for this long gets to start an operation out of turn. */
 const PROBE_MS = 250;
+/** Only commits grow the window beyond this size, because the transactions may turn out to conflict. */
+const EARLY_SIZE_MAX = 32;
 /** Consecutive writes of one key share their commits, so each takes this much of the window. */
 const REPEATED_WEIGHT = 1 / 16;
 
@@ -114,14 +119,20 @@ export class AdmissionQueue {
 
   run<Result>(operation: Operation, start: Start<Result>, skipsQueue = false): Promise<Result> {
     const startsNow = skipsQueue || this.hasRoom || operation.settings.signal?.aborted === true;
-    if (!startsNow && this.sheds(operation, this.waiting.count)) {
-      this.context.onWaited(0, true);
-      return rejected(overloadError(operation));
-    }
+    const rejection =
+      startsNow || operation.weight === 0 ? null : this.shed(operation.caller, operation.settings);
+    if (rejection !== null) return rejection;
     const { flows } = this;
     operation.flow = flows.get(operation.flowName) ?? new Flow();
     if (operation.flow.count++ === 0) flows.set(operation.flowName, operation.flow);
     return startsNow ? this.start(operation, start) : this.enqueue(operation, start);
+  }
+
+  /** Returns the outcome of a new call if the queue is overloaded, and otherwise `null`. */
+  shed(caller: string, settings: SheddingSettings): Promise<never> | null {
+    if (!this.sheds(settings, this.waiting.count)) return null;
+    this.context.onWaited(0, true);
+    return this.overload!.rejectionOf(caller);
   }
 
   /** Starts all waiting operations, regardless of the window. */
@@ -132,7 +143,7 @@ export class AdmissionQueue {
   /** Grows the window once a callback has turned out to be cheap, without waiting for its commit. */
   onReturned(operation: Operation): void {
     operation.callback = null;
-    if (this.waiting.count === 0) return;
+    if (this.waiting.count === 0 || this.window.size >= EARLY_SIZE_MAX) return;
     this.window.growIfFast(this.context.time.nowMs - operation.sinceMs, 2);
     this.advance();
   }
@@ -234,6 +245,7 @@ export class AdmissionQueue {
       if (operation.leave !== null) {
         operation.leave = null;
         waiting.remove(operation);
+        context.waitingCount--;
         this.options.onWaiting?.(operation, -1);
         if (error !== null) this.leaveFlow(operation);
       }
@@ -245,12 +257,13 @@ export class AdmissionQueue {
       context.onWaited(time.nowMs - sinceMs, error !== null);
       if (meter !== undefined) meter.queuedMs += time.nowMs - sinceMs;
       if (error === null) beginInContext();
-      else resolve(rejected(error));
+      else resolve(error === SHED ? this.overload!.rejectionOf(operation.caller) : rejected(error));
     };
     operation.leave = leave;
     operation.sinceMs = sinceMs;
     operation.hasWaited = true;
     waiting.add(operation);
+    context.waitingCount++;
     this.options.onWaiting?.(operation, 1);
     signal?.addEventListener('abort', onAbort!);
     this.overload ??= new OverloadDetector(context.timeoutMs, sinceMs);
@@ -294,9 +307,8 @@ export class AdmissionQueue {
     return hasStalled ? timeoutMs - (nowMs - Math.max(sinceMs, flow.progressMs)) : timeoutMs;
   }
 
-  private sheds({ weight, settings }: Operation, aheadCount: number): boolean {
+  private sheds(settings: SheddingSettings, aheadCount: number): boolean {
     return (
-      weight > 0 &&
       settings.priority === undefined &&
       this.overload?.rejects(
         aheadCount,
@@ -321,9 +333,9 @@ export class AdmissionQueue {
     this.pastLagMs = this.lagMs;
     this.checkMs = Number.POSITIVE_INFINITY;
     const callbackCount = this.recount(nowMs, isLagging);
-    if (this.overload?.update(this.demand, nowMs) === true) {
+    if (this.overload?.update(this.demand, this.context.waitingCount, nowMs) === true) {
       for (const [at, operation] of waiting.all().entries())
-        if (this.sheds(operation, at)) operation.leave!(overloadError(operation));
+        if (operation.weight > 0 && this.sheds(operation.settings, at)) operation.leave!(SHED);
     }
     this.advance();
     if (nowMs >= this.sweepMs) this.sweep(nowMs);
@@ -443,6 +455,7 @@ export class AdmissionQueue {
 
 /** An operation that could not finish before its explicit deadline does not start, and fails at that deadline. */
 const TOO_LATE = Symbol('too late');
+const SHED = Symbol('shed');
 
 function attempt<Result>(start: Start<Result>, operation: Operation): Promise<Result> {
   try {
@@ -450,12 +463,4 @@ function attempt<Result>(start: Start<Result>, operation: Operation): Promise<Re
   } catch (error) {
     return Promise.reject(error);
   }
-}
-
-function overloadError({ caller }: Operation): RingletError {
-  const problem = `${callName(caller)}: calls have been arriving faster than the cluster can complete them, so this one was not started`;
-  return new RingletError('RINGLET_OVERLOADED', problem, {
-    definite: true,
-    advice: 'Reduce the rate of calls, or retry with backoff.',
-  });
 }

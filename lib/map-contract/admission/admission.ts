@@ -58,8 +58,9 @@ const CALLBACKS: WindowSizes = { min: 6, initial: 8, usual: 128, max: 1024 };
 const CALLBACK_COUNT_MAX = 1000;
 /** A value takes one more place in the window for this many bytes. */
 const BYTES_PER_WEIGHT = 64 * 1024;
-const GET_SAMPLE_COUNT = 128;
-const GET_COUNT_MAX = 1024;
+const GET_SAMPLE_COUNT = 64;
+const GET_COUNT_MAX = 192;
+const GET_WEIGHT = 1 / 2;
 
 export class Admission {
   /** Receives the time that each call has waited, and whether it was then rejected. */
@@ -90,6 +91,7 @@ export class Admission {
       onWaited: (durationMs, hasFailed) => this.waits?.record(durationMs, hasFailed),
       idleHolderMs: Number.NEGATIVE_INFINITY,
       commitMs: 0,
+      waitingCount: 0,
     };
     this.writes = new AdmissionQueue(this.context, {
       sizes: this.capped(WRITES, limits.clientSentCountMax),
@@ -144,6 +146,11 @@ export class Admission {
         return this.reject(caller, writes);
     }
     return writes.run(operation, start);
+  }
+
+  /** Rejects a write without options before it is prepared, which would take time from the admitted ones. */
+  shedWrite(caller: string): Promise<never> | null {
+    return this.writes.shed(caller, this.context);
   }
 
   private onWaitingWrite({ items, weight, bytes }: Operation, change: number): void {
@@ -233,8 +240,9 @@ export class Admission {
     const { queries } = this;
     if (!queries.hasRoom && (isInTransaction() || isCached?.() === true)) return start(settings);
     if (queries.count >= this.pendingCountMax) return this.reject(caller, queries);
-    return queries.run(new Operation(caller, settings, map), (admitted) =>
-      start(admitted.settings),
+    return queries.run(
+      new Operation(caller, settings, map, caller === 'get' ? GET_WEIGHT : 1),
+      (admitted) => start(admitted.settings),
     );
   }
 

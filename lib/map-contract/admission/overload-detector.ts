@@ -3,10 +3,14 @@
  * A queue is overloaded if its backlog keeps reaching new peaks, and would take longer than the timeout to drain.
  * It then accepts only the work of one interval, until an interval passes without a rejection.
  */
+
+import { callName } from '../../core/base/check.ts';
+import { RingletError } from '../../core/errors.ts';
+
 const INTERVALS_PER_TIMEOUT = 5;
 /** The number of intervals with a new peak that show overload. Fewer suffice if the backlog takes much memory. */
 const PEAK_COUNT = 10;
-const LARGE_PEAK_COUNT = 4;
+const LARGE_PEAK_COUNT = 3;
 const LARGE_BACKLOG_COUNT = 10_000;
 
 export class OverloadDetector {
@@ -18,7 +22,8 @@ export class OverloadDetector {
   private endedPerMs = 0;
   private peak = 0;
   private peakCount = 0;
-  private hasRejected = false;
+  private totalPeak = 0;
+  private readonly rejections = new Map<string, Promise<never>>();
 
   constructor(timeoutMs: number, nowMs: number) {
     // Over shorter intervals, the arrivals of one burst would look like a trend.
@@ -26,32 +31,47 @@ export class OverloadDetector {
     this.startMs = nowMs;
   }
 
-  /** Returns true if the overload has just begun. */
-  update(backlogCount: number, nowMs: number): boolean {
+  /**
+   * Returns true if the overload has just begun.
+   *
+   * @param totalCount The waiting calls of all queues. It does not grow while a burst moves from one queue to the next.
+   */
+  update(backlogCount: number, totalCount: number, nowMs: number): boolean {
     if (nowMs < this.startMs + this.intervalMs) return false;
     const rate = this.endedCount / (nowMs - this.startMs);
     this.endedPerMs = (rate + (this.endedPerMs || rate)) / 2;
-    if (backlogCount > this.peak + this.endedCount / 10) {
+    const isGrowing =
+      backlogCount > this.peak + this.endedCount / 10 && totalCount > this.totalPeak;
+    if (isGrowing) {
+      this.totalPeak = totalCount;
       this.peak = backlogCount;
       this.peakCount++;
-    } else if (backlogCount < this.peak / 2) this.peak = this.peakCount = 0;
+    } else if (backlogCount < this.peak / 2) this.totalPeak = this.peak = this.peakCount = 0;
     const hasBegun =
       !this.isOverloaded &&
       backlogCount === this.peak &&
       this.peakCount >= (backlogCount > LARGE_BACKLOG_COUNT ? LARGE_PEAK_COUNT : PEAK_COUNT) &&
       backlogCount > this.endedPerMs * this.intervalMs * INTERVALS_PER_TIMEOUT;
-    this.isOverloaded = hasBegun || this.hasRejected;
-    this.hasRejected = false;
+    this.isOverloaded = hasBegun || this.rejections.size > 0;
+    this.rejections.clear();
     this.endedCount = 0;
     this.startMs = nowMs;
     return hasBegun;
   }
 
+  /** The rejected calls of an interval share their error, because creating one costs almost as much as a write. */
+  rejectionOf(caller: string): Promise<never> {
+    const known = this.rejections.get(caller);
+    if (known !== undefined) return known;
+    const problem = `${callName(caller)}: calls have been arriving faster than the cluster can complete them, so this one was not started`;
+    const error = new RingletError('RINGLET_OVERLOADED', problem, {
+      advice: 'Reduce the rate of calls, or retry with backoff.',
+    });
+    return this.rejections.set(caller, Promise.reject(error)).get(caller)!;
+  }
+
   /** Returns true if a call behind some others must be rejected. An explicit timeout says how long it may wait. */
   rejects(aheadCount: number, timeoutMs: number | null): boolean {
-    if (!this.isOverloaded || aheadCount <= this.endedPerMs * (timeoutMs ?? this.intervalMs))
-      return false;
-    this.hasRejected = true;
-    return true;
+    return this.isOverloaded && aheadCount > this.endedPerMs * (timeoutMs ?? this.intervalMs);
   }
 }

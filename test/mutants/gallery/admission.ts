@@ -65,18 +65,24 @@ export const admissionMutants: readonly Mutant[] = [
   ]),
   bursts('admission-sheds-idle', 'idle callbacks count as a backlog', 'no backlog', [
     queue,
-    'update(this.demand',
-    'update(this.count',
+    'this.demand, this.context.waitingCount',
+    'this.count, this.count',
   ]),
+  bursts(
+    'admission-sheds-second-step',
+    'the second step of a burst counts as overload',
+    'slower step',
+    [detector, ' && totalCount > this.totalPeak'],
+  ),
   bursts('admission-never-sheds', 'a backlog grows without limit', 'are shed', [
     detector,
-    'hasBegun || this.hasRejected',
+    'hasBegun || this.rejections.size > 0',
     'false',
   ]),
   bursts('admission-sheds-bursts', 'a constant backlog counts as overload', 'never shed', [
     detector,
-    'backlogCount > this.peak + this.endedCount / 10',
-    'true',
+    'if (isGrowing)',
+    'if (true)',
   ]),
   bursts(
     'admission-keeps-deadline',

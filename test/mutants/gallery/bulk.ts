@@ -71,7 +71,8 @@ export const bulkMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'lib/api/map/index/backfill.ts',
-        replace: "await items.set('removeIndex', location, REMOVAL, settings);",
+        replace:
+          "await items.set('removeIndex', location, REMOVAL, { ...settings, priority: 'underway' });",
         by: '',
       },
     ],

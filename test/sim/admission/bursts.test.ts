@@ -425,3 +425,19 @@ burstTest(
   },
   { windowMax: 8 },
 );
+
+burstTest(
+  'a burst that moves on to a slower step is not shed',
+  async (t, { texts, numbers, limitWrites, delays }) => {
+    limitWrites(300);
+    delays.pageMs = 400;
+    await Promise.all(
+      upTo(300).map(async (at) => {
+        await texts.page({ copy: 'any' });
+        await numbers.set(keyAt(at), at);
+      }),
+    );
+    t.is(await numbers.count(), 300);
+  },
+  { windowMax: 4 },
+);

@@ -244,7 +244,12 @@ export abstract class MapAccess {
         runTransaction(mapEnvironment, items, second as InteractiveTransactionOptions),
       );
     const change = second as ChangeEntries<Items> | undefined;
-    const start = () => withYield(time, transact(access, items, change, options));
+    const start = () =>
+      withYield(
+        time,
+        (options === undefined && access.admission?.shedWrite('transaction')?.then()) ||
+          transact(access, items, change, options),
+      );
     return change === undefined ? start() : startWrite(time, 'transaction()', start);
   }
 }
