@@ -125,8 +125,7 @@ export function pendingLimitError({ caller }: FailedRequest, pendingCount: numbe
 
 export function queueTimeoutError({ caller }: Pick<FailedRequest, 'caller'>): RingletError {
   const problem = `${callName(caller)}: timed out in the client's queue before it was sent, because the nodes are busy or unresponsive`;
-  const advice = 'Reduce the number of concurrent requests, or increase `timeoutMs`.';
-  return new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice });
+  return new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice: TIMEOUT_ADVICE });
 }
 
 /** Returns the error for a request in flight to which `nodes` did not respond before its deadline. */
@@ -235,7 +234,7 @@ export function readError(
 }
 
 const FULL_DISK_ADVICE =
-  'Free some disk space, then retry. Reads still work, and nodes accept writes again automatically.';
+  'Free some disk space, then retry. Most reads still work, and nodes accept writes again automatically.';
 
 /** Returns the error for a write that failed with this status. */
 export function putError(

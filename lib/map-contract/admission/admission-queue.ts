@@ -1,10 +1,6 @@
 /**
- * A FIFO queue in front of a window of running operations. While calls wait, a periodic check keeps the operations
- * that are blocked from blocking the others:
- *
- * - An operation leaves the window while its callback is idle, while it waits for such a callback, and once much
- *   younger operations have succeeded.
- * - A flow that has nothing running, or whose operations keep failing, goes ahead of the others.
+ * A FIFO queue in front of a window of running operations. While calls wait, a periodic check takes blocked operations
+ * out of the window. It also lets a flow go ahead if that has nothing running, or if its operations keep failing.
  *
  * Invariants:
  * 1. Operations that share an item start in the order of their calls.
@@ -26,19 +22,15 @@ import { RequestList } from '../../core/runtime/request-list.ts';
 import { ConcurrencyWindow, type WindowSizes } from './concurrency-window.ts';
 import { Flow, type Operation } from './operation.ts';
 import { OverloadDetector } from './overload-detector.ts';
+import { RunningOperations, type TransactionTimes } from './running-operations.ts';
 
 /** The state that all queues of a client share. */
-export interface QueueContext {
+export interface QueueContext extends TransactionTimes {
   readonly time: HostTime;
-  readonly timeoutMs: number;
   readonly deadlines: Deadlines;
   readonly traceScope: Scope<unknown> | undefined;
   /** Records the time that a call has waited, and whether it was then rejected. */
   onWaited(durationMs: number, hasFailed: boolean): void;
-  /** The last time at which a transaction that may have a hot key was idle. */
-  idleHolderMs: number;
-  /** The duration of the last commit of a transaction. */
-  commitMs: number;
   waitingCount: number;
 }
 
@@ -57,35 +49,22 @@ export type Start<Result> = (operation: Operation) => Promise<Result>;
 const CHECK_MS = 10;
 /** If a check is later than this, callbacks that look idle may be computing. */
 const LAG_MS_MAX = 25;
-/** An operation counts as blocked after this time, plus a multiple of the usual latency. */
-const BLOCKED_MS = 30;
-const BLOCKED_FACTOR = 4;
 /** A flow or a queue without progress for this long gets to start an operation out of turn. */
 const PROBE_MS = 250;
 /** Only commits grow the window beyond this size, because the transactions may turn out to conflict. */
 const EARLY_SIZE_MAX = 32;
-/** Consecutive writes of one key share their commits, so each takes this much of the window. */
-const REPEATED_WEIGHT = 1 / 16;
+/** Blocked writes resume together, so they may amount to only this many full windows. */
+const BLOCKED_WINDOW_COUNT_MAX = 4;
 
 export class AdmissionQueue {
-  readonly window: ConcurrencyWindow;
-  /** The admission and the end of the last success that needed most of its timeout during a burst. */
-  slowSuccess: { readonly startMs: number; readonly endMs: number } | null = null;
+  readonly running: RunningOperations;
+  private readonly window: ConcurrencyWindow;
   private readonly context: QueueContext;
   private readonly options: QueueOptions;
   private readonly waiting = new RequestList<Operation>();
-  private readonly running = new RequestList<Operation>();
   private readonly flows = new Map<string | number, Flow>();
-  /** The total weight of the running operations that are counted. */
-  private load = 0;
-  /** It exists from the first wait until the queue is idle. */
+  /** It exists only while calls wait, so that an earlier overload cannot shed a later burst. */
   private overload: OverloadDetector | null = null;
-  private lastRank = 0;
-  /** The highest rank of an operation that has succeeded. */
-  private succeededRank = 0;
-  private succeededMs = 0;
-  /** The operations up to this rank have made no progress although the cluster was responsive. */
-  private blockedRank = 0;
   private isPinging = false;
   private advancedMs = 0;
   private sweepMs = 0;
@@ -97,6 +76,7 @@ export class AdmissionQueue {
     this.context = context;
     this.options = options;
     this.window = new ConcurrencyWindow(options.sizes, context.timeoutMs);
+    this.running = new RunningOperations(context, this.window);
   }
 
   get count(): number {
@@ -105,11 +85,11 @@ export class AdmissionQueue {
 
   /** The approximate number of requests that the operations need. */
   get demand(): number {
-    return this.waiting.count + Math.min(this.load, this.running.count);
+    return this.waiting.count + Math.min(this.running.load, this.running.count);
   }
 
   get hasRoom(): boolean {
-    return this.waiting.count === 0 && this.load < this.window.size;
+    return this.waiting.count === 0 && this.running.load < this.window.size;
   }
 
   /** The total time for which the event loop has been too busy to run the checks. */
@@ -151,25 +131,12 @@ export class AdmissionQueue {
   // ------------------------------------------------------------------------------------ Running
 
   private start<Result>(operation: Operation, start: Start<Result>): Promise<Result> {
-    const { flow, items } = operation;
-    const nowMs = this.context.time.nowMs;
     if (operation.weight === 0) {
       this.leaveFlow(operation);
       return attempt(start, operation);
     }
-    const key = items.length === 1 ? items[0]!.recordKey : undefined;
-    if (key !== undefined && key === flow.lastKey && flow.runningCount > 0)
-      operation.weight += REPEATED_WEIGHT - 1;
-    if (operation.weight > Math.max(1, this.window.size / 4)) {
-      operation.weight = Math.ceil(this.window.size / 4);
-      operation.isTypical = false;
-    }
-    flow.lastKey = key;
-    if (flow.runningCount++ === 0 && flow.failureCount === 0) flow.progressMs = nowMs;
-    operation.sinceMs = operation.stepMs = this.advancedMs = nowMs;
-    this.load += operation.weight;
-    operation.rank = ++this.lastRank;
-    this.running.add(operation);
+    this.advancedMs = this.context.time.nowMs;
+    this.running.begin(operation, this.advancedMs);
     return attempt(start, operation).then(
       (result) => {
         this.end(operation, null);
@@ -185,17 +152,16 @@ export class AdmissionQueue {
   private end(operation: Operation, error: unknown): void {
     const { flow } = operation;
     this.context.time.onProgress?.();
-    this.running.remove(operation);
-    if (operation.isCounted) this.load -= operation.weight;
-    flow.runningCount--;
+    this.running.end(operation);
     this.leaveFlow(operation);
     if (this.count === 0) {
-      this.window.reset();
-      this.overload = this.slowSuccess = null;
+      this.running.reset();
+      this.overload = null;
       return;
     }
     // An explicit timeout may simply be too short, and a limit on requests says nothing about the partition.
-    if (!isTransient(error)) this.onSucceeded(operation);
+    if (!isTransient(error))
+      this.running.onSucceeded(operation, this.context.time.nowMs, this.waiting.count > 0);
     else if (
       !isRingletError(error, 'RINGLET_OVERLOADED') &&
       !(operation.settings.countsWaiting === true && isRingletError(error, 'RINGLET_TIMEOUT'))
@@ -203,18 +169,6 @@ export class AdmissionQueue {
       flow.failureCount++;
     if (this.overload !== null) this.overload.endedCount++;
     this.advance();
-  }
-
-  private onSucceeded({ flow, rank, sinceMs, weight, isTypical }: Operation): void {
-    const { nowMs } = this.context.time;
-    flow.progressMs = nowMs;
-    flow.failureCount = 0;
-    flow.isStalled = false;
-    this.succeededRank = Math.max(this.succeededRank, rank);
-    this.succeededMs = nowMs;
-    this.window.onCompleted(nowMs - sinceMs, isTypical && this.waiting.count > 0 ? weight : 0);
-    if (this.overload !== null && nowMs - sinceMs > this.context.timeoutMs / 2)
-      this.slowSuccess = { startMs: sinceMs, endMs: nowMs };
   }
 
   private leaveFlow({ flow, flowName }: Operation): void {
@@ -261,7 +215,7 @@ export class AdmissionQueue {
     };
     operation.leave = leave;
     operation.sinceMs = sinceMs;
-    operation.hasWaited = true;
+    operation.hasWaited = this.running.isInBurst = true;
     waiting.add(operation);
     context.waitingCount++;
     this.options.onWaiting?.(operation, 1);
@@ -275,7 +229,7 @@ export class AdmissionQueue {
     if (this.isAdvancing) return;
     this.isAdvancing = true;
     for (let next = this.waiting.first; next !== null; next = this.waiting.first) {
-      if (next.weight > 0 && this.load >= this.window.size) break;
+      if (next.weight > 0 && this.running.load >= this.window.size) break;
       this.admit(next);
     }
     this.isAdvancing = false;
@@ -332,7 +286,7 @@ export class AdmissionQueue {
     const isLagging = nowMs - this.checkMs > LAG_MS_MAX;
     this.pastLagMs = this.lagMs;
     this.checkMs = Number.POSITIVE_INFINITY;
-    const callbackCount = this.recount(nowMs, isLagging);
+    const callbackCount = this.running.recount(nowMs, isLagging);
     if (this.overload?.update(this.demand, this.context.waitingCount, nowMs) === true) {
       for (const [at, operation] of waiting.all().entries())
         if (operation.weight > 0 && this.sheds(operation.settings, at)) operation.leave!(SHED);
@@ -340,6 +294,7 @@ export class AdmissionQueue {
     this.advance();
     if (nowMs >= this.sweepMs) this.sweep(nowMs);
     if (!isLagging && waiting.count > 0 && nowMs - this.advancedMs > PROBE_MS) this.probe(nowMs);
+    if (waiting.count === 0) this.overload = null;
     if (waiting.count > 0 || callbackCount > this.options.sizes.min) this.scheduleCheck();
   }
 
@@ -355,11 +310,10 @@ export class AdmissionQueue {
     )
       return;
     const itemCount = this.running.all().reduce((sum, { items }) => sum + items.length, 0);
-    if (itemCount >= BLOCKED_FACTOR * this.options.sizes.max) return;
+    if (itemCount >= BLOCKED_WINDOW_COUNT_MAX * this.options.sizes.max) return;
     const onResponse = (): void => {
       this.isPinging = false;
-      if (time.nowMs - nowMs < LAG_MS_MAX && this.advancedMs < nowMs)
-        this.blockedRank = this.lastRank;
+      if (time.nowMs - nowMs < LAG_MS_MAX && this.advancedMs < nowMs) this.running.markAllBlocked();
       this.advancedMs = time.nowMs;
     };
     this.isPinging = true;
@@ -369,75 +323,20 @@ export class AdmissionQueue {
     );
   }
 
-  /** Decides which operations occupy the window. Returns the number of running callbacks. */
-  private recount(nowMs: number, isLagging: boolean): number {
-    const { context, window, slowSuccess } = this;
-    const { timeoutMs } = context;
-    // Callbacks that exceed their timeout are queueing elsewhere, for example in libuv's thread pool.
-    const isBackedUp =
-      slowSuccess !== null &&
-      slowSuccess.endMs - slowSuccess.startMs > timeoutMs &&
-      nowMs - slowSuccess.endMs < timeoutMs / 4;
-    const hasIdleHolder = !isLagging && nowMs - context.idleHolderMs < BLOCKED_MS;
-    let callbackCount = 0;
-    this.load = 0;
-    for (let operation = this.running.first; operation !== null; operation = operation.next) {
-      const { callback, flow, sinceMs } = operation;
-      const stepCount = callback === null ? -1 : 2 * callback.startedCount - callback.runningCount;
-      if (operation.stepCount !== stepCount) operation.stepMs = nowMs;
-      operation.stepCount = stepCount;
-      const stepMs = nowMs - operation.stepMs;
-      const isIdle =
-        callback?.runningCount === 0 &&
-        (!isLagging || !operation.isCounted || stepMs > timeoutMs / 10);
-      const mayHaveHotKey =
-        operation.caller === 'transaction' && (callback !== null || operation.isRetry);
-      if (
-        isIdle &&
-        mayHaveHotKey &&
-        (operation.isRetry || (stepMs < BLOCKED_MS && operation.stepCount > 0))
-      )
-        context.idleHolderMs = nowMs;
-      const isBehindHolder =
-        mayHaveHotKey &&
-        (hasIdleHolder || (!operation.isCounted && stepMs > 0)) &&
-        stepMs > BLOCKED_MS + BLOCKED_FACTOR * context.commitMs;
-      // A bulk write takes longer than others without being blocked.
-      const isBulk = !operation.isTypical && operation.items.length > 0;
-      const isPassed = !isBulk && this.succeededRank > operation.rank;
-      const isOvertaken =
-        isPassed && this.succeededMs - sinceMs > BLOCKED_MS + BLOCKED_FACTOR * window.latencyMs;
-      if (isPassed && this.succeededMs - flow.progressMs > timeoutMs / 4) flow.isStalled = true;
-      if ((isIdle || isBehindHolder) && operation.isTypical) {
-        operation.isTypical = false;
-        window.growIfFast(0, 1);
-      }
-      operation.isCounted = !(
-        (isIdle && !isBackedUp) ||
-        isBehindHolder ||
-        isOvertaken ||
-        operation.rank <= this.blockedRank
-      );
-      if (operation.isCounted) this.load += operation.weight;
-      if (callback !== null) callbackCount++;
-    }
-    return callbackCount;
-  }
-
   /** Fails the operations whose flows have stalled for their timeout, and lets those of idle or failing flows overtake. */
   private sweep(nowMs: number): void {
     const goesAhead = ({ runningCount, failureCount, progressMs }: Flow): boolean =>
       runningCount < failureCount ||
       (runningCount === 0 &&
         nowMs - progressMs > PROBE_MS &&
-        Math.min(this.load, this.running.count) < 2 * this.window.size);
+        Math.min(this.running.load, this.running.count) < 2 * this.window.size);
     if (
       ![...this.flows.values()].some(
         (flow) => goesAhead(flow) || flow.failureCount > 0 || flow.isStalled,
       )
     )
       return;
-    this.sweepMs = nowMs + BLOCKED_MS + this.waiting.count / 100;
+    this.sweepMs = nowMs + 3 * CHECK_MS + this.waiting.count / 100;
     const passed = new Set<string>();
     for (const operation of this.waiting.all()) {
       const { items, flow, leave } = operation;

@@ -3,6 +3,7 @@ import { detectedIn, type Mutant } from '../mutant.ts';
 
 const admission = 'lib/map-contract/admission/admission.ts';
 const queue = 'lib/map-contract/admission/admission-queue.ts';
+const running = 'lib/map-contract/admission/running-operations.ts';
 const detector = 'lib/map-contract/admission/overload-detector.ts';
 const bursts = detectedIn('sim/admission/bursts');
 
@@ -37,7 +38,7 @@ export const admissionMutants: readonly Mutant[] = [
     [admission, 'isCached?.() === true', 'false'],
   ),
   bursts('admission-counts-idle', 'idle callbacks block the queue', 'wait for each other', [
-    queue,
+    running,
     'callback?.runningCount === 0',
     'false',
   ]),
@@ -45,7 +46,7 @@ export const admissionMutants: readonly Mutant[] = [
     'admission-hot-key-blocks',
     'the transactions at a slow hot key fill the window',
     'does not block other keys',
-    [queue, 'context.idleHolderMs = nowMs', 'void 0'],
+    [running, 'context.idleHolderMs = nowMs', 'void 0'],
   ),
   bursts(
     'admission-hides-outage',
@@ -59,7 +60,7 @@ export const admissionMutants: readonly Mutant[] = [
     'false',
   ]),
   bursts('admission-counts-blocked', 'blocked writes fill the window', 'wait for a reservation', [
-    queue,
+    running,
     'this.blockedRank = this.lastRank',
     'void 0',
   ]),
@@ -73,6 +74,12 @@ export const admissionMutants: readonly Mutant[] = [
     'the second step of a burst counts as overload',
     'slower step',
     [detector, ' && totalCount > this.totalPeak'],
+  ),
+  bursts(
+    'admission-remembers-overload',
+    'an overload that has ended sheds a burst',
+    'after an overload',
+    [queue, 'if (waiting.count === 0) this.overload = null;'],
   ),
   bursts('admission-never-sheds', 'a backlog grows without limit', 'are shed', [
     detector,
@@ -88,6 +95,6 @@ export const admissionMutants: readonly Mutant[] = [
     'admission-keeps-deadline',
     'callbacks time out in the queue of a thread pool',
     'thread pool',
-    [queue, 'this.slowSuccess = { startMs: sinceMs, endMs: nowMs }', 'void 0'],
+    [running, 'this.slowSuccess = { startMs: sinceMs, endMs: nowMs }', 'void 0'],
   ),
 ];

@@ -441,3 +441,23 @@ burstTest(
   },
   { windowMax: 4 },
 );
+
+burstTest(
+  'a burst after an overload is not shed',
+  async (t, { cluster, numbers, sets, serverOf, delays, timed }) => {
+    // One slow write keeps the queue from becoming idle.
+    const serve = serverOf(100);
+    delays.request = (key) => (key.endsWith('slow') ? 100_000 : serve());
+    void numbers.set('slow', 0, { timeoutMs: 200_000 });
+    const calls: ReturnType<typeof timed>[] = [];
+    for (const at of upTo(1250)) {
+      calls.push(timed(numbers.set(keyAt(at), at)));
+      await cluster.sleep(20);
+    }
+    delays.request = () => 0;
+    t.true((await Promise.all(calls)).some(({ code }) => code === 'RINGLET_OVERLOADED'));
+    await cluster.sleep(10_000);
+    await t.notThrowsAsync(Promise.all(sets(200)));
+  },
+  { windowMax: 8 },
+);

@@ -64,7 +64,8 @@ export class Attempt {
   private get endMs(): number {
     const { admitted, endMs, leaseEndMs, settings } = this.options;
     if (admitted === undefined) return endMs;
-    const { slowSuccess, lagMs } = admitted.queue;
+    const { running, lagMs } = admitted.queue;
+    const { slowSuccess } = running;
     if (
       slowSuccess !== null &&
       slowSuccess.startMs <= admitted.operation.sinceMs + settings.timeoutMs / 4
