@@ -5,7 +5,6 @@ import { ClusterMap, partsOf } from '../../lib/api/map/public/cluster-map.ts';
 import { mapPrefix, recordKey } from '../../lib/core/base/address.ts';
 import { json, type RingletError } from '../../lib/index.ts';
 import { encoded, locateEntries } from '../../lib/map-contract/format/entry-keys.ts';
-import type { OwnItems } from '../../lib/map-contract/store/item-access.ts';
 import type { SimulatedClusterOptions } from '../../lib/simulator.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
 import { openRows } from '../helpers/isolation/simulated-rows.ts';
@@ -181,7 +180,7 @@ test('an item that matches several alternatives counts once, also in a later pro
     t.is(await run(() => first.posts.count(query)), 2);
     await run(() => first.posts.set('both', { by: [0, 1], at: 9 }));
     t.is(await run(() => first.posts.count(query)), 3);
-    if (isClean) await run(async () => await (first.environment.items as OwnItems).close());
+    if (isClean) await run(async () => await Reflect.get(cluster, 'items').close());
     const { posts } = start();
     for (let count = 0; count < 3; count++) {
       t.is(await run(() => posts.count(query)), 3);

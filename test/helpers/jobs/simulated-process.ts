@@ -15,6 +15,7 @@ import {
   type WorkOptions,
 } from '../../../lib/embedding/adapters/jobs.ts';
 import type { ItemLocation } from '../../../lib/map-contract/format/item.ts';
+import { withAdmission } from '../../../lib/map-contract/store/admitted-items.ts';
 import type { ItemAccess, OwnItems } from '../../../lib/map-contract/store/item-access.ts';
 import type { Decide, Decision } from '../../../lib/map-contract/store/item-change.ts';
 import type { MapEnvironment } from '../../../lib/map-contract/store/map-environment.ts';
@@ -61,7 +62,7 @@ export class SimulatedProcess extends MapAccess {
   constructor(cluster: SimulatedCluster) {
     super();
     const environment = environmentOfMap(cluster.map('any')) as MapEnvironment;
-    const sequencer = environment.items as OwnItems;
+    const sequencer = Reflect.get(cluster, 'items') as OwnItems;
     const wallMs = () => cluster.wallMs + this.aheadMs;
     this.cluster = cluster;
     this.sequencer = sequencer;
@@ -110,7 +111,7 @@ export class SimulatedProcess extends MapAccess {
         return { take: () => this.awake(() => source.take()), close: () => source.close() };
       },
     };
-    this.mapEnvironment = { ...environment, items, time: this.time };
+    this.mapEnvironment = withAdmission({ ...environment, items, time: this.time });
   }
 
   /** The process whose clock and hooks apply to the services beside this process's sequencer. */
