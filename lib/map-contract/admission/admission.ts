@@ -58,9 +58,8 @@ const CALLBACKS: WindowSizes = { min: 6, initial: 8, usual: 128, max: 1024 };
 const CALLBACK_COUNT_MAX = 1000;
 /** A value takes one more place in the window for this many bytes. */
 const BYTES_PER_WEIGHT = 64 * 1024;
-const GET_SAMPLE_COUNT = 64;
-const GET_COUNT_MAX = 192;
-const GET_WEIGHT = 1 / 2;
+const GET_SAMPLE_COUNT = 16;
+const GET_COUNT_MAX = 80;
 
 export class Admission {
   /** Receives the time that each call has waited, and whether it was then rejected. */
@@ -240,9 +239,8 @@ export class Admission {
     const { queries } = this;
     if (!queries.hasRoom && (isInTransaction() || isCached?.() === true)) return start(settings);
     if (queries.count >= this.pendingCountMax) return this.reject(caller, queries);
-    return queries.run(
-      new Operation(caller, settings, map, caller === 'get' ? GET_WEIGHT : 1),
-      (admitted) => start(admitted.settings),
+    return queries.run(new Operation(caller, settings, map), (admitted) =>
+      start(admitted.settings),
     );
   }
 

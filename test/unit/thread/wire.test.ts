@@ -1,6 +1,8 @@
 /** Tests the serialization of messages between processes, and how they share a socket. */
+
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
+import { Duplex } from 'node:stream';
 import { setImmediate as nextRound } from 'node:timers/promises';
 import { deserialize } from 'node:v8';
 import test from 'ava';
@@ -96,4 +98,18 @@ test('the last message is sent before the connection closes', (t) => {
   link.postMessage({ id: 1 });
   wire.close();
   t.deepEqual(deserialize(writes[0]!.subarray(6)), { id: 1 });
+});
+
+test('a peer may fall behind during a burst, but not without limit', (t) => {
+  const socket = new Duplex({ read() {}, write() {} });
+  const wire = new Wire(socket as never);
+  wire.waitingBytesMax = 100_000;
+  const channel = wire.open(1, 'bytes');
+  const send = (count: number) => {
+    for (let at = 0; at < count; at++) channel.postMessage(new Uint8Array(100_000));
+  };
+  send(4);
+  t.false(socket.destroyed);
+  send(8);
+  t.true(socket.destroyed);
 });
