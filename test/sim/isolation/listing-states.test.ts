@@ -93,3 +93,18 @@ test('a count that loses its history starts again [slow]', async (t) => {
   const { violation } = await runBulkSeed(drawPlan(20_490), {}, ['I34']);
   t.is(violation, null);
 });
+
+test('a listing that loses its history before its first item starts again', async (t) => {
+  const { cluster, texts, warnings, delays, run } = openTuned({ historyBytesMax: 4096 });
+  const fill = (letter: string) =>
+    texts.setMany(upTo(8).map((at) => [keyAt(at), letter.repeat(10_000)]));
+  await run(async () => {
+    await fill('a');
+    delays.pageMs = 1000;
+    void cluster.sleep(100).then(() => fill('b'));
+    let seen = '';
+    for await (const text of texts.values()) seen += text[0];
+    t.is(seen, 'bbbbbbbb');
+    t.deepEqual(warnings, []);
+  });
+});

@@ -4,7 +4,7 @@
  * loop early is therefore cheap, and large values are not buffered.
  *
  * A listing without a small limit releases the snapshot after 1,000 items, and streams the rest. If the snapshot is
- * lost, the listing continues without it, and warns if it has promised one state.
+ * lost before the first item, the listing starts again. Later, it continues without it, and warns if it has promised one state.
  */
 import type { Batches } from '../../../core/base/batches.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
@@ -36,6 +36,7 @@ import {
 type Environment = Pick<MapServices, 'items' | 'time' | 'ring' | 'limits' | 'pageCountMax'>;
 
 const FIRST_COUNT = 64;
+const RESTART_COUNT_MAX = 2;
 const PAGE_COUNT_MAX = 1024;
 const PAGE_BYTES_MAX = 4 * 1024 * 1024;
 /** A page also ends at this fraction of what one window of reads may hold (`read-window.ts`). */
@@ -70,7 +71,7 @@ export class PinnedListing<Found extends Row> {
     this.isStreamed = isStreamed;
   }
 
-  async *batches(): Batches<Found> {
+  async *batches(restartCount = 0): Batches<Found> {
     const { environment, source, settings } = this;
     const { time, items, pageCountMax = PAGE_COUNT_MAX } = environment;
     const positionOf = (row: Found | SkippedRow) =>
@@ -80,6 +81,7 @@ export class PinnedListing<Found extends Row> {
     this.stamp = this.currentStamp();
     const pinning = items.isolation!.pin(source.items, settings);
     const release = releaseOf(environment, pinning, settings);
+    let mayRestart = restartCount < RESTART_COUNT_MAX;
     let forget: (() => void) | undefined;
     try {
       this.session = await this.within(
@@ -116,6 +118,18 @@ export class PinnedListing<Found extends Row> {
         }
         if (this.session === null && last !== null) await this.adopt(pinning);
         const states = await this.statesIn(scannedRangeOf(source, after, last));
+        // A worker thread would only wait for a blocked host again.
+        if (this.isMixed && mayRestart && items.writeStamps === undefined) {
+          this.isMixed = false;
+          release();
+          return yield* new PinnedListing(
+            environment,
+            source,
+            this.slice,
+            settings,
+            this.isStreamed,
+          ).batches(restartCount + 1);
+        }
         const all = applyStates<Found, SkippedRow>(
           source,
           positionOf,
@@ -129,6 +143,7 @@ export class PinnedListing<Found extends Row> {
         if (offset > 0) offset -= page.length;
         else {
           pinnedCount -= page.length;
+          mayRestart &&= page.length === 0;
           if (after === null || pinnedCount <= 0) release();
           // A consumer that calls `next()` itself may never close the iterator.
           else forget ??= time.afterCollected?.(this, release);
