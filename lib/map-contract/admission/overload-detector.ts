@@ -1,17 +1,17 @@
 /**
  * Tells sustained overload from a burst. The backlog of a burst, or of a fixed number of callers, stops growing.
  * A queue is overloaded if its backlog keeps reaching new peaks, and would take longer than the timeout to drain.
- * It then accepts only the work of one interval, until an interval passes without a rejection.
+ * It then accepts only the work of two intervals, until an interval passes without a rejection.
  */
 
 import { callName } from '../../core/base/check.ts';
 import { RingletError } from '../../core/errors.ts';
 
-const INTERVALS_PER_TIMEOUT = 5;
+const INTERVALS_PER_TIMEOUT = 10;
 /** The number of intervals with a new peak that show overload. Fewer suffice if the backlog takes much memory. */
-const PEAK_COUNT = 10;
-const LARGE_PEAK_COUNT = 3;
-const LARGE_BACKLOG_COUNT = 10_000;
+const PEAK_COUNT_MAX = 20;
+const PEAK_COUNT_MIN = 3;
+const PEAKS_TIMES_BACKLOG = 100_000;
 
 export class OverloadDetector {
   isOverloaded = false;
@@ -27,7 +27,7 @@ export class OverloadDetector {
 
   constructor(timeoutMs: number, nowMs: number) {
     // Over shorter intervals, the arrivals of one burst would look like a trend.
-    this.intervalMs = Math.max(1000, timeoutMs / INTERVALS_PER_TIMEOUT);
+    this.intervalMs = Math.max(500, timeoutMs / INTERVALS_PER_TIMEOUT);
     this.startMs = nowMs;
   }
 
@@ -50,7 +50,8 @@ export class OverloadDetector {
     const hasBegun =
       !this.isOverloaded &&
       backlogCount === this.peak &&
-      this.peakCount >= (backlogCount > LARGE_BACKLOG_COUNT ? LARGE_PEAK_COUNT : PEAK_COUNT) &&
+      this.peakCount >=
+        Math.max(PEAK_COUNT_MIN, Math.min(PEAK_COUNT_MAX, PEAKS_TIMES_BACKLOG / backlogCount)) &&
       backlogCount > this.endedPerMs * this.intervalMs * INTERVALS_PER_TIMEOUT;
     this.isOverloaded = hasBegun || this.rejections.size > 0;
     this.rejections.clear();
@@ -72,6 +73,6 @@ export class OverloadDetector {
 
   /** Returns true if a call behind some others must be rejected. An explicit timeout says how long it may wait. */
   rejects(aheadCount: number, timeoutMs: number | null): boolean {
-    return this.isOverloaded && aheadCount > this.endedPerMs * (timeoutMs ?? this.intervalMs);
+    return this.isOverloaded && aheadCount > this.endedPerMs * (timeoutMs ?? 2 * this.intervalMs);
   }
 }
