@@ -11,6 +11,7 @@
 
 import { createStorage, type Storage } from '../../core/base/async-context.ts';
 import { show } from '../../core/base/check.ts';
+import { InFlightSet } from '../../core/base/in-flight-map.ts';
 import { type CallPolicy, reportSuspicious } from '../../core/base/suspicious-call.ts';
 import { queueMicrotask } from '../../core/base/time.ts';
 import { messageOf, RingletError } from '../../core/errors.ts';
@@ -55,7 +56,7 @@ export interface RunningAttempt {
 }
 
 /** The attempts of transactions whose asynchronous callbacks are running. */
-const attempts = new Set<RunningAttempt>();
+const attempts = new InFlightSet<RunningAttempt>();
 let currentAttempt: Storage<RunningAttempt | null> | null = null;
 
 /** Runs the asynchronous callback of a transaction. The caller must call {@link endTransaction}. */

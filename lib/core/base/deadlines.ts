@@ -1,5 +1,7 @@
 /** Deadlines that share one timer, because almost all of them are canceled before they are due. */
+
 import { Alarm } from './alarm.ts';
+import { InFlightSet } from './in-flight-map.ts';
 import type { StepTiming } from './time.ts';
 
 export interface Deadline {
@@ -9,7 +11,7 @@ export interface Deadline {
 
 export class Deadlines {
   private readonly time: StepTiming;
-  private readonly deadlines = new Set<Deadline>();
+  private readonly deadlines = new InFlightSet<Deadline>();
   private readonly alarm: Alarm;
 
   constructor(time: StepTiming) {

@@ -14,6 +14,7 @@ import { queueTimeoutError } from '../../api/client/request-errors.ts';
 import { bindContext, runDetached } from '../../core/base/async-context.ts';
 import { callName } from '../../core/base/check.ts';
 import type { Deadlines } from '../../core/base/deadlines.ts';
+import { InFlightMap } from '../../core/base/in-flight-map.ts';
 import { resumeIn, type Scope } from '../../core/base/steps.ts';
 import type { HostTime } from '../../core/base/time.ts';
 import { isTransient } from '../../core/base/transient.ts';
@@ -62,7 +63,7 @@ export class AdmissionQueue {
   private readonly context: QueueContext;
   private readonly options: QueueOptions;
   private readonly waiting = new RequestList<Operation>();
-  private readonly flows = new Map<string | number, Flow>();
+  private readonly flows = new InFlightMap<string | number, Flow>();
   /** It exists only while calls wait, so that an earlier overload cannot shed a later burst. */
   private overload: OverloadDetector | null = null;
   private isPinging = false;
@@ -331,9 +332,9 @@ export class AdmissionQueue {
         nowMs - progressMs > PROBE_MS &&
         Math.min(this.running.load, this.running.count) < 2 * this.window.size);
     if (
-      ![...this.flows.values()].some(
-        (flow) => goesAhead(flow) || flow.failureCount > 0 || flow.isStalled,
-      )
+      !this.flows
+        .values()
+        .some((flow) => goesAhead(flow) || flow.failureCount > 0 || flow.isStalled)
     )
       return;
     this.sweepMs = nowMs + 3 * CHECK_MS + this.waiting.count / 100;

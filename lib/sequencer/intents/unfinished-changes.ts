@@ -11,6 +11,7 @@
 
 import type { RecordKey } from '../../core/base/address.ts';
 import { FailureStreak } from '../../core/base/failure-streak.ts';
+import { InFlightMap } from '../../core/base/in-flight-map.ts';
 import { runInBackground, type Steps } from '../../core/base/steps.ts';
 import type { StepTime } from '../../core/base/time.ts';
 import { asDefinite, isRingletError } from '../../core/errors.ts';
@@ -39,7 +40,7 @@ interface UnfinishedChangesOptions {
 /** The delay between background attempts to complete unfinished changes. */
 const FINISH_DELAY_MS = 1000;
 
-export class UnfinishedChanges extends Map<RecordKey, Unfinished> {
+export class UnfinishedChanges extends InFlightMap<RecordKey, Unfinished> {
   private readonly options: UnfinishedChangesOptions;
   private readonly failures: FailureStreak;
   private isFinishing = false;
@@ -71,7 +72,7 @@ export class UnfinishedChanges extends Map<RecordKey, Unfinished> {
 
   /** Returns the writes of the transactions that are committed, but not completely applied. */
   committedWrites(): LocatedWrite[] {
-    return [...this.values()].flatMap(({ location, write, transaction }) =>
+    return this.values().flatMap(({ location, write, transaction }) =>
       transaction?.isBeingApplied === true ? [{ location, write: write! }] : [],
     );
   }
@@ -96,7 +97,7 @@ export class UnfinishedChanges extends Map<RecordKey, Unfinished> {
 
   private *finishAll(): Steps<void> {
     const attempted = new Set<Transaction>();
-    for (const { location, transaction } of [...this.values()]) {
+    for (const { location, transaction } of this.values()) {
       // Any one of its items completes the entire transaction.
       if (transaction !== undefined) {
         if (attempted.has(transaction)) continue;

@@ -8,6 +8,7 @@ import { allKeys } from '../../api/bucket/scan.ts';
 import type { RequestSettings } from '../../api/client/client.ts';
 import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { type Deadline, Deadlines } from '../../core/base/deadlines.ts';
+import { InFlightMap } from '../../core/base/in-flight-map.ts';
 import { all, awaited, type Steps } from '../../core/base/steps.ts';
 import type { StepTime } from '../../core/base/time.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
@@ -67,7 +68,7 @@ export class Snapshots {
   private readonly deadlines: Deadlines;
   private readonly hotKeys: HotKeys;
   /** An expired snapshot stays here until it is closed, so that its reads report the reason. */
-  private readonly open = new Map<number, OpenSnapshot>();
+  private readonly open = new InFlightMap<number, OpenSnapshot>();
 
   constructor(sequencer: Sequencer, options: SnapshotsOptions) {
     this.sequencer = sequencer;
@@ -215,7 +216,7 @@ export class Snapshots {
 
   /** Lets everything that waits for a reservation continue, because the sequencer has closed. */
   endWaits(): void {
-    const open = [...this.open.values()];
+    const open = this.open.values();
     for (const { session } of open) if (session.wallMs === null) session.expire('unknown');
     for (const one of open) this.unblock(one);
   }

@@ -78,6 +78,8 @@ export class Change implements StagedChange {
     if (this.outcome !== null) return;
     this.outcome = outcome;
     this.onEnd?.(outcome);
+    // A change may outlive its caller's coroutine, and must not keep that in memory.
+    this.onEnd = null;
   }
 
   reject(error: unknown): void {

@@ -12,9 +12,11 @@
  * 3. A change shares a commit only if its partitions are available, because an intent cannot be withdrawn.
  * 4. A batch never waits for the lock of an item or of a unique value. Unique values stay locked until it ends.
  */
+
 import { type PartitionId, type RecordKey, SEQUENCE_KEY } from '../../core/base/address.ts';
 import { callName } from '../../core/base/check.ts';
 import { Deadlines } from '../../core/base/deadlines.ts';
+import { InFlightMap, InFlightSet } from '../../core/base/in-flight-map.ts';
 import type { LockObserver } from '../../core/base/key-queue.ts';
 import { all, run, type Steps } from '../../core/base/steps.ts';
 import type { StepTime } from '../../core/base/time.ts';
@@ -73,8 +75,8 @@ const DELAY_MS_MAX = 25;
 
 export class Pipeline {
   /** The changes that are staged or in doubt, in the order of their staging. */
-  readonly changes: Set<Change> = new Set();
-  readonly latest: Map<RecordKey, StagedItem> = new Map();
+  readonly changes: InFlightSet<Change> = new InFlightSet();
+  readonly latest: InFlightMap<RecordKey, StagedItem> = new InFlightMap();
   readonly reruns: RerunOrder = new RerunOrder();
   readonly deadlines: Deadlines;
   /** The caches of other processes, for which a key counts as locked until its write has committed. */

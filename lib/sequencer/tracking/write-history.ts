@@ -12,7 +12,9 @@
  * 2. A write is charged to the memory limit once, when it ends. Beyond the limit, the oldest readers lose the
  *    history of the largest map, and keep that of all others.
  */
+
 import { END_KEY, MAP_START, type RecordKey, splitRecordKey } from '../../core/base/address.ts';
+import { InFlightMap, InFlightSet } from '../../core/base/in-flight-map.ts';
 import { upperBound } from '../../core/base/search.ts';
 import { SortedMap } from '../../core/base/sorted-map.ts';
 import type { ItemLocation, ItemValue, ItemWrite } from '../../map-contract/format/item.ts';
@@ -115,9 +117,9 @@ export class WriteHistory implements WriteObserver {
   staged: Iterable<StagedChange> = [];
   private readonly maps = new Map<string, MapHistory>();
   private readonly readersOfAll = new Readers();
-  private readonly pending = new Map<Commit | StagedChange, PendingVersion[]>();
+  private readonly pending = new InFlightMap<Commit | StagedChange, PendingVersion[]>();
   /** The pending commits that replace an item without having read it. */
-  private readonly blind = new Set<Commit>();
+  private readonly blind = new InFlightSet<Commit>();
   private readerCount = 0;
   private isRecording = false;
   private sweepBytes = 0;

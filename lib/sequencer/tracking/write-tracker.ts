@@ -10,7 +10,9 @@
  *    a commit before its caller does, and before the next commit of its items begins.
  * 3. Observers are notified in the order in which they were added.
  */
+
 import { allPartitions, type RecordKey } from '../../core/base/address.ts';
+import { InFlightMap, InFlightSet } from '../../core/base/in-flight-map.ts';
 import { SortedMap } from '../../core/base/sorted-map.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import type { Ring } from '../../core/ring/ring.ts';
@@ -119,10 +121,10 @@ export class WriteTracker {
   private readonly options: WriteTrackerOptions;
   /** This array is replaced instead of modified, so that an observer can leave during a notification. */
   private observers: readonly WriteObserver[] = [];
-  private readonly items = new Map<RecordKey, Commit>();
+  private readonly items = new InFlightMap<RecordKey, Commit>();
   /** The latest write of each pending or failed entry. */
   private readonly entries = new SortedMap<RecordKey, PendingEntry>();
-  private readonly commits = new Set<Commit>();
+  private readonly commits = new InFlightSet<Commit>();
 
   lossCount = 0;
   private ringEpoch: number;
@@ -163,12 +165,12 @@ export class WriteTracker {
   }
 
   /** Returns the commits whose items are in flight or in doubt, by the keys of those items. */
-  get pendingItems(): ReadonlyMap<RecordKey, Commit> {
+  get pendingItems(): InFlightMap<RecordKey, Commit> {
     return this.items;
   }
 
   /** Returns the commits whose items are in flight or in doubt. */
-  get pendingCommits(): ReadonlySet<Commit> {
+  get pendingCommits(): InFlightSet<Commit> {
     return this.commits;
   }
 
