@@ -9,7 +9,7 @@
  *   more items.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { hostTime } from '../../../../workers/system/host-time.ts';
+import { hostTime, setImmediate } from '../../../../workers/system/host-time.ts';
 import { inParallel } from '../../../core/base/parallel.ts';
 import { Prng } from '../../../core/base/prng.ts';
 import { type ReadOptions, withExpiry } from '../../../index.ts';
@@ -267,7 +267,9 @@ export class Keyspace {
     const group: WriteGroup = { writes: [], isDecided: false };
     const reply = joined(group, write, caller);
     this.writing.set(name, group);
-    void this.writeGroup(name, group);
+    // A map runs its callback without waiting for earlier commits, so a hot key's batch first collects more writes.
+    if (last === undefined) void this.writeGroup(name, group);
+    else setImmediate(() => void this.writeGroup(name, group));
     return reply;
   }
 
