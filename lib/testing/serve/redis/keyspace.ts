@@ -8,8 +8,10 @@
  * - `change` modifies several keys in one atomic map transaction, and restarts if a command needs
  *   more items.
  */
+
 import { isDeepStrictEqual } from 'node:util';
 import { hostTime, setImmediate } from '../../../../workers/system/host-time.ts';
+import { environmentOf } from '../../../api/map/internal.ts';
 import { inParallel } from '../../../core/base/parallel.ts';
 import { Prng } from '../../../core/base/prng.ts';
 import { type ReadOptions, withExpiry } from '../../../index.ts';
@@ -268,9 +270,14 @@ export class Keyspace {
     const reply = joined(group, write, caller);
     this.writing.set(name, group);
     // A map runs its callback without waiting for earlier commits, so a hot key's batch first collects more writes.
-    if (last === undefined) void this.writeGroup(name, group);
+    if (last === undefined || this.isSimulated(name)) void this.writeGroup(name, group);
     else setImmediate(() => void this.writeGroup(name, group));
     return reply;
+  }
+
+  /** True if a key's map runs in virtual time, which cannot wait for the event loop. */
+  private isSimulated(name: string): boolean {
+    return environmentOf(this.databases.itemOf(name)[0]).time.afterMicrotasks === undefined;
   }
 
   /**
