@@ -304,7 +304,11 @@ export class AdmissionQueue {
     const { ping } = this.options;
     const { time, timeoutMs } = this.context;
     const newest = this.waiting.last!;
-    if (ping === undefined) return this.admit(newest);
+    if (ping === undefined) {
+      // During an outage, a get that started now would fail later than those that keep waiting.
+      if (newest.caller !== 'get') this.admit(newest);
+      return;
+    }
     if (
       this.isPinging ||
       nowMs - this.advancedMs < Math.min(2 * this.window.latencyMs, timeoutMs / 4)
