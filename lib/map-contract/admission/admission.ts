@@ -2,8 +2,8 @@
  * Admission control for the map operations of one client. Each thread and process has its own, so a call never
  * waits for the host in order to start. Clients share the cluster as TCP connections share a link.
  *
- * Writes, queries and commits have a queue each, and so has each callback of a transaction or a snapshot. Work that
- * has started therefore never waits behind new work.
+ * Writes, queries and commits have a queue each, and so has each callback of a transaction or a snapshot. The commit
+ * of a transaction therefore never waits behind new work. The writes of a bulk call queue like any others.
  *
  * Invariant: a read starts after its client's earlier writes of its keys, a listing after those of its map, and a
  * transaction or a snapshot after all of them.

@@ -6,7 +6,7 @@ import { RequestList } from '../../core/runtime/request-list.ts';
 import type { ConcurrencyWindow } from './concurrency-window.ts';
 import type { Operation } from './operation.ts';
 
-/** What the queues of a client know about each other's transactions. */
+/** The timings with which all queues of a client detect transactions that wait for an idle one. */
 export interface TransactionTimes {
   readonly timeoutMs: number;
   /** The last time at which a transaction that may have a hot key was idle. */
