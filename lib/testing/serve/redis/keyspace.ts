@@ -11,7 +11,6 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { hostTime, setImmediate } from '../../../../workers/system/host-time.ts';
-import { environmentOf } from '../../../api/map/internal.ts';
 import { inParallel } from '../../../core/base/parallel.ts';
 import { Prng } from '../../../core/base/prng.ts';
 import { type ReadOptions, withExpiry } from '../../../index.ts';
@@ -270,14 +269,10 @@ export class Keyspace {
     const reply = joined(group, write, caller);
     this.writing.set(name, group);
     // A map runs its callback without waiting for earlier commits, so a hot key's batch first collects more writes.
-    if (last === undefined || this.isSimulated(name)) void this.writeGroup(name, group);
+    // Only a simulated cluster has `settle`, and its virtual time cannot wait for the event loop.
+    if (last === undefined || 'settle' in this.cluster) void this.writeGroup(name, group);
     else setImmediate(() => void this.writeGroup(name, group));
     return reply;
-  }
-
-  /** True if a key's map runs in virtual time, which cannot wait for the event loop. */
-  private isSimulated(name: string): boolean {
-    return environmentOf(this.databases.itemOf(name)[0]).time.afterMicrotasks === undefined;
   }
 
   /**
