@@ -32,6 +32,10 @@ test('all invariants hold under random faults with the seeds of the current swee
   }
 });
 
+test('liveness is judged by the new ring if the survivors switch to it [slow]', (t) => {
+  t.is(describeViolation(runSeed(drawPlan(201))), null);
+});
+
 test('all invariants hold when entire disks fail in clusters with two and three disks [slow]', (t) => {
   const load = { nodes: 4, n: 3, r: 2, w: 2, mapSessions: 3, operationsPerSecond: 100, rounds: 1 };
   const faults = {

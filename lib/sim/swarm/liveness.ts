@@ -67,8 +67,11 @@ export function checkLiveness(options: LivenessOptions): void {
   world.tellClients();
   const servedKeys = served([...core]);
   sometimes('liveness: the survivors serve keys while others are down', dead.length > 0);
+    const { epoch } = world.ring;
   for (const located of servedKeys) {
-    if (!isOver()) checkServed(options, located);
+    // The survivors can still switch to the next ring, in which those that are leaving do not count.
+    const hasQuorum = () => world.ring.epoch === epoch || isServable(world, located, [...core]);
+    if (!isOver()) checkServed(options, located, hasQuorum);
   }
 }
 
@@ -141,6 +144,7 @@ function isHealthy(world: World, { key, partition }: LocatedKey, node: ActorAddr
 export function checkServed(
   { world, workload, report, restartStopped, isOver }: LivenessOptions,
   located: LocatedKey,
+  hasQuorum: () => boolean = () => true,
 ): void {
   const { replication, location } = located.bucket;
   const settings: RequestSettings = {
@@ -158,12 +162,12 @@ export function checkServed(
     workload.update(located, settings, (error) => {
       last = error;
       isServed = error === null;
-      if (!isServed) world.at(world.nowMs + RETRY_MS, attempt);
+      if (!isServed && world.nowMs < endMs) world.at(world.nowMs + RETRY_MS, attempt);
     });
   };
   attempt();
   world.runUntil(endMs, () => isServed || isOver());
-  if (isServed || isOver()) return;
+  if (isServed || isOver() || !hasQuorum()) return;
   const problem = last === null ? 'no response' : (last as RingletError).message;
   report(
     'I17 liveness',
