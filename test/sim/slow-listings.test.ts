@@ -31,15 +31,19 @@ for (const state of ['healthy', 'with slow links'] as const) {
   test(`a scan returns the items whose TTL is extended after their page was fetched, ${state}`, async (t) => {
     const cluster = SimulatedCluster.open({ partitions: 8 });
     const map = cluster.map<number>('m');
-    const items = Array.from({ length: 300 }, (_, id) => [`k${1000 + id}`, id] as const);
+    const items = Array.from({ length: 1400 }, (_, id) => [`k${1000 + id}`, id] as const);
     await cluster.settle(map.setMany(items, { ttlMs: 5000 }));
     // Scans through coordinators keep fetched records for later rounds.
     if (state === 'with slow links') await cluster.network.setDefault({ latencyMs: 1 });
-    const entries = map.entries();
-    t.deepEqual((await cluster.settle(entries.next())).value, items[0]);
+    // One listing stops within its snapshot, and the other in the streamed items that follow it.
+    const listings = [1, 1002].map((count) => ({ count, entries: map.entries() }));
+    for (const { count, entries } of listings)
+      for (const item of items.slice(0, count))
+        t.deepEqual((await cluster.settle(entries.next())).value, item);
     await cluster.settle(map.setMany(items, { ttlMs: 600_000 }));
     await cluster.run(6000);
-    t.deepEqual(await cluster.settle(listOf(entries)), items.slice(1));
+    for (const { count, entries } of listings)
+      t.deepEqual(await cluster.settle(listOf(entries)), items.slice(count));
   });
 }
 

@@ -67,7 +67,7 @@ export function checkLiveness(options: LivenessOptions): void {
   world.tellClients();
   const servedKeys = served([...core]);
   sometimes('liveness: the survivors serve keys while others are down', dead.length > 0);
-    const { epoch } = world.ring;
+  const { epoch } = world.ring;
   for (const located of servedKeys) {
     // The survivors can still switch to the next ring, in which those that are leaving do not count.
     const hasQuorum = () => world.ring.epoch === epoch || isServable(world, located, [...core]);

@@ -363,9 +363,15 @@ burstTest(
   'idle callbacks are no backlog',
   async (t, { cluster }) => {
     const calls: Promise<void>[] = [];
-    for (const _ of upTo(14)) {
-      calls.push(...upTo(20).map(() => cluster.snapshot(() => cluster.sleep(40_000))));
-      await cluster.sleep(2000);
+    let startedCount = 0;
+    const stayIdle = () => {
+      startedCount++;
+      return cluster.sleep(30_000);
+    };
+    // The queue keeps its length, so only the number of idle callbacks grows.
+    for (const _ of upTo(250)) {
+      while (calls.length < startedCount + 40) calls.push(cluster.snapshot(stayIdle));
+      await cluster.sleep(100);
     }
     await t.notThrowsAsync(Promise.all(calls));
   },
