@@ -8,8 +8,11 @@ import { callName } from '../../core/base/check.ts';
 import { RingletError } from '../../core/errors.ts';
 
 const INTERVALS_PER_TIMEOUT = 10;
-/** The number of intervals with a new peak that show overload. Fewer suffice if the backlog takes much memory. */
-const PEAK_COUNT_MAX = 20;
+/**
+ * The number of intervals with a new peak that show overload. A busy server can need many of them to accept the
+ * connections of one burst. Fewer suffice if the backlog takes much memory.
+ */
+const PEAK_COUNT_MAX = 60;
 const PEAK_COUNT_MIN = 3;
 const PEAKS_TIMES_BACKLOG = 100_000;
 

@@ -76,6 +76,12 @@ export const admissionMutants: readonly Mutant[] = [
     [detector, ' && totalCount > this.totalPeak'],
   ),
   bursts(
+    'admission-sheds-slow-burst',
+    'a burst that arrives slowly counts as overload',
+    'three timeouts',
+    [detector, 'PEAK_COUNT_MAX = 60', 'PEAK_COUNT_MAX = 20'],
+  ),
+  bursts(
     'admission-remembers-overload',
     'an overload that has ended sheds a burst',
     'after an overload',

@@ -313,7 +313,7 @@ for (const factor of [2, 5]) {
   burstTest(
     `arrivals at ${factor} times the capacity are shed, and useful work continues`,
     async (t, { cluster, numbers, limitWrites, timed }) => {
-      const serviceMs = 100;
+      const serviceMs = 200;
       limitWrites(serviceMs);
       const calls: ReturnType<typeof timed>[] = [];
       const offer = async (load: number, durationMs: number) => {
@@ -324,7 +324,7 @@ for (const factor of [2, 5]) {
         )
           calls.push(timed(numbers.set(keyAt(calls.length), 1)));
       };
-      await offer(factor, 60_000);
+      await offer(factor, 100_000);
       const endMs = cluster.nowMs;
       await offer(0.5, 20_000);
       const outcomes = await Promise.all(calls);
@@ -335,7 +335,7 @@ for (const factor of [2, 5]) {
       );
       t.true(
         stored.filter(({ startMs, ms }) => startMs + ms < endMs).length >
-          (0.95 * 60_000) / serviceMs,
+          (0.95 * 100_000) / serviceMs,
       );
       t.true(stored.every(({ startMs, ms }) => startMs < endMs - 30_000 || ms < TIMEOUT_MS / 2));
       t.true(outcomes.slice(-20).every(({ code, ms }) => code === 'ok' && ms < 2 * serviceMs));
@@ -366,10 +366,10 @@ burstTest(
     let startedCount = 0;
     const stayIdle = () => {
       startedCount++;
-      return cluster.sleep(30_000);
+      return cluster.sleep(70_000);
     };
     // The queue keeps its length, so only the number of idle callbacks grows.
-    for (const _ of upTo(250)) {
+    for (const _ of upTo(650)) {
       while (calls.length < startedCount + 40) calls.push(cluster.snapshot(stayIdle));
       await cluster.sleep(100);
     }
@@ -435,8 +435,8 @@ burstTest(
 burstTest(
   'a burst that moves on to a slower step is not shed',
   async (t, { texts, numbers, limitWrites, delays }) => {
-    limitWrites(300);
-    delays.pageMs = 400;
+    limitWrites(700);
+    delays.pageMs = 1000;
     await Promise.all(
       upTo(300).map(async (at) => {
         await texts.page({ copy: 'any' });
@@ -449,6 +449,20 @@ burstTest(
 );
 
 burstTest(
+  'a burst that arrives over three timeouts is not shed',
+  async (t, { cluster, numbers, limitWrites, timed }) => {
+    limitWrites(300);
+    const calls: ReturnType<typeof timed>[] = [];
+    for (const at of upTo(300)) {
+      calls.push(timed(numbers.set(keyAt(at), at)));
+      await cluster.sleep(TIMEOUT_MS / 100);
+    }
+    t.true((await Promise.all(calls)).every(({ code }) => code === 'ok'));
+  },
+  { windowMax: 4 },
+);
+
+burstTest(
   'a burst after an overload is not shed',
   async (t, { cluster, numbers, sets, serverOf, delays, timed }) => {
     // One slow write keeps the queue from becoming idle.
@@ -456,9 +470,9 @@ burstTest(
     delays.request = (key) => (key.endsWith('slow') ? 100_000 : serve());
     void numbers.set('slow', 0, { timeoutMs: 200_000 });
     const calls: ReturnType<typeof timed>[] = [];
-    for (const at of upTo(1250)) {
+    for (const at of upTo(1300)) {
       calls.push(timed(numbers.set(keyAt(at), at)));
-      await cluster.sleep(20);
+      await cluster.sleep(50);
     }
     delays.request = () => 0;
     t.true((await Promise.all(calls)).some(({ code }) => code === 'RINGLET_OVERLOADED'));
