@@ -142,6 +142,13 @@ export class EntryMerge {
       const { from, to } = ranges.at(-1)!;
       source.cursor ??= cache.rows.openCursor({ from, to, order: this.order, keysOnly: true });
       entry = source.cursor.next(cache.time);
+      if (cache.skips !== undefined) {
+        const key = entry?.key ?? source.cursor.unknown?.recordKey;
+        if (key !== undefined && cache.skips(key)) {
+          entry = null;
+          continue;
+        }
+      }
       if (entry !== null) break;
       const isComplete = source.cursor.isComplete && source.cursor.unknown === null;
       source.cursor = isComplete ? undefined : null;

@@ -60,6 +60,8 @@ export interface CacheCursor {
 
 /** The index entries of the row cache at one moment. */
 export interface CachedEntries {
+  /** Returns true for a key to leave out, even if its write is pending. */
+  readonly skips?: (key: RecordKey) => boolean;
   readonly time: { readonly wallMs: number };
   readonly rows: {
     openCursor(scan: Pick<Scan, 'from' | 'to' | 'order' | 'keysOnly'>): CacheCursor;

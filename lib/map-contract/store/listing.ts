@@ -89,11 +89,13 @@ export interface ListedEntry extends ListedKey {
 
 /** Returns the position of a listing's last row, or `null` if the listing has ended. */
 export function lastPositionOf(
-  { selected }: ListRequest,
+  request: ListRequest,
   { rows, hasEnded }: Pick<ShortListing, 'rows' | 'hasEnded'>,
 ): string | null {
-  if (hasEnded) return null;
-  const { key } = rows.at(-1)!.listed;
+  return hasEnded ? null : positionOf(request, rows.at(-1)!.listed.key);
+}
+
+export function positionOf({ selected }: ListRequest, key: RecordKey): string {
   return key.slice(selected.find(({ start }) => key.startsWith(start))!.start.length);
 }
 

@@ -5,6 +5,7 @@
  * from the nodes and fill the cache, and the result has the commits that overlap them. A read that is large,
  * or that the caches may not serve, is left to its caller, so that it neither blocks this thread nor hides a fault.
  */
+
 import { rangeAfter } from '../../api/bucket/page.ts';
 import type { RequestSettings } from '../../api/client/request.ts';
 import { indexPrefix, mapPrefix, type RecordKey, splitRecordKey } from '../../core/base/address.ts';
@@ -13,13 +14,18 @@ import { run } from '../../core/base/steps.ts';
 import { isRingletError } from '../../core/errors.ts';
 import { partitionOfItem } from '../../core/ring/item-locations.ts';
 import type { Item, ItemLocation } from '../../map-contract/format/item.ts';
-import { type EntryRange, mapRangeOf } from '../../map-contract/format/key-ranges.ts';
+import {
+  type EntryRange,
+  type KeyRange,
+  mapRangeOf,
+} from '../../map-contract/format/key-ranges.ts';
 import type { MapIndex } from '../../map-contract/format/map-index.ts';
 import { EntryMerge, type EntryStore } from '../../map-contract/reads/entry-merge.ts';
 import { listExisting, scanItems } from '../../map-contract/reads/existing-rows.ts';
 import { MajorityReader } from '../../map-contract/reads/majority-reader.ts';
 import { ownCopy, readInOneState } from '../../map-contract/reads/named-items.ts';
 import { readWindowOf } from '../../map-contract/reads/read-window.ts';
+import type { CachedEntries } from '../../map-contract/store/host-access.ts';
 import type { ItemScan } from '../../map-contract/store/item-reads.ts';
 import {
   coveredBy,
@@ -29,6 +35,7 @@ import {
   type ListResult,
   type LocatedEntry,
   locateItem,
+  positionOf,
   type ShortListing,
 } from '../../map-contract/store/listing.ts';
 import type { MapEnvironment } from '../../map-contract/store/map-environment.ts';
@@ -39,6 +46,8 @@ import type { ExpiryHold } from '../tracking/expiry-holds.ts';
 const RESULT_BYTES_MAX = 1024 * 1024;
 /** A read from the nodes lists this many further rows, which replace those that overlapping commits remove. */
 const SPARE_COUNT = 4;
+/** A transaction that runs out of cached rows reads this many for those that wait behind it. */
+const AHEAD_COUNT = 64;
 const NONE: readonly never[] = [];
 
 interface ShortReadsOptions {
@@ -94,7 +103,17 @@ export class ShortReads {
   ): Promise<ListResult> {
     const { snapshots } = this.options.sequencer;
     const asOfMs = session === 0 ? undefined : snapshots.timeOf(session);
-    const cached = this.listCached(request, settings, asOfMs, RESULT_BYTES_MAX);
+    const contending = session === 0 ? null : snapshots.contending(session);
+    // Transactions that each take the first row of a range, such as a free seat, skip the rows that others have taken.
+    let skipped = null as RecordKey | null;
+    const skips = (key: RecordKey): boolean => {
+      const isRemoved = contending!.isRemoved(key);
+      if (isRemoved) skipped = key;
+      return isRemoved;
+    };
+    const readCache = () =>
+      this.listCached(request, settings, asOfMs, RESULT_BYTES_MAX, contending && skips);
+    const cached = readCache();
     let listing =
       cached ??
       (await this.listMissed(request, session, asOfMs, settings).finally(
@@ -102,18 +121,44 @@ export class ShortReads {
       ));
     if (listing === null) return listing;
     if (session !== 0) {
-      const covered = coveredBy(request, listing);
-      const items = request.index === 0 ? NONE : listing.rows.map(itemOf);
+      let reads = readsOf(request, listing);
       if (snapshots.mayWait(session))
         await new Promise((resolve, reject) =>
-          run(snapshots.awaitTurns(session, covered, items), resolve, reject),
+          run(snapshots.awaitTurns(session, ...reads), resolve, reject),
         ).finally(snapshots.beginCall(session));
-      const states = snapshots.replacedIn(session, covered, items);
-      listing = { ...listing, states };
+      contending?.catchUp(...reads);
+      // A removal can be withdrawn, so nothing may be awaited between skipping its row and collecting the states.
+      if (
+        contending &&
+        (skipped !== null || listing.rows.some(({ listed }) => skips(listed.key)))
+      ) {
+        listing = readCache();
+        if (listing === null) {
+          await this.readAhead(request, skipped!, settings).finally(snapshots.beginCall(session));
+          listing = readCache();
+        }
+        if (listing === null) return listing;
+        reads = readsOf(request, listing);
+      }
+      listing = { ...listing, states: snapshots.replacedIn(session, ...reads) };
     }
     const pause = cached && this.onListed(request, cached);
     if (pause !== null) await pause;
     return listing;
+  }
+
+  /** Fills the cache with the rows after a key. If that fails, the caller's own scan reports the error. */
+  private async readAhead(
+    request: ListRequest,
+    key: RecordKey,
+    settings: RequestSettings,
+  ): Promise<void> {
+    const ahead = {
+      ...request,
+      after: positionOf(request, key),
+      count: request.count + AHEAD_COUNT,
+    };
+    await this.listMissed(ahead, 0, undefined, settings).catch(() => null);
   }
 
   listCached(
@@ -121,6 +166,7 @@ export class ShortReads {
     settings: RequestSettings,
     asOfMs?: number,
     bytesMax?: number,
+    skips?: CachedEntries['skips'] | null,
   ): ShortListing | null {
     const index = this.indexOf(request, settings);
     if (index === undefined) return null;
@@ -132,7 +178,7 @@ export class ShortReads {
       request.selected.some(({ ranges }) => ranges.some((range) => holds.overlaps(hold, range)));
     if (asOfMs === undefined && holds.due(settings.enclosing).some(isHeld)) return null;
     const merge = new EntryMerge(request.selected, request.order, request.after);
-    const listed = merge.take(request.count, cache);
+    const listed = merge.take(request.count, skips ? { ...cache, skips } : cache);
     const { hasEnded } = merge;
     if (listed.length < request.count && !hasEnded) return null;
     const rows = this.locate(request, index, listed);
@@ -301,6 +347,14 @@ export class ShortReads {
     }
     return { rows, items, hasEnded: rows.length < count };
   }
+}
+
+/** Returns the ranges that a listing has read, and the items that it has read with them. */
+function readsOf(
+  request: ListRequest,
+  listing: ShortListing,
+): [KeyRange[], readonly ItemLocation[]] {
+  return [coveredBy(request, listing), request.index === 0 ? NONE : listing.rows.map(itemOf)];
 }
 
 function bytesOf(items: readonly Item[]): number {

@@ -27,7 +27,7 @@ import {
 } from '../../map-contract/store/isolation-errors.ts';
 import type { ExpiryHold, ExpiryHolds } from '../tracking/expiry-holds.ts';
 import { type HistoryReader, stateAt, type WriteHistory } from '../tracking/write-history.ts';
-import type { StagedChange } from '../tracking/write-tracker.ts';
+import { ABSENT_MS, type StagedChange } from '../tracking/write-tracker.ts';
 
 /** The state that all sessions share. */
 export interface SessionContext {
@@ -171,6 +171,15 @@ export class SnapshotSession {
     return state === null ? this.fail(rangeOfKey(key), 'item') : (state ?? null);
   }
 
+  /** True if the last write of a key or an entry removes it, and {@link replacedIn} would now account for its item. */
+  isRemoved(key: RecordKey): boolean {
+    const { history } = this.context;
+    const reader = this.reader!;
+    const last = history.changesOf(reader, key).at(-1);
+    if (last === undefined || last.isVoid || last.afterMs !== ABSENT_MS) return false;
+    return last.isSent || history.lastSeen(reader, key) === last;
+  }
+
   /** Returns an item of the snapshot, given one that was read from the current state. */
   itemOf(key: RecordKey, current: Item | null): Item {
     const replaced = this.replacedItem(key);
@@ -206,8 +215,15 @@ export class SnapshotSession {
         this.fail(range, 'memory');
       if (this.overdue.some((hold) => holds.overlaps(hold, range))) this.fail(range, 'held');
     }
-    for (const range of hasUnknownEntries ? [mapRangeOf(first)] : scanned)
-      for (const [version] of history.changesIn(reader, range, true)) add(version!.item);
+    for (const range of hasUnknownEntries ? [mapRangeOf(first)] : scanned) {
+      for (const [version] of history.changesIn(reader, range, true)) {
+        const key = version!.location.recordKey;
+        const seen = isIndexKey(key) ? history.lastSeen(reader, key) : undefined;
+        // The caller verifies the entries that it has listed, so it does not need the item of a removed one.
+        if (seen?.afterMs !== ABSENT_MS) add(version!.item);
+        else if (seen.change) this.seen.add(seen.change);
+      }
+    }
     for (const location of items) {
       this.addReadKey(location.recordKey);
       add(location);

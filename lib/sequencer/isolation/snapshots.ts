@@ -260,6 +260,12 @@ export class Snapshots {
     return !this.hotKeys.isEmpty && (this.open.get(id)?.contender.patienceMs ?? 0) > 0;
   }
 
+  /** Returns the session of a transaction that takes turns with others or may do so, and otherwise `null`. */
+  contending(id: number): Pick<SnapshotSession, 'catchUp' | 'isRemoved'> | null {
+    const session = this.sessionOf(id);
+    return session.followsStaging || this.mayWait(id) ? session : null;
+  }
+
   /** Waits for a transaction's turn at the hot ones among some ranges and items. */
   *awaitTurns(
     id: number,

@@ -175,7 +175,7 @@ export class Pipeline {
   }
 
   /** Merges the open batches among a change's conflicts, or returns a new one if that would exceed a limit. */
-  private batchFor({ writes, settings }: Change, conflicts: readonly Batch[]): Batch {
+  private batchFor({ writes, settings, isContended }: Change, conflicts: readonly Batch[]): Batch {
     const open = conflicts.filter(({ state }) => state === 'open');
     let [itemCount, changeCount, ownBytes] = [0, 1, 0];
     for (const { location, write } of writes) {
@@ -193,9 +193,14 @@ export class Pipeline {
       itemCount <= GROUP_COUNT_MAX &&
       changeCount <= BATCH_CHANGE_COUNT_MAX &&
       bytes <= Math.min(BATCH_BYTES_MAX, this.options.watchBytesMax / 8);
-    // Writes of single items need no intent, so they must not come to depend on its partition.
+    // Writes of single items need no intent, so they must not come to depend on its partition. Transactions that
+    // take turns may, because each would otherwise wait for the fsyncs of the previous one.
+    const { isHealthy, intentPartition } = this.options;
     const addsIntent =
-      itemCount > 1 && writes.length <= 1 && open.every((other) => other.itemCount <= 1);
+      itemCount > 1 &&
+      !(isContended && writes.length > 0 && isHealthy(intentPartition, settings)) &&
+      writes.length <= 1 &&
+      open.every((other) => other.itemCount <= 1);
     const mayJoin =
       open.length > 0 &&
       fits &&

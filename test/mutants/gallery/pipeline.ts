@@ -12,6 +12,7 @@ const order = detectedIn('sim/pipeline/order');
 const failures = detectedIn('sim/pipeline/failures');
 const visibility = detectedIn('sim/pipeline/visibility');
 const unique = detectedIn('sim/pipeline/unique');
+const firstRows = detectedIn('sim/pipeline/first-rows');
 const turns = detectedIn('sim/pipeline/hot-keys');
 
 export const pipelineMutants: readonly Mutant[] = [
@@ -25,6 +26,24 @@ export const pipelineMutants: readonly Mutant[] = [
     'transactions that take the first item of a range run twice',
     'take turns at the',
     ['lib/sequencer/pipeline/reservations.ts', 'to === keyAfter(to.slice(0, -1))', 'false'],
+  ),
+  firstRows(
+    'first-row-is-not-skipped',
+    'a transaction scans the nodes for the next free row',
+    'scan no nodes',
+    [session, 'return last.isSent || history.lastSeen(reader, key) === last;', 'return false;'],
+  ),
+  firstRows(
+    'first-row-commits-alone',
+    'transactions that take different rows commit one at a time',
+    'share commits',
+    [pipeline, 'isContended && writes.length > 0', 'false'],
+  ),
+  firstRows(
+    'first-row-forgets-removal',
+    'a transaction does not depend on the removal of an entry that it skips',
+    'removal then fails',
+    [session, 'else if (seen.change) this.seen.add(seen.change);'],
   ),
   turns(
     'pipeline-never-delays',
