@@ -115,7 +115,8 @@ export interface IsolationAccess {
   ): Promise<readonly Item[]>;
   /**
    * Returns the items that have changed in some ranges since a snapshot, as they were in it. For a range of an index,
-   * these are the items whose entries in it have changed.
+   * these are the items whose entries in it have changed. A transaction that has moved on to staged writes does not get
+   * the items of the entries that those have removed.
    *
    * @param scanned The ranges of one map that the caller has just scanned.
    */

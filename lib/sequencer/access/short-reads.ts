@@ -48,6 +48,8 @@ const RESULT_BYTES_MAX = 1024 * 1024;
 const SPARE_COUNT = 4;
 /** A transaction that runs out of cached rows reads this many for those that wait behind it. */
 const AHEAD_COUNT = 64;
+/** It waits only this long for them, because one that it does not need may be unavailable. */
+const AHEAD_MS_MAX = 100;
 const NONE: readonly never[] = [];
 
 interface ShortReadsOptions {
@@ -158,7 +160,10 @@ export class ShortReads {
       after: positionOf(request, key),
       count: request.count + AHEAD_COUNT,
     };
-    await this.listMissed(ahead, 0, undefined, settings).catch(() => null);
+    await Promise.race([
+      this.listMissed(ahead, 0, undefined, settings).catch(() => null),
+      this.options.environmentOf().time.sleep(AHEAD_MS_MAX, true),
+    ]);
   }
 
   listCached(

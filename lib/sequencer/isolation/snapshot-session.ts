@@ -171,7 +171,7 @@ export class SnapshotSession {
     return state === null ? this.fail(rangeOfKey(key), 'item') : (state ?? null);
   }
 
-  /** True if the last write of a key or an entry removes it, and {@link replacedIn} would now account for its item. */
+  /** True if a key or an entry has been removed since the snapshot, and {@link replacedIn} would now account for its item. */
   isRemoved(key: RecordKey): boolean {
     const { history } = this.context;
     const reader = this.reader!;

@@ -175,7 +175,8 @@ export class Pipeline {
   }
 
   /** Merges the open batches among a change's conflicts, or returns a new one if that would exceed a limit. */
-  private batchFor({ writes, settings, isContended }: Change, conflicts: readonly Batch[]): Batch {
+  private batchFor(change: Change, conflicts: readonly Batch[]): Batch {
+    const { writes, settings } = change;
     const open = conflicts.filter(({ state }) => state === 'open');
     let [itemCount, changeCount, ownBytes] = [0, 1, 0];
     for (const { location, write } of writes) {
@@ -193,14 +194,14 @@ export class Pipeline {
       itemCount <= GROUP_COUNT_MAX &&
       changeCount <= BATCH_CHANGE_COUNT_MAX &&
       bytes <= Math.min(BATCH_BYTES_MAX, this.options.watchBytesMax / 8);
-    // Writes of single items need no intent, so they must not come to depend on its partition. Transactions that
-    // take turns may, because each would otherwise wait for the fsyncs of the previous one.
-    const { isHealthy, intentPartition } = this.options;
+    // Writes of single items need no intent, so they must not come to depend on its partition.
     const addsIntent =
       itemCount > 1 &&
-      !(isContended && writes.length > 0 && isHealthy(intentPartition, settings)) &&
       writes.length <= 1 &&
-      open.every((other) => other.itemCount <= 1);
+      open.every((other) => other.itemCount <= 1) &&
+      !(
+        this.acceptsIntent(change) && open.every(({ changes }) => changes.every(this.acceptsIntent))
+      );
     const mayJoin =
       open.length > 0 &&
       fits &&
@@ -213,6 +214,13 @@ export class Pipeline {
     if (mayJoin && open.length > 1) this.merge(batch, open.slice(1));
     return batch;
   }
+
+  /** Without a shared intent, each of the transactions that take turns would wait for the previous one's fsyncs. */
+  private readonly acceptsIntent = ({ isContended, writes, settings }: Change): boolean => {
+    const { isHealthy, intentPartition } = this.options;
+    if (!isContended || !isHealthy(intentPartition, settings)) return false;
+    return writes.every(({ location }) => isHealthy(location.partition, settings));
+  };
 
   private merge(batch: Batch, others: readonly Batch[]): void {
     for (const other of others) {

@@ -37,13 +37,25 @@ export const pipelineMutants: readonly Mutant[] = [
     'first-row-commits-alone',
     'transactions that take different rows commit one at a time',
     'share commits',
-    [pipeline, 'isContended && writes.length > 0', 'false'],
+    [pipeline, 'this.acceptsIntent(change)', 'false'],
   ),
   firstRows(
     'first-row-forgets-removal',
     'a transaction does not depend on the removal of an entry that it skips',
     'removal then fails',
     [session, 'else if (seen.change) this.seen.add(seen.change);'],
+  ),
+  firstRows(
+    'first-row-awaits-later-rows',
+    'a transaction waits for a row that it does not need',
+    'only read ahead',
+    ['lib/sequencer/access/short-reads.ts', 'AHEAD_MS_MAX = 100', 'AHEAD_MS_MAX = 100_000'],
+  ),
+  firstRows(
+    'first-row-involves-plain-write',
+    'a plain write comes to depend on an intent',
+    'shares no intent',
+    [pipeline, 'changes.every(this.acceptsIntent)', 'true'],
   ),
   turns(
     'pipeline-never-delays',

@@ -313,7 +313,7 @@ for (const factor of [2, 5]) {
   burstTest(
     `arrivals at ${factor} times the capacity are shed, and useful work continues`,
     async (t, { cluster, numbers, limitWrites, timed }) => {
-      const serviceMs = 200;
+      const serviceMs = 100;
       limitWrites(serviceMs);
       const calls: ReturnType<typeof timed>[] = [];
       const offer = async (load: number, durationMs: number) => {

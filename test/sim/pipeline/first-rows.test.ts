@@ -1,7 +1,7 @@
 /** Tests transactions that each take the first row of a range, as when buyers take the next free seat. */
 
 import test from 'ava';
-import { mapPrefix } from '../../../lib/core/base/address.ts';
+import { mapPrefix, type RequestId } from '../../../lib/core/base/address.ts';
 import { keyAt, rowsUpTo, upTo } from '../../helpers/isolation/tuned-cluster.ts';
 import { openPipeline, outcomesOf, WRITE_MS } from './fixture.ts';
 
@@ -72,4 +72,44 @@ test('a transaction runs again if it has skipped an entry whose removal then fai
   script(mapPrefix('rows') + keyAt(2), 'failed');
   t.is((await run(() => inOrder(take, note)))[0], 'failed');
   t.is(await run(() => numbers.get('next')), 2);
+});
+
+test('a row that is removed and added again is still the first', async (t) => {
+  const { asWriter, rows, inOrder, run } = await openSeats(true, false);
+  const moveTo = (value: number) => () =>
+    asWriter(async (tx) => {
+      const seat = await tx.map(rows).first({ index: 'value', gte: 0 });
+      await tx.map(rows).set(keyAt(2), { value });
+      return seat!.value.value;
+    });
+  t.deepEqual(await run(() => inOrder(moveTo(-1), moveTo(2), moveTo(-1))), [2, 3, 2]);
+});
+
+test('transactions do not wait for an unavailable row that they only read ahead', async (t) => {
+  const { cluster, rows, takeMany, nextKeys, script, run, time, environment } = await openSeats(
+    true,
+    false,
+  );
+  await takeMany(58);
+  const stalled = mapPrefix('rows') + keyAt(110);
+  script(stalled, 'in doubt');
+  const update = outcomesOf([rows.update(keyAt(110), () => ({ value: 110, note: '' }))]);
+  await cluster.run(WRITE_MS / 2);
+  const { client } = environment;
+  const { startPut } = client;
+  client.startPut = (...request) =>
+    request[1] === stalled ? (0 as RequestId) : startPut(...request);
+  t.deepEqual(await run(() => update), ['in doubt']);
+  const startMs = time.nowMs;
+  t.deepEqual((await takeMany(12)).sort(), nextKeys(70).slice(58));
+  t.true(time.nowMs - startMs < 20 * WRITE_MS);
+});
+
+test('a plain update shares no intent with a transaction that writes one other item', async (t) => {
+  const { asWriter, numbers, inOrder, sent, run } = await openPipeline({ isCached: true });
+  const update = () => numbers.update('a', (value) => value! + 1);
+  const copy = () =>
+    asWriter(async (tx) => tx.map(numbers).set('c', (await tx.map(numbers).get('a'))!));
+  await run(() => inOrder(update, update, copy));
+  t.deepEqual(sent, ['a', 'a', 'c']);
 });
