@@ -72,7 +72,7 @@ export const indexQueryMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'lib/sequencer/access/short-reads.ts',
-        replace: 'listing = { ...listing, states };',
+        replace: 'listing = { ...listing, states: snapshots.replacedIn(session, ...reads) };',
         by: '',
       },
     ],
