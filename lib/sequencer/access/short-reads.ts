@@ -97,56 +97,68 @@ export class ShortReads {
   }
 
   /** See `IsolationAccess.list`. */
-  async list(
+  list(request: ListRequest, session: number, settings: RequestSettings): Promise<ListResult> {
+    return session === 0
+      ? this.listCurrent(request, settings)
+      : this.listInSession(request, session, settings);
+  }
+
+  private async listCurrent(request: ListRequest, settings: RequestSettings): Promise<ListResult> {
+    const cached = this.listCached(request, settings, undefined, RESULT_BYTES_MAX);
+    if (cached === null) return this.listMissed(request, 0, undefined, settings);
+    const pause = this.onListed(request, cached);
+    if (pause !== null) await pause;
+    return cached;
+  }
+
+  /** Transactions that each take the first row of a range, such as a free seat, skip the rows that others have taken. */
+  private async listInSession(
     request: ListRequest,
     session: number,
-
     settings: RequestSettings,
   ): Promise<ListResult> {
     const { snapshots } = this.options.sequencer;
-    const asOfMs = session === 0 ? undefined : snapshots.timeOf(session);
-    const contending = session === 0 ? null : snapshots.contending(session);
-    // Transactions that each take the first row of a range, such as a free seat, skip the rows that others have taken.
-    let skipped = null as RecordKey | null;
-    const skips = (key: RecordKey): boolean => {
+    const asOfMs = snapshots.timeOf(session);
+    const contending = snapshots.contending(session);
+    let lastRemoved = null as RecordKey | null;
+    const recordIfRemoved = (key: RecordKey): boolean => {
       const isRemoved = contending!.isRemoved(key);
-      if (isRemoved) skipped = key;
+      if (isRemoved) lastRemoved = key;
       return isRemoved;
     };
     const readCache = () =>
-      this.listCached(request, settings, asOfMs, RESULT_BYTES_MAX, contending && skips);
+      this.listCached(request, settings, asOfMs, RESULT_BYTES_MAX, contending && recordIfRemoved);
     const cached = readCache();
     let listing =
       cached ??
       (await this.listMissed(request, session, asOfMs, settings).finally(
         snapshots.beginCall(session),
       ));
-    if (listing === null) return listing;
-    if (session !== 0) {
-      let reads = readsOf(request, listing);
-      if (snapshots.mayWait(session))
-        await new Promise((resolve, reject) =>
-          run(snapshots.awaitTurns(session, ...reads), resolve, reject),
-        ).finally(snapshots.beginCall(session));
-      contending?.catchUp(...reads);
-      // A removal can be withdrawn, so nothing may be awaited between skipping its row and collecting the states.
-      if (
-        contending &&
-        (skipped !== null || listing.rows.some(({ listed }) => skips(listed.key)))
-      ) {
-        listing = readCache();
-        if (listing === null) {
-          await this.readAhead(request, skipped!, settings).finally(snapshots.beginCall(session));
-          listing = readCache();
-        }
-        if (listing === null) return listing;
-        reads = readsOf(request, listing);
-      }
-      listing = { ...listing, states: snapshots.replacedIn(session, ...reads) };
+    if (listing === null) return null;
+    let reads = readsOf(request, listing);
+    if (snapshots.mayWait(session))
+      await new Promise((resolve, reject) =>
+        run(snapshots.awaitTurns(session, ...reads), resolve, reject),
+      ).finally(snapshots.beginCall(session));
+    if (contending !== null) {
+      contending.catchUp(...reads);
+      lastRemoved ??=
+        listing.rows.find(({ listed }) => contending.isRemoved(listed.key))?.listed.key ?? null;
     }
+    // A removal can be withdrawn, so nothing may be awaited between skipping its row and collecting the states.
+    if (lastRemoved !== null) {
+      listing = readCache();
+      if (listing === null) {
+        await this.readAhead(request, lastRemoved, settings).finally(snapshots.beginCall(session));
+        listing = readCache();
+      }
+      if (listing === null) return null;
+      reads = readsOf(request, listing);
+    }
+    const states = snapshots.replacedIn(session, ...reads);
     const pause = cached && this.onListed(request, cached);
     if (pause !== null) await pause;
-    return listing;
+    return { ...listing, states };
   }
 
   /** Fills the cache with the rows after a key. If that fails, the caller's own scan reports the error. */

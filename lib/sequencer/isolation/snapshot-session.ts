@@ -134,6 +134,7 @@ export class SnapshotSession {
   catchUp(ranges: readonly KeyRange[], items: readonly ItemLocation[]): void {
     if (!this.followsStaging) return;
     const { history } = this.context;
+    this.checkOpen();
     const reader = this.reader!;
     if (
       !items.some(({ recordKey }) => history.hasUnseen(reader, recordKey)) &&
@@ -174,10 +175,11 @@ export class SnapshotSession {
   /** True if a key or an entry has been removed since the snapshot, and {@link replacedIn} would now account for its item. */
   isRemoved(key: RecordKey): boolean {
     const { history } = this.context;
+    this.checkOpen();
     const reader = this.reader!;
-    const last = history.changesOf(reader, key).at(-1);
-    if (last === undefined || last.isVoid || last.afterMs !== ABSENT_MS) return false;
-    return last.isSent || history.lastSeen(reader, key) === last;
+    const write = history.changesOf(reader, key).at(-1);
+    if (write === undefined || write.isVoid || write.afterMs !== ABSENT_MS) return false;
+    return write.isSent || history.lastSeen(reader, key) === write;
   }
 
   /** Returns an item of the snapshot, given one that was read from the current state. */

@@ -72,8 +72,8 @@ export const indexQueryMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'lib/sequencer/access/short-reads.ts',
-        replace: 'listing = { ...listing, states: snapshots.replacedIn(session, ...reads) };',
-        by: '',
+        replace: 'return { ...listing, states };',
+        by: 'return listing;',
       },
     ],
     test: { file: suite, title: 'random queries in a snapshot' },

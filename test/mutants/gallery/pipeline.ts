@@ -31,7 +31,7 @@ export const pipelineMutants: readonly Mutant[] = [
     'first-row-is-not-skipped',
     'a transaction scans the nodes for the next free row',
     'scan no nodes',
-    [session, 'return last.isSent || history.lastSeen(reader, key) === last;', 'return false;'],
+    [session, 'return write.isSent || history.lastSeen(reader, key) === write;', 'return false;'],
   ),
   firstRows(
     'first-row-commits-alone',
