@@ -1,5 +1,5 @@
 /** Mutants that make a request fail or wait although its keys have a responsive quorum. */
-import type { Mutant } from '../mutant.ts';
+import { detectedIn, type Mutant } from '../mutant.ts';
 
 const pipeline = 'lib/sequencer/pipeline/pipeline.ts';
 const failover = 'lib/api/client/failover.ts';
@@ -103,4 +103,10 @@ export const availabilityMutants: readonly Mutant[] = [
     ],
     test: { file: 'test/unit/request/read-coordinator.test.ts', title: 'fewer than PR' },
   },
+  detectedIn('sim/swarm')(
+    'liveness-uses-old-ring',
+    'the checker expects a quorum from nodes that have left the ring',
+    'judged by the new ring',
+    ['lib/sim/swarm/liveness.ts', ' || !hasQuorum()'],
+  ),
 ];
