@@ -29,8 +29,8 @@ interface Size {
 
 export const WARM_UP_ROUNDS = 2;
 
-/** A warm turn repeats its queries this many times, because a single pass is too short to time. */
-const WARM_PASS_COUNT = 5;
+/** A turn of repeated queries runs them this many times, because a single pass is too short to time. */
+const PASS_COUNT = 5;
 
 /** Returns a series whose arguments differ from those of all other rows and rounds. */
 function seriesOf(row: RowName, round: number, scale: number): Series {
@@ -98,8 +98,8 @@ export async function measureRow(
   });
   const series = seriesOf(row, 0, scale);
   const { calls } = series;
-  const passes = calls > 1 ? WARM_PASS_COUNT : 1;
-  const warm = isYcsbRow(row)
+  const passes = calls > 1 ? PASS_COUNT : 1;
+  const repeated = isYcsbRow(row)
     ? undefined
     : await alternate(row, sides, roundCount, (side) => side.takeTurn({ ...series, passes }));
   return sides.map((side) => {
@@ -114,8 +114,8 @@ export async function measureRow(
       perSecond: (1000 * calls) / perTurn(fresh, 'elapsedMs'),
       messages: perTurn(fresh, 'messages') / calls,
       coldCpuMicros: cold.get(side),
-      warmCpuMicros: warm && perTurn(warm, 'cpuMicros') / (passes * calls),
-      warmMessages: warm && perTurn(warm, 'messages') / (passes * calls),
+      warmCpuMicros: repeated && perTurn(repeated, 'cpuMicros') / (passes * calls),
+      warmMessages: repeated && perTurn(repeated, 'messages') / (passes * calls),
     };
   });
 }

@@ -19,8 +19,8 @@ interface Reads {
   perform(shop: Shop, index: number): Promise<unknown>;
 }
 
-/** A warm round repeats its series this many times, because a single pass is too short to time. */
-const WARM_PASS_COUNT = 3;
+/** A round of repeated reads runs them this many times, because a single pass is too short to time. */
+const PASS_COUNT = 3;
 const IN_FLIGHT = 8;
 const WRITES_BETWEEN_COUNTS = 100;
 
@@ -96,8 +96,8 @@ function measureCold(shop: Shop, { count, perform }: Reads): Promise<RowResult> 
   return measureOnce((index) => perform(shop, index), { first: 0, count, inFlight: 1 });
 }
 
-function measureWarm(shop: Shop, { count, perform }: Reads): Promise<RowResult> {
-  return measureRounds((index) => perform(shop, index % count), { count: WARM_PASS_COUNT * count });
+function measureRepeated(shop: Shop, { count, perform }: Reads): Promise<RowResult> {
+  return measureRounds((index) => perform(shop, index % count), { count: PASS_COUNT * count });
 }
 
 /** Each of these rows is a stage of its own, which opens and closes its store. */
@@ -128,9 +128,9 @@ const openStoreRows: Record<OpenStoreRow, (shop: Shop) => Promise<RowResult>> = 
   'cold-customer-page': (shop) => measureCold(shop, reads.customerPage),
   'cold-newest-page': (shop) => measureCold(shop, reads.newestPage),
   'cold-revenue': (shop) => measureOnce(() => revenueIn(shop, months[0]!)),
-  get: (shop) => measureWarm(shop, reads.get),
-  'customer-page': (shop) => measureWarm(shop, reads.customerPage),
-  'newest-page': (shop) => measureWarm(shop, reads.newestPage),
+  get: (shop) => measureRepeated(shop, reads.get),
+  'customer-page': (shop) => measureRepeated(shop, reads.customerPage),
+  'newest-page': (shop) => measureRepeated(shop, reads.newestPage),
   revenue: (shop) => measureRounds(() => revenueIn(shop, months[0]!)),
   checkout: (shop) =>
     measureRounds((index) => shop.checkOut(newOrder(`new-${index}`, index)), {

@@ -15,7 +15,7 @@ test.serial('the query benchmark gets the results of SQLite in every row', async
   );
 });
 
-test.serial('only the warm rounds of the query benchmark repeat their keys', async (t) => {
+test.serial('only the last rounds of the query benchmark repeat their keys', async (t) => {
   const small = ['--records', '1000', '--scale', '0.005', '--rounds', '1', '--json'];
   const { rows } = JSON.parse(await run('queries/main.ts', 'get', ...small));
   const [sqlite, own] = rows.get;
