@@ -35,7 +35,8 @@ for (const [name, { description }] of Object.entries(scenarios)) {
 }
 
 /** One short trial of the cases in the CPU time table of `docs/benchmark.md`. */
-const DEFAULT_ARGUMENTS = 'cost web-full job-1 job-50 --no-floor --trials 1 --rounds 4';
+const DEFAULT_ARGUMENTS =
+  'cost web-full web-shared-full job-1 job-50 --no-floor --trials 1 --rounds 4';
 
 const usage = `Usage: npm run bench -- [NAME] [options]
 
