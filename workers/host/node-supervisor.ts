@@ -27,6 +27,7 @@ import {
 import type { LostStore } from '../../lib/core/runtime/host.ts';
 import { haveAllWrites } from '../../lib/core/runtime/loss-tolerance.ts';
 import { setTimeout } from '../system/host-time.ts';
+import { ioThreadLimitOf, ioThreads } from '../system/io-threads.ts';
 import { canceledStartError } from '../transport/control.ts';
 import type {
   ClosedNode,
@@ -168,8 +169,11 @@ export class NodeSupervisor {
     );
     // A delay of 0 is also sent, because the thread may remember an earlier node with this address.
     if (phase.current === 'open') threads.notify(thread, [], 'slowDisk', address, node.diskDelayMs);
+    const ioThreadLimit = ioThreadLimitOf(this.options.config, directory.directories.areSeveral);
+    ioThreads.raiseLimit(ioThreadLimit);
     const started = thread.control.call('startNode', {
       ...store,
+      ioThreadLimit,
       corruption,
       membership: encodeOnce(latest),
       arePaused: areTransfersPaused,

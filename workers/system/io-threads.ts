@@ -7,11 +7,15 @@
  */
 import fs from 'node:fs';
 import { Worker } from 'node:worker_threads';
+import { type ClusterConfig, threadCountOf } from '../../lib/core/config/cluster-config.ts';
 import { clearTimeout, type HostTimer, setDeadline, setTimeout } from './host-time.ts';
 import { countAvailableFiles } from './open-files.ts';
 
-/** At this limit, calls queue. Each file has at most one call in flight, which bounds the queue. */
+/** With two threads, one long call, such as the fsync of a checkpoint, does not delay all others. */
+const THREAD_COUNT_MIN = 2;
 const THREAD_COUNT_MAX = 16;
+/** A thread needs about 10 MiB, and the threads may take an eighth of the memory budget. */
+const BUDGET_BYTES_PER_THREAD = 80 * 2 ** 20;
 const GROWTH_DELAY_MS = 5;
 const IDLE_MS = 5000;
 /** A thread's event loop needs descriptors, and must not take the last ones of the process. */
@@ -66,10 +70,29 @@ interface IoThread {
   idleTimer?: HostTimer;
 }
 
+/**
+ * Returns the number of I/O threads that each thread of a cluster may start. A stalled disk fills the pool with
+ * the cluster's own fsyncs, and then occupies every permitted thread, so the number must fit the memory budget.
+ * Several directories are exempt, because calls that hang on one disk must leave threads for the other disks.
+ */
+export function ioThreadLimitOf(config: ClusterConfig, hasSeveralDirectories: boolean): number {
+  if (hasSeveralDirectories) return THREAD_COUNT_MAX;
+  const count = config.limits.memoryBytesMax / BUDGET_BYTES_PER_THREAD / threadCountOf(config);
+  return Math.min(THREAD_COUNT_MAX, Math.floor(count));
+}
+
 class IoThreads {
+  /** At this limit, calls queue. Each file has at most one call in flight, which bounds the queue. */
+  private countMax = THREAD_COUNT_MIN;
   private threads: IoThread[] = [];
   private readonly queue: Call[] = [];
   private isGrowthScheduled = false;
+
+  /** Permits more threads. The limit never falls, because several clusters can share this thread. */
+  raiseLimit(count: number): void {
+    this.countMax = Math.max(this.countMax, count);
+    this.dispatch();
+  }
 
   /** Runs the synchronous variant of a function of `node:fs`. */
   call<T = void>(name: CallName, args: readonly unknown[], state?: CallState): Promise<T> {
@@ -95,7 +118,7 @@ class IoThreads {
 
   private scheduleGrowth(): void {
     const { threads } = this;
-    if (this.isGrowthScheduled || threads.length >= THREAD_COUNT_MAX) return;
+    if (this.isGrowthScheduled || threads.length >= this.countMax) return;
     if (threads.some(({ isReady }) => !isReady)) return;
     this.isGrowthScheduled = true;
     const [first] = this.queue;

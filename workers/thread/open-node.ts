@@ -12,6 +12,7 @@ import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import { lossOf, mayBeCorrupt } from '../../lib/core/store/opening.ts';
 import { type NodeStore, type NodeStoreOptions, openStoreSteps } from '../store/open-store.ts';
 import { performance } from '../system/host-time.ts';
+import { ioThreads } from '../system/io-threads.ts';
 import type {
   NodeStart,
   StoreProgress,
@@ -63,6 +64,7 @@ export function* openNode(
   isSecond = false,
 ): DiskSteps<{ store: NodeStore; actor: Node }> {
   signal.throwIfAborted();
+  ioThreads.raiseLimit(start.ioThreadLimit ?? 0);
   const { address } = start.node;
   const { task, rings, needsOtherThread } = environment;
   const isSuspect = start.isSuspect || isSecond;

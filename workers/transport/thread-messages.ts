@@ -146,6 +146,8 @@ export interface NodeStart {
   readonly isOpening?: boolean;
   /** True if the thread serves no other node, so it opens the store without pauses. @default false */
   readonly mayBlock?: boolean;
+  /** The number of I/O threads that the node's thread may start. @default unchanged */
+  readonly ioThreadLimit?: number;
   /** The read gate and this node's part of the read cache, or `null` if no memory is shared. */
   readonly memory: SharedMemory | null;
 }

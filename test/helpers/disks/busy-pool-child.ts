@@ -13,6 +13,7 @@ import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
 import { BackgroundFsync } from '../../../workers/store/background-fsync.ts';
 import { ReplacementFile } from '../../../workers/store/replacement-file.ts';
 import { publishInBackground } from '../../../workers/system/background-publish.ts';
+import { setDeadline } from '../../../workers/system/host-time.ts';
 import { ioThreads } from '../../../workers/system/io-threads.ts';
 import { threadPool } from '../../../workers/system/thread-pool.ts';
 import { Disk } from '../../../workers/wal/disk.ts';
@@ -26,6 +27,8 @@ const [scenario, root] = process.argv.slice(2) as [string, string];
 const file = path.join(root, 'file');
 const dataDir = path.join(root, 'data');
 const options = { nodes: 3, threads: 1, partitions: 8, requestTimeoutMs: 30_000 };
+const onThreeDisks = { nodes: [...'abc'].map((id) => ({ id, folder: path.join(root, id) })) };
+const smallBudget = { limits: { memoryBytesMax: 160 * 2 ** 20 } };
 
 /** Returns a FIFO, which blocks every reader's open until `release` is called. */
 function createFifo(): { name: string; release: () => void } {
@@ -82,6 +85,13 @@ async function useCluster(given: ClusterOptions): Promise<void> {
   await cluster.close();
 }
 
+async function syncBesideHangingCalls(given: ClusterOptions): Promise<void> {
+  await Cluster.open({ ...options, ...given });
+  blockPool();
+  for (const _ of [1, 2]) void ioThreads.call('open', [createFifo().name, 'r']);
+  assert.equal(await sync(new FileSyncer(fs.openSync(file, 'w'), file)), null);
+}
+
 /** Asserts that the warning about a forgotten cluster comes only after `work`, which spans several checks. */
 async function warnsAfter(work: (endMs: number) => Promise<unknown>): Promise<void> {
   await Cluster.open({ ...options, dataDir });
@@ -95,7 +105,7 @@ const hash = (): Promise<Buffer> => promisify(pbkdf2)('password', 'salt', 100_00
 const scenarios: Record<string, () => Promise<unknown>> = {
   worker: () => useCluster({ dataDir }),
   inline: () => useCluster({ dataDir, threads: 0 }),
-  disks: () => useCluster({ nodes: [...'abc'].map((id) => ({ id, folder: path.join(root, id) })) }),
+  disks: () => useCluster(onThreeDisks),
 
   async threadRestart() {
     const started = once(process, 'worker');
@@ -143,10 +153,27 @@ const scenarios: Record<string, () => Promise<unknown>> = {
     await cluster.close();
   },
 
-  async hanging() {
-    blockPool();
-    for (const _ of [1, 2]) void ioThreads.call('open', [createFifo().name, 'r']);
-    assert.equal(await sync(new FileSyncer(fs.openSync(file, 'w'), file)), null);
+  hanging: () => syncBesideHangingCalls({ dataDir }),
+  hangingDisk: () => syncBesideHangingCalls({ ...onThreeDisks, ...smallBudget }),
+
+  async budget() {
+    await (await Cluster.open({ ...options, ...smallBudget, dataDir })).close();
+    const fifos = Array.from({ length: 6 }, createFifo);
+    let [startedCount, readyCount] = [0, 0];
+    process.on('worker', (worker) => {
+      startedCount++;
+      worker.once('message', () => readyCount++);
+    });
+    const calls = fifos.map(({ name }) => ioThreads.call('open', [name, 'r']));
+    // Timers fire in order, so each of these follows the timer that would start another thread.
+    for (let seenCount = -1; seenCount < startedCount; ) {
+      await until(() => readyCount === startedCount);
+      seenCount = startedCount;
+      await new Promise<void>((resolve) => setDeadline(resolve, 50));
+    }
+    assert(startedCount <= 2, `${startedCount} threads have started`);
+    for (const { release } of fifos) release();
+    await Promise.all(calls);
   },
 
   async lateError() {

@@ -764,6 +764,19 @@ export const storeMutants: readonly Mutant[] = [
     test: { file: 'test/property/store/sorted-index.test.ts', title: 'large object buffer' },
   },
   {
+    id: 'io-threads-ignore-budget',
+    bug: 'a stalled disk starts more I/O threads than a small container can hold',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'workers/system/io-threads.ts',
+        replace: 'threads.length >= this.countMax',
+        by: 'threads.length >= THREAD_COUNT_MAX',
+      },
+    ],
+    test: { file: 'test/threads/disks/busy-pool.test.ts', title: 'as the memory budget allows' },
+  },
+  {
     id: 'scheduler-ignores-admission',
     bug: 'background steps keep their full share of the thread while requests are slow',
     checkers: ['test'],
