@@ -16,6 +16,8 @@ const LEAF_BITS = 7;
 /** A leaf is split when it reaches this number of entries. */
 const LEAF_COUNT = 1 << LEAF_BITS;
 const SLOT_MASK = LEAF_COUNT - 1;
+/** A search tries the last slot and one of its neighbors before it bisects a leaf. */
+const GUESS_COUNT = 2;
 
 /** The prefix length of a leaf that may span several sections, and has no abbreviations. */
 const NO_PREFIX = -1;
@@ -41,8 +43,8 @@ interface Leaf extends StoredKey {
   prefixLength: number;
   /** True if a split has narrowed the range, so that the prefix may have become longer. */
   isNarrowed: boolean;
-  /** The slot after the last insert. A search starts there, because keys often arrive in order. */
-  nextSlot: number;
+  /** The result of the last search. The next one starts there, because keys often repeat or arrive in order. */
+  lastSlot: number;
 }
 
 /**
@@ -81,7 +83,6 @@ export class SortedIndex {
     leaf.isNarrowed = false;
     const slot = this.findSlot(leaf, keyspaceId, key);
     const word = 2 * slot;
-    leaf.nextSlot = slot + 1;
     leaf.words.copyWithin(word + 2, word, 2 * leaf.count);
     leaf.words[word] = abbreviate(key, leaf.prefixLength);
     leaf.words[word + 1] = entry;
@@ -172,8 +173,8 @@ export class SortedIndex {
     const { words } = leaf;
     const abbreviation = abbreviate(key, leaf.prefixLength);
     let low = 0;
-    for (let high = leaf.count, guess = leaf.nextSlot - 1; low < high; guess++) {
-      const isGuess = guess <= leaf.nextSlot && guess >= low && guess < high;
+    for (let high = leaf.count, guess = leaf.lastSlot, step = 0; low < high; step++) {
+      const isGuess = step < GUESS_COUNT && guess >= low && guess < high;
       const middle = isGuess ? guess : (low + high) >>> 1;
       const other = words[2 * middle]!;
       const isLess =
@@ -182,7 +183,9 @@ export class SortedIndex {
           : other < abbreviation;
       if (isLess) low = middle + 1;
       else high = middle;
+      guess += isLess ? 1 : -1;
     }
+    leaf.lastSlot = low;
     return low;
   }
 
@@ -243,7 +246,7 @@ function createLeaf(keyspaceId: KeyspaceId, key: RecordKey, prefixLength: number
     count: 0,
     prefixLength,
     isNarrowed: true,
-    nextSlot: 0,
+    lastSlot: 0,
   };
 }
 

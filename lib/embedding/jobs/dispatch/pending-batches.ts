@@ -6,7 +6,12 @@
  * Invariant: no job of a batch is claimed while an earlier job of that batch may still be stored.
  */
 
-import { createItem, environmentOf, type Maps } from '../../../api/map/internal.ts';
+import {
+  type ClusterMap,
+  createItem,
+  environmentOf,
+  type Maps,
+} from '../../../api/map/internal.ts';
 import { show } from '../../../core/base/check.ts';
 import { FailureStreak } from '../../../core/base/failure-streak.ts';
 import { indefinite } from '../../../core/errors.ts';
@@ -16,11 +21,15 @@ import type { AddRequest } from './protocol.ts';
 /** The prefix of the name under which the jobs of a pending batch are blocked. */
 export const BATCH_PREFIX = 'batch ';
 
+const OPEN_MAP_COUNT_MAX = 256;
+
 export class PendingBatches {
   private readonly maps: Maps;
   private readonly onEnded: (name: string) => void;
   private readonly names = new Set<string>();
   private readonly namesById = new Map<string, string>();
+  /** The maps of recently used queues. Batches are small, so opening a map for each is expensive. */
+  private readonly openMaps = new Map<string, ClusterMap<unknown>>();
   private batchCount = 0;
 
   /** @param onEnded Called with the name of a batch whose jobs can now be claimed. */
@@ -38,7 +47,7 @@ export class PendingBatches {
 
   /** @throws {RingletError} An error that is definite only if no job was stored. */
   async add({ queue, jobs }: AddRequest, timeoutMs: number): Promise<null> {
-    const map = this.maps.map(queue);
+    const map = this.mapOf(queue);
     const name = BATCH_PREFIX + this.batchCount++;
     this.names.add(name);
     for (const [id] of jobs) this.namesById.set(id, name);
@@ -65,5 +74,14 @@ export class PendingBatches {
     if (failures.length === 0) return null;
     const { error } = failures[0]!;
     throw failures.length === jobs.length && unknownIds.length === 0 ? error : indefinite(error);
+  }
+
+  private mapOf(queue: string): ClusterMap<unknown> {
+    const { openMaps } = this;
+    if (!openMaps.has(queue)) {
+      if (openMaps.size >= OPEN_MAP_COUNT_MAX) openMaps.clear();
+      openMaps.set(queue, this.maps.map(queue));
+    }
+    return openMaps.get(queue)!;
   }
 }
