@@ -14,6 +14,7 @@ import { isRingletError, problemOf, quote } from '../../lib/core/errors.ts';
 import type { DirectoryProblem } from '../../lib/core/runtime/host.ts';
 import { reportsReadError } from '../store/store-errors.ts';
 import { hostTime } from '../system/host-time.ts';
+import { ioThreads, THREAD_COUNT_MAX } from '../system/io-threads.ts';
 import { readRetryDelaysMs } from '../system/read-retries.ts';
 import {
   type ClusterFile,
@@ -74,6 +75,8 @@ export async function probeCluster(names: readonly string[]): Promise<void> {
     const visit = async (directory: string): Promise<void> => {
       if (visited.has(directory)) return;
       visited.add(directory);
+      // The probes of a disk that hangs must leave threads for those of the other disks.
+      if (visited.size > 1) ioThreads.raiseLimit(THREAD_COUNT_MAX);
       await probeReads(directory);
       const { file } = await examineWithRetries(directory);
       isFound ||= file !== null;

@@ -1,8 +1,8 @@
 /**
  * Worker threads that run blocking file system calls while libuv's pool is congested (`thread-pool.ts`).
  *
- * The first call starts a thread. Another one starts whenever a call has waited for the others, so that a slow
- * disk does not delay the calls of other disks. Idle threads exit, and do not keep the process alive.
+ * The first call starts a thread. Up to a limit, another one starts whenever a call has waited for the others, so
+ * that a slow disk does not delay the calls of other disks. Idle threads exit, and do not keep the process alive.
  * If no thread can start, the calls block the caller's thread instead.
  */
 import fs from 'node:fs';
@@ -13,8 +13,8 @@ import { countAvailableFiles } from './open-files.ts';
 
 /** With two threads, one long call, such as the fsync of a checkpoint, does not delay all others. */
 const THREAD_COUNT_MIN = 2;
-const THREAD_COUNT_MAX = 16;
-/** A thread needs about 10 MiB, and the threads may take an eighth of the memory budget. */
+export const THREAD_COUNT_MAX = 16;
+/** A thread needs about 10 MiB, so those of the nodes' threads take an eighth of the budget, or the minimum. */
 const BUDGET_BYTES_PER_THREAD = 80 * 2 ** 20;
 const GROWTH_DELAY_MS = 5;
 const IDLE_MS = 5000;
@@ -73,7 +73,7 @@ interface IoThread {
 /**
  * Returns the number of I/O threads that each thread of a cluster may start. A stalled disk fills the pool with
  * the cluster's own fsyncs, and then occupies every permitted thread, so the number must fit the memory budget.
- * Several directories are exempt, because calls that hang on one disk must leave threads for the other disks.
+ * A cluster with several directories is exempt, because a disk that hangs must leave threads for the others.
  */
 export function ioThreadLimitOf(config: ClusterConfig, hasSeveralDirectories: boolean): number {
   if (hasSeveralDirectories) return THREAD_COUNT_MAX;

@@ -85,11 +85,9 @@ async function useCluster(given: ClusterOptions): Promise<void> {
   await cluster.close();
 }
 
-async function syncBesideHangingCalls(given: ClusterOptions): Promise<void> {
-  await Cluster.open({ ...options, ...given });
+function blockPoolAndTwoThreads(): void {
   blockPool();
   for (const _ of [1, 2]) void ioThreads.call('open', [createFifo().name, 'r']);
-  assert.equal(await sync(new FileSyncer(fs.openSync(file, 'w'), file)), null);
 }
 
 /** Asserts that the warning about a forgotten cluster comes only after `work`, which spans several checks. */
@@ -153,8 +151,17 @@ const scenarios: Record<string, () => Promise<unknown>> = {
     await cluster.close();
   },
 
-  hanging: () => syncBesideHangingCalls({ dataDir }),
-  hangingDisk: () => syncBesideHangingCalls({ ...onThreeDisks, ...smallBudget }),
+  async hanging() {
+    await Cluster.open({ ...options, dataDir, limits: { memoryBytesMax: 2 ** 30 } });
+    blockPoolAndTwoThreads();
+    assert.equal(await sync(new FileSyncer(fs.openSync(file, 'w'), file)), null);
+  },
+
+  async hangingDisk() {
+    blockPoolAndTwoThreads();
+    const cluster = await Cluster.open({ ...options, ...onThreeDisks, ...smallBudget });
+    assert.equal(await cluster.map('m').add('k', 1), true);
+  },
 
   async budget() {
     await (await Cluster.open({ ...options, ...smallBudget, dataDir })).close();

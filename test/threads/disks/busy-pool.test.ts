@@ -22,7 +22,7 @@ const titles = {
   takeover: 'a process takes over from a killed host while the pool is blocked',
   free: 'opening a cluster starts no I/O thread if the pool is free',
   hanging: 'calls that hang on I/O threads do not stall the fsync of another file',
-  hangingDisk: 'with several directories, even a small budget leaves threads beside hanging calls',
+  hangingDisk: 'several directories open with a small budget while calls hang on I/O threads',
   budget: 'a stalled disk starts only as many I/O threads as the memory budget allows',
   lateError: 'the error of an abandoned fsync fails the next one',
   overlap: 'a blocking fsync fails if a concurrent one has received the error',

@@ -1,5 +1,6 @@
 /** The control methods of a thread, called within this thread. */
 import fs from 'node:fs';
+import { mock } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { MessageChannel, receiveMessageOnPort } from 'node:worker_threads';
 import test from 'ava';
@@ -13,6 +14,7 @@ import { encodeMembershipState } from '../../../lib/core/ring/membership-codec.t
 import { createMembers, createRing } from '../../../lib/core/ring/ring.ts';
 import { openNodeStore } from '../../../workers/store/open-store.ts';
 import { PAGE_SIZE } from '../../../workers/store/store-file.ts';
+import { ioThreads } from '../../../workers/system/io-threads.ts';
 import { NodeThread } from '../../../workers/thread/node-thread.ts';
 import { PROGRESS } from '../../../workers/transport/thread-messages.ts';
 import {
@@ -51,7 +53,7 @@ function openThread(storePath: string) {
   });
   const address = nodeAddress(0);
   const files = { storePath, markPath: `${storePath}.mark` };
-  const start = () =>
+  const start = (ioThreadLimit = 2) =>
     thread.startNode({
       node: { address, id: 'a', ...files, durability: 'full', writesDirectly: false, note: null },
       membership: encodeMembershipState(initialMembership(ring).state),
@@ -64,9 +66,18 @@ function openThread(storePath: string) {
       isBehind: false,
       isFounding: false,
       mayBlock: true,
+      ioThreadLimit,
     });
   return { thread, notices: notices.port1, start };
 }
+
+test("a thread applies the host's limit of I/O threads when it starts a node", async (t) => {
+  const spy = mock.method(ioThreads, 'raiseLimit');
+  const { thread, start } = openThread(`${temporaryFolder(t)}/a.db`);
+  await start(7);
+  await thread.stop();
+  t.true(spy.mock.calls.some((call) => call.arguments[0] === 7));
+});
 
 /** Together as many records as a buffer holds, or nearly so. */
 const ROW_COUNT = 13;
