@@ -94,6 +94,11 @@ test('a count that loses its history starts again [slow]', async (t) => {
   t.is(violation, null);
 });
 
+test('the checker accepts a listing that loses its history after its first item and warns [slow]', async (t) => {
+  const { violation } = await runBulkSeed(drawPlan(839), {}, ['I34']);
+  t.is(violation, null);
+});
+
 test('a listing that loses its history before its first item starts again', async (t) => {
   const { cluster, texts, warnings, delays, run } = openTuned({ historyBytesMax: 4096 });
   const fill = (letter: string) =>
