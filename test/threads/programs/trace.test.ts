@@ -118,8 +118,9 @@ test('traces show replica requests and hinted handoff, and traces and metrics ar
   const hints = handedOver.spans.filter(({ type, about }) => type === 'hint' && about === 'c');
   t.true(hints.length > 0);
   for (const { id } of hints) {
+    // A node that still considers c up tries a handoff before the restart, and repeats it later.
     t.like(
-      handedOver.spans.find(({ parent }) => parent === id),
+      handedOver.spans.find(({ parent, status }) => parent === id && status !== 'no answer'),
       { type: 'handoff', to: 'c', status: 'stored' },
     );
   }
