@@ -43,6 +43,8 @@ export interface CommandCheck extends Common {
   readonly env?: Readonly<Record<string, string>>;
   /** The checks that must pass before this one starts. Selecting it selects them too. */
   readonly needs?: readonly string[];
+  /** True if the command needs all cores, so that no other job may run beside it. */
+  readonly isExclusive?: boolean;
 }
 
 export type Check = TestCheck | MutantCheck | CommandCheck;

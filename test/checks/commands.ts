@@ -25,7 +25,7 @@ export const sweepShards = Array.from(
   (_, index) => `simulator:full-${String(index).padStart(2, '0')}`,
 );
 
-type Extras = Pick<CommandCheck, 'lock' | 'needs' | 'env'>;
+type Extras = Pick<CommandCheck, 'lock' | 'needs' | 'env' | 'isExclusive'>;
 
 /** Returns the commands of a round. Each round uses different seeds. */
 export function commandChecks(round: number): CommandCheck[] {
@@ -34,8 +34,8 @@ export function commandChecks(round: number): CommandCheck[] {
   const mounts = { lock: 'mounts' } as const;
   const suite = (tier: Tier, name: string, options: string, extras: Extras = {}) =>
     verify(tier, name, `--seed ${seed} ${options}`, { env: quickModulesEnv(), ...extras });
-  const released = (tier: Tier, name: string, part: string, env = {}) => ({
-    ...command(tier, name, '', { ...packed, env }),
+  const released = (tier: Tier, name: string, part: string, extras: Extras = {}) => ({
+    ...command(tier, name, '', { ...packed, ...extras }),
     argv: ['.ci/released', process.env.RINGLET_RELEASED ?? '', part],
   });
   const sweep = (tier: Tier, name: string, from: number, options: string) =>
@@ -57,7 +57,7 @@ export function commandChecks(round: number): CommandCheck[] {
       'node node_modules/@biomejs/biome/bin/biome check --diagnostic-level=error',
     ),
 
-    command('ci', QUICK_TIER, 'npm test -- --no-uncommitted'),
+    command('ci', QUICK_TIER, 'npm test -- --no-uncommitted', { isExclusive: true }),
     command('ci', 'tour', 'npm start'),
     command('ci', PACK, 'npm pack'),
     released('ci', 'released:data', 'data'),
@@ -89,8 +89,12 @@ export function commandChecks(round: number): CommandCheck[] {
     suite('rotating', 'zone-kills', '--nodes 200 --rounds 3'),
     verify('rotating', 'soak', `--seed ${seed} --rounds 4 --round-seconds 1 --no-build`, packed),
 
-    released('release', 'released:all-data', 'data', { ALL: '1' }),
-    released('release', 'released:all-programs', 'programs', { ALL: '1' }),
+    released('release', 'released:all-data', 'data', { env: { ALL: '1' } }),
+    // These scripts run several CPU-bound commands at once, and limit the elapsed time of each.
+    released('release', 'released:all-programs', 'programs', {
+      env: { ALL: '1' },
+      isExclusive: true,
+    }),
     // The installation from git and the check under Wine see only committed files.
     {
       ...command('release', 'committed', ''),

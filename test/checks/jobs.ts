@@ -79,7 +79,7 @@ function createJob(batch: readonly Check[], isPacked: boolean): Job {
     limitSeconds: Math.round(LIMIT_SECONDS_MIN + LIMIT_FACTOR * totalSecondsOf(batch)),
     needs: usesTarball ? [PACK, ...needs] : needs,
     lock: first.lock,
-    isExclusive: first.name === QUICK_TIER,
+    isExclusive: first.kind === 'command' && first.isExclusive === true,
   };
 }
 

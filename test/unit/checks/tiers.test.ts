@@ -95,6 +95,13 @@ test('each check has a unique name, and is in exactly one job', (t) => {
   );
 });
 
+test('the commands that need all cores run alone', (t) => {
+  t.deepEqual(namesOf(planJobs(checks).filter(({ isExclusive }) => isExclusive)), [
+    'npm-test',
+    'released:all-programs',
+  ]);
+});
+
 test('the tables name only existing files and checks', (t) => {
   const listed = [...featureFiles, ...slowFiles, ...smokeTests.map(([name]) => name)];
   t.deepEqual(
