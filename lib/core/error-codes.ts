@@ -424,7 +424,7 @@ export const errorCodes = {
   },
   /**
    * The request did not complete in time, because nodes are slow, paused or partitioned, or the
-   * calling thread was blocked.
+   * calling thread or the host's thread was blocked.
    */
   RINGLET_TIMEOUT: {
     definite: 'reads',

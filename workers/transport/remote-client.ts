@@ -188,6 +188,7 @@ export class RemoteClient extends MapAccess {
       client: endpoint.client,
       items,
       closed,
+      hasSlowStart: true,
     });
     this.mapEnvironment.items.admission!.waits = endpoint.latencies.queue;
     const onNotice = (later: ClientNotice | Uint8Array) => {

@@ -204,6 +204,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
       ...this.environment,
       items: this.items,
       closed: this.closed.signal,
+      hasSlowStart: parts.items !== undefined,
     });
     const { traceSequencer } = parts.environment;
     this.tracing = new Tracing({ client, host: parts.host, time, scope, nameOf, traceSequencer });

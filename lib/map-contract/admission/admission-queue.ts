@@ -37,6 +37,7 @@ export interface QueueContext extends TransactionTimes {
 
 interface QueueOptions {
   readonly sizes: WindowSizes;
+  readonly hasSlowStart?: boolean | undefined;
   /** Resolves once the cluster has responded. Without it, only younger operations show that others are blocked. */
   readonly ping?: (settings: RequestSettings) => Promise<unknown>;
   /** Called with 1 when an operation enters the queue, and with -1 before it leaves. */
@@ -76,7 +77,7 @@ export class AdmissionQueue {
   constructor(context: QueueContext, options: QueueOptions) {
     this.context = context;
     this.options = options;
-    this.window = new ConcurrencyWindow(options.sizes, context.timeoutMs);
+    this.window = new ConcurrencyWindow(options.sizes, context.timeoutMs, options.hasSlowStart);
     this.running = new RunningOperations(context, this.window);
   }
 

@@ -29,6 +29,11 @@ export interface AdmissionOptions {
   readonly time: HostTime;
   readonly requestTimeoutMs: number;
   readonly traceScope?: Scope<unknown>;
+  /**
+   * True to give the first writes a small window. The threads and processes that share a cluster tend to start together,
+   * before V8 has compiled the host's code, and the host may then be unable to serve their full windows within the timeout.
+   */
+  readonly hasSlowStart?: boolean | undefined;
   /** Caps all windows, so that simulations with few callers have queues. @default none */
   readonly windowMax?: number | undefined;
 }
@@ -94,6 +99,7 @@ export class Admission {
     };
     this.writes = new AdmissionQueue(this.context, {
       sizes: this.capped(WRITES, limits.clientSentCountMax),
+      hasSlowStart: options.hasSlowStart,
       ping,
       onWaiting: (operation, change) => this.onWaitingWrite(operation, change),
     });

@@ -5,6 +5,7 @@
  */
 export interface WindowSizes {
   readonly min: number;
+  /** The size with which a burst starts. */
   readonly initial: number;
   /** A larger window uses more CPU time for each operation, because more reads and writes overlap. */
   readonly usual: number;
@@ -21,16 +22,20 @@ export class ConcurrencyWindow {
   private baseMs = Number.POSITIVE_INFINITY;
   private readonly sizes: WindowSizes;
   private readonly timeoutMs: number;
+  /** The size with which the next burst starts. */
+  private initialSize: number;
 
-  constructor(sizes: WindowSizes, timeoutMs: number) {
+  /** @param hasSlowStart True to start with the minimum size, and to approach the initial size as operations complete. */
+  constructor(sizes: WindowSizes, timeoutMs: number, hasSlowStart = false) {
     this.sizes = sizes;
     this.timeoutMs = timeoutMs;
-    this.size = sizes.initial;
+    this.initialSize = hasSlowStart ? sizes.min : sizes.initial;
+    this.size = this.initialSize;
   }
 
   /** The next burst may consist of much slower operations. */
   reset(): void {
-    this.size = this.sizes.initial;
+    this.size = this.initialSize;
     this.baseMs = Number.POSITIVE_INFINITY;
     this.latencyMs = 0;
   }
@@ -38,6 +43,7 @@ export class ConcurrencyWindow {
   /** @param weight The operation's share of the window, or 0 to keep the size. */
   onCompleted(latencyMs: number, weight: number): void {
     const { sizes, timeoutMs } = this;
+    if (this.initialSize < sizes.initial) this.initialSize++;
     this.latencyMs += (latencyMs - this.latencyMs) / (this.latencyMs === 0 ? 1 : 16);
     if (weight === 0) return;
     this.baseMs = Math.min(this.baseMs, latencyMs);

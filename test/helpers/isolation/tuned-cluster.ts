@@ -53,7 +53,7 @@ export function openTuned({
   /** The codes of all warnings so far. */
   const warnings: string[] = [];
   Reflect.set(cluster, 'warn', (code: string) => warnings.push(code));
-  Object.assign(Reflect.get(cluster, 'mapEnvironment'), internal);
+  Object.assign(Reflect.get(cluster, 'mapEnvironment'), internal, { hasSlowStart: isRemote });
   const { delays, counts, environment } = replaceSequencer(
     cluster,
     memoryBytesMax ? { memoryBytesMax } : {},

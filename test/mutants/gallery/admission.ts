@@ -14,6 +14,12 @@ export const admissionMutants: readonly Mutant[] = [
     'true',
   ]),
   bursts(
+    'admission-skips-slow-start',
+    'a new client process starts a full window of writes',
+    'too slow for a full window',
+    [admission, 'hasSlowStart: options.hasSlowStart,'],
+  ),
+  bursts(
     'admission-get-overtakes',
     'a get overtakes a waiting write of its key',
     'follow the waiting writes',

@@ -75,6 +75,15 @@ burstTest(
   },
 );
 
+burstTest(
+  'the first burst of another process succeeds on a host that is too slow for a full window',
+  async (t, { limitWrites, sets, timed }) => {
+    limitWrites(TIMEOUT_MS / 100);
+    t.is((await timed(Promise.all(sets(400)))).code, 'ok');
+  },
+  { isRemote: true },
+);
+
 for (const isRemote of [false, true]) {
   const place = isRemote ? 'another process' : 'the host';
   burstTest(

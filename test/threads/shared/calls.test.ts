@@ -154,3 +154,18 @@ test('backpressure: a burst of 80 MB of writes from a client process succeeds', 
   await Promise.all(keys.map((key) => texts.set(key, text)));
   t.is(await texts.count(), keys.length);
 });
+
+test('backpressure: a client process queues more of its first burst than of later ones', async (t) => {
+  const dataDir = path.join(temporaryFolder(t), 'data');
+  await SharedProcess.start(t, { dataDir });
+  await using cluster = await Cluster.open({ ...sharedOptions, dataDir, requestTimeoutMs: 60_000 });
+  const numbers = cluster.map<number>('numbers');
+  const queuedCountOf = async (length: number) => {
+    const before = cluster.latencies().queue.count;
+    await Promise.all(Array.from({ length }, (_, index) => numbers.set(`${index}`, index)));
+    return cluster.latencies().queue.count - before;
+  };
+  t.true((await queuedCountOf(100)) > 0);
+  await queuedCountOf(300);
+  t.is(await queuedCountOf(100), 0);
+});
