@@ -35,6 +35,7 @@ export class ConcurrencyWindow {
 
   /** The next burst may consist of much slower operations. */
   reset(): void {
+    this.advanceSlowStart();
     this.size = this.initialSize;
     this.baseMs = Number.POSITIVE_INFINITY;
     this.latencyMs = 0;
@@ -43,8 +44,11 @@ export class ConcurrencyWindow {
   /** @param weight The operation's share of the window, or 0 to keep the size. */
   onCompleted(latencyMs: number, weight: number): void {
     const { sizes, timeoutMs } = this;
-    if (this.initialSize < sizes.initial) this.initialSize++;
+    const isStarting = this.advanceSlowStart();
     this.latencyMs += (latencyMs - this.latencyMs) / (this.latencyMs === 0 ? 1 : 16);
+    // Operations that take much of a small window have no weight here, but must not keep it small.
+    if (isStarting && weight === 0 && latencyMs < timeoutMs / 4 && this.size < sizes.initial)
+      this.size++;
     if (weight === 0) return;
     this.baseMs = Math.min(this.baseMs, latencyMs);
     const isLoaded =
@@ -55,6 +59,13 @@ export class ConcurrencyWindow {
     else if (latencyMs < 1.5 * this.baseMs && latencyMs < timeoutMs / 4)
       this.size = Math.min(sizes.max, this.size + weight);
     else this.growIfFast(latencyMs, weight);
+  }
+
+  /** Counts an operation that has ended, and returns false if the slow start is over. */
+  private advanceSlowStart(): boolean {
+    if (this.initialSize === this.sizes.initial) return false;
+    this.initialSize++;
+    return true;
   }
 
   growIfFast(latencyMs: number, step: number): void {

@@ -3,6 +3,7 @@ import { detectedIn, type Mutant } from '../mutant.ts';
 
 const admission = 'lib/map-contract/admission/admission.ts';
 const queue = 'lib/map-contract/admission/admission-queue.ts';
+const window = 'lib/map-contract/admission/concurrency-window.ts';
 const running = 'lib/map-contract/admission/running-operations.ts';
 const detector = 'lib/map-contract/admission/overload-detector.ts';
 const bursts = detectedIn('sim/admission/bursts');
@@ -18,6 +19,12 @@ export const admissionMutants: readonly Mutant[] = [
     'a new client process starts a full window of writes',
     'too slow for a full window',
     [admission, 'hasSlowStart: options.hasSlowStart,'],
+  ),
+  bursts(
+    'admission-stays-in-slow-start',
+    'calls that write many items keep the first window small',
+    'grows if each call',
+    [window, 'isStarting && weight === 0', 'false'],
   ),
   bursts(
     'admission-get-overtakes',

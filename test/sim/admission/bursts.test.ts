@@ -77,9 +77,32 @@ burstTest(
 
 burstTest(
   'the first burst of another process succeeds on a host that is too slow for a full window',
-  async (t, { limitWrites, sets, timed }) => {
-    limitWrites(TIMEOUT_MS / 100);
-    t.is((await timed(Promise.all(sets(400)))).code, 'ok');
+  async (t, { serverOf, delays, sets }) => {
+    const serve = serverOf(TIMEOUT_MS / 100);
+    let slowestMs = 0;
+    delays.request = () => {
+      const delayMs = serve();
+      slowestMs = Math.max(slowestMs, delayMs);
+      return delayMs;
+    };
+    await Promise.all(sets(300));
+    t.true(slowestMs < TIMEOUT_MS);
+  },
+  { isRemote: true },
+);
+
+burstTest(
+  'the first window of another process grows if each call writes many items',
+  async (t, { numbers, delays, timed }) => {
+    const DISK_MS = 100;
+    const CALL_COUNT = 120;
+    delays.request = () => DISK_MS;
+    const write = (call: number) =>
+      numbers.setMany(upTo(10).map((at) => [keyAt(10 * call + at), at]));
+    const { code, ms } = await timed(Promise.all(upTo(CALL_COUNT).map(write)));
+    t.is(code, 'ok');
+    // The smallest window holds four of these calls.
+    t.true(ms < ((CALL_COUNT / 4) * DISK_MS) / 2, `${ms} ms`);
   },
   { isRemote: true },
 );
