@@ -41,12 +41,12 @@ export class ConcurrencyWindow {
     this.latencyMs = 0;
   }
 
-  /** @param weight The operation's share of the window, or 0 to keep the size. */
+  /** @param weight The operation's share of the window, or 0 to keep the size once the slow start is over. */
   onCompleted(latencyMs: number, weight: number): void {
     const { sizes, timeoutMs } = this;
     const isStarting = this.advanceSlowStart();
     this.latencyMs += (latencyMs - this.latencyMs) / (this.latencyMs === 0 ? 1 : 16);
-    // Operations that take much of a small window have no weight here, but must not keep it small.
+    // An operation that fills over a quarter of the window has weight 0 here, but must not prolong the slow start.
     if (isStarting && weight === 0 && latencyMs < timeoutMs / 4 && this.size < sizes.initial)
       this.size++;
     if (weight === 0) return;

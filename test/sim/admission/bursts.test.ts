@@ -22,8 +22,16 @@ function open(tuning: Tuning) {
   return {
     ...tuned,
     serverOf,
+    /** Sends all writes through one server, and returns an object with the longest delay so far. */
     limitWrites(serviceMs: number) {
-      delays.request = serverOf(serviceMs);
+      const serve = serverOf(serviceMs);
+      const writes = { slowestMs: 0 };
+      delays.request = () => {
+        const delayMs = serve();
+        writes.slowestMs = Math.max(writes.slowestMs, delayMs);
+        return delayMs;
+      };
+      return writes;
     },
     sets: (count: number, options = {}) =>
       upTo(count).map((at) => numbers.set(keyAt(at), at, options)),
@@ -60,16 +68,10 @@ function burstTest(
 
 burstTest(
   'a burst of writes that outlasts several timeouts succeeds',
-  async (t, { serverOf, delays, sets, timed }) => {
-    const serve = serverOf(20);
-    let slowestMs = 0;
-    delays.request = () => {
-      const delayMs = serve();
-      slowestMs = Math.max(slowestMs, delayMs);
-      return delayMs;
-    };
+  async (t, { limitWrites, sets, timed }) => {
+    const writes = limitWrites(20);
     const { code, ms } = await timed(Promise.all(sets(2000)));
-    t.true(slowestMs < TIMEOUT_MS);
+    t.true(writes.slowestMs < TIMEOUT_MS);
     t.is(code, 'ok');
     t.true(ms > 3 * TIMEOUT_MS && ms < 1.05 * 2000 * 20);
   },
@@ -77,16 +79,10 @@ burstTest(
 
 burstTest(
   'the first burst of another process succeeds on a host that is too slow for a full window',
-  async (t, { serverOf, delays, sets }) => {
-    const serve = serverOf(TIMEOUT_MS / 100);
-    let slowestMs = 0;
-    delays.request = () => {
-      const delayMs = serve();
-      slowestMs = Math.max(slowestMs, delayMs);
-      return delayMs;
-    };
+  async (t, { limitWrites, sets }) => {
+    const writes = limitWrites(TIMEOUT_MS / 100);
     await Promise.all(sets(300));
-    t.true(slowestMs < TIMEOUT_MS);
+    t.true(writes.slowestMs < TIMEOUT_MS);
   },
   { isRemote: true },
 );
