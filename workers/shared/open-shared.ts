@@ -29,6 +29,7 @@
 import fs from 'node:fs';
 import type { RequestSettings } from '../../lib/api/client/client.ts';
 import { closedError } from '../../lib/api/client/request-errors.ts';
+import { addAbortListener, removeAbortListener } from '../../lib/core/base/abort-listeners.ts';
 import { type Backoff, backoffMs } from '../../lib/core/base/backoff.ts';
 import { callName } from '../../lib/core/base/check.ts';
 import { FailureStreak } from '../../lib/core/base/failure-streak.ts';
@@ -758,13 +759,13 @@ class SharedDirectory implements ItemSource {
     return new Promise((resolve) => {
       const end = () => {
         clearTimeout(timer);
-        signal?.removeEventListener('abort', end);
+        removeAbortListener(signal, end);
         this.waiting.delete(end);
         resolve();
       };
       const timer = setTimeout(end, timeoutMs);
       if (isIdle) timer.unref();
-      signal?.addEventListener('abort', end);
+      addAbortListener(signal, end);
       this.waiting.add(end);
     });
   }

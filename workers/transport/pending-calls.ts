@@ -9,6 +9,7 @@
  * 2. A timeout counts from the call, or from the last sign of progress on the other side
  *    ({@link PendingCalls.recordProgress}).
  */
+import { addAbortListener, removeAbortListener } from '../../lib/core/base/abort-listeners.ts';
 import {
   clearTimeout,
   type HostTimer,
@@ -101,7 +102,7 @@ export class PendingCalls {
       const id = ++this.lastId;
       send(id);
       const onAbort = signal ? () => this.abandon(id, 'aborted') : null;
-      signal?.addEventListener('abort', onAbort!);
+      addAbortListener(signal, onAbort!);
       const sinceMs = performance.now();
       const dueMs = sinceMs + Math.min(timeoutMs, DELAY_MS_MAX);
       this.calls.set(id, { wait, sinceMs, dueMs, onAbort, resolve, reject });
@@ -173,7 +174,7 @@ export class PendingCalls {
     if (call === undefined) return call;
     this.calls.delete(id);
     const { signal, isInBackground } = call.wait;
-    signal?.removeEventListener('abort', call.onAbort!);
+    removeAbortListener(signal, call.onAbort!);
     if (isInBackground !== true && --this.foregroundCount === 0) this.timer?.unref();
     return call;
   }

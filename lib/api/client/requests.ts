@@ -11,6 +11,7 @@
  * 2. A request that cannot continue on another node fails as soon as no coordinator can still respond.
  * 3. A direct write has the same send window, deadline and observers as any other request.
  */
+import { addAbortListener, removeAbortListener } from '../../core/base/abort-listeners.ts';
 import type { ActorAddress, RequestId } from '../../core/base/address.ts';
 import { callName } from '../../core/base/check.ts';
 import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
@@ -185,7 +186,7 @@ export class ClientRequests {
       this.fail(request, abortError(callName(request.caller), signal, request.hasNoEffect));
       this.sendQueued();
     };
-    signal.addEventListener('abort', request.onAbort);
+    addAbortListener(signal, request.onAbort);
   }
 
   // ----------------------------------------------------------- Sending and queueing requests
@@ -494,7 +495,7 @@ export class ClientRequests {
       if (request.isThrottled) this.window.onEnded(request.bytes);
     }
     if (request.onAbort !== null) {
-      request.settings.signal?.removeEventListener('abort', request.onAbort);
+      removeAbortListener(request.settings.signal, request.onAbort);
     }
     const { operation, requestId, openedMs } = request;
     request.settings.meter?.endRequest(request, replicaReadCountOf(end));

@@ -4,6 +4,7 @@
  * Invariant: the final error is definite only if none of the attempts can have been applied.
  */
 
+import { addAbortListener, removeAbortListener } from '../../core/base/abort-listeners.ts';
 import { backoffMs, type JitteredBackoff } from '../../core/base/backoff.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import type { HostTime } from '../../core/base/time.ts';
@@ -70,10 +71,10 @@ async function wait(time: HostTime, durationMs: number, signal: AbortSignal | nu
   if (signal === null) return time.sleep(durationMs);
   return new Promise((resolve) => {
     const end = (): void => {
-      signal.removeEventListener('abort', end);
+      removeAbortListener(signal, end);
       resolve();
     };
-    signal.addEventListener('abort', end);
+    addAbortListener(signal, end);
     time.sleep(durationMs).then(end);
   });
 }

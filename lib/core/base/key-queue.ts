@@ -9,7 +9,9 @@
  *    impossible.
  * 3. A waiting caller has not done anything yet, so an error that ends the wait is definite.
  */
+
 import { abortError, RingletError, withCaller } from '../errors.ts';
+import { addAbortListener, removeAbortListener } from './abort-listeners.ts';
 import { Alarm } from './alarm.ts';
 import { callName } from './check.ts';
 import type { StepTiming } from './time.ts';
@@ -334,7 +336,7 @@ export class KeyQueue {
         this.reject(waiter, abortError(callName(operation), signal, true));
         this.beginNext();
       };
-      signal.addEventListener('abort', waiter.onAbort);
+      addAbortListener(signal, waiter.onAbort);
     }
     if (endMs !== Number.POSITIVE_INFINITY) this.timed.add(waiter);
     this.alarm.set(endMs);
@@ -396,7 +398,7 @@ export class KeyQueue {
     this.waitingCount--;
     this.heldBytes -= bytes;
     this.timed.delete(waiter);
-    if (waiter.onAbort !== null) signal!.removeEventListener('abort', waiter.onAbort);
+    if (waiter.onAbort !== null) removeAbortListener(signal, waiter.onAbort);
   }
 
   /**

@@ -7,7 +7,9 @@
  * 2. A call settles only after all of its tasks have settled. It does not wait for an idle source
  *    after a failure.
  */
+
 import { abortError, RingletError } from '../errors.ts';
+import { addAbortListener, removeAbortListener } from './abort-listeners.ts';
 import { bindContext } from './async-context.ts';
 
 export type TaskSource<Task> = Iterable<Task> | AsyncIterable<Task>;
@@ -101,11 +103,11 @@ class SlidingWindow<Task> {
       if (signal?.aborted === true) this.fail(abortError(operation, signal, true));
       else if (closed?.aborted === true) this.fail(storeClosedError(operation));
     };
-    for (const each of [signal, closed]) each?.addEventListener('abort', onAbort);
+    for (const each of [signal, closed]) addAbortListener(each, onAbort);
     onAbort();
     this.advance();
     await this.drained.promise;
-    for (const each of [signal, closed]) each?.removeEventListener('abort', onAbort);
+    for (const each of [signal, closed]) removeAbortListener(each, onAbort);
     if (this.failure === null) return;
     if (!this.hasSourceEnded) {
       // As in a `for` loop, an error of the source's cleanup does not replace the first error.

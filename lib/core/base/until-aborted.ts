@@ -1,9 +1,11 @@
+import { addAbortListener, removeAbortListener } from './abort-listeners.ts';
+
 /** Settles as `work` does, but rejects with the signal's reason as soon as the signal aborts. */
 export async function untilAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   let onAbort = (): void => {};
   const aborted = new Promise<never>((_, reject) => {
     onAbort = () => reject(signal.reason);
-    signal.addEventListener('abort', onAbort);
+    addAbortListener(signal, onAbort);
     if (signal.aborted) onAbort();
   });
   try {
@@ -11,6 +13,6 @@ export async function untilAborted<T>(work: Promise<T>, signal: AbortSignal): Pr
     // has already handled it.
     return await Promise.race([work, aborted]);
   } finally {
-    signal.removeEventListener('abort', onAbort);
+    removeAbortListener(signal, onAbort);
   }
 }

@@ -13,6 +13,7 @@
 
 import { clearTimeout, hostTime, setDeadline } from '../../../workers/system/host-time.ts';
 import type { RequestSettings } from '../../api/client/client.ts';
+import { addAbortListener, removeAbortListener } from '../../core/base/abort-listeners.ts';
 import { backoffMs, type JitteredBackoff } from '../../core/base/backoff.ts';
 import { callName } from '../../core/base/check.ts';
 import type { Prng } from '../../core/base/prng.ts';
@@ -103,11 +104,6 @@ export class TableRequests {
   private readonly random: Prng;
   /** Callbacks that cancel the pending waits when the store closes. */
   private readonly interruptions = new Set<() => void>();
-  /**
-   * The callbacks that cancel pending waits, by abort signal. One listener per wait would make
-   * Node.js warn of a leak.
-   */
-  private readonly listeners = new WeakMap<AbortSignal, Set<() => void>>();
   private hasResponded = false;
   private inFlightCount = 0;
   /** Callbacks that resume the requests waiting for a slot, with the oldest first. */
@@ -282,10 +278,9 @@ export class TableRequests {
     giveUp?: () => void,
   ): Promise<Result | typeof TIMED_OUT> {
     return new Promise((resolve, reject) => {
-      const listeners = call.signal === null ? null : this.listenersOf(call.signal);
       const end = (): boolean => {
         clearTimeout(timer);
-        listeners?.delete(interrupt);
+        removeAbortListener(call.signal, interrupt);
         return this.interruptions.delete(interrupt);
       };
       const interrupt = () => {
@@ -297,22 +292,13 @@ export class TableRequests {
       };
       const timer = setDeadline(interrupt, Math.max(0, waitMs));
       this.interruptions.add(interrupt);
-      listeners?.add(interrupt);
+      addAbortListener(call.signal, interrupt);
       work?.then(
         (result) => end() && resolve(result),
         (error: unknown) => end() && reject(error),
       );
       if (this.isClosed || call.signal?.aborted === true) interrupt();
     });
-  }
-
-  private listenersOf(signal: AbortSignal): Set<() => void> {
-    const known = this.listeners.get(signal);
-    if (known !== undefined) return known;
-    const listeners = new Set<() => void>();
-    this.listeners.set(signal, listeners);
-    signal.addEventListener('abort', () => callAll(listeners), { once: true });
-    return listeners;
   }
 
   /** @throws {RingletError} RINGLET_ABORTED, RINGLET_CLOSED, RINGLET_INTERRUPTED */
@@ -335,10 +321,6 @@ export class TableRequests {
 
   close(): void {
     this.isClosed = true;
-    callAll(this.interruptions);
+    for (const interrupt of [...this.interruptions]) interrupt();
   }
-}
-
-function callAll(functions: ReadonlySet<() => void>): void {
-  for (const one of [...functions]) one();
 }

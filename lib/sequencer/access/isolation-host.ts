@@ -1,6 +1,8 @@
 /** Implements {@link IsolationAccess} on a sequencer, and owns the sessions of all of its callers. */
+
 import type { RequestSettings } from '../../api/client/client.ts';
 import { closedError } from '../../api/client/request-errors.ts';
+import { addAbortListener, removeAbortListener } from '../../core/base/abort-listeners.ts';
 import { awaited, runInBackground, type Steps, Task } from '../../core/base/steps.ts';
 import type { HostTime } from '../../core/base/time.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
@@ -297,9 +299,9 @@ export class IsolationHost implements IsolationAccess {
     if (!task.isDone) {
       this.tasks.set(session, task);
       const wake = () => task.wake();
-      settings.signal?.addEventListener('abort', wake);
+      addAbortListener(settings.signal, wake);
       yield* task.waitAtMost(this.options.time, WAIT_FRACTION * settings.timeoutMs);
-      settings.signal?.removeEventListener('abort', wake);
+      removeAbortListener(settings.signal, wake);
       if (!task.isDone) return { session, result: null };
       this.tasks.delete(session);
     }

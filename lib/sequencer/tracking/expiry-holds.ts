@@ -9,8 +9,10 @@
  * 2. A transaction that has not been validated delays nobody indefinitely. A reader revokes its hold before it
  *    would time out, and a change that has locks does so at once. The transaction then runs again.
  */
+
 import type { RequestSettings } from '../../api/client/request.ts';
 import { TIMEOUT_ADVICE } from '../../api/client/request-errors.ts';
+import { addAbortListener, removeAbortListener } from '../../core/base/abort-listeners.ts';
 import {
   indexPrefix,
   isIndexKey,
@@ -231,11 +233,11 @@ export class ExpiryHolds {
       if (leftMs > 0) {
         const task = new Task(wait<void>((onDone) => hold.waiters.push(onDone)));
         const wake = () => task.wake();
-        signal?.addEventListener('abort', wake);
+        addAbortListener(signal, wake);
         this.waitingCount++;
         yield* task.waitAtMost(time, leftMs);
         this.waitingCount--;
-        signal?.removeEventListener('abort', wake);
+        removeAbortListener(signal, wake);
       } else if (hold.state === 'revocable') this.release(hold);
       else {
         const problem =

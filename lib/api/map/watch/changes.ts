@@ -1,4 +1,5 @@
 /** The async iterator that `map.watch()` returns, and its public types. */
+import { addAbortListener, removeAbortListener } from '../../../core/base/abort-listeners.ts';
 import type { ItemKey } from '../../../core/base/key.ts';
 import type { HostTime } from '../../../core/base/time.ts';
 import { withYield } from '../../../core/base/yielding-calls.ts';
@@ -77,12 +78,12 @@ export function readChanges<T, K extends ItemKey>(
   };
   const end = async () => {
     part = null;
-    signal?.removeEventListener('abort', close);
+    removeAbortListener(signal, close);
     close();
     return END;
   };
   if (signal?.aborted === true) close();
-  signal?.addEventListener('abort', close);
+  addAbortListener(signal, close);
   const next = async (): Promise<IteratorResult<ItemChange<T, K>, void>> => {
     while (part !== null && index === part.length) {
       taking ??= take();
