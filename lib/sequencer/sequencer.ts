@@ -180,6 +180,25 @@ export class Sequencer {
     this.reads.start(location, settings, { onDone, onFailed, resume });
   }
 
+  /** See `ItemAccess.readInOrder`. It is a change that writes nothing. */
+  *readInOrder(
+    locations: readonly ItemLocation[],
+    settings: RequestSettings,
+  ): Steps<readonly Item[] | null> {
+    let found: readonly Item[] = [];
+    const decide: Decide = (items) => {
+      found = items;
+      return items.map(() => null);
+    };
+    try {
+      yield* this.change('get', locations, decide, settings);
+      return found;
+    } catch (error) {
+      if (this.parts.requests.isOfFullDisk(error)) return null;
+      throw error;
+    }
+  }
+
   /**
    * Writes an item unconditionally. It reads the old value only if an index or a watch needs it.
    *

@@ -322,12 +322,16 @@ export class SimulatedCluster extends MapAccess implements MapStore {
     );
   }
 
+  /** Lets the earlier calls of maps and job queues finish first. Pass the promise to {@link settle}. */
+  close(options: { readonly drain?: boolean | undefined }): Promise<void>;
   /**
    * Closes the cluster's clients, so that you can test an application's shutdown. Watches and
    * pending requests end, and later requests fail with RINGLET_CLOSED, also in later forks. Do not
    * call it in a workload of `simulate`, whose checks need the clients.
    */
-  async close(): Promise<void> {
+  close(): Promise<void>;
+  async close(...args: { readonly drain?: boolean | undefined }[]): Promise<void> {
+    if (args[0]?.drain === true) await this.mapEnvironment.items.admission!.drain();
     this.closed.abort();
     // Recording a clean shutdown would need virtual time, so the result is not awaited.
     void this.items.close();

@@ -9,7 +9,7 @@
 
 import { runDetached } from '../../lib/core/base/async-context.ts';
 import { clearTimeout, performance, setTimeout } from '../system/host-time.ts';
-import { probePool } from '../system/thread-pool.ts';
+import { probePool } from '../system/lag-meter.ts';
 
 /**
  * The interval between idleness checks. The warning needs two idle checks in a row, because a

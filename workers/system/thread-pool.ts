@@ -9,9 +9,11 @@
  *
  * Invariant: no operation enters the pool while an abandoned one of the same thread is still there.
  */
+
 import fs from 'node:fs';
 import { performance, setDeadline } from './host-time.ts';
 import { ioThreads } from './io-threads.ts';
+import { probePool } from './lag-meter.ts';
 
 /** An operation or a probe is late after this time, which is also the interval of checks while one is late. */
 const LATE_MS = 10;
@@ -19,12 +21,6 @@ const LATE_MS = 10;
 const CHECK_INTERVAL_MS = 100;
 /** The minimum time for which operations bypass a congested pool. */
 const BYPASS_MS = 1000;
-const INVALID_DESCRIPTOR = 2 ** 31 - 1;
-
-/** Calls `onEnd` once the pool has started all the work that is in its queue now. */
-export function probePool(onEnd: () => void): void {
-  fs.fstat(INVALID_DESCRIPTOR, () => onEnd());
-}
 
 interface Attempt {
   readonly startMs: number;

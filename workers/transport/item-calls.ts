@@ -39,8 +39,9 @@ import {
 /** The calls of a store that cross threads. A watch is a stream, and has its own messages. */
 export interface StoreCalls {
   readonly items: Omit<
-    ItemAccess,
+    Required<ItemAccess>,
     | 'admission'
+    | 'keepsOrder'
     | 'host'
     | 'indexes'
     | 'isolation'
@@ -166,6 +167,7 @@ function declare(partitionCount: number): {
     (given, from) => noteWritten([given], from)[0]!,
     (sent, to) => noteWritten([sent], to)[0]!,
   );
+  const distinct = plain(checked(list(formats.location), areDistinct));
   const written = argument(checked(list(formats.location), areDistinct), noteWritten, noteWritten);
   const writes = <Writes extends Iterable<PlannedWrite>>(
     isValid: (locations: readonly ItemLocation[]) => boolean,
@@ -222,6 +224,7 @@ function declare(partitionCount: number): {
   return {
     items: {
       read: [[location, settings], item, { ...asGet, isMeasured }],
+      readInOrder: [[distinct, settings], optional(items), { ...asGet, isMeasured }],
       set: [[operation, writtenOne, value, settings], varint, asWrite],
       setMany: [[writes(() => true), settings, id], nothing, { operation: 'setMany', isMeasured }],
       change: [[operation, written, decide, settings, unsent()], list(varint), asWrite],

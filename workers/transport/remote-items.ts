@@ -37,14 +37,14 @@ import type { IsolationAccess } from '../../lib/map-contract/store/isolation-acc
 import type { ItemAccess } from '../../lib/map-contract/store/item-access.ts';
 import type { NewValue } from '../../lib/map-contract/store/item-change.ts';
 import type { ListRequest, ShortListing } from '../../lib/map-contract/store/listing.ts';
-import type { PlannedWrite } from '../../lib/map-contract/store/many-writes.ts';
+import { BULK_PART, type PlannedWrite } from '../../lib/map-contract/store/many-writes.ts';
 import { reportSharedName } from '../../lib/map-contract/store/queue-maps.ts';
 import type { CallService } from '../../lib/map-contract/store/services.ts';
 import { hostTime } from '../system/host-time.ts';
 import { ClientCache } from './cache/client-cache.ts';
 import { StampReader } from './cache/stamp-file.ts';
 import { CallPort } from './call-port.ts';
-import { type Call, forwardCalls, listCalls } from './item-calls.ts';
+import { type Call, forwardCalls, listCalls, type StoreCalls } from './item-calls.ts';
 import { ItemLink, type ItemMessage } from './item-link.ts';
 import {
   type ClientMethods,
@@ -82,10 +82,6 @@ const ENDLESS: CallWait = {
   errorOf: () => CLOSED,
   isCancelable: false,
 };
-
-/** The limits on the number of writes and on their value bytes in one call of `map.setMany`. */
-const PART_COUNT_MAX = 1024;
-const PART_BYTES_MAX = 1024 * 1024;
 
 /**
  * The extra time that the client waits after a deadline, so that the sequencer's own timeout
@@ -186,6 +182,8 @@ export class RemoteItems implements ItemAccess {
       return this.readDirectly(location, settings);
     return this.remote.items.read(location, settings);
   }
+
+  readonly readInOrder: StoreCalls['items']['readInOrder'] = this.remote.items.readInOrder;
 
   private hasNoPendingWrite({ recordKey }: ItemLocation): boolean {
     const { writeStamps } = this;
@@ -416,7 +414,11 @@ export class RemoteItems implements ItemAccess {
     // no callback. Only a signal and the calls that change indexes therefore need a cancellation.
     const isCancelable = signal !== null || (call.group === 'indexes' && call.method !== 'count');
     const waitMs = isImpatient ? PATIENCE_MS : timeoutMs + GRACE_MS;
-    const wait = { timeoutMs: waitMs, signal, errorOf, isCancelable };
+    const blockedMs = hostTime.lag!.blockedMs;
+    // A default timeout omits the time in which this thread could not send the call or read its response.
+    const leftMs = (waitedMs: number) =>
+      waitMs - waitedMs + (settings.countsWaiting ? 0 : hostTime.lag!.blockedMs - blockedMs);
+    const wait = { timeoutMs: waitMs, signal, errorOf, isCancelable, leftMs };
     // Calls without a deadline do not count toward the limits, and do not delay a failover.
     const count = Number.isFinite(timeoutMs) ? 1 : 0;
     callbacks.constraints = settings.constraints;
@@ -495,7 +497,7 @@ export function* partsOf(writes: Iterable<PlannedWrite>): Generator<PlannedWrite
   for (const write of writes) {
     part.push(write);
     bytes += write.next.value?.length ?? 0;
-    if (part.length < PART_COUNT_MAX && bytes < PART_BYTES_MAX) continue;
+    if (part.length < BULK_PART.countMax && bytes < BULK_PART.bytesMax) continue;
     yield part;
     part = [];
     bytes = 0;
@@ -571,7 +573,8 @@ function requestOf<Body>(
 
 /** Each item of a `getMany` or an index query counts as a get in the metrics, as it does on the host. */
 function getCountOf({ name }: Call, [first]: readonly unknown[], result: unknown): number {
-  if (name === 'isolation.readMany') return (result as Item[]).length;
+  if (name === 'isolation.readMany' || name === 'items.readInOrder')
+    return (result as Item[]).length;
   if (name !== 'isolation.list') return 0;
   const { index, count } = first as ListRequest;
   return index === 0 ? 0 : Math.min(count, (result as ShortListing).items.length);

@@ -7,12 +7,14 @@
  * A thread pool could take over only the replay of the log, because a SQLite connection cannot move
  * between threads.
  */
+
 import fs from 'node:fs';
 import { performance, setImmediate, setTimeout } from '../system/host-time.ts';
 import { ioThreads } from '../system/io-threads.ts';
+import { probePool } from '../system/lag-meter.ts';
 import { ifExists } from '../system/lost-files.ts';
 import { isUnsupportedSync } from '../system/sync-files.ts';
-import { probePool, threadPool } from '../system/thread-pool.ts';
+import { threadPool } from '../system/thread-pool.ts';
 import type { Disk } from './disk.ts';
 import { FileSyncer } from './file-syncer.ts';
 

@@ -22,6 +22,7 @@ import { inspect } from '../../core/base/console.ts';
 import { type Key, publicKey } from '../../core/base/key.ts';
 import { checkEach, requestEach, splitBySize } from '../../core/base/lists.ts';
 import { type CallPolicy, reportSuspicious } from '../../core/base/suspicious-call.ts';
+import { trackCalls } from '../../core/base/tracked-calls.ts';
 import { countCall, type WorkMeter, withMeter } from '../../core/base/work-counts.ts';
 import { yieldBetweenCalls } from '../../core/base/yielding-calls.ts';
 import { decodeContextToken } from '../../core/clock/context-token.ts';
@@ -181,6 +182,7 @@ export class Bucket<T> {
   static {
     const writes = ['set', 'put', 'update', 'delete', 'batch'] as const;
     const reads = ['get', 'getMany', 'has', 'page', 'entries', 'items', 'keys', 'values'] as const;
+    trackCalls(Bucket.prototype, writes, (bucket) => bucket.environment.admission?.tracked);
     yieldBetweenCalls(Bucket.prototype, [...reads, ...writes], (bucket) => bucket.environment.time);
     guardWrites(Bucket.prototype, 'bucket', writes, (bucket) => bucket.environment.time);
   }

@@ -59,7 +59,7 @@ export async function listNames(
   );
   const quorum = kind === 'maps' ? MAJORITY : ALL_REPLICAS;
   const settings = { ...readAllBucketsSettings(environment, given, quorum), location };
-  await admission?.awaitWrites(kind, settings);
+  await admission?.awaitEarlier(kind, settings);
   const names: string[] = [];
   const all = allKeys[kind];
   let from: RecordKey | null = all.from;

@@ -278,6 +278,8 @@ export interface RequestSettings extends RequestTiming {
    * control. @default none
    */
   readonly priority?: 'underway' | 'urgent';
+  /** A write of a map starts only after this, but keeps its position among the calls. @default none */
+  readonly after?: Promise<unknown> | undefined;
   /** True if a get is one of many, and may share its messages with the others. @default false */
   readonly isBatched?: boolean | undefined;
   /** True for the reads of a long listing, which must not displace cached map items. @default false */

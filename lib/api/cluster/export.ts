@@ -201,7 +201,7 @@ async function chooseItemScanner(
   options: ExportOptions,
   settings: RequestSettings,
 ): Promise<typeof scanItems> {
-  await environment.items.admission?.awaitWrites('export', settings);
+  await environment.items.admission?.awaitEarlier('export', settings);
   // In-doubt writes of map items are resolved with majority reads only if `r` is not given. With a
   // lower `r`, a majority may be unreachable.
   const isWhole = options.r === undefined && (await hasAny(environment, allKeys.maps, settings));

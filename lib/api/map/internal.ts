@@ -13,10 +13,11 @@ import {
 import { flatten } from '../../core/base/batches.ts';
 import { noOptions } from '../../core/base/check.ts';
 import { type ItemKey, publicKey } from '../../core/base/key.ts';
+import type { TrackedCalls } from '../../core/base/tracked-calls.ts';
 import { runUncounted } from '../../core/base/work-counts.ts';
 import type { MapIndex, WantedIndex } from '../../map-contract/format/map-index.ts';
 import type { ChangeListener } from '../../map-contract/store/change-source.ts';
-import type { SequencerEpoch } from '../../map-contract/store/item-access.ts';
+import { type SequencerEpoch, submitAfter } from '../../map-contract/store/item-access.ts';
 import type { Decide } from '../../map-contract/store/item-change.ts';
 import type {
   MapEnvironment,
@@ -26,6 +27,7 @@ import type {
 import type { Service } from '../../map-contract/store/services.ts';
 import { runOutsideTransaction } from '../bucket/nested-writes.ts';
 import { keyAfterPrefix } from '../bucket/scan.ts';
+import type { RequestSettings } from '../client/client.ts';
 import { MapFormat } from './format/map-format.ts';
 import type { ItemOptions } from './options/options.ts';
 import { ClusterMap, environmentOfMap, handleOf, partsOf } from './public/cluster-map.ts';
@@ -105,9 +107,9 @@ export async function createItem<T>(
   const { items, location, settingsOf, encode, ensureIndexes } = handleOf(map, key);
   const settings = settingsOf(options);
   const next = { ...encode(value, noOptions), isNew: true };
-  const defining = ensureIndexes(settings);
-  if (defining !== null) await defining;
-  await items.set('add', location, next, settings);
+  await submitAfter(items, ensureIndexes(settings), settings, (own) =>
+    items.set('add', location, next, own),
+  );
 }
 
 /**
@@ -129,8 +131,9 @@ export function changeItem<T>(
     return [next === value ? null : encode(next, noOptions)];
   };
   const counted = countedDecide(settings.meter, 'items', decide);
-  const write = () => items.change('transaction', [location], counted, settings);
-  return ensureIndexes(settings)?.then(write) ?? write();
+  return submitAfter(items, ensureIndexes(settings), settings, (own) =>
+    items.change('transaction', [location], counted, own),
+  );
 }
 
 /** Writes an item ahead of the client's waiting calls, even those of the same item. */
@@ -157,6 +160,29 @@ export function serviceCallerOf<T>(map: ClusterMap<T>, service: Service): Servic
   const timed = settingsOf(noOptions);
   const endless = { ...timed, timeoutMs: Number.POSITIVE_INFINITY };
   return (request, isEndless) => items.callService(service, request, isEndless ? endless : timed);
+}
+
+/** Sends a request with which a service writes new items of a map, as if it were a write of the first one. */
+export function writeThroughService<T>(
+  map: ClusterMap<T>,
+  key: ItemKey,
+  service: Service,
+  request: unknown,
+): Promise<unknown> {
+  const { items, location, settingsOf, ensureIndexes } = handleOf(map, key);
+  const settings: RequestSettings = { ...settingsOf(noOptions), priority: 'underway' };
+  const call = () => items.callService(service, request, settings);
+  return submitAfter(
+    items,
+    ensureIndexes(settings),
+    settings,
+    (own) => items.admission?.write('add', [location], 0, own, call) ?? call(),
+  );
+}
+
+/** Returns the calls for which `close({ drain: true })` of a map's client waits. */
+export function trackedCallsOf<T>(map: ClusterMap<T>): TrackedCalls | undefined {
+  return environmentOfMap(map).items.admission?.tracked;
 }
 
 class ServiceMaps extends MapAccess {

@@ -79,6 +79,14 @@ export interface Limits {
    */
   readonly clientCountMax: number;
   /**
+   * The number of map writes that one client runs at once. It also runs this many reads, and this many
+   * transactions or snapshots with a callback. Further calls [wait](errors.md#order-and-backpressure).
+   * `clientSentCountMax` limits the writes too.
+   *
+   * @default 256, or 1024 with `zoneLatencyMs`
+   */
+  readonly clientRunningCountMax: number;
+  /**
    * The maximum number of requests that one client has in flight. Further requests wait in the
    * client's queue (backpressure). The client sends fewer while nodes are overloaded.
    *
@@ -229,6 +237,7 @@ export const defaultLimits: Limits = Object.freeze({
   turnCountMax: 512,
   coordinatorCountMax: 10_000,
   clientCountMax: 524_288,
+  clientRunningCountMax: 256,
   clientSentCountMax: 1024,
   clientHeldCountMax: 262_144,
   clientHeldBytesMax: 256 * 1024 * 1024,

@@ -8,6 +8,7 @@
 import { hasJobFields } from '../../api/map/internal.ts';
 import { isItemError } from './error-kinds.ts';
 import { isJob, type Job, type JobState, stateOf } from './job.ts';
+import { READS } from './job-order.ts';
 import { CANCELLED, type JobStore, movedTo } from './job-store.ts';
 import {
   EMPTY_LIMITER,
@@ -16,6 +17,9 @@ import {
   PAUSE_BARRIER,
   revokedBarrierName,
 } from './leases-and-limiters.ts';
+
+/** Orders the calls that concern the pause. No job has this id. */
+const PAUSE_ID = '';
 
 export class Controls<Task> {
   private readonly store: JobStore<Task>;
@@ -86,14 +90,17 @@ export class Controls<Task> {
   }
 
   async setPaused(isPaused: boolean): Promise<void> {
-    const { held } = this.store;
+    const { held, order } = this.store;
     const key = heldKey(PAUSE_BARRIER);
-    if (isPaused) await this.store.reserveName();
-    await (isPaused ? held.set(key, EMPTY_LIMITER) : held.delete(key));
+    await order.run([PAUSE_ID], async () => {
+      if (isPaused) await this.store.reserveName();
+      await (isPaused ? held.set(key, EMPTY_LIMITER) : held.delete(key));
+    });
   }
 
   isPaused(): Promise<boolean> {
-    return this.store.held.has(heldKey(PAUSE_BARRIER));
+    const { held, order } = this.store;
+    return order.run([PAUSE_ID], () => held.has(heldKey(PAUSE_BARRIER)), READS);
   }
 
   private isIn(job: Job<Task> | undefined, state: JobState | null): job is Job<Task> {

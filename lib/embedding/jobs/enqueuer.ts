@@ -15,7 +15,7 @@ import {
   createItem,
   encodeItem,
   type OpenInTransaction,
-  serviceCallerOf,
+  writeThroughService,
 } from '../../api/map/internal.ts';
 import { checkBoolean, checkNumber, show } from '../../core/base/check.ts';
 import { json } from '../../core/base/json.ts';
@@ -188,11 +188,15 @@ export class Enqueuer<Task> {
    */
   add(draft: Draft, task: Task): Promise<boolean> {
     const { job, byteCount } = this.complete(draft, task);
-    return new Promise((resolve, reject) => {
-      const count = this.pending.push({ draft, job, byteCount, resolve, reject });
-      if (count === 1) queueMicrotask(() => void this.flush());
-    });
+    const start = (): Promise<boolean> =>
+      new Promise((resolve, reject) => {
+        const count = this.pending.push({ draft, job, byteCount, resolve, reject });
+        if (count === 1) queueMicrotask(() => void this.flush());
+      });
+    return draft.isNew ? start() : this.store.order.run([draft.id], start, this.batchOf);
   }
+
+  private readonly batchOf = (): object => this.pending;
 
   private async flush(): Promise<void> {
     const { transactionItemCountMax = COUNT_MAX } = this.store.environment;
@@ -247,17 +251,17 @@ export class Enqueuer<Task> {
   private async create(jobs: AddRequest['jobs']): Promise<unknown> {
     const map = this.store.jobs;
     if (jobs.length === 1) return createItem(map, jobs[0]![0], jobs[0]![1] as Job<Task>);
-    const reserving = this.store.reserveName();
-    if (reserving !== null) await reserving;
     const request: AddRequest = { type: 'add', queue: map.name, jobs };
-    return serviceCallerOf(map, dispatchService)(request);
+    return writeThroughService(map, jobs[0]![0], dispatchService, request);
   }
 
   /** Adds the follow-up job that a handler enqueues under the id of its own running job. */
   addNext(draft: Draft, task: Task, running: Job<Task>): Promise<boolean> {
     const { id } = draft;
     const next = this.complete(draft, task).job;
-    return this.store.addNext(id, running, (job) => (job ? this.withNext(id, job, next) : next));
+    return this.store.order.run([id], () =>
+      this.store.addNext(id, running, (job) => (job ? this.withNext(id, job, next) : next)),
+    );
   }
 
   /**
@@ -308,7 +312,7 @@ export class Enqueuer<Task> {
     const wanted = { ...checkJobOptions(given), repeat };
     const fields = { state: 'waiting', attempts: 0, ...times, ...wanted } as const;
     const { job: fresh } = this.complete({ id: checkId(id), fields }, task);
-    await store.jobs.update(id, (job) => {
+    const merge = (job: Job<Task> | undefined): Job<Task> => {
       if (job !== undefined) checkIsJob(store, id, job);
       const keepsSchedule = job?.state === 'running' || isSameRepetition(repeat, job?.repeat);
       if (job === undefined || !keepsSchedule) return fresh;
@@ -322,7 +326,8 @@ export class Enqueuer<Task> {
         job.scheduledMs === undefined &&
         job.dueMs > dueMs;
       return isLate ? movedTo(id, { ...updated, dueMs }, dueMs) : updated;
-    });
+    };
+    await store.order.run([id], () => store.jobs.update(id, merge));
   }
 }
 

@@ -18,6 +18,7 @@ import {
   environmentOf,
   guardWrites,
   runOutsideTransaction,
+  trackedCallsOf,
   writeInTransaction,
 } from '../../api/map/internal.ts';
 import {
@@ -33,6 +34,7 @@ import {
 import { isRestrictingObject, rejectRestriction } from '../../core/base/ignored-arguments.ts';
 import { inBatches, inParallel } from '../../core/base/parallel.ts';
 import type { CallPolicy } from '../../core/base/suspicious-call.ts';
+import { trackCalls } from '../../core/base/tracked-calls.ts';
 import { withYield, yieldBetweenCalls } from '../../core/base/yielding-calls.ts';
 import { indefinite } from '../../core/errors.ts';
 import { handlerContext, type RunningJob } from './attempt.ts';
@@ -40,6 +42,7 @@ import { Controls } from './controls.ts';
 import { asOneCall, countCalls } from './counted-calls.ts';
 import { type Draft, Enqueuer } from './enqueuer.ts';
 import { type DoneJob, isJob, type Job, type JobState, jobStates } from './job.ts';
+import { READS } from './job-order.ts';
 import { currentJob, type JobPageOptions, readJobPage, readJobRecords } from './job-pages.ts';
 import { checkSourceAndName, JobStore } from './job-store.ts';
 import {
@@ -159,10 +162,11 @@ export class JobQueue<Task> {
       'drain',
       'result',
     ] as const;
+    const others = ['add', 'enqueue', 'isPaused', 'get', 'page', 'counts', 'stats'] as const;
+    trackCalls(JobQueue.prototype, [...writes, ...others], (queue) => trackedCallsOf(queue.jobs));
     yieldBetweenCalls(JobQueue.prototype, [...reads, ...writes, 'work'], policyOf);
     guardWrites(JobQueue.prototype, 'queue', writes, policyOf);
     guardWrites(JobQueue.prototype, 'queue', ['add', 'enqueue'], policyOf, hasTransaction);
-    const others = ['add', 'enqueue', 'isPaused', 'get', 'page', 'counts', 'stats'] as const;
     countCalls(JobQueue.prototype, [...writes, ...others], ['work', 'drain', 'result']);
   }
 
@@ -364,7 +368,9 @@ export class JobQueue<Task> {
    * const report = await reports.result<string>('report 7');
    */
   async result<Result = unknown>(id: string, options: WaitOptions = noOptions): Promise<Result> {
-    return (await waitForResult(this.store, checkId(id), options)) as Result;
+    const earlier = this.store.order.earlierOf(checkId(id));
+    if (earlier !== undefined) await earlier;
+    return (await waitForResult(this.store, id, options)) as Result;
   }
 
   /**
@@ -374,7 +380,9 @@ export class JobQueue<Task> {
    * @throws {RingletError} the same errors as `cluster.transaction`
    */
   async get(id: string): Promise<ListedJob<Task> | undefined> {
-    return currentJob(id, await readJobRecords(this.store, checkId(id)), this.store.wallMs);
+    const { store } = this;
+    const records = await store.order.run([checkId(id)], () => readJobRecords(store, id), READS);
+    return currentJob(id, records, store.wallMs);
   }
 
   /**
@@ -438,7 +446,7 @@ export class JobQueue<Task> {
    * @throws {RingletError} the same errors as `cluster.transaction`
    */
   async revive(id: string): Promise<boolean> {
-    return this.controls.revive(checkId(id));
+    return this.store.order.run([checkId(id)], () => this.controls.revive(id));
   }
 
   /**
@@ -500,9 +508,11 @@ export class JobQueue<Task> {
   ): Promise<number> {
     let count = 0;
     const changeAll = (ids: readonly string[], state: JobState | null) =>
-      inParallel(ids, PARALLEL_COUNT, async (id) => {
-        if (await change(id, state)) count++;
-      });
+      this.store.order.run(ids, () =>
+        inParallel(ids, PARALLEL_COUNT, async (id) => {
+          if (await change(id, state)) count++;
+        }),
+      );
     try {
       if (typeof selection === 'object' && selection !== null && !Array.isArray(selection)) {
         const given = readOptions('selection', selection as { state: JobState; id?: string }, {

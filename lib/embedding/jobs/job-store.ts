@@ -34,6 +34,7 @@ import { json } from '../../core/base/json.ts';
 import { isRingletError, problemOf } from '../../core/errors.ts';
 import type { Failure } from './failure.ts';
 import { type DoneJob, isSameTask, type Job, movedSortKey, newSortKey, sortKeyOf } from './job.ts';
+import { JobOrder } from './job-order.ts';
 import {
   heldKey,
   type LeaseOrLimiter,
@@ -161,6 +162,7 @@ export class JobStore<Task> {
   readonly held: ClusterMap<LeaseOrLimiter>;
   readonly settings: QueueSettings;
   readonly environment: Environment;
+  readonly order: JobOrder;
   /** Identifies the queue in warnings. */
   readonly label: string;
 
@@ -169,6 +171,7 @@ export class JobStore<Task> {
     this.source = source;
     this.label = `in the queue ${show(name)}`;
     this.settings = settings;
+    this.order = new JobOrder(source, name);
     this.dead = source.map(name + DEAD_SUFFIX);
     this.done = source.map(name + DONE_SUFFIX);
     this.held = source.map(name + HELD_SUFFIX);

@@ -26,11 +26,21 @@ export interface ItemAccess {
   readonly host: HostAccess | null;
   /** Only the clients of a cluster have it. Writes pass through it by themselves, and reads must ask it. */
   readonly admission?: Admission | undefined;
+  /** True if writes wait for `settings.after`. */
+  readonly keepsOrder?: true;
   /** The order of the commits. Without it, a call that reads several items reads them independently. */
   readonly isolation?: IsolationAccess | undefined;
   /** The shared counters of the writes (`write-stamps.ts`). Only a worker thread has them. */
   readonly writeStamps?: Int32Array | undefined;
   read(location: ItemLocation, settings: RequestSettings): Promise<Item>;
+  /**
+   * Reads up to 256 items as of one state. The read takes its turn among their writes, so it sees those that were
+   * passed before it, and no later one. Returns `null` if a full disk prevents that.
+   */
+  readInOrder?(
+    locations: readonly ItemLocation[],
+    settings: RequestSettings,
+  ): Promise<readonly Item[] | null>;
   /** Returns items of one state if all of them are in a cache of this thread, and otherwise `null`. */
   readCached?(
     locations: readonly ItemLocation[],
@@ -91,6 +101,22 @@ export interface ItemAccess {
    * needs.
    */
   readonly callService: CallService;
+}
+
+/**
+ * Submits a write that must wait for something, such as the declaration of an index. If the store can, it lets no
+ * later call overtake the write meanwhile.
+ */
+export function submitAfter<Result>(
+  { keepsOrder }: ItemAccess,
+  after: Promise<unknown> | null,
+  settings: RequestSettings,
+  submit: (settings: RequestSettings) => Promise<Result>,
+): Promise<Result> {
+  if (after === null) return submit(settings);
+  // A write that is rejected at once does not wait for it.
+  after.catch(() => {});
+  return keepsOrder ? submit({ ...settings, after }) : after.then(() => submit(settings));
 }
 
 /**

@@ -26,6 +26,9 @@ export interface BulkWindow {
   readonly bytesMax: number;
 }
 
+/** The limits of the writes that another thread or process sends in one call. */
+export const BULK_PART: BulkWindow = { countMax: 1024, bytesMax: 1024 * 1024 };
+
 const COUNT_MAX = 1024;
 /** The window of a long `setMany`. More writes in flight would grow the heap without saving CPU time. */
 const SUSTAINED_COUNT_MAX = 512;

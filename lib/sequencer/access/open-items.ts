@@ -8,7 +8,7 @@ import { scanRecordBatches } from '../../api/bucket/scan.ts';
 import type { Client } from '../../api/client/client.ts';
 import { resumeIn, run, runInBackground, type Steps } from '../../core/base/steps.ts';
 import { withStrictMode } from '../../core/base/suspicious-call.ts';
-import type { HostTime } from '../../core/base/time.ts';
+import { type HostTime, withoutBlocking } from '../../core/base/time.ts';
 import type { ClusterConfig } from '../../core/config/cluster-config.ts';
 import type { Limits } from '../../core/config/limits.ts';
 import type { ItemAccess, OwnItems } from '../../map-contract/store/item-access.ts';
@@ -36,7 +36,9 @@ interface AccessEnvironment
 
 const EPHEMERAL_DELETE_TIMEOUT_MS = 5000;
 
-export function openItems(environment: AccessEnvironment): OwnItems {
+export function openItems(given: AccessEnvironment): OwnItems {
+  // The deadlines of the sequencer do not pass while its thread is blocked.
+  const environment = { ...given, time: withoutBlocking(given.time) };
   const { client, time, ring, limits, traceScope } = environment;
   const sequencer = new Sequencer({
     ...environment,
@@ -82,6 +84,7 @@ export function openItems(environment: AccessEnvironment): OwnItems {
         const resume = traceScope && resumeIn(traceScope);
         sequencer.startGet(location, settings, { onDone: resolve, onFailed, resume });
       }),
+    readInOrder: (...request) => promised(sequencer.readInOrder(...request)),
     readCached: (locations, settings) =>
       sequencer.cached?.getAll(locations, settings, sequencer.holds) ?? null,
     set: (...request) => promised(sequencer.set(...request)),
@@ -115,7 +118,7 @@ export function openItems(environment: AccessEnvironment): OwnItems {
     items,
     changes: sequencer.changes,
     location: null,
-    time: withStrictMode(time, false),
+    time: withStrictMode(given.time, false),
   };
   let keepsEphemeral = false;
 

@@ -149,7 +149,7 @@ for (const isRemote of [false, true]) {
       );
       await Promise.all(writes);
     },
-    { isRemote, windowMax: 2 },
+    { isRemote, clientRunningCountMax: 2 },
   );
 }
 
@@ -174,7 +174,7 @@ burstTest(
     t.like(await timed(read()), { code: 'ok', ms: 0 });
     await Promise.all(others);
   },
-  { windowMax: 2 },
+  { clientRunningCountMax: 2 },
 );
 
 burstTest(
@@ -257,7 +257,7 @@ burstTest(
     t.deepEqual(await copy, [500, 500]);
     await Promise.all(calls);
   },
-  { windowMax: 2 },
+  { clientRunningCountMax: 2 },
 );
 
 burstTest(
@@ -334,7 +334,7 @@ burstTest(
     t.like(outcomes.at(-1), { code: 'RINGLET_TIMEOUT', isDefinite: true });
     t.is(await numbers.count(), outcomes.filter(({ code }) => code === 'ok').length);
   },
-  { windowMax: 4 },
+  { clientRunningCountMax: 4 },
 );
 
 for (const factor of [2, 5]) {
@@ -369,7 +369,7 @@ for (const factor of [2, 5]) {
       t.true(outcomes.slice(-20).every(({ code, ms }) => code === 'ok' && ms < 2 * serviceMs));
       t.is(await numbers.count(), stored.length);
     },
-    { windowMax: 8 },
+    { clientRunningCountMax: 8 },
   );
 }
 
@@ -384,7 +384,7 @@ burstTest(
     );
     t.is(await numbers.count(), 300);
   },
-  { windowMax: 8 },
+  { clientRunningCountMax: 8 },
 );
 
 burstTest(
@@ -403,7 +403,7 @@ burstTest(
     }
     await t.notThrowsAsync(Promise.all(calls));
   },
-  { windowMax: 2 },
+  { clientRunningCountMax: 2 },
 );
 
 burstTest(
@@ -434,7 +434,7 @@ burstTest(
     const load = numbers.setMany(upTo(4200).map((at) => [keyAt(at), at]));
     await t.notThrowsAsync(Promise.all([load, ...upTo(60).map((at) => texts.set(keyAt(at), ''))]));
   },
-  { windowMax: 8 },
+  { clientRunningCountMax: 8 },
 );
 
 burstTest(
@@ -457,7 +457,7 @@ burstTest(
     stop.abort();
     await working;
   },
-  { windowMax: 8 },
+  { clientRunningCountMax: 8 },
 );
 
 burstTest(
@@ -473,7 +473,7 @@ burstTest(
     );
     t.is(await numbers.count(), 300);
   },
-  { windowMax: 4 },
+  { clientRunningCountMax: 4 },
 );
 
 burstTest(
@@ -487,7 +487,7 @@ burstTest(
     }
     t.true((await Promise.all(calls)).every(({ code }) => code === 'ok'));
   },
-  { windowMax: 4 },
+  { clientRunningCountMax: 4 },
 );
 
 burstTest(
@@ -507,5 +507,5 @@ burstTest(
     await cluster.sleep(10_000);
     await t.notThrowsAsync(Promise.all(sets(200)));
   },
-  { windowMax: 8 },
+  { clientRunningCountMax: 8 },
 );

@@ -42,6 +42,9 @@ export async function clear<T>(
   if (isQuery(options)) return clearQueried(target, options);
   const given = readSelection('clear option', options, clearOptionNames);
   checkBoundsDefined('clear', options);
+  const { timeoutMs, signal } = given;
+  const settings = target.reads.settingsOf({ timeoutMs, signal });
+  await target.environment.items.admission?.awaitEarlier('clear', settings, target.format.name);
   return deleteRange(target, given, await deleteFilterOf('clear', target, given));
 }
 
@@ -50,6 +53,7 @@ async function clearQueried<T>(target: MapParts<T>, options: IndexFilter): Promi
   const given = readSelection('clear option', options, filterOptionNames);
   checkBoundsDefined('clear', options);
   const checked = queries.check(given, reads);
+  await checked.admission?.awaitEarlier('clear', checked.settings, target.format.name);
   const query = await queries.prepare(checked);
   const { timeoutMs, signal } = given;
   const list = () => query.items(Number.POSITIVE_INFINITY);
@@ -75,7 +79,7 @@ export async function drop<T>(
   const { indexes, reads } = target;
   const settings = reads.settingsOf(given);
   checkAborted('drop()', settings.signal);
-  await target.environment.items.admission?.awaitWrites('drop', settings, target.format.name);
+  await target.environment.items.admission?.awaitEarlier('drop', settings, target.format.name);
   const filter = await deleteFilterOf('drop', target, given);
   let hadIndexes = false;
   try {

@@ -2,6 +2,8 @@
  * Implements `map.setMany()`. The store consumes a synchronous iterable itself. The entries of a
  * stream are passed to it in batches, each of which holds those that arrived during the one before.
  *
+ * A collection is copied at the call, and keeps its position among the client's calls on all of its keys.
+ *
  * Invariant: the batches of a stream are written one at a time, so the last entry of a key wins.
  */
 
@@ -17,7 +19,14 @@ import {
 import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
 import { countCall } from '../../../core/base/work-counts.ts';
 import { indefinite, isRingletError, typeName } from '../../../core/errors.ts';
-import { bulkWindowOf, type PlannedWrite } from '../../../map-contract/store/many-writes.ts';
+import type { Start } from '../../../map-contract/admission/call.ts';
+import type { ItemLocation } from '../../../map-contract/format/item.ts';
+import { submitAfter } from '../../../map-contract/store/item-access.ts';
+import {
+  BULK_PART,
+  bulkWindowOf,
+  type PlannedWrite,
+} from '../../../map-contract/store/many-writes.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import type { MapParts } from '../calls/map-parts.ts';
 import type { ExpiryOptions, ValueWithExpiry } from '../options/expiry.ts';
@@ -27,7 +36,7 @@ import { stoppedError, withCompletedCount } from './stopped-error.ts';
 type Entry<T> = readonly [ItemKey, T | ValueWithExpiry<T>];
 
 /** Validates and encodes an entry. */
-type Planner<T> = (entry: Entry<T>) => PlannedWrite;
+type Planner<T> = (entry: Entry<T>, index: number, location?: ItemLocation) => PlannedWrite;
 
 /** The estimated memory of a planned write, apart from its value. */
 const WRITE_OVERHEAD_BYTES = 256;
@@ -50,49 +59,96 @@ export async function setMany<T>(
   if (isAsyncSource(entries)) return await writeStream(target, entries, plan, given, settings);
   if (!(Symbol.iterator in Object(entries)))
     throw invalidOption('entries', entries, 'an iterable or async iterable of [key, value] pairs');
-  const isStrict = target.environment.time.strictMode === true;
-  const planned = isStrict ? planAhead(target, entries, plan) : [];
-  const declared = target.ensureIndexes(settings);
-  if (declared !== null) await declared;
-  await writeIterable(target, entries, planned, plan, given, settings);
+  const { items } = target.environment;
+  if (!['Array', 'Map', 'Set'].includes(typeName(entries)))
+    return await submitAfter(items, target.ensureIndexes(settings), settings, (own) =>
+      writeIterable(target, entries, plan, given, own),
+    );
+  // The application may reuse its collection and the pairs in it as soon as the call returns.
+  const copy = Array.from(
+    entries,
+    (entry) => (Array.isArray(entry) ? entry.slice() : entry) as Entry<T>,
+  );
+  const { planned, locations, bytes } = planAhead(target, copy, plan);
+  const planAt: Planner<T> = (entry, index) =>
+    planned[index] ?? plan(entry, index, locations[index]);
+  const { admission } = items;
+  await submitAfter(items, target.ensureIndexes(settings), settings, (own) => {
+    if (admission === undefined || locations.length === 0)
+      return writeIterable(target, copy, planAt, given, own);
+    const { onProgress } = given;
+    const { countMax, bytesMax } = bulkWindowOf(target.environment);
+    const isShort =
+      locations.length <= Math.min(planned.length, countMax) &&
+      bytes < Math.min(BULK_PART.bytesMax, bytesMax) &&
+      onProgress === undefined;
+    const start: Start<void> = (_, call) => {
+      const report: typeof onProgress =
+        onProgress && ((progress) => admission.runInside(call, () => onProgress(progress)));
+      return writeIterable(
+        target,
+        copy,
+        planAt,
+        { onProgress: report },
+        { ...settings, priority: 'urgent' },
+      );
+    };
+    return admission.write(
+      'setMany',
+      locations,
+      bytes,
+      own,
+      start,
+      isShort ? 'write' : 'long write',
+    );
+  });
 }
 
 /**
- * Checks all entries of a collection before the first is written, which a lazy source does not allow.
- * Returns the writes of the leading entries. The others are encoded again later, to bound the memory.
+ * Locates the entries of a collection up to the first invalid one, and encodes those of the first window. In strict
+ * mode, it checks all values before the first is written, but keeps no more of them, to bound the memory.
  */
 function planAhead<T>(
-  target: MapParts<T>,
-  entries: Iterable<Entry<T>>,
+  { environment, format }: MapParts<T>,
+  entries: readonly Entry<T>[],
   plan: Planner<T>,
-): PlannedWrite[] {
+): { planned: PlannedWrite[]; locations: ItemLocation[]; bytes: number } {
+  const { countMax, bytesMax } = bulkWindowOf(environment);
+  const isStrict = environment.time.strictMode === true;
   const planned: PlannedWrite[] = [];
-  if (!['Array', 'Map', 'Set'].includes(typeName(entries))) return planned;
-  let leftBytes = bulkWindowOf(target.environment).bytesMax;
-  let index = 0;
+  const locations: ItemLocation[] = [];
+  let bytes = 0;
   try {
     for (const entry of entries) {
-      const write = plan(entry);
-      leftBytes -= write.next.value!.length + WRITE_OVERHEAD_BYTES;
-      if (leftBytes >= 0) planned.push(write);
-      index++;
+      const isKept =
+        bytes + WRITE_OVERHEAD_BYTES * planned.length < bytesMax &&
+        (isStrict || planned.length < countMax);
+      const write = isKept || isStrict ? plan(entry, locations.length) : null;
+      locations.push(write?.location ?? format.locate(entry[0]));
+      if (!isKept) continue;
+      planned.push(write!);
+      bytes += write!.next.value!.length;
     }
   } catch (error) {
-    // Any other error recurs when its entry is written, as it does outside strict mode.
-    if (isRingletError(error, 'RINGLET_SUSPICIOUS_CALL')) throw withIndex(error, 'entries', index);
+    // Any other error recurs when its entry is written.
+    if (isRingletError(error, 'RINGLET_SUSPICIOUS_CALL'))
+      throw withIndex(error, 'entries', locations.length);
   }
-  return planned;
+  return { planned, locations, bytes };
 }
 
 /** Returns a planner whose writes are indexed in the current async context, wherever it is called. */
 function plannerOf<T>(target: MapParts<T>, expiry: ExpiryOptions): Planner<T> {
   const { format, values } = target;
   const indexer = values.boundIndexer();
-  return (entry) => {
+  return (entry, _, location) => {
     // A string can be destructured too: 'ab' would become the key `a` with the value `b`.
     if (!Array.isArray(entry)) throw invalidOption('entry', entry, 'a [key, value] pair');
     reportIfTriple(target, entry);
-    return { location: format.locate(entry[0]), next: values.encode(entry[1], expiry, indexer) };
+    return {
+      location: location ?? format.locate(entry[0]),
+      next: values.encode(entry[1], expiry, indexer),
+    };
   };
 }
 
@@ -109,7 +165,6 @@ function reportIfTriple<T>(target: MapParts<T>, entry: unknown): void {
 async function writeIterable<T>(
   target: MapParts<T>,
   entries: Iterable<Entry<T>>,
-  planned: readonly PlannedWrite[],
   plan: Planner<T>,
   options: SetManyOptions,
   settings: RequestSettings,
@@ -121,7 +176,7 @@ async function writeIterable<T>(
     let isSuspended = false;
     try {
       for (const entry of entries) {
-        const write = planned[index] ?? plan(entry);
+        const write = plan(entry, index);
         isSuspended = true;
         yield write;
         isSuspended = false;
@@ -221,7 +276,7 @@ async function writeStream<T>(
   try {
     await startInWindow(entries, window, (entry, onStored, onFailed) => {
       try {
-        const { location, next } = plan(entry);
+        const { location, next } = plan(entry, plannedCount);
         plannedCount++;
         if (queue.push({ location, next, onStored, onFailed }) === 1) void writeQueued();
       } catch (error) {

@@ -114,9 +114,10 @@ export class BulkUpdate<T, K extends ItemKey> {
     const { onProgress } = this;
     const records = this.cursor.remaining(this.settings);
     try {
+      const { environment, format } = this.target;
+      await environment.items.admission?.awaitEarlier(BULK_UPDATE, this.settings, format.name);
       await this.target.ensureIndexes(this.settings);
       if (this.source.open !== undefined) await this.source.open();
-      const { environment, format } = this.target;
       this.written =
         (await environment.items.host?.trackScan(format.prefix, this.settings)) ?? undefined;
       while ((await this.updateBatch(records)) > 0) await onProgress?.(this.progress);

@@ -9,6 +9,7 @@ import type { ItemKey } from '../../../core/base/key.ts';
 import { countCall } from '../../../core/base/work-counts.ts';
 import { isRingletError } from '../../../core/errors.ts';
 import type { Item, ItemLocation } from '../../../map-contract/format/item.ts';
+import { submitAfter } from '../../../map-contract/store/item-access.ts';
 import { type Decision, expiringAt } from '../../../map-contract/store/item-change.ts';
 import { nothingReturned } from '../../bucket/entry.ts';
 import { runCallback } from '../../bucket/nested-writes.ts';
@@ -51,8 +52,10 @@ export async function setItem<T>(
   const { ifVersion } = given;
   reportIfUndefined(map.environment.time, map.name, 'map.set()', options, 'ifVersion');
   const declaring = map.ensureIndexes(settings);
-  if (declaring !== null) await declaring;
-  if (ifVersion === undefined) return versionOf(await items.set('set', location, next, settings));
+  if (ifVersion === undefined)
+    return versionOf(
+      await submitAfter(items, declaring, settings, (own) => items.set('set', location, next, own)),
+    );
   const decide = ([item]: readonly Item[]) => {
     checkVersion(ifVersion, item!);
     if (dropsExpiry(item!, next, splitExpiry(value, given).expiry)) {
@@ -62,11 +65,9 @@ export async function setItem<T>(
     }
     return [next];
   };
-  const [version] = await items.change(
-    'set',
-    [location],
-    countedDecide(settings.meter, 'keys', decide),
-    settings,
+  const counted = countedDecide(settings.meter, 'keys', decide);
+  const [version] = await submitAfter(items, declaring, settings, (own) =>
+    items.change('set', [location], counted, own),
   );
   return versionOf(version!);
 }
@@ -136,8 +137,10 @@ function changeItem<T>(
 ): Promise<unknown> {
   const settings = map.constrain(map.reads.settingsOf(options));
   const counted = countedDecide(settings.meter, caller === 'add' ? 'keys' : 'items', decide);
-  const submit = () => map.environment.items.change(caller, [location], counted, settings);
-  return map.ensureIndexes(settings)?.then(submit) ?? submit();
+  const { items } = map.environment;
+  return submitAfter(items, map.ensureIndexes(settings), settings, (own) =>
+    items.change(caller, [location], counted, own),
+  );
 }
 
 export async function deleteItem<T>(
@@ -173,6 +176,8 @@ export async function removeItem<T>(
     return isDeleted;
   } catch (error) {
     if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT') || ifVersion !== undefined) throw error;
+    // The tombstone must not overwrite a later write of this client.
+    if (items.admission?.order.isFree([location]) === false) throw error;
     // A corrupt item cannot be read, but it can be overwritten with a tombstone.
     await items.set('delete', location, removal, settings);
     return true;

@@ -121,7 +121,9 @@ export class MapParts<T> {
    */
   ensureIndexes(settings: RequestSettings): Promise<void> | null {
     this.ownIndexes?.onWrite();
-    const own = this.ownIndexes?.isMissing ? this.ownIndexes.ensureDefined(settings) : null;
+    // Other calls share the declaration, so one that can wait in admission control must not end it early.
+    const shared = this.environment.items.admission ? this.reads.store.settings : settings;
+    const own = this.ownIndexes?.isMissing ? this.ownIndexes.ensureDefined(shared) : null;
     const others = uniqueDeclarationsOf(this.environment.items.indexes)?.inFlight.get(
       this.format.name,
     );

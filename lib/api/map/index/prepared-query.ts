@@ -349,7 +349,7 @@ export class PreparedQuery {
     const { admission, reader } = this.plan;
     return (
       admission === undefined ||
-      (reader.listAtOnce === undefined && !admission.hasWaitingWrites(this.map.name))
+      (reader.listAtOnce === undefined && !admission.order.hasUnstartedWrites(this.map.name))
     );
   }
 

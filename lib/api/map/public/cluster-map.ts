@@ -13,6 +13,7 @@ import { inspect } from '../../../core/base/console.ts';
 import type { GroupedKey, ItemKey } from '../../../core/base/key.ts';
 import { checkEach } from '../../../core/base/lists.ts';
 import type { HostTime } from '../../../core/base/time.ts';
+import { trackCalls } from '../../../core/base/tracked-calls.ts';
 import { countCall, runUncounted } from '../../../core/base/work-counts.ts';
 import { yieldBetweenCalls } from '../../../core/base/yielding-calls.ts';
 import { renameGet, type UpdateProgress } from '../../../core/errors.ts';
@@ -128,6 +129,19 @@ export class ClusterMap<
     ] as const;
     const iterators = ['entries', 'items', 'keys', 'values'] as const;
     const timeOf = (map: ClusterMap<unknown>): HostTime => map.parts.environment.time;
+    // Admission control sees the other calls from their start to their end.
+    const long = [
+      'setMany',
+      'updateMany',
+      'clear',
+      'drop',
+      'removeIndex',
+      'first',
+      'page',
+      'count',
+      'indexNames',
+    ] as const;
+    trackCalls(ClusterMap.prototype, long, (map) => map.parts.environment.items.admission?.tracked);
     yieldBetweenCalls(ClusterMap.prototype, [...reads, ...iterators, ...writes], timeOf);
     guardWrites(ClusterMap.prototype, 'map', writes, timeOf);
     partsOf = (map) => map.parts;
@@ -204,10 +218,11 @@ export class ClusterMap<
     const { format, reads, values } = this.parts;
     const meter = countCall();
     const locations = checkEach('keys', keys, (key) => format.locate(key));
+    const own = [...keys];
     try {
       const items = await reads.readMany(locations, options);
       if (meter !== undefined) for (const { value } of items) meter.addLookup(value);
-      return checkEach('keys', items, ({ value }, index) => values.decode(keys[index]!, value));
+      return checkEach('keys', items, ({ value }, index) => values.decode(own[index]!, value));
     } catch (error) {
       throw renameGet(error, 'getMany');
     }

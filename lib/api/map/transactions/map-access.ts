@@ -24,6 +24,7 @@ import {
   type ChangeEntries,
   type ChangeItems,
   type ItemOf,
+  shedTransaction,
   transact,
   type ValuesOf,
 } from './transact.ts';
@@ -247,7 +248,7 @@ export abstract class MapAccess {
     const start = () =>
       withYield(
         time,
-        (options === undefined && access.admission?.shedWrite('transaction')?.then()) ||
+        (options === undefined && shedTransaction(access, items)) ||
           transact(access, items, change, options),
       );
     return change === undefined ? start() : startWrite(time, 'transaction()', start);

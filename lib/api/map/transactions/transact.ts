@@ -27,7 +27,7 @@ import {
   ITEM_COUNT_MAX,
   TransactionSize,
 } from '../../../map-contract/format/transaction-limits.ts';
-import type { ItemAccess } from '../../../map-contract/store/item-access.ts';
+import { type ItemAccess, submitAfter } from '../../../map-contract/store/item-access.ts';
 import { type Decide, expiringAt, type NewValue } from '../../../map-contract/store/item-change.ts';
 import { recordRead, runCallback } from '../../bucket/nested-writes.ts';
 import type { ItemHandle } from '../calls/item-handle.ts';
@@ -182,14 +182,27 @@ export async function transact<Items extends readonly ItemOf[]>(
   const locations = parts.map(({ location }) => location);
   const missing =
     change === undefined ? [] : parts.flatMap((part) => part.ensureIndexes(settings) ?? []);
-  if (missing.length > 0) await Promise.all(missing);
+  const declaring = missing.length === 0 ? null : Promise.all(missing);
   try {
     const counted = countedDecide(settings.meter, 'items', bindContext(decide));
-    await access.change('transaction', locations, counted, settings);
+    await submitAfter(access, declaring, settings, (own) =>
+      access.change('transaction', locations, counted, own),
+    );
   } finally {
     sliced?.stop();
   }
   return values as ValuesOf<Items>;
+}
+
+/** Rejects a transaction during an overload before it is prepared, which would take time from the admitted ones. */
+export function shedTransaction(
+  { admission }: ItemAccess,
+  items: readonly ItemOf[],
+): Promise<never> | undefined {
+  const map: unknown = items?.[0]?.[0];
+  return map instanceof ClusterMap
+    ? admission?.shedWrite('transaction', partsOf(map).format.name)?.then()
+    : undefined;
 }
 
 function invalidCount(count: number, expected: string, advice: string): RingletError {

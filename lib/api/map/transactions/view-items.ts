@@ -13,30 +13,41 @@ export function viewItemsOf(view: ViewState, { indexes }: ItemAccess): ItemAcces
   const order = new WriteOrder();
   return {
     host: null,
+    keepsOrder: true,
     read: async (location, settings) => (await view.read([location], settings))[0]!,
     set: async (operation, location, next, settings) => {
       checkAborted(operation, settings.signal);
-      return order.run([location], () => view.write(location, next, settings));
+      return order.run([location], () => view.write(location, next, settings), settings.after);
     },
     setMany: async (writes, settings) => {
       checkAborted('setMany', settings.signal);
       const delayed: Promise<number>[] = [];
       for (const { location, next } of writes) {
-        const version = order.run([location], () => view.write(location, next, settings));
+        const version = order.run(
+          [location],
+          () => view.write(location, next, settings),
+          settings.after,
+        );
         if (typeof version !== 'number') delayed.push(version);
       }
       await Promise.all(delayed);
     },
     change: async (_, locations, decide, settings) =>
-      order.run(locations, async () => {
-        view.checkWritable();
-        const items = await view.read(locations, settings);
-        const decided = decide(items);
-        const decision = 'then' in decided ? await decided : decided;
-        return decision.map((next, at) =>
-          next === null ? items[at]!.ticket : view.write(locations[at]!, next, settings, items[at]),
-        );
-      }),
+      order.run(
+        locations,
+        async () => {
+          view.checkWritable();
+          const items = await view.read(locations, settings);
+          const decided = decide(items);
+          const decision = 'then' in decided ? await decided : decided;
+          return decision.map((next, at) =>
+            next === null
+              ? items[at]!.ticket
+              : view.write(locations[at]!, next, settings, items[at]),
+          );
+        },
+        settings.after,
+      ),
     ready: async () => true,
     unappliedWrites: async () => [],
     indexes,

@@ -9,14 +9,16 @@ export class WriteOrder {
   /** The last write of each key that has not ended. These promises never reject. */
   private readonly last = new Map<RecordKey, Promise<void>>();
 
-  /** Starts a write after the earlier ones of its items, or synchronously if there are none. */
+  /** Starts a write after the earlier ones of its items and `after`, or synchronously if there are none. */
   run<Result>(
     locations: readonly ItemLocation[],
     write: () => Result | Promise<Result>,
+    after?: Promise<unknown>,
   ): Result | Promise<Result> {
     const { last } = this;
-    const earlier =
+    const earlier: Promise<unknown>[] =
       last.size === 0 ? [] : locations.flatMap(({ recordKey }) => last.get(recordKey) ?? []);
+    if (after !== undefined) earlier.push(after);
     const result = earlier.length === 0 ? write() : Promise.all(earlier).then(write);
     if (!(result instanceof Promise)) return result;
     const end = (): void => {

@@ -1,0 +1,75 @@
+/**
+ * Synchronous dependencies between tasks. Unlike a promise, a latch resumes its followers without a microtask, so
+ * nothing can come between the two.
+ */
+
+/** Opens once its owner has released it, and all latches that it follows have opened. */
+export class Latch {
+  isOpen = false;
+  /** Runs before the followers open. It must not throw. */
+  onOpen: (() => void) | null = null;
+  private count = 1;
+  private followers: Latch[] | null = null;
+
+  /** True if it waits for another latch. Read it only before {@link release}. */
+  get isBlocked(): boolean {
+    return this.count > 1;
+  }
+
+  /** Call this only before {@link release}. */
+  follow(earlier: Latch | null | undefined): void {
+    if (!earlier || earlier.isOpen) return;
+    this.count++;
+    if (earlier.followers === null) earlier.followers = [this];
+    else earlier.followers.push(this);
+  }
+
+  release(): void {
+    if (--this.count > 0) return;
+    if (this.followers === null && this.onOpen === null) {
+      this.isOpen = true;
+      return;
+    }
+    // A chain of followers can be too long for recursion.
+    const opening: Latch[] = [this];
+    for (const latch of opening) {
+      const { onOpen, followers } = latch;
+      latch.isOpen = true;
+      latch.onOpen = latch.followers = null;
+      onOpen?.();
+      if (followers !== null)
+        for (const next of followers) if (--next.count === 0) opening.push(next);
+    }
+  }
+}
+
+/** A growing set of latches. Waiting for all of its current members takes constant time. */
+export class Barrier {
+  /** Follows the members that were added since the last {@link cut}, and the result of that cut. */
+  private newer: Latch | null = null;
+  private older: Latch | null = null;
+
+  /** True if all members have opened. */
+  get isClear(): boolean {
+    return this.newer === null ? this.older?.isOpen !== false : !this.newer.isBlocked;
+  }
+
+  add(member: Latch): void {
+    if (this.newer === null) {
+      this.newer = new Latch();
+      this.newer.follow(this.older);
+    }
+    this.newer.follow(member);
+  }
+
+  /** Returns a latch that opens after the current members, or `null` if they all have opened. */
+  cut(): Latch | null {
+    if (this.isClear) return null;
+    const { newer } = this;
+    if (newer === null) return this.older;
+    this.older = newer;
+    this.newer = null;
+    newer.release();
+    return newer;
+  }
+}

@@ -1,0 +1,268 @@
+/**
+ * A window of a fixed number of running calls, and the queue in front of it. Each map has a lane, which starts its
+ * oldest ready call, and the lanes take turns.
+ *
+ * The window limits the work in flight, so calls that are stuck on something else must not fill it:
+ *
+ * 1. A call gives up its place once a whole window of later calls has passed it, as during an outage of its partition.
+ * 2. A map that has no running call may start one, even if the window is full.
+ * 3. A callback gives up its place while it has no running call, and waits for neither the event loop nor libuv's pool.
+ *
+ * Invariant: the first two rules never raise the number of running calls above {@link WINDOW_COUNT_MAX} windows.
+ */
+import { rejected } from '../../api/bucket/requests.ts';
+import type { RequestSettings } from '../../api/client/request.ts';
+import { queueTimeoutError } from '../../api/client/request-errors.ts';
+import { runDetached } from '../../core/base/async-context.ts';
+import { DelayQueue } from '../../core/base/delay-queue.ts';
+import type { HostTime } from '../../core/base/time.ts';
+import { isTransient } from '../../core/base/transient.ts';
+import { isRingletError } from '../../core/errors.ts';
+import { RequestList } from '../../core/runtime/request-list.ts';
+import type { Call } from './call.ts';
+import { OverloadDetector } from './overload-detector.ts';
+
+/** The state that all windows of a client share. */
+export interface WindowContext {
+  readonly time: HostTime;
+  readonly timeoutMs: number;
+  waitingCount: number;
+}
+
+interface Lane {
+  /** The ready calls by rank. It may still have calls that have failed. */
+  readonly ready: DelayQueue<Call>;
+  waitingCount: number;
+  runningCount: number;
+}
+
+const WINDOW_COUNT_MAX = 4;
+/** A value takes one more place for this many bytes. */
+const BYTES_PER_PLACE = 64 * 1024;
+const CHECK_MS = 10;
+/** Waiting calls fail with the third window in a row that times out without any success. */
+const STALLED_TIMEOUT_COUNT = 2.5;
+const IDLE_LANE_COUNT_MAX = 1024;
+
+export class CallWindow {
+  readonly waiting: RequestList<Call> = new RequestList();
+  readonly running: RequestList<Call> = new RequestList();
+  private readonly context: WindowContext;
+  private readonly size: number;
+  private readonly lanes = new Map<string, Lane>();
+  /** The lanes that have ready calls, in the order of their turns. */
+  private readonly turns = new Set<Lane>();
+  /** The total weight of the running calls. */
+  private load = 0;
+  private lastRank = 0;
+  private startedCount = 0;
+  private succeededRank = 0;
+  private succeededMs = 0;
+  /** A moving average of the duration of successful calls, while others wait. */
+  private latencyMs = 0;
+  /** It exists only while calls wait, so that an earlier overload cannot shed a later burst. */
+  private overload: OverloadDetector | null = null;
+  private markerCount = 0;
+  private isAdvancing = false;
+
+  constructor(context: WindowContext, size: number) {
+    this.context = context;
+    this.size = size;
+  }
+
+  get count(): number {
+    return this.waiting.count + this.running.count;
+  }
+
+  get hasRoom(): boolean {
+    return this.turns.size === 0 && this.load < this.size;
+  }
+
+  /** Returns the outcome of a new call if the queue is overloaded, and otherwise `null`. */
+  shed(caller: string, map: string, settings: Partial<RequestSettings>): Promise<never> | null {
+    if (this.overload?.isOverloaded !== true) return null;
+    return this.shedBehind(this.lanes.get(map)?.waitingCount ?? 0, caller, settings);
+  }
+
+  private shedBehind(
+    laneCount: number,
+    caller: string,
+    { priority, countsWaiting, timeoutMs }: Partial<RequestSettings>,
+  ): Promise<never> | null {
+    const aheadCount = Math.min(this.waiting.count, laneCount * Math.max(1, this.turns.size));
+    const limitMs = countsWaiting === true ? timeoutMs! : null;
+    if (priority !== undefined || !this.overload!.rejects(aheadCount, limitMs)) return null;
+    return this.overload!.rejectionOf(caller);
+  }
+
+  // ------------------------------------------------------------------------------------ Waiting
+
+  addWaiting(call: Call): void {
+    const { context } = this;
+    call.rank = ++this.lastRank;
+    call.sinceMs = this.nowMs;
+    this.waiting.add(call);
+    this.laneOf(call).waitingCount++;
+    context.waitingCount++;
+    if (this.overload !== null) return;
+    this.overload = new OverloadDetector(context.timeoutMs, call.sinceMs);
+    runDetached(() => void this.checkWhileWaiting());
+  }
+
+  removeWaiting(call: Call): void {
+    this.waiting.remove(call);
+    this.context.waitingCount--;
+    const lane = this.laneOf(call);
+    lane.waitingCount--;
+    if (call.weight === 0) this.forgetIfIdle(call, lane);
+  }
+
+  onReady(call: Call): void {
+    if (call.leave === null) return;
+    const lane = this.laneOf(call);
+    lane.ready.push(call.rank, call);
+    this.turns.add(lane);
+    this.advance();
+  }
+
+  private advance(): void {
+    const { turns, size, running } = this;
+    if (this.isAdvancing || turns.size === 0) return;
+    this.isAdvancing = true;
+    // The loop visits a lane again once that has moved to the end.
+    for (const lane of turns) {
+      if (this.load >= size && running.count >= 2 * size) break;
+      if (this.load >= size && lane.runningCount > 0) continue;
+      const call = lane.ready.pop();
+      turns.delete(lane);
+      if (lane.ready.size > 0) turns.add(lane);
+      call.leave?.(this.outcomeIfLate(call));
+    }
+    this.isAdvancing = false;
+  }
+
+  /** A call that cannot end before its explicit deadline would only waste work, and leave its outcome unknown. */
+  private outcomeIfLate(call: Call): Promise<never> | null {
+    const { countsWaiting, timeoutMs } = call.settings;
+    if (countsWaiting !== true) return null;
+    const leftMs = call.sinceMs + timeoutMs - this.nowMs;
+    if (leftMs >= Math.min(timeoutMs / 2, 1.5 * this.latencyMs)) return null;
+    return this.context.time
+      .sleep(Math.max(0, leftMs))
+      .then(() => rejected(queueTimeoutError(call)));
+  }
+
+  // ------------------------------------------------------------------------------------ Running
+
+  begin(call: Call): void {
+    call.weight = this.weightOf(call);
+    call.rank = ++this.startedCount;
+    if (call.hasWaited) {
+      this.removeWaiting(call);
+      call.sinceMs = this.nowMs;
+    }
+    this.load += call.weight;
+    this.running.add(call);
+    this.laneOf(call).runningCount++;
+  }
+
+  end(call: Call, error: unknown): void {
+    const { countsWaiting, signal } = call.settings;
+    const lane = this.laneOf(call);
+    this.running.remove(call);
+    this.load -= call.weight;
+    lane.runningCount--;
+    this.forgetIfIdle(call, lane);
+    const { overload } = this;
+    const hasSucceeded = error === null || !(isTransient(error) || signal?.aborted === true);
+    if (hasSucceeded) this.succeededRank = Math.max(this.succeededRank, call.rank);
+    if (overload === null) return;
+    overload.endedCount++;
+    if (hasSucceeded) {
+      this.succeededMs = this.nowMs;
+      if (call.hasWaited) this.latencyMs += (this.succeededMs - call.sinceMs - this.latencyMs) / 16;
+    } else if (countsWaiting !== true && isRingletError(error, 'RINGLET_TIMEOUT'))
+      this.failStalled();
+    this.advance();
+  }
+
+  /** Without this, a burst would need one timeout for each of its windows to learn of a total outage. */
+  private failStalled(): void {
+    const lastMs = this.nowMs - STALLED_TIMEOUT_COUNT * this.context.timeoutMs;
+    if (this.succeededMs > lastMs || (this.waiting.first?.sinceMs ?? lastMs) >= lastMs) return;
+    // The newest go first, so that no failure lets a successor start.
+    for (const call of this.waiting.all().reverse())
+      if (call.sinceMs < lastMs && call.settings.countsWaiting !== true)
+        call.leave?.(rejected(queueTimeoutError(call)));
+  }
+
+  private weightOf({ kind, items, bytes }: Call): number {
+    const weight =
+      (kind === 'commit' ? 1 : items.length || 1) + Math.floor(bytes / BYTES_PER_PLACE);
+    return Math.min(weight, Math.ceil(this.size / 4));
+  }
+
+  private laneOf({ map, kind }: Call): Lane {
+    const name = map || kind;
+    let lane = this.lanes.get(name);
+    if (lane === undefined) {
+      lane = { ready: new DelayQueue(), waitingCount: 0, runningCount: 0 };
+      this.lanes.set(name, lane);
+    }
+    return lane;
+  }
+
+  private forgetIfIdle({ map, kind }: Call, { waitingCount, runningCount }: Lane): void {
+    if (waitingCount + runningCount === 0 && this.lanes.size > IDLE_LANE_COUNT_MAX)
+      this.lanes.delete(map || kind);
+  }
+
+  /** The clock of default timeouts, which stops while this thread is blocked. */
+  private get nowMs(): number {
+    const { time } = this.context;
+    return time.lag?.unblockedMs ?? time.nowMs;
+  }
+
+  // ----------------------------------------------------------------------------- Periodic check
+
+  private async checkWhileWaiting(): Promise<void> {
+    const { context, waiting } = this;
+    do {
+      await context.time.sleep(CHECK_MS);
+      this.recount();
+      const backlogCount = waiting.count + Math.min(this.load, this.running.count);
+      if (this.overload!.update(backlogCount, context.waitingCount, this.nowMs)) this.shedExcess();
+      this.advance();
+    } while (waiting.count > 0);
+    this.overload = null;
+    this.latencyMs = 0;
+  }
+
+  private recount(): void {
+    const { size, running } = this;
+    // A marker has then followed the work that the callbacks had given to libuv's pool.
+    const markerCount = this.context.time.lag?.markerCount ?? this.markerCount + 1;
+    const hasMarker = markerCount > this.markerCount;
+    this.markerCount = markerCount;
+    let passedCount = 0;
+    this.load = 0;
+    for (let call = running.first; call !== null; call = call.next) {
+      const isIdle = call.activity?.runningCount === 0 && (hasMarker || call.weight === 0);
+      const isPassed =
+        !isIdle &&
+        call.rank + size <= this.succeededRank &&
+        ++passedCount <= (WINDOW_COUNT_MAX - 1) * size;
+      call.weight = isIdle || isPassed ? 0 : this.weightOf(call);
+      this.load += call.weight;
+    }
+  }
+
+  private shedExcess(): void {
+    for (const calls of Map.groupBy(this.waiting.all(), (call) => this.laneOf(call)).values())
+      for (const [at, call] of [...calls.entries()].reverse()) {
+        const outcome =
+          call.kind === 'ordered read' ? null : this.shedBehind(at, call.caller, call.settings);
+        if (outcome !== null) call.leave?.(outcome);
+      }
+  }
+}

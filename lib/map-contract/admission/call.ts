@@ -1,0 +1,81 @@
+/** One call of the application, as admission control sees it. */
+import type { RequestSettings } from '../../api/client/request.ts';
+import { Latch } from '../../core/base/latch.ts';
+import type { Linked } from '../../core/runtime/request-list.ts';
+import type { Item, ItemLocation } from '../format/item.ts';
+
+/** The kind of a call determines the calls for which it waits (`call-order.ts`). */
+export type CallKind =
+  /** A write that passes all of its items to the sequencer when it starts. */
+  | 'write'
+  /** A write of known items that passes them in several steps. */
+  | 'long write'
+  /** A write that goes on to items which are not known yet. */
+  | 'stream'
+  /** A read of known items that takes its turn among their writes in the sequencer. */
+  | 'ordered read'
+  /** Any other read of known items. */
+  | 'read'
+  | 'listing'
+  /** The start of a bulk call on a range. */
+  | 'range'
+  | 'snapshot'
+  | 'transaction'
+  | 'commit';
+
+export type Start<Result> = (settings: RequestSettings, call: Call) => Promise<Result>;
+
+export class Call implements Linked<Call> {
+  previous: Call | null = null;
+  next: Call | null = null;
+  readonly kind: CallKind;
+  readonly caller: string;
+  readonly settings: RequestSettings;
+  /** The name of its first map. It is empty if the call may use any map. */
+  readonly map: string;
+  readonly items: readonly ItemLocation[];
+  /** The size of its values. */
+  bytes = 0;
+  /** Opens when no earlier call keeps it from starting. */
+  readonly ready: Latch = new Latch();
+  /** Opens when it has started or failed, but not before {@link ready}. */
+  readonly started: Latch = new Latch();
+  /** Opens when it and all earlier calls on its items have settled. */
+  readonly finished: Latch = new Latch();
+  /** For an ordered read, the write that it follows. For a transaction or its commit, the earlier reads and long writes. */
+  earlier: Latch | null = null;
+  /** For a get, the previous one of its item if they overlap, and the item that it returns. */
+  earlierGet: Call | null = null;
+  result: Item | null = null;
+  /** Its position in the order of calls while it waits, and in the order of starts afterward. */
+  rank = 0;
+  /** The time of the call while it waits, and of its start afterward. */
+  sinceMs = 0;
+  /** Its share of the window, or 0 while it has no place there. */
+  weight = 0;
+  hasWaited = false;
+  /** True for a transaction that other writes may be waiting for, and for its commit. */
+  hasReservation = false;
+  /** Ends its wait. Without an outcome, the call then starts. */
+  leave: ((outcome: Promise<never> | null) => void) | null = null;
+  /** The calls that its running callback has made on the transaction or snapshot. */
+  activity: { readonly runningCount: number } | null = null;
+
+  constructor(
+    kind: CallKind,
+    caller: string,
+    settings: RequestSettings,
+    map: string,
+    items: readonly ItemLocation[] = [],
+  ) {
+    this.kind = kind;
+    this.caller = caller;
+    this.settings = settings;
+    this.map = map;
+    this.items = items;
+  }
+
+  get isWrite(): boolean {
+    return this.kind === 'write' || this.kind === 'long write' || this.kind === 'stream';
+  }
+}

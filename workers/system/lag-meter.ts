@@ -1,0 +1,93 @@
+/**
+ * Measures the time in which this thread could not run its calls. While calls are pending, a marker passes through the
+ * event loop every 20 ms. While callbacks are pending, it also passes through libuv's thread pool.
+ */
+import fs from 'node:fs';
+import { runDetached } from '../../lib/core/base/async-context.ts';
+import type { Lag } from '../../lib/core/base/time.ts';
+
+const INTERVAL_MS = 20;
+/** A marker is late after this time. */
+const LATE_MS = 5;
+/** An event loop that is merely busy delays a marker by less than this. */
+const BLOCKED_MS = 100;
+const INVALID_DESCRIPTOR = 2 ** 31 - 1;
+
+/** Calls `onEnd` once libuv's pool has started all the work that is in its queue now. */
+export function probePool(onEnd: () => void): void {
+  fs.fstat(INVALID_DESCRIPTOR, () => onEnd());
+}
+
+export class LagMeter implements Lag {
+  markerCount = 0;
+  private readonly now: () => number;
+  private readonly after: (callback: () => void, delayMs: number) => void;
+  private callCount = 0;
+  private callbackCount = 0;
+  /** The times at which the markers are due, or `Infinity` if there is none. */
+  private loopDueMs = Number.POSITIVE_INFINITY;
+  private poolDueMs = Number.POSITIVE_INFINITY;
+  private pastBlockedMs = 0;
+  private pastLateMs = 0;
+  private measuredMs = 0;
+
+  /** @param after Sets a timer that does not keep the process alive. */
+  constructor(now: () => number, after: (callback: () => void, delayMs: number) => void) {
+    this.now = now;
+    this.after = after;
+  }
+
+  retain(change: 1 | -1, isCallback: boolean): void {
+    this.callCount += change;
+    if (isCallback) this.callbackCount += change;
+    if (change > 0 && this.loopDueMs === Number.POSITIVE_INFINITY) runDetached(() => this.send());
+  }
+
+  get blockedMs(): number {
+    return this.blockedMsAt(this.now());
+  }
+
+  get unblockedMs(): number {
+    const nowMs = this.now();
+    return nowMs - this.blockedMsAt(nowMs);
+  }
+
+  get lateMs(): number {
+    return this.lateMsAt(this.now());
+  }
+
+  private blockedMsAt(nowMs: number): number {
+    return this.pastBlockedMs + Math.max(0, nowMs - this.loopDueMs - BLOCKED_MS);
+  }
+
+  private lateMsAt(nowMs: number): number {
+    const sinceMs = Math.max(this.measuredMs, Math.min(this.loopDueMs, this.poolDueMs) + LATE_MS);
+    return this.pastLateMs + Math.max(0, nowMs - sinceMs);
+  }
+
+  private measure(): number {
+    const nowMs = this.now();
+    this.pastLateMs = this.lateMsAt(nowMs);
+    this.measuredMs = nowMs;
+    return nowMs;
+  }
+
+  private send(): void {
+    this.loopDueMs = this.now() + INTERVAL_MS;
+    this.after(this.onTimer, INTERVAL_MS);
+  }
+
+  private readonly onTimer = (): void => {
+    const nowMs = this.measure();
+    this.pastBlockedMs = this.blockedMsAt(nowMs);
+    this.loopDueMs = Number.POSITIVE_INFINITY;
+    if (this.callCount > 0) this.send();
+    if (this.callbackCount === 0 || this.poolDueMs !== Number.POSITIVE_INFINITY) return;
+    this.poolDueMs = nowMs;
+    probePool(() => {
+      this.measure();
+      this.poolDueMs = Number.POSITIVE_INFINITY;
+      this.markerCount++;
+    });
+  };
+}
