@@ -82,6 +82,10 @@ export class RecordedClient {
     return this.client.zoneRoundTripMs;
   }
 
+  get hasSlowLinks(): boolean {
+    return this.client.hasSlowLinks;
+  }
+
   get outageCount(): number {
     return this.client.outageCount;
   }

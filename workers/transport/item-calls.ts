@@ -42,6 +42,7 @@ export interface StoreCalls {
     Required<ItemAccess>,
     | 'admission'
     | 'keepsOrder'
+    | 'sharedHost'
     | 'host'
     | 'indexes'
     | 'isolation'

@@ -114,6 +114,8 @@ export interface ServerMethods {
   createStampFile(request: null): Promise<string | null>;
   /** Starts filling the client's cache if the client could open the stamp file. */
   startCache(isFileOpen: boolean): Promise<void>;
+  /** Returns the number of busy clients, including this one (`host-share.ts`). */
+  reportBusy(request: null): Promise<number>;
 }
 
 /** The callbacks that a client offers to the cluster's thread. */

@@ -22,6 +22,7 @@ import { StampWriter } from './cache/stamp-file.ts';
 import { CallPort, type Served } from './call-port.ts';
 import { ClientSessions } from './client-sessions.ts';
 import { checkValid } from './formats.ts';
+import { countBusyClients } from './host-share.ts';
 import { type Call, invoke, listCalls, type StoreCalls } from './item-calls.ts';
 import { ItemLink, type ItemMessage } from './item-link.ts';
 import {
@@ -83,6 +84,7 @@ export class ItemServer implements Connection {
       takeChanges: async (watch) => (await this.watches.get(watch)?.take()) ?? null,
       endWatch: async (watch) => this.endWatch(watch),
       createStampFile: async () => this.createStampFile(),
+      reportBusy: () => countBusyClients(items, this.connection),
       startCache: async (isFileOpen) => this.startCache(isFileOpen),
     });
     this.decisions = new RemoteDecisions(this.calls);

@@ -44,6 +44,7 @@ import { hostTime } from '../system/host-time.ts';
 import { ClientCache } from './cache/client-cache.ts';
 import { StampReader } from './cache/stamp-file.ts';
 import { CallPort } from './call-port.ts';
+import { HostShare } from './host-share.ts';
 import { type Call, forwardCalls, listCalls, type StoreCalls } from './item-calls.ts';
 import { ItemLink, type ItemMessage } from './item-link.ts';
 import {
@@ -96,6 +97,9 @@ const CHANGE = listCalls().find(({ name }) => name === 'items.change')!;
 
 export class RemoteItems implements ItemAccess {
   readonly host = null;
+  readonly sharedHost: HostShare = new HostShare(() =>
+    this.calls.call('reportBusy', null, { ...ENDLESS, isInBackground: true }),
+  );
   private readonly options: RemoteItemsOptions;
   private readonly link: ItemLink;
   private readonly calls: CallPort<ClientMethods, ServerMethods>;

@@ -79,11 +79,11 @@ export interface Limits {
    */
   readonly clientCountMax: number;
   /**
-   * The number of map writes that one client runs at once. It also runs this many reads, and this many
-   * transactions or snapshots with a callback. Further calls [wait](errors.md#order-and-backpressure).
-   * `clientSentCountMax` limits the writes too.
+   * The number of map writes that one client runs at once. It also runs half as many reads, and half as many
+   * callbacks of transactions and snapshots. All three numbers are four times this limit while zones have latency
+   * or links have faults. Further calls [wait](errors.md#backpressure). `clientSentCountMax` limits the writes too.
    *
-   * @default 256, or 1024 with `zoneLatencyMs`
+   * @default 256
    */
   readonly clientRunningCountMax: number;
   /**

@@ -139,7 +139,7 @@ export function resolveConfig(
     steward: checkOneOf('steward', steward, ['off', 'auto', 'pinned']),
     background: resolveBackground(background, latency.zoneLatencyMs),
     ...planMemory(
-      { ...(latency.zoneLatencyMs > 0 && DISTANT_LIMITS), ...checkLimits(limits) },
+      checkLimits(limits),
       { nodeCount: nodes.length, threadCount: threads, isInMemory: durability === 'memory' },
       environment.containerBytes,
     ),
@@ -227,9 +227,6 @@ function defaultPartitionCount(nodeCount: number): number {
   while (count < PARTITIONS_PER_NODE * nodeCount) count *= 2;
   return count;
 }
-
-/** Calls between distant zones mostly wait for their round trips, so more of them run at once. */
-const DISTANT_LIMITS: Partial<Limits> = { clientRunningCountMax: 1024 };
 
 /** Validates the limits, and returns those that are set. */
 function checkLimits(limits: Given<Limits>): Partial<Limits> {

@@ -1,6 +1,6 @@
 /**
  * A window of a fixed number of running calls, and the queue in front of it. Each map has a lane, which starts its
- * oldest ready call, and the lanes take turns.
+ * oldest ready call, and the lanes take turns. Busy threads and processes divide one window (`host-share.ts`).
  *
  * The window limits the work in flight, so calls that are stuck on something else must not fill it:
  *
@@ -10,22 +10,23 @@
  *
  * Invariant: the first two rules never raise the number of running calls above {@link WINDOW_COUNT_MAX} windows.
  */
+
 import { rejected } from '../../api/bucket/requests.ts';
 import type { RequestSettings } from '../../api/client/request.ts';
 import { queueTimeoutError } from '../../api/client/request-errors.ts';
 import { runDetached } from '../../core/base/async-context.ts';
 import { DelayQueue } from '../../core/base/delay-queue.ts';
-import type { HostTime } from '../../core/base/time.ts';
+import { type HostTime, withoutBlocking } from '../../core/base/time.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import { isRingletError } from '../../core/errors.ts';
 import { RequestList } from '../../core/runtime/request-list.ts';
+import type { MapEnvironment } from '../store/map-environment.ts';
 import type { Call } from './call.ts';
 import { OverloadDetector } from './overload-detector.ts';
 
 /** The state that all windows of a client share. */
-export interface WindowContext {
-  readonly time: HostTime;
-  readonly timeoutMs: number;
+interface WindowContext {
+  readonly environment: MapEnvironment;
   waitingCount: number;
 }
 
@@ -37,6 +38,10 @@ interface Lane {
 }
 
 const WINDOW_COUNT_MAX = 4;
+/** Calls on slow links mostly wait for their round trips, so more of them run at once. */
+const SLOW_LINK_FACTOR = 4;
+/** A client that runs fewer calls than this needs no larger part of a shared host. */
+const BUSY_LOAD = 16;
 /** A value takes one more place for this many bytes. */
 const BYTES_PER_PLACE = 64 * 1024;
 const CHECK_MS = 10;
@@ -48,7 +53,10 @@ export class CallWindow {
   readonly waiting: RequestList<Call> = new RequestList();
   readonly running: RequestList<Call> = new RequestList();
   private readonly context: WindowContext;
-  private readonly size: number;
+  /** The clock of default timeouts. */
+  private readonly time: HostTime;
+  private readonly fraction: number;
+  private readonly sizeMax: number;
   private readonly lanes = new Map<string, Lane>();
   /** The lanes that have ready calls, in the order of their turns. */
   private readonly turns = new Set<Lane>();
@@ -65,9 +73,19 @@ export class CallWindow {
   private markerCount = 0;
   private isAdvancing = false;
 
-  constructor(context: WindowContext, size: number) {
+  /** @param fraction Its size as a fraction of `limits.clientRunningCountMax`. */
+  constructor(context: WindowContext, fraction: number, sizeMax = Number.POSITIVE_INFINITY) {
     this.context = context;
-    this.size = size;
+    this.time = withoutBlocking(context.environment.time);
+    this.fraction = fraction;
+    this.sizeMax = sizeMax;
+  }
+
+  private get size(): number {
+    const { limits, client, items } = this.context.environment;
+    const total =
+      limits.clientRunningCountMax * (client.hasSlowLinks ? SLOW_LINK_FACTOR : this.fraction);
+    return Math.min(this.sizeMax, Math.ceil(total / (items.sharedHost?.partCount ?? 1)));
   }
 
   get count(): number {
@@ -100,12 +118,12 @@ export class CallWindow {
   addWaiting(call: Call): void {
     const { context } = this;
     call.rank = ++this.lastRank;
-    call.sinceMs = this.nowMs;
+    call.sinceMs = this.time.nowMs;
     this.waiting.add(call);
     this.laneOf(call).waitingCount++;
     context.waitingCount++;
     if (this.overload !== null) return;
-    this.overload = new OverloadDetector(context.timeoutMs, call.sinceMs);
+    this.overload = new OverloadDetector(context.environment.requestTimeoutMs, call.sinceMs);
     runDetached(() => void this.checkWhileWaiting());
   }
 
@@ -145,11 +163,9 @@ export class CallWindow {
   private outcomeIfLate(call: Call): Promise<never> | null {
     const { countsWaiting, timeoutMs } = call.settings;
     if (countsWaiting !== true) return null;
-    const leftMs = call.sinceMs + timeoutMs - this.nowMs;
+    const leftMs = call.sinceMs + timeoutMs - this.time.nowMs;
     if (leftMs >= Math.min(timeoutMs / 2, 1.5 * this.latencyMs)) return null;
-    return this.context.time
-      .sleep(Math.max(0, leftMs))
-      .then(() => rejected(queueTimeoutError(call)));
+    return this.time.sleep(Math.max(0, leftMs)).then(() => rejected(queueTimeoutError(call)));
   }
 
   // ------------------------------------------------------------------------------------ Running
@@ -159,11 +175,12 @@ export class CallWindow {
     call.rank = ++this.startedCount;
     if (call.hasWaited) {
       this.removeWaiting(call);
-      call.sinceMs = this.nowMs;
+      call.sinceMs = this.time.nowMs;
     }
     this.load += call.weight;
     this.running.add(call);
     this.laneOf(call).runningCount++;
+    if (this.load >= BUSY_LOAD) this.context.environment.items.sharedHost?.onBusy();
   }
 
   end(call: Call, error: unknown): void {
@@ -179,7 +196,7 @@ export class CallWindow {
     if (overload === null) return;
     overload.endedCount++;
     if (hasSucceeded) {
-      this.succeededMs = this.nowMs;
+      this.succeededMs = this.time.nowMs;
       if (call.hasWaited) this.latencyMs += (this.succeededMs - call.sinceMs - this.latencyMs) / 16;
     } else if (countsWaiting !== true && isRingletError(error, 'RINGLET_TIMEOUT'))
       this.failStalled();
@@ -188,7 +205,8 @@ export class CallWindow {
 
   /** Without this, a burst would need one timeout for each of its windows to learn of a total outage. */
   private failStalled(): void {
-    const lastMs = this.nowMs - STALLED_TIMEOUT_COUNT * this.context.timeoutMs;
+    const lastMs =
+      this.time.nowMs - STALLED_TIMEOUT_COUNT * this.context.environment.requestTimeoutMs;
     if (this.succeededMs > lastMs || (this.waiting.first?.sinceMs ?? lastMs) >= lastMs) return;
     // The newest go first, so that no failure lets a successor start.
     for (const call of this.waiting.all().reverse())
@@ -217,21 +235,17 @@ export class CallWindow {
       this.lanes.delete(map || kind);
   }
 
-  /** The clock of default timeouts, which stops while this thread is blocked. */
-  private get nowMs(): number {
-    const { time } = this.context;
-    return time.lag?.unblockedMs ?? time.nowMs;
-  }
-
   // ----------------------------------------------------------------------------- Periodic check
 
   private async checkWhileWaiting(): Promise<void> {
     const { context, waiting } = this;
     do {
-      await context.time.sleep(CHECK_MS);
+      context.environment.items.sharedHost?.onBusy();
+      await this.time.sleep(CHECK_MS);
       this.recount();
       const backlogCount = waiting.count + Math.min(this.load, this.running.count);
-      if (this.overload!.update(backlogCount, context.waitingCount, this.nowMs)) this.shedExcess();
+      if (this.overload!.update(backlogCount, context.waitingCount, this.time.nowMs))
+        this.shedExcess();
       this.advance();
     } while (waiting.count > 0);
     this.overload = null;
@@ -241,7 +255,7 @@ export class CallWindow {
   private recount(): void {
     const { size, running } = this;
     // A marker has then followed the work that the callbacks had given to libuv's pool.
-    const markerCount = this.context.time.lag?.markerCount ?? this.markerCount + 1;
+    const markerCount = this.time.lag?.markerCount ?? this.markerCount + 1;
     const hasMarker = markerCount > this.markerCount;
     this.markerCount = markerCount;
     let passedCount = 0;

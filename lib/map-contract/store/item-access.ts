@@ -26,6 +26,8 @@ export interface ItemAccess {
   readonly host: HostAccess | null;
   /** Only the clients of a cluster have it. Writes pass through it by themselves, and reads must ask it. */
   readonly admission?: Admission | undefined;
+  /** Only the clients of a cluster in another thread or process have it. */
+  readonly sharedHost?: SharedHost | undefined;
   /** True if writes wait for `settings.after`. */
   readonly keepsOrder?: true;
   /** The order of the commits. Without it, a call that reads several items reads them independently. */
@@ -101,6 +103,16 @@ export interface ItemAccess {
    * needs.
    */
   readonly callService: CallService;
+}
+
+/** A client's part of a host that other threads and processes use too. */
+export interface SharedHost {
+  /** The client may use one of this many equal parts of a window. */
+  readonly partCount: number;
+  /** The total time for which the host has kept this client's markers waiting. */
+  readonly lateMs: number;
+  /** Call this regularly while the client uses more than its smallest part. */
+  onBusy(): void;
 }
 
 /**
