@@ -28,6 +28,7 @@ import { AppliedIntents } from './intents/applied-intents.ts';
 import { IntentRecords } from './intents/intent-records.ts';
 import { UnfinishedChanges } from './intents/unfinished-changes.ts';
 import { ChangeRunner } from './pipeline/change-runner.ts';
+import { Interrupter } from './pipeline/interrupter.ts';
 import { Pipeline, type PipelineOptions } from './pipeline/pipeline.ts';
 import { Reservations } from './pipeline/reservations.ts';
 import { LinearizableReads } from './reads/linearizable-reads.ts';
@@ -37,6 +38,7 @@ import { InDoubtWrites } from './recovery/in-doubt-writes.ts';
 import { Recovery } from './recovery/recovery.ts';
 import { ItemRequests, type TimedSettings } from './requests/item-requests.ts';
 import { SequenceNumbers } from './requests/sequence-numbers.ts';
+import { SharedWork } from './requests/shared-work.ts';
 import { ChangeFeed } from './tracking/change-feed.ts';
 import { ExpiryHolds } from './tracking/expiry-holds.ts';
 import { OutageTracker } from './tracking/outage-tracker.ts';
@@ -117,6 +119,11 @@ export interface SequencerEnvironment {
   readonly probe?: Pick<Probe, 'sometimes'>;
 }
 
+export interface SequencerOptions extends SequencerEnvironment {
+  /** The default timeout, which shared work gets even if its callers have less time. @default each caller's */
+  readonly requestTimeoutMs?: number;
+}
+
 /** The operations of the sequencer that its components call. */
 interface SequencerOperations {
   readonly change: (
@@ -144,6 +151,7 @@ interface SequencerOperations {
 
 export interface SequencerParts {
   readonly queue: KeyQueue;
+  readonly interrupter: Interrupter;
   readonly requests: ItemRequests;
   readonly sequenceNumbers: SequenceNumbers;
   readonly appliedIntents: AppliedIntents;
@@ -169,7 +177,7 @@ export interface SequencerParts {
 }
 
 export function createSequencerParts(
-  environment: SequencerEnvironment,
+  environment: SequencerOptions,
   sequencer: SequencerOperations,
 ): SequencerParts {
   const { client, time, ring, replication, limits } = environment;
@@ -191,10 +199,12 @@ export function createSequencerParts(
   const { rows, counts, cached } = createCaches(environment, history, sequencer);
   const bytesIndexer = indexerOf(bytes, limits.keyBytesMax, time);
   const requests = new ItemRequests(client, time);
+  const work = new SharedWork(time, environment.requestTimeoutMs);
   const partition = partitionOf(ring, INTENT_PREFIX);
   const intents = new IntentRecords(client, requests, partition);
   const unfinished = new UnfinishedChanges({
     time,
+    work,
     finish: (location) => change([location], () => [null], settings()),
   });
   const sequenceNumbers = new SequenceNumbers({
@@ -225,8 +235,12 @@ export function createSequencerParts(
   const awaitStaged = (key: RecordKey, timed: TimedSettings): Steps<unknown> | null =>
     pipeline.latest.has(key) ? pipeline.awaitKey(key, timed) : null;
   const lockedReads = new LockedReads({
+    isStaged: (key) => pipeline.latest.has(key),
     awaitStaged,
     time,
+    queue,
+    tracker,
+    work,
     limits,
     client,
     requests,
@@ -275,7 +289,7 @@ export function createSequencerParts(
     indexes,
     lockedReads,
     mayBeInDoubt: (partition) => inDoubtWrites.mayBeIn(partition),
-    borrow: (key) => runner.borrow(key),
+    borrow: (key) => queue.borrow(key),
     awaitStaged,
     deleteExpired: sequencer.deleteExpired,
   });
@@ -305,7 +319,7 @@ export function createSequencerParts(
     itemIndexes,
     tracker,
   });
-  const shared = { time, tracker, history, claims, lockedReads, isHealthy };
+  const shared = { time, work, requests, tracker, history, claims, lockedReads, isHealthy };
   const pipeline: Pipeline = new Pipeline({
     ...shared,
     committer,
@@ -317,7 +331,6 @@ export function createSequencerParts(
   const runner: ChangeRunner = new ChangeRunner({
     ...shared,
     pipeline,
-    requests,
     queue,
     holds,
     reservations,
@@ -359,6 +372,7 @@ export function createSequencerParts(
   });
   return {
     queue,
+    interrupter: new Interrupter(),
     requests,
     sequenceNumbers,
     appliedIntents,

@@ -77,6 +77,7 @@ import type { TimedSettings } from './requests/item-requests.ts';
 import {
   createSequencerParts,
   type SequencerEnvironment,
+  type SequencerOptions,
   type SequencerParts,
 } from './sequencer-parts.ts';
 import type { ChangeFeed } from './tracking/change-feed.ts';
@@ -120,7 +121,7 @@ export class Sequencer {
   private hasShownWrites = false;
   private lastRank = 0;
 
-  constructor(environment: SequencerEnvironment) {
+  constructor(environment: SequencerOptions) {
     this.environment = environment;
     this.parts = createSequencerParts(environment, {
       change: (locations, decide, settings, skipsQueue) =>
@@ -271,7 +272,8 @@ export class Sequencer {
     skipsQueue = false,
     scanned?: ScannedItem,
   ): Steps<readonly number[]> {
-    const { recovery, runner, reservations } = this.parts;
+    const { recovery, runner, reservations, interrupter } = this.parts;
+    if (this.isClosed) throw closedError(given.caller);
     if (given.location !== undefined)
       for (const item of locations) this.checkReachable(given.caller, item, given);
     const keys = mapList(locations, ({ recordKey }) => recordKey);
@@ -280,13 +282,14 @@ export class Sequencer {
     // A transaction that has already lost need not wait for its locks.
     if (transaction !== null) transaction.validate(keys, []);
     else if (isOfCaller && !reservations.isEmpty && given.enclosing === undefined)
-      yield* reservations.pass(keys, given);
+      yield* interrupter.guard(reservations.pass(keys, given), given);
     let settings = given;
     try {
-      if (this.isClosed || !recovery.isDone) settings = yield* this.awaitRecovery(given);
+      if (recovery.isAwaited) settings = yield* interrupter.guard(recovery.complete(given), given);
     } catch (error) {
       if (typeof action !== 'function') throw error;
-      return yield* recovery.changeWithoutWriting(locations, action, given, error);
+      const steps = recovery.changeWithoutWriting(locations, action, given, error);
+      return yield* interrupter.guard(steps, given);
     }
     const request = {
       rank: ++this.lastRank,
@@ -302,7 +305,7 @@ export class Sequencer {
     const outcome = staged && (yield staged.ending);
     return outcome === 'done'
       ? runner.resultOf(staged!)
-      : yield* runner.apply(request, outcome === 'rerun-alone');
+      : yield* interrupter.guard(runner.apply(request, outcome === 'rerun-alone'), settings);
   }
 
   /**
@@ -523,27 +526,27 @@ export class Sequencer {
   }
 
   /**
-   * Rejects all further changes.
+   * Rejects the running changes and all further ones. No callback of a change runs afterward.
    *
    * @returns `true` if the shutdown is clean, and should be recorded with
    * {@link recordCleanShutdown}. It is `false` if changes are in flight or in doubt, if recovery
    * never ran, or if the sequencer was already closed.
    */
   close(): boolean {
-    const { rows, inDoubtWrites, appliedIntents, queue } = this.parts;
-    const isFirst = !this.isClosed;
+    const { rows, inDoubtWrites, appliedIntents, queue, pipeline, interrupter } = this.parts;
+    const isClean =
+      !this.isClosed &&
+      this.isSettled &&
+      this.unfinished.size === 0 &&
+      queue.isIdle &&
+      pipeline.changes.size === 0;
     this.isClosed = true;
+    interrupter.close(() => pipeline.close());
     rows.close();
     this.snapshots.endWaits();
     inDoubtWrites.close();
     appliedIntents.removeAll();
-    return (
-      isFirst &&
-      this.isSettled &&
-      this.unfinished.size === 0 &&
-      queue.isIdle &&
-      this.parts.pipeline.changes.size === 0
-    );
+    return isClean;
   }
 
   /**
@@ -579,23 +582,19 @@ export class Sequencer {
 
   /** Waits for recovery, and then locks the keys. The caller must release the locks. */
   private *lock(keys: readonly RecordKey[], settings: TimedSettings): Steps<TimedSettings> {
-    const timed = yield* this.awaitRecovery(settings);
-    if (!this.parts.queue.tryAcquire(keys)) yield* this.waitForLocks(keys, timed);
+    const { recovery } = this.parts;
+    if (this.isClosed) throw closedError(settings.caller);
+    const timed = recovery.isDone ? settings : yield* recovery.complete(settings);
+    yield* this.waitForLocks(keys, timed);
     return timed;
   }
 
-  /** Waits until changes may start, and returns the settings with which the caller continues. */
-  private *awaitRecovery(settings: TimedSettings): Steps<TimedSettings> {
-    if (this.isClosed) throw closedError(settings.caller);
-    return this.parts.recovery.isDone ? settings : yield* this.parts.recovery.complete(settings);
-  }
-
-  private waitForLocks(
-    keys: readonly RecordKey[],
-    { caller: operation, endMs, signal }: TimedSettings,
-  ): Steps<void> {
-    const caller = { operation, endMs, signal };
-    return wait<void>((begin, reject) => this.parts.queue.acquire(keys, caller, begin, reject));
+  private *waitForLocks(keys: readonly RecordKey[], settings: TimedSettings): Steps<void> {
+    const { queue, interrupter } = this.parts;
+    if (queue.tryAcquire(keys)) return;
+    const caller = { operation: settings.caller, endMs: settings.endMs, signal: settings.signal };
+    const granted = wait<void>((begin, reject) => queue.acquire(keys, caller, begin, reject));
+    yield* interrupter.guard(granted, settings);
   }
 
   /**

@@ -1,17 +1,18 @@
 /** Deadlines that share one timer, because almost all of them are canceled before they are due. */
 
 import { Alarm } from './alarm.ts';
-import { InFlightSet } from './in-flight-map.ts';
+import { Heap, type HeapNode } from './heap.ts';
 import type { StepTiming } from './time.ts';
 
 export interface Deadline {
   readonly endMs: number;
+  readonly node: HeapNode<() => void>;
   onDue(): void;
 }
 
 export class Deadlines {
   private readonly time: StepTiming;
-  private readonly deadlines = new InFlightSet<Deadline>();
+  private readonly heap = new Heap<() => void>();
   private readonly alarm: Alarm;
 
   constructor(time: StepTiming) {
@@ -20,20 +21,23 @@ export class Deadlines {
   }
 
   add(endMs: number, onDue: () => void): Deadline {
-    const deadline = { endMs, onDue };
-    this.deadlines.add(deadline);
     this.alarm.set(endMs);
-    return deadline;
+    return { endMs, node: this.heap.add(endMs, onDue), onDue };
   }
 
   cancel(deadline: Deadline | null): void {
-    if (deadline !== null) this.deadlines.delete(deadline);
+    if (deadline !== null) this.heap.delete(deadline.node);
   }
 
   private check(): void {
-    for (const deadline of this.deadlines) {
-      if (deadline.endMs > this.time.nowMs) this.alarm.set(deadline.endMs);
-      else if (this.deadlines.delete(deadline)) deadline.onDue();
+    const { heap, time } = this;
+    // The count ends the loop if callbacks keep adding deadlines that are already due.
+    for (let leftCount = heap.size; leftCount > 0; leftCount--) {
+      const { first } = heap;
+      if (first === undefined || first.priority > time.nowMs) break;
+      heap.delete(first);
+      first.item();
     }
+    if (heap.first !== undefined) this.alarm.set(heap.first.priority);
   }
 }

@@ -12,8 +12,8 @@
 
 import { abortError, RingletError, withCaller } from '../errors.ts';
 import { addAbortListener, removeAbortListener } from './abort-listeners.ts';
-import { Alarm } from './alarm.ts';
 import { callName } from './check.ts';
+import { type Deadline, Deadlines } from './deadlines.ts';
 import type { StepTiming } from './time.ts';
 
 /** A request to lock keys, with the limits on how long it waits for the locks. */
@@ -82,7 +82,7 @@ interface WaitListEntry {
 interface Waiter {
   readonly caller: Caller;
   readonly sinceMs: number;
-  readonly endMs: number;
+  deadline: Deadline | null;
   /** The keys that have already been granted to this caller. */
   readonly held: string[];
   readonly entries: Set<WaitListEntry>;
@@ -100,24 +100,14 @@ const UNCONTENDED: WaitList = Object.freeze({ first: null, last: null, succeeded
 
 const WAITING_COUNT_MAX = 100_000;
 
-/**
- * Limits the cost of checking the deadlines of waiters. Each check scans all waiters that have a
- * deadline. For every group of this many waiters, the interval between checks therefore grows by 1
- * ms.
- */
-const DEADLINE_CHECKS_PER_MS = 1000;
-
 export class KeyQueue {
   private readonly options: QueueOptions;
   private readonly waitLists = new Map<string, WaitList>();
   private waitingCount = 0;
   private heldBytes = 0;
-  /**
-   * The waiters that have a deadline. They share one alarm, which is cheaper than a timer each
-   * because most get their keys long before the deadline.
-   */
+  /** The waiters that have a deadline. */
   private readonly timed = new Set<Waiter>();
-  private readonly alarm: Alarm;
+  private readonly deadlines: Deadlines;
   /** The waiters that have been granted all their keys and are about to start, in order. */
   private beginning: Waiter[] = [];
   private isBeginning = false;
@@ -125,7 +115,7 @@ export class KeyQueue {
 
   constructor(options: QueueOptions) {
     this.options = options;
-    this.alarm = new Alarm(options.time, () => this.rejectExpired());
+    this.deadlines = new Deadlines(options.time);
   }
 
   /** True if no key is locked. */
@@ -232,17 +222,17 @@ export class KeyQueue {
    * Takes a key from a caller with a deadline that holds it, but is still waiting for other keys. That caller
    * gets it back when it is released, which must happen without waiting for any of those other keys.
    *
-   * @returns The caller, or `null` if no such caller holds the key.
+   * @returns false if no such caller holds the key.
    */
-  borrow(key: string): Caller | null {
+  borrow(key: string): boolean {
     for (const waiter of this.timed) {
       const at = waiter.held.indexOf(key);
       if (at < 0) continue;
       waiter.held.splice(at, 1);
       waiter.entries.add(this.enqueue(key, waiter, true));
-      return waiter.caller;
+      return true;
     }
-    return null;
+    return false;
   }
 
   /**
@@ -317,7 +307,7 @@ export class KeyQueue {
     const waiter: Waiter = {
       caller,
       sinceMs: time.nowMs,
-      endMs,
+      deadline: null,
       held: [],
       entries: new Set(),
       begin,
@@ -338,8 +328,9 @@ export class KeyQueue {
       };
       addAbortListener(signal, waiter.onAbort);
     }
-    if (endMs !== Number.POSITIVE_INFINITY) this.timed.add(waiter);
-    this.alarm.set(endMs);
+    if (endMs === Number.POSITIVE_INFINITY) return;
+    this.timed.add(waiter);
+    waiter.deadline = this.deadlines.add(endMs, () => this.rejectExpired(waiter));
   }
 
   private enqueue(key: string, waiter: Waiter, isRequeued: boolean): WaitListEntry {
@@ -398,6 +389,7 @@ export class KeyQueue {
     this.waitingCount--;
     this.heldBytes -= bytes;
     this.timed.delete(waiter);
+    this.deadlines.cancel(waiter.deadline);
     if (waiter.onAbort !== null) removeAbortListener(signal, waiter.onAbort);
   }
 
@@ -429,23 +421,10 @@ export class KeyQueue {
     }
   }
 
-  private rejectExpired(): void {
-    const { nowMs } = this.options.time;
-    const late: Waiter[] = [];
-    let nextMs = Number.POSITIVE_INFINITY;
-    for (const waiter of this.timed) {
-      if (waiter.endMs <= nowMs) late.push(waiter);
-      else nextMs = Math.min(nextMs, waiter.endMs);
-    }
-    this.alarm.set(
-      Math.max(nextMs, nowMs + (this.timed.size - late.length) / DEADLINE_CHECKS_PER_MS),
-    );
-    for (const waiter of late) {
-      const problem = `${callName(waiter.caller.operation)}: timed out waiting for earlier requests on the same key to finish`;
-      const advice =
-        'Retry with a larger `timeoutMs`, or make fewer concurrent changes to one key.';
-      this.reject(waiter, new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice }));
-    }
+  private rejectExpired(waiter: Waiter): void {
+    const problem = `${callName(waiter.caller.operation)}: timed out waiting for earlier requests on the same key to finish`;
+    const advice = 'Retry with a larger `timeoutMs`, or make fewer concurrent changes to one key.';
+    this.reject(waiter, new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice }));
     this.beginNext();
   }
 

@@ -17,6 +17,7 @@ import type { StepTime } from '../../core/base/time.ts';
 import { asDefinite, isRingletError } from '../../core/errors.ts';
 import type { ItemLocation, ItemWrite, LocatedWrite } from '../../map-contract/format/item.ts';
 import type { TimedSettings } from '../requests/item-requests.ts';
+import { SharedTask, type SharedWork } from '../requests/shared-work.ts';
 import type { Transaction } from './transaction.ts';
 
 /** A change that may already have taken effect, and that must therefore be completed. */
@@ -26,10 +27,13 @@ interface Unfinished {
   readonly write?: ItemWrite;
   readonly transaction?: Transaction;
   complete(settings: TimedSettings): Steps<void>;
+  /** The last attempt to complete it, which continues if the caller that started it gives up. */
+  attempt?: SharedTask<void>;
 }
 
 interface UnfinishedChangesOptions {
   readonly time: StepTime;
+  readonly work: SharedWork;
   /**
    * Locks an item without giving it a new value, which first completes any write to it that is in
    * doubt or only partly applied.
@@ -62,11 +66,19 @@ export class UnfinishedChanges extends InFlightMap<RecordKey, Unfinished> {
   *finishFirst(key: RecordKey, settings: TimedSettings): Steps<void> {
     const unfinished = this.get(key);
     if (unfinished === undefined) return;
+    const start = (own: TimedSettings): SharedTask<void> => {
+      unfinished.attempt = new SharedTask(this.complete(key, unfinished, own));
+      return unfinished.attempt;
+    };
     try {
-      yield* unfinished.complete(settings);
+      yield* this.options.work.join(unfinished.attempt, start, settings, 'earlier');
     } catch (error) {
       throw asDefinite(error);
     }
+  }
+
+  private *complete(key: RecordKey, unfinished: Unfinished, settings: TimedSettings): Steps<void> {
+    yield* unfinished.complete(settings);
     if (this.get(key) === unfinished) this.delete(key);
   }
 

@@ -159,6 +159,11 @@ export class SnapshotSession {
     }
   }
 
+  private dependOn(change: StagedChange): void {
+    change.isSeen = true;
+    this.seen.add(change);
+  }
+
   /** Returns an item as it was in the snapshot, or `null` if it has not been written since. */
   replacedItem(key: RecordKey): ItemWrite | null {
     const { history } = this.context;
@@ -166,7 +171,7 @@ export class SnapshotSession {
     if (history.isLost(this.reader!, key)) this.fail(rangeOfKey(key), 'memory');
     const reader = this.reader!;
     const seen = history.lastSeen(reader, key);
-    if (seen?.change) this.seen.add(seen.change);
+    if (seen?.change) this.dependOn(seen.change);
     const state =
       seen === undefined ? stateAt(reader.position, history.changesOf(reader, key)) : seen.write;
     return state === null ? this.fail(rangeOfKey(key), 'item') : (state ?? null);
@@ -223,7 +228,7 @@ export class SnapshotSession {
         const seen = isIndexKey(key) ? history.lastSeen(reader, key) : undefined;
         // The caller verifies the entries that it has listed, so it does not need the item of a removed one.
         if (seen?.afterMs !== ABSENT_MS) add(version!.item);
-        else if (seen.change) this.seen.add(seen.change);
+        else if (seen.change) this.dependOn(seen.change);
       }
     }
     for (const location of items) {

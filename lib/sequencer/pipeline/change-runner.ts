@@ -4,7 +4,8 @@
  *
  * Invariant: a caller gets no result, and no error of its callback, until everything that it has seen is durable.
  */
-import { type PartitionId, type RecordKey, splitRecordKey } from '../../core/base/address.ts';
+import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
+import type { KeyQueue } from '../../core/base/key-queue.ts';
 import { mapList } from '../../core/base/map-list.ts';
 import { all, awaited, type Steps, Task, wait } from '../../core/base/steps.ts';
 import { TimeSlices } from '../../core/base/time-slices.ts';
@@ -26,19 +27,24 @@ import type { ItemIndexes } from '../index/item-indexes.ts';
 import type { UnfinishedChanges } from '../intents/unfinished-changes.ts';
 import type { LockedReads } from '../reads/locked-reads.ts';
 import type { TimedSettings } from '../requests/item-requests.ts';
+import { abandonedWaitError, SharedTask } from '../requests/shared-work.ts';
 import type { ExpiryHold, ExpiryHolds } from '../tracking/expiry-holds.ts';
 import { ABSENT_MS } from '../tracking/write-tracker.ts';
 import { confirmScanned } from '../tracking/written-keys.ts';
 import type { StagedWrite } from '../unique/unique-claims.ts';
-import { abandonedWaitError, Change, NONE, type Outcome, waitInTime } from './batch.ts';
+import { Change, NONE, type Outcome } from './batch.ts';
 import type { ChangeRequest } from './change-request.ts';
 import { BATCH_CHANGE_COUNT_MAX, type Pipeline, type PipelineOptions } from './pipeline.ts';
-import { type PrefetchedItems, Prefetcher, type PrefetcherOptions } from './prefetcher.ts';
+import { Prefetcher, type PrefetcherOptions } from './prefetcher.ts';
 import type { Reservations } from './reservations.ts';
 
 interface ChangeRunnerOptions
   extends PrefetcherOptions,
-    Pick<PipelineOptions, 'time' | 'tracker' | 'history' | 'claims' | 'isHealthy'> {
+    Pick<
+      PipelineOptions,
+      'time' | 'work' | 'requests' | 'tracker' | 'history' | 'claims' | 'isHealthy'
+    > {
+  readonly queue: KeyQueue;
   readonly pipeline: Pipeline;
   readonly lockedReads: LockedReads;
   readonly holds: ExpiryHolds;
@@ -51,8 +57,6 @@ interface ChangeRunnerOptions
   readonly nextSequenceNumber: (above: number, settings: TimedSettings) => number;
 }
 
-/** A partition that has answered a probe counts as available for this long. */
-const PROBED_MS = 100;
 /** After a wrong assumption that an item is new, its map's items are read first for this long. */
 const CAUTIOUS_MS = 60_000;
 const CAUTIOUS_COUNT_MAX = 1000;
@@ -61,7 +65,6 @@ const UNREAD = [null];
 export class ChangeRunner {
   private readonly options: ChangeRunnerOptions;
   private readonly prefetcher: Prefetcher;
-  private readonly probedUntilMs = new Map<PartitionId, number>();
   private readonly cautiousUntilMs = new Map<string, number>();
 
   constructor(options: ChangeRunnerOptions) {
@@ -100,7 +103,7 @@ export class ChangeRunner {
 
   /** Returns the sequence number of each item after the change. */
   *apply(request: ChangeRequest, mustRunAlone: boolean): Steps<readonly number[]> {
-    const { queue, pipeline, holds } = this.options;
+    const { queue, pipeline, holds, work } = this.options;
     const { reruns } = pipeline;
     const { keys, settings, action, transaction } = request;
     const held: ExpiryHold[] = [];
@@ -124,13 +127,13 @@ export class ChangeRunner {
         // Resuming that write can unblock this request, so the condition is checked again.
         if (reruns.isBlocked(request)) transaction?.onBlocked();
         if (reruns.isBlocked(request))
-          yield* waitInTime(pipeline.deadlines, settings, (resume) => reruns.add(request, resume));
-        const prefetched = queue.tryAcquire(keys) ? undefined : yield* this.lock(request);
+          yield* work.waitInTime(settings, (resume) => reruns.add(request, resume));
+        if (!queue.tryAcquire(keys)) yield* this.lock(request);
         change = new Change(request, settings, isAlone);
         try {
           const refusal = reruns.isBlocked(request)
             ? 'rerun'
-            : yield* this.stage(request, change, held, prefetched);
+            : yield* this.stage(request, change, held);
           if (refusal !== null) {
             reruns.add(request);
             change.end(refusal);
@@ -140,7 +143,7 @@ export class ChangeRunner {
             yield change.ending;
           }
         } finally {
-          queue.release(keys);
+          if (!change.hasYielded) queue.release(keys);
         }
         if (change.outcome === null) transaction?.onStaged();
         const outcome = (yield change.ending) as Outcome;
@@ -148,10 +151,14 @@ export class ChangeRunner {
         isAlone ||= outcome === 'rerun-alone';
         for (const hold of held) holds.loosen(hold);
       }
+    } catch (error) {
+      // When the sequencer closes, only the pipeline knows whether the write has been sent.
+      if (change?.outcome === 'done') return this.resultOf(change);
+      throw error;
     } finally {
       queue.refund(chargedBytes);
       reruns.remove(request);
-      if (held.length > 0) holds.releaseAfter(held, change?.batch);
+      if (held.length > 0) holds.releaseAfter(held, change?.batch && change);
     }
   }
 
@@ -176,34 +183,20 @@ export class ChangeRunner {
     }
   }
 
-  /** Takes the lock of a key from a change that has not started. The caller must release it. */
-  borrow(key: RecordKey): boolean {
-    const lender = this.options.queue.borrow(key);
-    // The borrower may write the item, so the lender must read it again.
-    if (lender !== null && 'request' in lender)
-      this.prefetcher.remove(lender.request as ChangeRequest);
-    return lender !== null;
-  }
-
-  private *lock(request: ChangeRequest): Steps<PrefetchedItems | undefined> {
-    const { prefetcher } = this;
+  private *lock(request: ChangeRequest): Steps<void> {
     const { keys, action, settings, skipsQueue, transaction } = request;
     const { caller: operation, endMs, signal } = settings;
     const bytes = typeof action === 'function' ? 0 : (action.value?.length ?? 0);
-    const caller = { operation, endMs, signal, bytes, skipsQueue, request };
+    const caller = { operation, endMs, signal, bytes, skipsQueue };
     transaction?.onBlocked();
-    if (keys.length <= GROUP_COUNT_MAX) prefetcher.add(request);
     try {
       yield* wait<void>((begin, reject) => {
         this.options.queue.acquire(keys, caller, begin, reject);
-        prefetcher.start();
+        if (keys.length > 1 && keys.length <= GROUP_COUNT_MAX) this.prefetcher.add(request);
       });
-    } catch (error) {
-      prefetcher.remove(request);
-      throw error;
+    } finally {
+      this.prefetcher.remove(request);
     }
-    prefetcher.start();
-    return prefetcher.remove(request);
   }
 
   /** Decides a locked change, and stages it unless it needs no commit. Returns `null`, or how it must run again. */
@@ -211,7 +204,6 @@ export class ChangeRunner {
     request: ChangeRequest,
     change: Change,
     held: ExpiryHold[],
-    prefetched: PrefetchedItems | undefined,
   ): Steps<Outcome | null> {
     const { time, pipeline, lockedReads, indexes, holds, reservations } = this.options;
     const { locations, keys, action, settings, transaction } = request;
@@ -231,7 +223,7 @@ export class ChangeRunner {
     else {
       found = yield* change.isAlone
         ? lockedReads.currentOfAll(locations, settings)
-        : this.readLatest(request, change, prefetched);
+        : this.readLatest(request, change);
       if (holds.isAnyDue) yield* holds.passLocked(keys, found, settings);
     }
     const seenMs = time.wallMs;
@@ -239,7 +231,7 @@ export class ChangeRunner {
     try {
       if (typeof action === 'function') {
         const decided = action(this.itemsOf(keys, found as FoundItem[], seenMs, held));
-        decision = 'then' in decided ? yield* awaited(decided) : decided;
+        decision = 'then' in decided ? yield* this.awaitDecision(change, decided) : decided;
       } else if (
         action.ifConfirmed !== true ||
         (yield* lockedReads.confirmExists(locations[0]!, found[0]!, settings))
@@ -253,16 +245,12 @@ export class ChangeRunner {
       change.result = null;
       change.writes = change.entries = decision = NONE;
     }
+    if (change.hasYielded) return 'rerun';
     const unchanged =
       change.writes.length === keys.length ? NONE : keys.filter((_, at) => !decision[at]);
     // An unchanged item is written back to a majority, so that no later read returns an older value.
     if (unchanged.length > 0 && typeof action === 'function')
       yield* lockedReads.writeBack(locations, found as FoundItem[], settings);
-    const doubtful =
-      change.isAlone || pipeline.conflictsOf(change).length === 0
-        ? NONE
-        : pipeline.doubtfulOf(change);
-    if (doubtful.length > 0 && !(yield* this.probe(change, doubtful))) return 'rerun-alone';
     if (change.entries.length > 0 && transaction === null && !reservations.isEmpty)
       yield* reservations.passEntries(
         change.entries.map(({ entry }) => entry.recordKey),
@@ -272,6 +260,29 @@ export class ChangeRunner {
     if (change.writes.some(this.options.claims.concerns) && !(yield* this.claim(request, change)))
       return 'rerun-alone';
     return this.validateAndStage(request, change, unchanged, held);
+  }
+
+  /**
+   * Waits for a callback in another thread or process. If a write that it has seen fails meanwhile, the change has to
+   * run again anyway, so it releases its locks for the earlier changes that run again first.
+   */
+  private *awaitDecision(change: Change, decided: Promise<Decision>): Steps<Decision> {
+    const { pipeline, queue } = this.options;
+    let isWaiting = true;
+    for (const earlier of change.seen) {
+      earlier.onSettled(() => {
+        if (!isWaiting || earlier.isSound || change.hasYielded) return;
+        change.hasYielded = true;
+        pipeline.reruns.add(change.turn);
+        queue.release(change.turn.keys);
+      });
+    }
+    try {
+      const decision = yield* awaited(decided);
+      return change.hasYielded ? NONE : decision;
+    } finally {
+      isWaiting = false;
+    }
   }
 
   private validateAndStage(
@@ -293,7 +304,7 @@ export class ChangeRunner {
       );
       if (!seen.every(({ isSound }) => isSound) || pipeline.reruns.isBlocked(request))
         return 'rerun';
-      if (settings.signal?.aborted === true) throw abandonedWaitError(settings, true);
+      if (settings.signal?.aborted === true) throw abandonedWaitError(settings, 'earlier');
       for (const hold of held) if (hold.owner !== 0) holds.tighten(hold);
       const isRead = writes.length === 0 && change.assumptions.length === 0;
       if (isRead && pipeline.conflictsOf(change).length === 0) change.end('done');
@@ -344,15 +355,12 @@ export class ChangeRunner {
     const staged = this.options.pipeline.latest.get(key);
     if (change.isAlone || staged?.change.isSound !== true) return null;
     change.seen.push(staged.change);
+    staged.change.isSeen = true;
     const { sequenceNumber, value, expiresMs } = staged.write;
     return { sequenceNumber, value, expiresMs, isOnMajority: true };
   }
 
-  private *readLatest(
-    request: ChangeRequest,
-    change: Change,
-    prefetched: PrefetchedItems | undefined,
-  ): Steps<FoundItem[]> {
+  private *readLatest(request: ChangeRequest, change: Change): Steps<FoundItem[]> {
     const { lockedReads, tracker, pipeline } = this.options;
     const { locations, settings, scanned } = request;
     const reads: Steps<void>[] = [];
@@ -364,8 +372,7 @@ export class ChangeRunner {
         : (confirmScanned(tracker, key, scanned) ??
           lockedReads.cached(location, settings) ??
           this.assumeNew(request, change, location));
-      if (known === null)
-        reads.push(this.readInto(found, found.length, location, prefetched?.get(key), settings));
+      if (known === null) reads.push(this.readInto(found, found.length, location, settings));
       found.push(known!);
     }
     if (reads.length > 0) yield* all(reads);
@@ -376,12 +383,9 @@ export class ChangeRunner {
     found: FoundItem[],
     at: number,
     location: ItemLocation,
-    prefetch: Task<FoundItem | null> | undefined,
     settings: TimedSettings,
   ): Steps<void> {
-    found[at] =
-      (prefetch && (yield* prefetch.join())) ??
-      (yield* this.options.lockedReads.current(location, settings));
+    found[at] = yield* this.options.lockedReads.current(location, settings);
   }
 
   /**
@@ -403,18 +407,15 @@ export class ChangeRunner {
     )
       return null;
     if ((this.cautiousUntilMs.get(splitRecordKey(recordKey).name) ?? 0) > time.nowMs) return null;
-    change.assumptions = [...change.assumptions, new Task(this.checkNew(location, change))];
+    change.assumptions = [...change.assumptions, new SharedTask(this.checkNew(location, change))];
     return NO_ITEM;
   }
 
   private *checkNew(location: ItemLocation, { settings }: Change): Steps<boolean> {
-    const { time, requests } = this.options;
+    const { time, requests, work } = this.options;
     try {
-      if (
-        (yield* requests.read(location, { ...settings, signal: null, isBatched: true }))
-          .sequenceNumber === 0
-      )
-        return true;
+      const own = { ...work.settingsFor(settings), isBatched: true };
+      if ((yield* requests.read(location, own)).sequenceNumber === 0) return true;
     } catch {
       // The change reads the item again when it runs alone, and reports the error then.
     }
@@ -535,28 +536,6 @@ export class ChangeRunner {
       write.expiresMs,
     );
     return { location, write, before, seenMs, entries };
-  }
-
-  /** Returns true if the partitions of some records respond within a quarter of the remaining time. */
-  private *probe(change: Change, locations: readonly ItemLocation[]): Steps<boolean> {
-    const { time, requests } = this.options;
-    const unknown = new Map<PartitionId, ItemLocation>();
-    for (const one of locations)
-      if ((this.probedUntilMs.get(one.partition) ?? 0) <= time.nowMs)
-        unknown.set(one.partition, one);
-    const settings = {
-      ...change.settings,
-      endMs: time.nowMs + (change.settings.endMs - time.nowMs) / 4,
-    };
-    try {
-      yield* all(Array.from(unknown.values(), (location) => requests.read(location, settings)));
-    } catch {
-      return false;
-    }
-    for (const partition of unknown.keys())
-      this.probedUntilMs.set(partition, time.nowMs + PROBED_MS);
-    change.isProbed = true;
-    return true;
   }
 }
 

@@ -1,83 +1,56 @@
 /**
- * Reads the uncontended items of transactions that wait for a hot key, so that they do not have
- * to read them one after the other.
- *
- * Invariant: a result is used only by a transaction that has held the item's lock since before the read.
+ * Reads the items of transactions while they wait for their locks, so that they do not have to read them one after
+ * the other while they hold a hot key. The results stay with the locks (`locked-reads.ts`).
  */
 
-import type { RecordKey } from '../../core/base/address.ts';
-import type { KeyQueue } from '../../core/base/key-queue.ts';
-import { type Steps, Task } from '../../core/base/steps.ts';
-import type { FoundItem, ItemLocation } from '../../map-contract/format/item.ts';
+import type { ItemLocation } from '../../map-contract/format/item.ts';
 import type { LockedReads } from '../reads/locked-reads.ts';
-import type { ItemRequests } from '../requests/item-requests.ts';
 import type { ChangeRequest } from './change-request.ts';
 
 export interface PrefetcherOptions {
-  readonly queue: KeyQueue;
-  readonly requests: ItemRequests;
-  readonly lockedReads: Pick<LockedReads, 'isCached'>;
+  readonly lockedReads: Pick<LockedReads, 'prefetch'>;
   /** True if an item may have a staged, unfinished or in-doubt write, which a read has to resolve first. */
   readonly mayBeInDoubt: (location: ItemLocation) => boolean;
 }
 
-/** The reads of a transaction. The result of a read that failed is `null`. */
-export type PrefetchedItems = ReadonlyMap<RecordKey, Task<FoundItem | null>>;
-
-/** No further transaction is prefetched while this many reads are unused. */
+/** No further transaction is prefetched while the waiting ones have started this many reads. */
 const READ_COUNT_MAX = 512;
 
 export class Prefetcher {
   private readonly options: PrefetcherOptions;
-  private readonly waiting = new Map<ChangeRequest, readonly ItemLocation[]>();
-  private readonly started = new Map<ChangeRequest, PrefetchedItems>();
+  private readonly waiting = new Set<ChangeRequest>();
+  /** The number of reads that each transaction has started. */
+  private readonly started = new Map<ChangeRequest, number>();
   private readCount = 0;
 
   constructor(options: PrefetcherOptions) {
     this.options = options;
   }
 
-  /** Registers a change that is about to join the lock queue, which grants it all unlocked keys. */
+  /** Registers a change that has joined the lock queue. */
   add(request: ChangeRequest): void {
-    if (request.keys.length === 1) return;
-    const own = request.locations.filter(
-      ({ recordKey }) => !this.options.queue.isLocked(recordKey),
-    );
-    if (own.length > 0) this.waiting.set(request, own);
+    this.waiting.add(request);
+    this.start();
+  }
+
+  /** Unregisters a change that has left the lock queue. */
+  remove(request: ChangeRequest): void {
+    this.readCount -= this.started.get(request) ?? 0;
+    if (this.waiting.delete(request) || this.started.delete(request)) this.start();
   }
 
   /** Starts the reads of the oldest transactions. */
-  start(): void {
+  private start(): void {
     const { lockedReads, mayBeInDoubt } = this.options;
-    for (const [request, locations] of this.waiting) {
-      if (this.readCount >= READ_COUNT_MAX) return;
-      const reads = new Map<RecordKey, Task<FoundItem | null>>();
-      for (const location of locations) {
-        if (mayBeInDoubt(location) || lockedReads.isCached(location, request.settings)) continue;
-        reads.set(location.recordKey, new Task(this.read(request, location)));
-      }
+    if (this.readCount >= READ_COUNT_MAX) return;
+    for (const request of this.waiting) {
+      let count = 0;
+      for (const location of request.locations)
+        if (!mayBeInDoubt(location) && lockedReads.prefetch(location, request.settings)) count++;
       this.waiting.delete(request);
-      this.started.set(request, reads);
-      this.readCount += reads.size;
-    }
-  }
-
-  /** Unregisters a change, and returns its reads if they have started. */
-  remove(request: ChangeRequest): PrefetchedItems | undefined {
-    if (request.keys.length === 1) return undefined;
-    const reads = this.started.get(request);
-    this.waiting.delete(request);
-    this.started.delete(request);
-    this.readCount -= reads?.size ?? 0;
-    return reads;
-  }
-
-  private *read({ settings }: ChangeRequest, location: ItemLocation): Steps<FoundItem | null> {
-    try {
-      return yield* this.options.requests.read(location, settings);
-    } catch {
-      // The transaction reads the item again when it runs. The fault may have healed by then.
-      return null;
+      this.started.set(request, count);
+      this.readCount += count;
+      if (this.readCount >= READ_COUNT_MAX) return;
     }
   }
 }

@@ -5,49 +5,55 @@
  * Invariant: a change waits only for earlier calls, and holds no lock meanwhile.
  */
 import type { RecordKey } from '../../core/base/address.ts';
-import { firstIndexOf } from '../../core/base/search.ts';
-import { NONE, type Turn } from './batch.ts';
+import { Heap, type HeapNode } from '../../core/base/heap.ts';
+import type { Turn } from './batch.ts';
+
+interface Listing {
+  /** The position of the change at each of its keys. */
+  readonly nodes: readonly HeapNode<Turn>[];
+  /** Resumes the change, if it is waiting. */
+  readonly resume: (() => void) | null;
+}
 
 export class RerunOrder {
-  private readonly byKey = new Map<RecordKey, Turn[]>();
-  /** The listed changes, with the functions that resume those which are waiting. */
-  private readonly listed = new Map<Turn, (() => void) | null>();
+  private readonly byKey = new Map<RecordKey, Heap<Turn>>();
+  private readonly listed = new Map<Turn, Listing>();
   /** The changes that have become the first of a key, while {@link remove} resumes them. */
   private readonly firsts: Turn[] = [];
 
   add(turn: Turn, resume: (() => void) | null = null): void {
-    for (const key of this.listed.has(turn) ? NONE : turn.keys) {
-      const turns = this.byKey.get(key) ?? [];
-      turns.splice(
-        firstIndexOf(turns, ({ rank }) => rank > turn.rank),
-        0,
-        turn,
-      );
-      this.byKey.set(key, turns);
-    }
-    this.listed.set(turn, resume);
+    const nodes =
+      this.listed.get(turn)?.nodes ??
+      turn.keys.map((key) => {
+        if (!this.byKey.has(key)) this.byKey.set(key, new Heap());
+        return this.byKey.get(key)!.add(turn.rank, turn);
+      });
+    this.listed.set(turn, { nodes, resume });
   }
 
   /** True if an earlier change of one of the keys must be staged first. */
   isBlocked({ rank, keys }: Turn): boolean {
     return (
-      this.listed.size > 0 && keys.some((key) => (this.byKey.get(key)?.[0]?.rank ?? rank) < rank)
+      this.listed.size > 0 &&
+      keys.some((key) => (this.byKey.get(key)?.first?.priority ?? rank) < rank)
     );
   }
 
   remove(turn: Turn): void {
-    if (this.listed.size === 0 || !this.listed.delete(turn)) return;
+    const listing = this.listed.size === 0 ? undefined : this.listed.get(turn);
+    if (listing === undefined) return;
+    this.listed.delete(turn);
     const { firsts } = this;
     const isNested = firsts.length > 0;
-    for (const key of turn.keys) {
+    for (const [at, key] of turn.keys.entries()) {
       const turns = this.byKey.get(key)!;
-      turns.splice(turns.indexOf(turn), 1);
-      if (turns.length === 0) this.byKey.delete(key);
-      else firsts.push(turns[0]!);
+      turns.delete(listing.nodes[at]!);
+      if (turns.first === undefined) this.byKey.delete(key);
+      else firsts.push(turns.first.item);
     }
     // A resumed change may end at once. The outer loop then resumes the next, which avoids a stack overflow.
     if (isNested) return;
-    for (const first of firsts) if (!this.isBlocked(first)) this.listed.get(first)?.();
+    for (const first of firsts) if (!this.isBlocked(first)) this.listed.get(first)?.resume?.();
     firsts.length = 0;
   }
 }

@@ -12,6 +12,7 @@
  *
  * 1. A holder gets all of its ranges at once, and waits only for earlier requests, so holders cannot deadlock.
  * 2. Requests for the same key or range are granted in order, and waiting writes go ahead between two holders.
+ * 3. Ordinary writes of a key pass in the order of their calls, even if only the earlier one needs a reserved key.
  */
 import { isIndexKey, keyAfter, type RecordKey } from '../../core/base/address.ts';
 import { KeyQueue } from '../../core/base/key-queue.ts';
@@ -61,7 +62,7 @@ export class Reservations {
   /** The requests that have left that queue, including the holders. */
   private readonly admitted = new Set<Reservation>();
   private readonly admittedByKey = new RangeIndex<Reservation>();
-  /** Has a lock for each holder, for which ordinary writes wait. */
+  /** Has a lock for each holder, and for each key of the ordinary writes that wait for one. */
   private readonly holders: KeyQueue;
   private readonly passages = new Set<Passage>();
 
@@ -123,7 +124,8 @@ export class Reservations {
   }
 
   /**
-   * Waits until the current holders of some keys have ended.
+   * Waits until the current holders of some keys have ended, and the earlier writes of those keys have passed.
+   * The next write continues only when the caller has suspended again, so the caller queues for its locks first.
    *
    * @throws {RingletError} Always definite.
    */
@@ -131,12 +133,20 @@ export class Reservations {
     keys: readonly RecordKey[],
     { caller: operation, endMs, signal }: TimedSettings,
   ): Steps<void> {
-    const names = this.holdersOf(keys).map(({ name }) => name);
-    if (names.length === 0) return;
-    yield* wait<void>((begin, reject) =>
-      this.holders.acquire(names, { operation, endMs, signal }, begin, reject),
-    );
-    this.holders.release(names);
+    const { holders } = this;
+    const caller = { operation, endMs, signal };
+    const lock = (names: readonly string[]): Steps<void> =>
+      wait((begin, reject) => holders.acquire(names, caller, begin, reject));
+    const current = this.holdersOf(keys);
+    yield* lock(keys);
+    try {
+      for (const { name } of current) {
+        yield* lock([name]);
+        holders.release([name]);
+      }
+    } finally {
+      holders.release(keys);
+    }
   }
 
   /** Works like {@link pass} for the entries of locked items, but goes ahead after half of the remaining time. */

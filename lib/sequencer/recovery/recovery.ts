@@ -74,6 +74,11 @@ export class Recovery {
     this.options = options;
   }
 
+  /** True until recovery is done and has resumed all of its waiters, which a new change must not overtake. */
+  get isAwaited(): boolean {
+    return !this.isDone || this.waiting !== null;
+  }
+
   /**
    * Runs recovery or waits for it. Call it before each request until {@link isDone} is true.
    *
@@ -146,9 +151,10 @@ export class Recovery {
   private begin(settings: TimedSettings): void {
     const end = (error: unknown) => {
       const waiting = this.waiting!;
-      this.waiting = null;
+      if (!this.isDone) this.waiting = null;
       this.retryMs = this.options.time.nowMs + RETRY_MS;
       for (const onDone of waiting) onDone(error);
+      if (this.waiting === waiting) this.waiting = null;
     };
     const onDone = () => {
       this.isDone = true;

@@ -54,7 +54,7 @@ export class EntryWindow {
    * @throws {RingletError} Always definite.
    */
   *awaitRoom(writer: Writer): Steps<void> {
-    const { caller: operation, signal, timeoutMs, isBatched = false } = writer;
+    const { caller: operation, signal, isBatched = false } = writer;
     const endMs = isBatched ? Number.POSITIVE_INFINITY : writer.endMs;
     yield* wait<void>((resume, reject) => {
       const waiter: Waiter = { operation, signal, endMs, resume };
@@ -62,8 +62,14 @@ export class EntryWindow {
         reject(isRingletError(error, 'RINGLET_TIMEOUT') ? timeoutError(operation) : error),
       );
     });
-    if (isBatched) writer.endMs = Math.max(writer.endMs, this.storedMs + timeoutMs);
+    this.extendDeadline(writer);
     if (this.time.nowMs >= writer.endMs) throw timeoutError(operation);
+  }
+
+  /** Restarts the timeout of a bulk operation's item from the last successful write of entries. */
+  extendDeadline(writer: Writer): void {
+    if (writer.isBatched === true)
+      writer.endMs = Math.max(writer.endMs, this.storedMs + writer.timeoutMs);
   }
 
   /** Waits for room, and then writes the entries of one item in consecutive groups. */

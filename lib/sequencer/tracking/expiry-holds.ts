@@ -44,8 +44,8 @@ export interface ExpiryHold {
   readonly waiters: (() => void)[];
 }
 
-/** The batch of a change, which continues if that change is abandoned. */
-interface HoldingBatch {
+/** A staged change, whose commit continues if its caller gives up. */
+interface HoldingChange {
   readonly isRunning: boolean;
   readonly commit: Commit | null;
   onSettled(resume: () => void): void;
@@ -127,13 +127,13 @@ export class ExpiryHolds {
   }
 
   /** Releases the holds of a change that has ended. If its write is in doubt, they last until that is completed. */
-  releaseAfter(holds: readonly ExpiryHold[], batch: HoldingBatch | undefined): void {
-    if (batch?.isRunning === true) return batch.onSettled(() => this.releaseAfter(holds, batch));
+  releaseAfter(holds: readonly ExpiryHold[], change: HoldingChange | undefined): void {
+    if (change?.isRunning === true) return change.onSettled(() => this.releaseAfter(holds, change));
     for (const hold of holds) {
-      if (batch?.commit?.state !== 'in-doubt') this.release(hold);
+      if (change?.commit?.state !== 'in-doubt') this.release(hold);
       else {
         hold.state = 'in-doubt';
-        this.options.tracker.afterEnd(batch.commit, () => this.release(hold));
+        this.options.tracker.afterEnd(change.commit, () => this.release(hold));
         for (const wake of hold.waiters.splice(0)) wake();
       }
     }

@@ -53,6 +53,8 @@ export interface StagedChange {
   readonly entries: readonly PendingEntry[];
   /** False once it has been withdrawn, and while it is in doubt. */
   readonly isSound: boolean;
+  /** A reader sets this, so that the change is not withdrawn when its caller gives up. */
+  isSeen: boolean;
   readonly commit: Commit | null;
 }
 

@@ -54,17 +54,18 @@ pipelineTest(
 );
 
 pipelineTest(
-  'an aborted member of a waiting batch has no effect on the others',
-  async (t, { inOrder, increment, numbers }) => {
+  'an aborted member of a waiting batch stays in it, and nobody runs again',
+  async (t, { inOrder, increment, numbers, seen }) => {
     const controller = new AbortController();
     const aborted = () => numbers.set('a', 10, { signal: controller.signal });
     t.deepEqual(await inOrder(increment, aborted, increment, async () => controller.abort()), [
       1,
-      'failed',
-      2,
+      'in doubt',
+      11,
       undefined,
     ]);
-    t.is(await numbers.get('a'), 2);
+    t.deepEqual(seen, [0, 10]);
+    t.is(await numbers.get('a'), 11);
   },
 );
 
@@ -188,15 +189,15 @@ pipelineTest(
 );
 
 pipelineTest(
-  'after an outage that outlasts all deadlines, only the write in doubt is applied',
+  'after an outage that outlasts all deadlines, only the write that was sent is applied',
   async (t, { cluster, inOrder, increment, numbers }) => {
     cluster.network.rule('outage', { kinds: ['ReplicaPut'] }, { type: 'drop' });
     const update = () => numbers.update('a', (value) => value! + 1);
     t.deepEqual(await inOrder(increment, increment, update, increment), [
       'in doubt',
-      'failed',
-      'failed',
-      'failed',
+      'in doubt',
+      'in doubt',
+      'in doubt',
     ]);
     cluster.network.heal();
     await cluster.sleep(5000);
@@ -210,7 +211,7 @@ pipelineTest(
     const update = (timeoutMs = 10_000) =>
       numbers.update('a', (value) => value! + 1, { timeoutMs });
     const impatient = () => update(WRITE_MS / 2);
-    t.deepEqual(await inOrder(update, impatient, update, update, update), [1, 'failed', 2, 3, 4]);
+    t.deepEqual(await inOrder(update, impatient, update, update, update), [1, 'in doubt', 3, 4, 5]);
     t.deepEqual(sent, ['a', 'a']);
   },
 );
