@@ -129,10 +129,10 @@ for (const fault of ['definite', 'indefinite'] as const) {
       map.update('hot', fail),
       map.update('hot', increment),
     ]);
-    const [reader, writer] = ['RINGLET_ABORTED true', 'RINGLET_ABORTED false'];
-    // After a definite error, each change runs again alone.
+    const inDoubt = 'RINGLET_ABORTED false';
+    // After a definite error, each change runs again alone. After an indefinite one, only those without writes do.
     const shared =
-      fault === 'definite' ? [2, false, 'thrown', 3] : [writer, reader, reader, writer];
+      fault === 'definite' ? [2, false, 'thrown', 3] : [inDoubt, false, 'thrown', inDoubt];
     t.deepEqual(outcomes, [1, false, ...shared]);
     t.deepEqual(await outcomesOf([map.get('hot')]), [3]);
   });

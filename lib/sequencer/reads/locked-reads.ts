@@ -7,7 +7,8 @@
  * 2. While a fault or an observer rules out the cache for gets, a change uses only the row of the item's last
  *    write, and only once. A repeated change that writes nothing therefore cannot hide the fault.
  * 3. The state of a locked item, or its read in flight, is retained for the waiters to which the lock passes. It is
- *    dropped when the key is unlocked, when a write of it is staged, and after a possible data loss.
+ *    dropped when a write of the key is staged, after a possible data loss, and once the key is unlocked and the
+ *    read has ended.
  */
 
 import type { Client } from '../../api/client/client.ts';
@@ -59,7 +60,7 @@ export class LockedReads {
     this.options = options;
     options.queue.observe({
       onLocked: () => {},
-      onUnlocked: (key) => this.forget(key as RecordKey),
+      onUnlocked: (key) => this.onUnlocked(key as RecordKey),
     });
   }
 
@@ -98,9 +99,16 @@ export class LockedReads {
     if (this.retained.size > 0) this.retained.delete(key);
   }
 
+  /** A read in flight stays, because each of the next holders may have too little time for a read of its own. */
+  private onUnlocked(key: RecordKey): void {
+    if (this.retained.size > 0 && this.retained.get(key)?.read.outcome !== null) this.forget(key);
+  }
+
   private share({ recordKey }: ItemLocation, steps: Steps<FoundItem>): SharedTask<FoundItem> {
     const { lossCount } = this.options.tracker;
     const read = new SharedTask(steps);
+    if (read.outcome === null)
+      read.onEnd(() => this.options.queue.isLocked(recordKey) || this.onUnlocked(recordKey));
     // Index entries are written without their locks.
     if (!isIndexKey(recordKey)) this.retained.set(recordKey, { read, lossCount });
     return read;

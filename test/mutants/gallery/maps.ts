@@ -106,7 +106,7 @@ export const mapMutants: readonly Mutant[] = [
     changes: [
       {
         file: unfinished,
-        replace: '      yield* unfinished.complete(settings);\n',
+        replace: '    yield* unfinished.complete(settings);\n',
         by: '',
       },
     ],

@@ -5,6 +5,8 @@ const pipeline = 'lib/sequencer/pipeline/pipeline.ts';
 const runner = 'lib/sequencer/pipeline/change-runner.ts';
 const hotKeys = 'lib/sequencer/isolation/hot-keys.ts';
 const session = 'lib/sequencer/isolation/snapshot-session.ts';
+const work = 'lib/sequencer/requests/shared-work.ts';
+const lockedReads = 'lib/sequencer/reads/locked-reads.ts';
 const attempts = 'lib/api/map/transactions/run-in-view.ts';
 const attempt = 'lib/api/map/transactions/attempt.ts';
 
@@ -13,6 +15,10 @@ const failures = detectedIn('sim/pipeline/failures');
 const visibility = detectedIn('sim/pipeline/visibility');
 const unique = detectedIn('sim/pipeline/unique');
 const firstRows = detectedIn('sim/pipeline/first-rows');
+const independence = detectedIn('sim/pipeline/independence');
+const detaching = detectedIn('sim/pipeline/detaching');
+const slowLinks = detectedIn('sim/pipeline/slow-links');
+const closing = detectedIn('sim/pipeline/closing');
 const turns = detectedIn('sim/pipeline/hot-keys');
 
 export const pipelineMutants: readonly Mutant[] = [
@@ -43,7 +49,7 @@ export const pipelineMutants: readonly Mutant[] = [
     'first-row-forgets-removal',
     'a transaction does not depend on the removal of an entry that it skips',
     'removal then fails',
-    [session, 'else if (seen.change) this.seen.add(seen.change);'],
+    [session, 'else if (seen.change) this.dependOn(seen.change);'],
   ),
   firstRows(
     'first-row-awaits-later-rows',
@@ -99,13 +105,13 @@ export const pipelineMutants: readonly Mutant[] = [
     'pipeline-hides-doubt',
     'the writers of a batch in doubt get definite errors',
     'the write of intent is lost',
-    [pipeline, 'definite: writes.length === 0', 'definite: true'],
+    [pipeline, 'definite: false,', 'definite: true,'],
   ),
   failures(
     'pipeline-trusts-failed-write',
     'a transaction commits what it has read from a failed batch',
     'a running callback',
-    [session, 'if (seen?.change) this.seen.add(seen.change);'],
+    [session, 'if (seen?.change) this.dependOn(seen.change);'],
   ),
   failures(
     'pipeline-reorders-reruns',
@@ -117,7 +123,7 @@ export const pipelineMutants: readonly Mutant[] = [
     'pipeline-trusts-assumption',
     'a batch does not check that an item is new',
     'a wrong assumption',
-    [pipeline, 'of change.assumptions)', 'of [])'],
+    [pipeline, 'if (yield* check.join()) continue;', 'continue;'],
   ),
   failures(
     'pipeline-skips-probe',
@@ -246,12 +252,6 @@ export const pipelineMutants: readonly Mutant[] = [
     ['lib/api/map/transactions/write-predictor.ts', 'callback.name + '],
   ),
   failures(
-    'pipeline-timeout-splits-batch',
-    'one timeout makes all members of a batch run alone',
-    'one short timeout',
-    [pipeline, 'endMs - nowMs < timeoutMs / 2', 'true'],
-  ),
-  failures(
     'pipeline-rerun-awaits-reservation',
     'a rerun and a retry wait for each other',
     'does not wait for the reservation',
@@ -291,5 +291,132 @@ export const pipelineMutants: readonly Mutant[] = [
     'each transaction at a hot key retains the previous one',
     'its predecessors in memory',
     [session, 'this.seen.clear();'],
+  ),
+  detaching(
+    'commit-has-signal',
+    'an abort cancels a commit on which other calls depend',
+    'abort: a write in flight commits',
+    [work, 'settings.signal === null ? settings :', 'true ? settings :'],
+  ),
+  detaching(
+    'commit-has-short-timeout',
+    'a commit ends with the last deadline of its members',
+    'timeout: a commit outlasts',
+    [work, 'LEFT_FRACTION_MIN = 0.9', 'LEFT_FRACTION_MIN = 0'],
+  ),
+  detaching(
+    'caller-awaits-commit',
+    'a caller that gives up waits for its commit',
+    'does not wait for the commit',
+    [pipeline, 'this.timeOnlyChange(batch.changes[0]!, settings)', '{}'],
+  ),
+  detaching(
+    'abort-withdraws-batch',
+    'a caller that gives up makes the other members run again',
+    'a long queue runs once',
+    [pipeline, 'batch.isWaiting && !isShared', 'batch.isWaiting'],
+  ),
+  detaching(
+    'abort-keeps-unsent-write',
+    'a write on which nothing depends is sent after its caller has given up',
+    'on which nothing depends',
+    [pipeline, 'batch.isWaiting && !isShared', 'false'],
+  ),
+  detaching(
+    'abort-ignores-transaction',
+    'a write is withdrawn although a running transaction has read it',
+    'a running transaction has read it',
+    [session, 'change.isSeen = true;'],
+  ),
+  detaching(
+    'withdrawal-loses-latest-write',
+    'a withdrawn change hides the staged write that it has replaced',
+    'on which nothing depends',
+    [pipeline, 'this.latest.set(key, item);', '{}'],
+  ),
+  detaching(
+    'read-ends-with-lock',
+    'each holder of a lock starts a read for which it has too little time',
+    'unlocked in between',
+    [lockedReads, ' && this.retained.get(key)?.read.outcome !== null'],
+  ),
+  detectedIn('sim/map-hot-keys')(
+    'reader-inherits-error',
+    'a change without writes gets the error of a commit in doubt',
+    'failed: indefinite error',
+    [pipeline, "if (change.writes.length === 0) change.end('rerun');", 'if (false) {}'],
+  ),
+  independence(
+    'doomed-callback-keeps-lock',
+    'a stalled callback blocks the rerun of a change that it has seen',
+    'behind a transaction succeed in order',
+    [runner, '!isWaiting || earlier.isSound', 'true'],
+  ),
+  slowLinks(
+    'lock-retains-nothing',
+    'each holder of a lock reads the item again',
+    'transactions only read',
+    [lockedReads, 'if (!isIndexKey(recordKey)) this.retained', 'if (false) this.retained'],
+  ),
+  slowLinks(
+    'lock-retains-no-commit',
+    'a transaction reads an item again after waiting for its commit',
+    'committed during its wait',
+    [pipeline, 'commit?.isCertain === true', 'false'],
+  ),
+  slowLinks(
+    'lock-shares-bytes',
+    'the holders of a lock get the same bytes',
+    'cannot change the bytes',
+    [lockedReads, 'found.value === null ? found :', 'true ? found :'],
+  ),
+  slowLinks(
+    'prefetch-never-starts',
+    'transactions read their other items under a hot lock',
+    'comes first',
+    [runner, 'keys.length > 1 && keys.length <= GROUP_COUNT_MAX', 'false'],
+  ),
+  order(
+    'write-overtakes-reservation-wait',
+    'a write overtakes a transaction that waits for a reservation',
+    'reservation of another key',
+    ['lib/sequencer/pipeline/reservations.ts', '    yield* lock(keys);', 'keys = []; '],
+  ),
+  order(
+    'write-overtakes-recovery-wait',
+    'a write overtakes one that has waited for recovery',
+    'about to resume',
+    ['lib/sequencer/recovery/recovery.ts', '!this.isDone || this.waiting !== null', '!this.isDone'],
+  ),
+  closing(
+    'close-leaves-waits',
+    'a change that waits for a lock stays pending after close()',
+    'wait for a lock',
+    ['lib/sequencer/pipeline/interrupter.ts', 'for (const end of this.waits) end();'],
+  ),
+  closing(
+    'close-hides-doubt',
+    'a write in flight gets a definite error from close()',
+    'has been sent is in doubt',
+    [pipeline, 'change.settings, change.writes.length === 0', 'change.settings, true'],
+  ),
+  closing(
+    'close-stages-write',
+    'a write is sent or stays pending after close()',
+    'closes the sequencer writes nothing',
+    [
+      pipeline,
+      'if (this.isClosed) throw interruptedError(change.settings, true);',
+      'this.isClosed = false;',
+    ],
+  ),
+  closing(
+    'close-retries-transaction',
+    'a transaction runs again after close()',
+    'do not run again',
+    [
+      'lib/sequencer/isolation/snapshots.ts',
+      "if (sequencer.isClosed) throw closedError('transaction');",
+    ],
   ),
 ];

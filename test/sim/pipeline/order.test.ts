@@ -1,5 +1,7 @@
 /** Tests that conflicting changes commit in the order of their staging, or together, in bounded memory. */
 import test from 'ava';
+import { handleOf } from '../../../lib/api/map/public/cluster-map.ts';
+import { REMOVAL } from '../../../lib/map-contract/store/item-change.ts';
 import type { ChangeRequest } from '../../../lib/sequencer/pipeline/change-request.ts';
 import { BATCH_CHANGE_COUNT_MAX } from '../../../lib/sequencer/pipeline/pipeline.ts';
 import { replaceSequencer } from '../../helpers/cluster/replace-sequencer.ts';
@@ -114,3 +116,51 @@ test('a committed transaction does not keep its predecessors in memory', async (
     [0, 0],
   );
 });
+
+pipelineTest(
+  'a write does not overtake a transaction that waits for the reservation of another key',
+  async (t, { cluster, inOrder, increment, numbers, outside }) => {
+    const reserved = Promise.withResolvers<void>();
+    let attemptCount = 0;
+    const retry = increment('c', () => {
+      if (++attemptCount === 1) return outside(() => numbers.set('c', 0));
+      reserved.resolve();
+      return cluster.sleep(WRITE_MS);
+    });
+    await reserved.promise;
+    const append = (digit: number, keys: string) => () =>
+      cluster.transaction(
+        [...keys].map((key) => [numbers, key] as const),
+        (values) => values.map((value) => 10 * value! + digit),
+      );
+    t.deepEqual(await inOrder(append(1, 'ac'), append(2, 'ab'), append(3, 'b'), append(4, 'a')), [
+      [1, 11],
+      [12, 2],
+      [23],
+      [124],
+    ]);
+    t.is(await retry, 1);
+  },
+);
+
+pipelineTest(
+  'a write does not overtake an earlier one that recovery is about to resume',
+  async (t, { cluster }) => {
+    await Reflect.get(cluster, 'items').close();
+    const { items } = replaceSequencer(cluster);
+    const numbers = cluster.map<number>('numbers');
+    const { location, settingsOf } = handleOf(numbers, 'b');
+    const remove = () => items.set('delete', location, REMOVAL, settingsOf({}));
+    let later: Promise<unknown> | undefined;
+    // A change without keys reads nothing, so its callback runs as soon as recovery has ended.
+    const decide = (): [] => {
+      later = remove();
+      return [];
+    };
+    const [, earlier] = await Promise.all([
+      items.change('update', [], decide, settingsOf({})),
+      remove(),
+    ]);
+    t.true(((await later) as number) > earlier);
+  },
+);

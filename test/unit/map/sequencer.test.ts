@@ -71,8 +71,6 @@ class Fixture {
       if (!isIdle) this.after(ms, task);
     }),
   };
-  /** The latest deadline of any request. */
-  endMs = 0;
   /** If true, writes of the item fail with an unknown outcome. */
   isFailing = false;
   /** The record that the nodes return for a read of the item. */
@@ -92,17 +90,17 @@ class Fixture {
     this.location = { partition: partitionOf(ring, itemKey), recordKey: itemKey };
     this.settings = { replication, timeoutMs: 1000, signal: null, required: [] };
     const node = 0 as ActorAddress;
-    const startGet: Fake['startGet'] = (...[, key, , settings, onDone]) =>
-      this.answer(settings, () => {
+    const startGet: Fake['startGet'] = (...[, key, , , onDone]) =>
+      this.answer(() => {
         const { record, isAgreed } = this;
         const found = key === itemKey ? { record, isAgreed } : { record: null, isAgreed: true };
         onDone({ ...found, preferred: node });
       });
-    const startScan: Fake['startScan'] = (...[, settings, onDone]) =>
-      this.answer(settings, () => onDone({ page: emptyPage as ScanResult['page'] } as ScanResult));
-    const startPut: Fake['startPut'] = (...[, key, , settings, onDone, onFailed]) => {
+    const startScan: Fake['startScan'] = (...[, , onDone]) =>
+      this.answer(() => onDone({ page: emptyPage as ScanResult['page'] } as ScanResult));
+    const startPut: Fake['startPut'] = (...[, key, , , onDone, onFailed]) => {
       if (key === itemKey) this.writeCount++;
-      this.answer(settings, () => {
+      this.answer(() => {
         if (this.isFailing && key === itemKey) {
           onFailed(new RingletError('RINGLET_TIMEOUT', 'put: no answer in time'));
         } else onDone({ context: [], dot: null, coordinator: node });
@@ -120,8 +118,7 @@ class Fixture {
     });
   }
 
-  private answer({ timeoutMs }: RequestSettings, onDone: () => void): void {
-    this.endMs = Math.max(this.endMs, this.time.nowMs + timeoutMs);
+  private answer(onDone: () => void): void {
     this.after(ANSWER_MS, onDone);
   }
 
@@ -150,16 +147,19 @@ class Fixture {
 
 test('the timeout of the first map write includes the time for recovery', (t) => {
   const fixture = new Fixture();
-  t.is(fixture.failureOf(fixture.set()), null);
-  t.true(fixture.time.nowMs > ANSWER_MS, 'the change had to wait');
-  t.is(fixture.endMs, 1000);
+  const { sequencer, location } = fixture;
+  const settings = { ...fixture.settings, timeoutMs: 2 * ANSWER_MS };
+  const failure = fixture.failureOf(sequencer.set('set', location, REMOVAL, settings));
+  t.true(sequencer.isRecovered);
+  t.like(failure, { code: 'RINGLET_TIMEOUT', definite: true });
+  t.is(fixture.writeCount, 0);
 });
 
 test('the first map write does not time out while the application blocks the event loop', (t) => {
   const fixture = new Fixture();
   const busyMs = 60_000;
   t.is(fixture.failureOf(fixture.set(), busyMs), null);
-  t.is(fixture.endMs, busyMs + 1000);
+  t.is(fixture.writeCount, 1);
 });
 
 test('a map operation that fails before its own write is sent is reported as not applied', (t) => {
