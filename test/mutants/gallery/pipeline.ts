@@ -328,10 +328,16 @@ export const pipelineMutants: readonly Mutant[] = [
     'a running transaction has read it',
     [session, 'change.isSeen = true;'],
   ),
-  detaching(
+  failures(
+    'lock-retains-old-value',
+    'a change reads the value from before a write in doubt',
+    'from before a write in doubt',
+    [pipeline, 'this.options.lockedReads.forget(key);'],
+  ),
+  failures(
     'withdrawal-loses-latest-write',
     'a withdrawn change hides the staged write that it has replaced',
-    'on which nothing depends',
+    'a withdrawn one had replaced',
     [pipeline, 'this.latest.set(key, item);', '{}'],
   ),
   detaching(
@@ -412,7 +418,7 @@ export const pipelineMutants: readonly Mutant[] = [
   ),
   closing(
     'close-retries-transaction',
-    'a transaction runs again after close()',
+    'a transaction starts or runs again after close()',
     'do not run again',
     [
       'lib/sequencer/isolation/snapshots.ts',

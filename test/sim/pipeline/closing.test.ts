@@ -70,7 +70,7 @@ pipelineTest('changes that wait for a unique value settle', async (t, fixture) =
   t.deepEqual((await closeDuring(t, fixture, calls)).sort(), ['failed', 'in doubt']);
 });
 
-pipelineTest('transactions that wait for their turn do not run again', async (t, fixture) => {
+pipelineTest('transactions do not start, and do not run again', async (t, fixture) => {
   const { cluster, increment } = fixture;
   let startCount = 0;
   const waiting = () =>
@@ -83,6 +83,7 @@ pipelineTest('transactions that wait for their turn do not run again', async (t,
   await cluster.sleep(10);
   void Reflect.get(cluster, 'items').close();
   t.deepEqual(await outcomes, ['failed', 'failed']);
+  t.deepEqual(await outcomesOf([waiting()]), ['failed']);
   t.is(startCount, 2);
 });
 

@@ -70,6 +70,31 @@ pipelineTest(
 );
 
 pipelineTest(
+  'a change builds on the write that a withdrawn one had replaced',
+  async (t, { inOrder, numbers }) => {
+    const controller = new AbortController();
+    const update = () => numbers.update('a', (value) => value! + 1);
+    const aborted = () => numbers.set('a', 10, { signal: controller.signal });
+    const abort = async () => controller.abort();
+    t.deepEqual(await inOrder(update, aborted, abort, update), [1, 'failed', undefined, 2]);
+  },
+);
+
+pipelineTest(
+  'the holder of a lock does not get the value from before a write in doubt',
+  async (t, { cluster, environment, script, numbers }) => {
+    const { location, settingsOf } = handleOf(numbers, 'new');
+    const update = () => numbers.update('new', (value = 0) => value + 1);
+    // The key stays locked from the first read until the last update.
+    const decide = () => cluster.sleep(2 * WRITE_MS).then(() => [null]);
+    const stall = () => environment.items.change('update', [location], decide, settingsOf({}));
+    script('new', 'in doubt');
+    const [first, , last] = await outcomesOf([update(), stall(), update()]);
+    t.deepEqual([first, last], ['in doubt', 2]);
+  },
+);
+
+pipelineTest(
   'changes that run again keep the order of their calls',
   async (t, { cluster, environment, script, inOrder, numbers }) => {
     const append = (digit: number) => () => numbers.update('a', (value) => 10 * value! + digit);

@@ -1,6 +1,5 @@
 /** Tests that no change holds a hot key for a round trip of its own, even if links with latency rule out the cache. */
 import test from 'ava';
-import { bytes } from '../../../lib/index.ts';
 import { SimulatedCluster } from '../../../lib/simulator.ts';
 import { upTo } from '../../helpers/isolation/tuned-cluster.ts';
 
@@ -105,7 +104,8 @@ test('without a cache, a transaction does not read an item whose write has commi
 
 test('a callback cannot change the bytes that the next holder of the lock gets', async (t) => {
   const { cluster } = await open(25, false);
-  const blobs = cluster.map<Uint8Array>('blobs', { codec: bytes });
+  const same = (bytes: Uint8Array): Uint8Array => bytes;
+  const blobs = cluster.map<Uint8Array>('blobs', { codec: { encode: same, decode: same } });
   await cluster.settle(blobs.set('a', Uint8Array.of(1)));
   const seen: number[] = [];
   const spoil = () =>
