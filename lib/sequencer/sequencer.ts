@@ -273,7 +273,6 @@ export class Sequencer {
     scanned?: ScannedItem,
   ): Steps<readonly number[]> {
     const { recovery, runner, reservations, interrupter } = this.parts;
-    if (this.isClosed) throw closedError(given.caller);
     if (given.location !== undefined)
       for (const item of locations) this.checkReachable(given.caller, item, given);
     const keys = mapList(locations, ({ recordKey }) => recordKey);
@@ -282,7 +281,8 @@ export class Sequencer {
     // A transaction that has already lost need not wait for its locks.
     if (transaction !== null) transaction.validate(keys, []);
     else if (isOfCaller && !reservations.isEmpty && given.enclosing === undefined)
-      yield* interrupter.guard(reservations.pass(keys, given), given);
+      yield* reservations.pass(keys, given);
+    if (this.isClosed) throw closedError(given.caller);
     let settings = given;
     try {
       if (recovery.isAwaited) settings = yield* interrupter.guard(recovery.complete(given), given);

@@ -6,7 +6,6 @@
 
 import { allKeys } from '../../api/bucket/scan.ts';
 import type { RequestSettings } from '../../api/client/client.ts';
-import { closedError } from '../../api/client/request-errors.ts';
 import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { type Deadline, Deadlines } from '../../core/base/deadlines.ts';
 import { InFlightMap } from '../../core/base/in-flight-map.ts';
@@ -49,7 +48,6 @@ interface Sequencer {
   readonly holds: ExpiryHolds;
   readonly reservations: Reservations;
   readonly isRecovered: boolean;
-  readonly isClosed: boolean;
   readonly cached: Pick<CachedReads, 'accepts' | 'peekAll' | 'onHit'> | undefined;
   showUnapplied(): unknown;
   readyToRead(settings: RequestSettings): Steps<boolean>;
@@ -90,7 +88,6 @@ export class Snapshots {
   ): Steps<number> {
     const { sequencer } = this;
     const { holds } = sequencer;
-    if (sequencer.isClosed) throw closedError('transaction');
     const open = this.add(id, reserved && new RangeSet(reserved));
     const { session, reservation } = open;
     session.isWriter = patienceMs !== undefined;

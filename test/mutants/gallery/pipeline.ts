@@ -416,13 +416,4 @@ export const pipelineMutants: readonly Mutant[] = [
       'this.isClosed = false;',
     ],
   ),
-  closing(
-    'close-retries-transaction',
-    'a transaction starts or runs again after close()',
-    'do not run again',
-    [
-      'lib/sequencer/isolation/snapshots.ts',
-      "if (sequencer.isClosed) throw closedError('transaction');",
-    ],
-  ),
 ];

@@ -83,14 +83,19 @@ pipelineTest(
 pipelineTest(
   'the holder of a lock does not get the value from before a write in doubt',
   async (t, { cluster, environment, script, numbers }) => {
-    const { location, settingsOf } = handleOf(numbers, 'new');
-    const update = () => numbers.update('new', (value = 0) => value + 1);
-    // The key stays locked from the first read until the last update.
+    const { location, settingsOf } = handleOf(numbers, 'b');
     const decide = () => cluster.sleep(2 * WRITE_MS).then(() => [null]);
-    const stall = () => environment.items.change('update', [location], decide, settingsOf({}));
     script('new', 'in doubt');
-    const [first, , last] = await outcomesOf([update(), stall(), update()]);
-    t.deepEqual([first, last], ['in doubt', 2]);
+    // The transaction keeps `new` locked from the read of the update until it gets the lock of `b`.
+    const [, ...outcomes] = await outcomesOf([
+      environment.items.change('update', [location], decide, settingsOf({})),
+      numbers.update('new', () => 1),
+      cluster.transaction([
+        [numbers, 'b'],
+        [numbers, 'new'],
+      ]),
+    ]);
+    t.deepEqual(outcomes, ['in doubt', [0, 1]]);
   },
 );
 

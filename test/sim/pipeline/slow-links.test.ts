@@ -1,5 +1,8 @@
 /** Tests that no change holds a hot key for a round trip of its own, even if links with latency rule out the cache. */
 import test from 'ava';
+import { handleOf } from '../../../lib/api/map/public/cluster-map.ts';
+import type { Decide } from '../../../lib/map-contract/store/item-change.ts';
+import type { MapEnvironment } from '../../../lib/map-contract/store/map-environment.ts';
 import { SimulatedCluster } from '../../../lib/simulator.ts';
 import { upTo } from '../../helpers/isolation/tuned-cluster.ts';
 
@@ -103,16 +106,16 @@ test('without a cache, a transaction does not read an item whose write has commi
 });
 
 test('a callback cannot change the bytes that the next holder of the lock gets', async (t) => {
-  const { cluster } = await open(25, false);
-  const same = (bytes: Uint8Array): Uint8Array => bytes;
-  const blobs = cluster.map<Uint8Array>('blobs', { codec: { encode: same, decode: same } });
-  await cluster.settle(blobs.set('a', Uint8Array.of(1)));
-  const seen: number[] = [];
-  const spoil = () =>
-    blobs.update('a', (value) => {
-      seen.push(value![0]!++);
-      throw new Error('refused');
-    });
-  await cluster.settle(Promise.allSettled([spoil(), spoil(), spoil()]));
-  t.deepEqual(seen, [1, 1, 1]);
+  const { cluster, accounts } = await open(25, false);
+  const { items } = Reflect.get(cluster, 'mapEnvironment') as MapEnvironment;
+  const { location, settingsOf } = handleOf(accounts, 'shop');
+  const seen = new Set<number>();
+  const spoil: Decide = ([item]) => {
+    seen.add(item!.value![0]!++);
+    return [null];
+  };
+  await cluster.settle(
+    Promise.all(upTo(3).map(() => items.change('update', [location], spoil, settingsOf({})))),
+  );
+  t.is(seen.size, 1);
 });

@@ -3,6 +3,7 @@ import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import { Deadlines } from '../../../lib/core/base/deadlines.ts';
 import { Heap, type HeapNode } from '../../../lib/core/base/heap.ts';
+import '../../helpers/runner/same-cases.ts';
 
 testProp(
   'the first item has the lowest priority, and was added first among those',
