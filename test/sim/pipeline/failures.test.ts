@@ -54,17 +54,48 @@ pipelineTest(
 );
 
 pipelineTest(
-  'an aborted member of a waiting batch has no effect on the others',
-  async (t, { inOrder, increment, numbers }) => {
+  'an aborted member of a waiting batch stays in it, and nobody runs again',
+  async (t, { inOrder, increment, numbers, seen }) => {
     const controller = new AbortController();
     const aborted = () => numbers.set('a', 10, { signal: controller.signal });
     t.deepEqual(await inOrder(increment, aborted, increment, async () => controller.abort()), [
       1,
-      'failed',
-      2,
+      'in doubt',
+      11,
       undefined,
     ]);
-    t.is(await numbers.get('a'), 2);
+    t.deepEqual(seen, [0, 10]);
+    t.is(await numbers.get('a'), 11);
+  },
+);
+
+pipelineTest(
+  'a change builds on the write that a withdrawn one had replaced',
+  async (t, { inOrder, numbers }) => {
+    const controller = new AbortController();
+    const update = () => numbers.update('a', (value) => value! + 1);
+    const aborted = () => numbers.set('a', 10, { signal: controller.signal });
+    const abort = async () => controller.abort();
+    t.deepEqual(await inOrder(update, aborted, abort, update), [1, 'failed', undefined, 2]);
+  },
+);
+
+pipelineTest(
+  'the holder of a lock does not get the value from before a write in doubt',
+  async (t, { cluster, environment, script, numbers }) => {
+    const { location, settingsOf } = handleOf(numbers, 'b');
+    const decide = () => cluster.sleep(2 * WRITE_MS).then(() => [null]);
+    script('new', 'in doubt');
+    // The transaction keeps `new` locked from the read of the update until it gets the lock of `b`.
+    const [, ...outcomes] = await outcomesOf([
+      environment.items.change('update', [location], decide, settingsOf({})),
+      numbers.update('new', () => 1),
+      cluster.transaction([
+        [numbers, 'b'],
+        [numbers, 'new'],
+      ]),
+    ]);
+    t.deepEqual(outcomes, ['in doubt', [0, 1]]);
   },
 );
 
@@ -188,15 +219,15 @@ pipelineTest(
 );
 
 pipelineTest(
-  'after an outage that outlasts all deadlines, only the write in doubt is applied',
+  'after an outage that outlasts all deadlines, only the write that was sent is applied',
   async (t, { cluster, inOrder, increment, numbers }) => {
     cluster.network.rule('outage', { kinds: ['ReplicaPut'] }, { type: 'drop' });
     const update = () => numbers.update('a', (value) => value! + 1);
     t.deepEqual(await inOrder(increment, increment, update, increment), [
       'in doubt',
-      'failed',
-      'failed',
-      'failed',
+      'in doubt',
+      'in doubt',
+      'in doubt',
     ]);
     cluster.network.heal();
     await cluster.sleep(5000);
@@ -210,7 +241,7 @@ pipelineTest(
     const update = (timeoutMs = 10_000) =>
       numbers.update('a', (value) => value! + 1, { timeoutMs });
     const impatient = () => update(WRITE_MS / 2);
-    t.deepEqual(await inOrder(update, impatient, update, update, update), [1, 'failed', 2, 3, 4]);
+    t.deepEqual(await inOrder(update, impatient, update, update, update), [1, 'in doubt', 3, 4, 5]);
     t.deepEqual(sent, ['a', 'a']);
   },
 );
