@@ -8,8 +8,8 @@ import { hostTime, setImmediate } from '../system/host-time.ts';
 const INTERVAL_MS = 50;
 /** A client counts as busy for this long after a marker. */
 const BUSY_MS = 2000;
-/** A host that takes this long to respond could not complete a whole window within the default timeout. */
-const BACKED_UP_MS = 250;
+/** A host that takes this long to respond may be unable to complete a whole window within the default timeout. */
+const BACKED_UP_MS = 100;
 /**
  * The smallest part of a window is one in this many. A client has it while the host is backed up, and at first, because
  * others may be about to start too. Each prompt response at most doubles the part.

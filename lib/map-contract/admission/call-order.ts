@@ -8,10 +8,12 @@
  * Invariant: a call waits only for earlier calls, so there are no cycles. A call that fails while it waits keeps its
  * position, so that its successors still wait for its predecessors.
  */
+
 import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { InFlightMap } from '../../core/base/in-flight-map.ts';
 import { Barrier, type Latch } from '../../core/base/latch.ts';
 import type { Item, ItemLocation } from '../format/item.ts';
+import { GROUP_COUNT_MAX } from '../format/transaction-limits.ts';
 import { ownCopy } from '../reads/named-items.ts';
 import type { Call } from './call.ts';
 
@@ -36,9 +38,11 @@ export class CallOrder {
 
   /** True if no earlier call affects a read of some items. */
   isFree(items: readonly ItemLocation[]): boolean {
-    const { last, inDoubt } = this;
-    if (last.size + inDoubt.size === 0) return true;
-    return items.every(({ recordKey }) => !last.has(recordKey) && !inDoubt.has(recordKey));
+    const { last } = this;
+    return (
+      !(last.size > 0 && items.some(({ recordKey }) => last.has(recordKey))) &&
+      !this.isInDoubt(items)
+    );
   }
 
   isLast(call: Call): boolean {
@@ -49,16 +53,18 @@ export class CallOrder {
     return !this.unstartedWrites.isClear && this.maps.get(map)?.unstartedWrites.isClear === false;
   }
 
-  /** Returns the unfinished write that a read must follow, `null` if that is in doubt, or `undefined` if there is none. */
-  writeBefore(items: readonly ItemLocation[]): Latch | null | undefined {
+  /** Returns an unfinished write that a read must follow in the sequencer, or `null`. */
+  writeBefore(items: readonly ItemLocation[]): Latch | null {
     for (const { recordKey } of items) {
       const last = this.last.get(recordKey);
-      if (last !== undefined && isSequenced(last)) {
-        const write = last.isWrite ? last.finished : last.earlier;
-        if (write?.isOpen === false) return write;
-      }
-      if (this.inDoubt.has(recordKey)) return null;
+      const write = last && isSequenced(last) ? (last.earlier ?? last.finished) : null;
+      if (write?.isOpen === false) return write;
     }
+    return null;
+  }
+
+  isInDoubt(items: readonly ItemLocation[]): boolean {
+    return this.inDoubt.size > 0 && items.some(({ recordKey }) => this.inDoubt.has(recordKey));
   }
 
   /** Makes a new call follow its predecessors. The caller must then release its latches. */
@@ -113,7 +119,7 @@ export class CallOrder {
     if (outcome === 'in doubt') {
       if (inDoubt.size >= IN_DOUBT_COUNT_MAX) inDoubt.clear();
       for (const { recordKey } of call.items.slice(0, IN_DOUBT_COUNT_MAX)) inDoubt.add(recordKey);
-    } else if (outcome === 'done' && inDoubt.size > 0 && isSequenced(call))
+    } else if (outcome === 'done' && inDoubt.size > 0 && call.items.length <= GROUP_COUNT_MAX)
       for (const { recordKey } of call.items) inDoubt.delete(recordKey);
     call.finished.release();
   }

@@ -1,8 +1,8 @@
 /**
  * The bulk run of a seed, which checks the calls on many items under the faults of its plan:
  * `updateMany` and `drop` (I29, `bulk-workload.ts`), scans, queries and counts (I33,
- * `range-workload.ts`), snapshots and transactions (I34, `isolation-workload.ts`), and unique indexes
- * (I35, `unique-workload.ts`). These calls use promises, and `runSeed` is synchronous, so `ringlet sim` runs
+ * `range-workload.ts`), snapshots and transactions (I34, `isolation-workload.ts`), unique indexes
+ * (I35, `unique-workload.ts`), and the rules of a client's calls (I36, `rules-workload.ts`). These calls use promises, and `runSeed` is synchronous, so `ringlet sim` runs
  * each workload afterward in a separate cluster. A workload plays a few rounds while faults are
  * injected. The faults are then healed, after which its calls must complete.
  *
@@ -32,6 +32,7 @@ import { World } from '../world/world.ts';
 import { BulkWorkload } from './bulk-workload.ts';
 import { IsolationWorkload } from './isolation-workload.ts';
 import { RangeWorkload } from './range-workload.ts';
+import { RulesWorkload } from './rules-workload.ts';
 import { UniqueWorkload } from './unique-workload.ts';
 import type { Workload, WorkloadOptions } from './workload.ts';
 
@@ -40,6 +41,7 @@ export const BULK_CHECKER = 'I29 bulk calls';
 const RANGE_CHECKER = 'I33 range reads';
 const ISOLATION_CHECKER = 'I34 strict serializability';
 const UNIQUE_CHECKER = 'I35 unique indexes';
+const RULES_CHECKER = 'I36 rules of calls';
 
 /** True if the violations of a checker come from a bulk run. */
 export function isBulkChecker(checker: string): boolean {
@@ -68,6 +70,7 @@ const WORKLOADS = [
   [RANGE_CHECKER, RangeWorkload, RANGE_NODE_COUNT_MAX],
   [ISOLATION_CHECKER, IsolationWorkload, RANGE_NODE_COUNT_MAX],
   [UNIQUE_CHECKER, UniqueWorkload, RANGE_NODE_COUNT_MAX],
+  [RULES_CHECKER, RulesWorkload, RANGE_NODE_COUNT_MAX],
 ] as const;
 
 /**
@@ -175,7 +178,7 @@ async function runWorkload(
   }
   // The counters of the nodes are left out, because the main run must reach those states itself.
   const counts = [...probe.counts].filter(([id]) =>
-    /^(bulk|isolation|ranges|row cache|unique): /.test(id),
+    /^(bulk|isolation|ranges|row cache|rules|unique): /.test(id),
   );
   return { violation, fingerprint: world.fingerprint, sometimes: Object.fromEntries(counts) };
 }

@@ -1,0 +1,265 @@
+/**
+ * The workload that checks the rules of a client's calls (I36). It makes bursts of calls on a few items without
+ * awaiting them. Some of the calls are aborted or have short timeouts, and the window is often tiny.
+ *
+ * - **Order** is checked throughout (`call-order.ts`).
+ * - **Independence:** a call without a signal is never aborted. Once the faults are healed, the callers that give up
+ *   neither fail the others, nor make their callbacks run again.
+ * - **Liveness:** under a steady load on one key, errors end within two timeouts after a stall of all nodes.
+ * - **Close** settles every call and starts no callback. With `drain`, the earlier calls succeed.
+ */
+
+import type { ItemOptions } from '../../api/map/options/options.ts';
+import type { ClusterMap } from '../../api/map/public/cluster-map.ts';
+import { runSnapshot, runTransaction } from '../../api/map/transactions/run-in-view.ts';
+import { transact } from '../../api/map/transactions/transact.ts';
+import type { ActorAddress } from '../../core/base/address.ts';
+import { problemOf } from '../../core/errors.ts';
+import { checkCallOrder, type ItemStep, type OrderedCall } from '../checkers/call-order.ts';
+import type { World } from '../world/world.ts';
+import { BulkProcess } from './bulk-process.ts';
+import type { Workload, WorkloadOptions } from './workload.ts';
+
+type Value = { readonly number: number };
+
+const KEYS = ['a', 'b', 'c', 'd'];
+/** Callback transactions write only this item, because later calls may overtake them. */
+const LOOSE_KEY = 'loose';
+const KINDS = [
+  ...['get', 'get', 'getMany', 'set', 'update', 'update', 'delete', 'transact', 'setMany'],
+  ...['snapshot', 'transaction', 'loose get'],
+] as const;
+const CALL_COUNT = 24;
+/** The timeout of a plan suits a single commit, but a call here can wait for several of them. */
+const TIMEOUT_FACTOR = 4;
+const IMPATIENT_RATE = 0.25;
+/** The duration of a slow fsync, and of a stall, as fractions of the timeout. */
+const SLOW_FRACTION = 1 / 40;
+const STALL_FRACTION = 1.5;
+
+export class RulesWorkload implements Workload {
+  private readonly options: WorkloadOptions;
+  private readonly process: BulkProcess;
+  private readonly hasIndex: boolean;
+  private readonly calls: OrderedCall[] = [];
+  /** While this is set, only the callers that give up may fail. */
+  private isHealthy = false;
+  private isClosed = false;
+
+  constructor(given: WorkloadOptions) {
+    const options = { ...given, requestTimeoutMs: TIMEOUT_FACTOR * given.requestTimeoutMs };
+    this.options = options;
+    this.hasIndex = options.random.chance(0.5);
+    this.process = new BulkProcess({ ...options, onWritten: () => {}, unacknowledged: new Map() });
+  }
+
+  async playRound(): Promise<void> {
+    await Promise.all(await this.startBurst(IMPATIENT_RATE));
+  }
+
+  finalSteps(): readonly (() => Promise<boolean>)[] {
+    const succeed = async () => (await Promise.all(await this.startBurst(0))).every(Boolean);
+    const once = (step: () => Promise<void>) => () => step().then(() => true);
+    const checks = [
+      () => this.checkIndependence(),
+      () => this.checkLiveness(),
+      () => this.checkClose(),
+    ];
+    return checks.flatMap((check) => [succeed, once(check)]);
+  }
+
+  check(): void {
+    const problem = checkCallOrder(this.calls);
+    if (problem !== null) this.options.report(problem);
+  }
+
+  private async checkIndependence(): Promise<void> {
+    this.isHealthy = true;
+    await this.playRound();
+    this.isHealthy = false;
+  }
+
+  private async checkLiveness(): Promise<void> {
+    const { time, requestTimeoutMs: timeoutMs, report, sometimes } = this.options;
+    const slowMs = SLOW_FRACTION * timeoutMs;
+    const update = () => this.start('update', ['a'], {});
+    this.onEachNode((world, node) => world.slowDisk(node, slowMs));
+    const startMs = time.nowMs;
+    await update();
+    const latencyMs = Math.max(slowMs, time.nowMs - startMs);
+    // Only a large window lets the updates share enough commits to outpace single ones.
+    const isLarge = this.process.environment.limits.clientRunningCountMax > 2;
+    const intervalMs = isLarge ? latencyMs / 2 : 3 * latencyMs;
+    const calls: Promise<void>[] = [];
+    let failedMs = 0;
+    const record = (hasSucceeded: boolean): void => {
+      if (!hasSucceeded) failedMs = time.nowMs;
+    };
+    const offer = async (durationMs: number): Promise<void> => {
+      for (const endMs = time.nowMs + durationMs; time.nowMs < endMs; await time.sleep(intervalMs))
+        calls.push(update().then(record));
+    };
+    this.onEachNode((world, node) => world.pause(node));
+    await offer(STALL_FRACTION * timeoutMs);
+    this.onEachNode((world, node) => world.resume(node));
+    const healedMs = time.nowMs;
+    await offer(2.25 * timeoutMs);
+    await Promise.all(calls);
+    this.onEachNode((world, node) => world.slowDisk(node, 0));
+    sometimes('rules: a stall fails the updates of a hot key', failedMs > 0);
+    if (failedMs > healedMs + 2 * timeoutMs)
+      report(`an update failed ${Math.round(failedMs - healedMs)} ms after the stall had ended`);
+  }
+
+  private onEachNode(act: (world: World, node: ActorAddress) => void): void {
+    this.options.recorded.act(({ world }) => {
+      for (const node of world.nodes) if (world.isUp(node)) act(world, node);
+    });
+  }
+
+  private async checkClose(): Promise<void> {
+    const { random, time, report } = this.options;
+    const drains = random.chance(0.5);
+    const calls = await this.startBurst(0);
+    const before = this.calls.slice(-CALL_COUNT);
+    if (drains) await this.process.items.admission!.drain();
+    this.isClosed = true;
+    this.process.close();
+    // No timer may be needed to settle the calls.
+    await Promise.race([Promise.all(calls), time.sleep(1)]);
+    const cut = before.find(({ status }) =>
+      drains ? status !== 'completed' : status === 'pending',
+    );
+    if (cut !== undefined)
+      report(`after close(), call ${cut.number} (${cut.name}) is ${cut.status}`);
+  }
+
+  /** Returns a promise for each call, which says whether it has succeeded. */
+  private async startBurst(impatientRate: number): Promise<Promise<boolean>[]> {
+    const { random, time, requestTimeoutMs } = this.options;
+    const calls: Promise<boolean>[] = [];
+    while (calls.length < CALL_COUNT) {
+      if (random.chance(0.15)) await time.sleep(random.int(10));
+      const patienceMs = 1 + random.int(1 + random.int(Math.ceil(requestTimeoutMs / 40)));
+      const aborter = new AbortController();
+      const isImpatient = random.chance(impatientRate);
+      const given = random.chance(0.5) ? { timeoutMs: patienceMs } : { signal: aborter.signal };
+      if (isImpatient) void time.sleep(patienceMs).then(() => aborter.abort());
+      const keys = random.shuffle([...KEYS]).slice(0, 2 + random.int(3));
+      calls.push(this.start(random.pick(KINDS), keys, isImpatient ? given : {}));
+    }
+    return calls;
+  }
+
+  private async start(name: string, keys: readonly string[], given: ItemOptions): Promise<boolean> {
+    const { log, report, sometimes } = this.options;
+    const number = this.calls.length + 1;
+    const steps: ItemStep[] = [];
+    const isLoose = ['snapshot', 'transaction', 'loose get'].includes(name);
+    const call: OrderedCall = { number, name, steps, isLoose, status: 'pending' };
+    const isPatient = given.signal === undefined && given.timeoutMs === undefined;
+    let runCount = 0;
+    const onCallback = (): void => {
+      runCount++;
+      if (this.isClosed) report(`the callback of call ${number} (${name}) started after close()`);
+    };
+    this.calls.push(call);
+    const { status, error } = await this.process.outcomeOf(
+      this.run(call, steps, keys, given, onCallback),
+    );
+    call.status = status;
+    const reason = error === undefined ? '' : `: ${problemOf(error)}`;
+    log(`rules: call ${number}: ${name} ${JSON.stringify([steps, given])} (${status})${reason}`);
+    sometimes(
+      'rules: a caller gives up a write with an unknown outcome',
+      !isPatient && status === 'in doubt',
+    );
+    if (error?.code === 'RINGLET_ABORTED' && given.signal === undefined)
+      report(`call ${number} (${name}) was aborted without a signal`);
+    if (this.isHealthy && isPatient && error !== undefined)
+      report(`call ${number} (${name}) failed beside callers that gave up${reason}`);
+    if (this.isHealthy && runCount > 1 && name !== 'transaction')
+      report(`the callback of call ${number} (${name}) ran ${runCount} times on a healthy cluster`);
+    return status === 'completed';
+  }
+
+  /** Makes a call synchronously, and adds its steps. */
+  private async run(
+    { name, number }: OrderedCall,
+    steps: ItemStep[],
+    keys: readonly string[],
+    given: ItemOptions,
+    onCallback: () => void,
+  ): Promise<void> {
+    const { environment, items } = this.process;
+    // A new map object must declare its index before it writes.
+    const map: ClusterMap<Value> = this.process.map(
+      this.hasIndex ? { indexes: { byNumber: 'number' } } : {},
+    );
+    const key = name === 'loose get' ? LOOSE_KEY : keys[0]!;
+    const value = { number };
+    const willWrite = (own: readonly string[], written = number) =>
+      steps.push(...own.map((one) => ({ key: one, written })));
+    const see = (own: readonly string[], values: readonly (Value | undefined)[]): void => {
+      for (const [at, one] of own.entries()) {
+        steps[at] ??= { key: one };
+        steps[at].found = values[at]?.number ?? 0;
+      }
+    };
+    switch (name) {
+      case 'getMany':
+        return see(keys, await map.getMany(keys, given));
+      case 'set':
+        willWrite([key]);
+        return void (await map.set(key, value, given));
+      case 'delete':
+        willWrite([key], 0);
+        return void (await map.delete(key, given));
+      case 'setMany': {
+        willWrite(keys);
+        const entries = keys.map((one) => [one, value] as const);
+        const writing = map.setMany(entries, given);
+        entries.length = 0;
+        return await writing;
+      }
+      case 'update':
+      case 'transact': {
+        const own = name === 'update' ? [key] : keys;
+        const change = (values: readonly (Value | undefined)[]): Value[] => {
+          onCallback();
+          see(own, values);
+          return own.map(() => value);
+        };
+        willWrite(own);
+        if (name === 'update')
+          return void (await map.update(key, (old) => change([old])[0]!, given));
+        return void (await transact(
+          items,
+          own.map((one) => [map, one] as const),
+          change,
+          given,
+        ));
+      }
+      case 'snapshot':
+        return await runSnapshot(
+          environment,
+          async (view) => {
+            onCallback();
+            see([...keys, LOOSE_KEY], await view.map(map).getMany([...keys, LOOSE_KEY]));
+          },
+          given,
+        );
+      case 'transaction':
+        return await runTransaction(
+          environment,
+          async (tx) => {
+            onCallback();
+            await tx.map(map).set(LOOSE_KEY, value);
+          },
+          given,
+        );
+      default:
+        return see([key], [await map.get(key, given)]);
+    }
+  }
+}
