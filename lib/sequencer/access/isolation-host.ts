@@ -272,6 +272,11 @@ export class IsolationHost implements IsolationAccess {
     return conflicts;
   }
 
+  /** Makes the callers that wait for a snapshot poll again, so that they learn that the sequencer has closed. */
+  endWaits(): void {
+    for (const task of [...this.tasks.values()]) task.wake();
+  }
+
   private closeNow(session: number): void {
     const reader = this.followers.get(session);
     if (reader !== undefined) this.options.sequencer.history.close(reader);

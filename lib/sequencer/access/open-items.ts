@@ -162,6 +162,7 @@ export function openItems(given: AccessEnvironment): OwnItems {
       watches.close();
       const loss = sequencer.isClosed ? null : sequencer.recordLoss();
       const steps = sequencer.close() ? sequencer.recordCleanShutdown() : loss;
+      isolation.endWaits();
       return steps && promised(steps).catch(() => {});
     },
   };
