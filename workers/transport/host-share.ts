@@ -2,7 +2,7 @@
  * Lets the threads and processes of a cluster share one window of running calls (`call-window.ts`), because they load
  * one host together. A busy client regularly sends a marker, to which the host responds with the number of busy clients.
  */
-import type { SharedHost } from '../../lib/map-contract/store/item-access.ts';
+import type { SharedHost } from '../../lib/map-contract/admission/call-window.ts';
 import { hostTime, setImmediate } from '../system/host-time.ts';
 
 const INTERVAL_MS = 50;

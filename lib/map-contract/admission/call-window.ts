@@ -17,18 +17,38 @@ import { queueTimeoutError } from '../../api/client/request-errors.ts';
 import { runDetached } from '../../core/base/async-context.ts';
 import { DelayQueue } from '../../core/base/delay-queue.ts';
 import { type HostTime, withoutBlocking } from '../../core/base/time.ts';
-import { isTransient } from '../../core/base/transient.ts';
-import { isRingletError } from '../../core/errors.ts';
+import type { Limits } from '../../core/config/limits.ts';
 import { RequestList } from '../../core/runtime/request-list.ts';
-import type { MapEnvironment } from '../store/map-environment.ts';
-import type { Call } from './call.ts';
+import type { Call } from '../order/call.ts';
+import type { CallOrder } from '../order/call-order.ts';
 import { OverloadDetector } from './overload-detector.ts';
+
+/** A client's part of a host that other threads and processes use too. */
+export interface SharedHost {
+  /** The client may use one of this many equal parts of a window. */
+  readonly partCount: number;
+  /** The total time for which the host has kept this client's markers waiting. */
+  readonly lateMs: number;
+  /** Call this regularly while the client uses more than its smallest part. */
+  onBusy(): void;
+}
+
+export interface WindowEnvironment {
+  readonly limits: Limits;
+  readonly time: HostTime;
+  readonly requestTimeoutMs: number;
+  readonly client: { readonly hasSlowLinks?: boolean };
+  readonly items: { readonly sharedHost?: SharedHost | undefined };
+}
 
 /** The state that all windows of a client share. */
 interface WindowContext {
-  readonly environment: MapEnvironment;
+  readonly environment: WindowEnvironment;
+  readonly order: CallOrder;
   waitingCount: number;
 }
+
+type NewCall = Pick<Call, 'kind' | 'caller' | 'map'> & { settings: Partial<RequestSettings> };
 
 interface Lane {
   /** The ready calls by rank. It may still have calls that have failed. */
@@ -88,29 +108,20 @@ export class CallWindow {
     return Math.min(this.sizeMax, Math.ceil(total / (items.sharedHost?.partCount ?? 1)));
   }
 
-  get count(): number {
-    return this.waiting.count + this.running.count;
-  }
-
   get hasRoom(): boolean {
     return this.turns.size === 0 && this.load < this.size;
   }
 
-  /** Returns the outcome of a new call if the queue is overloaded, and otherwise `null`. */
-  shed(caller: string, map: string, settings: Partial<RequestSettings>): Promise<never> | null {
-    if (this.overload?.isOverloaded !== true) return null;
-    return this.shedBehind(this.lanes.get(map)?.waitingCount ?? 0, caller, settings);
-  }
-
-  private shedBehind(
-    laneCount: number,
-    caller: string,
-    { priority, countsWaiting, timeoutMs }: Partial<RequestSettings>,
-  ): Promise<never> | null {
-    const aheadCount = Math.min(this.waiting.count, laneCount * Math.max(1, this.turns.size));
-    const limitMs = countsWaiting === true ? timeoutMs! : null;
-    if (priority !== undefined || !this.overload!.rejects(aheadCount, limitMs)) return null;
-    return this.overload!.rejectionOf(caller);
+  /** Returns the outcome of a call if the queue is overloaded, and otherwise `null`. By default, it is last in its lane. */
+  shed(call: NewCall, position?: number): Promise<never> | null {
+    const { kind, caller, map, settings } = call;
+    const { overload, waiting, turns } = this;
+    if (overload?.isOverloaded !== true || kind === 'ordered read' || settings.priority)
+      return null;
+    const laneCount = position ?? this.lanes.get(map || kind)?.waitingCount ?? 0;
+    const aheadCount = Math.min(waiting.count, laneCount * Math.max(1, turns.size));
+    const limitMs = settings.countsWaiting ? settings.timeoutMs! : null;
+    return overload.rejects(aheadCount, limitMs) ? overload.rejectionOf(caller) : null;
   }
 
   // ------------------------------------------------------------------------------------ Waiting
@@ -127,23 +138,21 @@ export class CallWindow {
     runDetached(() => void this.checkWhileWaiting());
   }
 
-  removeWaiting(call: Call): void {
+  private removeWaiting(call: Call): void {
     this.waiting.remove(call);
     this.context.waitingCount--;
-    const lane = this.laneOf(call);
-    lane.waitingCount--;
-    if (call.weight === 0) this.forgetIfIdle(call, lane);
+    this.laneOf(call).waitingCount--;
   }
 
   onReady(call: Call): void {
-    if (call.leave === null) return;
+    if (call.endWait === null) return;
     const lane = this.laneOf(call);
     lane.ready.push(call.rank, call);
     this.turns.add(lane);
     this.advance();
   }
 
-  private advance(): void {
+  advance(): void {
     const { turns, size, running } = this;
     if (this.isAdvancing || turns.size === 0) return;
     this.isAdvancing = true;
@@ -154,18 +163,24 @@ export class CallWindow {
       const call = lane.ready.pop();
       turns.delete(lane);
       if (lane.ready.size > 0) turns.add(lane);
-      call.leave?.(this.outcomeIfLate(call));
+      if (call.endWait !== null) this.admit(call);
     }
     this.isAdvancing = false;
   }
 
-  /** A call that cannot end before its explicit deadline would only waste work, and leave its outcome unknown. */
-  private outcomeIfLate(call: Call): Promise<never> | null {
+  private admit(call: Call): void {
     const { countsWaiting, timeoutMs } = call.settings;
-    if (countsWaiting !== true) return null;
-    const leftMs = call.sinceMs + timeoutMs - this.time.nowMs;
-    if (leftMs >= Math.min(timeoutMs / 2, 1.5 * this.latencyMs)) return null;
-    return this.time.sleep(Math.max(0, leftMs)).then(() => rejected(queueTimeoutError(call)));
+    const leftMs = countsWaiting ? call.sinceMs + timeoutMs - this.time.nowMs : timeoutMs;
+    // A call that cannot end before its explicit deadline would only waste work, and leave its outcome unknown.
+    if (leftMs < Math.min(timeoutMs / 2, 1.5 * this.latencyMs)) {
+      const deadline = this.time.sleep(Math.max(0, leftMs));
+      call.endWait!(deadline.then(() => rejected(queueTimeoutError(call))));
+      return;
+    }
+    this.removeWaiting(call);
+    this.begin(call);
+    call.sinceMs = this.time.nowMs;
+    this.context.order.start(call);
   }
 
   // ------------------------------------------------------------------------------------ Running
@@ -173,45 +188,40 @@ export class CallWindow {
   begin(call: Call): void {
     call.weight = this.weightOf(call);
     call.rank = ++this.startedCount;
-    if (call.hasWaited) {
-      this.removeWaiting(call);
-      call.sinceMs = this.time.nowMs;
-    }
+    call.isRunning = true;
     this.load += call.weight;
     this.running.add(call);
     this.laneOf(call).runningCount++;
     if (this.load >= BUSY_LOAD) this.context.environment.items.sharedHost?.onBusy();
   }
 
-  end(call: Call, error: unknown): void {
-    const { countsWaiting, signal } = call.settings;
+  /** @param isProgress True if the call has run to its end, even if that was an error of the application. */
+  remove(call: Call, isProgress: boolean): void {
     const lane = this.laneOf(call);
-    this.running.remove(call);
-    this.load -= call.weight;
-    lane.runningCount--;
-    this.forgetIfIdle(call, lane);
-    const { overload } = this;
-    const hasSucceeded = error === null || !(isTransient(error) || signal?.aborted === true);
-    if (hasSucceeded) this.succeededRank = Math.max(this.succeededRank, call.rank);
-    if (overload === null) return;
-    overload.endedCount++;
-    if (hasSucceeded) {
-      this.succeededMs = this.time.nowMs;
-      if (call.hasWaited) this.latencyMs += (this.succeededMs - call.sinceMs - this.latencyMs) / 16;
-    } else if (countsWaiting !== true && isRingletError(error, 'RINGLET_TIMEOUT'))
-      this.failStalled();
-    this.advance();
+    if (call.isRunning) {
+      this.running.remove(call);
+      this.load -= call.weight;
+      lane.runningCount--;
+    } else this.removeWaiting(call);
+    if (lane.waitingCount + lane.runningCount === 0 && this.lanes.size > IDLE_LANE_COUNT_MAX)
+      this.lanes.delete(call.map || call.kind);
+    if (isProgress) this.succeededRank = Math.max(this.succeededRank, call.rank);
+    if (this.overload === null || !call.isRunning) return;
+    this.overload.endedCount++;
+    if (!isProgress) return;
+    this.succeededMs = this.time.nowMs;
+    if (call.hasWaited) this.latencyMs += (this.succeededMs - call.sinceMs - this.latencyMs) / 16;
   }
 
-  /** Without this, a burst would need one timeout for each of its windows to learn of a total outage. */
-  private failStalled(): void {
-    const lastMs =
-      this.time.nowMs - STALLED_TIMEOUT_COUNT * this.context.environment.requestTimeoutMs;
+  /** Call this after a timeout. Otherwise, a burst would need a timeout for each window to learn of a total outage. */
+  failIfStalled(): void {
+    const { requestTimeoutMs } = this.context.environment;
+    const lastMs = this.time.nowMs - STALLED_TIMEOUT_COUNT * requestTimeoutMs;
     if (this.succeededMs > lastMs || (this.waiting.first?.sinceMs ?? lastMs) >= lastMs) return;
     // The newest go first, so that no failure lets a successor start.
     for (const call of this.waiting.all().reverse())
-      if (call.sinceMs < lastMs && call.settings.countsWaiting !== true)
-        call.leave?.(rejected(queueTimeoutError(call)));
+      if (call.sinceMs < lastMs && !call.settings.countsWaiting)
+        call.endWait?.(rejected(queueTimeoutError(call)));
   }
 
   private weightOf({ kind, items, bytes }: Call): number {
@@ -228,11 +238,6 @@ export class CallWindow {
       this.lanes.set(name, lane);
     }
     return lane;
-  }
-
-  private forgetIfIdle({ map, kind }: Call, { waitingCount, runningCount }: Lane): void {
-    if (waitingCount + runningCount === 0 && this.lanes.size > IDLE_LANE_COUNT_MAX)
-      this.lanes.delete(map || kind);
   }
 
   // ----------------------------------------------------------------------------- Periodic check
@@ -273,10 +278,9 @@ export class CallWindow {
 
   private shedExcess(): void {
     for (const calls of Map.groupBy(this.waiting.all(), (call) => this.laneOf(call)).values())
-      for (const [at, call] of [...calls.entries()].reverse()) {
-        const outcome =
-          call.kind === 'ordered read' ? null : this.shedBehind(at, call.caller, call.settings);
-        if (outcome !== null) call.leave?.(outcome);
+      for (const [position, call] of [...calls.entries()].reverse()) {
+        const outcome = this.shed(call, position);
+        if (outcome !== null) call.endWait?.(outcome);
       }
   }
 }

@@ -65,19 +65,6 @@ export async function readInOneState(
   return found;
 }
 
-/** Works like `ItemAccess.readInOrder`, but an item may be named several times. */
-export async function readInOrder(
-  items: ItemAccess,
-  locations: readonly ItemLocation[],
-  settings: RequestSettings,
-): Promise<readonly Item[] | null> {
-  const distinct = [...new Map(locations.map((one) => [one.recordKey, one])).values()];
-  const found = await items.readInOrder!(distinct, settings);
-  if (found === null || distinct.length === locations.length) return found;
-  const byKey = new Map(distinct.map(({ recordKey }, at) => [recordKey, found[at]!]));
-  return locations.map(({ recordKey }) => ownCopy(byKey.get(recordKey)!));
-}
-
 function liveAt(items: readonly Item[], wallMs: number): Item[] {
   return items.map((item) =>
     item.value !== null && item.expiresMs <= wallMs ? { ...item, value: null } : item,

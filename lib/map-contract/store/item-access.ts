@@ -6,6 +6,7 @@
 import type { RequestSettings } from '../../api/client/client.ts';
 import type { RecordKey } from '../../core/base/address.ts';
 import type { Admission } from '../admission/admission.ts';
+import type { SharedHost } from '../admission/call-window.ts';
 import type { Item, ItemLocation, LocatedWrite } from '../format/item.ts';
 import type { MapIndex } from '../format/map-index.ts';
 import type { CacheSupport } from './cache-support.ts';
@@ -103,16 +104,6 @@ export interface ItemAccess {
    * needs.
    */
   readonly callService: CallService;
-}
-
-/** A client's part of a host that other threads and processes use too. */
-export interface SharedHost {
-  /** The client may use one of this many equal parts of a window. */
-  readonly partCount: number;
-  /** The total time for which the host has kept this client's markers waiting. */
-  readonly lateMs: number;
-  /** Call this regularly while the client uses more than its smallest part. */
-  onBusy(): void;
 }
 
 /**

@@ -31,6 +31,7 @@ const ranks: readonly (readonly string[])[] = [
   ['lib/api/client/'],
   ['lib/api/bucket/'],
   ['lib/map-contract/format/'],
+  ['lib/map-contract/order/'],
   ['lib/map-contract/admission/'],
   ['lib/map-contract/store/'],
   ['lib/map-contract/reads/'],

@@ -19,8 +19,8 @@ import {
 import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
 import { countCall } from '../../../core/base/work-counts.ts';
 import { indefinite, isRingletError, typeName } from '../../../core/errors.ts';
-import type { Start } from '../../../map-contract/admission/call.ts';
 import type { ItemLocation } from '../../../map-contract/format/item.ts';
+import type { Start } from '../../../map-contract/order/call.ts';
 import { submitAfter } from '../../../map-contract/store/item-access.ts';
 import {
   BULK_PART,
@@ -84,7 +84,7 @@ export async function setMany<T>(
       onProgress === undefined;
     const start: Start<void> = (_, call) => {
       const report: typeof onProgress =
-        onProgress && ((progress) => admission.runInside(call, () => onProgress(progress)));
+        onProgress && ((progress) => admission.order.runInside(call, () => onProgress(progress)));
       return writeIterable(
         target,
         copy,

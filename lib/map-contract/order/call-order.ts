@@ -5,17 +5,24 @@
  * started, and a hot key still shares its commits. A read behind an unfinished write takes the same path. Any other
  * read can use caches and replicas that know nothing of this order, so a later write waits until it has finished.
  *
- * Invariant: a call waits only for earlier calls, so there are no cycles. A call that fails while it waits keeps its
- * position, so that its successors still wait for its predecessors.
+ * Invariants:
+ *
+ * 1. A call waits only for earlier calls, so there are no cycles.
+ * 2. A call that fails while it waits keeps its position, so that its successors still wait for its predecessors.
+ * 3. No write or transaction reaches the store before the client's earlier snapshots have opened.
  */
 
+import { rejected } from '../../api/bucket/requests.ts';
+import type { RequestSettings } from '../../api/client/request.ts';
 import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
+import { createStorage, type Storage } from '../../core/base/async-context.ts';
 import { InFlightMap } from '../../core/base/in-flight-map.ts';
-import { Barrier, type Latch } from '../../core/base/latch.ts';
-import type { Item, ItemLocation } from '../format/item.ts';
+import { Barrier, Latch } from '../../core/base/latch.ts';
+import type { ItemLocation } from '../format/item.ts';
 import { GROUP_COUNT_MAX } from '../format/transaction-limits.ts';
-import { ownCopy } from '../reads/named-items.ts';
 import type { Call } from './call.ts';
+
+export type Outcome = 'done' | 'failed' | 'in doubt';
 
 interface MapCalls {
   readonly unstartedWrites: Barrier;
@@ -35,6 +42,11 @@ export class CallOrder {
   private readonly unstartedSnapshots = new Barrier();
   /** The reads and long writes, whose order with a commit the sequencer does not keep. */
   private readonly unfinishedOutside = new Barrier();
+  /** The snapshots that are opening, and the calls that they hold up. */
+  private readonly opening = new Barrier();
+  /** Has the long write whose callback is running. */
+  private inner: Storage<Call> | null = null;
+  private innerCount = 0;
 
   /** True if no earlier call affects a read of some items. */
   isFree(items: readonly ItemLocation[]): boolean {
@@ -45,8 +57,33 @@ export class CallOrder {
     );
   }
 
+  /** True if a call that has had no effect can run again without losing its position. */
+  mayRepeat(call: Call): boolean {
+    const { kind } = call;
+    if (kind === 'snapshot' || kind === 'stream' || kind === 'commit') return false;
+    return kind === 'read' || kind === 'long write' || this.isLast(call);
+  }
+
   isLast(call: Call): boolean {
     return call.items.every(({ recordKey }) => this.last.get(recordKey) === call);
+  }
+
+  /** True for a call that starts at once. One from the callback of a retry could otherwise wait for its reservation. */
+  isExempt({ priority, enclosing, signal }: RequestSettings): boolean {
+    if (priority === 'urgent' || enclosing !== undefined || signal?.aborted === true) return true;
+    return this.innerCount > 0 && this.inner?.getStore()?.finished.isOpen === false;
+  }
+
+  /** Runs a callback for which a long write waits. Its own calls are exempt, or they could wait for that write. */
+  async runInside<Result>(write: Call, callback: () => Result): Promise<Awaited<Result>> {
+    this.inner ??= createStorage();
+    this.innerCount++;
+    try {
+      return await (this.inner === null ? callback() : this.inner.run(write, callback));
+    } finally {
+      // Before Node.js 24, an enabled storage slows down every promise of the thread.
+      if (--this.innerCount === 0) this.inner?.disable();
+    }
   }
 
   hasUnstartedWrites(map: string): boolean {
@@ -67,8 +104,8 @@ export class CallOrder {
     return this.inDoubt.size > 0 && items.some(({ recordKey }) => this.inDoubt.has(recordKey));
   }
 
-  /** Makes a new call follow its predecessors. The caller must then release its latches. */
-  add(call: Call): void {
+  /** Makes a new call follow its predecessors, and returns true if it need not wait for any. */
+  add(call: Call): boolean {
     const { kind, ready, items } = call;
     if (kind === 'snapshot' || kind === 'transaction' || call.map === '')
       ready.follow(kind === 'commit' ? null : this.unstartedWrites.cut());
@@ -83,6 +120,7 @@ export class CallOrder {
     // A commit has no position of its own, because later calls may overtake its transaction.
     else if (call.earlier?.isOpen === false)
       for (const { recordKey } of items) ready.follow(latchOf(this.last.get(recordKey), call));
+    return !ready.isBlocked && call.settings.after === undefined && !this.isHeld(call);
   }
 
   private addItems(call: Call): void {
@@ -107,38 +145,57 @@ export class CallOrder {
     };
   }
 
-  /** Call this if a call does not start at once. */
-  onWaiting(call: Call): void {
-    if (!call.isWrite) return;
-    this.unstartedWrites.add(call.started);
-    for (const name of mapsOf(call)) this.callsOf(name).unstartedWrites.add(call.started);
+  /** Calls `onReady` once a call that could not start at once has no predecessor left. */
+  whenReady(call: Call, onReady: () => void): void {
+    const { ready, started, settings } = call;
+    if (call.isWrite) {
+      this.unstartedWrites.add(started);
+      for (const name of mapsOf(call)) this.callsOf(name).unstartedWrites.add(started);
+    }
+    started.follow(ready);
+    ready.onOpen = onReady;
+    if (settings.after === undefined) ready.release();
+    else
+      void settings.after
+        .catch((error) => call.endWait?.(rejected(error)))
+        .then(() => ready.release());
   }
 
-  onSettled(call: Call, outcome: 'done' | 'failed' | 'in doubt'): void {
+  /** Keeps later writes and transactions from the store until the caller has opened its snapshot and releases the result. */
+  holdWrites(): Latch {
+    const opened = new Latch();
+    this.opening.add(opened);
+    return opened;
+  }
+
+  private isHeld({ kind, isWrite }: Call): boolean {
+    return (isWrite || kind === 'ordered read' || kind === 'transaction') && !this.opening.isClear;
+  }
+
+  /**
+   * Starts a call that has waited, and now has a place. If a snapshot holds it up, it already counts as started, so
+   * that alternating writes and snapshots do not take a round trip each.
+   */
+  start(call: Call): void {
+    if (this.isHeld(call)) {
+      const turn = new Latch();
+      turn.follow(this.opening.cut());
+      this.opening.add(turn);
+      turn.onOpen = () => call.endWait?.(null);
+      turn.release();
+    } else call.endWait!(null);
+    call.started.release();
+  }
+
+  onSettled(call: Call, outcome: Outcome): void {
     const { inDoubt } = this;
     if (outcome === 'in doubt') {
       if (inDoubt.size >= IN_DOUBT_COUNT_MAX) inDoubt.clear();
       for (const { recordKey } of call.items.slice(0, IN_DOUBT_COUNT_MAX)) inDoubt.add(recordKey);
     } else if (outcome === 'done' && inDoubt.size > 0 && call.items.length <= GROUP_COUNT_MAX)
       for (const { recordKey } of call.items) inDoubt.delete(recordKey);
+    if (!call.isRunning) call.started.release();
     call.finished.release();
-  }
-
-  /**
-   * Returns the result of a get. Overlapping gets run concurrently, so the earlier one may find the newer value. The
-   * first to finish therefore also decides for its unfinished predecessors, and never goes back behind a finished one.
-   */
-  resultOf(get: Call, found: Item): Item {
-    if (get.result !== null)
-      return get.result.ticket === found.ticket ? found : ownCopy(get.result);
-    if (get.earlierGet === null && this.isLast(get)) return found;
-    const open: Call[] = [];
-    let call: Call | null = get;
-    for (; call !== null && call.result === null; call = call.earlierGet) open.push(call);
-    const isOlder = call !== null && found.ticket < call.result!.ticket;
-    const result = isOlder ? call!.result! : ownCopy(found);
-    for (const one of open) [one.result, one.earlierGet] = [result, null];
-    return isOlder ? ownCopy(result) : found;
   }
 
   private callsOf(name: string): MapCalls {

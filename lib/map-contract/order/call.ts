@@ -1,4 +1,4 @@
-/** One call of the application, as admission control sees it. */
+/** One call of the application, as its client orders and admits it. */
 import type { RequestSettings } from '../../api/client/request.ts';
 import { Latch } from '../../core/base/latch.ts';
 import type { Linked } from '../../core/runtime/request-list.ts';
@@ -54,10 +54,12 @@ export class Call implements Linked<Call> {
   /** Its share of the window, or 0 while it has no place there. */
   weight = 0;
   hasWaited = false;
+  /** True once it has left the queue for the window. */
+  isRunning = false;
   /** True for a transaction that other writes may be waiting for, and for its commit. */
   hasReservation = false;
   /** Ends its wait. Without an outcome, the call then starts. */
-  leave: ((outcome: Promise<never> | null) => void) | null = null;
+  endWait: ((outcome: Promise<never> | null) => void) | null = null;
   /** The calls that its running callback has made on the transaction or snapshot. */
   activity: { readonly runningCount: number } | null = null;
 
