@@ -2,6 +2,7 @@
  * Lets the threads and processes of a cluster share one window of running calls (`call-window.ts`), because they load
  * one host together. A busy client regularly sends a marker, to which the host responds with the number of busy clients.
  */
+import type { HostTime } from '../../lib/core/base/time.ts';
 import type { SharedHost } from '../../lib/map-contract/admission/call-window.ts';
 import { hostTime, setImmediate } from '../system/host-time.ts';
 
@@ -20,25 +21,27 @@ const PART_COUNT_MAX = 8;
 export class HostShare implements SharedHost {
   partCount: number = PART_COUNT_MAX;
   lateMs = 0;
+  private readonly time: Pick<HostTime, 'nowMs'>;
   private readonly send: () => Promise<number>;
   private nextMs = 0;
 
-  constructor(send: () => Promise<number>) {
+  constructor(time: Pick<HostTime, 'nowMs'>, send: () => Promise<number>) {
+    this.time = time;
     this.send = send;
   }
 
   onBusy(): void {
-    const sentMs = hostTime.nowMs;
+    const sentMs = this.time.nowMs;
     if (sentMs < this.nextMs) return;
     if (sentMs > this.nextMs + BUSY_MS) this.partCount = PART_COUNT_MAX;
     this.nextMs = Number.POSITIVE_INFINITY;
     const onResponse = (busyCount: number): void => {
-      const lateMs = hostTime.nowMs - sentMs;
+      const lateMs = this.time.nowMs - sentMs;
       const count =
         lateMs > BACKED_UP_MS ? PART_COUNT_MAX : Math.max(busyCount, this.partCount / 2);
       this.partCount = Math.min(PART_COUNT_MAX, Math.max(1, count));
       this.lateMs += lateMs;
-      this.nextMs = hostTime.nowMs + INTERVAL_MS;
+      this.nextMs = this.time.nowMs + INTERVAL_MS;
     };
     this.send().then(onResponse, () => {});
   }

@@ -97,7 +97,7 @@ const CHANGE = listCalls().find(({ name }) => name === 'items.change')!;
 
 export class RemoteItems implements ItemAccess {
   readonly host = null;
-  readonly sharedHost: HostShare = new HostShare(() =>
+  readonly sharedHost: HostShare = new HostShare(hostTime, () =>
     this.calls.call('reportBusy', null, { ...ENDLESS, isInBackground: true }),
   );
   private readonly options: RemoteItemsOptions;

@@ -1,3 +1,4 @@
+/** Lets a caller stop waiting for work that continues. */
 import { addAbortListener, removeAbortListener } from './abort-listeners.ts';
 
 /** Settles as `work` does, but rejects with the signal's reason as soon as the signal aborts. */

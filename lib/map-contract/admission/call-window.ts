@@ -65,13 +65,15 @@ const BUSY_LOAD = 16;
 /** A value takes one more place for this many bytes. */
 const BYTES_PER_PLACE = 64 * 1024;
 const CHECK_MS = 10;
-/** Waiting calls fail with the third window in a row that times out without any success. */
-const STALLED_TIMEOUT_COUNT = 2.5;
+/** A waiting call fails if running ones have timed out, and none has succeeded for this many timeouts. */
+const STALLED_TIMEOUT_COUNT = 2;
 const IDLE_LANE_COUNT_MAX = 1024;
 
 export class CallWindow {
   readonly waiting: RequestList<Call> = new RequestList();
   readonly running: RequestList<Call> = new RequestList();
+  /** True if a call has exceeded its default timeout since the last success. */
+  hasTimedOut = false;
   private readonly context: WindowContext;
   /** The clock of default timeouts. */
   private readonly time: HostTime;
@@ -205,23 +207,13 @@ export class CallWindow {
     } else this.removeWaiting(call);
     if (lane.waitingCount + lane.runningCount === 0 && this.lanes.size > IDLE_LANE_COUNT_MAX)
       this.lanes.delete(call.map || call.kind);
+    if (isProgress) this.hasTimedOut = false;
     if (isProgress) this.succeededRank = Math.max(this.succeededRank, call.rank);
     if (this.overload === null || !call.isRunning) return;
     this.overload.endedCount++;
     if (!isProgress) return;
     this.succeededMs = this.time.nowMs;
     if (call.hasWaited) this.latencyMs += (this.succeededMs - call.sinceMs - this.latencyMs) / 16;
-  }
-
-  /** Call this after a timeout. Otherwise, a burst would need a timeout for each window to learn of a total outage. */
-  failIfStalled(): void {
-    const { requestTimeoutMs } = this.context.environment;
-    const lastMs = this.time.nowMs - STALLED_TIMEOUT_COUNT * requestTimeoutMs;
-    if (this.succeededMs > lastMs || (this.waiting.first?.sinceMs ?? lastMs) >= lastMs) return;
-    // The newest go first, so that no failure lets a successor start.
-    for (const call of this.waiting.all().reverse())
-      if (call.sinceMs < lastMs && !call.settings.countsWaiting)
-        call.endWait?.(rejected(queueTimeoutError(call)));
   }
 
   private weightOf({ kind, items, bytes }: Call): number {
@@ -248,6 +240,7 @@ export class CallWindow {
       context.environment.items.sharedHost?.onBusy();
       await this.time.sleep(CHECK_MS);
       this.recount();
+      if (this.hasTimedOut) this.failStalled();
       const backlogCount = waiting.count + Math.min(this.load, this.running.count);
       if (this.overload!.update(backlogCount, context.waitingCount, this.time.nowMs))
         this.shedExcess();
@@ -274,6 +267,19 @@ export class CallWindow {
       call.weight = isIdle || isPassed ? 0 : this.weightOf(call);
       this.load += call.weight;
     }
+  }
+
+  /** Without this, a burst would need a timeout for each of its windows to learn of a total outage. */
+  private failStalled(): void {
+    const { requestTimeoutMs } = this.context.environment;
+    const lastMs = this.time.nowMs - STALLED_TIMEOUT_COUNT * requestTimeoutMs;
+    const late: Call[] = [];
+    for (let call = this.waiting.first; call !== null; call = call.next) {
+      if (Math.max(call.sinceMs, this.succeededMs) > lastMs) break;
+      if (!call.settings.countsWaiting) late.push(call);
+    }
+    // The newest go first, so that no failure lets a successor start.
+    for (const call of late.reverse()) call.endWait?.(rejected(queueTimeoutError(call)));
   }
 
   private shedExcess(): void {

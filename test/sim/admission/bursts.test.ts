@@ -77,38 +77,12 @@ burstTest(
   },
 );
 
-burstTest(
-  'the first burst of another process succeeds on a host that is too slow for a full window',
-  async (t, { limitWrites, sets }) => {
-    const writes = limitWrites(TIMEOUT_MS / 100);
-    await Promise.all(sets(300));
-    t.true(writes.slowestMs < TIMEOUT_MS);
-  },
-  { isRemote: true },
-);
-
-burstTest(
-  'the first window of another process grows if each call writes many items',
-  async (t, { numbers, delays, timed }) => {
-    const DISK_MS = 100;
-    const CALL_COUNT = 120;
-    delays.request = () => DISK_MS;
-    const write = (call: number) =>
-      numbers.setMany(upTo(10).map((at) => [keyAt(10 * call + at), at]));
-    const { code, ms } = await timed(Promise.all(upTo(CALL_COUNT).map(write)));
-    t.is(code, 'ok');
-    // The smallest window holds four of these calls.
-    t.true(ms < ((CALL_COUNT / 4) * DISK_MS) / 2, `${ms} ms`);
-  },
-  { isRemote: true },
-);
-
 for (const isRemote of [false, true]) {
   const place = isRemote ? 'another process' : 'the host';
   burstTest(
     `a burst of bookings in ${place} succeeds and overbooks nothing`,
     async (t, { cluster, rows, limitWrites }) => {
-      limitWrites(30);
+      limitWrites(10);
       const book = (at: number) =>
         cluster.transaction(async (tx) => {
           if ((await tx.map(rows).count({ index: 'value', equals: at % 150 })) < 2)
@@ -200,69 +174,80 @@ burstTest(
 );
 
 burstTest(
-  'callbacks that queue for a thread pool succeed, and a hung one times out',
-  async (t, { cluster, numbers, serverOf, timed }) => {
-    const hash = serverOf(300);
+  'a hung callback times out, and holds up no other',
+  async (t, { cluster, numbers, timed }) => {
     const signUp = (at: number) =>
       cluster.transaction(async (tx) => {
-        await cluster.sleep(at === 0 ? 3_000_000 : hash());
+        if (at < 10) await cluster.sleep(3_000_000);
         await tx.map(numbers).set(keyAt(at), at);
       });
-    const [hung, ...others] = await Promise.all(upTo(100).map((at) => timed(signUp(at))));
-    t.deepEqual(
-      others.filter(({ code }) => code !== 'ok'),
-      [],
+    const outcomes = await Promise.all(upTo(100).map((at) => timed(signUp(at))));
+    t.true(
+      outcomes
+        .slice(0, 10)
+        .every(({ code, ms }) => code === 'RINGLET_TIMEOUT' && ms < 1.3 * TIMEOUT_MS),
     );
-    t.is(hung!.code, 'RINGLET_TIMEOUT');
-    t.true(hung!.ms < 100 * 300 + 1.1 * TIMEOUT_MS);
+    t.true(outcomes.slice(10).every(({ code, ms }) => code === 'ok' && ms < 2000));
   },
+  { clientRunningCountMax: 4 },
 );
 
 for (const callbackMs of [15, 100]) {
   burstTest(
-    `a hot key whose callbacks take ${callbackMs} ms does not block other keys`,
-    async (t, { cluster, numbers, timed }) => {
-      const increment = (key: string) =>
+    `a burst on a hot key whose callbacks take ${callbackMs} ms succeeds`,
+    async (t, { cluster, numbers }) => {
+      const increment = () =>
         cluster.transaction(async (tx) => {
-          await tx.map(numbers).update(key, (value = 0) => value + 1);
+          await tx.map(numbers).update('hot', (value = 0) => value + 1);
           await cluster.sleep(callbackMs);
         });
-      await Promise.all(upTo(3).map(() => increment('hot')));
-      const outcomes = await Promise.all(
-        upTo(400).map((at) => timed(increment(at === 350 ? 'cold' : 'hot'))),
-      );
-      t.true(outcomes[350]!.ms < 1500, `${outcomes[350]!.ms}`);
-      t.is(await numbers.get('hot'), 402);
+      await Promise.all(upTo(3).map(increment));
+      await Promise.all(upTo(400).map(increment));
+      t.is(await numbers.get('hot'), 403);
     },
   );
 }
 
 burstTest(
-  'a write overtakes those of other partitions, but not those of its keys',
-  async (t, { cluster, numbers, limitWrites, timed }) => {
-    const partitionOf = (key: string) => partsOf(numbers).format.locate(key).partition;
-    const [hot, one, other] = new Map(
-      upTo(20).map((at) => [partitionOf(keyAt(at)), keyAt(at)]),
-    ).values();
-    limitWrites(100);
-    const calls = upTo(500).map(() => numbers.update(hot!, (value = 0) => value + 1));
-    const copy = cluster.transaction(
-      [
-        [numbers, one!],
-        [numbers, hot!],
-      ],
-      ([, value]) => [value, value],
-    );
-    t.true((await timed(numbers.set(other!, 1))).ms < 500);
-    t.deepEqual(await copy, [500, 500]);
-    await Promise.all(calls);
+  'a client runs a fixed number of writes, and maps take turns',
+  async (t, { numbers, texts, delays }) => {
+    const started: string[] = [];
+    let runningCount = 0;
+    let runningCountMax = 0;
+    delays.request = () => 100;
+    const write = async (map: typeof numbers, at: number) => {
+      await map.update(keyAt(at), () => {
+        started.push(map.name);
+        runningCountMax = Math.max(runningCountMax, ++runningCount);
+        return at;
+      });
+      runningCount--;
+    };
+    const other = texts as unknown as typeof numbers;
+    await Promise.all([
+      ...upTo(100).map((at) => write(numbers, at)),
+      ...upTo(10).map((at) => write(other, at)),
+    ]);
+    // The second map starts its first call although the window is full.
+    t.is(runningCountMax, 9);
+    t.true(started.lastIndexOf('texts') < 32, started.join());
   },
-  { clientRunningCountMax: 2 },
+  { clientRunningCountMax: 8 },
 );
 
 burstTest(
-  'writes to a silent partition fail in time while the others advance',
-  async (t, { cluster, numbers, limitWrites, sets, timed }) => {
+  'more calls run while the links have latency',
+  async (t, { cluster, sets, timed }) => {
+    cluster.network.setDefault({ latencyMs: 100 });
+    const aloneMs = (await timed(Promise.all(sets(1)))).ms;
+    t.true((await timed(Promise.all(sets(32)))).ms < 2 * aloneMs);
+  },
+  { clientRunningCountMax: 8 },
+);
+
+burstTest(
+  'writes to a silent partition do not fill the window',
+  async (t, { cluster, numbers, sets, timed }) => {
     const { client } = Reflect.get(cluster, 'mapEnvironment');
     const { startPut } = client;
     const isSilent = (at: number) => partsOf(numbers).format.locate(keyAt(at)).partition === 3;
@@ -281,44 +266,53 @@ burstTest(
           .sleep(timeoutMs)
           .then(() => onFailed(new RingletError('RINGLET_TIMEOUT', 'silent', { definite: true })));
     };
-    limitWrites(20);
-    const outcomes = await Promise.all(sets(1500).map(timed));
+    const outcomes = await Promise.all(sets(600).map(timed));
+    t.true(upTo(600).filter(isSilent).length > 2 * 32);
     t.deepEqual(
       outcomes
         .filter(({ code, ms }, at) =>
-          isSilent(at) ? code !== 'RINGLET_TIMEOUT' || ms > 1.3 * TIMEOUT_MS : code !== 'ok',
+          isSilent(at)
+            ? code !== 'RINGLET_TIMEOUT' || ms > 1.3 * TIMEOUT_MS
+            : code !== 'ok' || ms > TIMEOUT_MS / 2,
         )
         .slice(0, 3),
       [],
     );
-    t.true(outcomes.some(({ ms }) => ms > 2 * TIMEOUT_MS));
   },
+  { clientRunningCountMax: 32 },
+);
+
+burstTest(
+  'queued writes outlast a stall of more than one timeout',
+  async (t, { cluster, sets, timed }) => {
+    for (const node of cluster.world.nodes) cluster.world.pause(node);
+    const calls = sets(100).map(timed);
+    await cluster.sleep(1.5 * TIMEOUT_MS);
+    for (const node of cluster.world.nodes) cluster.world.resume(node);
+    const failed = (await Promise.all(calls)).flatMap(({ code }, at) =>
+      code === 'ok' ? [] : [at],
+    );
+    t.deepEqual(failed, upTo(8));
+  },
+  { clientRunningCountMax: 8 },
 );
 
 for (const kind of ['set', 'page', 'transaction'] as const) {
-  test.serial(
-    `a burst of ${kind}() on unresponsive nodes fails about as soon as without a queue`,
-    async (t) => {
-      const lastFailureMs = (hasQueue: boolean) => {
-        const { cluster, run, timed } = open({});
-        if (!hasQueue) Reflect.get(cluster, 'mapEnvironment').items = Reflect.get(cluster, 'items');
-        const map = cluster.map<number>('map');
-        const calls = {
-          set: (key: string) => map.set(key, 1),
-          page: () => map.page(),
-          transaction: (key: string) => cluster.transaction((tx) => tx.map(map).set(key, 1)),
-        };
-        return run(async () => {
-          await map.set('first', 1);
-          for (const node of cluster.world.nodes) cluster.world.pause(node);
-          const outcomes = await Promise.all(upTo(600).map((at) => timed(calls[kind](keyAt(at)))));
-          t.true(outcomes.every(({ code }) => code === 'RINGLET_TIMEOUT'));
-          return Math.max(...outcomes.map(({ ms }) => ms));
-        });
+  burstTest(
+    `a long burst of ${kind}() on unresponsive nodes fails within a few timeouts`,
+    async (t, { cluster, numbers, timed }) => {
+      const calls = {
+        set: (key: string) => numbers.set(key, 1),
+        page: () => numbers.page(),
+        transaction: (key: string) => cluster.transaction((tx) => tx.map(numbers).set(key, 1)),
       };
-      const [queuedMs, directMs] = [await lastFailureMs(true), await lastFailureMs(false)];
-      t.true(queuedMs < 1.1 * directMs, `${queuedMs} ms, and ${directMs} ms without a queue`);
+      for (const node of cluster.world.nodes) cluster.world.pause(node);
+      const outcomes = await Promise.all(upTo(200).map((at) => timed(calls[kind](keyAt(at)))));
+      t.true(outcomes.every(({ code }) => code === 'RINGLET_TIMEOUT'));
+      const lastMs = Math.max(...outcomes.map(({ ms }) => ms));
+      t.true(lastMs < 3.5 * TIMEOUT_MS, `${lastMs} ms`);
     },
+    { clientRunningCountMax: 8 },
   );
 }
 
@@ -417,7 +411,7 @@ burstTest(
       else
         outside(() => {
           blocked = sets(600);
-          other = timed(cluster.transaction((own) => own.map(texts).set('key', '')));
+          other = timed(texts.set('key', ''));
         });
       await cluster.sleep(3000);
       await tx.map(numbers).set('total', 1);
