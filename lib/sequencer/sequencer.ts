@@ -193,6 +193,7 @@ export class Sequencer {
     };
     try {
       yield* this.change('get', locations, decide, settings);
+      for (const { value } of found) this.environment.client.readCounts?.add(false, value === null);
       return found;
     } catch (error) {
       if (this.parts.requests.isOfFullDisk(error)) return null;

@@ -110,7 +110,8 @@ export interface ClusterOptions {
   readonly durability?: Durability | undefined;
   /**
    * The default [request timeout](errors.md#timeouts) in milliseconds, greater than 0 and at most one
-   * hour. A request that is still queued fails if no node responds for three times as long.
+   * hour. If no node responds, a queued map call fails after twice as long, and another queued request
+   * after three times as long.
    *
    * @default 5000
    */

@@ -80,6 +80,7 @@ export class SimulatedProcess extends MapAccess {
     const items: ItemAccess = {
       ...sequencer,
       read: (...request) => this.awake(() => sequencer.read(...request)),
+      readInOrder: (...request) => this.awake(() => sequencer.readInOrder!(...request)),
       set: async (...request) => {
         const startMs = cluster.nowMs;
         const sequenceNumber = await this.awake(() => sequencer.set(...request));

@@ -1,48 +1,108 @@
-/** Mutants of admission control. */
+/** Mutants of the order of a client's calls, and of admission control. */
+import { busyMap } from '../map-plans.ts';
 import { detectedIn, type Mutant } from '../mutant.ts';
 
 const admission = 'lib/map-contract/admission/admission.ts';
-const queue = 'lib/map-contract/admission/admission-queue.ts';
-const window = 'lib/map-contract/admission/concurrency-window.ts';
-const running = 'lib/map-contract/admission/running-operations.ts';
+const window = 'lib/map-contract/admission/call-window.ts';
 const detector = 'lib/map-contract/admission/overload-detector.ts';
+const order = 'lib/map-contract/order/call-order.ts';
+const reads = 'lib/api/map/reads/ordered-reads.ts';
+const setMany = 'lib/api/map/bulk/set-many.ts';
 const bursts = detectedIn('sim/admission/bursts');
+const ordered = detectedIn('sim/admission/order');
+const threads = detectedIn('threads/requests/call-rules');
+const shares = detectedIn('unit/thread/host-share');
+
+/** Defines a mutant that the simulator's workload of unawaited calls detects. */
+function simulated(id: string, bug: string, file: string, replace: string, by = ''): Mutant {
+  const plan = { ...busyMap, syncMs: 4, buggify: false };
+  return { id, bug, checkers: ['I36'], isBulk: true, plan, changes: [{ file, replace, by }] };
+}
 
 export const admissionMutants: readonly Mutant[] = [
-  bursts('admission-starts-all', 'a burst starts at once', 'outlasts several timeouts', [
-    queue,
-    'skipsQueue || this.hasRoom',
+  simulated(
+    'order-ignores-item',
+    'a call overtakes an earlier one on its item',
+    order,
+    'ready.follow(latchOf(earlier, call));',
+  ),
+  simulated(
+    'order-read-skips-write',
+    'a read behind a write in flight misses it',
+    reads,
+    'write !== null || (mayLock',
+    '(mayLock',
+  ),
+  ordered('order-write-overtakes-read', 'a write overtakes a running read', 'large getMany', [
+    order,
+    ': isSequenced(earlier);',
+    ': true;',
+  ]),
+  ordered(
+    'order-forgets-failed',
+    'a call that gives up releases its successor',
+    'gives up does not',
+    [order, 'started.follow(ready);'],
+  ),
+  ordered('order-ignores-doubt', 'a get overtakes a write in doubt', 'final outcome', [
+    order,
+    "outcome === 'in doubt'",
+    'false',
+  ]),
+  ordered('order-snapshot-sees-later', 'a write overtakes an opening snapshot', 'no later write', [
+    order,
+    'this.opening.add(opened);',
+  ]),
+  ordered('order-commit-overtakes', 'a commit overtakes a long setMany', 'is copied', [
+    order,
+    'call.earlier?.isOpen === false',
+    'false',
+  ]),
+  ordered('order-range-overtakes', 'clear() misses a write in flight', 'follow the earlier', [
+    order,
+    'this.maps.get(call.map)?.unfinished.cut()',
+    'null',
+  ]),
+  ordered('order-long-write-overtaken', 'a call overtakes the end of a long setMany', 'is copied', [
+    setMany,
+    "isShort ? 'write' : 'long write'",
+    "'write'",
+  ]),
+  ordered('order-gets-go-back', 'a later get returns an older value', 'earlier get', [
+    order,
+    'call.earlierGet = previous',
+    'void 0',
+  ]),
+  ordered('order-jobs-unordered', 'a removal overtakes the addition of its job', 'calls on a job', [
+    'lib/embedding/jobs/job-order.ts',
+    'earlier.length === 0',
     'true',
   ]),
-  bursts(
-    'admission-skips-slow-start',
-    'a new client process starts a full window of writes',
-    'too slow for a full window',
-    [admission, 'hasSlowStart: options.hasSlowStart,'],
-  ),
-  bursts(
-    'admission-stays-in-slow-start',
-    'calls that write many items keep the first window small',
-    'grows if each call',
-    [window, 'isStarting && weight === 0', 'false'],
-  ),
-  bursts(
-    'admission-get-overtakes',
-    'a get overtakes a waiting write of its key',
-    'follow the waiting writes',
-    [admission, 'this.waitingKeys.size > 0', 'false'],
-  ),
+  shares('order-failover-reorders', 'a retried write follows a later one', 'retried write', [
+    'workers/shared/shared-items.ts',
+    'a.rank - b.rank',
+    '0',
+  ]),
+  bursts('admission-starts-all', 'a burst starts at once', 'fixed number of writes', [
+    admission,
+    'this.order.add(call) && window.hasRoom',
+    'this.order.add(call)',
+  ]),
+  bursts('admission-one-lane', 'a map waits behind the burst of another', 'maps take turns', [
+    window,
+    'const name = map || kind;',
+    'const name = kind;',
+  ]),
+  bursts('admission-ignores-links', 'slow links get the usual window', 'links have latency', [
+    window,
+    'client.hasSlowLinks ?',
+    'false ?',
+  ]),
   bursts(
     'admission-scan-overtakes',
     'a scan overtakes the waiting writes',
     'follow the waiting writes',
-    [admission, 'this.waitingMaps.size > 0', 'false'],
-  ),
-  bursts(
-    'admission-reorders-key',
-    'a write overtakes an earlier one of its key',
-    'not those of its keys',
-    [queue, 'passed.has(recordKey)', 'false'],
+    [order, 'this.callsOf(name).unstartedWrites.add(started)', 'void name'],
   ),
   bursts(
     'admission-queues-cached',
@@ -51,36 +111,79 @@ export const admissionMutants: readonly Mutant[] = [
     [admission, 'isCached?.() === true', 'false'],
   ),
   bursts('admission-counts-idle', 'idle callbacks block the queue', 'wait for each other', [
-    running,
-    'callback?.runningCount === 0',
+    window,
+    'call.activity?.runningCount === 0',
     'false',
   ]),
   bursts(
-    'admission-hot-key-blocks',
-    'the transactions at a slow hot key fill the window',
-    'does not block other keys',
-    [running, 'context.idleHolderMs = nowMs', 'void 0'],
-  ),
-  bursts(
-    'admission-hides-outage',
-    'the progress of other partitions delays a timeout',
+    'admission-counts-passed',
+    'the writes of a silent partition fill the window',
     'silent partition',
-    [queue, 'return hasStalled', 'return false'],
+    [window, 'call.rank + size <= this.succeededRank', 'false'],
   ),
+  bursts('admission-hides-outage', 'a burst times out one window at a time', 'unresponsive nodes', [
+    window,
+    'if (this.hasTimedOut) this.failStalled();',
+  ]),
+  bursts('admission-fails-queue', 'a short stall fails the waiting calls', 'outlast a stall', [
+    window,
+    'STALLED_TIMEOUT_COUNT = 2',
+    'STALLED_TIMEOUT_COUNT = 1',
+  ]),
   bursts('admission-delays-heartbeats', 'a worker loses its lease during a burst', 'heartbeats', [
-    admission,
-    "settings.priority === 'urgent'",
+    'lib/api/map/internal.ts',
+    "priority: 'urgent'",
+    "priority: 'underway'",
+  ]),
+  bursts(
+    'admission-counts-blocked',
+    'blocked writes hold up other maps',
+    'wait for a reservation',
+    [window, 'this.load >= size && lane.runningCount > 0', 'this.load >= size'],
+  ),
+  bursts(
+    'admission-sheds-idle',
+    'idle callbacks count as a backlog',
+    'no backlog',
+    [
+      window,
+      'waiting.count + Math.min(this.load, this.running.count)',
+      'waiting.count + this.running.count',
+    ],
+    [window, 'backlogCount, context.waitingCount', 'backlogCount, backlogCount'],
+  ),
+  threads(
+    'admission-counts-blocked-time',
+    'writes in flight time out while the thread is blocked',
+    'the host omit',
+    ['lib/sequencer/access/open-items.ts', 'withoutBlocking(given.time)', 'given.time'],
+  ),
+  threads('admission-counts-pool-time', "callbacks time out in libuv's pool", "libuv's pool", [
+    'lib/api/map/transactions/attempt.ts',
+    '(time.lag?.lateMs ?? 0) +',
+  ]),
+  threads(
+    'admission-no-turns',
+    'all ready callbacks run in one iteration',
+    'let the event loop run',
+    [admission, 'TURN_COUNT_MIN = 8', 'TURN_COUNT_MIN = 1000'],
+  ),
+  threads('admission-full-first-window', 'a new client sends a full window', 'an eighth', [
+    window,
+    'items.sharedHost?.partCount ?? 1',
+    '1',
+  ]),
+  threads(
+    'admission-skips-drain',
+    'close() with drain does not wait',
+    'with drain',
+    [admission, 'drained.follow(this.tracked.cut());'],
+    [admission, 'drained.follow(finished)', 'void finished'],
+  ),
+  shares('admission-floods-slow-host', 'a host that is backed up gets a full window', 'backed up', [
+    'workers/transport/host-share.ts',
+    'lateMs > BACKED_UP_MS',
     'false',
-  ]),
-  bursts('admission-counts-blocked', 'blocked writes fill the window', 'wait for a reservation', [
-    running,
-    'this.blockedRank = this.lastRank',
-    'void 0',
-  ]),
-  bursts('admission-sheds-idle', 'idle callbacks count as a backlog', 'no backlog', [
-    queue,
-    'this.demand, this.context.waitingCount',
-    'this.count, this.count',
   ]),
   bursts(
     'admission-sheds-second-step',
@@ -98,7 +201,7 @@ export const admissionMutants: readonly Mutant[] = [
     'admission-remembers-overload',
     'an overload that has ended sheds a burst',
     'after an overload',
-    [queue, 'if (waiting.count === 0) this.overload = null;'],
+    [window, 'while (waiting.count > 0);', 'while (waiting.count + this.running.count > 0);'],
   ),
   bursts('admission-never-sheds', 'a backlog grows without limit', 'are shed', [
     detector,
@@ -110,10 +213,9 @@ export const admissionMutants: readonly Mutant[] = [
     'if (isGrowing)',
     'if (true)',
   ]),
-  bursts(
-    'admission-keeps-deadline',
-    'callbacks time out in the queue of a thread pool',
-    'thread pool',
-    [running, 'this.slowSuccess = { startMs: sinceMs, endMs: nowMs }', 'void 0'],
-  ),
+  bursts('admission-keeps-deadline', "callbacks time out in the application's pool", 'own pool', [
+    'lib/api/map/transactions/attempt.ts',
+    'this.queuedUntilMs = slow.endMs',
+    'void 0',
+  ]),
 ];

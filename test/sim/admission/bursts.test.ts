@@ -192,6 +192,25 @@ burstTest(
   { clientRunningCountMax: 4 },
 );
 
+burstTest(
+  "callbacks that queue for the application's own pool succeed, and a hung one times out",
+  async (t, { cluster, numbers, serverOf, timed }) => {
+    const hash = serverOf(300);
+    const signUp = (at: number) =>
+      cluster.transaction(async (tx) => {
+        await cluster.sleep(at === 0 ? 3_000_000 : hash());
+        await tx.map(numbers).set(keyAt(at), at);
+      });
+    const [hung, ...others] = await Promise.all(upTo(100).map((at) => timed(signUp(at))));
+    t.deepEqual(
+      others.filter(({ code }) => code !== 'ok'),
+      [],
+    );
+    t.is(hung!.code, 'RINGLET_TIMEOUT');
+    t.true(hung!.ms < 100 * 300 + 1.1 * TIMEOUT_MS);
+  },
+);
+
 for (const callbackMs of [15, 100]) {
   burstTest(
     `a burst on a hot key whose callbacks take ${callbackMs} ms succeeds`,

@@ -1,7 +1,9 @@
 /** Batches of added jobs, their IDs, and replacing a job. These tests use virtual time. */
+
 import test from 'ava';
 import { RingletError } from '../../../lib/core/errors.ts';
 import type { AddRequest } from '../../../lib/embedding/jobs/dispatch/protocol.ts';
+import type { ItemLocation } from '../../../lib/map-contract/format/item.ts';
 import { never, range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
 
 const replace = { id: 'a', replace: true } as const;
@@ -132,15 +134,21 @@ test('a batch keeps its order if a write times out and is completed later', asyn
   jobs.work();
   await jobs.run(500);
   const { sequencer } = jobs.producer;
-  const { set, read } = sequencer;
+  const { set, read, readInOrder } = sequencer;
   // Like the sequencer, this mock completes the write in the background, and before any read of it.
   sequencer.set = (...request) => {
     sequencer.set = set;
     const completed = jobs.cluster.sleep(1000).then(() => set(...request));
-    sequencer.read = (location, settings) =>
-      location.recordKey === request[1].recordKey
-        ? completed.then(() => read(location, settings))
-        : read(location, settings);
+    const afterWrite = ({ recordKey }: ItemLocation) =>
+      recordKey === request[1].recordKey && completed;
+    sequencer.read = async (location, settings) => {
+      await afterWrite(location);
+      return read(location, settings);
+    };
+    sequencer.readInOrder = async (locations, settings) => {
+      await Promise.all(locations.map(afterWrite));
+      return readInOrder!(locations, settings);
+    };
     return Promise.reject(new RingletError('RINGLET_TIMEOUT', 'late', { definite: false }));
   };
   const added = Promise.all([jobs.queue.add('first'), jobs.queue.add('second')]);

@@ -65,7 +65,7 @@ test('an AbortSignal shared by many requests leaks no listeners and causes no wa
   process.on('warning', onWarning);
   const { signal } = new AbortController();
   const puts = Promise.all(keysOf('key', 100).map((key) => bucket.put(key, key, { signal })));
-  t.is(getEventListeners(signal, 'abort').length, 100);
+  t.is(getEventListeners(signal, 'abort').length, 1);
   await cluster.network.heal();
   await puts;
   t.is(getEventListeners(signal, 'abort').length, 0);

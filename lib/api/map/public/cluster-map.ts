@@ -284,7 +284,8 @@ export class ClusterMap<
    * entries.
    *
    * @param entries An iterable or async iterable of `[key, value]` pairs, such as an array, a `Map`,
-   * a generator or a stream. It is consumed lazily, with backpressure. Wrap a value in
+   * a generator or a stream. An array, a `Map` or a `Set` is copied at the call, but do not modify its
+   * values until the call has settled. Any other source is consumed lazily, with backpressure. Wrap a value in
    * `withExpiry()` to give it its own expiry.
    * @throws {RingletError} The same errors as {@link set}. The message gives the index of the entry
    * that failed. The error is definite only if no entry can have been written. If an async iterable
