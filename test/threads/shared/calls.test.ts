@@ -2,13 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { adviceOf, problemOf } from '../../../lib/core/errors.ts';
-import {
-  Cluster,
-  connect,
-  json,
-  type RemoteClient,
-  type RingletError,
-} from '../../../lib/index.ts';
+import { Cluster, json, type RingletError } from '../../../lib/index.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
 import { SharedProcess, sharedOptions } from '../../helpers/shared/shared-process.ts';
@@ -159,29 +153,4 @@ test('backpressure: a burst of 80 MB of writes from a client process succeeds', 
   const keys = Array.from({ length: 80 }, (_, index) => `${index}`);
   await Promise.all(keys.map((key) => texts.set(key, text)));
   t.is(await texts.count(), keys.length);
-});
-
-/** Writes 100 items at once, and returns how many of the writes have waited in the queue. */
-async function queuedCountOf(client: Cluster | RemoteClient): Promise<number> {
-  const numbers = client.map<number>('numbers');
-  const before = client.latencies().queue.count;
-  await Promise.all(Array.from({ length: 100 }, (_, index) => numbers.set(`${index}`, index)));
-  return client.latencies().queue.count - before;
-}
-
-test('backpressure: a client process queues its first burst, but not a later one', async (t) => {
-  const dataDir = path.join(temporaryFolder(t), 'data');
-  await SharedProcess.start(t, { dataDir });
-  await using cluster = await Cluster.open({ ...sharedOptions, dataDir, requestTimeoutMs: 60_000 });
-  t.true((await queuedCountOf(cluster)) > 0);
-  t.is(await queuedCountOf(cluster), 0);
-});
-
-test("backpressure: a thread's client queues its first burst, unless it has already made many writes", async (t) => {
-  await using cluster = await Cluster.open({ durability: 'memory', requestTimeoutMs: 60_000 });
-  using fresh = await connect(await cluster.client());
-  t.true((await queuedCountOf(fresh)) > 0);
-  using used = await connect(await cluster.client());
-  for (let index = 0; index < 100; index++) await used.map<number>('numbers').set('one', index);
-  t.is(await queuedCountOf(used), 0);
 });

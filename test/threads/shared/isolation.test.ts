@@ -122,7 +122,8 @@ test('contending transactions of two processes all succeed, and a killed client 
     cluster.transaction(increment(map)),
     map.update('hot', (count = 0) => count + 1),
   ];
-  t.is(await map.get('hot'), 1);
+  // A read without `copy` would wait for the two writes.
+  t.is(await map.get('hot', { copy: 'any' }), 1);
   await client.kill();
   await Promise.all(waiting);
   t.is(await map.get('hot'), 3);
