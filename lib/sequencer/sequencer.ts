@@ -73,6 +73,7 @@ import type { UnfinishedChanges } from './intents/unfinished-changes.ts';
 import { Snapshots } from './isolation/snapshots.ts';
 import type { Reservations } from './pipeline/reservations.ts';
 import type { LinearizableReads, ReadCaller } from './reads/linearizable-reads.ts';
+import { readAtTurn } from './reads/ordered-read.ts';
 import type { TimedSettings } from './requests/item-requests.ts';
 import {
   createSequencerParts,
@@ -181,20 +182,19 @@ export class Sequencer {
     this.reads.start(location, settings, { onDone, onFailed, resume });
   }
 
-  /** See `ItemAccess.readInOrder`. It is a change that writes nothing. */
+  /** See `ItemAccess.readInOrder`. */
   *readInOrder(
     locations: readonly ItemLocation[],
     settings: RequestSettings,
   ): Steps<readonly Item[] | null> {
-    let found: readonly Item[] = [];
-    const decide: Decide = (items) => {
-      found = items;
-      return items.map(() => null);
-    };
+    const { time, client } = this.environment;
+    const timed = this.withDeadline('get', settings);
+    const change = (decide: Decide, unread: number[] | undefined) =>
+      this.changeByDeadline(locations, decide, timed, true, false, undefined, unread);
+    const onRead = ({ value }: Item) => client.readCounts?.add(false, value === null);
     try {
-      yield* this.change('get', locations, decide, settings);
-      for (const { value } of found) this.environment.client.readCounts?.add(false, value === null);
-      return found;
+      const context = { time, snapshots: this.snapshots, change, onRead };
+      return yield* readAtTurn(context, locations, settings);
     } catch (error) {
       if (this.parts.requests.isOfFullDisk(error)) return null;
       throw error;
@@ -291,6 +291,7 @@ export class Sequencer {
     isOfCaller: boolean,
     skipsQueue = false,
     scanned?: ScannedItem,
+    unread?: number[],
   ): Steps<readonly number[]> {
     const { recovery, runner, reservations, interrupter } = this.parts;
     if (given.location !== undefined)
@@ -319,6 +320,7 @@ export class Sequencer {
       settings,
       skipsQueue,
       scanned,
+      unread,
       transaction,
     };
     const staged = runner.stageAtOnce(request);

@@ -35,6 +35,7 @@ import { isRestrictingObject, rejectRestriction } from '../../core/base/ignored-
 import { inBatches, inParallel } from '../../core/base/parallel.ts';
 import type { CallPolicy } from '../../core/base/suspicious-call.ts';
 import { trackCalls } from '../../core/base/tracked-calls.ts';
+import { untilAborted } from '../../core/base/until-aborted.ts';
 import { withYield, yieldBetweenCalls } from '../../core/base/yielding-calls.ts';
 import { indefinite } from '../../core/errors.ts';
 import { handlerContext, type RunningJob } from './attempt.ts';
@@ -369,7 +370,12 @@ export class JobQueue<Task> {
    */
   async result<Result = unknown>(id: string, options: WaitOptions = noOptions): Promise<Result> {
     const earlier = this.store.order.earlierOf(checkId(id));
-    if (earlier !== undefined) await earlier;
+    const signal = options?.signal;
+    // `waitForResult` reports an abort and an invalid signal.
+    if (earlier !== undefined)
+      await (signal instanceof AbortSignal
+        ? untilAborted(earlier, signal).catch(() => {})
+        : earlier);
     return (await waitForResult(this.store, id, options)) as Result;
   }
 

@@ -62,7 +62,9 @@ const WINDOW_COUNT_MAX = 4;
 const SLOW_LINK_FACTOR = 4;
 /** A client that runs fewer calls than this needs no larger part of a shared host. */
 const BUSY_LOAD = 16;
-/** A value takes one more place for this many bytes. */
+/** A call takes one more place for this many written or read items, and for this many bytes of values. */
+const WRITES_PER_PLACE = 4;
+const READS_PER_PLACE = 8;
 const BYTES_PER_PLACE = 64 * 1024;
 const CHECK_MS = 10;
 /** A waiting call fails if running ones have timed out, and none has succeeded for this many timeouts. */
@@ -87,6 +89,7 @@ export class CallWindow {
   private lastRank = 0;
   private startedCount = 0;
   private succeededRank = 0;
+  private recountedRank = 0;
   private succeededMs = 0;
   /** A moving average of the duration of successful calls, while others wait. */
   private latencyMs = 0;
@@ -216,9 +219,12 @@ export class CallWindow {
     if (call.hasWaited) this.latencyMs += (this.succeededMs - call.sinceMs - this.latencyMs) / 16;
   }
 
-  private weightOf({ kind, items, bytes }: Call): number {
+  private weightOf({ kind, isWrite, items, bytes }: Call): number {
+    const itemsPerPlace = isWrite ? WRITES_PER_PLACE : READS_PER_PLACE;
     const weight =
-      (kind === 'commit' ? 1 : items.length || 1) + Math.floor(bytes / BYTES_PER_PLACE);
+      1 +
+      (kind === 'commit' ? 0 : Math.floor(items.length / itemsPerPlace)) +
+      Math.floor(bytes / BYTES_PER_PLACE);
     return Math.min(weight, Math.ceil(this.size / 4));
   }
 
@@ -241,7 +247,9 @@ export class CallWindow {
       await this.time.sleep(CHECK_MS);
       this.recount();
       if (this.hasTimedOut) this.failStalled();
-      const backlogCount = waiting.count + Math.min(this.load, this.running.count);
+      // While no call waits for a place, the waiting ones show a slow predecessor rather than overload.
+      const backlogCount =
+        this.turns.size === 0 ? 0 : waiting.count + Math.min(this.load, this.running.count);
       if (this.overload!.update(backlogCount, context.waitingCount, this.time.nowMs))
         this.shedExcess();
       this.advance();
@@ -252,6 +260,11 @@ export class CallWindow {
 
   private recount(): void {
     const { size, running } = this;
+    // Only a callback can become idle without the success of another call.
+    const hasCallbacks =
+      running.first?.kind === 'snapshot' || running.first?.kind === 'transaction';
+    if (!hasCallbacks && this.recountedRank === this.succeededRank) return;
+    this.recountedRank = this.succeededRank;
     // A marker has then followed the work that the callbacks had given to libuv's pool.
     const markerCount = this.time.lag?.markerCount ?? this.markerCount + 1;
     const hasMarker = markerCount > this.markerCount;

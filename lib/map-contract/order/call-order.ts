@@ -116,7 +116,8 @@ export class CallOrder {
     if (kind === 'snapshot') this.unstartedSnapshots.add(call.started);
     else if (kind === 'transaction') call.earlier = this.unfinishedOutside.cut();
     else if (kind === 'read' || kind === 'long write') this.unfinishedOutside.add(call.finished);
-    if (kind !== 'commit') this.addItems(call);
+    if (call.parts !== null) for (const part of call.parts.toReversed()) this.addItems(part);
+    else if (kind !== 'commit') this.addItems(call);
     // A commit has no position of its own, because later calls may overtake its transaction.
     else if (call.earlier?.isOpen === false)
       for (const { recordKey } of items) ready.follow(latchOf(this.last.get(recordKey), call));
@@ -125,14 +126,15 @@ export class CallOrder {
 
   private addItems(call: Call): void {
     const { last } = this;
-    const { items, ready, finished } = call;
+    const { items, whole, finished } = call;
     if (items.length === 0) return;
     let previous: Call | undefined;
     for (const { recordKey } of items) {
       const earlier = last.get(recordKey);
       last.set(recordKey, call);
       if (earlier === undefined || earlier === call || earlier === previous) continue;
-      ready.follow(latchOf(earlier, call));
+      if (whole === null || earlier.whole !== whole)
+        (whole ?? call).ready.follow(latchOf(earlier, call));
       finished.follow(earlier.finished);
       previous = earlier;
     }
@@ -142,6 +144,9 @@ export class CallOrder {
       for (const name of mapsOf(call)) this.callsOf(name).unfinished.add(finished);
     finished.onOpen = () => {
       for (const { recordKey } of items) if (last.get(recordKey) === call) last.delete(recordKey);
+      // Gets that keep failing would otherwise form an endless chain.
+      call.result ??= call.earlierGet?.result ?? null;
+      call.earlierGet = null;
     };
   }
 
@@ -195,6 +200,7 @@ export class CallOrder {
     } else if (outcome === 'done' && inDoubt.size > 0 && call.items.length <= GROUP_COUNT_MAX)
       for (const { recordKey } of call.items) inDoubt.delete(recordKey);
     if (!call.isRunning) call.started.release();
+    call.releaseParts();
     call.finished.release();
   }
 

@@ -47,6 +47,10 @@ export class Call implements Linked<Call> {
   /** For a get, the previous one of its item if they overlap, and the item that it returns. */
   earlierGet: Call | null = null;
   result: Item | null = null;
+  /** For a long write, the consecutive parts of its items that later calls still wait for, with the next one last. */
+  parts: Call[] | null = null;
+  /** For such a part, the long write. */
+  whole: Call | null = null;
   /** Its position in the order of calls while it waits, and in the order of starts afterward. */
   rank = 0;
   /** The time of the call while it waits, and of its start afterward. */
@@ -75,6 +79,25 @@ export class Call implements Linked<Call> {
     this.settings = settings;
     this.map = map;
     this.items = items;
+  }
+
+  /** Divides a long write into parts, which are released separately. */
+  divide(partCountMax: number): void {
+    const { kind, caller, settings, map, items } = this;
+    this.parts = [];
+    for (let at = 0; at < items.length; at += partCountMax) {
+      const part = new Call(kind, caller, settings, map, items.slice(at, at + partCountMax));
+      part.whole = this;
+      this.finished.follow(part.finished);
+      this.parts.push(part);
+    }
+    this.parts.reverse();
+  }
+
+  /** Lets later calls use the items of the next parts, which are all by default. */
+  releaseParts(count: number = Number.POSITIVE_INFINITY): void {
+    for (let left = count; left > 0 && this.parts?.length; left--)
+      this.parts.pop()!.finished.release();
   }
 
   get isWrite(): boolean {

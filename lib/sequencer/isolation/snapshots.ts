@@ -9,6 +9,7 @@ import type { RequestSettings } from '../../api/client/client.ts';
 import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { type Deadline, Deadlines } from '../../core/base/deadlines.ts';
 import { InFlightMap } from '../../core/base/in-flight-map.ts';
+import { splitBySize } from '../../core/base/lists.ts';
 import { all, awaited, type Steps } from '../../core/base/steps.ts';
 import type { StepTime } from '../../core/base/time.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
@@ -31,6 +32,13 @@ import { type SessionContext, SnapshotSession } from './snapshot-session.ts';
 
 /** The snapshot of a listing lasts this long, in case its consumer abandons it without closing it. */
 const PIN_MS = 300_000;
+/** One call has this many reads in flight. */
+const READ_COUNT_MAX = 1024;
+/**
+ * An opening snapshot waits for the writes that have not read their old values, and its client's later writes wait for
+ * the snapshot. If such a write fails, as in an outage of its partition, no more of them are made for this long.
+ */
+const NO_BLIND_MS = 60_000;
 
 interface OpenSnapshot {
   readonly session: SnapshotSession;
@@ -107,6 +115,8 @@ export class Snapshots {
             [commit],
             this.options.time.nowMs + settings.timeoutMs / 16,
           );
+        if (commit.state !== 'committed')
+          sequencer.history.noBlindUntilMs = this.options.time.nowMs + NO_BLIND_MS;
       }
       if (holds.isAnyDue) yield* holds.pass(null, settings);
     } else if (reservation !== null) {
@@ -148,6 +158,14 @@ export class Snapshots {
       this.close(id);
       throw error;
     }
+  }
+
+  /** Takes a snapshot at once, for {@link readFrom}. It has no deadline, so the caller must expire it. */
+  take(): SnapshotSession {
+    const session = new SnapshotSession(this.context, null, () => {});
+    this.sequencer.showUnapplied();
+    session.begin(undefined);
+    return session;
   }
 
   private add(id: number, reserved: RangeSet | null): OpenSnapshot {
@@ -246,6 +264,17 @@ export class Snapshots {
     } finally {
       endCall();
     }
+  }
+
+  *readFrom(
+    session: SnapshotSession,
+    locations: readonly ItemLocation[],
+    settings: RequestSettings,
+  ): Steps<Item[]> {
+    const items: Item[] = [];
+    for (const part of splitBySize(locations, () => 0, READ_COUNT_MAX))
+      items.push(...(yield* all(part.map((one) => this.readItem(session, one, settings)))));
+    return items;
   }
 
   /** Shows that a transaction's callback is not idle, until the returned function is called. */

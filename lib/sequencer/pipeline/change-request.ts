@@ -16,6 +16,8 @@ export interface ChangeRequest extends Turn {
   /** True to wait only for the holder of the lock. */
   readonly skipsQueue: boolean;
   readonly scanned: ScannedItem | undefined;
+  /** If it is given, the items that are not in memory are passed as absent, and it receives their positions. */
+  readonly unread: number[] | undefined;
   readonly transaction: CommittingTransaction | null;
 }
 

@@ -110,7 +110,7 @@ export class ChangeRunner {
     // A write with `ifConfirmed` checks its item on the nodes.
     let isAlone =
       mustRunAlone ||
-      keys.length > GROUP_COUNT_MAX ||
+      (keys.length > GROUP_COUNT_MAX && request.unread === undefined) ||
       (typeof action !== 'function' && action.ifConfirmed === true);
     let change: Change | null = null;
     // A value that waits in a batch counts toward the same limit as one that waits for its lock.
@@ -184,6 +184,7 @@ export class ChangeRunner {
   }
 
   private *lock(request: ChangeRequest): Steps<void> {
+    const { queue, pipeline } = this.options;
     const { keys, action, settings, skipsQueue, transaction } = request;
     const { caller: operation, endMs, signal } = settings;
     const bytes = typeof action === 'function' ? 0 : (action.value?.length ?? 0);
@@ -191,8 +192,9 @@ export class ChangeRunner {
     transaction?.onBlocked();
     try {
       yield* wait<void>((begin, reject) => {
-        this.options.queue.acquire(keys, caller, begin, reject);
-        if (keys.length > 1 && keys.length <= GROUP_COUNT_MAX) this.prefetcher.add(request);
+        queue.acquire(keys, caller, begin, reject);
+        if (keys.length > 1 ? keys.length <= GROUP_COUNT_MAX : pipeline.hasReader(keys[0]!))
+          this.prefetcher.add(request);
       });
     } finally {
       this.prefetcher.remove(request);
@@ -221,6 +223,7 @@ export class ChangeRunner {
           (yield* this.readReplaced(locations[0]!, action, settings)),
       ];
     else {
+      request.unread?.splice(0);
       found = yield* change.isAlone
         ? lockedReads.currentOfAll(locations, settings)
         : this.readLatest(request, change);
@@ -361,8 +364,8 @@ export class ChangeRunner {
   }
 
   private *readLatest(request: ChangeRequest, change: Change): Steps<FoundItem[]> {
-    const { lockedReads, tracker, pipeline } = this.options;
-    const { locations, settings, scanned } = request;
+    const { lockedReads, tracker, pipeline, holds, mayBeInDoubt } = this.options;
+    const { locations, settings, scanned, unread } = request;
     const reads: Steps<void>[] = [];
     const found: FoundItem[] = [];
     for (const location of locations) {
@@ -372,10 +375,12 @@ export class ChangeRunner {
         : (confirmScanned(tracker, key, scanned) ??
           lockedReads.cached(location, settings) ??
           this.assumeNew(request, change, location));
-      if (known === null) reads.push(this.readInto(found, found.length, location, settings));
-      found.push(known!);
+      if (known === null && unread !== undefined && !mayBeInDoubt(location) && !holds.isAnyDue)
+        unread.push(found.length);
+      else if (known === null) reads.push(this.readInto(found, found.length, location, settings));
+      found.push(known ?? NO_ITEM);
     }
-    if (reads.length > 0) yield* all(reads);
+    while (reads.length > 0) yield* all(reads.splice(0, GROUP_COUNT_MAX));
     return found;
   }
 
@@ -441,9 +446,13 @@ export class ChangeRunner {
 
   /** True if an index, a watch or a snapshot needs the old value of an item before its write is staged. */
   private needsReplaced(location: ItemLocation): boolean {
-    const { indexes, tracker, history, lockedReads } = this.options;
+    const { time, indexes, tracker, history, lockedReads, pipeline } = this.options;
     const key = location.recordKey;
-    const isForSnapshots = history.wantsOldValue(key) && lockedReads.mayRewrite(location);
+    // Without the old value, it could not share a commit, so alternating reads and writes would take a round trip each.
+    if (pipeline.hasReader(key)) return true;
+    const isForSnapshots =
+      (history.wantsOldValue(key) && lockedReads.mayRewrite(location)) ||
+      (history.noBlindUntilMs > 0 && history.noBlindUntilMs > time.nowMs);
     return indexes.of(key) !== null || tracker.needsOldValue(key) || isForSnapshots;
   }
 

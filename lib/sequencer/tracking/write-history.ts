@@ -111,6 +111,8 @@ export class WriteHistory implements WriteObserver {
   readonly bytesMax: number;
   position = 0;
   bytes = 0;
+  /** Until this monotonic time, every write reads its old value before it is staged, so that no snapshot waits for it. */
+  noBlindUntilMs = 0;
   /** Returns the current index definitions of an item's map. */
   indexesOf: (key: RecordKey) => object | null = () => null;
   /** The pipeline's changes, in the order of their staging. */

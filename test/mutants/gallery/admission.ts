@@ -7,9 +7,11 @@ const window = 'lib/map-contract/admission/call-window.ts';
 const detector = 'lib/map-contract/admission/overload-detector.ts';
 const order = 'lib/map-contract/order/call-order.ts';
 const reads = 'lib/api/map/reads/ordered-reads.ts';
+const orderedRead = 'lib/sequencer/reads/ordered-read.ts';
 const setMany = 'lib/api/map/bulk/set-many.ts';
 const bursts = detectedIn('sim/admission/bursts');
 const ordered = detectedIn('sim/admission/order');
+const slow = detectedIn('sim/admission/slow-predecessors');
 const threads = detectedIn('threads/requests/call-rules');
 const shares = detectedIn('unit/thread/host-share');
 
@@ -24,7 +26,8 @@ export const admissionMutants: readonly Mutant[] = [
     'order-ignores-item',
     'a call overtakes an earlier one on its item',
     order,
-    'ready.follow(latchOf(earlier, call));',
+    '(whole ?? call).ready.follow(latchOf(earlier, call));',
+    ';',
   ),
   simulated(
     'order-read-skips-write',
@@ -65,8 +68,44 @@ export const admissionMutants: readonly Mutant[] = [
   ]),
   ordered('order-long-write-overtaken', 'a call overtakes the end of a long setMany', 'is copied', [
     setMany,
-    "isShort ? 'write' : 'long write'",
-    "'write'",
+    'if (isShort) {',
+    'if (onProgress === undefined) {',
+  ]),
+  slow(
+    'order-long-write-holds-all',
+    'a stored key waits for the whole setMany',
+    'only for the batch',
+    [setMany, 'call.releaseParts(1);'],
+  ),
+  slow('order-progress-deadlocks', 'onProgress and a get wait for each other', 'its timeout', [
+    admission,
+    'const release = () => write.releaseParts();',
+    'const release = () => {};',
+  ]),
+  slow('admission-order-is-overload', 'calls behind a slow one are rejected', 'not overload', [
+    window,
+    'this.turns.size === 0 ? 0 :',
+    'false ? 0 :',
+  ]),
+  slow(
+    'order-read-keeps-locks',
+    'a getMany locks its items while it reads the nodes',
+    'does not lock',
+    [orderedRead, 'locations.length > 1 ? unread : undefined', 'undefined'],
+  ),
+  slow('order-read-sees-later', 'a getMany finds a later write on the nodes', 'of 20 items', [
+    orderedRead,
+    '    if (session === null) return found;',
+    "    if (session === null) return found;\n    session.expire('unknown');",
+  ]),
+  slow('order-reads-commit-in-turn', 'reads and writes take a round trip each', 'of 20 items', [
+    'lib/sequencer/pipeline/pipeline.ts',
+    'if (isLinkedByRead) return true;',
+  ]),
+  slow('order-snapshots-keep-waiting', 'each snapshot waits for a write that fails', 'only once', [
+    'lib/sequencer/isolation/snapshots.ts',
+    'NO_BLIND_MS = 60_000',
+    'NO_BLIND_MS = 0',
   ]),
   ordered('order-gets-go-back', 'a later get returns an older value', 'earlier get', [
     order,

@@ -380,7 +380,7 @@ export const pipelineMutants: readonly Mutant[] = [
     'prefetch-never-starts',
     'transactions read their other items under a hot lock',
     'comes first',
-    [runner, 'keys.length > 1 && keys.length <= GROUP_COUNT_MAX', 'false'],
+    [runner, '? keys.length <= GROUP_COUNT_MAX', '? false'],
   ),
   order(
     'write-overtakes-reservation-wait',

@@ -117,7 +117,7 @@ orderTest(
       ),
       numbers.set(last, -1),
     ]);
-    t.deepEqual(seen, [undefined, 1024, LONG_COUNT - 1, LONG_COUNT]);
+    t.deepEqual(seen, [undefined, 1024, -1, LONG_COUNT]);
     t.is(await numbers.get(last), -1);
   },
 );

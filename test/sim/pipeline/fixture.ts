@@ -16,10 +16,11 @@ export type Failure = 'failed' | 'in doubt';
 export function pipelineTest(
   title: string,
   body: (t: ExecutionContext, fixture: Fixture) => Promise<void>,
+  tuning: Tuning = {},
 ): void {
   for (const name of ['cached', 'uncached'])
     test(`${title} (${name})`, async (t) => {
-      const fixture = await openPipeline({ isCached: name === 'cached' });
+      const fixture = await openPipeline({ ...tuning, isCached: name === 'cached' });
       await fixture.run(() => body(t, fixture));
     });
 }

@@ -87,6 +87,7 @@ pipelineTest(
     await write;
     t.deepEqual(new Set(await outcomes), new Set(['refused']));
   },
+  { clientRunningCountMax: 2 * BATCH_CHANGE_COUNT_MAX },
 );
 
 pipelineTest(

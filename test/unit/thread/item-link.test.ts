@@ -95,6 +95,10 @@ const _ = null;
 /** The arguments and the result of each call of the store. */
 const calls: Record<string, readonly [unknown[], unknown?]> = {
   'items.read': [[a, _], item],
+  'items.readInOrder': [
+    [[a, b], _],
+    [item, item],
+  ],
   'items.set': [[_, a, sent, _], 7],
   'items.setMany': [[writes, _, 1024]],
   'items.change': [
@@ -148,6 +152,7 @@ const examples: Record<string, readonly [request: unknown, response: unknown]> =
   endWatch: [1, undefined],
   createStampFile: [null, 'c0'.repeat(16)],
   startCache: [true, undefined],
+  reportBusy: [null, 3],
   decide: [{ callbacks: 1, items: [item, { ...item, value: null }] }, [null, sent]],
   readIndexed: [{ callbacks: 1, indexer: 0, value, indexes: [] }, [['x']]],
   decideChain: [{ callbacks: [1, 2], item }, [null, sent]],

@@ -2,7 +2,7 @@
  * Implements `map.setMany()`. The store consumes a synchronous iterable itself. The entries of a
  * stream are passed to it in batches, each of which holds those that arrived during the one before.
  *
- * A collection is copied at the call, and keeps its position among the client's calls on all of its keys.
+ * A collection is copied at the call, and keeps its position among the client's calls on each key until that is stored.
  *
  * Invariant: the batches of a stream are written one at a time, so the last entry of a key wins.
  */
@@ -40,6 +40,14 @@ type Planner<T> = (entry: Entry<T>, index: number, location?: ItemLocation) => P
 
 /** The estimated memory of a planned write, apart from its value. */
 const WRITE_OVERHEAD_BYTES = 256;
+/** A long collection lets later calls use its keys after this many windows, each time at the cost of one round trip. */
+const WINDOWS_PER_PART = 8;
+
+interface Batching {
+  readonly countMax: number;
+  /** Called after each batch is stored. */
+  readonly onProgress: NonNullable<SetManyOptions['onProgress']>;
+}
 
 interface QueuedWrite extends PlannedWrite {
   readonly onStored: () => void;
@@ -60,9 +68,12 @@ export async function setMany<T>(
   if (!(Symbol.iterator in Object(entries)))
     throw invalidOption('entries', entries, 'an iterable or async iterable of [key, value] pairs');
   const { items } = target.environment;
+  const { onProgress } = given;
+  const { countMax, bytesMax } = bulkWindowOf(target.environment);
+  const reporting = onProgress === undefined ? null : { countMax, onProgress };
   if (!['Array', 'Map', 'Set'].includes(typeName(entries)))
     return await submitAfter(items, target.ensureIndexes(settings), settings, (own) =>
-      writeIterable(target, entries, plan, given, own),
+      writeIterable(target, entries, plan, reporting, own),
     );
   // The application may reuse its collection and the pairs in it as soon as the call returns.
   const copy = Array.from(
@@ -75,32 +86,26 @@ export async function setMany<T>(
   const { admission } = items;
   await submitAfter(items, target.ensureIndexes(settings), settings, (own) => {
     if (admission === undefined || locations.length === 0)
-      return writeIterable(target, copy, planAt, given, own);
-    const { onProgress } = given;
-    const { countMax, bytesMax } = bulkWindowOf(target.environment);
+      return writeIterable(target, copy, planAt, reporting, own);
     const isShort =
       locations.length <= Math.min(planned.length, countMax) &&
       bytes < Math.min(BULK_PART.bytesMax, bytesMax) &&
       onProgress === undefined;
+    const urgent: RequestSettings = { ...settings, priority: 'urgent' };
+    if (isShort) {
+      const start = () => writeIterable(target, copy, planAt, null, urgent);
+      return admission.write('setMany', locations, bytes, own, start);
+    }
+    const partCountMax = onProgress === undefined ? WINDOWS_PER_PART * countMax : countMax;
     const start: Start<void> = (_, call) => {
-      const report: typeof onProgress =
-        onProgress && ((progress) => admission.order.runInside(call, () => onProgress(progress)));
-      return writeIterable(
-        target,
-        copy,
-        planAt,
-        { onProgress: report },
-        { ...settings, priority: 'urgent' },
-      );
+      const report: Batching['onProgress'] = (progress) => {
+        call.releaseParts(1);
+        return onProgress && admission.runInside(call, () => onProgress(progress));
+      };
+      const batching = { countMax: partCountMax, onProgress: report };
+      return writeIterable(target, copy, planAt, batching, urgent);
     };
-    return admission.write(
-      'setMany',
-      locations,
-      bytes,
-      own,
-      start,
-      isShort ? 'write' : 'long write',
-    );
+    return admission.write('setMany', locations, bytes, own, start, 'long write', partCountMax);
   });
 }
 
@@ -166,7 +171,7 @@ async function writeIterable<T>(
   target: MapParts<T>,
   entries: Iterable<Entry<T>>,
   plan: Planner<T>,
-  options: SetManyOptions,
+  batching: Batching | null,
   settings: RequestSettings,
 ): Promise<void> {
   let index = 0;
@@ -191,9 +196,8 @@ async function writeIterable<T>(
     }
   }
   try {
-    const { onProgress } = options;
-    if (onProgress === undefined) await target.environment.items.setMany(plannedWrites(), settings);
-    else await writeInBatches(target, plannedWrites(), onProgress, settings);
+    if (batching === null) await target.environment.items.setMany(plannedWrites(), settings);
+    else await writeInBatches(target, plannedWrites(), batching, settings);
   } catch (error) {
     throw thrown === null ? error : withCompletedCount(thrown.error, 0);
   }
@@ -204,10 +208,9 @@ async function writeIterable<T>(
 async function writeInBatches<T>(
   { environment }: MapParts<T>,
   writes: Generator<PlannedWrite, void, void>,
-  onProgress: NonNullable<SetManyOptions['onProgress']>,
+  { countMax, onProgress }: Batching,
   settings: RequestSettings,
 ): Promise<void> {
-  const { countMax } = bulkWindowOf(environment);
   let count = 0;
   function* batchFrom(first: PlannedWrite): Generator<PlannedWrite, void, void> {
     yield first;

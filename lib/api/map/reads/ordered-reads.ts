@@ -1,11 +1,13 @@
 /** Reads known items of one map at the position of the call among the client's other calls (`call-order.ts`). */
 import type { Query } from '../../../map-contract/admission/admission.ts';
 import type { Item, ItemLocation } from '../../../map-contract/format/item.ts';
-import { GROUP_COUNT_MAX } from '../../../map-contract/format/transaction-limits.ts';
 import { Call } from '../../../map-contract/order/call.ts';
 import { ownCopy } from '../../../map-contract/reads/named-items.ts';
 import type { ItemAccess } from '../../../map-contract/store/item-access.ts';
 import type { RequestSettings } from '../../client/client.ts';
+
+/** The sequencer takes this many items in one request. A larger read waits until their writes have finished. */
+const ORDERED_COUNT_MAX = 4096;
 
 /**
  * @param items The store of a client with admission control.
@@ -21,8 +23,7 @@ export function readInOrder(
   const { order } = admission;
   const cached = order.isFree(locations) ? items.readCached?.(locations, settings) : null;
   if (cached) return cached;
-  // A large read would keep too many items locked, so it waits until their writes have finished.
-  const mayLock = locations.length <= GROUP_COUNT_MAX && settings.enclosing === undefined;
+  const mayLock = locations.length <= ORDERED_COUNT_MAX && settings.enclosing === undefined;
   const write = mayLock ? order.writeBefore(locations) : null;
   const call = new Call(write === null ? 'read' : 'ordered read', caller, settings, map, locations);
   call.earlier = write;
