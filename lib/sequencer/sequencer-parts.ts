@@ -33,6 +33,7 @@ import { Pipeline, type PipelineOptions } from './pipeline/pipeline.ts';
 import { Reservations } from './pipeline/reservations.ts';
 import { LinearizableReads } from './reads/linearizable-reads.ts';
 import { LockedReads } from './reads/locked-reads.ts';
+import { OrderedReads } from './reads/ordered-read.ts';
 import { InDoubtReadQueue } from './recovery/in-doubt-read-queue.ts';
 import { InDoubtWrites } from './recovery/in-doubt-writes.ts';
 import { Recovery } from './recovery/recovery.ts';
@@ -164,6 +165,7 @@ export interface SequencerParts {
   readonly committer: Committer;
   readonly pipeline: Pipeline;
   readonly runner: ChangeRunner;
+  readonly orderedReads: OrderedReads;
   readonly rows: RowCache;
   readonly counts: CountCache;
   readonly cached: CachedReads | undefined;
@@ -319,7 +321,18 @@ export function createSequencerParts(
     itemIndexes,
     tracker,
   });
-  const shared = { time, work, requests, tracker, history, claims, lockedReads, isHealthy };
+  const orderedReads = new OrderedReads({ work, requests, lockedReads });
+  const shared = {
+    time,
+    work,
+    requests,
+    tracker,
+    history,
+    claims,
+    lockedReads,
+    orderedReads,
+    isHealthy,
+  };
   const pipeline: Pipeline = new Pipeline({
     ...shared,
     committer,
@@ -385,6 +398,7 @@ export function createSequencerParts(
     committer,
     pipeline,
     runner,
+    orderedReads,
     rows,
     counts,
     cached,

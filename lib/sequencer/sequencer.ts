@@ -73,7 +73,7 @@ import type { UnfinishedChanges } from './intents/unfinished-changes.ts';
 import { Snapshots } from './isolation/snapshots.ts';
 import type { Reservations } from './pipeline/reservations.ts';
 import type { LinearizableReads, ReadCaller } from './reads/linearizable-reads.ts';
-import { readAtTurn } from './reads/ordered-read.ts';
+import type { StartedReads } from './reads/ordered-read.ts';
 import type { TimedSettings } from './requests/item-requests.ts';
 import {
   createSequencerParts,
@@ -187,14 +187,13 @@ export class Sequencer {
     locations: readonly ItemLocation[],
     settings: RequestSettings,
   ): Steps<readonly Item[] | null> {
-    const { time, client } = this.environment;
     const timed = this.withDeadline('get', settings);
-    const change = (decide: Decide, unread: number[] | undefined) =>
-      this.changeByDeadline(locations, decide, timed, true, false, undefined, unread);
-    const onRead = ({ value }: Item) => client.readCounts?.add(false, value === null);
+    const change = (decide: Decide, started: StartedReads | undefined) =>
+      this.changeByDeadline(locations, decide, timed, true, false, undefined, started);
     try {
-      const context = { time, snapshots: this.snapshots, change, onRead };
-      return yield* readAtTurn(context, locations, settings);
+      const found = yield* this.parts.orderedReads.read(locations.length, change, timed);
+      for (const { value } of found) this.environment.client.readCounts?.add(false, value === null);
+      return found;
     } catch (error) {
       if (this.parts.requests.isOfFullDisk(error)) return null;
       throw error;
@@ -291,7 +290,7 @@ export class Sequencer {
     isOfCaller: boolean,
     skipsQueue = false,
     scanned?: ScannedItem,
-    unread?: number[],
+    startedReads?: StartedReads,
   ): Steps<readonly number[]> {
     const { recovery, runner, reservations, interrupter } = this.parts;
     if (given.location !== undefined)
@@ -320,7 +319,7 @@ export class Sequencer {
       settings,
       skipsQueue,
       scanned,
-      unread,
+      startedReads,
       transaction,
     };
     const staged = runner.stageAtOnce(request);

@@ -9,7 +9,6 @@ import type { RequestSettings } from '../../api/client/client.ts';
 import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { type Deadline, Deadlines } from '../../core/base/deadlines.ts';
 import { InFlightMap } from '../../core/base/in-flight-map.ts';
-import { splitBySize } from '../../core/base/lists.ts';
 import { all, awaited, type Steps } from '../../core/base/steps.ts';
 import type { StepTime } from '../../core/base/time.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
@@ -32,8 +31,6 @@ import { type SessionContext, SnapshotSession } from './snapshot-session.ts';
 
 /** The snapshot of a listing lasts this long, in case its consumer abandons it without closing it. */
 const PIN_MS = 300_000;
-/** One call has this many reads in flight. */
-const READ_COUNT_MAX = 1024;
 /**
  * An opening snapshot waits for the writes that have not read their old values, and its client's later writes wait for
  * the snapshot. If such a write fails, as in an outage of its partition, no more of them are made for this long.
@@ -160,14 +157,6 @@ export class Snapshots {
     }
   }
 
-  /** Takes a snapshot at once, for {@link readFrom}. It has no deadline, so the caller must expire it. */
-  take(): SnapshotSession {
-    const session = new SnapshotSession(this.context, null, () => {});
-    this.sequencer.showUnapplied();
-    session.begin(undefined);
-    return session;
-  }
-
   private add(id: number, reserved: RangeSet | null): OpenSnapshot {
     const reservation = reserved?.size ? new Reservation(String(id), reserved) : null;
     const session = new SnapshotSession(this.context, reserved, () => {
@@ -264,17 +253,6 @@ export class Snapshots {
     } finally {
       endCall();
     }
-  }
-
-  *readFrom(
-    session: SnapshotSession,
-    locations: readonly ItemLocation[],
-    settings: RequestSettings,
-  ): Steps<Item[]> {
-    const items: Item[] = [];
-    for (const part of splitBySize(locations, () => 0, READ_COUNT_MAX))
-      items.push(...(yield* all(part.map((one) => this.readItem(session, one, settings)))));
-    return items;
   }
 
   /** Shows that a transaction's callback is not idle, until the returned function is called. */

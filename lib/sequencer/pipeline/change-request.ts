@@ -1,8 +1,10 @@
 /** A call that writes items, as it enters the pipeline. */
+
 import type { RecordKey } from '../../core/base/address.ts';
 import type { ItemLocation } from '../../map-contract/format/item.ts';
 import type { RangeSet } from '../../map-contract/format/range-set.ts';
 import type { Decide, NewValue, ScannedItem } from '../../map-contract/store/item-change.ts';
+import type { StartedReads } from '../reads/ordered-read.ts';
 import type { TimedSettings } from '../requests/item-requests.ts';
 import type { ExpiryHold } from '../tracking/expiry-holds.ts';
 import type { StagedChange } from '../tracking/write-tracker.ts';
@@ -16,8 +18,8 @@ export interface ChangeRequest extends Turn {
   /** True to wait only for the holder of the lock. */
   readonly skipsQueue: boolean;
   readonly scanned: ScannedItem | undefined;
-  /** If it is given, the items that are not in memory are passed as absent, and it receives their positions. */
-  readonly unread: number[] | undefined;
+  /** If it is given, the items that are not in memory are passed as absent, and it receives their reads. */
+  readonly startedReads: StartedReads | undefined;
   readonly transaction: CommittingTransaction | null;
 }
 

@@ -42,7 +42,7 @@ interface ChangeRunnerOptions
   extends PrefetcherOptions,
     Pick<
       PipelineOptions,
-      'time' | 'work' | 'requests' | 'tracker' | 'history' | 'claims' | 'isHealthy'
+      'time' | 'work' | 'requests' | 'tracker' | 'history' | 'claims' | 'isHealthy' | 'orderedReads'
     > {
   readonly queue: KeyQueue;
   readonly pipeline: Pipeline;
@@ -110,7 +110,7 @@ export class ChangeRunner {
     // A write with `ifConfirmed` checks its item on the nodes.
     let isAlone =
       mustRunAlone ||
-      (keys.length > GROUP_COUNT_MAX && request.unread === undefined) ||
+      (keys.length > GROUP_COUNT_MAX && request.startedReads === undefined) ||
       (typeof action !== 'function' && action.ifConfirmed === true);
     let change: Change | null = null;
     // A value that waits in a batch counts toward the same limit as one that waits for its lock.
@@ -223,7 +223,7 @@ export class ChangeRunner {
           (yield* this.readReplaced(locations[0]!, action, settings)),
       ];
     else {
-      request.unread?.splice(0);
+      request.startedReads?.clear();
       found = yield* change.isAlone
         ? lockedReads.currentOfAll(locations, settings)
         : this.readLatest(request, change);
@@ -364,8 +364,9 @@ export class ChangeRunner {
   }
 
   private *readLatest(request: ChangeRequest, change: Change): Steps<FoundItem[]> {
-    const { lockedReads, tracker, pipeline, holds, mayBeInDoubt } = this.options;
-    const { locations, settings, scanned, unread } = request;
+    const { time, lockedReads, orderedReads, tracker, pipeline, holds, mayBeInDoubt } =
+      this.options;
+    const { locations, settings, scanned, startedReads } = request;
     const reads: Steps<void>[] = [];
     const found: FoundItem[] = [];
     for (const location of locations) {
@@ -375,8 +376,13 @@ export class ChangeRunner {
         : (confirmScanned(tracker, key, scanned) ??
           lockedReads.cached(location, settings) ??
           this.assumeNew(request, change, location));
-      if (known === null && unread !== undefined && !mayBeInDoubt(location) && !holds.isAnyDue)
-        unread.push(found.length);
+      if (
+        known === null &&
+        startedReads !== undefined &&
+        !mayBeInDoubt(location) &&
+        !holds.isAnyDue
+      )
+        startedReads.set(found.length, orderedReads.start(location, time.wallMs, settings));
       else if (known === null) reads.push(this.readInto(found, found.length, location, settings));
       found.push(known ?? NO_ITEM);
     }

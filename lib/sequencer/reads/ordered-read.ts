@@ -1,56 +1,95 @@
 /**
- * Reads items at their turn among the writes, as a change that writes nothing. If several items are read, those that
- * are not in memory come from a snapshot that begins at that turn. A slow item then keeps no other item locked.
+ * Reads items at their turn among the writes, as a change that writes nothing. If several items are read, the change
+ * only starts the reads of those that are not in memory. A slow item then keeps no other item locked.
+ *
+ * Invariant: no write of an item is sent to the nodes while such a read of it is in flight.
  */
-import type { RequestSettings } from '../../api/client/client.ts';
+import type { RecordKey } from '../../core/base/address.ts';
+import { InFlightMap } from '../../core/base/in-flight-map.ts';
 import type { Steps } from '../../core/base/steps.ts';
-import type { StepTime } from '../../core/base/time.ts';
-import { isRingletError } from '../../core/errors.ts';
-import type { Item, ItemLocation } from '../../map-contract/format/item.ts';
+import { asDefinite } from '../../core/errors.ts';
+import { type Item, type ItemLocation, itemAt } from '../../map-contract/format/item.ts';
 import type { Decide } from '../../map-contract/store/item-change.ts';
-import type { SnapshotSession } from '../isolation/snapshot-session.ts';
-import type { Snapshots } from '../isolation/snapshots.ts';
+import type { ItemRequests, TimedSettings } from '../requests/item-requests.ts';
+import { SharedTask, type SharedWork } from '../requests/shared-work.ts';
+import type { LockedReads } from './locked-reads.ts';
 
-interface OrderedReadContext {
-  readonly time: StepTime;
-  readonly snapshots: Pick<Snapshots, 'take' | 'readFrom'>;
-  /** @param unread See `ChangeRequest.unread`. */
-  change(decide: Decide, unread: number[] | undefined): Steps<unknown>;
-  onRead(item: Item): void;
+/** The reads that a change has started, by the position of their items. */
+export type StartedReads = Map<number, SharedTask<Item>>;
+
+interface OrderedReadsOptions {
+  readonly work: SharedWork;
+  readonly requests: ItemRequests;
+  readonly lockedReads: Pick<LockedReads, 'committed'>;
 }
 
-/** Returns `null` if the snapshot has lost the value of an item. */
-export function* readAtTurn(
-  { time, snapshots, change, onRead }: OrderedReadContext,
-  locations: readonly ItemLocation[],
-  settings: RequestSettings,
-): Steps<readonly Item[] | null> {
-  const endMs = time.nowMs + settings.timeoutMs;
-  const unread: number[] = [];
-  let found: Item[] = [];
-  let session = null as SnapshotSession | null;
-  const decide: Decide = (items) => {
-    found = [...items];
-    session?.expire('unknown');
-    session = unread.length > 0 ? snapshots.take() : null;
-    return items.map(() => null);
-  };
-  try {
-    yield* change(decide, locations.length > 1 ? unread : undefined);
-    const skipped = new Set(session === null ? [] : unread);
-    for (const [at, item] of found.entries()) if (!skipped.has(at)) onRead(item);
-    if (session === null) return found;
-    const items = yield* snapshots.readFrom(
-      session,
-      unread.map((at) => locations[at]!),
-      { ...settings, timeoutMs: Math.max(1, endMs - time.nowMs) },
-    );
-    for (const [index, at] of unread.entries()) found[at] = items[index]!;
+export class OrderedReads {
+  private readonly options: OrderedReadsOptions;
+  private readonly inFlight = new InFlightMap<RecordKey, Set<SharedTask<Item>>>();
+
+  constructor(options: OrderedReadsOptions) {
+    this.options = options;
+  }
+
+  get isEmpty(): boolean {
+    return this.inFlight.size === 0;
+  }
+
+  /** @param change Runs the change. */
+  *read(
+    count: number,
+    change: (decide: Decide, started: StartedReads | undefined) => Steps<unknown>,
+    settings: TimedSettings,
+  ): Steps<readonly Item[]> {
+    const started: StartedReads = new Map();
+    let found: Item[] = [];
+    const decide: Decide = (items) => {
+      found = [...items];
+      return items.map(() => null);
+    };
+    yield* change(decide, count > 1 ? started : undefined);
+    for (const [at, read] of started) {
+      yield* this.awaitEnd(read, settings);
+      found[at] = yield* read.join();
+    }
     return found;
-  } catch (error) {
-    if (isRingletError(error, 'RINGLET_SNAPSHOT_EXPIRED')) return null;
-    throw error;
-  } finally {
-    session?.expire('unknown');
+  }
+
+  /** Starts reading a locked item that has no staged, unfinished or in-doubt write, as it is at a Unix time. */
+  start(location: ItemLocation, wallMs: number, settings: TimedSettings): SharedTask<Item> {
+    const { inFlight } = this;
+    const key = location.recordKey;
+    const read = new SharedTask(this.readItem(location, wallMs, settings));
+    if (read.outcome !== null) return read;
+    const reads = inFlight.get(key) ?? new Set();
+    inFlight.set(key, reads.add(read));
+    read.onEnd(() => void (reads.delete(read) && reads.size === 0 && inFlight.delete(key)));
+    return read;
+  }
+
+  /**
+   * Waits for the reads of an item that has a staged write.
+   *
+   * @throws {RingletError} Always definite.
+   */
+  *pass(key: RecordKey, settings: TimedSettings): Steps<void> {
+    for (const read of this.inFlight.get(key) ?? []) yield* this.awaitEnd(read, settings);
+  }
+
+  private *awaitEnd(read: SharedTask<Item>, settings: TimedSettings): Steps<void> {
+    if (read.outcome === null)
+      yield* this.options.work.waitInTime(settings, (resume) => read.onEnd(resume), 'read');
+  }
+
+  private *readItem(location: ItemLocation, wallMs: number, settings: TimedSettings): Steps<Item> {
+    const { work, requests, lockedReads } = this.options;
+    const own = work.settingsFor(settings);
+    try {
+      const found = yield* lockedReads.committed(location, own);
+      yield* requests.writeBack(location, found, own);
+      return itemAt(found, wallMs);
+    } catch (error) {
+      throw asDefinite(error);
+    }
   }
 }

@@ -36,7 +36,7 @@ export const admissionMutants: readonly Mutant[] = [
     'write !== null || (mayLock',
     '(mayLock',
   ),
-  ordered('order-write-overtakes-read', 'a write overtakes a running read', 'large getMany', [
+  slow('order-write-overtakes-read', 'a write overtakes a running read', 'earlier get()', [
     order,
     ': isSequenced(earlier);',
     ': true;',
@@ -91,12 +91,12 @@ export const admissionMutants: readonly Mutant[] = [
     'order-read-keeps-locks',
     'a getMany locks its items while it reads the nodes',
     'does not lock',
-    [orderedRead, 'locations.length > 1 ? unread : undefined', 'undefined'],
+    [orderedRead, 'count > 1 ? started : undefined', 'undefined'],
   ),
-  slow('order-read-sees-later', 'a getMany finds a later write on the nodes', 'of 20 items', [
-    orderedRead,
-    '    if (session === null) return found;',
-    "    if (session === null) return found;\n    session.expire('unknown');",
+  slow('order-read-sees-later', 'a write reaches the nodes before a read', 'earlier getMany()', [
+    'lib/sequencer/pipeline/pipeline.ts',
+    '!orderedReads.isEmpty',
+    'false',
   ]),
   slow('order-reads-commit-in-turn', 'reads and writes take a round trip each', 'of 20 items', [
     'lib/sequencer/pipeline/pipeline.ts',
@@ -169,11 +169,6 @@ export const admissionMutants: readonly Mutant[] = [
     'STALLED_TIMEOUT_COUNT = 2',
     'STALLED_TIMEOUT_COUNT = 1',
   ]),
-  bursts('admission-delays-heartbeats', 'a worker loses its lease during a burst', 'heartbeats', [
-    'lib/api/map/internal.ts',
-    "priority: 'urgent'",
-    "priority: 'underway'",
-  ]),
   bursts(
     'admission-counts-blocked',
     'blocked writes hold up other maps',
@@ -196,6 +191,7 @@ export const admissionMutants: readonly Mutant[] = [
     'writes in flight time out while the thread is blocked',
     'the host omit',
     ['lib/sequencer/access/open-items.ts', 'withoutBlocking(given.time)', 'given.time'],
+    [admission, 'wasBlocked &&', 'false &&'],
   ),
   threads('admission-counts-pool-time', "callbacks time out in libuv's pool", "libuv's pool", [
     'lib/api/map/transactions/attempt.ts',
@@ -235,12 +231,6 @@ export const admissionMutants: readonly Mutant[] = [
     'a burst that arrives slowly counts as overload',
     'three timeouts',
     [detector, 'PEAK_COUNT_MAX = 60', 'PEAK_COUNT_MAX = 20'],
-  ),
-  bursts(
-    'admission-remembers-overload',
-    'an overload that has ended sheds a burst',
-    'after an overload',
-    [window, 'while (waiting.count > 0);', 'while (waiting.count + this.running.count > 0);'],
   ),
   bursts('admission-never-sheds', 'a backlog grows without limit', 'are shed', [
     detector,

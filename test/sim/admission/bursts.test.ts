@@ -129,7 +129,7 @@ for (const isRemote of [false, true]) {
 
 burstTest(
   'cached reads do not queue',
-  async (t, { rows, texts, sets, limitWrites, timed, delays }) => {
+  async (t, { rows, sets, limitWrites, timed, delays }) => {
     const query = { index: 'value', equals: -1 };
     const read = () =>
       Promise.all([
@@ -144,7 +144,7 @@ burstTest(
     await read();
     limitWrites(100);
     delays.pageMs = 500;
-    const others = [...sets(20), ...upTo(20).map(() => texts.page({ copy: 'any' }))];
+    const others = [...sets(20), ...upTo(20).map(() => rows.page({ copy: 'any' }))];
     t.like(await timed(read()), { code: 'ok', ms: 0 });
     await Promise.all(others);
   },

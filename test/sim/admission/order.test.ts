@@ -59,7 +59,7 @@ orderTest(
 );
 
 orderTest('a large getMany sees the earlier writes and no later one', async (t, { rows }) => {
-  const keys = upTo(300).map(keyAt);
+  const keys = upTo(LONG_COUNT).map(keyAt);
   const [, found] = await Promise.all([
     rows.set(keyAt(299), { value: 1 }),
     rows.getMany(keys),
@@ -81,15 +81,16 @@ orderTest('a write that declares an index keeps its position', async (t, { clust
 
 orderTest(
   'a long setMany is copied, and keeps its position on all keys',
-  async (t, { cluster, rows }) => {
+  async (t, { cluster, rows, delays }) => {
+    delays.request = () => 100;
     const entries = rowsUpTo(LONG_COUNT);
     const [a, b, c] = [1, 2, 3].map((back) => keyAt(LONG_COUNT - back)) as [string, string, string];
     const calls = [
       rows.get(a),
       rows.setMany(entries),
       rows.get(a),
-      rows.delete(b),
       cluster.transaction((tx) => tx.map(rows).set(c, { value: -2 })).then(() => 'committed'),
+      rows.delete(b),
     ];
     entries.at(-1)![0] = 'changed';
     entries.length = 0;
@@ -97,8 +98,8 @@ orderTest(
       undefined,
       undefined,
       { value: LONG_COUNT - 1 },
-      true,
       'committed',
+      true,
     ]);
     t.deepEqual(await rows.getMany([b, c]), [undefined, { value: -2 }]);
   },
@@ -192,6 +193,13 @@ orderTest(
     await Promise.all(others);
     await cluster.sleep(1000);
     t.is(value, await numbers.get('a'));
+
+    const late = new AbortController();
+    const lone = numbers.set('a', -1, { signal: late.signal });
+    await cluster.sleep(10);
+    late.abort();
+    await t.throwsAsync(lone, { code: 'RINGLET_ABORTED' });
+    t.is(await numbers.get('a'), -1);
   },
 );
 

@@ -2,7 +2,7 @@
 
 import test from 'ava';
 import { SimulatedCluster } from '../../../lib/simulator.ts';
-import { keyAt, upTo } from '../../helpers/isolation/tuned-cluster.ts';
+import { keyAt, openTuned, upTo } from '../../helpers/isolation/tuned-cluster.ts';
 
 const TIMEOUT_MS = 1000;
 
@@ -126,5 +126,26 @@ for (const keyCount of [20, 300])
         upTo(20).map((last) => keys.map((_, at) => (at <= last ? at : undefined))),
       );
       t.true(cluster.nowMs - startMs < 15 * 100, `${cluster.nowMs - startMs} ms`);
+    });
+  });
+
+for (const caller of ['get', 'getMany'])
+  test(`a write waits for the slow read of its item by an earlier ${caller}()`, async (t) => {
+    const { cluster, numbers, run } = openTuned();
+    const { client } = Reflect.get(cluster, 'mapEnvironment');
+    const { startGet } = client;
+    await run(async () => {
+      await numbers.set('first', 0);
+      // Only the first read is slow.
+      client.startGet = (...request: unknown[]) => {
+        client.startGet = startGet;
+        void cluster.sleep(500).then(() => client.startGet(...request));
+      };
+      const [, found] = await Promise.all([
+        numbers.set('a', 1),
+        caller === 'get' ? numbers.get('b') : numbers.getMany(['a', 'b']).then(([, b]) => b),
+        numbers.set('b', 2),
+      ]);
+      t.is(found, undefined);
     });
   });

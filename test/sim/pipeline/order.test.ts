@@ -87,7 +87,10 @@ pipelineTest(
     await write;
     t.deepEqual(new Set(await outcomes), new Set(['refused']));
   },
-  { clientRunningCountMax: 2 * BATCH_CHANGE_COUNT_MAX },
+  {
+    clientRunningCountMax: 2 * BATCH_CHANGE_COUNT_MAX,
+    clientSentCountMax: 2 * BATCH_CHANGE_COUNT_MAX,
+  },
 );
 
 pipelineTest(

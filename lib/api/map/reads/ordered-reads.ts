@@ -7,7 +7,7 @@ import type { ItemAccess } from '../../../map-contract/store/item-access.ts';
 import type { RequestSettings } from '../../client/client.ts';
 
 /** The sequencer takes this many items in one request. A larger read waits until their writes have finished. */
-const ORDERED_COUNT_MAX = 4096;
+const ORDERED_COUNT_MAX = 1024;
 
 /**
  * @param items The store of a client with admission control.
