@@ -247,9 +247,9 @@ export class CallWindow {
       await this.time.sleep(CHECK_MS);
       this.recount();
       if (this.hasTimedOut) this.failStalled();
-      // While no call waits for a place, the waiting ones show a slow predecessor rather than overload.
-      const backlogCount =
-        this.turns.size === 0 ? 0 : waiting.count + Math.min(this.load, this.running.count);
+      // While no call waits for a place or a lock, the waiting ones show a slow predecessor rather than overload.
+      const isFull = this.turns.size + context.order.lockTurns.heldCount > 0;
+      const backlogCount = isFull ? waiting.count + Math.min(this.load, this.running.count) : 0;
       if (this.overload!.update(backlogCount, context.waitingCount, this.time.nowMs))
         this.shedExcess();
       this.advance();

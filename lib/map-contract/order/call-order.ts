@@ -21,6 +21,7 @@ import { Barrier, Latch } from '../../core/base/latch.ts';
 import type { ItemLocation } from '../format/item.ts';
 import { GROUP_COUNT_MAX } from '../format/transaction-limits.ts';
 import type { Call } from './call.ts';
+import { LockTurns } from './lock-turns.ts';
 
 export type Outcome = 'done' | 'failed' | 'in doubt';
 
@@ -32,6 +33,7 @@ interface MapCalls {
 const IN_DOUBT_COUNT_MAX = 100_000;
 
 export class CallOrder {
+  readonly lockTurns: LockTurns = new LockTurns();
   /** The last call on each item, until it has finished. */
   private readonly last = new InFlightMap<RecordKey, Call>();
   /** The items whose last write has an unknown outcome. It may still be waiting in the sequencer. */
@@ -200,6 +202,7 @@ export class CallOrder {
     } else if (outcome === 'done' && inDoubt.size > 0 && call.items.length <= GROUP_COUNT_MAX)
       for (const { recordKey } of call.items) inDoubt.delete(recordKey);
     if (!call.isRunning) call.started.release();
+    call.onDecided();
     call.releaseParts();
     call.finished.release();
   }

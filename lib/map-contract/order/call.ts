@@ -42,6 +42,8 @@ export class Call implements Linked<Call> {
   readonly started: Latch = new Latch();
   /** Opens when it and all earlier calls on its items have settled. */
   readonly finished: Latch = new Latch();
+  /** Opens when its callback has run (`lock-turns.ts`). */
+  decided: Latch | null = null;
   /** For an ordered read, the write that it follows. For a transaction or its commit, the earlier reads and long writes. */
   earlier: Latch | null = null;
   /** For a get, the previous one of its item if they overlap, and the item that it returns. */
@@ -79,6 +81,12 @@ export class Call implements Linked<Call> {
     this.settings = settings;
     this.map = map;
     this.items = items;
+  }
+
+  onDecided(): void {
+    const { decided } = this;
+    this.decided = null;
+    decided?.release();
   }
 
   /** Divides a long write into parts, which are released separately. */

@@ -71,6 +71,11 @@ export const admissionMutants: readonly Mutant[] = [
     'if (isShort) {',
     'if (onProgress === undefined) {',
   ]),
+  threads('order-floods-lock', 'a client sends all transactions of a hot key', 'few transactions', [
+    'lib/map-contract/order/lock-turns.ts',
+    'WAITING_COUNT_MAX = 4',
+    'WAITING_COUNT_MAX = 400',
+  ]),
   slow(
     'order-long-write-holds-all',
     'a stored key waits for the whole setMany',
@@ -84,8 +89,8 @@ export const admissionMutants: readonly Mutant[] = [
   ]),
   slow('admission-order-is-overload', 'calls behind a slow one are rejected', 'not overload', [
     window,
-    'this.turns.size === 0 ? 0 :',
-    'false ? 0 :',
+    '= isFull ?',
+    '= true ?',
   ]),
   slow(
     'order-read-keeps-locks',

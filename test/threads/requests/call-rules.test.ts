@@ -148,3 +148,21 @@ test('a new client sends an eighth of a window before the host has responded', a
   t.is(Reflect.get(client, 'items').inFlightCount, 32);
   await Promise.all(calls);
 });
+
+test('a client lets only a few transactions wait in the host for one lock', async (t) => {
+  const { client, rows } = await open(t, 'a client');
+  const calls = upTo(30).map((at) =>
+    client.transaction(
+      [
+        [rows, 'hot'],
+        [rows, keyAt(at)],
+      ],
+      ([count = 0]) => [count + 1, at],
+    ),
+  );
+  t.is(Reflect.get(client, 'items').inFlightCount, 4);
+  t.deepEqual(
+    (await Promise.all(calls)).map(([count]) => count),
+    upTo(31).slice(1),
+  );
+});
