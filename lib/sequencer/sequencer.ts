@@ -48,7 +48,7 @@ import { callName } from '../core/base/check.ts';
 import { mapList } from '../core/base/map-list.ts';
 import { all, awaited, run, type Steps, sleep, tracesIn, wait } from '../core/base/steps.ts';
 import { EMPTY_VECTOR } from '../core/clock/version-vector.ts';
-import { type ErrorCode, RingletError } from '../core/errors.ts';
+import { type ErrorCode, isRingletError, RingletError } from '../core/errors.ts';
 import type { ItemLocation, LocatedWrite } from '../map-contract/format/item.ts';
 import {
   type FoundItem,
@@ -195,7 +195,9 @@ export class Sequencer {
       for (const { value } of found) this.environment.client.readCounts?.add(false, value === null);
       return found;
     } catch (error) {
-      if (this.parts.requests.isOfFullDisk(error)) return null;
+      // A read that has timed out may not have had its turn, so an ordinary one could miss an earlier write.
+      if (this.parts.requests.isOfFullDisk(error) && !isRingletError(error, 'RINGLET_TIMEOUT'))
+        return null;
       throw error;
     }
   }

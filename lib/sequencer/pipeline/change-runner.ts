@@ -113,6 +113,7 @@ export class ChangeRunner {
       (keys.length > GROUP_COUNT_MAX && request.startedReads === undefined) ||
       (typeof action !== 'function' && action.ifConfirmed === true);
     let change: Change | null = null;
+    let inDoubt: Change | null = null;
     // A value that waits in a batch counts toward the same limit as one that waits for its lock.
     const bytes =
       typeof action !== 'function' && pipeline.latest.has(keys[0]!) && !queue.isLocked(keys[0]!)
@@ -131,6 +132,8 @@ export class ChangeRunner {
         if (!queue.tryAcquire(keys)) yield* this.lock(request);
         change = new Change(request, settings, isAlone);
         try {
+          if (inDoubt !== null && (yield* this.hasCommitted(inDoubt, settings)))
+            return this.resultOf(inDoubt);
           const refusal = reruns.isBlocked(request)
             ? 'rerun'
             : yield* this.stage(request, change, held);
@@ -149,7 +152,10 @@ export class ChangeRunner {
         const outcome = (yield change.ending) as Outcome;
         if (outcome === 'done') return this.resultOf(change);
         isAlone ||= outcome === 'rerun-alone';
-        for (const hold of held) holds.loosen(hold);
+        // If it was decided again, a change without writes would see the later writes of its batch.
+        const isRead = change.writes.length === 0 && transaction === null;
+        inDoubt = isRead && change.batch?.state === 'in-doubt' ? change : null;
+        if (inDoubt === null) for (const hold of held) holds.loosen(hold);
       }
     } catch (error) {
       // When the sequencer closes, only the pipeline knows whether the write has been sent.
@@ -160,6 +166,12 @@ export class ChangeRunner {
       reruns.remove(request);
       if (held.length > 0) holds.releaseAfter(held, change?.batch && change);
     }
+  }
+
+  /** Completes the in-doubt writes of a locked change's items, and returns true if its batch has then committed. */
+  private *hasCommitted({ turn, batch }: Change, settings: TimedSettings): Steps<boolean> {
+    for (const key of turn.keys) yield* this.options.unfinished.finishFirst(key, settings);
+    return batch.state === 'committed';
   }
 
   /** Returns the result of a change that is done, or throws its error. */

@@ -104,9 +104,13 @@ export class IsolationCalls {
     if (foundCount > random.int(KEYS.length))
       return deletionOf([key], Number(await map.delete(itemKeyOf(key))));
     const step = this.drawSet(key);
+    const { expiresMs } = step.value;
+    const startMs = this.time.wallMs;
     await map.set(itemKeyOf(key), ...storedValueOf(step));
-    // A write whose expiry time has already passed is a delete.
-    return [step.value.expiresMs > this.time.wallMs ? step : { kind: 'delete', keys: [key] }];
+    // A write whose expiry time has already passed is a delete. If it passes during the call, both outcomes are valid.
+    const isStored =
+      expiresMs > this.time.wallMs || (expiresMs > startMs && (await map.has(itemKeyOf(key))));
+    return [isStored ? step : { kind: 'delete', keys: [key] }];
   }
 }
 

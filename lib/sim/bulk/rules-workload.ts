@@ -45,6 +45,8 @@ export class RulesWorkload implements Workload {
   /** While this is set, only the callers that give up may fail. */
   private isHealthy = false;
   private isClosed = false;
+  /** The snapshots that have exceeded their documented share of a tiny memory budget. */
+  private readonly overBudget = new Set<OrderedCall>();
 
   constructor(given: WorkloadOptions) {
     const options = { ...given, requestTimeoutMs: TIMEOUT_FACTOR * given.requestTimeoutMs };
@@ -58,7 +60,14 @@ export class RulesWorkload implements Workload {
   }
 
   finalSteps(): readonly (() => Promise<boolean>)[] {
-    const succeed = async () => (await Promise.all(await this.startBurst(0))).every(Boolean);
+    // While a dead node is being removed, the reads that need all replicas still fail.
+    const succeed = async () => {
+      let isSettled = false;
+      this.options.recorded.act(({ world }) => {
+        isSettled = world.isRingSettled;
+      });
+      return isSettled && (await Promise.all(await this.startBurst(0))).every(Boolean);
+    };
     const once = (step: () => Promise<void>) => () => step().then(() => true);
     const checks = [
       () => this.checkIndependence(),
@@ -127,8 +136,10 @@ export class RulesWorkload implements Workload {
     this.process.close();
     // No timer may be needed to settle the calls.
     await Promise.race([Promise.all(calls), time.sleep(1)]);
-    const cut = before.find(({ status }) =>
-      drains ? status !== 'completed' : status === 'pending',
+    const cut = before.find((call) =>
+      drains
+        ? call.status !== 'completed' && !this.overBudget.has(call)
+        : call.status === 'pending',
     );
     if (cut !== undefined)
       report(`after close(), call ${cut.number} (${cut.name}) is ${cut.status}`);
@@ -176,7 +187,8 @@ export class RulesWorkload implements Workload {
     );
     if (error?.code === 'RINGLET_ABORTED' && given.signal === undefined)
       report(`call ${number} (${name}) was aborted without a signal`);
-    if (this.isHealthy && isPatient && error !== undefined)
+    if (name === 'snapshot' && reason.includes('limits.memoryBytesMax')) this.overBudget.add(call);
+    if (this.isHealthy && isPatient && error !== undefined && !this.overBudget.has(call))
       report(`call ${number} (${name}) failed beside callers that gave up${reason}`);
     if (this.isHealthy && runCount > 1 && name !== 'transaction')
       report(`the callback of call ${number} (${name}) ran ${runCount} times on a healthy cluster`);
