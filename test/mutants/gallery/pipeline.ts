@@ -376,6 +376,18 @@ export const pipelineMutants: readonly Mutant[] = [
     'cannot change the bytes',
     [lockedReads, 'found.value === null ? found :', 'true ? found :'],
   ),
+  failures(
+    'read-in-doubt-runs-again',
+    'a read sees the later writes of its batch',
+    'sees no later write',
+    [runner, 'inDoubt !== null && (', 'false && ('],
+  ),
+  failures(
+    'read-timeout-skips-write',
+    'a read that times out misses an earlier write',
+    'after a full disk',
+    ['lib/sequencer/sequencer.ts', " && !isRingletError(error, 'RINGLET_TIMEOUT')"],
+  ),
   slowLinks(
     'prefetch-never-starts',
     'transactions read their other items under a hot lock',

@@ -308,3 +308,27 @@ pipelineTest(
     ]);
   },
 );
+
+pipelineTest(
+  'a read in a batch that is in doubt sees no later write of that batch',
+  async (t, { script, inOrder, numbers }) => {
+    const update = () => numbers.update('a', (value) => value! + 1);
+    script('a', 'ok', 'in doubt');
+    const outcomes = await inOrder(update, update, () => numbers.get('a'), update);
+    t.deepEqual(outcomes, [1, 'in doubt', 2, 'in doubt']);
+  },
+);
+
+pipelineTest(
+  'a get that times out after a full disk does not skip an earlier write',
+  async (t, { cluster, numbers }) => {
+    const fillDisks = (isFull: boolean) => {
+      for (const id of 'abc') cluster.node(id).fillDisk(isFull);
+    };
+    fillDisks(true);
+    await t.throwsAsync(numbers.set('b', 1), { code: 'RINGLET_DISK_FULL' });
+    fillDisks(false);
+    const calls = [numbers.set('a', 1), numbers.get('a', { timeoutMs: WRITE_MS / 2 })];
+    t.is((await outcomesOf(calls))[1], 'failed');
+  },
+);
