@@ -195,9 +195,11 @@ export class Sequencer {
       for (const { value } of found) this.environment.client.readCounts?.add(false, value === null);
       return found;
     } catch (error) {
-      // A read that has timed out may not have had its turn, so an ordinary one could miss an earlier write.
-      if (this.parts.requests.isOfFullDisk(error) && !isRingletError(error, 'RINGLET_TIMEOUT'))
-        return null;
+      // If the read has timed out while it waited for an earlier write, an ordinary one could miss that write.
+      const { requests, runner } = this.parts;
+      const isEarly =
+        isRingletError(error, 'RINGLET_TIMEOUT') && !runner.errorsAfterWrites.has(error);
+      if (requests.isOfFullDisk(error) && !isEarly) return null;
       throw error;
     }
   }

@@ -63,6 +63,8 @@ const CAUTIOUS_COUNT_MAX = 1000;
 const UNREAD = [null];
 
 export class ChangeRunner {
+  /** The errors of locked reads that failed after all earlier writes of their items had ended. */
+  readonly errorsAfterWrites = new WeakSet<Error>();
   private readonly options: ChangeRunnerOptions;
   private readonly prefetcher: Prefetcher;
   private readonly cautiousUntilMs = new Map<string, number>();
@@ -398,7 +400,12 @@ export class ChangeRunner {
       else if (known === null) reads.push(this.readInto(found, found.length, location, settings));
       found.push(known ?? NO_ITEM);
     }
-    while (reads.length > 0) yield* all(reads.splice(0, GROUP_COUNT_MAX));
+    try {
+      while (reads.length > 0) yield* all(reads.splice(0, GROUP_COUNT_MAX));
+    } catch (error) {
+      if (change.seen.length === 0 && isRingletError(error)) this.errorsAfterWrites.add(error);
+      throw error;
+    }
     return found;
   }
 

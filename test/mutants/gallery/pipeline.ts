@@ -386,7 +386,7 @@ export const pipelineMutants: readonly Mutant[] = [
     'read-timeout-skips-write',
     'a read that times out misses an earlier write',
     'after a full disk',
-    ['lib/sequencer/sequencer.ts', " && !isRingletError(error, 'RINGLET_TIMEOUT')"],
+    ['lib/sequencer/sequencer.ts', ' && !isEarly'],
   ),
   slowLinks(
     'prefetch-never-starts',
