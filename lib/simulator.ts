@@ -5,11 +5,11 @@
 import { type AsyncHooks, enableAsyncContext } from './core/base/async-context.ts';
 
 export type { NamedPeerStats, NodeCounters } from '../actors/node.ts';
-export type { BatchOperation, BatchOutcome } from './api/bucket/batch.ts';
-export { Bucket, type ListedKey, type ListedValue } from './api/bucket/bucket.ts';
-export { Counters, type CountersOptions } from './api/bucket/counters.ts';
-export { Entry, type PutResult } from './api/bucket/entry.ts';
-export type { BucketsOptions } from './api/bucket/names.ts';
+export type { BatchOperation, BatchOutcome } from './client/bucket/batch.ts';
+export { Bucket, type ListedKey, type ListedValue } from './client/bucket/bucket.ts';
+export { Counters, type CountersOptions } from './client/bucket/counters.ts';
+export { Entry, type PutResult } from './client/bucket/entry.ts';
+export type { BucketsOptions } from './client/bucket/names.ts';
 export type {
   BucketOptions,
   DeleteOptions,
@@ -19,51 +19,24 @@ export type {
   Resolver,
   SetOptions,
   UpdateOptions,
-} from './api/bucket/options.ts';
-export type { Page, PageOptions } from './api/bucket/page.ts';
-export { type FieldResolvers, resolvers } from './api/bucket/resolvers.ts';
-export type { ScanOptions } from './api/bucket/scan.ts';
-export { Session } from './api/client/session.ts';
+} from './client/bucket/options.ts';
+export type { Page, PageOptions } from './client/bucket/page.ts';
+export { type FieldResolvers, resolvers } from './client/bucket/resolvers.ts';
+export type { ScanOptions } from './client/bucket/scan.ts';
+export { Session } from './client/session.ts';
 export type {
   ClusterNetwork,
   LinkControl,
   LinkStats,
   MessageFilter,
   ObservedVerdict,
-} from './api/cluster/cluster-network.ts';
-export type { ClusterEvent, ClusterEvents } from './api/cluster/events.ts';
-export type { NetworkFault } from './api/cluster/network-faults.ts';
-export type { ReplicaView, SiblingView } from './api/cluster/replica-view.ts';
-export type { ClusterRingMember } from './api/cluster/ring/ring-status.ts';
-export type { Trace, TraceSpan, TraceSpanType } from './api/cluster/trace.ts';
-export type { TraceOptions } from './api/cluster/tracing.ts';
-export type { CheckedConditions } from './api/map/options/checked-conditions.ts';
-export type { CheckedIndexes, CheckedPath } from './api/map/options/checked-indexes.ts';
-export { withExpiry } from './api/map/options/expiry.ts';
-export type {
-  IndexConditions,
-  IndexQuery,
-  ItemListOptions,
-  ListedItem,
-  ListOptions,
-  MapOptions,
-  MapPageOptions,
-  WatchOptions,
-  WithIndexesOptions,
-  WithIndexName,
-} from './api/map/options/options.ts';
-export type { ClusterMap } from './api/map/public/cluster-map.ts';
-export type {
-  InteractiveTransactionOptions,
-  SnapshotOptions,
-} from './api/map/transactions/run-in-view.ts';
-export type {
-  Snapshot,
-  SnapshotMap,
-  Transaction,
-  TransactionMap,
-} from './api/map/transactions/views.ts';
-export type { ItemChange, ItemChanges } from './api/map/watch/changes.ts';
+} from './cluster/cluster-network.ts';
+export type { ClusterEvent, ClusterEvents } from './cluster/events.ts';
+export type { NetworkFault } from './cluster/network-faults.ts';
+export type { ReplicaView, SiblingView } from './cluster/replica-view.ts';
+export type { ClusterRingMember } from './cluster/ring/ring-status.ts';
+export type { Trace, TraceSpan, TraceSpanType } from './cluster/trace.ts';
+export type { TraceOptions } from './cluster/tracing.ts';
 export type { Codec } from './core/base/codec.ts';
 export { bytes, string } from './core/base/codecs.ts';
 export { json } from './core/base/json.ts';
@@ -83,8 +56,35 @@ export { type ErrorCode, isRingletError, RingletError } from './core/errors.ts';
 export type { LinkSettings, RuleVerdict } from './core/network/rules.ts';
 export type { DiskReport, FolderReport } from './core/runtime/host.ts';
 export type { TransferStatus } from './core/runtime/transfer.ts';
-export type { IndexDefinition, IndexOptions } from './map-contract/format/map-index.ts';
-export type { IndexedValue } from './map-contract/format/ordered-value.ts';
+export type { CheckedConditions } from './maps/api/options/checked-conditions.ts';
+export type { CheckedIndexes, CheckedPath } from './maps/api/options/checked-indexes.ts';
+export { withExpiry } from './maps/api/options/expiry.ts';
+export type {
+  IndexConditions,
+  IndexQuery,
+  ItemListOptions,
+  ListedItem,
+  ListOptions,
+  MapOptions,
+  MapPageOptions,
+  WatchOptions,
+  WithIndexesOptions,
+  WithIndexName,
+} from './maps/api/options/options.ts';
+export type { ClusterMap } from './maps/api/public/cluster-map.ts';
+export type {
+  InteractiveTransactionOptions,
+  SnapshotOptions,
+} from './maps/api/transactions/run-in-view.ts';
+export type {
+  Snapshot,
+  SnapshotMap,
+  Transaction,
+  TransactionMap,
+} from './maps/api/transactions/views.ts';
+export type { ItemChange, ItemChanges } from './maps/api/watch/changes.ts';
+export type { IndexDefinition, IndexOptions } from './maps/contract/format/map-index.ts';
+export type { IndexedValue } from './maps/contract/format/ordered-value.ts';
 export { drawPlan } from './sim/plan/draw-plan.ts';
 export { type FaultKind, faultKinds, type Plan } from './sim/plan/plan.ts';
 export {

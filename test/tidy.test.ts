@@ -10,6 +10,7 @@ import {
   checkCauses,
   checkCircles,
   checkComments,
+  checkDirectoryCircles,
   checkEnums,
   checkFileBlock,
   checkForbidden,
@@ -63,7 +64,7 @@ const fileRules: readonly FileRule[] = [
       ['workers/store/store-file.ts', "import { lock } from '../directory/directory-lock.ts';"],
       ['actors/node.ts', "import { Network } from '../lib/core/network/network.ts';"],
       ['actors/node.ts', "import type { LinkSettings } from '../lib/core/network/rules.ts';"],
-      ['actors/node.ts', "export { Bucket } from '../lib/api/bucket/bucket.ts';"],
+      ['actors/node.ts', "export { Bucket } from '../lib/client/bucket/bucket.ts';"],
       ['lib/sim/sim.ts', "const load = () => import('../../workers/host/thread-host.ts');"],
       ['workers/host/host.ts', "type Sim = import('../../lib/sim/world/world.ts').World;"],
       ['lib/index.ts', "export { simulate } from './simulator.ts';"],
@@ -83,8 +84,8 @@ const fileRules: readonly FileRule[] = [
     check: checkForbidden,
     bad: [
       ['lib/core/base/prng.ts', "import { randomInt } from 'node:crypto';"],
-      ['lib/api/cluster/cluster.ts', "import { Piscina } from 'piscina';"],
-      ['lib/api/client/client.ts', 'const nowMs = performance.now();'],
+      ['lib/cluster/cluster.ts', "import { Piscina } from 'piscina';"],
+      ['lib/client/client.ts', 'const nowMs = performance.now();'],
       ['lib/sim/sim.ts', 'const now = new Date();'],
       ['lib/core/network/network.ts', 'const draw = Math.random();'],
       ['lib/core/network/latency.ts', 'const delay = -Math.log(draw);'],
@@ -127,7 +128,7 @@ const fileRules: readonly FileRule[] = [
     title: 'an error that replaces a caught one keeps it as its cause',
     check: checkCauses,
     bad: [
-      ['lib/api/map/a.ts', "try { f(); } catch { throw new Error('failed'); }"],
+      ['lib/maps/api/a.ts', "try { f(); } catch { throw new Error('failed'); }"],
       ['workers/a.ts', 'try { f(); } catch (cause) { throw new RingletError(a, b, { advice }); }'],
     ],
   },
@@ -196,6 +197,16 @@ test('there are no import cycles', (t) => {
   ];
   t.deepEqual(checkCircles(files), ['lib/b.ts > lib/c.ts > lib/b.ts']);
   t.deepEqual(checkCircles(sources), []);
+});
+
+test('no two directories of lib import each other', (t) => {
+  const files = [
+    parseSource('lib/a/low.ts', 'export {};'),
+    parseSource('lib/a/high.ts', "import './low.ts';\nimport '../b/middle.ts';"),
+    parseSource('lib/b/middle.ts', "import '../a/low.ts';"),
+  ];
+  t.deepEqual(checkDirectoryCircles(files), ['lib/a > lib/b > lib/a']);
+  t.deepEqual(checkDirectoryCircles(sources), []);
 });
 
 test('every file is used', (t) => {

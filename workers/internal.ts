@@ -4,23 +4,23 @@
  * Nothing here is a stable API.
  */
 
-export { hostOf } from '../lib/api/cluster/cluster.ts';
+export { hostOf } from '../lib/cluster/cluster.ts';
 export {
   describeFailedIndex,
   type FailedIndexReport,
   failedIndexesIn,
   readFailedIndexes,
-} from '../lib/api/cluster/failed-indexes.ts';
-export { beginsFullExport, isBlank, problemOfLine } from '../lib/api/cluster/import-line.ts';
+} from '../lib/cluster/failed-indexes.ts';
+export { beginsFullExport, isBlank, problemOfLine } from '../lib/cluster/import-line.ts';
 export {
   inspectKey,
   type KeyHolder,
   type KeyReport,
   storedValuesOf,
-} from '../lib/api/cluster/key-inspection.ts';
-export { kindOfExportedLine } from '../lib/api/cluster/metadata-line.ts';
-export { parseRecord } from '../lib/api/cluster/record-line.ts';
-export { isHandingOver } from '../lib/api/cluster/ring/ring-status.ts';
+} from '../lib/cluster/key-inspection.ts';
+export { kindOfExportedLine } from '../lib/cluster/metadata-line.ts';
+export { parseRecord } from '../lib/cluster/record-line.ts';
+export { isHandingOver } from '../lib/cluster/ring/ring-status.ts';
 export { resolveCommand } from '../lib/core/network/resolve-command.ts';
 export { type Linked, RequestList } from '../lib/core/runtime/request-list.ts';
 export { spaceNames } from '../lib/core/store/keyspace-id.ts';

@@ -1,6 +1,6 @@
 /**
  * The node's side of direct writes: stores the records of map items that the sequencer's client sends
- * without a coordinator (see `lib/api/client/direct-writes.ts`).
+ * without a coordinator (see `lib/client/direct-writes.ts`).
  *
  * Invariant: a node accepts direct writes only while it knows of no ring change. Partitions start to
  * move only after every member knows of the change, so the transfer includes each acknowledged write.

@@ -11,7 +11,6 @@ import {
   isContinuousTarget,
   problemOfLine,
 } from '../../workers/internal.ts';
-import { indexesOf } from '../api/map/internal.ts';
 import { untilAborted } from '../core/base/until-aborted.ts';
 import { type Limits, limitRanges } from '../core/config/limits.ts';
 import {
@@ -22,6 +21,7 @@ import {
   reworded,
 } from '../core/errors.ts';
 import type { Cluster } from '../index.ts';
+import { indexesOf } from '../maps/api/internal.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
 import { BadLines } from '../terminal/input/bad-lines.ts';
 import { openText, type TextFormat, type TextInput } from '../terminal/input/text-input.ts';

@@ -21,7 +21,7 @@ import {
 } from '../../workers/internal.ts';
 import { systemCodeOf } from '../../workers/system/system-errors.ts';
 import { isRingletError, quote } from '../core/errors.ts';
-import { queueOfMap } from '../embedding/jobs/find-queues.ts';
+import { queueOfMap } from '../jobs/find-queues.ts';
 import { inspectNodes, surveyDataDirectory } from '../terminal/data-directory-survey.ts';
 import { ExitStatus, inputErrorOf } from '../terminal/exit.ts';
 import { formatCount, formatTable, type Output, plural } from '../terminal/output.ts';

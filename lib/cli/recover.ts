@@ -26,8 +26,8 @@ import {
   withFurtherLosses,
 } from '../../workers/internal.ts';
 import { asSentence, quote } from '../core/errors.ts';
-import { queueOfMap } from '../embedding/jobs/find-queues.ts';
 import type { Cluster, FolderReport } from '../index.ts';
+import { queueOfMap } from '../jobs/find-queues.ts';
 import { inspectNodes, surveyDataDirectory } from '../terminal/data-directory-survey.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
 import { checkLocalPath } from '../terminal/local-paths.ts';

@@ -2,7 +2,7 @@
  * Makes the records that maps derive from their items consistent after a data loss: the secondary
  * indexes, and the reservation of sequence numbers. Both steps are idempotent.
  */
-import { keyAfterPrefix } from '../api/bucket/scan.ts';
+import { keyAfterPrefix } from '../client/bucket/scan.ts';
 import {
   INDEXED_PREFIX,
   INTENT_PREFIX,
@@ -18,9 +18,12 @@ import { mergeRecords, NO_EXPIRY, replicationFactorOf } from '../core/clock/vers
 import { partitionOf, type Ring } from '../core/ring/ring.ts';
 import { entirePartitionGap } from '../core/store/gaps.ts';
 import { CORRUPT } from '../core/store/partition-store.ts';
-import { findItem, type ItemWrite } from '../map-contract/format/item.ts';
-import { asIncomplete } from '../map-contract/format/map-index.ts';
-import { decodeDefinitions, encodeDefinitions } from '../map-contract/format/stored-definitions.ts';
+import { findItem, type ItemWrite } from '../maps/contract/format/item.ts';
+import { asIncomplete } from '../maps/contract/format/map-index.ts';
+import {
+  decodeDefinitions,
+  encodeDefinitions,
+} from '../maps/contract/format/stored-definitions.ts';
 import {
   entriesIn,
   knownKeys,

@@ -7,8 +7,8 @@
  */
 
 export { decodeHint } from '../../actors/replica/hint-table.ts';
-export type { ClientWrite, RequestSettings } from '../api/client/client.ts';
-export type { LoggedEvent } from '../api/cluster/events.ts';
+export type { ClientWrite, RequestSettings } from '../client/client.ts';
+export type { LoggedEvent } from '../cluster/events.ts';
 export {
   decodeVersionSet,
   replicationFactorOf,

@@ -16,9 +16,9 @@ import type {
   ClientRepairResult,
   GetResult,
   ScanResult,
-} from '../api/client/client.ts';
-import type { DirectCount } from '../api/client/direct-counts.ts';
-import { NOT_SENT } from '../api/client/request.ts';
+} from '../client/client.ts';
+import type { DirectCount } from '../client/direct-counts.ts';
+import { NOT_SENT } from '../client/request.ts';
 import type { RecordKey } from '../core/base/address.ts';
 import { queueMicrotask } from '../core/base/time.ts';
 import type { RingletError } from '../core/errors.ts';

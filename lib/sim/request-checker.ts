@@ -10,12 +10,7 @@
  * applies, which is for keys that are written with at least the cluster's W.
  */
 
-import type {
-  ClientPutResult,
-  ClientWrite,
-  GetResult,
-  RequestSettings,
-} from '../api/client/client.ts';
+import type { ClientPutResult, ClientWrite, GetResult, RequestSettings } from '../client/client.ts';
 import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../core/base/address.ts';
 import { contextOf, decodeVersionSet, NO_EXPIRY } from '../core/clock/version-set.ts';
 import type { VersionVector } from '../core/clock/version-vector.ts';

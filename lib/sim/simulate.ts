@@ -7,8 +7,8 @@
  * check wait only for the cluster and take random numbers only from their scope.
  */
 
-import type { Bucket } from '../api/bucket/bucket.ts';
-import type { BucketOptions } from '../api/bucket/options.ts';
+import type { Bucket } from '../client/bucket/bucket.ts';
+import type { BucketOptions } from '../client/bucket/options.ts';
 import { runIsolated } from '../core/base/async-context.ts';
 import { checkBoolean, checkFunction, checkInteger, checkNumber } from '../core/base/check.ts';
 import { Prng } from '../core/base/prng.ts';

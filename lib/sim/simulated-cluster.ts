@@ -7,24 +7,19 @@
  * `lib/sim/recorded-world.ts` explains forking.
  */
 
-import { Bucket } from '../api/bucket/bucket.ts';
-import { BucketFormat, type Located } from '../api/bucket/format.ts';
-import { type BucketsOptions, listNames } from '../api/bucket/names.ts';
-import type { BucketOptions } from '../api/bucket/options.ts';
-import { Session } from '../api/client/session.ts';
-import { WriteQueue } from '../api/client/write-queue.ts';
-import { ClusterNetwork, type NetworkHost } from '../api/cluster/cluster-network.ts';
-import {
-  type ClusterEvent,
-  ClusterEvents,
-  underReplicationListener,
-} from '../api/cluster/events.ts';
-import { NodeNames } from '../api/cluster/node-names.ts';
-import { type ReplicaView, viewRecord } from '../api/cluster/replica-view.ts';
-import type { Trace as RequestTrace } from '../api/cluster/trace.ts';
-import type { TraceOptions } from '../api/cluster/tracing.ts';
-import { nodeFaults, zoneHandle } from '../api/cluster/zone-handle.ts';
-import { MapAccess, type MapStore } from '../api/map/transactions/map-access.ts';
+import { Bucket } from '../client/bucket/bucket.ts';
+import { BucketFormat, type Located } from '../client/bucket/format.ts';
+import { type BucketsOptions, listNames } from '../client/bucket/names.ts';
+import type { BucketOptions } from '../client/bucket/options.ts';
+import { Session } from '../client/session.ts';
+import { WriteQueue } from '../client/write-queue.ts';
+import { ClusterNetwork, type NetworkHost } from '../cluster/cluster-network.ts';
+import { type ClusterEvent, ClusterEvents, underReplicationListener } from '../cluster/events.ts';
+import { NodeNames } from '../cluster/node-names.ts';
+import { type ReplicaView, viewRecord } from '../cluster/replica-view.ts';
+import type { Trace as RequestTrace } from '../cluster/trace.ts';
+import type { TraceOptions } from '../cluster/tracing.ts';
+import { nodeFaults, zoneHandle } from '../cluster/zone-handle.ts';
 import { type ActorAddress, nodeAddress } from '../core/base/address.ts';
 import { unreachable } from '../core/base/assert.ts';
 import { bindContext } from '../core/base/async-context.ts';
@@ -41,10 +36,11 @@ import { resolveLocation } from '../core/config/location.ts';
 import { clusterQuorums } from '../core/config/replication.ts';
 import { messageOf } from '../core/errors.ts';
 import type { LinkSettings, NetworkCommandOptions } from '../core/network/rules.ts';
-import { withAdmission } from '../map-contract/store/admitted-items.ts';
-import type { OwnItems } from '../map-contract/store/item-access.ts';
-import type { MapEnvironment } from '../map-contract/store/map-environment.ts';
-import { openItems } from '../sequencer/access/open-items.ts';
+import { MapAccess, type MapStore } from '../maps/api/transactions/map-access.ts';
+import { withAdmission } from '../maps/contract/store/admitted-items.ts';
+import type { OwnItems } from '../maps/contract/store/item-access.ts';
+import type { MapEnvironment } from '../maps/contract/store/map-environment.ts';
+import { openItems } from '../maps/sequencer/access/open-items.ts';
 import { createInstantBudget } from './instant-budget.ts';
 import { RecordedClient } from './recorded-client.ts';
 import { type FaultSource, RecordedWorld } from './recorded-world.ts';

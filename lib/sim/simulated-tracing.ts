@@ -3,14 +3,14 @@
  * trace ID, so tracing changes the run. It is therefore recorded like any other action, and forks
  * trace the same requests.
  */
-import type { ClientTracer } from '../api/client/client.ts';
-import type { Trace } from '../api/cluster/trace.ts';
+import type { ClientTracer } from '../client/client.ts';
+import type { Trace } from '../cluster/trace.ts';
 import {
   type TraceOptions,
   type TraceRecorder,
   Tracing,
   type TracingOptions,
-} from '../api/cluster/tracing.ts';
+} from '../cluster/tracing.ts';
 import { RingletError } from '../core/errors.ts';
 import { isTraceable, tracedRequest } from '../core/protocol/messages.ts';
 import { traceIdOfRequest } from '../core/protocol/trace-ids.ts';

@@ -22,13 +22,12 @@ export const areas: Readonly<Record<string, Area>> = {
       unit/replica/ unit/request/ threads/nodes/ring simulator: zone-kills`,
   },
   client: {
-    paths: 'lib/api/ lib/index.ts test/helpers/cluster/',
+    paths: 'lib/client/ lib/cluster/ lib/index.ts test/helpers/cluster/',
     checks: `unit/bucket/ unit/client/ unit/cluster/ sim/ threads/requests/ threads/locations
       threads/local-quorums threads/compatibility threads/ignored-arguments package/ simulator:more-1`,
   },
   maps: {
-    paths:
-      'lib/api/map/ lib/map-contract/ lib/sequencer/ lib/core/scan/ test/stores/ test/helpers/isolation/',
+    paths: 'lib/maps/ lib/core/scan/ test/stores/ test/helpers/isolation/',
     checks: `unit/map/ property/values/ sim/ stores/ threads/requests/ threads/shared/
       bulk-sweep simulator:more-1 shared-kills job-kills schema-kills blog-kills`,
   },
@@ -57,7 +56,7 @@ export const areas: Readonly<Record<string, Area>> = {
       cli/documents:docs/backups backups follow-kills restore-kills`,
   },
   jobs: {
-    paths: 'lib/embedding/jobs/ lib/embedding/adapters/jobs test/helpers/jobs/',
+    paths: 'lib/jobs/ lib/embedding/adapters/jobs test/helpers/jobs/',
     checks: `sim/jobs/ threads/shared/jobs threads/requests/queue threads/table/workers
       cli/repl-jobs cli/documents:docs/jobs job-`,
   },

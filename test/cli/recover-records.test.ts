@@ -13,8 +13,8 @@ import {
 } from '../../lib/core/base/address.ts';
 import { entirePartitionGap, writeGap } from '../../lib/core/store/gaps.ts';
 import { readUnconfirmed } from '../../lib/core/store/unconfirmed.ts';
-import { JobQueue } from '../../lib/embedding/jobs/job-queue.ts';
 import { Cluster } from '../../lib/index.ts';
+import { JobQueue } from '../../lib/jobs/job-queue.ts';
 import { entriesIn, partitionsOf } from '../../lib/recovery/store-set.ts';
 import { findCluster } from '../../workers/directory/cluster-file.ts';
 import { storeFilesIn } from '../../workers/directory/directory-names.ts';

@@ -2,9 +2,9 @@
 import path from 'node:path';
 import test from 'ava';
 import { JobQueue } from '../../lib/embedding/adapters/jobs.ts';
-import { findQueues } from '../../lib/embedding/jobs/find-queues.ts';
-import { summarizeQueue } from '../../lib/embedding/jobs/queue-summary.ts';
 import { Cluster, string } from '../../lib/index.ts';
+import { findQueues } from '../../lib/jobs/find-queues.ts';
+import { summarizeQueue } from '../../lib/jobs/queue-summary.ts';
 import { runCommand } from '../helpers/command/command.ts';
 import { openRepl } from '../helpers/command/repl-target.ts';
 import { openAllStates, PROBLEM } from '../helpers/jobs/all-states.ts';

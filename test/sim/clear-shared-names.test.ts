@@ -1,8 +1,8 @@
 /** Tests that a corrupt item does not hide that a job queue and the application share a map. */
 import test from 'ava';
-import { MapFormat } from '../../lib/api/map/format/map-format.ts';
-import { environmentOfMap } from '../../lib/api/map/public/cluster-map.ts';
 import { JobQueue } from '../../lib/embedding/adapters/jobs.ts';
+import { MapFormat } from '../../lib/maps/api/format/map-format.ts';
+import { environmentOfMap } from '../../lib/maps/api/public/cluster-map.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 import { rotRecord } from '../helpers/store/rot-record.ts';
 

@@ -1,9 +1,9 @@
 /** Tests that reads and transactions agree on the order of slow commits and commits in doubt, in virtual time. */
 import test from 'ava';
-import type { Client } from '../../lib/api/client/client.ts';
-import type { ClusterMap } from '../../lib/api/map/public/cluster-map.ts';
+import type { Client } from '../../lib/client/client.ts';
 import { mapPrefix, type RequestId } from '../../lib/core/base/address.ts';
 import { RingletError } from '../../lib/core/errors.ts';
+import type { ClusterMap } from '../../lib/maps/api/public/cluster-map.ts';
 import type { SimulatedCluster } from '../../lib/simulator.ts';
 import { atEachMoment, endOf, openSmallCluster } from '../helpers/cluster/interruptions.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';

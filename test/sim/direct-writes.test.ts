@@ -1,5 +1,5 @@
 /** Tests map writes that go to their replica nodes without a coordinator, in virtual time. */
-import { NOT_SENT } from '../../lib/api/client/request.ts';
+import { NOT_SENT } from '../../lib/client/request.ts';
 import { type ActorAddress, mapPrefix, recordKey } from '../../lib/core/base/address.ts';
 import { string } from '../../lib/core/base/codecs.ts';
 import { run, type Steps } from '../../lib/core/base/steps.ts';
@@ -8,8 +8,8 @@ import { decodeVersionSet, NO_EXPIRY } from '../../lib/core/clock/version-set.ts
 import { createActorId, SEQUENCER } from '../../lib/core/clock/version-vector.ts';
 import { directPut, MessageKind } from '../../lib/core/protocol/messages.ts';
 import { partitionOf } from '../../lib/core/ring/ring.ts';
-import { findItem } from '../../lib/map-contract/format/item.ts';
-import { Sequencer } from '../../lib/sequencer/sequencer.ts';
+import { findItem } from '../../lib/maps/contract/format/item.ts';
+import { Sequencer } from '../../lib/maps/sequencer/sequencer.ts';
 import type { Plan } from '../../lib/sim/plan/plan.ts';
 import { drawPlan, runSeed } from '../../lib/simulator.ts';
 import { coordinatedRecordOf } from '../helpers/cluster/item-bytes.ts';

@@ -1,12 +1,12 @@
 /** Tests that the advice of an error fits its cause, and does not lead a user to destroy data. */
 import test from 'ava';
-import type { Client } from '../../lib/api/client/client.ts';
-import type { ClusterEnvironment } from '../../lib/api/cluster/cluster.ts';
-import { MapFormat } from '../../lib/api/map/format/map-format.ts';
-import { NodeReads } from '../../lib/api/map/reads/node-reads.ts';
+import type { Client } from '../../lib/client/client.ts';
+import type { ClusterEnvironment } from '../../lib/cluster/cluster.ts';
 import { nodeAddress } from '../../lib/core/base/address.ts';
 import { adviceOf, messageOf, RingletError } from '../../lib/core/errors.ts';
-import { openItems } from '../../lib/sequencer/access/open-items.ts';
+import { MapFormat } from '../../lib/maps/api/format/map-format.ts';
+import { NodeReads } from '../../lib/maps/api/reads/node-reads.ts';
+import { openItems } from '../../lib/maps/sequencer/access/open-items.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 import { listOf } from '../helpers/runner/list-of.ts';
 import { rotRecord } from '../helpers/store/rot-record.ts';

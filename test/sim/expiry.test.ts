@@ -4,7 +4,7 @@
  * are eventually garbage-collected.
  */
 import test, { type ExecutionContext } from 'ava';
-import type { Bucket } from '../../lib/api/bucket/bucket.ts';
+import type { Bucket } from '../../lib/client/bucket/bucket.ts';
 import { string } from '../../lib/core/base/codecs.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
 import { type ErrorCode, isRingletError } from '../../lib/core/errors.ts';

@@ -9,7 +9,7 @@ import {
   type RecordKey,
 } from '../../lib/core/base/address.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
-import { JobQueue } from '../../lib/embedding/jobs/job-queue.ts';
+import { JobQueue } from '../../lib/jobs/job-queue.ts';
 import type { UnreadableRange } from '../../lib/sim/disk/salvage.ts';
 import { hasSeparateValue } from '../../lib/sim/disk/separate-values.ts';
 import { json, SimulatedCluster } from '../../lib/simulator.ts';

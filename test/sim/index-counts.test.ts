@@ -1,8 +1,6 @@
 /** Tests the rules by which index counts and key listings avoid reading items, in virtual time. */
 import test from 'ava';
-import type { Client, ScanResult } from '../../lib/api/client/client.ts';
-import { restoreIndexEntry } from '../../lib/api/map/index/map-indexes.ts';
-import { environmentOf } from '../../lib/api/map/internal.ts';
+import type { Client, ScanResult } from '../../lib/client/client.ts';
 import {
   INDEXED_PREFIX,
   indexPrefix,
@@ -13,7 +11,9 @@ import {
 import { RingletError } from '../../lib/core/errors.ts';
 import { emptyPage } from '../../lib/core/protocol/messages.ts';
 import { bytes, json } from '../../lib/index.ts';
-import type { ItemLocation } from '../../lib/map-contract/format/item.ts';
+import { restoreIndexEntry } from '../../lib/maps/api/index/map-indexes.ts';
+import { environmentOf } from '../../lib/maps/api/internal.ts';
+import type { ItemLocation } from '../../lib/maps/contract/format/item.ts';
 import { MapMetadata } from '../../lib/recovery/map-metadata.ts';
 import type { World } from '../../lib/sim/world/world.ts';
 import type { SimulatedClusterOptions } from '../../lib/simulator.ts';

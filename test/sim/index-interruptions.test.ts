@@ -1,14 +1,14 @@
 /** Tests map indexes under outages, under races and at their limits, in virtual time. */
 
 import test from 'ava';
-import { keyAfterPrefix, scanRecords } from '../../lib/api/bucket/scan.ts';
-import type { Client } from '../../lib/api/client/client.ts';
+import { keyAfterPrefix, scanRecords } from '../../lib/client/bucket/scan.ts';
+import type { Client } from '../../lib/client/client.ts';
 import { indexPrefix, type RecordKey } from '../../lib/core/base/address.ts';
 import { structured } from '../../lib/embedding/adapters/structured.ts';
 import { copyIndexes } from '../../lib/embedding/move/copy-indexes.ts';
 import { bytes, type ClusterMap, type IndexOptions, json } from '../../lib/index.ts';
-import { findItem } from '../../lib/map-contract/format/item.ts';
-import { nextId } from '../../lib/map-contract/format/map-index.ts';
+import { findItem } from '../../lib/maps/contract/format/item.ts';
+import { nextId } from '../../lib/maps/contract/format/map-index.ts';
 import { atEachMoment, endOf, openSmallCluster, outage } from '../helpers/cluster/interruptions.ts';
 import { siblingValueOf } from '../helpers/cluster/item-bytes.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';

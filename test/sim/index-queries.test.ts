@@ -1,10 +1,10 @@
 /** Tests `anyOf`, `offset`, `first()` and bulk changes by index query with bad input, races and limits. */
 import test from 'ava';
-import { restoreIndexEntry } from '../../lib/api/map/index/map-indexes.ts';
-import { ClusterMap, partsOf } from '../../lib/api/map/public/cluster-map.ts';
 import { mapPrefix, recordKey } from '../../lib/core/base/address.ts';
 import { json, type RingletError } from '../../lib/index.ts';
-import { encoded, locateEntries } from '../../lib/map-contract/format/entry-keys.ts';
+import { restoreIndexEntry } from '../../lib/maps/api/index/map-indexes.ts';
+import { ClusterMap, partsOf } from '../../lib/maps/api/public/cluster-map.ts';
+import { encoded, locateEntries } from '../../lib/maps/contract/format/entry-keys.ts';
 import type { SimulatedClusterOptions } from '../../lib/simulator.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
 import { openRows } from '../helpers/isolation/simulated-rows.ts';

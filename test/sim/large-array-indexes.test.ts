@@ -1,8 +1,8 @@
 /** Tests indexes on arrays with thousands of elements, in virtual time. */
 import test from 'ava';
-import { keyAfterPrefix, scanRecords } from '../../lib/api/bucket/scan.ts';
+import { keyAfterPrefix, scanRecords } from '../../lib/client/bucket/scan.ts';
 import { indexPrefix, isIndexKey, type RecordKey } from '../../lib/core/base/address.ts';
-import { REMOVAL } from '../../lib/map-contract/store/item-change.ts';
+import { REMOVAL } from '../../lib/maps/contract/store/item-change.ts';
 import { endOf, openSmallCluster } from '../helpers/cluster/interruptions.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
 import { settingsOf } from '../helpers/cluster/request-settings.ts';

@@ -4,7 +4,7 @@
  * cover what is built on those pages.
  */
 import test, { type ExecutionContext } from 'ava';
-import { exportLines } from '../../lib/api/cluster/export.ts';
+import { exportLines } from '../../lib/cluster/export.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
 import { isTransient } from '../../lib/core/base/transient.ts';
 import { SimulatedCluster } from '../../lib/sim/simulated-cluster.ts';

@@ -1,6 +1,6 @@
 /** Tests that maps stay readable, linearizable and atomic while their nodes' disks are full. */
 import test, { type ExecutionContext } from 'ava';
-import { exportLines } from '../../lib/api/cluster/export.ts';
+import { exportLines } from '../../lib/cluster/export.ts';
 import { isRingletError } from '../../lib/core/errors.ts';
 import { SimulatedCluster } from '../../lib/sim/simulated-cluster.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';

@@ -1,13 +1,13 @@
 /** Tests that concurrent changes of a key share writes, and that each keeps its own outcome. */
 import test from 'ava';
-import type { Client } from '../../lib/api/client/client.ts';
-import type { ClusterEnvironment } from '../../lib/api/cluster/cluster.ts';
-import type { ItemOptions, MapOptions } from '../../lib/api/map/options/options.ts';
-import { ClusterMap, handleOf } from '../../lib/api/map/public/cluster-map.ts';
-import { transact } from '../../lib/api/map/transactions/transact.ts';
+import type { Client } from '../../lib/client/client.ts';
+import type { ClusterEnvironment } from '../../lib/cluster/cluster.ts';
 import { SEQUENCER } from '../../lib/core/clock/version-vector.ts';
 import { isRingletError, RingletError } from '../../lib/core/errors.ts';
-import { openItems } from '../../lib/sequencer/access/open-items.ts';
+import type { ItemOptions, MapOptions } from '../../lib/maps/api/options/options.ts';
+import { ClusterMap, handleOf } from '../../lib/maps/api/public/cluster-map.ts';
+import { transact } from '../../lib/maps/api/transactions/transact.ts';
+import { openItems } from '../../lib/maps/sequencer/access/open-items.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 
 const WRITE_MS = 100;

@@ -1,13 +1,13 @@
 /** Tests in-doubt writes and recovery, after a crash and after a clean shutdown. */
 
 import test from 'ava';
-import type { ClusterEnvironment } from '../../lib/api/cluster/cluster.ts';
-import { warmUp } from '../../lib/api/cluster/warm-up.ts';
-import { MapFormat } from '../../lib/api/map/format/map-format.ts';
-import { ClusterMap } from '../../lib/api/map/public/cluster-map.ts';
-import { transact } from '../../lib/api/map/transactions/transact.ts';
+import type { ClusterEnvironment } from '../../lib/cluster/cluster.ts';
+import { warmUp } from '../../lib/cluster/warm-up.ts';
 import { type RecordKey, splitRecordKey } from '../../lib/core/base/address.ts';
-import { openItems } from '../../lib/sequencer/access/open-items.ts';
+import { MapFormat } from '../../lib/maps/api/format/map-format.ts';
+import { ClusterMap } from '../../lib/maps/api/public/cluster-map.ts';
+import { transact } from '../../lib/maps/api/transactions/transact.ts';
+import { openItems } from '../../lib/maps/sequencer/access/open-items.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 import { countPending } from '../helpers/cluster/pending-writes.ts';
 import { listOf } from '../helpers/runner/list-of.ts';

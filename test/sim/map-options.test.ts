@@ -1,5 +1,6 @@
 /** Tests that each option of maps and of their requests has an effect. */
 import test from 'ava';
+import { json } from '../../lib/core/base/json.ts';
 import type {
   changeOptionNames,
   clearOptionNames,
@@ -9,9 +10,8 @@ import type {
   removeOptionNames,
   storeOptionNames,
   updateOptionNames,
-} from '../../lib/api/map/options/options.ts';
-import type { ClusterMap } from '../../lib/api/map/public/cluster-map.ts';
-import { json } from '../../lib/core/base/json.ts';
+} from '../../lib/maps/api/options/options.ts';
+import type { ClusterMap } from '../../lib/maps/api/public/cluster-map.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 
 type Numbers = ClusterMap<number>;

@@ -1,6 +1,6 @@
 /** Tests the deadlines of a burst of map reads that takes longer than their timeout. */
 import test from 'ava';
-import type { ItemOptions } from '../../lib/api/map/options/options.ts';
+import type { ItemOptions } from '../../lib/maps/api/options/options.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 
 const READ_COUNT = 3000;

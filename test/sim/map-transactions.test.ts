@@ -1,14 +1,14 @@
 /** Tests the writes of transactions, and the intents that they leave for the next process. */
 
 import test from 'ava';
-import type { ClusterEnvironment } from '../../lib/api/cluster/cluster.ts';
-import { MapFormat } from '../../lib/api/map/format/map-format.ts';
-import { ClusterMap } from '../../lib/api/map/public/cluster-map.ts';
-import { transact } from '../../lib/api/map/transactions/transact.ts';
+import type { ClusterEnvironment } from '../../lib/cluster/cluster.ts';
 import { SEQUENCE_KEY, splitRecordKey } from '../../lib/core/base/address.ts';
 import { RingletError } from '../../lib/core/errors.ts';
-import { findItem } from '../../lib/map-contract/format/item.ts';
-import { openItems } from '../../lib/sequencer/access/open-items.ts';
+import { MapFormat } from '../../lib/maps/api/format/map-format.ts';
+import { ClusterMap } from '../../lib/maps/api/public/cluster-map.ts';
+import { transact } from '../../lib/maps/api/transactions/transact.ts';
+import { findItem } from '../../lib/maps/contract/format/item.ts';
+import { openItems } from '../../lib/maps/sequencer/access/open-items.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 import { rotRecord } from '../helpers/store/rot-record.ts';
 

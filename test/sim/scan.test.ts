@@ -4,8 +4,8 @@
  * quorums are strict and R + W > N.
  */
 import test, { type ExecutionContext } from 'ava';
-import type { Bucket } from '../../lib/api/bucket/bucket.ts';
-import type { ScanOptions } from '../../lib/api/bucket/scan.ts';
+import type { Bucket } from '../../lib/client/bucket/bucket.ts';
+import type { ScanOptions } from '../../lib/client/bucket/scan.ts';
 import { string } from '../../lib/core/base/codecs.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
 import { type ErrorCode, isRingletError } from '../../lib/core/errors.ts';

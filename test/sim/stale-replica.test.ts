@@ -3,7 +3,7 @@
  * failover or anti-entropy can update the replica before it is read.
  */
 import test from 'ava';
-import type { CopyChoice } from '../../lib/map-contract/store/item-reads.ts';
+import type { CopyChoice } from '../../lib/maps/contract/store/item-reads.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 import { listOf } from '../helpers/runner/list-of.ts';
 

@@ -1,8 +1,8 @@
 /** Tests the index entries that a transaction sends together with its intent, in virtual time. */
 
 import test, { type ExecutionContext } from 'ava';
-import type { Client } from '../../lib/api/client/client.ts';
-import { exportLines } from '../../lib/api/cluster/export.ts';
+import type { Client } from '../../lib/client/client.ts';
+import { exportLines } from '../../lib/cluster/export.ts';
 import { type RecordKey, splitRecordKey } from '../../lib/core/base/address.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 import { withExpiry } from '../../lib/index.ts';

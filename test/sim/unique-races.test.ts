@@ -1,10 +1,10 @@
 /** Tests unique indexes under races, outages and crashes, in virtual time. */
 
 import test from 'ava';
-import { handleOf } from '../../lib/api/map/public/cluster-map.ts';
 import { isIndexKey } from '../../lib/core/base/address.ts';
 import { RingletError } from '../../lib/index.ts';
-import { checkIndexes } from '../../lib/map-contract/format/map-index.ts';
+import { handleOf } from '../../lib/maps/api/public/cluster-map.ts';
+import { checkIndexes } from '../../lib/maps/contract/format/map-index.ts';
 import { atEachMoment, endOf, openSmallCluster, outage } from '../helpers/cluster/interruptions.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
 import { settingsOf } from '../helpers/cluster/request-settings.ts';

@@ -2,7 +2,7 @@
 
 import { getEventListeners } from 'node:events';
 import test from 'ava';
-import type { Client } from '../../lib/api/client/client.ts';
+import type { Client } from '../../lib/client/client.ts';
 import {
   keyAfter,
   mapPrefix,
@@ -11,9 +11,9 @@ import {
 } from '../../lib/core/base/address.ts';
 import { run } from '../../lib/core/base/steps.ts';
 import type { ClusterMap, ItemChanges } from '../../lib/index.ts';
-import { type NewValue, REMOVAL } from '../../lib/map-contract/store/item-change.ts';
-import { Sequencer } from '../../lib/sequencer/sequencer.ts';
-import { ItemWatches } from '../../lib/sequencer/watch/item-watches.ts';
+import { type NewValue, REMOVAL } from '../../lib/maps/contract/store/item-change.ts';
+import { Sequencer } from '../../lib/maps/sequencer/sequencer.ts';
+import { ItemWatches } from '../../lib/maps/sequencer/watch/item-watches.ts';
 import { atEachMoment, endOf, openSmallCluster, outage } from '../helpers/cluster/interruptions.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
 

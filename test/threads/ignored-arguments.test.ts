@@ -1,12 +1,12 @@
 /** An argument that would be ignored or misread is rejected, or causes a warning. */
 import { promisify } from 'node:util';
 import test from 'ava';
-import { handleOf } from '../../lib/api/map/public/cluster-map.ts';
 import { JobQueue, jobMetrics } from '../../lib/embedding/adapters/jobs.ts';
 import { RingletStore } from '../../lib/embedding/adapters/keyv.ts';
 import { RingletLevel } from '../../lib/embedding/adapters/level.ts';
 import { SessionStore } from '../../lib/embedding/adapters/session.ts';
 import { Cluster, string } from '../../lib/index.ts';
+import { handleOf } from '../../lib/maps/api/public/cluster-map.ts';
 import { serve } from '../../lib/testing/serve/serve.ts';
 import { within } from '../helpers/runner/ask-until.ts';
 import { nextWarning } from '../helpers/runner/next-warning.ts';

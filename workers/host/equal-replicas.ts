@@ -1,6 +1,6 @@
 /**
  * Compares the Merkle roots with which the nodes of a restored backup have started. If all replicas
- * are equal, no write is in doubt (`lib/sequencer/recovery/in-doubt-writes.ts`), although the sequencer was
+ * are equal, no write is in doubt (`lib/maps/sequencer/recovery/in-doubt-writes.ts`), although the sequencer was
  * running when the backup was taken.
  *
  * Invariant: the result is derived from the stores that were opened, and is never saved. It therefore

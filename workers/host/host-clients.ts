@@ -7,7 +7,7 @@
  */
 
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
-import type { SharedMemory } from '../../lib/api/client/direct-reads.ts';
+import type { SharedMemory } from '../../lib/client/direct-reads.ts';
 import {
   type ActorAddress,
   ADDRESS_MAX,
@@ -20,7 +20,7 @@ import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 import type { NetworkCommand } from '../../lib/core/network/rules.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
-import type { OwnItems } from '../../lib/map-contract/store/item-access.ts';
+import type { OwnItems } from '../../lib/maps/contract/store/item-access.ts';
 import { hostTime } from '../system/host-time.ts';
 import { randomNumber } from '../system/random.ts';
 import { releaseName } from '../system/release.ts';

@@ -2,7 +2,7 @@
  * Distributes simulated link faults, the zones of nodes and message observers to all threads, and
  * reapplies them to a thread that restarts.
  */
-import type { HostReadCaches } from '../../lib/api/client/host-read-caches.ts';
+import type { HostReadCaches } from '../../lib/client/host-read-caches.ts';
 import { queueMicrotask } from '../../lib/core/base/time.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import { Network, type NodeZones } from '../../lib/core/network/network.ts';

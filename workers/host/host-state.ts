@@ -2,7 +2,7 @@
  * The shared state of a host: its lifecycle phase (opening, open or closed), and the status of each
  * of its nodes, including those that are down.
  */
-import type { HostReadCaches } from '../../lib/api/client/host-read-caches.ts';
+import type { HostReadCaches } from '../../lib/client/host-read-caches.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import { RingletError } from '../../lib/core/errors.ts';

@@ -7,12 +7,12 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import fs from 'node:fs';
 import { availableParallelism } from 'node:os';
-import type { Client } from '../../lib/api/client/client.ts';
-import { WriteQueue } from '../../lib/api/client/write-queue.ts';
-import type { ClusterEnvironment, ClusterItems } from '../../lib/api/cluster/cluster.ts';
-import type { CommitQueue } from '../../lib/api/cluster/ring/ring-commit.ts';
-import type { TraceRecorder } from '../../lib/api/cluster/tracing.ts';
-import { warmUp } from '../../lib/api/cluster/warm-up.ts';
+import type { Client } from '../../lib/client/client.ts';
+import { WriteQueue } from '../../lib/client/write-queue.ts';
+import type { ClusterEnvironment, ClusterItems } from '../../lib/cluster/cluster.ts';
+import type { CommitQueue } from '../../lib/cluster/ring/ring-commit.ts';
+import type { TraceRecorder } from '../../lib/cluster/tracing.ts';
+import { warmUp } from '../../lib/cluster/warm-up.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
 import { withStrictMode } from '../../lib/core/base/suspicious-call.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
@@ -26,7 +26,7 @@ import { initialMembership } from '../../lib/core/ring/membership.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import { membersAfter } from '../../lib/core/ring/ring-change.ts';
 import type { ClusterHost, HostEvent } from '../../lib/core/runtime/host.ts';
-import type { OwnItems } from '../../lib/map-contract/store/item-access.ts';
+import type { OwnItems } from '../../lib/maps/contract/store/item-access.ts';
 import { foundingRing } from '../directory/cluster-file.ts';
 import {
   type DataDirectory,

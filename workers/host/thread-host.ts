@@ -22,9 +22,9 @@
  */
 
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
-import { HostReadCaches } from '../../lib/api/client/host-read-caches.ts';
-import type { NodeStatus } from '../../lib/api/client/node-health.ts';
-import { CommitQueue } from '../../lib/api/cluster/ring/ring-commit.ts';
+import { HostReadCaches } from '../../lib/client/host-read-caches.ts';
+import type { NodeStatus } from '../../lib/client/node-health.ts';
+import { CommitQueue } from '../../lib/cluster/ring/ring-commit.ts';
 import type { ActorAddress, PartitionId } from '../../lib/core/base/address.ts';
 import { invalidOption, isNumber } from '../../lib/core/base/check.ts';
 import { sumMemoryUse } from '../../lib/core/base/memory-use.ts';

@@ -7,7 +7,7 @@
  */
 import { setImmediate } from 'node:timers/promises';
 import type Database from 'better-sqlite3';
-import { type IndexState, indexStateOf } from '../../lib/api/cluster/failed-indexes.ts';
+import { type IndexState, indexStateOf } from '../../lib/cluster/failed-indexes.ts';
 import {
   INDEXED_PREFIX,
   type PartitionId,
@@ -26,7 +26,7 @@ import {
 } from '../../lib/core/store/keyspace-id.ts';
 import { CORRUPT, type StoreEntry } from '../../lib/core/store/partition-store.ts';
 import { isRemoval } from '../../lib/core/store/removal-marker.ts';
-import { findItem } from '../../lib/map-contract/format/item.ts';
+import { findItem } from '../../lib/maps/contract/format/item.ts';
 import { LegacyReader } from '../store/legacy/legacy-reader.ts';
 import { checkPages } from '../store/store-file.ts';
 import { formatOf, MANIFEST_FORMAT_VERSION } from '../store/store-format.ts';

@@ -13,7 +13,7 @@
 
 import fs from 'node:fs';
 import path from 'node:path';
-import { type ClusterRingChange, describeRing } from '../../lib/api/cluster/ring/ring-status.ts';
+import { type ClusterRingChange, describeRing } from '../../lib/cluster/ring/ring-status.ts';
 import type { PartitionId } from '../../lib/core/base/address.ts';
 import type { Durability } from '../../lib/core/config/durability.ts';
 import { isRingletError, messageOf, quote } from '../../lib/core/errors.ts';

@@ -4,7 +4,7 @@
  */
 
 import { walkOutlines } from '../../actors/replica/record-walk.ts';
-import { keyAfterPrefix } from '../../lib/api/bucket/scan.ts';
+import { keyAfterPrefix } from '../../lib/client/bucket/scan.ts';
 import {
   INDEXED_PREFIX,
   INTENT_PREFIX,
@@ -20,9 +20,9 @@ import { publicItemKey, publicKey } from '../../lib/core/base/key.ts';
 import { partitionOf } from '../../lib/core/ring/ring.ts';
 import { isSingleKey } from '../../lib/core/store/gaps.ts';
 import { unconfirmedOf } from '../../lib/core/store/unconfirmed.ts';
-import { findItem } from '../../lib/map-contract/format/item.ts';
-import type { MapIndex } from '../../lib/map-contract/format/map-index.ts';
-import { decodeDefinitions } from '../../lib/map-contract/format/stored-definitions.ts';
+import { findItem } from '../../lib/maps/contract/format/item.ts';
+import type { MapIndex } from '../../lib/maps/contract/format/map-index.ts';
+import { decodeDefinitions } from '../../lib/maps/contract/format/stored-definitions.ts';
 import { partitionsOf, type StoreSet, survivorOf } from '../../lib/recovery/store-set.ts';
 import { type ClusterFile, ringOf } from '../directory/cluster-file.ts';
 import type { LostRange } from './lost-keys.ts';

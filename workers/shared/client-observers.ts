@@ -4,8 +4,8 @@
  *
  * Invariant: a client's observers end when it disconnects, because they can disable the read caches.
  */
-import type { Observation } from '../../lib/api/cluster/trace-spans.ts';
-import { TraceRecorder, Tracing } from '../../lib/api/cluster/tracing.ts';
+import type { Observation } from '../../lib/cluster/trace-spans.ts';
+import { TraceRecorder, Tracing } from '../../lib/cluster/tracing.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 import type { ThreadHost } from '../host/thread-host.ts';
 import { hostTime } from '../system/host-time.ts';

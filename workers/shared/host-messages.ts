@@ -5,7 +5,7 @@
  * encoding must not change.
  */
 
-import type { Observation } from '../../lib/api/cluster/trace-spans.ts';
+import type { Observation } from '../../lib/cluster/trace-spans.ts';
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import type { VerdictFilter } from '../../lib/core/network/observers.ts';
 import type { RingMember } from '../../lib/core/ring/ring.ts';

@@ -7,8 +7,8 @@
 import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
 import { messageOf, quote } from '../../lib/core/errors.ts';
 import type { HostCloseOptions } from '../../lib/core/runtime/host.ts';
-import type { OwnItems } from '../../lib/map-contract/store/item-access.ts';
-import { cacheSettingsOf, openItems } from '../../lib/sequencer/access/open-items.ts';
+import type { OwnItems } from '../../lib/maps/contract/store/item-access.ts';
+import { cacheSettingsOf, openItems } from '../../lib/maps/sequencer/access/open-items.ts';
 import { type DataDirectory, openDataDirectory } from '../directory/data-directory.ts';
 import { awaitOwnerExits } from '../directory/hold-cluster.ts';
 import { watchForIdleness } from '../host/forgotten-close.ts';

@@ -27,8 +27,8 @@
  */
 
 import fs from 'node:fs';
-import type { RequestSettings } from '../../lib/api/client/client.ts';
-import { closedError } from '../../lib/api/client/request-errors.ts';
+import type { RequestSettings } from '../../lib/client/client.ts';
+import { closedError } from '../../lib/client/request-errors.ts';
 import { addAbortListener, removeAbortListener } from '../../lib/core/base/abort-listeners.ts';
 import { type Backoff, backoffMs } from '../../lib/core/base/backoff.ts';
 import { callName } from '../../lib/core/base/check.ts';
@@ -47,7 +47,7 @@ import {
   RingletError,
 } from '../../lib/core/errors.ts';
 import type { HostCloseOptions, HostEvent } from '../../lib/core/runtime/host.ts';
-import type { ItemAccess } from '../../lib/map-contract/store/item-access.ts';
+import type { ItemAccess } from '../../lib/maps/contract/store/item-access.ts';
 import { probeCluster } from '../directory/cluster-search.ts';
 import { findOwner, findSharing, lockedError } from '../directory/directory-lock.ts';
 import { checkName, isWritable, prepareDirectory } from '../directory/directory-names.ts';

@@ -4,7 +4,7 @@
  * the host pushes.
  */
 import path from 'node:path';
-import { CommitQueue } from '../../lib/api/cluster/ring/ring-commit.ts';
+import { CommitQueue } from '../../lib/cluster/ring/ring-commit.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { isBytes } from '../../lib/core/base/bytes.ts';
 import { readOptions } from '../../lib/core/base/check.ts';

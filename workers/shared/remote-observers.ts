@@ -5,8 +5,8 @@
  * Invariant: the time of an event is converted to this process's clock, and is never earlier than
  * the request that caused it. Traces depend on that order.
  */
-import type { Observation } from '../../lib/api/cluster/trace-spans.ts';
-import type { TraceRecorder } from '../../lib/api/cluster/tracing.ts';
+import type { Observation } from '../../lib/cluster/trace-spans.ts';
+import type { TraceRecorder } from '../../lib/cluster/tracing.ts';
 import type { VerdictEvent, VerdictFilter } from '../../lib/core/network/observers.ts';
 import { hostTime } from '../system/host-time.ts';
 import type { HostNotification, ObserverMethods } from './host-messages.ts';

@@ -5,8 +5,8 @@
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
-import type { Client, ClientTracer } from '../../lib/api/client/client.ts';
-import type { TraceRecorder, TraceScope } from '../../lib/api/cluster/tracing.ts';
+import type { Client, ClientTracer } from '../../lib/client/client.ts';
+import type { TraceRecorder, TraceScope } from '../../lib/cluster/tracing.ts';
 import { tracesIn } from '../../lib/core/base/steps.ts';
 
 const scope = new AsyncLocalStorage<TraceRecorder>();

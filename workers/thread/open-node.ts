@@ -1,6 +1,6 @@
 /** Opens a node's store and creates the node actor on top of it. */
 import { Node } from '../../actors/node.ts';
-import { memoryOf } from '../../lib/api/client/host-read-caches.ts';
+import { memoryOf } from '../../lib/client/host-read-caches.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
 import type { Prng } from '../../lib/core/base/prng.ts';

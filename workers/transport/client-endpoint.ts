@@ -5,8 +5,8 @@
  * Requests that are made in one iteration of the event loop are batched into one frame per thread.
  */
 
-import { Client, type ClientLink } from '../../lib/api/client/client.ts';
-import { DirectReads } from '../../lib/api/client/direct-reads.ts';
+import { Client, type ClientLink } from '../../lib/client/client.ts';
+import { DirectReads } from '../../lib/client/direct-reads.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';

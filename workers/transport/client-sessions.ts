@@ -3,8 +3,8 @@
  *
  * Invariant: a client can use only its own sessions, and they end when it disconnects.
  */
-import type { RequestSettings } from '../../lib/api/client/request.ts';
-import type { IsolationAccess } from '../../lib/map-contract/store/isolation-access.ts';
+import type { RequestSettings } from '../../lib/client/request.ts';
+import type { IsolationAccess } from '../../lib/maps/contract/store/isolation-access.ts';
 
 /** No session has this number. */
 const UNKNOWN_SESSION = -1;

@@ -3,7 +3,7 @@
  * one host together. A busy client regularly sends a marker, to which the host responds with the number of busy clients.
  */
 import type { HostTime } from '../../lib/core/base/time.ts';
-import type { SharedHost } from '../../lib/map-contract/admission/call-window.ts';
+import type { SharedHost } from '../../lib/maps/contract/admission/call-window.ts';
 import { hostTime, setImmediate } from '../system/host-time.ts';
 
 const INTERVAL_MS = 50;

@@ -5,23 +5,23 @@
  *
  * After a change to this file, raise `PROTOCOL` in `workers/system/release.ts`.
  */
-import type { RequestSettings } from '../../lib/api/client/request.ts';
+import type { RequestSettings } from '../../lib/client/request.ts';
 import { decodeWrites, encodeWrites } from '../../lib/core/clock/intent-writes.ts';
 import { binaryString, flag, optional, varint } from '../../lib/core/protocol/field-types.ts';
 import type { FieldType } from '../../lib/core/protocol/layout.ts';
-import type { ItemLocation, LocatedWrite } from '../../lib/map-contract/format/item.ts';
-import type { Indexer } from '../../lib/map-contract/format/value-indexer.ts';
-import type { IndexAccess } from '../../lib/map-contract/store/index-access.ts';
+import type { ItemLocation, LocatedWrite } from '../../lib/maps/contract/format/item.ts';
+import type { Indexer } from '../../lib/maps/contract/format/value-indexer.ts';
+import type { IndexAccess } from '../../lib/maps/contract/store/index-access.ts';
 import type {
   FollowedCommits,
   IsolationAccess,
   Progress,
   SnapshotRequest,
-} from '../../lib/map-contract/store/isolation-access.ts';
-import type { ItemAccess } from '../../lib/map-contract/store/item-access.ts';
-import type { Decide, NewValue } from '../../lib/map-contract/store/item-change.ts';
-import type { PlannedWrite } from '../../lib/map-contract/store/many-writes.ts';
-import { type Service, serviceCodec } from '../../lib/map-contract/store/services.ts';
+} from '../../lib/maps/contract/store/isolation-access.ts';
+import type { ItemAccess } from '../../lib/maps/contract/store/item-access.ts';
+import type { Decide, NewValue } from '../../lib/maps/contract/store/item-change.ts';
+import type { PlannedWrite } from '../../lib/maps/contract/store/many-writes.ts';
+import { type Service, serviceCodec } from '../../lib/maps/contract/store/services.ts';
 import { checked, constant, fields, list, milliseconds, omissible, packed } from './formats.ts';
 import { type CallName, type Proposal, type SentValue, TIMEOUT_MS_MAX } from './item-messages.ts';
 import type { RequestCallbacks } from './request-callbacks.ts';

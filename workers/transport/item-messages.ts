@@ -3,15 +3,15 @@
  * and the cluster's thread (`item-server.ts`). `item-formats.ts` defines their encoding.
  */
 
-import type { Constraint, RemovalCause } from '../../lib/api/client/request.ts';
+import type { Constraint, RemovalCause } from '../../lib/client/request.ts';
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import type { Replication } from '../../lib/core/config/replication.ts';
-import type { Item } from '../../lib/map-contract/format/item.ts';
-import type { MapIndex } from '../../lib/map-contract/format/map-index.ts';
-import type { ItemEntries } from '../../lib/map-contract/format/value-indexer.ts';
-import type { StoredChange, WatchRequest } from '../../lib/map-contract/store/change-source.ts';
-import type { NewValue } from '../../lib/map-contract/store/item-change.ts';
-import type { SharedName } from '../../lib/map-contract/store/queue-maps.ts';
+import type { Item } from '../../lib/maps/contract/format/item.ts';
+import type { MapIndex } from '../../lib/maps/contract/format/map-index.ts';
+import type { ItemEntries } from '../../lib/maps/contract/format/value-indexer.ts';
+import type { StoredChange, WatchRequest } from '../../lib/maps/contract/store/change-source.ts';
+import type { NewValue } from '../../lib/maps/contract/store/item-change.ts';
+import type { SharedName } from '../../lib/maps/contract/store/queue-maps.ts';
 
 /** A request to the sequencer. The type of `body` depends on the method. */
 export interface ItemRequest<Body = unknown> {

@@ -3,7 +3,7 @@
  * have imported its module, and should not pay for loading it unless it can have remote clients.
  */
 import { invalidOption } from '../../lib/core/base/check.ts';
-import type { Service } from '../../lib/map-contract/store/services.ts';
+import type { Service } from '../../lib/maps/contract/store/services.ts';
 
 const loaders = new Map<string, () => Promise<Service>>();
 const loaded = new Map<string, Promise<Service>>();

@@ -1,15 +1,15 @@
 /** One request of a remote client, with the proxies through which the sequencer calls that client's functions. */
-import type { RequestSettings } from '../../lib/api/client/request.ts';
-import { closedError } from '../../lib/api/client/request-errors.ts';
+import type { RequestSettings } from '../../lib/client/request.ts';
+import { closedError } from '../../lib/client/request-errors.ts';
 import { equalBytes } from '../../lib/core/base/bytes.ts';
 import { callName } from '../../lib/core/base/check.ts';
 import { EMPTY_VECTOR } from '../../lib/core/clock/version-vector.ts';
 import { abortError, RingletError } from '../../lib/core/errors.ts';
-import type { ItemLocation } from '../../lib/map-contract/format/item.ts';
-import type { Indexer } from '../../lib/map-contract/format/value-indexer.ts';
-import type { ItemAccess } from '../../lib/map-contract/store/item-access.ts';
-import type { Decide, Decision, NewValue } from '../../lib/map-contract/store/item-change.ts';
-import type { PlannedWrite } from '../../lib/map-contract/store/many-writes.ts';
+import type { ItemLocation } from '../../lib/maps/contract/format/item.ts';
+import type { Indexer } from '../../lib/maps/contract/format/value-indexer.ts';
+import type { ItemAccess } from '../../lib/maps/contract/store/item-access.ts';
+import type { Decide, Decision, NewValue } from '../../lib/maps/contract/store/item-change.ts';
+import type { PlannedWrite } from '../../lib/maps/contract/store/many-writes.ts';
 import { hostTime } from '../system/host-time.ts';
 import type { CallPort } from './call-port.ts';
 import type { ClientSessions } from './client-sessions.ts';

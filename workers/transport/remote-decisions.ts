@@ -10,10 +10,10 @@
  * 2. Only the result of a callback's last run is used, because the client reports that result.
  */
 
-import { isExpiring, willExpire } from '../../lib/api/map/format/kept-expiry.ts';
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import { equalBytes } from '../../lib/core/base/bytes.ts';
-import type { Item, ItemLocation } from '../../lib/map-contract/format/item.ts';
+import { isExpiring, willExpire } from '../../lib/maps/api/format/kept-expiry.ts';
+import type { Item, ItemLocation } from '../../lib/maps/contract/format/item.ts';
 import type { CallPort } from './call-port.ts';
 import { checkValid } from './formats.ts';
 import {

@@ -14,32 +14,32 @@
  *    The watch therefore reports every change that a later read does not see.
  */
 
-import type { Client, RequestSettings } from '../../lib/api/client/client.ts';
-import { closedError } from '../../lib/api/client/request-errors.ts';
+import type { Client, RequestSettings } from '../../lib/client/client.ts';
+import { closedError } from '../../lib/client/request-errors.ts';
 import { callName } from '../../lib/core/base/check.ts';
 import { reportSuspicious, withStrictMode } from '../../lib/core/base/suspicious-call.ts';
 import { withYield } from '../../lib/core/base/yielding-calls.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import { abortError, isRingletError, RingletError, withCaller } from '../../lib/core/errors.ts';
-import type { ItemLocation } from '../../lib/map-contract/format/item.ts';
+import type { ItemLocation } from '../../lib/maps/contract/format/item.ts';
 import {
   type FoundItem,
   findItem,
   hasExpired,
   type Item,
   itemAt,
-} from '../../lib/map-contract/format/item.ts';
-import { stampOf } from '../../lib/map-contract/format/stamp-counters.ts';
-import { unlessWritten } from '../../lib/map-contract/reads/named-items.ts';
-import type { ChangeSource } from '../../lib/map-contract/store/change-source.ts';
-import type { IndexAccess } from '../../lib/map-contract/store/index-access.ts';
-import type { IsolationAccess } from '../../lib/map-contract/store/isolation-access.ts';
-import type { ItemAccess } from '../../lib/map-contract/store/item-access.ts';
-import type { NewValue } from '../../lib/map-contract/store/item-change.ts';
-import type { ListRequest, ShortListing } from '../../lib/map-contract/store/listing.ts';
-import { BULK_PART, type PlannedWrite } from '../../lib/map-contract/store/many-writes.ts';
-import { reportSharedName } from '../../lib/map-contract/store/queue-maps.ts';
-import type { CallService } from '../../lib/map-contract/store/services.ts';
+} from '../../lib/maps/contract/format/item.ts';
+import { stampOf } from '../../lib/maps/contract/format/stamp-counters.ts';
+import { unlessWritten } from '../../lib/maps/contract/reads/named-items.ts';
+import type { ChangeSource } from '../../lib/maps/contract/store/change-source.ts';
+import type { IndexAccess } from '../../lib/maps/contract/store/index-access.ts';
+import type { IsolationAccess } from '../../lib/maps/contract/store/isolation-access.ts';
+import type { ItemAccess } from '../../lib/maps/contract/store/item-access.ts';
+import type { NewValue } from '../../lib/maps/contract/store/item-change.ts';
+import type { ListRequest, ShortListing } from '../../lib/maps/contract/store/listing.ts';
+import { BULK_PART, type PlannedWrite } from '../../lib/maps/contract/store/many-writes.ts';
+import { reportSharedName } from '../../lib/maps/contract/store/queue-maps.ts';
+import type { CallService } from '../../lib/maps/contract/store/services.ts';
 import { hostTime } from '../system/host-time.ts';
 import { ClientCache } from './cache/client-cache.ts';
 import { StampReader } from './cache/stamp-file.ts';

@@ -3,13 +3,13 @@
  * the callback of a change, and the indexers, which need the map's codec.
  */
 
-import type { Constraint } from '../../lib/api/client/request.ts';
-import { isExpiring, willExpire } from '../../lib/api/map/format/kept-expiry.ts';
+import type { Constraint } from '../../lib/client/request.ts';
 import { copyBytes } from '../../lib/core/base/bytes.ts';
-import type { Item, ItemLocation } from '../../lib/map-contract/format/item.ts';
-import type { Indexer } from '../../lib/map-contract/format/value-indexer.ts';
-import { isDefaultIndexer } from '../../lib/map-contract/format/value-indexer.ts';
-import type { Decide, Decision, NewValue } from '../../lib/map-contract/store/item-change.ts';
+import { isExpiring, willExpire } from '../../lib/maps/api/format/kept-expiry.ts';
+import type { Item, ItemLocation } from '../../lib/maps/contract/format/item.ts';
+import type { Indexer } from '../../lib/maps/contract/format/value-indexer.ts';
+import { isDefaultIndexer } from '../../lib/maps/contract/format/value-indexer.ts';
+import type { Decide, Decision, NewValue } from '../../lib/maps/contract/store/item-change.ts';
 import { hostTime } from '../system/host-time.ts';
 import type { Proposal, SentDecision, SentValue } from './item-messages.ts';
 

@@ -4,7 +4,7 @@
  * that fail immediately have the opposite effect, so successful ones also have their own histogram.
  */
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
-import { type ClientOperation, kindOfMapCall } from '../../lib/api/client/client-link.ts';
+import { type ClientOperation, kindOfMapCall } from '../../lib/client/client-link.ts';
 
 /** The measured kinds of requests. A delete counts as a put. */
 export const measuredOperations = ['get', 'put'] as const;

@@ -4,7 +4,7 @@
  * Invariant: whatever a client sends is validated here. The sequencer trusts its input, so an invalid request
  * could crash the host process.
  */
-import { keyAfterPrefix } from '../../lib/api/bucket/scan.ts';
+import { keyAfterPrefix } from '../../lib/client/bucket/scan.ts';
 import {
   INDEXED_PREFIX,
   INTENT_PREFIX,
@@ -26,22 +26,25 @@ import {
   varint,
 } from '../../lib/core/protocol/field-types.ts';
 import type { FieldType } from '../../lib/core/protocol/layout.ts';
-import type { Item, ItemLocation, ItemState } from '../../lib/map-contract/format/item.ts';
+import type { Item, ItemLocation, ItemState } from '../../lib/maps/contract/format/item.ts';
 import type {
   EntryRange,
   KeyRange,
   SelectedEntries,
-} from '../../lib/map-contract/format/key-ranges.ts';
-import type { WatchRequest } from '../../lib/map-contract/store/change-source.ts';
-import { LOOKUP_COUNT_MAX } from '../../lib/map-contract/store/host-access.ts';
-import type { EntrySelection } from '../../lib/map-contract/store/index-access.ts';
-import type { CountedRange, ExpiringRange } from '../../lib/map-contract/store/isolation-access.ts';
+} from '../../lib/maps/contract/format/key-ranges.ts';
+import type { WatchRequest } from '../../lib/maps/contract/store/change-source.ts';
+import { LOOKUP_COUNT_MAX } from '../../lib/maps/contract/store/host-access.ts';
+import type { EntrySelection } from '../../lib/maps/contract/store/index-access.ts';
+import type {
+  CountedRange,
+  ExpiringRange,
+} from '../../lib/maps/contract/store/isolation-access.ts';
 import type {
   ListedKey,
   ListRequest,
   LocatedEntry,
   ShortListing,
-} from '../../lib/map-contract/store/listing.ts';
+} from '../../lib/maps/contract/store/listing.ts';
 import {
   checked,
   checkValid,

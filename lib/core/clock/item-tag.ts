@@ -1,6 +1,6 @@
 /**
  * The tag byte that marks deleted items in the records of maps, indexes and transactions. In these
- * records, a delete is stored as an expired value (`lib/map-contract/format/item.ts`). Because of clock skew,
+ * records, a delete is stored as an expired value (`lib/maps/contract/format/item.ts`). Because of clock skew,
  * nodes treat a value as expired only a minute after its expiry time. The tag lets them recognize a
  * delete immediately.
  */

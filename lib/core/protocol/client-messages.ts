@@ -340,7 +340,7 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
 });
 
 /**
- * The outcome of a write. `putError` in `lib/api/client/request-errors.ts` defines which failures
+ * The outcome of a write. `putError` in `lib/client/request-errors.ts` defines which failures
  * are definite. `moved` means that the node is no longer a replica node of the key, so the client
  * must retry on one that is. `replicas-full` is `quorum-unmet` after a node has reported a full disk.
  */

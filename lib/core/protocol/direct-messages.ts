@@ -1,6 +1,6 @@
 /**
  * The messages of direct writes, in which the sequencer's client sends the records of map items to
- * their replica nodes without a coordinator (see `lib/api/client/direct-writes.ts`).
+ * their replica nodes without a coordinator (see `lib/client/direct-writes.ts`).
  */
 import type { ActorAddress } from '../base/address.ts';
 import {

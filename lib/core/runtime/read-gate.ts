@@ -1,6 +1,6 @@
 /**
  * The read gate: the state that the host and the nodes publish in shared memory, from which clients
- * decide whether a request needs a coordinator (`lib/api/client/read-shortcuts.ts`). It shows which
+ * decide whether a request needs a coordinator (`lib/client/read-shortcuts.ts`). It shows which
  * nodes serve requests, which ring they read from, and for which partitions they hold hints.
  *
  * Invariant: each flag and state changes with one atomic operation, so a thread that dies cannot

@@ -1,7 +1,8 @@
 /** The storage behind the Keyv adapter, which is either a bucket or a map. */
-import { environmentOf, policyOfBucket } from '../../api/map/internal.ts';
+
 import { string } from '../../core/base/codecs.ts';
 import type { BucketSource, MapStore } from '../../index.ts';
+import { environmentOf, policyOfBucket } from '../../maps/api/internal.ts';
 import type { AdapterStorage } from './foreign-values.ts';
 import { deleteRange, lastValues } from './last-values.ts';
 

@@ -2,13 +2,14 @@
  * The entry point `ringlet/keyv`: a storage adapter for Keyv and its fork `@keyvhq/core`. It
  * imports neither package.
  */
-import { checkDeferredWrite, detectDeferredWrites, startWrite } from '../../api/map/internal.ts';
+
 import { checkBoolean, invalidOption, noOptions, readOptions } from '../../core/base/check.ts';
 import { requestEach } from '../../core/base/lists.ts';
 import { withYield } from '../../core/base/yielding-calls.ts';
 import { TTL_MS_MAX } from '../../core/config/durations.ts';
 import { indefinite, RingletError, typeName } from '../../core/errors.ts';
 import type { BucketSource, MapStore } from '../../index.ts';
+import { checkDeferredWrite, detectDeferredWrites, startWrite } from '../../maps/api/internal.ts';
 import { hasForeignValue, reportForeignValues } from './foreign-values.ts';
 import {
   formOf,

@@ -13,13 +13,13 @@ import {
   type AbstractIteratorOptions,
   AbstractLevel,
 } from 'abstract-level';
-import { policyOfBucket, startWrite } from '../../api/map/internal.ts';
 import { binaryStringOf } from '../../core/base/bytes.ts';
 import { invalidOption } from '../../core/base/check.ts';
 import { bytes } from '../../core/base/codecs.ts';
 import type { Key } from '../../core/base/key.ts';
 import { reportSuspicious } from '../../core/base/suspicious-call.ts';
 import type { Bucket, BucketSource, ListedKey, ScanOptions } from '../../index.ts';
+import { policyOfBucket, startWrite } from '../../maps/api/internal.ts';
 import { hasForeignValue, reportForeignValues } from './foreign-values.ts';
 import { deleteRange, lastValues, writeAll } from './last-values.ts';
 

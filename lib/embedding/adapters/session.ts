@@ -10,7 +10,6 @@
 import { EventEmitter } from 'node:events';
 import type { Store } from 'express-session';
 import { hostTime } from '../../../workers/system/host-time.ts';
-import { environmentOf, startWrite } from '../../api/map/internal.ts';
 import { invalidOption, noOptions, readOptions } from '../../core/base/check.ts';
 import { valueTooLarge } from '../../core/base/codec.ts';
 import { rejectRestriction } from '../../core/base/ignored-arguments.ts';
@@ -18,6 +17,7 @@ import { parsePlainJson } from '../../core/base/json-marks.ts';
 import { requestEach } from '../../core/base/lists.ts';
 import { isRingletError, messageOf, RingletError } from '../../core/errors.ts';
 import type { ClusterMap, MapStore } from '../../index.ts';
+import { environmentOf, startWrite } from '../../maps/api/internal.ts';
 import { reportForeignValues } from './foreign-values.ts';
 
 /** A session as the store holds it: the cookie's attributes, plus your application's fields. */

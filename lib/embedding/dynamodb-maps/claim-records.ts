@@ -18,8 +18,8 @@
  *    again, and a delayed request cannot apply a write that was reported as rejected.
  */
 
-import { keyAfterPrefix } from '../../api/bucket/scan.ts';
-import type { RequestSettings } from '../../api/client/client.ts';
+import { keyAfterPrefix } from '../../client/bucket/scan.ts';
+import type { RequestSettings } from '../../client/client.ts';
 import {
   indexPrefix,
   mapPrefix,
@@ -32,11 +32,11 @@ import { binaryStringOf, bytesOfBinaryString, NO_BYTES } from '../../core/base/b
 import { inBatches, inParallel } from '../../core/base/parallel.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import type { Ring } from '../../core/ring/ring.ts';
-import { entryPartition } from '../../map-contract/format/entry-keys.ts';
-import { isValueError } from '../../map-contract/format/index-failure.ts';
-import type { MapIndex } from '../../map-contract/format/map-index.ts';
-import { type Claim, claimsOf } from '../../map-contract/format/unique-values.ts';
-import type { Indexer } from '../../map-contract/format/value-indexer.ts';
+import { entryPartition } from '../../maps/contract/format/entry-keys.ts';
+import { isValueError } from '../../maps/contract/format/index-failure.ts';
+import type { MapIndex } from '../../maps/contract/format/map-index.ts';
+import { type Claim, claimsOf } from '../../maps/contract/format/unique-values.ts';
+import type { Indexer } from '../../maps/contract/format/value-indexer.ts';
 import { fits, NO_RECORD, type TableLocation, type TableRecord } from './table-format.ts';
 import type { RecordScan, TableLists } from './table-lists.ts';
 import type { TableRecords } from './table-records.ts';

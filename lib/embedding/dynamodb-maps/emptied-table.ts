@@ -11,17 +11,17 @@
  * 2. A table can contain items but no settings. `openTable` accepts it if the items are Ringlet's.
  */
 
-import { MapFormat } from '../../api/map/format/map-format.ts';
 import { splitRecordKey } from '../../core/base/address.ts';
 import { publicKey } from '../../core/base/key.ts';
 import { defaultLimits } from '../../core/config/limits.ts';
+import { MapFormat } from '../../maps/api/format/map-format.ts';
 import {
   asIncomplete,
   type DeclaredIndexes,
   isSameDefinition,
   type MapIndex,
   withIndexes,
-} from '../../map-contract/format/map-index.ts';
+} from '../../maps/contract/format/map-index.ts';
 import { type Attributes, createTableRing, isRecord, itemLocationOf } from './table-format.ts';
 
 /**

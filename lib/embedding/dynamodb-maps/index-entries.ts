@@ -19,21 +19,21 @@ import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { NO_BYTES } from '../../core/base/bytes.ts';
 import { asDefinite } from '../../core/errors.ts';
 import type { Ring } from '../../core/ring/ring.ts';
-import { entryLocations } from '../../map-contract/format/entry-keys.ts';
+import { entryLocations } from '../../maps/contract/format/entry-keys.ts';
 import {
   failuresOfWrite,
   findFailures,
   type IndexProbe,
   missingCodecError,
-} from '../../map-contract/format/index-failure.ts';
-import type { ItemLocation } from '../../map-contract/format/item.ts';
+} from '../../maps/contract/format/index-failure.ts';
+import type { ItemLocation } from '../../maps/contract/format/item.ts';
 import {
   type FailedIndex,
   indexesExcept,
   type MapIndex,
   withFailures,
-} from '../../map-contract/format/map-index.ts';
-import type { Indexer } from '../../map-contract/format/value-indexer.ts';
+} from '../../maps/contract/format/map-index.ts';
+import type { Indexer } from '../../maps/contract/format/value-indexer.ts';
 import { type ClaimRecords, uniqueValuesOf } from './claim-records.ts';
 import type { MapCatalog } from './map-catalog.ts';
 import { checkFits, fits, REQUEST_MS_MAX, type TableRecord } from './table-format.ts';

@@ -9,18 +9,18 @@
  */
 
 import { hostTime } from '../../../workers/system/host-time.ts';
-import { keyAfterPrefix } from '../../api/bucket/scan.ts';
-import type { Constraint } from '../../api/client/request.ts';
+import { keyAfterPrefix } from '../../client/bucket/scan.ts';
+import type { Constraint } from '../../client/request.ts';
 import { INDEXED_PREFIX, type PartitionId, type RecordKey } from '../../core/base/address.ts';
 import { KeyQueue } from '../../core/base/key-queue.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { asDefinite } from '../../core/errors.ts';
-import { isQueueIndex } from '../../map-contract/format/internal-indexes.ts';
-import type { ItemLocation } from '../../map-contract/format/item.ts';
-import { type DeclaredIndexes, hasUniqueIndex } from '../../map-contract/format/map-index.ts';
-import { IndexRemovals, isInForce } from '../../map-contract/store/constraints.ts';
-import type { ItemScan } from '../../map-contract/store/item-reads.ts';
-import { withoutQueueSuffix } from '../../map-contract/store/queue-maps.ts';
+import { isQueueIndex } from '../../maps/contract/format/internal-indexes.ts';
+import type { ItemLocation } from '../../maps/contract/format/item.ts';
+import { type DeclaredIndexes, hasUniqueIndex } from '../../maps/contract/format/map-index.ts';
+import { IndexRemovals, isInForce } from '../../maps/contract/store/constraints.ts';
+import type { ItemScan } from '../../maps/contract/store/item-reads.ts';
+import { withoutQueueSuffix } from '../../maps/contract/store/queue-maps.ts';
 import { mergeRecords } from './emptied-table.ts';
 import { uniqueUnsupportedError } from './table-errors.ts';
 import {

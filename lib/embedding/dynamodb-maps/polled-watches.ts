@@ -11,13 +11,13 @@
  */
 
 import { hostTime } from '../../../workers/system/host-time.ts';
-import type { RequestSettings } from '../../api/client/client.ts';
+import type { RequestSettings } from '../../client/client.ts';
 import type { RecordKey } from '../../core/base/address.ts';
 import { FailureStreak } from '../../core/base/failure-streak.ts';
 import { isTransient } from '../../core/base/transient.ts';
-import type { Item } from '../../map-contract/format/item.ts';
-import { ChangeQueue } from '../../map-contract/store/change-queue.ts';
-import type { ChangeSource, WatchRequest } from '../../map-contract/store/change-source.ts';
+import type { Item } from '../../maps/contract/format/item.ts';
+import { ChangeQueue } from '../../maps/contract/store/change-queue.ts';
+import type { ChangeSource, WatchRequest } from '../../maps/contract/store/change-source.ts';
 import { NO_RECORD, recordAsItem } from './table-format.ts';
 import type { TableLists } from './table-lists.ts';
 import type { RecordWrite } from './table-records.ts';

@@ -10,7 +10,7 @@ import { hostTime } from '../../../workers/system/host-time.ts';
 import type { RecordKey } from '../../core/base/address.ts';
 import { inParallel } from '../../core/base/parallel.ts';
 import { RingletError } from '../../core/errors.ts';
-import type { ItemLocation } from '../../map-contract/format/item.ts';
+import type { ItemLocation } from '../../maps/contract/format/item.ts';
 import { rejectionOf, rewatchAdvice } from './table-errors.ts';
 import {
   type Attributes,

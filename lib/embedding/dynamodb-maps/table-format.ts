@@ -37,7 +37,7 @@ import { publicKey } from '../../core/base/key.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { RingletError } from '../../core/errors.ts';
 import { createMembers, createRing, type Ring } from '../../core/ring/ring.ts';
-import type { Item, ItemLocation, ItemValue } from '../../map-contract/format/item.ts';
+import type { Item, ItemLocation, ItemValue } from '../../maps/contract/format/item.ts';
 
 export const FORMAT_VERSION = 4;
 

@@ -7,10 +7,10 @@
  * (see `TableItems.catchUp`).
  */
 
-import type { RequestSettings } from '../../api/client/client.ts';
+import type { RequestSettings } from '../../client/client.ts';
 import { splitRecordKey } from '../../core/base/address.ts';
 import { isTransient } from '../../core/base/transient.ts';
-import type { ItemLocation } from '../../map-contract/format/item.ts';
+import type { ItemLocation } from '../../maps/contract/format/item.ts';
 import {
   indexesNamed,
   listIndexes,
@@ -22,8 +22,8 @@ import {
   withIndexes,
   withoutIndex,
   withRebuiltIndex,
-} from '../../map-contract/format/map-index.ts';
-import type { IndexAccess } from '../../map-contract/store/index-access.ts';
+} from '../../maps/contract/format/map-index.ts';
+import type { IndexAccess } from '../../maps/contract/store/index-access.ts';
 import type { ClaimRecords } from './claim-records.ts';
 import type { IndexEntries } from './index-entries.ts';
 import { type MapCatalog, type MapRecord, NO_MAP } from './map-catalog.ts';

@@ -11,30 +11,30 @@
  * 3. One store's changes to an item are serialized.
  */
 import { hostTime } from '../../../workers/system/host-time.ts';
-import type { RequestSettings } from '../../api/client/client.ts';
+import type { RequestSettings } from '../../client/client.ts';
 import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { withOwnBuffer } from '../../core/base/bytes.ts';
 import { KeyQueue } from '../../core/base/key-queue.ts';
 import type { CallPolicy } from '../../core/base/suspicious-call.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { indefinite, isRingletError, RingletError } from '../../core/errors.ts';
-import { isQueueIndex } from '../../map-contract/format/internal-indexes.ts';
-import type { Item, ItemLocation } from '../../map-contract/format/item.ts';
-import { hasUniqueIndex, withUncheckedIndexes } from '../../map-contract/format/map-index.ts';
-import type { Indexer } from '../../map-contract/format/value-indexer.ts';
+import { isQueueIndex } from '../../maps/contract/format/internal-indexes.ts';
+import type { Item, ItemLocation } from '../../maps/contract/format/item.ts';
+import { hasUniqueIndex, withUncheckedIndexes } from '../../maps/contract/format/map-index.ts';
+import type { Indexer } from '../../maps/contract/format/value-indexer.ts';
 import {
   BULK_UPDATE,
   type Decide,
   type Decision,
   type NewValue,
-} from '../../map-contract/store/item-change.ts';
+} from '../../maps/contract/store/item-change.ts';
 import {
   type BulkWindow,
   type ItemWriter,
   type PlannedWrite,
   writeMany,
-} from '../../map-contract/store/many-writes.ts';
-import { checkQueueWrite, reportSharedName } from '../../map-contract/store/queue-maps.ts';
+} from '../../maps/contract/store/many-writes.ts';
+import { checkQueueWrite, reportSharedName } from '../../maps/contract/store/queue-maps.ts';
 import { type IndexEntries, NO_ENTRIES } from './index-entries.ts';
 import type { CachedMap, MapCatalog } from './map-catalog.ts';
 import { checkFits, NO_RECORD, recordAt, type TableRecord } from './table-format.ts';

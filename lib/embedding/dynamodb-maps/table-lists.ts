@@ -8,7 +8,7 @@ import {
   type QueryCommandOutput,
 } from '@aws-sdk/client-dynamodb';
 import { hostTime } from '../../../workers/system/host-time.ts';
-import type { RequestSettings } from '../../api/client/client.ts';
+import type { RequestSettings } from '../../client/client.ts';
 import {
   allPartitions,
   isBefore,
@@ -17,7 +17,7 @@ import {
 } from '../../core/base/address.ts';
 import { binaryStringOf, bytesOfBinaryString } from '../../core/base/bytes.ts';
 import { checkAborted } from '../../core/errors.ts';
-import type { ItemScan } from '../../map-contract/store/item-reads.ts';
+import type { ItemScan } from '../../maps/contract/store/item-reads.ts';
 import {
   type Attributes,
   KEY_PROJECTION,

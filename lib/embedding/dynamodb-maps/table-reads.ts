@@ -1,6 +1,6 @@
 /** Implements the reads and scans of maps in a DynamoDB table. */
 import { hostTime } from '../../../workers/system/host-time.ts';
-import type { RequestSettings } from '../../api/client/client.ts';
+import type { RequestSettings } from '../../client/client.ts';
 import { keyAfter, type RecordKey } from '../../core/base/address.ts';
 import { checkEach } from '../../core/base/lists.ts';
 import type {
@@ -8,7 +8,7 @@ import type {
   ItemReader,
   ItemReads,
   ItemScan,
-} from '../../map-contract/store/item-reads.ts';
+} from '../../maps/contract/store/item-reads.ts';
 import { keyOf, recordAt } from './table-format.ts';
 import type { TableLists } from './table-lists.ts';
 import type { TableRecords } from './table-records.ts';

@@ -25,7 +25,7 @@ import { binaryStringOf } from '../../core/base/bytes.ts';
 import { inParallel } from '../../core/base/parallel.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import { indefinite, RingletError } from '../../core/errors.ts';
-import type { ItemLocation, ItemValue } from '../../map-contract/format/item.ts';
+import type { ItemLocation, ItemValue } from '../../maps/contract/format/item.ts';
 import { wasApplied, withWrite } from './recent-writers.ts';
 import { rejectionOf, tableError } from './table-errors.ts';
 import {

@@ -12,7 +12,7 @@
  */
 
 import { clearTimeout, hostTime, setDeadline } from '../../../workers/system/host-time.ts';
-import type { RequestSettings } from '../../api/client/client.ts';
+import type { RequestSettings } from '../../client/client.ts';
 import { addAbortListener, removeAbortListener } from '../../core/base/abort-listeners.ts';
 import { backoffMs, type JitteredBackoff } from '../../core/base/backoff.ts';
 import { callName } from '../../core/base/check.ts';

@@ -8,19 +8,19 @@
  * happened between two reads is irrelevant, so an absent item may have been created and deleted meanwhile.
  */
 import { hostTime } from '../../../workers/system/host-time.ts';
-import type { RequestSettings } from '../../api/client/client.ts';
+import type { RequestSettings } from '../../client/client.ts';
 import { keyAfter, type RecordKey } from '../../core/base/address.ts';
 import { backoffMs, type JitteredBackoff } from '../../core/base/backoff.ts';
 import type { KeyQueue } from '../../core/base/key-queue.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import { RingletError } from '../../core/errors.ts';
-import type { Item, ItemLocation } from '../../map-contract/format/item.ts';
-import type { KeyRange } from '../../map-contract/format/key-ranges.ts';
-import type { ExpiringRange, SnapshotRequest } from '../../map-contract/store/isolation-access.ts';
-import { conflictError, expiredError } from '../../map-contract/store/isolation-errors.ts';
-import type { Decide } from '../../map-contract/store/item-change.ts';
-import type { PlannedWrite } from '../../map-contract/store/many-writes.ts';
-import type { SnapshotSource } from '../../map-contract/store/snapshot-source.ts';
+import type { Item, ItemLocation } from '../../maps/contract/format/item.ts';
+import type { KeyRange } from '../../maps/contract/format/key-ranges.ts';
+import type { ExpiringRange, SnapshotRequest } from '../../maps/contract/store/isolation-access.ts';
+import { conflictError, expiredError } from '../../maps/contract/store/isolation-errors.ts';
+import type { Decide } from '../../maps/contract/store/item-change.ts';
+import type { PlannedWrite } from '../../maps/contract/store/many-writes.ts';
+import type { SnapshotSource } from '../../maps/contract/store/snapshot-source.ts';
 import { checkFits, recordAt, type TableRecord } from './table-format.ts';
 import type { TableItems } from './table-items.ts';
 import { RECORD_COUNT_MAX, type RecordWrite, type TableRecords } from './table-records.ts';

@@ -6,9 +6,7 @@
 import { randomInt } from 'node:crypto';
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { hostTime } from '../../../workers/system/host-time.ts';
-import type { RequestSettings } from '../../api/client/client.ts';
-import type { ItemOptions } from '../../api/map/options/options.ts';
-import { MapAccess, type MapStore } from '../../api/map/transactions/map-access.ts';
+import type { RequestSettings } from '../../client/client.ts';
 import {
   INDEXED_PREFIX,
   keyAfter,
@@ -34,10 +32,12 @@ import { checkTimeout } from '../../core/config/durations.ts';
 import { defaultLimits } from '../../core/config/limits.ts';
 import { defaultReplication } from '../../core/config/replication.ts';
 import { codeOf, RingletError, withCaller } from '../../core/errors.ts';
-import type { ItemAccess } from '../../map-contract/store/item-access.ts';
-import type { ItemReads } from '../../map-contract/store/item-reads.ts';
-import type { QueueSupport, StoreEnvironment } from '../../map-contract/store/map-environment.ts';
-import { hostServices } from '../../map-contract/store/services.ts';
+import type { ItemOptions } from '../../maps/api/options/options.ts';
+import { MapAccess, type MapStore } from '../../maps/api/transactions/map-access.ts';
+import type { ItemAccess } from '../../maps/contract/store/item-access.ts';
+import type { ItemReads } from '../../maps/contract/store/item-reads.ts';
+import type { QueueSupport, StoreEnvironment } from '../../maps/contract/store/map-environment.ts';
+import { hostServices } from '../../maps/contract/store/services.ts';
 import { ClaimRecords } from './claim-records.ts';
 import { IndexEntries } from './index-entries.ts';
 import { catalogScan, MapCatalog } from './map-catalog.ts';

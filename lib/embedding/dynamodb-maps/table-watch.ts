@@ -9,8 +9,8 @@
 import { hostTime } from '../../../workers/system/host-time.ts';
 import type { RecordKey } from '../../core/base/address.ts';
 import { RingletError } from '../../core/errors.ts';
-import type { ChangeQueue } from '../../map-contract/store/change-queue.ts';
-import type { WatchRequest } from '../../map-contract/store/change-source.ts';
+import type { ChangeQueue } from '../../maps/contract/store/change-queue.ts';
+import type { WatchRequest } from '../../maps/contract/store/change-source.ts';
 import type { StreamedWrite } from './stream-reader.ts';
 import { recordAsItem, type TableRecord } from './table-format.ts';
 

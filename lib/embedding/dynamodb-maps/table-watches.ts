@@ -9,17 +9,17 @@
  */
 
 import { hostTime } from '../../../workers/system/host-time.ts';
-import type { RequestSettings } from '../../api/client/client.ts';
+import type { RequestSettings } from '../../client/client.ts';
 import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { runDetached } from '../../core/base/async-context.ts';
 import { FailureStreak } from '../../core/base/failure-streak.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { problemOf, RingletError } from '../../core/errors.ts';
-import type { Item, ItemLocation, ItemValue } from '../../map-contract/format/item.ts';
-import { ChangeQueue } from '../../map-contract/store/change-queue.ts';
-import type { ChangeSource, WatchRequest } from '../../map-contract/store/change-source.ts';
-import { ExpiryQueue } from '../../map-contract/store/expiry-queue.ts';
+import type { Item, ItemLocation, ItemValue } from '../../maps/contract/format/item.ts';
+import { ChangeQueue } from '../../maps/contract/store/change-queue.ts';
+import type { ChangeSource, WatchRequest } from '../../maps/contract/store/change-source.ts';
+import { ExpiryQueue } from '../../maps/contract/store/expiry-queue.ts';
 import type { MapCatalog } from './map-catalog.ts';
 import { type StreamAccess, type StreamedWrite, StreamReader } from './stream-reader.ts';
 import { rewatchAdvice } from './table-errors.ts';

@@ -19,7 +19,7 @@ import { hostTime } from '../../../workers/system/host-time.ts';
 import { splitRecordKey } from '../../core/base/address.ts';
 import { inParallel } from '../../core/base/parallel.ts';
 import { asDefinite } from '../../core/errors.ts';
-import type { ItemLocation } from '../../map-contract/format/item.ts';
+import type { ItemLocation } from '../../maps/contract/format/item.ts';
 import { type MapCatalog, type MapRecord, NO_MAP } from './map-catalog.ts';
 import { archivedAt, NO_RECORD, type TableRecord } from './table-format.ts';
 import {

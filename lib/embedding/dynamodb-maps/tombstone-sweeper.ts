@@ -6,14 +6,14 @@
  */
 
 import { hostTime } from '../../../workers/system/host-time.ts';
-import type { RequestSettings } from '../../api/client/client.ts';
+import type { RequestSettings } from '../../client/client.ts';
 import { isIndexKey, type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { runDetached } from '../../core/base/async-context.ts';
 import { FailureStreak } from '../../core/base/failure-streak.ts';
 import { isRingletError } from '../../core/errors.ts';
 import { possibleItemsOf } from '../../core/ring/item-locations.ts';
 import type { Ring } from '../../core/ring/ring.ts';
-import type { ItemLocation } from '../../map-contract/format/item.ts';
+import type { ItemLocation } from '../../maps/contract/format/item.ts';
 import type { MapCatalog } from './map-catalog.ts';
 import { REQUEST_MS_MAX, type TableRecord } from './table-format.ts';
 import type { TableRecords } from './table-records.ts';

@@ -10,18 +10,18 @@
  * item is therefore deleted first, because it is still live for a process whose clock is behind.
  */
 import { hostTime } from '../../../workers/system/host-time.ts';
-import type { RequestSettings } from '../../api/client/client.ts';
+import type { RequestSettings } from '../../client/client.ts';
 import { mapPrefix, type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { inParallel } from '../../core/base/parallel.ts';
 import { run } from '../../core/base/steps.ts';
 import { asDefinite, RingletError } from '../../core/errors.ts';
 import { partitionOfItem } from '../../core/ring/item-locations.ts';
 import type { Ring } from '../../core/ring/ring.ts';
-import type { ItemLocation } from '../../map-contract/format/item.ts';
-import type { MapIndex } from '../../map-contract/format/map-index.ts';
-import { type Claim, violationError } from '../../map-contract/format/unique-values.ts';
-import type { Indexer } from '../../map-contract/format/value-indexer.ts';
-import { type SearchResult, ValueSearch } from '../../sequencer/unique/value-search.ts';
+import type { ItemLocation } from '../../maps/contract/format/item.ts';
+import type { MapIndex } from '../../maps/contract/format/map-index.ts';
+import { type Claim, violationError } from '../../maps/contract/format/unique-values.ts';
+import type { Indexer } from '../../maps/contract/format/value-indexer.ts';
+import { type SearchResult, ValueSearch } from '../../maps/sequencer/unique/value-search.ts';
 import {
   type ClaimRecords,
   holderBytesOf,

@@ -1,14 +1,14 @@
 /** Creates the secondary indexes of a source map on the target map. */
 
+import { isRingletError, problemOf } from '../../core/errors.ts';
+import { type ClusterMap, json, type MapStore } from '../../index.ts';
 import {
   declareIndexes,
   definedMapsOf,
   indexesOf,
   type MapIndex,
   type WantedIndex,
-} from '../../api/map/internal.ts';
-import { isRingletError, problemOf } from '../../core/errors.ts';
-import { type ClusterMap, json, type MapStore } from '../../index.ts';
+} from '../../maps/api/internal.ts';
 import type { Sides } from './comparison.ts';
 
 /**

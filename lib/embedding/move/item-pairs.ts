@@ -3,10 +3,10 @@
  * in memory.
  */
 
-import { keyTextsOf } from '../../api/map/internal.ts';
 import { equalBytes } from '../../core/base/bytes.ts';
 import type { ItemKey } from '../../core/base/key.ts';
 import type { ClusterMap, ListedItem } from '../../index.ts';
+import { keyTextsOf } from '../../maps/api/internal.ts';
 import type { Sides } from './comparison.ts';
 
 export type ByteMap = ClusterMap<Uint8Array>;

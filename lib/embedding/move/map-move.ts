@@ -13,13 +13,13 @@
  *    a unique value that another item needs, it is deleted and copied again.
  */
 
-import { keyTextsOf } from '../../api/map/internal.ts';
 import { formatItemKey } from '../../core/base/json-form.ts';
 import type { ItemKey } from '../../core/base/key.ts';
 import { inBatches, inParallel } from '../../core/base/parallel.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import { type ErrorCode, isRingletError, problemOf, violationOf } from '../../core/errors.ts';
 import { bytes, type ItemChanges, type MapStore } from '../../index.ts';
+import { keyTextsOf } from '../../maps/api/internal.ts';
 import type { Difference, Sides } from './comparison.ts';
 import { type CopiedIndexes, copyIndexes } from './copy-indexes.ts';
 import { type ByteItem, type ByteMap, type ItemPair, isEqual, listPairs } from './item-pairs.ts';

@@ -1,9 +1,10 @@
 /** Adapts a bucket to the interface through which the REPL reads and writes. */
-import { environmentOf } from '../../api/map/internal.ts';
+
 import type { Codec } from '../../core/base/codec.ts';
 import { string } from '../../core/base/codecs.ts';
 import { withoutTypeTags } from '../../core/base/json-editing.ts';
 import type { Cluster } from '../../index.ts';
+import { environmentOf } from '../../maps/api/internal.ts';
 import type { ClientSettings, Entries } from './command.ts';
 import { keepTypes } from './map-values.ts';
 

@@ -6,7 +6,6 @@ import type { FailedIndexReport, KeyReport } from '../../../workers/internal.ts'
 import type { Key } from '../../core/base/key.ts';
 import type { MemoryUse } from '../../core/base/memory-use.ts';
 import type { LatencyTable } from '../../core/config/zone-latency.ts';
-import type { QueueSource } from '../../embedding/jobs/find-queues.ts';
 import type {
   ClusterEvents,
   ClusterRing,
@@ -21,6 +20,7 @@ import type {
   VerifyOptions,
   VerifyReport,
 } from '../../index.ts';
+import type { QueueSource } from '../../jobs/find-queues.ts';
 import { InputError } from '../../terminal/exit.ts';
 
 /** A map or a bucket as the REPL accesses it, with strings as values. */

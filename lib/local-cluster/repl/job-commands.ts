@@ -1,5 +1,5 @@
 /** The REPL commands for job queues. */
-import type { JobChange } from '../../embedding/jobs/job-text.ts';
+import type { JobChange } from '../../jobs/job-text.ts';
 import { JOB_SELECTION } from './arguments.ts';
 import { type ReplCommand, type ReplCommands, type ReplTarget, usageError } from './command.ts';
 import {

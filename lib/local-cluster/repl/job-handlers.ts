@@ -4,13 +4,13 @@
  * Invariant: control characters in a job's data are escaped before they reach the terminal, because
  * tasks and error messages can contain arbitrary text.
  */
-import { environmentOf } from '../../api/map/internal.ts';
+
 import { shorten } from '../../core/base/check.ts';
 import { intendedName } from '../../core/base/suggestion.ts';
 import { isRingletError } from '../../core/errors.ts';
-import { findQueues, isQueue, type QueueSource } from '../../embedding/jobs/find-queues.ts';
-import { type JobState, jobStates } from '../../embedding/jobs/job.ts';
-import { JobQueue } from '../../embedding/jobs/job-queue.ts';
+import { findQueues, isQueue, type QueueSource } from '../../jobs/find-queues.ts';
+import { type JobState, jobStates } from '../../jobs/job.ts';
+import { JobQueue } from '../../jobs/job-queue.ts';
 import {
   changesOf,
   describeOptions,
@@ -20,13 +20,10 @@ import {
   type JobChange,
   type JobSummary,
   pastOf,
-} from '../../embedding/jobs/job-text.ts';
-import { type ListedJob, listedJob } from '../../embedding/jobs/overview.ts';
-import {
-  type QueueSummary,
-  summarize,
-  summarizeQueue,
-} from '../../embedding/jobs/queue-summary.ts';
+} from '../../jobs/job-text.ts';
+import { type ListedJob, listedJob } from '../../jobs/overview.ts';
+import { type QueueSummary, summarize, summarizeQueue } from '../../jobs/queue-summary.ts';
+import { environmentOf } from '../../maps/api/internal.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { formatCount, formatTable, plural, printable } from '../../terminal/output.ts';
 import type { CommandOutput } from './command.ts';

@@ -1,6 +1,5 @@
 /** Adapts a map to the bucket-like interface through which the REPL reads and writes. */
 
-import { environmentOf, setTypeAdvice } from '../../api/map/internal.ts';
 import { indexConditionsOf } from '../../core/base/index-input.ts';
 import { isJson } from '../../core/base/json-editing.ts';
 import { formatItemKey, parseItemKey } from '../../core/base/json-form.ts';
@@ -9,6 +8,7 @@ import type { ItemKey } from '../../core/base/key.ts';
 import { type Encoding, inferEncoding, SAMPLE_COUNT } from '../../core/base/value-encoding.ts';
 import { isRingletError, quote } from '../../core/errors.ts';
 import type { ClusterMap, IndexQuery } from '../../index.ts';
+import { environmentOf, setTypeAdvice } from '../../maps/api/internal.ts';
 import { InputError } from '../../terminal/exit.ts';
 import type { Entries } from './command.ts';
 import { checkReadable, keepTypes, shownValue, storedTextOf } from './map-values.ts';

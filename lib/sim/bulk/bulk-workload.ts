@@ -15,14 +15,15 @@
  * finished item, that a completed `drop` leaves no index and no index entry, and that an index count
  * between the rounds equals the number of items.
  */
-import { withExpiry } from '../../api/map/options/expiry.ts';
-import type { UpdateManyItem } from '../../api/map/options/options.ts';
-import type { ClusterMap } from '../../api/map/public/cluster-map.ts';
-import { transact } from '../../api/map/transactions/transact.ts';
+
 import type { RecordKey } from '../../core/base/address.ts';
 import { queueMicrotask } from '../../core/base/time.ts';
 import { problemOf } from '../../core/errors.ts';
 import { describeKey } from '../../core/protocol/describe.ts';
+import { withExpiry } from '../../maps/api/options/expiry.ts';
+import type { UpdateManyItem } from '../../maps/api/options/options.ts';
+import type { ClusterMap } from '../../maps/api/public/cluster-map.ts';
+import { transact } from '../../maps/api/transactions/transact.ts';
 import {
   ABSENT,
   type Effect,

@@ -2,9 +2,10 @@
  * Draws the reads and writes of the isolation workload, runs them on a map or on its view in a snapshot or
  * a transaction, and returns them as steps for the checker.
  */
-import type { SnapshotMap, TransactionMap } from '../../api/map/transactions/views.ts';
+
 import type { Prng } from '../../core/base/prng.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
+import type { SnapshotMap, TransactionMap } from '../../maps/api/transactions/views.ts';
 import type { ReadStep, SetStep, Step } from '../checkers/serial-model.ts';
 import { drawOffset, variedListOf, withAlternatives } from './query-variants.ts';
 import {

@@ -2,9 +2,10 @@
  * The keys of the range workload, and the reads that it draws. Reads often repeat, so that the
  * sequencer's caches serve them. To add a kind of read, return another {@link RangeQuery}.
  */
-import type { SnapshotMap } from '../../api/map/transactions/views.ts';
+
 import type { ItemKey } from '../../core/base/key.ts';
 import type { Prng } from '../../core/base/prng.ts';
+import type { SnapshotMap } from '../../maps/api/transactions/views.ts';
 
 export interface RangeValue {
   readonly id: number;

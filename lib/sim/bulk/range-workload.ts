@@ -6,12 +6,13 @@
  * A {@link RangeHistory} checks the results. The workload itself checks their order and limits, and that
  * the cache agrees with the nodes once the writes have ended.
  */
-import { withExpiry } from '../../api/map/options/expiry.ts';
-import type { ClusterMap } from '../../api/map/public/cluster-map.ts';
-import { transact } from '../../api/map/transactions/transact.ts';
+
 import { queueMicrotask } from '../../core/base/time.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { problemOf } from '../../core/errors.ts';
+import { withExpiry } from '../../maps/api/options/expiry.ts';
+import type { ClusterMap } from '../../maps/api/public/cluster-map.ts';
+import { transact } from '../../maps/api/transactions/transact.ts';
 import { RangeHistory, type WrittenValue } from '../checkers/range-history.ts';
 import { BulkProcess, type Outcome } from './bulk-process.ts';
 import { variedListOf, withAlternatives } from './query-variants.ts';

@@ -9,12 +9,12 @@
  * - **Close** settles every call and starts no callback. With `drain`, the earlier calls succeed.
  */
 
-import type { ItemOptions } from '../../api/map/options/options.ts';
-import type { ClusterMap } from '../../api/map/public/cluster-map.ts';
-import { runSnapshot, runTransaction } from '../../api/map/transactions/run-in-view.ts';
-import { transact } from '../../api/map/transactions/transact.ts';
 import type { ActorAddress } from '../../core/base/address.ts';
 import { problemOf } from '../../core/errors.ts';
+import type { ItemOptions } from '../../maps/api/options/options.ts';
+import type { ClusterMap } from '../../maps/api/public/cluster-map.ts';
+import { runSnapshot, runTransaction } from '../../maps/api/transactions/run-in-view.ts';
+import { transact } from '../../maps/api/transactions/transact.ts';
 import { checkCallOrder, type ItemStep, type OrderedCall } from '../checkers/call-order.ts';
 import type { World } from '../world/world.ts';
 import { BulkProcess } from './bulk-process.ts';

@@ -5,7 +5,7 @@
 import { splitRecordKey } from '../../core/base/address.ts';
 import { json } from '../../core/base/json.ts';
 import { publicItemKey } from '../../core/base/key.ts';
-import type { StagedChange } from '../../sequencer/tracking/write-tracker.ts';
+import type { StagedChange } from '../../maps/sequencer/tracking/write-tracker.ts';
 import type { WrittenValue } from '../checkers/range-history.ts';
 import type { StagedWrites } from '../checkers/serial-model.ts';
 import type { RangeValue } from './range-queries.ts';

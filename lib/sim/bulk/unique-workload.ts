@@ -5,16 +5,16 @@
  * can crash with calls in flight. A {@link UniqueHistory} checks the results.
  */
 
-import { ensureIndexes } from '../../api/map/internal.ts';
-import { withExpiry } from '../../api/map/options/expiry.ts';
-import { type ClusterMap, partsOf } from '../../api/map/public/cluster-map.ts';
-import { runTransaction } from '../../api/map/transactions/run-in-view.ts';
-import { transact } from '../../api/map/transactions/transact.ts';
 import { json } from '../../core/base/json.ts';
 import { type HostTime, queueMicrotask } from '../../core/base/time.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { isRingletError, problemOf } from '../../core/errors.ts';
-import { checkIndexes } from '../../map-contract/format/map-index.ts';
+import { ensureIndexes } from '../../maps/api/internal.ts';
+import { withExpiry } from '../../maps/api/options/expiry.ts';
+import { type ClusterMap, partsOf } from '../../maps/api/public/cluster-map.ts';
+import { runTransaction } from '../../maps/api/transactions/run-in-view.ts';
+import { transact } from '../../maps/api/transactions/transact.ts';
+import { checkIndexes } from '../../maps/contract/format/map-index.ts';
 import { UniqueHistory, type UniqueState, type UniqueWrite } from '../checkers/unique-history.ts';
 import { BulkProcess, type Outcome } from './bulk-process.ts';
 import type { Workload, WorkloadOptions } from './workload.ts';

@@ -3,7 +3,7 @@
  * item is left out while it may be deleted, because its record can then be garbage-collected.
  */
 import type { RecordKey } from '../../core/base/address.ts';
-import type { ItemLocation } from '../../map-contract/format/item.ts';
+import type { ItemLocation } from '../../maps/contract/format/item.ts';
 
 export interface AcknowledgedItem extends ItemLocation {
   readonly sequenceNumber: number;

@@ -3,13 +3,13 @@
  * count must include each item in exactly one state that the item may have had during the call.
  */
 
-import { keyAfterPrefix } from '../../api/bucket/scan.ts';
+import { keyAfterPrefix } from '../../client/bucket/scan.ts';
 import type { RecordKey } from '../../core/base/address.ts';
 import type { Ring } from '../../core/ring/ring.ts';
-import { entryPartition } from '../../map-contract/format/entry-keys.ts';
-import { entireIndex } from '../../map-contract/format/key-ranges.ts';
-import type { MapIndex } from '../../map-contract/format/map-index.ts';
-import type { EntrySelection } from '../../map-contract/store/index-access.ts';
+import { entryPartition } from '../../maps/contract/format/entry-keys.ts';
+import { entireIndex } from '../../maps/contract/format/key-ranges.ts';
+import type { MapIndex } from '../../maps/contract/format/map-index.ts';
+import type { EntrySelection } from '../../maps/contract/store/index-access.ts';
 import { entryOfWriter } from './index-entries.ts';
 import type { ItemOperation } from './item-history.ts';
 

@@ -4,16 +4,16 @@
  * checks that no stale entry is counted.
  */
 
-import type { RequestSettings } from '../../api/client/client.ts';
+import type { RequestSettings } from '../../client/client.ts';
 import { splitRecordKey } from '../../core/base/address.ts';
 import type { Steps } from '../../core/base/steps.ts';
 import { describeKey } from '../../core/protocol/describe.ts';
 import type { Ring } from '../../core/ring/ring.ts';
-import { entryLocations } from '../../map-contract/format/entry-keys.ts';
-import type { ItemLocation } from '../../map-contract/format/item.ts';
-import type { WantedIndex } from '../../map-contract/format/map-index.ts';
-import type { Indexer } from '../../map-contract/format/value-indexer.ts';
-import type { Sequencer } from '../../sequencer/sequencer.ts';
+import { entryLocations } from '../../maps/contract/format/entry-keys.ts';
+import type { ItemLocation } from '../../maps/contract/format/item.ts';
+import type { WantedIndex } from '../../maps/contract/format/map-index.ts';
+import type { Indexer } from '../../maps/contract/format/value-indexer.ts';
+import type { Sequencer } from '../../maps/sequencer/sequencer.ts';
 
 const [first, second]: readonly WantedIndex[] = ['by value', 'also by value'].map((name) => {
   return { name, fields: ['value'], codec: 'bytes' };

@@ -22,7 +22,7 @@
 
 import type { RecordKey } from '../../core/base/address.ts';
 import { firstIndexOf } from '../../core/base/search.ts';
-import type { ItemWrite } from '../../map-contract/format/item.ts';
+import type { ItemWrite } from '../../maps/contract/format/item.ts';
 
 /** The version of an item that an operation read. */
 export type FoundValue = Pick<ItemWrite, 'sequenceNumber'> & {

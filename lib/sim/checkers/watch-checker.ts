@@ -7,8 +7,8 @@
 import type { RecordKey } from '../../core/base/address.ts';
 import { equalBytes, NO_BYTES } from '../../core/base/bytes.ts';
 import { describeKey } from '../../core/protocol/describe.ts';
-import type { Item, ItemLocation } from '../../map-contract/format/item.ts';
-import type { StoredChange } from '../../map-contract/store/change-source.ts';
+import type { Item, ItemLocation } from '../../maps/contract/format/item.ts';
+import type { StoredChange } from '../../maps/contract/store/change-source.ts';
 import type { FaultModel } from '../faults/fault-model.ts';
 
 type Losses = Pick<FaultModel, 'isExceeded' | 'mayRevertItems'>;

@@ -1,5 +1,5 @@
 /** Translates a plan into the cache settings of a sequencer. */
-import type { SequencerEnvironment } from '../../sequencer/sequencer-parts.ts';
+import type { SequencerEnvironment } from '../../maps/sequencer/sequencer-parts.ts';
 import type { Plan } from './plan.ts';
 
 /** This timeout is short enough for an overflowing cache to be released during a run. */

@@ -4,7 +4,7 @@
  * The checks use a separate world with the plan's topology and timers, but with instant disks and
  * the default limits. Zone latency is then the only possible cause of a delay, a hint or a retry.
  */
-import type { RequestSettings } from '../../api/client/client.ts';
+import type { RequestSettings } from '../../client/client.ts';
 import { isClientAddress, keyAfter } from '../../core/base/address.ts';
 import { defaultReplication } from '../../core/config/replication.ts';
 import { latencyBetween } from '../../core/config/zone-latency.ts';

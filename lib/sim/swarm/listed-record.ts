@@ -3,16 +3,16 @@
  * gets, so a scan must either fail or return what a get may return (I3, I8, I19).
  */
 
-import { countRequest, keyAfterPrefix } from '../../api/bucket/scan.ts';
-import type { Client, RequestSettings, ScanResult } from '../../api/client/client.ts';
-import type { DirectCount } from '../../api/client/direct-counts.ts';
+import { countRequest, keyAfterPrefix } from '../../client/bucket/scan.ts';
+import type { Client, RequestSettings, ScanResult } from '../../client/client.ts';
+import type { DirectCount } from '../../client/direct-counts.ts';
 import { keyAfter, keyOrders, type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import { type Steps, wait } from '../../core/base/steps.ts';
 import type { PageRequest, RecordPage } from '../../core/protocol/messages.ts';
 import type { DirectPage } from '../../core/scan/compare-rows.ts';
 import { partitionGroups } from '../../core/scan/partition-groups.ts';
-import type { ItemLocation } from '../../map-contract/format/item.ts';
+import type { ItemLocation } from '../../maps/contract/format/item.ts';
 
 export type ListingClient = Pick<Client, 'startScan' | 'startRange' | 'ring'>;
 

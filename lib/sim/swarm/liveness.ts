@@ -7,7 +7,7 @@
  * Without this phase, a cluster that rejects every request would pass all other checks.
  */
 
-import type { RequestSettings } from '../../api/client/client.ts';
+import type { RequestSettings } from '../../client/client.ts';
 import type { ActorAddress } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import type { RingletError } from '../../core/errors.ts';

@@ -3,13 +3,13 @@
  * client and the timers, so that no response or timer reaches the sequencer after a crash.
  */
 
-import { keyAfterPrefix } from '../../api/bucket/scan.ts';
-import type { Client } from '../../api/client/client.ts';
+import { keyAfterPrefix } from '../../client/bucket/scan.ts';
+import type { Client } from '../../client/client.ts';
 import { mapPrefix, type RecordKey } from '../../core/base/address.ts';
 import { sleepOf } from '../../core/base/time.ts';
-import { EntryCounter } from '../../sequencer/counts/entry-counter.ts';
-import { Sequencer } from '../../sequencer/sequencer.ts';
-import type { SequencerEnvironment } from '../../sequencer/sequencer-parts.ts';
+import { EntryCounter } from '../../maps/sequencer/counts/entry-counter.ts';
+import { Sequencer } from '../../maps/sequencer/sequencer.ts';
+import type { SequencerEnvironment } from '../../maps/sequencer/sequencer-parts.ts';
 import type { SharedRun } from '../checkers/checked-run.ts';
 import { WatchChecker } from '../checkers/watch-checker.ts';
 import { itemCacheOf } from '../plan/item-cache.ts';

@@ -8,7 +8,7 @@
  * writes of the dead sequencer still arrive.
  */
 
-import type { RequestSettings } from '../../api/client/client.ts';
+import type { RequestSettings } from '../../client/client.ts';
 import {
   INTENT_PREFIX,
   mapPrefix,
@@ -24,10 +24,10 @@ import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { isRingletError, problemOf } from '../../core/errors.ts';
 import { drawExponential } from '../../core/network/latency.ts';
 import { partitionOf, type Ring } from '../../core/ring/ring.ts';
-import type { ItemLocation } from '../../map-contract/format/item.ts';
-import { findItem, type Item, writeAsItem } from '../../map-contract/format/item.ts';
-import { majorityOf } from '../../map-contract/format/quorum.ts';
-import { type NewValue, REMOVAL } from '../../map-contract/store/item-change.ts';
+import type { ItemLocation } from '../../maps/contract/format/item.ts';
+import { findItem, type Item, writeAsItem } from '../../maps/contract/format/item.ts';
+import { majorityOf } from '../../maps/contract/format/quorum.ts';
+import { type NewValue, REMOVAL } from '../../maps/contract/store/item-change.ts';
 import type { SharedRun } from '../checkers/checked-run.ts';
 import { checkCount, type IndexCount, selectionOf } from '../checkers/index-counts.ts';
 import {

@@ -18,13 +18,8 @@
  * 3. Every write has a unique value.
  */
 
-import type {
-  Client,
-  ClientPutResult,
-  GetResult,
-  RequestSettings,
-} from '../../api/client/client.ts';
-import { SessionKey, sessionContext } from '../../api/client/session.ts';
+import type { Client, ClientPutResult, GetResult, RequestSettings } from '../../client/client.ts';
+import { SessionKey, sessionContext } from '../../client/session.ts';
 import type { ActorAddress, RequestId } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import type { Prng } from '../../core/base/prng.ts';

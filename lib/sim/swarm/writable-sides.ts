@@ -6,7 +6,7 @@
  * must succeed within the default timeout. Later ones must be as fast as before the partition. Once the
  * network is healed, the nodes must stop using fallback nodes.
  */
-import type { RequestSettings } from '../../api/client/client.ts';
+import type { RequestSettings } from '../../client/client.ts';
 import { type ActorAddress, bucketPrefix, recordKey } from '../../core/base/address.ts';
 import { hashKey } from '../../core/base/hash.ts';
 import type { Prng } from '../../core/base/prng.ts';

@@ -7,7 +7,7 @@
  * losses.
  */
 
-import type { NodeStatus } from '../../api/client/node-health.ts';
+import type { NodeStatus } from '../../client/node-health.ts';
 import type { ActorAddress } from '../../core/base/address.ts';
 import { diskOf } from '../../core/ring/disks.ts';
 import type { Ring } from '../../core/ring/ring.ts';

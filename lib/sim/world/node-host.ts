@@ -10,8 +10,8 @@
  * Invariant: only a node's {@link Machine} survives when the node stops.
  */
 import { Node } from '../../../actors/node.ts';
-import { type HostReadCaches, memoryOf } from '../../api/client/host-read-caches.ts';
-import type { NodeStatus } from '../../api/client/node-health.ts';
+import { type HostReadCaches, memoryOf } from '../../client/host-read-caches.ts';
+import type { NodeStatus } from '../../client/node-health.ts';
 import { type ActorAddress, nodeAddress } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import type { Prng } from '../../core/base/prng.ts';

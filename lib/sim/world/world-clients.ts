@@ -2,9 +2,9 @@
  * The simulated clients of a cluster. Each has its own address, as if it ran in a separate process.
  */
 
-import { Client } from '../../api/client/client.ts';
-import type { DirectReads } from '../../api/client/direct-reads.ts';
-import type { NodeStatus } from '../../api/client/node-health.ts';
+import { Client } from '../../client/client.ts';
+import type { DirectReads } from '../../client/direct-reads.ts';
+import type { NodeStatus } from '../../client/node-health.ts';
 import { type ActorAddress, CLIENT_ADDRESS_MIN, clientAddress } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import type { ClusterConfig } from '../../core/config/cluster-config.ts';

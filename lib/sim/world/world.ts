@@ -23,9 +23,9 @@
  *    `lib/sim/world/forbidden-globals.ts`.
  */
 import type { Node } from '../../../actors/node.ts';
-import type { Client } from '../../api/client/client.ts';
-import { DirectReads } from '../../api/client/direct-reads.ts';
-import { HostReadCaches } from '../../api/client/host-read-caches.ts';
+import type { Client } from '../../client/client.ts';
+import { DirectReads } from '../../client/direct-reads.ts';
+import { HostReadCaches } from '../../client/host-read-caches.ts';
 import {
   type ActorAddress,
   isClientAddress,

@@ -5,10 +5,10 @@
  */
 
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
-import { registerQueueMap } from '../../../lib/api/map/internal.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { isRingletError, type RingletError } from '../../../lib/core/errors.ts';
 import { openTable } from '../../../lib/embedding/dynamodb-maps/table-store.ts';
+import { registerQueueMap } from '../../../lib/maps/api/internal.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
 import { ListWriter } from '../lists/list-writer.ts';
 import { record, serveCommands, workloadContext } from '../supervisor/workload.ts';

@@ -1,12 +1,12 @@
 /** The sequencer's caches and write tracker without a cluster. The test controls losses and timers. */
 import { sleepOf } from '../../../lib/core/base/time.ts';
 import type { Ring } from '../../../lib/core/ring/ring.ts';
-import { CountCache } from '../../../lib/sequencer/cache/count-cache.ts';
-import type { CacheSize } from '../../../lib/sequencer/cache/row-budget.ts';
-import { RowCache } from '../../../lib/sequencer/cache/row-cache.ts';
-import type { PartitionFilter } from '../../../lib/sequencer/tracking/outage-tracker.ts';
-import { WriteHistory } from '../../../lib/sequencer/tracking/write-history.ts';
-import { WriteTracker } from '../../../lib/sequencer/tracking/write-tracker.ts';
+import { CountCache } from '../../../lib/maps/sequencer/cache/count-cache.ts';
+import type { CacheSize } from '../../../lib/maps/sequencer/cache/row-budget.ts';
+import { RowCache } from '../../../lib/maps/sequencer/cache/row-cache.ts';
+import type { PartitionFilter } from '../../../lib/maps/sequencer/tracking/outage-tracker.ts';
+import { WriteHistory } from '../../../lib/maps/sequencer/tracking/write-history.ts';
+import { WriteTracker } from '../../../lib/maps/sequencer/tracking/write-tracker.ts';
 
 export const PARTITION_COUNT = 4;
 

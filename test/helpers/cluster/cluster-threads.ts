@@ -1,9 +1,9 @@
 /** Opens clusters on real threads, with access to the host and a log of all events. */
 
-import { Bucket } from '../../../lib/api/bucket/bucket.ts';
-import { RunningCluster } from '../../../lib/api/cluster/cluster.ts';
-import type { ObservedVerdict } from '../../../lib/api/cluster/cluster-network.ts';
-import type { ClusterEvent } from '../../../lib/api/cluster/events.ts';
+import { Bucket } from '../../../lib/client/bucket/bucket.ts';
+import { RunningCluster } from '../../../lib/cluster/cluster.ts';
+import type { ObservedVerdict } from '../../../lib/cluster/cluster-network.ts';
+import type { ClusterEvent } from '../../../lib/cluster/events.ts';
 import {
   type ActorAddress,
   bucketPrefix,

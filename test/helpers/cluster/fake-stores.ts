@@ -3,7 +3,7 @@
  * `cluster.repair`.
  */
 
-import type { VerifyScope } from '../../../lib/api/cluster/verification.ts';
+import type { VerifyScope } from '../../../lib/cluster/verification.ts';
 import {
   type ActorAddress,
   nodeAddress,

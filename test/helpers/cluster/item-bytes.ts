@@ -2,7 +2,7 @@
 import { encodeSequencedRecord } from '../../../lib/core/clock/sequenced-record.ts';
 import { decodeVersionSet, encodeVersionSet } from '../../../lib/core/clock/version-set.ts';
 import type { ActorId } from '../../../lib/core/clock/version-vector.ts';
-import type { ItemWrite } from '../../../lib/map-contract/format/item.ts';
+import type { ItemWrite } from '../../../lib/maps/contract/format/item.ts';
 
 /** Returns the value of the sibling that stores a write: its tag, sequence number and bytes. */
 export function siblingValueOf(write: ItemWrite): Uint8Array {

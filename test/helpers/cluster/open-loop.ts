@@ -2,8 +2,8 @@
  * An open-loop workload on five simulated nodes that share a thread. It makes the requests of a map or
  * a bucket through the client's callbacks, which simulates much faster than the promises of the API.
  */
-import { countRequest } from '../../../lib/api/bucket/scan.ts';
-import type { RequestSettings } from '../../../lib/api/client/client.ts';
+import { countRequest } from '../../../lib/client/bucket/scan.ts';
+import type { RequestSettings } from '../../../lib/client/client.ts';
 import { bucketPrefix, keyAfter, mapPrefix, recordKey } from '../../../lib/core/base/address.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { encodeSequencedRecord } from '../../../lib/core/clock/sequenced-record.ts';

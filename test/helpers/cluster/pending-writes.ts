@@ -1,5 +1,5 @@
 /** Shows which map writes are pending, as a worker thread sees them. */
-import type { OwnItems } from '../../../lib/map-contract/store/item-access.ts';
+import type { OwnItems } from '../../../lib/maps/contract/store/item-access.ts';
 
 /** Returns the number of pending writes. Each write of a key without a group is counted twice. */
 export function countPending(items: OwnItems): number {

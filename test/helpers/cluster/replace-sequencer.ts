@@ -1,10 +1,10 @@
 /** Gives a simulated cluster a sequencer that a test can inspect and slow down. */
 
-import type { Client } from '../../../lib/api/client/client.ts';
+import type { Client } from '../../../lib/client/client.ts';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
-import { withAdmission } from '../../../lib/map-contract/store/admitted-items.ts';
-import type { MapEnvironment } from '../../../lib/map-contract/store/map-environment.ts';
-import { openItems } from '../../../lib/sequencer/access/open-items.ts';
+import { withAdmission } from '../../../lib/maps/contract/store/admitted-items.ts';
+import type { MapEnvironment } from '../../../lib/maps/contract/store/map-environment.ts';
+import { openItems } from '../../../lib/maps/sequencer/access/open-items.ts';
 import type { SimulatedCluster } from '../../../lib/simulator.ts';
 
 /** Returns the delay in milliseconds to inject into the writes of a record. */

@@ -1,5 +1,5 @@
 /** Builds request settings for tests that call a client directly. */
-import type { RequestSettings } from '../../../lib/api/client/client.ts';
+import type { RequestSettings } from '../../../lib/client/client.ts';
 import type { Replication } from '../../../lib/core/config/replication.ts';
 
 /**

@@ -1,6 +1,6 @@
 /** A simulated cluster on a virtual clock, with a log of its messages and access to its stores. */
 
-import type { Bucket } from '../../../lib/api/bucket/bucket.ts';
+import type { Bucket } from '../../../lib/client/bucket/bucket.ts';
 import { type ActorAddress, bucketPrefix, recordKey } from '../../../lib/core/base/address.ts';
 import { string } from '../../../lib/core/base/codecs.ts';
 import {

@@ -3,10 +3,10 @@
  * responses.
  */
 
-import type { RingTransition } from '../../../lib/api/cluster/ring/ring-transition.ts';
-import { Trace } from '../../../lib/api/cluster/trace.ts';
+import type { RingTransition } from '../../../lib/cluster/ring/ring-transition.ts';
+import { Trace } from '../../../lib/cluster/trace.ts';
 import { defaultReplication } from '../../../lib/core/config/replication.ts';
-import type { QueueSource } from '../../../lib/embedding/jobs/find-queues.ts';
+import type { QueueSource } from '../../../lib/jobs/find-queues.ts';
 import type { ReplTarget, Screen } from '../../../lib/local-cluster/repl/command.ts';
 import { createRepl } from '../../../lib/local-cluster/repl/repl.ts';
 import { SiblingStore } from '../cluster/sibling-store.ts';

@@ -23,7 +23,7 @@ import {
   type JobQueueOptions,
   type RunningJob,
 } from '../../../lib/embedding/adapters/jobs.ts';
-import { isLimiter, type LeaseOrLimiter } from '../../../lib/embedding/jobs/leases-and-limiters.ts';
+import { isLimiter, type LeaseOrLimiter } from '../../../lib/jobs/leases-and-limiters.ts';
 import { type SimulatedCluster, type SimulateReport, simulate } from '../../../lib/simulator.ts';
 import { listed, range, SimulatedProcess } from './simulated-process.ts';
 

@@ -4,8 +4,6 @@
  * the encoding that real processes use.
  */
 
-import { environmentOfMap } from '../../../lib/api/map/public/cluster-map.ts';
-import { MapAccess } from '../../../lib/api/map/transactions/map-access.ts';
 import type { HostTime } from '../../../lib/core/base/time.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import {
@@ -14,17 +12,19 @@ import {
   type RunningJob,
   type WorkOptions,
 } from '../../../lib/embedding/adapters/jobs.ts';
-import type { ItemLocation } from '../../../lib/map-contract/format/item.ts';
-import { withAdmission } from '../../../lib/map-contract/store/admitted-items.ts';
-import type { ItemAccess, OwnItems } from '../../../lib/map-contract/store/item-access.ts';
-import type { Decide, Decision } from '../../../lib/map-contract/store/item-change.ts';
-import type { MapEnvironment } from '../../../lib/map-contract/store/map-environment.ts';
+import { environmentOfMap } from '../../../lib/maps/api/public/cluster-map.ts';
+import { MapAccess } from '../../../lib/maps/api/transactions/map-access.ts';
+import type { ItemLocation } from '../../../lib/maps/contract/format/item.ts';
+import { withAdmission } from '../../../lib/maps/contract/store/admitted-items.ts';
+import type { ItemAccess, OwnItems } from '../../../lib/maps/contract/store/item-access.ts';
+import type { Decide, Decision } from '../../../lib/maps/contract/store/item-change.ts';
+import type { MapEnvironment } from '../../../lib/maps/contract/store/map-environment.ts';
 import {
   type CallService,
   hostServices,
   type Service,
   serviceCodec,
-} from '../../../lib/map-contract/store/services.ts';
+} from '../../../lib/maps/contract/store/services.ts';
 import { SimulatedCluster, type SimulatedClusterOptions } from '../../../lib/simulator.ts';
 
 /** The process that runs the services of each sequencer. */

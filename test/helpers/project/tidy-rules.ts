@@ -94,6 +94,21 @@ export function checkCircles(files: readonly SourceFile[]): string[] {
   return circles;
 }
 
+/** Checks that no two directories of `lib` import each other, even indirectly. An entry point counts as a directory. */
+export function checkDirectoryCircles(files: readonly SourceFile[]): string[] {
+  const directoryOf = (path: string | null) => /^lib\/[^/]+/.exec(path ?? '')?.[0] ?? null;
+  const directories = [...Map.groupBy(files, ({ path }) => directoryOf(path))].flatMap(
+    ([directory, members]) => {
+      if (directory === null) return [];
+      const imports = members
+        .flatMap(({ imports }) => imports.map((one) => ({ ...one, path: directoryOf(one.path) })))
+        .filter(({ path }) => path !== directory);
+      return [{ ...members[0]!, path: directory, imports }];
+    },
+  );
+  return [...new Set(checkCircles(directories))];
+}
+
 /**
  * Checks that layers below the host's rank use no Node.js module, package, clock or randomness, and
  * that each layer avoids its own forbidden names.

@@ -2,7 +2,7 @@
  * A client that sends map writes directly, and whose nodes are played by the test. The test controls
  * the clock and the rounds of the event loop, and decides how each node replies.
  */
-import { Client, type RequestSettings } from '../../../lib/api/client/client.ts';
+import { Client, type RequestSettings } from '../../../lib/client/client.ts';
 import {
   type ActorAddress,
   clientAddress,

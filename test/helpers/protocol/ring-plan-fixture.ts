@@ -3,8 +3,8 @@
  * test says so.
  */
 
-import { CommitQueue } from '../../../lib/api/cluster/ring/ring-commit.ts';
-import { RingPlan, type RingPlanScope } from '../../../lib/api/cluster/ring/ring-plan.ts';
+import { CommitQueue } from '../../../lib/cluster/ring/ring-commit.ts';
+import { RingPlan, type RingPlanScope } from '../../../lib/cluster/ring/ring-plan.ts';
 import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.ts';
 import { assert } from '../../../lib/core/base/assert.ts';
 import { createHashSeed } from '../../../lib/core/base/hash.ts';

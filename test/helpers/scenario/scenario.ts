@@ -11,8 +11,8 @@ import type {
   GetResult,
   RequestSettings,
   ScanResult,
-} from '../../../lib/api/client/client.ts';
-import { SessionKey, sessionContext } from '../../../lib/api/client/session.ts';
+} from '../../../lib/client/client.ts';
+import { SessionKey, sessionContext } from '../../../lib/client/session.ts';
 import { type ActorAddress, splitRecordKey } from '../../../lib/core/base/address.ts';
 import {
   contextOf,

@@ -2,8 +2,8 @@
 
 import { mapPrefix, type PartitionId, recordKey } from '../../../lib/core/base/address.ts';
 import { defaultLimits, type Limits } from '../../../lib/core/config/limits.ts';
-import type { ItemLocation } from '../../../lib/map-contract/format/item.ts';
-import type { OwnItems } from '../../../lib/map-contract/store/item-access.ts';
+import type { ItemLocation } from '../../../lib/maps/contract/format/item.ts';
+import type { OwnItems } from '../../../lib/maps/contract/store/item-access.ts';
 import { ItemServer } from '../../../workers/transport/item-server.ts';
 import { createLocalLink } from '../../../workers/transport/message-link.ts';
 import { RemoteItems } from '../../../workers/transport/remote-items.ts';

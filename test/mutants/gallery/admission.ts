@@ -2,13 +2,13 @@
 import { busyMap } from '../map-plans.ts';
 import { detectedIn, type Mutant } from '../mutant.ts';
 
-const admission = 'lib/map-contract/admission/admission.ts';
-const window = 'lib/map-contract/admission/call-window.ts';
-const detector = 'lib/map-contract/admission/overload-detector.ts';
-const order = 'lib/map-contract/order/call-order.ts';
-const reads = 'lib/api/map/reads/ordered-reads.ts';
-const orderedRead = 'lib/sequencer/reads/ordered-read.ts';
-const setMany = 'lib/api/map/bulk/set-many.ts';
+const admission = 'lib/maps/contract/admission/admission.ts';
+const window = 'lib/maps/contract/admission/call-window.ts';
+const detector = 'lib/maps/contract/admission/overload-detector.ts';
+const order = 'lib/maps/contract/order/call-order.ts';
+const reads = 'lib/maps/api/reads/ordered-reads.ts';
+const orderedRead = 'lib/maps/sequencer/reads/ordered-read.ts';
+const setMany = 'lib/maps/api/bulk/set-many.ts';
 const bursts = detectedIn('sim/admission/bursts');
 const ordered = detectedIn('sim/admission/order');
 const slow = detectedIn('sim/admission/slow-predecessors');
@@ -72,7 +72,7 @@ export const admissionMutants: readonly Mutant[] = [
     'if (onProgress === undefined) {',
   ]),
   threads('order-floods-lock', 'a client sends all transactions of a hot key', 'few transactions', [
-    'lib/map-contract/order/lock-turns.ts',
+    'lib/maps/contract/order/lock-turns.ts',
     'WAITING_COUNT_MAX = 4',
     'WAITING_COUNT_MAX = 400',
   ]),
@@ -99,16 +99,16 @@ export const admissionMutants: readonly Mutant[] = [
     [orderedRead, 'count > 1 ? started : undefined', 'undefined'],
   ),
   slow('order-read-sees-later', 'a write reaches the nodes before a read', 'earlier getMany()', [
-    'lib/sequencer/pipeline/pipeline.ts',
+    'lib/maps/sequencer/pipeline/pipeline.ts',
     '!orderedReads.isEmpty',
     'false',
   ]),
   slow('order-reads-commit-in-turn', 'reads and writes take a round trip each', 'of 20 items', [
-    'lib/sequencer/pipeline/pipeline.ts',
+    'lib/maps/sequencer/pipeline/pipeline.ts',
     'if (isLinkedByRead) return true;',
   ]),
   slow('order-snapshots-keep-waiting', 'each snapshot waits for a write that fails', 'only once', [
-    'lib/sequencer/isolation/snapshots.ts',
+    'lib/maps/sequencer/isolation/snapshots.ts',
     'NO_BLIND_MS = 60_000',
     'NO_BLIND_MS = 0',
   ]),
@@ -118,7 +118,7 @@ export const admissionMutants: readonly Mutant[] = [
     'void 0',
   ]),
   ordered('order-jobs-unordered', 'a removal overtakes the addition of its job', 'calls on a job', [
-    'lib/embedding/jobs/job-order.ts',
+    'lib/jobs/job-order.ts',
     'earlier.length === 0',
     'true',
   ]),
@@ -195,11 +195,11 @@ export const admissionMutants: readonly Mutant[] = [
     'admission-counts-blocked-time',
     'writes in flight time out while the thread is blocked',
     'the host omit',
-    ['lib/sequencer/access/open-items.ts', 'withoutBlocking(given.time)', 'given.time'],
+    ['lib/maps/sequencer/access/open-items.ts', 'withoutBlocking(given.time)', 'given.time'],
     [admission, 'wasBlocked &&', 'false &&'],
   ),
   threads('admission-counts-pool-time', "callbacks time out in libuv's pool", "libuv's pool", [
-    'lib/api/map/transactions/attempt.ts',
+    'lib/maps/api/transactions/attempt.ts',
     '(time.lag?.lateMs ?? 0) +',
   ]),
   threads(
@@ -248,7 +248,7 @@ export const admissionMutants: readonly Mutant[] = [
     'if (true)',
   ]),
   bursts('admission-keeps-deadline', "callbacks time out in the application's pool", 'own pool', [
-    'lib/api/map/transactions/attempt.ts',
+    'lib/maps/api/transactions/attempt.ts',
     'this.queuedUntilMs = slow.endMs',
     'void 0',
   ]),

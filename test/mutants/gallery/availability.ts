@@ -1,8 +1,8 @@
 /** Mutants that make a request fail or wait although its keys have a responsive quorum. */
 import { detectedIn, type Mutant } from '../mutant.ts';
 
-const pipeline = 'lib/sequencer/pipeline/pipeline.ts';
-const failover = 'lib/api/client/failover.ts';
+const pipeline = 'lib/maps/sequencer/pipeline/pipeline.ts';
+const failover = 'lib/client/failover.ts';
 
 export const availabilityMutants: readonly Mutant[] = [
   {
@@ -11,7 +11,7 @@ export const availabilityMutants: readonly Mutant[] = [
     checkers: ['I28'],
     changes: [
       {
-        file: 'lib/map-contract/format/quorum.ts',
+        file: 'lib/maps/contract/format/quorum.ts',
         replace: 'r: MAJORITY, w: MAJORITY,',
         by: 'r: n, w: n,',
       },

@@ -2,10 +2,10 @@
 import { busyMap } from '../map-plans.ts';
 import type { Mutant } from '../mutant.ts';
 
-const updateMany = 'lib/api/map/bulk/update-many.ts';
+const updateMany = 'lib/maps/api/bulk/update-many.ts';
 
-const history = 'lib/sequencer/tracking/write-history.ts';
-const tracker = 'lib/sequencer/tracking/written-keys.ts';
+const history = 'lib/maps/sequencer/tracking/write-history.ts';
+const tracker = 'lib/maps/sequencer/tracking/written-keys.ts';
 
 const bulk = {
   checkers: ['I29'],
@@ -54,7 +54,7 @@ export const bulkMutants: readonly Mutant[] = [
         by: 'of [...this.staged].filter(({ isSound }) => isSound))',
       },
       {
-        file: 'lib/sequencer/pipeline/change-runner.ts',
+        file: 'lib/maps/sequencer/pipeline/change-runner.ts',
         replace: 'known = pipeline.latest.has(key)',
         by: 'known = pipeline.latest.get(key)?.change.isSound',
       },
@@ -70,7 +70,7 @@ export const bulkMutants: readonly Mutant[] = [
     bug: '`drop` removes the definition of an index, but not its entries.',
     changes: [
       {
-        file: 'lib/api/map/index/backfill.ts',
+        file: 'lib/maps/api/index/backfill.ts',
         replace:
           "await items.set('removeIndex', location, REMOVAL, { ...settings, priority: 'underway' });",
         by: '',

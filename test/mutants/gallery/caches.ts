@@ -1,8 +1,8 @@
 /** Mutants of the rules that decide which caches and replicas a read may trust. */
 import type { Mutant } from '../mutant.ts';
 
-const shortcuts = 'lib/api/client/read-shortcuts.ts';
-const outages = 'lib/sequencer/tracking/outage-tracker.ts';
+const shortcuts = 'lib/client/read-shortcuts.ts';
+const outages = 'lib/maps/sequencer/tracking/outage-tracker.ts';
 const file = 'test/unit/client/read-shortcuts.test.ts';
 
 export const cacheMutants: readonly Mutant[] = [
@@ -61,7 +61,7 @@ export const cacheMutants: readonly Mutant[] = [
     changes: [
       { file: outages, replace: 'return everyPartition;', by: '' },
       {
-        file: 'lib/sequencer/tracking/write-tracker.ts',
+        file: 'lib/maps/sequencer/tracking/write-tracker.ts',
         replace: 'if (hasMoved) this',
         by: 'if (false) this',
       },
@@ -87,7 +87,7 @@ export const cacheMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/client/reread.ts',
+        file: 'lib/client/reread.ts',
         replace: 'isBucketKey(subject) || !isPartialMajority',
         by: 'true',
       },

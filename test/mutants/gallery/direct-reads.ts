@@ -4,8 +4,8 @@ import type { Mutant } from '../mutant.ts';
 const server = 'actors/request/node-read-server.ts';
 const rows = 'lib/core/scan/read-rows.ts';
 const compare = 'lib/core/scan/compare-rows.ts';
-const counts = 'lib/api/client/direct-counts.ts';
-const nearest = 'lib/api/client/nearest-quorums.ts';
+const counts = 'lib/client/direct-counts.ts';
+const nearest = 'lib/client/nearest-quorums.ts';
 
 const plans = 'test/sim/reads/read-plans.test.ts';
 const faults = 'test/sim/reads/faults.test.ts';
@@ -121,7 +121,7 @@ export const directReadMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/client/direct-gets.ts',
+        file: 'lib/client/direct-gets.ts',
         replace: 'if (isTruncated) truncated.push(get);',
         by: 'if (isTruncated) this.finish(get, cursors[readers[0]].record, readers[0], endMs);',
       },
@@ -197,7 +197,7 @@ export const directReadMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/client/direct-ranges.ts',
+        file: 'lib/client/direct-ranges.ts',
         replace: '?.declined ?? partitions',
         by: '?.declined ?? (replies.size > 0 ? partitions : [])',
       },
@@ -210,7 +210,7 @@ export const directReadMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/client/read-exchanges.ts',
+        file: 'lib/client/read-exchanges.ts',
         replace: 'mustEnd || isSilent',
         by: 'ageMs > 2000',
       },
@@ -223,7 +223,7 @@ export const directReadMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/client/read-plans.ts',
+        file: 'lib/client/read-plans.ts',
         replace: 'gateVersion !== this.gateVersion',
         by: 'false',
       },
@@ -236,7 +236,7 @@ export const directReadMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/client/read-plans.ts',
+        file: 'lib/client/read-plans.ts',
         replace: 'partitionCount > SHARED_PARTITION_COUNT_MAX',
         by: 'false',
       },
@@ -249,7 +249,7 @@ export const directReadMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/client/read-shortcuts.ts',
+        file: 'lib/client/read-shortcuts.ts',
         replace: 'this.areLinksIntact(health.upOf(owners))',
         by: 'false',
       },
@@ -288,7 +288,7 @@ export const directReadMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/bucket/scan.ts',
+        file: 'lib/client/bucket/scan.ts',
         replace: "key, 'quorum', settings)",
         by: "key, 'quorum', { ...given, replication: { ...given.replication, strict: false } })",
       },
@@ -301,7 +301,7 @@ export const directReadMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/bucket/scan.ts',
+        file: 'lib/client/bucket/scan.ts',
         replace: 'if (!reader.mayHoldRecords) {',
         by: '{',
       },
@@ -328,7 +328,7 @@ export const directReadMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/client/read-delays.ts',
+        file: 'lib/client/read-delays.ts',
         replace: 'delayMs === 0 || this.isClosed',
         by: 'true',
       },
@@ -354,7 +354,7 @@ export const directReadMutants: readonly Mutant[] = [
     bug: 'a read succeeds although the node at its location does not respond',
     checkers: ['test'],
     changes: [
-      { file: 'lib/api/client/read-exchanges.ts', replace: 'replies.has(entry) ?', by: 'true ?' },
+      { file: 'lib/client/read-exchanges.ts', replace: 'replies.has(entry) ?', by: 'true ?' },
     ],
     test: { file: plans, title: 'a stalled location' },
   },

@@ -3,7 +3,7 @@ import type { Plan } from '../../../lib/sim/plan/plan.ts';
 import { busyMap, fullDisks, unreplicatedMap } from '../map-plans.ts';
 import type { Mutant } from '../mutant.ts';
 
-const client = 'lib/api/client/direct-writes.ts';
+const client = 'lib/client/direct-writes.ts';
 
 /** A plan with little traffic besides map writes, none of which starts at a coordinator. */
 const direct: Partial<Plan> = { ...busyMap, directWriteShare: 1, syncMs: 5 };
@@ -80,7 +80,7 @@ export const directWriteMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/client/direct-writes.ts',
+        file: 'lib/client/direct-writes.ts',
         replace: 'owners.length < lists.of(partition, request.replicationFactor).length',
         by: 'false',
       },

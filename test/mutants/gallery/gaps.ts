@@ -143,7 +143,7 @@ export const gapMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/sequencer/intents/intent-records.ts',
+        file: 'lib/maps/sequencer/intents/intent-records.ts',
         replace: 'skipsLostKeys: true',
         by: 'skipsLostKeys: false',
       },

@@ -1,15 +1,15 @@
-/** Mutants of the rules that keep index counts exact (`lib/sequencer/index/entry-tracker.ts`). */
+/** Mutants of the rules that keep index counts exact (`lib/maps/sequencer/index/entry-tracker.ts`). */
 import { busyMap } from '../map-plans.ts';
 import type { Mutant } from '../mutant.ts';
 
-const tracker = 'lib/sequencer/index/entry-tracker.ts';
-const counter = 'lib/sequencer/counts/entry-counter.ts';
-const history = 'lib/sequencer/tracking/write-history.ts';
-const overrides = 'lib/sequencer/tracking/count-overrides.ts';
-const verifier = 'lib/sequencer/counts/entry-verifier.ts';
-const indexes = 'lib/sequencer/index/item-indexes.ts';
-const sequencer = 'lib/sequencer/sequencer.ts';
-const numbers = 'lib/sequencer/requests/sequence-numbers.ts';
+const tracker = 'lib/maps/sequencer/index/entry-tracker.ts';
+const counter = 'lib/maps/sequencer/counts/entry-counter.ts';
+const history = 'lib/maps/sequencer/tracking/write-history.ts';
+const overrides = 'lib/maps/sequencer/tracking/count-overrides.ts';
+const verifier = 'lib/maps/sequencer/counts/entry-verifier.ts';
+const indexes = 'lib/maps/sequencer/index/item-indexes.ts';
+const sequencer = 'lib/maps/sequencer/sequencer.ts';
+const numbers = 'lib/maps/sequencer/requests/sequence-numbers.ts';
 const file = 'test/sim/index-counts.test.ts';
 
 export const indexCountMutants: readonly Mutant[] = [
@@ -76,7 +76,7 @@ export const indexCountMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/sequencer/tracking/write-tracker.ts',
+        file: 'lib/maps/sequencer/tracking/write-tracker.ts',
         replace: 'if (this.entries.get(recordKey) === pending) ',
         by: '',
       },
@@ -221,7 +221,7 @@ export const indexCountMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/sequencer/sequencer-parts.ts',
+        file: 'lib/maps/sequencer/sequencer-parts.ts',
         replace: "event.type === 'store'",
         by: "event.type === 'store' && event.status !== 'recovered'",
       },
@@ -241,7 +241,7 @@ export const indexCountMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/map/index/index-queries.ts',
+        file: 'lib/maps/api/index/index-queries.ts',
         replace: '!isJsonVariant(codec)',
         by: 'true',
       },

@@ -52,7 +52,7 @@ export const indexExpiryMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/sequencer/index/item-indexes.ts',
+        file: 'lib/maps/sequencer/index/item-indexes.ts',
         replace: 'found.sequenceNumber === 0 &&',
         by: 'false &&',
       },
@@ -63,14 +63,16 @@ export const indexExpiryMutants: readonly Mutant[] = [
     id: 'count-trusts-collected-items',
     bug: 'exact ranges survive a process that has only collected garbage',
     checkers: ['test'],
-    changes: [{ file: 'lib/sequencer/sequencer.ts', replace: 'hasCollected || ', by: '' }],
+    changes: [{ file: 'lib/maps/sequencer/sequencer.ts', replace: 'hasCollected || ', by: '' }],
     test: { file, title: 'did not use its maps' },
   },
   {
     id: 'set-back-clock-ignored',
     bug: 'reads disagree on an item whose removal a clean shutdown has interrupted',
     checkers: ['test'],
-    changes: [{ file: 'lib/sequencer/recovery/recovery.ts', replace: ' || isSetBack', by: '' }],
+    changes: [
+      { file: 'lib/maps/sequencer/recovery/recovery.ts', replace: ' || isSetBack', by: '' },
+    ],
     test: { file, title: 'that a process leaves' },
   },
 ];

@@ -3,7 +3,7 @@ import type { Mutant } from '../mutant.ts';
 
 const file = 'test/sim/index-queries.test.ts';
 const suite = 'test/stores/cluster.test.ts';
-const query = 'lib/api/map/index/prepared-query.ts';
+const query = 'lib/maps/api/index/prepared-query.ts';
 
 export const indexQueryMutants: readonly Mutant[] = [
   {
@@ -19,7 +19,7 @@ export const indexQueryMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/sequencer/index/entry-tracker.ts',
+        file: 'lib/maps/sequencer/index/entry-tracker.ts',
         replace: 'if (isMultiValued)',
         by: 'if (false)',
       },
@@ -45,7 +45,7 @@ export const indexQueryMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/map/reads/one-state.ts',
+        file: 'lib/maps/api/reads/one-state.ts',
         replace: 'SKIPPED_COUNT_MAX = 10_000',
         by: 'SKIPPED_COUNT_MAX = 0',
       },
@@ -58,7 +58,7 @@ export const indexQueryMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/map/bulk/update-many.ts',
+        file: 'lib/maps/api/bulk/update-many.ts',
         replace: 'this.source.matches(key, item)',
         by: 'true',
       },
@@ -71,7 +71,7 @@ export const indexQueryMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/sequencer/access/short-reads.ts',
+        file: 'lib/maps/sequencer/access/short-reads.ts',
         replace: 'return { ...listing, states };',
         by: 'return listing;',
       },

@@ -1,10 +1,10 @@
 /** Mutants of the rules for own writes, unawaited calls, expiry and listings. */
 import { detectedIn, type Mutant } from '../mutant.ts';
 
-const views = 'lib/api/map/transactions';
-const pinned = 'lib/api/map/reads/pinned-listing.ts';
-const host = 'lib/sequencer/access/isolation-host.ts';
-const session = 'lib/sequencer/isolation/snapshot-session.ts';
+const views = 'lib/maps/api/transactions';
+const pinned = 'lib/maps/api/reads/pinned-listing.ts';
+const host = 'lib/maps/sequencer/access/isolation-host.ts';
+const session = 'lib/maps/sequencer/isolation/snapshot-session.ts';
 
 const own = detectedIn('sim/isolation/own-writes');
 const unawaited = detectedIn('sim/isolation/unawaited-calls');
@@ -50,14 +50,18 @@ export const isolationEdgeMutants: readonly Mutant[] = [
     'transaction-holds-no-expiry',
     'a snapshot sees an expiry before a commit that has seen the item',
     'a snapshot sees an expiry',
-    ['lib/sequencer/isolation/snapshots.ts', 'holds.add(expiring,', 'holds.add([],'],
-    ['lib/sequencer/isolation/snapshots.ts', 'Math.min(firstMs, range.expiresMs)', 'NO_EXPIRY'],
+    ['lib/maps/sequencer/isolation/snapshots.ts', 'holds.add(expiring,', 'holds.add([],'],
+    [
+      'lib/maps/sequencer/isolation/snapshots.ts',
+      'Math.min(firstMs, range.expiresMs)',
+      'NO_EXPIRY',
+    ],
   ),
   expiry(
     'update-holds-no-expiry',
     'an item that an update renews expires and then reappears',
     'a page never misses',
-    ['lib/sequencer/tracking/expiry-holds.ts', 'expiresMs <= seenMs', 'true'],
+    ['lib/maps/sequencer/tracking/expiry-holds.ts', 'expiresMs <= seenMs', 'true'],
   ),
   expiry(
     'transaction-get-ignores-hold',
@@ -72,7 +76,7 @@ export const isolationEdgeMutants: readonly Mutant[] = [
     [session, 'this.overdue.some(', '[].some('],
   ),
   expiry('get-ignores-hold', 'a get sees a held expiry', 'a get sees', [
-    'lib/sequencer/sequencer.ts',
+    'lib/maps/sequencer/sequencer.ts',
     'holds.due(settings.enclosing, [key])',
     '[]',
   ]),
@@ -81,7 +85,7 @@ export const isolationEdgeMutants: readonly Mutant[] = [
     'yield* holds.pass(ranges, settings)',
   ]),
   expiry('cached-listing-ignores-hold', 'a cached listing sees a held expiry', 'a listing sees', [
-    'lib/sequencer/access/short-reads.ts',
+    'lib/maps/sequencer/access/short-reads.ts',
     '.some(isHeld)',
     '.some(() => false)',
   ]),
@@ -101,17 +105,25 @@ export const isolationEdgeMutants: readonly Mutant[] = [
     'index-count-ignores-hold',
     'a count of an index sees a held expiry',
     'an index count sees',
-    ['lib/sequencer/counts/entry-counter.ts', 'holds.pass(selection.ranges,', 'holds.pass([],'],
-    ['lib/sequencer/counts/entry-counter.ts', 'holds.pass(ranges,', 'holds.pass([],'],
+    [
+      'lib/maps/sequencer/counts/entry-counter.ts',
+      'holds.pass(selection.ranges,',
+      'holds.pass([],',
+    ],
+    ['lib/maps/sequencer/counts/entry-counter.ts', 'holds.pass(ranges,', 'holds.pass([],'],
   ),
   expiry(
     'read-waits-for-own-transaction',
     'a read waits for the retry whose callback has started it',
     'keep expiring',
-    ['lib/api/map/reads/map-reads.ts', 'withEnclosing(this.store.settings)', 'this.store.settings'],
+    [
+      'lib/maps/api/reads/map-reads.ts',
+      'withEnclosing(this.store.settings)',
+      'this.store.settings',
+    ],
   ),
   threads('thread-ignores-hold', 'a worker thread sees a held expiry', 'is renewing', [
-    'lib/sequencer/tracking/write-stamps.ts',
+    'lib/maps/sequencer/tracking/write-stamps.ts',
     'of ranges)',
     'of [])',
   ]),
@@ -126,7 +138,7 @@ export const isolationEdgeMutants: readonly Mutant[] = [
     'a limited listing of large values mixes states',
     'large values sees',
     [
-      'lib/api/map/reads/one-state.ts',
+      'lib/maps/api/reads/one-state.ts',
       'yield* new PinnedListing(',
       'return yield* listSlice(this.source, this.slice); new PinnedListing(',
     ],
@@ -153,13 +165,13 @@ export const isolationEdgeMutants: readonly Mutant[] = [
     'range-set-shrinks',
     'a range that is merged with another loses its end',
     'RangeSet',
-    ['lib/map-contract/format/range-set.ts', 'merged.to = old.to'],
+    ['lib/maps/contract/format/range-set.ts', 'merged.to = old.to'],
   ),
   collections(
     'range-index-forgets-lengths',
     'deleting one owner hides the ranges of the others',
     'RangeIndex',
-    ['lib/sequencer/tracking/range-index.ts', 'if (this.isEmpty) '],
+    ['lib/maps/sequencer/tracking/range-index.ts', 'if (this.isEmpty) '],
   ),
   checker(
     'checker-forgets-expiry',

@@ -10,7 +10,7 @@ export const isolationRuleMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/map/transactions/run-in-view.ts',
+        file: 'lib/maps/api/transactions/run-in-view.ts',
         replace: 'widen(wanted, attemptCount >= NARROW_ATTEMPT_COUNT_MAX)',
         by: '[]',
       },
@@ -23,7 +23,7 @@ export const isolationRuleMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/sequencer/isolation/snapshots.ts',
+        file: 'lib/maps/sequencer/isolation/snapshots.ts',
         replace: 'range.expiresMs <= wallMs',
         by: 'false',
       },
@@ -36,7 +36,7 @@ export const isolationRuleMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/map/transactions/attempt.ts',
+        file: 'lib/maps/api/transactions/attempt.ts',
         replace: "(isExpiry || isRingletError(error, 'RINGLET_CONTEXT_STALE')) && error.definite",
         by: 'true',
       },
@@ -49,7 +49,7 @@ export const isolationRuleMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/sequencer/tracking/write-history.ts',
+        file: 'lib/maps/sequencer/tracking/write-history.ts',
         replace: 'this.bytes > 0.875 * this.bytesMax',
         by: 'false',
       },
@@ -62,7 +62,7 @@ export const isolationRuleMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/sequencer/tracking/write-history.ts',
+        file: 'lib/maps/sequencer/tracking/write-history.ts',
         replace: 'first.shownAt > position',
         by: 'true',
       },

@@ -2,10 +2,10 @@
 import { busyMap } from '../map-plans.ts';
 import type { Mutant } from '../mutant.ts';
 
-const session = 'lib/sequencer/isolation/snapshot-session.ts';
-const overrides = 'lib/sequencer/tracking/count-overrides.ts';
-const history = 'lib/sequencer/tracking/write-history.ts';
-const runner = 'lib/sequencer/pipeline/change-runner.ts';
+const session = 'lib/maps/sequencer/isolation/snapshot-session.ts';
+const overrides = 'lib/maps/sequencer/tracking/count-overrides.ts';
+const history = 'lib/maps/sequencer/tracking/write-history.ts';
+const runner = 'lib/maps/sequencer/pipeline/change-runner.ts';
 
 type Detector = Pick<Mutant, 'checkers' | 'test' | 'plan' | 'isBulk'>;
 
@@ -50,13 +50,13 @@ export const isolationMutants: readonly Mutant[] = [
     'a transaction is validated only if it overwrites what it has read',
     isolationRun,
     [
-      'lib/sequencer/isolation/snapshots.ts',
+      'lib/maps/sequencer/isolation/snapshots.ts',
       '\n    session.validate();',
       'if (keys.some((key) => session.reads.has(key))) session.validate();',
     ],
   ),
   mutant('torn-read', 'a read of several items ignores the commits that overlap it', isolationRun, [
-    'lib/sequencer/access/isolation-host.ts',
+    'lib/maps/sequencer/access/isolation-host.ts',
     'ranges.flatMap((range) => history.changesIn(reader, range))',
     '[]',
   ]),
@@ -74,7 +74,7 @@ export const isolationMutants: readonly Mutant[] = [
     'commit-ignores-expiry-in-history',
     'a transaction commits although an item that it has read has expired',
     isolationRun,
-    ['lib/sequencer/access/isolation-host.ts', 'snapshots.holdExpiring(session, expiring);'],
+    ['lib/maps/sequencer/access/isolation-host.ts', 'snapshots.holdExpiring(session, expiring);'],
   ),
   mutant(
     'validation-ignores-write-in-doubt',
@@ -87,7 +87,7 @@ export const isolationMutants: readonly Mutant[] = [
     'a get returns a write that a later snapshot omits',
     byTest('that a get has returned'),
     [
-      'lib/sequencer/reads/linearizable-reads.ts',
+      'lib/maps/sequencer/reads/linearizable-reads.ts',
       'if (items === undefined) return false;',
       'return false;',
     ],
@@ -109,7 +109,7 @@ export const isolationMutants: readonly Mutant[] = [
     'after a crash, a count ignores the commits that overlap it',
     byTest('of a crashed process'),
     [
-      'lib/api/map/reads/item-count.ts',
+      'lib/maps/api/reads/item-count.ts',
       'const batch of rows)',
       'const batch of source.list(null))',
     ],

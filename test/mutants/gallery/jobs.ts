@@ -13,7 +13,7 @@ export const jobMutants: readonly Mutant[] = [
     bug: 'A dispatcher does not look for jobs that appear when in-doubt writes are resolved.',
     changes: [
       {
-        file: 'lib/embedding/jobs/dispatch/backlog.ts',
+        file: 'lib/jobs/dispatch/backlog.ts',
         replace: 'scan: () => this.findInDoubtJobs(),',
         by: 'scan: async () => {},',
       },
@@ -26,7 +26,7 @@ export const jobMutants: readonly Mutant[] = [
     bug: 'A watch never reports the in-doubt items that its initial scan missed.',
     changes: [
       {
-        file: 'lib/sequencer/watch/item-watches.ts',
+        file: 'lib/maps/sequencer/watch/item-watches.ts',
         replace: 'if (!watch.mayHaveMissed(recordKey)) continue;',
         by: 'continue;',
       },
@@ -36,8 +36,6 @@ export const jobMutants: readonly Mutant[] = [
     ...liveness,
     id: 'handler-shares-task',
     bug: 'A handler can modify the task that is stored with its result.',
-    changes: [
-      { file: 'lib/embedding/jobs/attempt.ts', replace: 'copyOf(job.task)', by: 'job.task' },
-    ],
+    changes: [{ file: 'lib/jobs/attempt.ts', replace: 'copyOf(job.task)', by: 'job.task' }],
   },
 ];

@@ -10,7 +10,7 @@ export const locationMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/sequencer/sequencer.ts',
+        file: 'lib/maps/sequencer/sequencer.ts',
         replace: 'if (error !== null) throw error;',
         by: '',
       },
@@ -23,7 +23,7 @@ export const locationMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/client/location-router.ts',
+        file: 'lib/client/location-router.ts',
         replace: 'mayRelocate ? [owners] : []',
         by: '[]',
       },
@@ -36,7 +36,7 @@ export const locationMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/client/known-links.ts',
+        file: 'lib/client/known-links.ts',
         replace: 'RECONNECT_MS = 5000',
         by: 'RECONNECT_MS = 0',
       },
@@ -48,7 +48,7 @@ export const locationMutants: readonly Mutant[] = [
     bug: 'a forwarded write does not pay the latency of its location',
     checkers: ['test'],
     changes: [
-      { file: 'lib/api/client/requests.ts', replace: 'dueMs: nowMs + delayMs', by: 'dueMs: nowMs' },
+      { file: 'lib/client/requests.ts', replace: 'dueMs: nowMs + delayMs', by: 'dueMs: nowMs' },
     ],
     test: { file, title: 'a client located at a node' },
   },

@@ -23,7 +23,7 @@ export const majorityMutants: readonly Mutant[] = [
     bug: 'A map call that began on a single node still writes to one replica after nodes have joined.',
     checkers: ['I19', 'I20', 'I22', 'I23'],
     changes: [
-      { file: 'lib/map-contract/format/quorum.ts', replace: ' w: MAJORITY,', by: ' w: 1,' },
+      { file: 'lib/maps/contract/format/quorum.ts', replace: ' w: MAJORITY,', by: ' w: 1,' },
     ],
     plan: {
       ...busyMap,

@@ -4,16 +4,16 @@ import { quorums } from '../bucket-plans.ts';
 import { busyMap, fullDisks } from '../map-plans.ts';
 import type { Mutant } from '../mutant.ts';
 
-const unfinished = 'lib/sequencer/intents/unfinished-changes.ts';
-const writer = 'lib/sequencer/commit/committer.ts';
-const pipeline = 'lib/sequencer/pipeline/pipeline.ts';
-const indexes = 'lib/sequencer/index/item-indexes.ts';
-const inDoubtWrites = 'lib/sequencer/recovery/in-doubt-writes.ts';
-const requests = 'lib/sequencer/requests/item-requests.ts';
-const reads = 'lib/sequencer/reads/linearizable-reads.ts';
+const unfinished = 'lib/maps/sequencer/intents/unfinished-changes.ts';
+const writer = 'lib/maps/sequencer/commit/committer.ts';
+const pipeline = 'lib/maps/sequencer/pipeline/pipeline.ts';
+const indexes = 'lib/maps/sequencer/index/item-indexes.ts';
+const inDoubtWrites = 'lib/maps/sequencer/recovery/in-doubt-writes.ts';
+const requests = 'lib/maps/sequencer/requests/item-requests.ts';
+const reads = 'lib/maps/sequencer/reads/linearizable-reads.ts';
 const queue = 'lib/core/base/key-queue.ts';
-const recovery = 'lib/sequencer/recovery/recovery.ts';
-const transaction = 'lib/sequencer/intents/transaction.ts';
+const recovery = 'lib/maps/sequencer/recovery/recovery.ts';
+const transaction = 'lib/maps/sequencer/intents/transaction.ts';
 
 /** Lost messages and a short timeout leave many writes in doubt. */
 const timeouts: Partial<Plan> = {
@@ -76,7 +76,7 @@ export const mapMutants: readonly Mutant[] = [
     checkers: ['I19', 'I20'],
     changes: [
       {
-        file: 'lib/sequencer/pipeline/change-runner.ts',
+        file: 'lib/maps/sequencer/pipeline/change-runner.ts',
         replace: 'isRead && pipeline.conflictsOf(change).length === 0',
         by: 'isRead',
       },
@@ -181,7 +181,7 @@ export const mapMutants: readonly Mutant[] = [
     checkers: ['I23'],
     changes: [
       {
-        file: 'lib/map-contract/format/map-index.ts',
+        file: 'lib/maps/contract/format/map-index.ts',
         replace: 'if (!ids.includes(index.id))',
         by: 'if (ids.length === 0)',
       },
@@ -295,7 +295,7 @@ export const mapMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/sequencer/index/item-indexes.ts',
+        file: 'lib/maps/sequencer/index/item-indexes.ts',
         replace: 'isSkipped ? null : oldEntries',
         by: 'oldEntries',
       },
@@ -311,7 +311,7 @@ export const mapMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/sequencer/intents/applied-intents.ts',
+        file: 'lib/maps/sequencer/intents/applied-intents.ts',
         replace: 'if (write.value === null) continue;',
         by: 'continue;',
       },
@@ -354,7 +354,7 @@ export const mapMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/sequencer/recovery/full-disk-reads.ts',
+        file: 'lib/maps/sequencer/recovery/full-disk-reads.ts',
         replace: 'majority.every((write) => hasSameValue(write, newest))',
         by: 'majority.some((write) => hasSameValue(write, newest))',
       },
@@ -367,7 +367,7 @@ export const mapMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/map/bulk/update-many.ts',
+        file: 'lib/maps/api/bulk/update-many.ts',
         replace: '=== null) next = null;',
         by: '=== null) next = proposed;',
       },
@@ -383,7 +383,7 @@ export const mapMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/cluster/warm-up.ts',
+        file: 'lib/cluster/warm-up.ts',
         replace: 'recordKey }, settings)',
         by: 'recordKey }, { ...settings, timeoutMs: endMs - time.nowMs })',
       },

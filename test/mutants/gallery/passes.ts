@@ -157,7 +157,7 @@ export const passMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/map-contract/reads/count-slices.ts',
+        file: 'lib/maps/contract/reads/count-slices.ts',
         replace: 'if (mustSplit)',
         by: 'if (false)',
       },
@@ -170,7 +170,7 @@ export const passMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/sequencer/counts/entry-counter.ts',
+        file: 'lib/maps/sequencer/counts/entry-counter.ts',
         replace: 'if (mustSplit)',
         by: 'if (false)',
       },
@@ -182,7 +182,11 @@ export const passMutants: readonly Mutant[] = [
     bug: 'index entries count as verified although their coordinator has split the request',
     checkers: ['test'],
     changes: [
-      { file: 'lib/sequencer/counts/entry-pages.ts', replace: 'if (mustSplit)', by: 'if (false)' },
+      {
+        file: 'lib/maps/sequencer/counts/entry-pages.ts',
+        replace: 'if (mustSplit)',
+        by: 'if (false)',
+      },
     ],
     test: { file: 'test/sim/index-counts.test.ts', title: 'split their groups' },
   },

@@ -1,14 +1,14 @@
 /** Mutants of the safety rules of pipelined group commit and of hot keys. */
 import { detectedIn, type Mutant } from '../mutant.ts';
 
-const pipeline = 'lib/sequencer/pipeline/pipeline.ts';
-const runner = 'lib/sequencer/pipeline/change-runner.ts';
-const hotKeys = 'lib/sequencer/isolation/hot-keys.ts';
-const session = 'lib/sequencer/isolation/snapshot-session.ts';
-const work = 'lib/sequencer/requests/shared-work.ts';
-const lockedReads = 'lib/sequencer/reads/locked-reads.ts';
-const attempts = 'lib/api/map/transactions/run-in-view.ts';
-const attempt = 'lib/api/map/transactions/attempt.ts';
+const pipeline = 'lib/maps/sequencer/pipeline/pipeline.ts';
+const runner = 'lib/maps/sequencer/pipeline/change-runner.ts';
+const hotKeys = 'lib/maps/sequencer/isolation/hot-keys.ts';
+const session = 'lib/maps/sequencer/isolation/snapshot-session.ts';
+const work = 'lib/maps/sequencer/requests/shared-work.ts';
+const lockedReads = 'lib/maps/sequencer/reads/locked-reads.ts';
+const attempts = 'lib/maps/api/transactions/run-in-view.ts';
+const attempt = 'lib/maps/api/transactions/attempt.ts';
 
 const order = detectedIn('sim/pipeline/order');
 const failures = detectedIn('sim/pipeline/failures');
@@ -31,7 +31,7 @@ export const pipelineMutants: readonly Mutant[] = [
     'pipeline-range-never-hot',
     'transactions that take the first item of a range run twice',
     'take turns at the',
-    ['lib/sequencer/pipeline/reservations.ts', 'to === keyAfter(to.slice(0, -1))', 'false'],
+    ['lib/maps/sequencer/pipeline/reservations.ts', 'to === keyAfter(to.slice(0, -1))', 'false'],
   ),
   firstRows(
     'first-row-is-not-skipped',
@@ -55,7 +55,7 @@ export const pipelineMutants: readonly Mutant[] = [
     'first-row-awaits-later-rows',
     'a transaction waits for a row that it does not need',
     'only read ahead',
-    ['lib/sequencer/access/short-reads.ts', 'AHEAD_MS_MAX = 100', 'AHEAD_MS_MAX = 100_000'],
+    ['lib/maps/sequencer/access/short-reads.ts', 'AHEAD_MS_MAX = 100', 'AHEAD_MS_MAX = 100_000'],
   ),
   firstRows(
     'first-row-involves-plain-write',
@@ -89,7 +89,7 @@ export const pipelineMutants: readonly Mutant[] = [
     'pipeline-sends-early',
     'a batch is sent before its predecessor has committed',
     'sends nothing',
-    ['lib/sequencer/pipeline/batch.ts', ' && this.predecessors.length === 0'],
+    ['lib/maps/sequencer/pipeline/batch.ts', ' && this.predecessors.length === 0'],
   ),
   failures(
     'pipeline-fails-all-members',
@@ -117,7 +117,7 @@ export const pipelineMutants: readonly Mutant[] = [
     'pipeline-reorders-reruns',
     'a later call overtakes a change that runs again',
     'the order of their calls',
-    ['lib/sequencer/pipeline/rerun-order.ts', 'this.listed.size > 0 &&', 'false &&'],
+    ['lib/maps/sequencer/pipeline/rerun-order.ts', 'this.listed.size > 0 &&', 'false &&'],
   ),
   failures(
     'pipeline-trusts-assumption',
@@ -158,7 +158,7 @@ export const pipelineMutants: readonly Mutant[] = [
     'a read-only transaction returns a state that no snapshot can have',
     'does not miss a write',
     [
-      'lib/sequencer/isolation/snapshots.ts',
+      'lib/maps/sequencer/isolation/snapshots.ts',
       '\n    session.validate();',
       'if (keys.length > 0) session.validate();',
     ],
@@ -168,7 +168,7 @@ export const pipelineMutants: readonly Mutant[] = [
     'a snapshot shows a write that has not been sent',
     'omit staged writes',
     [
-      'lib/sequencer/tracking/write-history.ts',
+      'lib/maps/sequencer/tracking/write-history.ts',
       'if (first?.isSent !== true) return undefined;',
       'if (first?.isSent !== true) return first?.write;',
     ],
@@ -197,7 +197,7 @@ export const pipelineMutants: readonly Mutant[] = [
     'pipeline-forgets-members-claims',
     'a batch in doubt keeps only the unique values of its last member',
     'all of its members',
-    ['lib/sequencer/unique/unique-claims.ts', '...(this.inDoubt.get(commit) ?? []), '],
+    ['lib/maps/sequencer/unique/unique-claims.ts', '...(this.inDoubt.get(commit) ?? []), '],
   ),
   unique(
     'pipeline-reports-staged-duplicate',
@@ -249,7 +249,7 @@ export const pipelineMutants: readonly Mutant[] = [
     'pipeline-confuses-bound-callbacks',
     'all bound callbacks share one prediction',
     'a bound read-only',
-    ['lib/api/map/transactions/write-predictor.ts', 'callback.name + '],
+    ['lib/maps/api/transactions/write-predictor.ts', 'callback.name + '],
   ),
   failures(
     'pipeline-rerun-awaits-reservation',
@@ -386,7 +386,7 @@ export const pipelineMutants: readonly Mutant[] = [
     'read-timeout-skips-write',
     'a read that times out misses an earlier write',
     'after a full disk',
-    ['lib/sequencer/sequencer.ts', ' && !isEarly'],
+    ['lib/maps/sequencer/sequencer.ts', ' && !isEarly'],
   ),
   slowLinks(
     'prefetch-never-starts',
@@ -398,19 +398,23 @@ export const pipelineMutants: readonly Mutant[] = [
     'write-overtakes-reservation-wait',
     'a write overtakes a transaction that waits for a reservation',
     'reservation of another key',
-    ['lib/sequencer/pipeline/reservations.ts', '    yield* lock(keys);', 'keys = []; '],
+    ['lib/maps/sequencer/pipeline/reservations.ts', '    yield* lock(keys);', 'keys = []; '],
   ),
   order(
     'write-overtakes-recovery-wait',
     'a write overtakes one that has waited for recovery',
     'about to resume',
-    ['lib/sequencer/recovery/recovery.ts', '!this.isDone || this.waiting !== null', '!this.isDone'],
+    [
+      'lib/maps/sequencer/recovery/recovery.ts',
+      '!this.isDone || this.waiting !== null',
+      '!this.isDone',
+    ],
   ),
   closing(
     'close-leaves-waits',
     'a change that waits for a lock stays pending after close()',
     'wait for a lock',
-    ['lib/sequencer/pipeline/interrupter.ts', 'for (const end of this.waits) end();'],
+    ['lib/maps/sequencer/pipeline/interrupter.ts', 'for (const end of this.waits) end();'],
   ),
   closing(
     'close-hides-doubt',

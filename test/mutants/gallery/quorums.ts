@@ -20,7 +20,7 @@ const putCore = 'actors/request/writes/put-core.ts';
 const readRepair = 'actors/request/reads/read-repair.ts';
 const quorum = 'lib/core/protocol/quorum.ts';
 const ownRecords = 'actors/replica/own-records.ts';
-const directReads = 'lib/api/client/direct-reads.ts';
+const directReads = 'lib/client/direct-reads.ts';
 
 export const quorumMutants: readonly Mutant[] = [
   // ------------------------------------------------------------------------------- quorums

@@ -9,9 +9,9 @@ const requestPolicy = 'actors/request/request-policy.ts';
 const requestIds = 'actors/replica/request-ids.ts';
 const putCore = 'actors/request/writes/put-core.ts';
 const mailbox = 'lib/core/runtime/mailbox.ts';
-const clientRequests = 'lib/api/client/requests.ts';
-const rejectionRetries = 'lib/api/client/rejection-retries.ts';
-const nodeChoice = 'lib/api/client/node-selector.ts';
+const clientRequests = 'lib/client/requests.ts';
+const rejectionRetries = 'lib/client/rejection-retries.ts';
+const nodeChoice = 'lib/client/node-selector.ts';
 
 /** Each write needs all three replicas, so any fault makes it fail after some have stored it. */
 const fragileWrites: Partial<Plan> = {
@@ -235,7 +235,7 @@ export const requestMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/client/node-selector.ts',
+        file: 'lib/client/node-selector.ts',
         replace: '++this.selectionCount % PROBE_PERIOD === 0',
         by: 'false',
       },
@@ -251,7 +251,7 @@ export const requestMutants: readonly Mutant[] = [
     checkers: ['I17', 'I21'],
     changes: [
       {
-        file: 'lib/api/client/node-health.ts',
+        file: 'lib/client/node-health.ts',
         replace: 'const before = this.of(member).status;',
         by: "const before = this.of(member).status; if (status === 'up') return;",
       },
@@ -310,7 +310,7 @@ export const requestMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/client/request.ts',
+        file: 'lib/client/request.ts',
         replace: 'return this.made !== null;',
         by: 'return true;',
       },
@@ -341,7 +341,11 @@ export const requestMutants: readonly Mutant[] = [
     bug: 'a delete that may be stored reports the definite error of its retry',
     checkers: ['test'],
     changes: [
-      { file: 'lib/api/bucket/requests.ts', replace: '() => onFailed(error));', by: 'onFailed);' },
+      {
+        file: 'lib/client/bucket/requests.ts',
+        replace: '() => onFailed(error));',
+        by: 'onFailed);',
+      },
     ],
     test: {
       file: 'test/unit/client/failover.test.ts',
@@ -354,7 +358,7 @@ export const requestMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/client/direct-writes.ts',
+        file: 'lib/client/direct-writes.ts',
         replace: '>= BACKLOG_MS',
         by: '>= Infinity',
       },

@@ -2,11 +2,11 @@
 import { busyMap } from '../map-plans.ts';
 import type { Mutant, NamedTest } from '../mutant.ts';
 
-const rowCache = 'lib/sequencer/cache/row-cache.ts';
-const cursor = 'lib/sequencer/cache/row-cursor.ts';
-const counts = 'lib/sequencer/cache/count-cache.ts';
-const cachedReads = 'lib/sequencer/cache/cached-reads.ts';
-const tracker = 'lib/sequencer/tracking/write-tracker.ts';
+const rowCache = 'lib/maps/sequencer/cache/row-cache.ts';
+const cursor = 'lib/maps/sequencer/cache/row-cursor.ts';
+const counts = 'lib/maps/sequencer/cache/count-cache.ts';
+const cachedReads = 'lib/maps/sequencer/cache/cached-reads.ts';
+const tracker = 'lib/maps/sequencer/tracking/write-tracker.ts';
 
 type Detector = Pick<Mutant, 'checkers' | 'test' | 'plan' | 'isBulk'>;
 
@@ -58,7 +58,7 @@ const fillMutants = [
     "if (cause === 'outage')",
   ]),
   mutant('range-fill-outlives-a-loss', 'a page caches values that were lost meanwhile', model, [
-    'lib/sequencer/tracking/written-keys.ts',
+    'lib/maps/sequencer/tracking/written-keys.ts',
     'this.lossCount === history.tracker.lossCount',
     'this.lossCount !== -1',
   ]),
@@ -84,12 +84,12 @@ const writeMutants = [
     'a get returns an item that a visible transaction has not reached yet',
     onCluster('the old value of an unfinished transaction'),
     [
-      'lib/sequencer/reads/linearizable-reads.ts',
+      'lib/maps/sequencer/reads/linearizable-reads.ts',
       '!recovery.isDone || unfinished.has(recordKey)',
       '!recovery.isDone',
     ],
     [
-      'lib/sequencer/reads/linearizable-reads.ts',
+      'lib/maps/sequencer/reads/linearizable-reads.ts',
       'if (items === undefined) return false;',
       'return false;',
     ],
@@ -110,7 +110,7 @@ const writeMutants = [
     'if (!rows.isCompleteBefore(position)) return null;',
   ]),
   mutant('eviction-keeps-the-gap', 'an evicted item looks absent', model, [
-    'lib/sequencer/cache/rows.ts',
+    'lib/maps/sequencer/cache/rows.ts',
     'this.openGapBefore(position);',
     ';',
   ]),

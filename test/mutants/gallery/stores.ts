@@ -251,7 +251,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/sequencer/sequencer-parts.ts',
+        file: 'lib/maps/sequencer/sequencer-parts.ts',
         replace: 'Boolean(environment.restored)',
         by: 'false',
       },
@@ -448,7 +448,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/client/direct-writes.ts',
+        file: 'lib/client/direct-writes.ts',
         replace: 'rank <= rankMax',
         by: 'rankMax === Infinity',
       },

@@ -1,8 +1,8 @@
 /** Mutants of the index entries that an intent lists, and of the slices of a large transaction. */
 import type { Mutant } from '../mutant.ts';
 
-const committer = 'lib/sequencer/commit/committer.ts';
-const transaction = 'lib/sequencer/intents/transaction.ts';
+const committer = 'lib/maps/sequencer/commit/committer.ts';
+const transaction = 'lib/maps/sequencer/intents/transaction.ts';
 const file = 'test/sim/transaction-entries.test.ts';
 const yields = { file: 'test/sim/large-transactions.test.ts', title: '700 items yields' };
 
@@ -59,7 +59,7 @@ export const transactionMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/sequencer/recovery/full-disk-reads.ts',
+        file: 'lib/maps/sequencer/recovery/full-disk-reads.ts',
         replace: '[...entries, ...writes]',
         by: 'writes',
       },
@@ -72,7 +72,7 @@ export const transactionMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/sequencer/recovery/recovery.ts',
+        file: 'lib/maps/sequencer/recovery/recovery.ts',
         replace: '!this.hasReplayedEntries',
         by: 'true',
       },
@@ -84,7 +84,7 @@ export const transactionMutants: readonly Mutant[] = [
     bug: 'a large transaction decodes and encodes its items without yielding',
     checkers: ['test'],
     changes: [
-      { file: 'lib/api/map/transactions/sliced-runs.ts', replace: '!slices.admit()', by: 'false' },
+      { file: 'lib/maps/api/transactions/sliced-runs.ts', replace: '!slices.admit()', by: 'false' },
     ],
     test: yields,
   },
@@ -94,7 +94,7 @@ export const transactionMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/sequencer/pipeline/change-runner.ts',
+        file: 'lib/maps/sequencer/pipeline/change-runner.ts',
         replace: 'writes.length > GROUP_COUNT_MAX',
         by: 'false',
       },

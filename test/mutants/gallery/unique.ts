@@ -2,10 +2,10 @@
 import { busyMap } from '../map-plans.ts';
 import type { Mutant } from '../mutant.ts';
 
-const claims = 'lib/sequencer/unique/unique-claims.ts';
-const holders = 'lib/sequencer/unique/value-holders.ts';
-const runner = 'lib/sequencer/pipeline/change-runner.ts';
-const search = 'lib/sequencer/unique/value-search.ts';
+const claims = 'lib/maps/sequencer/unique/unique-claims.ts';
+const holders = 'lib/maps/sequencer/unique/value-holders.ts';
+const runner = 'lib/maps/sequencer/pipeline/change-runner.ts';
+const search = 'lib/maps/sequencer/unique/value-search.ts';
 
 type Detector = Pick<Mutant, 'checkers' | 'test' | 'plan' | 'isBulk'>;
 
@@ -53,7 +53,7 @@ export const uniqueMutants: readonly Mutant[] = [
     'a claim overlooks the cached entry of an expired item',
     byTest('is cached', 'test/threads/requests/unique.test.ts'),
     [
-      'lib/sequencer/cache/cached-reads.ts',
+      'lib/maps/sequencer/cache/cached-reads.ts',
       'const first = cursor.next(BEFORE_EXPIRY);',
       'const first = cursor.next(this.options.time);',
     ],
@@ -69,7 +69,7 @@ export const uniqueMutants: readonly Mutant[] = [
     'return NOTHING;',
   ]),
   mutant('no-duplicate-scan', 'a backfill does not look for duplicates', uniqueRun, [
-    'lib/api/map/index/duplicate-scan.ts',
+    'lib/maps/api/index/duplicate-scan.ts',
     'earlier?.values === values &&',
     'false &&',
   ]),

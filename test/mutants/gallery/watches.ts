@@ -8,7 +8,7 @@ export const watchMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/sequencer/watch/item-watches.ts',
+        file: 'lib/maps/sequencer/watch/item-watches.ts',
         replace: 'wantsBlindDeletes: true',
         by: 'wantsBlindDeletes: false',
       },

@@ -88,7 +88,7 @@ export const zoneMutants: readonly Mutant[] = [
     checkers: ['I25'],
     changes: [
       {
-        file: 'lib/api/client/client.ts',
+        file: 'lib/client/client.ts',
         replace: 'zoneRoundTripMs = 2 * latency.zoneLatencyMs',
         by: 'zoneRoundTripMs = 0',
       },
@@ -199,9 +199,7 @@ export const zoneMutants: readonly Mutant[] = [
     id: 'direct-page-pays-one-way',
     bug: 'a direct page waits for the latency to another zone instead of the round trip',
     checkers: ['I25'],
-    changes: [
-      { file: 'lib/api/client/nearest-quorums.ts', replace: 'delayMs: 2 * ', by: 'delayMs: ' },
-    ],
+    changes: [{ file: 'lib/client/nearest-quorums.ts', replace: 'delayMs: 2 * ', by: 'delayMs: ' }],
     plan: distantZones,
   },
 ];

@@ -3,9 +3,9 @@ import test from 'ava';
 import { keyAfter, type RecordKey } from '../../../lib/core/base/address.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { SortedMap } from '../../../lib/core/base/sorted-map.ts';
-import type { KeyRange } from '../../../lib/map-contract/format/key-ranges.ts';
-import { RangeSet } from '../../../lib/map-contract/format/range-set.ts';
-import { RangeIndex } from '../../../lib/sequencer/tracking/range-index.ts';
+import type { KeyRange } from '../../../lib/maps/contract/format/key-ranges.ts';
+import { RangeSet } from '../../../lib/maps/contract/format/range-set.ts';
+import { RangeIndex } from '../../../lib/maps/sequencer/tracking/range-index.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 
 /** Each bound of a range is one of these keys, many of which are prefixes of others. */

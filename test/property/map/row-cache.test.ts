@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict';
 import test from 'ava';
-import { keyAfterPrefix } from '../../../lib/api/bucket/scan.ts';
+import { keyAfterPrefix } from '../../../lib/client/bucket/scan.ts';
 import {
   indexPrefix,
   isIndexKey,
@@ -22,15 +22,15 @@ import { Prng } from '../../../lib/core/base/prng.ts';
 import { encodeSequencedRecord } from '../../../lib/core/clock/sequenced-record.ts';
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
 import type { FoundRecord } from '../../../lib/core/scan/compare-rows.ts';
-import type { ItemLocation } from '../../../lib/map-contract/format/item.ts';
-import { type ItemWrite, NO_ITEM, removalWith } from '../../../lib/map-contract/format/item.ts';
-import { isInRange, type KeyRange } from '../../../lib/map-contract/format/key-ranges.ts';
-import { RangeFiller } from '../../../lib/sequencer/cache/range-filler.ts';
+import type { ItemLocation } from '../../../lib/maps/contract/format/item.ts';
+import { type ItemWrite, NO_ITEM, removalWith } from '../../../lib/maps/contract/format/item.ts';
+import { isInRange, type KeyRange } from '../../../lib/maps/contract/format/key-ranges.ts';
+import { RangeFiller } from '../../../lib/maps/sequencer/cache/range-filler.ts';
 import {
   ABSENT_MS,
   type PendingEntry,
   type WrittenItem,
-} from '../../../lib/sequencer/tracking/write-tracker.ts';
+} from '../../../lib/maps/sequencer/tracking/write-tracker.ts';
 import { CacheFixture, PARTITION_COUNT } from '../../helpers/cluster/cache-fixture.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 

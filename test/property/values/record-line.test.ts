@@ -1,11 +1,7 @@
 /** Tests that each exported record is one line of JSON, and that arbitrary bytes round-trip. */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
-import {
-  formatRecord,
-  type LineRecord,
-  parseRecord,
-} from '../../../lib/api/cluster/record-line.ts';
+import { formatRecord, type LineRecord, parseRecord } from '../../../lib/cluster/record-line.ts';
 import { json } from '../../../lib/core/base/json.ts';
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';

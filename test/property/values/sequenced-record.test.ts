@@ -28,7 +28,7 @@ import {
   SEQUENCER,
 } from '../../../lib/core/clock/version-vector.ts';
 import { openMemoryStore } from '../../../lib/core/store/memory-store.ts';
-import { findItem, type ItemWrite } from '../../../lib/map-contract/format/item.ts';
+import { findItem, type ItemWrite } from '../../../lib/maps/contract/format/item.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const NODE_ACTOR = createActorId(1, 1);

@@ -17,7 +17,7 @@ import {
   updateVersionSet,
 } from '../../../lib/core/clock/version-set.ts';
 import type { ActorId } from '../../../lib/core/clock/version-vector.ts';
-import { currentItem, findItem, itemAt } from '../../../lib/map-contract/format/item.ts';
+import { currentItem, findItem, itemAt } from '../../../lib/maps/contract/format/item.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const values = fc.option(fc.uint8Array({ maxLength: 200, size: 'max' }));

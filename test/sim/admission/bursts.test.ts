@@ -1,9 +1,9 @@
 /** Tests bursts and sustained overload in virtual time, on a cluster whose writes have a fixed capacity. */
 
 import test, { type ExecutionContext } from 'ava';
-import { partsOf } from '../../../lib/api/map/public/cluster-map.ts';
-import { JobQueue } from '../../../lib/embedding/jobs/job-queue.ts';
 import { RingletError, type Transaction } from '../../../lib/index.ts';
+import { JobQueue } from '../../../lib/jobs/job-queue.ts';
+import { partsOf } from '../../../lib/maps/api/public/cluster-map.ts';
 import { keyAt, openTuned, type Tuning, upTo } from '../../helpers/isolation/tuned-cluster.ts';
 
 const TIMEOUT_MS = 10_000;

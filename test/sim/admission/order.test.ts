@@ -2,8 +2,8 @@
 
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
-import { handleOf } from '../../../lib/api/map/public/cluster-map.ts';
-import { JobQueue } from '../../../lib/embedding/jobs/job-queue.ts';
+import { JobQueue } from '../../../lib/jobs/job-queue.ts';
+import { handleOf } from '../../../lib/maps/api/public/cluster-map.ts';
 import {
   keyAt,
   openTuned,

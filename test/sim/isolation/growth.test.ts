@@ -20,8 +20,7 @@ const GROWTH_MAX = 40;
 const COUNT_MIN = LARGE ** 2 / 4;
 const BYTES_MIN = 2 ** 19;
 const BYTES_GROWTH_MAX = 20;
-const countedFiles =
-  /\/lib\/((api\/map|map-contract|sequencer|core\/base\/(sorted-map|key-queue|deadlines)).*)/;
+const countedFiles = /\/lib\/((maps\/|core\/base\/(sorted-map|key-queue|deadlines)).*)/;
 
 // Optimized code does not count its calls.
 v8.setFlagsFromString('--expose-gc --no-turbofan --no-maglev');

@@ -2,8 +2,8 @@
 
 import test from 'ava';
 import { RingletError } from '../../../lib/core/errors.ts';
-import type { AddRequest } from '../../../lib/embedding/jobs/dispatch/protocol.ts';
-import type { ItemLocation } from '../../../lib/map-contract/format/item.ts';
+import type { AddRequest } from '../../../lib/jobs/dispatch/protocol.ts';
+import type { ItemLocation } from '../../../lib/maps/contract/format/item.ts';
 import { never, range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
 
 const replace = { id: 'a', replace: true } as const;

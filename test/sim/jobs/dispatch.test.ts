@@ -5,10 +5,7 @@
 import test from 'ava';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
-import type {
-  DispatchRequest,
-  NextResponse,
-} from '../../../lib/embedding/jobs/dispatch/protocol.ts';
+import type { DispatchRequest, NextResponse } from '../../../lib/jobs/dispatch/protocol.ts';
 import { atEachMoment } from '../../helpers/cluster/interruptions.ts';
 import { never, range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
 

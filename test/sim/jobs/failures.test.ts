@@ -2,7 +2,7 @@
 import vm from 'node:vm';
 import test from 'ava';
 import { type JobQueueOptions, NonRetryableError } from '../../../lib/embedding/adapters/jobs.ts';
-import { failureOf } from '../../../lib/embedding/jobs/failure.ts';
+import { failureOf } from '../../../lib/jobs/failure.ts';
 import { listed, range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
 
 const fail = () => Promise.reject(new Error('no'));

@@ -1,14 +1,14 @@
 /** The limits on what a queue accepts, stores and keeps in memory. These tests use virtual time. */
 import test from 'ava';
 import { RingletError } from '../../../lib/core/errors.ts';
-import { PrefetchQueue } from '../../../lib/embedding/jobs/dispatch/prefetch-queue.ts';
+import { PrefetchQueue } from '../../../lib/jobs/dispatch/prefetch-queue.ts';
 import {
   EMPTY_LIMITER,
   keyLimiterName,
   QUEUE_LIMITER,
-} from '../../../lib/embedding/jobs/leases-and-limiters.ts';
-import { LimiterRules } from '../../../lib/embedding/jobs/limiter-rules.ts';
-import { checkQueueOptions } from '../../../lib/embedding/jobs/options.ts';
+} from '../../../lib/jobs/leases-and-limiters.ts';
+import { LimiterRules } from '../../../lib/jobs/limiter-rules.ts';
+import { checkQueueOptions } from '../../../lib/jobs/options.ts';
 import { range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
 
 const waiting = { task: null, state: 'waiting', dueMs: 0, attempts: 0, priority: 0 } as const;

@@ -5,7 +5,7 @@
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
-import { createDispatchService } from '../../../lib/embedding/jobs/dispatch/service.ts';
+import { createDispatchService } from '../../../lib/jobs/dispatch/service.ts';
 import { never, range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
 
 test('jobs that are added together run in order on an idle worker in another process [slow]', async (t) => {

@@ -2,7 +2,7 @@
 
 import test from 'ava';
 import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
-import { nextTime } from '../../../lib/embedding/jobs/repetition.ts';
+import { nextTime } from '../../../lib/jobs/repetition.ts';
 import { never, range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
 import { nextWarning } from '../../helpers/runner/next-warning.ts';
 

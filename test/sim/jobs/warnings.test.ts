@@ -3,7 +3,7 @@ import test from 'ava';
 import { bytes } from '../../../lib/core/base/codecs.ts';
 import { FailureStreak } from '../../../lib/core/base/failure-streak.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
-import { PLAIN_PREFIX } from '../../../lib/embedding/jobs/job.ts';
+import { PLAIN_PREFIX } from '../../../lib/jobs/job.ts';
 import { backgroundWarnings } from '../../../workers/system/background-warnings.ts';
 import { SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
 import { nextWarning } from '../../helpers/runner/next-warning.ts';

@@ -1,7 +1,7 @@
 /** Tests that every change settles when the sequencer closes, and that no callback runs afterward. */
 import type { ExecutionContext } from 'ava';
-import { handleOf } from '../../../lib/api/map/public/cluster-map.ts';
 import { RingletError } from '../../../lib/index.ts';
+import { handleOf } from '../../../lib/maps/api/public/cluster-map.ts';
 import { type Fixture, outcomesOf, pipelineTest, WRITE_MS } from './fixture.ts';
 
 /** Closes the sequencer after a delay, and returns the outcomes of the calls, which must settle at once. */

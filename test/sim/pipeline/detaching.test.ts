@@ -1,6 +1,6 @@
 /** Tests that a caller that gives up only detaches, and never fails, delays or reruns another. */
 import test from 'ava';
-import type { ItemOptions } from '../../../lib/api/map/options/options.ts';
+import type { ItemOptions } from '../../../lib/maps/api/options/options.ts';
 import { SimulatedCluster } from '../../../lib/simulator.ts';
 import { upTo } from '../../helpers/isolation/tuned-cluster.ts';
 import { outcomesOf } from './fixture.ts';

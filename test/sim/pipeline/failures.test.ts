@@ -1,7 +1,7 @@
 /** Tests what happens to the members and successors of a batch that fails or is in doubt. */
 
-import { handleOf } from '../../../lib/api/map/public/cluster-map.ts';
 import { RingletError } from '../../../lib/index.ts';
+import { handleOf } from '../../../lib/maps/api/public/cluster-map.ts';
 import { replaceSequencer } from '../../helpers/cluster/replace-sequencer.ts';
 import { upTo } from '../../helpers/isolation/tuned-cluster.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';

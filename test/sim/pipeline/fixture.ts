@@ -1,9 +1,9 @@
 /** A simulated cluster with slow writes and hot keys, in which a test chooses the requests that fail. */
 import test, { type ExecutionContext } from 'ava';
-import type { Client } from '../../../lib/api/client/client.ts';
+import type { Client } from '../../../lib/client/client.ts';
 import { INTENT_PREFIX, mapPrefix, type RequestId } from '../../../lib/core/base/address.ts';
 import { RingletError, type Transaction } from '../../../lib/index.ts';
-import type { MapEnvironment } from '../../../lib/map-contract/store/map-environment.ts';
+import type { MapEnvironment } from '../../../lib/maps/contract/store/map-environment.ts';
 import { openTuned, type Tuning, upTo } from '../../helpers/isolation/tuned-cluster.ts';
 
 /** The duration of one durable round. */

@@ -1,13 +1,13 @@
 /** Tests that a change in a batch depends only on the partitions and callers that it would need alone. */
 import test from 'ava';
-import type { ClusterEnvironment } from '../../../lib/api/cluster/cluster.ts';
-import type { ItemOptions, MapOptions } from '../../../lib/api/map/options/options.ts';
-import { ClusterMap, handleOf } from '../../../lib/api/map/public/cluster-map.ts';
-import { transact } from '../../../lib/api/map/transactions/transact.ts';
+import type { ClusterEnvironment } from '../../../lib/cluster/cluster.ts';
 import { INTENT_PREFIX, type PartitionId } from '../../../lib/core/base/address.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { partitionOf } from '../../../lib/core/ring/ring.ts';
-import { openItems } from '../../../lib/sequencer/access/open-items.ts';
+import type { ItemOptions, MapOptions } from '../../../lib/maps/api/options/options.ts';
+import { ClusterMap, handleOf } from '../../../lib/maps/api/public/cluster-map.ts';
+import { transact } from '../../../lib/maps/api/transactions/transact.ts';
+import { openItems } from '../../../lib/maps/sequencer/access/open-items.ts';
 import { SimulatedCluster } from '../../../lib/simulator.ts';
 
 type Client = ClusterEnvironment['client'];

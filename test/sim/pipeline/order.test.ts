@@ -1,9 +1,9 @@
 /** Tests that conflicting changes commit in the order of their staging, or together, in bounded memory. */
 import test from 'ava';
-import { handleOf } from '../../../lib/api/map/public/cluster-map.ts';
-import { REMOVAL } from '../../../lib/map-contract/store/item-change.ts';
-import type { ChangeRequest } from '../../../lib/sequencer/pipeline/change-request.ts';
-import { BATCH_CHANGE_COUNT_MAX } from '../../../lib/sequencer/pipeline/pipeline.ts';
+import { handleOf } from '../../../lib/maps/api/public/cluster-map.ts';
+import { REMOVAL } from '../../../lib/maps/contract/store/item-change.ts';
+import type { ChangeRequest } from '../../../lib/maps/sequencer/pipeline/change-request.ts';
+import { BATCH_CHANGE_COUNT_MAX } from '../../../lib/maps/sequencer/pipeline/pipeline.ts';
 import { replaceSequencer } from '../../helpers/cluster/replace-sequencer.ts';
 import { upTo } from '../../helpers/isolation/tuned-cluster.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';

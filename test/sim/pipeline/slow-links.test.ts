@@ -1,8 +1,8 @@
 /** Tests that no change holds a hot key for a round trip of its own, even if links with latency rule out the cache. */
 import test from 'ava';
-import { handleOf } from '../../../lib/api/map/public/cluster-map.ts';
-import type { Decide } from '../../../lib/map-contract/store/item-change.ts';
-import type { MapEnvironment } from '../../../lib/map-contract/store/map-environment.ts';
+import { handleOf } from '../../../lib/maps/api/public/cluster-map.ts';
+import type { Decide } from '../../../lib/maps/contract/store/item-change.ts';
+import type { MapEnvironment } from '../../../lib/maps/contract/store/map-environment.ts';
 import { SimulatedCluster } from '../../../lib/simulator.ts';
 import { upTo } from '../../helpers/isolation/tuned-cluster.ts';
 

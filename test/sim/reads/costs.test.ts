@@ -1,6 +1,6 @@
 /** Tests upper bounds for the requests, bytes and store reads that reads take. */
 import test from 'ava';
-import type { ReadShortcuts } from '../../../lib/api/client/read-shortcuts.ts';
+import type { ReadShortcuts } from '../../../lib/client/read-shortcuts.ts';
 import type { PartitionId } from '../../../lib/core/base/address.ts';
 import type { StoredRecord } from '../../../lib/core/store/partition-store.ts';
 import type { ObservedEnvelope } from '../../../lib/sim/world/world.ts';

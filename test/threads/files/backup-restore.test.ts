@@ -4,7 +4,7 @@ import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import type { ExecutionContext } from 'ava';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
-import { InDoubtWrites } from '../../../lib/sequencer/recovery/in-doubt-writes.ts';
+import { InDoubtWrites } from '../../../lib/maps/sequencer/recovery/in-doubt-writes.ts';
 import { verifyCopies } from '../../../workers/backup/writer/backup-verifier.ts';
 import { storeFilesIn } from '../../../workers/directory/directory-names.ts';
 import test from '../../helpers/runner/serial.ts';

@@ -4,7 +4,7 @@
  */
 import fs from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
-import type { RunningCluster } from '../../../lib/api/cluster/cluster.ts';
+import type { RunningCluster } from '../../../lib/cluster/cluster.ts';
 import { Cluster, string } from '../../../lib/index.ts';
 import type { NodeStats } from '../../../workers/transport/thread-messages.ts';
 import {

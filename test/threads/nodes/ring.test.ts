@@ -4,8 +4,8 @@
  */
 import fs from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
-import type { RingPlan } from '../../../lib/api/cluster/ring/ring-plan.ts';
-import type { RingTransfer } from '../../../lib/api/cluster/ring/ring-progress.ts';
+import type { RingPlan } from '../../../lib/cluster/ring/ring-plan.ts';
+import type { RingTransfer } from '../../../lib/cluster/ring/ring-progress.ts';
 import type { ClusterOptions } from '../../../lib/core/config/cluster-options.ts';
 import { Cluster, connect, string } from '../../../lib/index.ts';
 import { openThreads, type ThreadCluster } from '../../helpers/cluster/cluster-threads.ts';

@@ -14,15 +14,15 @@ import {
   TracerProvider,
 } from '@opentelemetry/sdk-trace';
 import test from 'ava';
-import type { Client } from '../../../lib/api/client/client.ts';
+import type { Client } from '../../../lib/client/client.ts';
+import { observeCluster, recordTrace } from '../../../lib/embedding/adapters/opentelemetry.ts';
+import { Cluster, connect, string, type Trace } from '../../../lib/index.ts';
 import {
   type ClusterMap,
   environmentOfMap,
   handleOf,
-} from '../../../lib/api/map/public/cluster-map.ts';
-import { observeCluster, recordTrace } from '../../../lib/embedding/adapters/opentelemetry.ts';
-import { Cluster, connect, string, type Trace } from '../../../lib/index.ts';
-import type { MapEnvironment } from '../../../lib/map-contract/store/map-environment.ts';
+} from '../../../lib/maps/api/public/cluster-map.ts';
+import type { MapEnvironment } from '../../../lib/maps/contract/store/map-environment.ts';
 import { hostTime, performance } from '../../../workers/system/host-time.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';

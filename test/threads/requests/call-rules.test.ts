@@ -2,8 +2,8 @@
 import { pbkdf2 } from 'node:crypto';
 import { promisify } from 'node:util';
 import type { ExecutionContext } from 'ava';
-import { JobQueue } from '../../../lib/embedding/jobs/job-queue.ts';
 import { Cluster, type ClusterOptions, connect, type RingletError } from '../../../lib/index.ts';
+import { JobQueue } from '../../../lib/jobs/job-queue.ts';
 import { keyAt, upTo } from '../../helpers/isolation/tuned-cluster.ts';
 import test from '../../helpers/runner/serial.ts';
 

@@ -1,11 +1,11 @@
 /** Tests that an export carries index definitions, and that an import detects a truncated one. */
 import test, { type ExecutionContext } from 'ava';
-import { indexesOf } from '../../../lib/api/map/internal.ts';
 import { structured } from '../../../lib/embedding/adapters/structured.ts';
 import { copyIndexes } from '../../../lib/embedding/move/copy-indexes.ts';
 import { bytes, Cluster, json } from '../../../lib/index.ts';
 import { mapEntries } from '../../../lib/local-cluster/repl/map-entries.ts';
 import { summarize } from '../../../lib/local-cluster/web-ui/items/value-text.ts';
+import { indexesOf } from '../../../lib/maps/api/internal.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 
 async function open(t: ExecutionContext): Promise<Cluster> {

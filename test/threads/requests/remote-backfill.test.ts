@@ -1,9 +1,9 @@
 /** Tests a backfill whose codec runs in a remote client that stops responding. */
 import test from 'ava';
-import { indexesOf } from '../../../lib/api/map/internal.ts';
-import { handleOf } from '../../../lib/api/map/public/cluster-map.ts';
 import { Cluster } from '../../../lib/index.ts';
-import type { IndexAccess } from '../../../lib/map-contract/store/index-access.ts';
+import { indexesOf } from '../../../lib/maps/api/internal.ts';
+import { handleOf } from '../../../lib/maps/api/public/cluster-map.ts';
+import type { IndexAccess } from '../../../lib/maps/contract/store/index-access.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { connectToItems, locationOf } from '../../helpers/shared/item-connection.ts';
 

@@ -6,8 +6,8 @@ import {
   logicalCounters,
   type WorkCounts,
 } from '../../../lib/core/base/work-counts.ts';
-import { JobQueue } from '../../../lib/embedding/jobs/job-queue.ts';
 import { Cluster, json } from '../../../lib/index.ts';
+import { JobQueue } from '../../../lib/jobs/job-queue.ts';
 import test from '../../helpers/runner/serial.ts';
 
 async function counted(work: () => unknown): Promise<WorkCounts> {

@@ -1,10 +1,10 @@
 /** Tests item requests across a failover, with fake sequencers that record their calls. */
 import { queryObjects } from 'node:v8';
 import test from 'ava';
-import type { RequestSettings } from '../../../lib/api/client/client.ts';
+import type { RequestSettings } from '../../../lib/client/client.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
-import type { ItemAccess } from '../../../lib/map-contract/store/item-access.ts';
-import type { PlannedWrite } from '../../../lib/map-contract/store/many-writes.ts';
+import type { ItemAccess } from '../../../lib/maps/contract/store/item-access.ts';
+import type { PlannedWrite } from '../../../lib/maps/contract/store/many-writes.ts';
 import { type ItemSource, SharedItems } from '../../../workers/shared/shared-items.ts';
 
 test('failover: setMany() does not repeat the batches that the previous host has stored', async (t) => {

@@ -3,9 +3,9 @@
  * duplicate writes.
  */
 import { PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb';
-import { registerQueueMap } from '../../../lib/api/map/internal.ts';
 import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
 import type { ClusterMap, ItemOf, MapStore } from '../../../lib/index.ts';
+import { registerQueueMap } from '../../../lib/maps/api/internal.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import test from '../../helpers/runner/serial.ts';

@@ -1,6 +1,6 @@
 /** Large values are encoded without extra copies, freed early, and read a few at a time. */
 import test from 'ava';
-import { SendWindow } from '../../../lib/api/client/send-window.ts';
+import { SendWindow } from '../../../lib/client/send-window.ts';
 import type { PartitionId } from '../../../lib/core/base/address.ts';
 import { equalBytes } from '../../../lib/core/base/bytes.ts';
 import { copyPadded, LARGE_VALUE_BYTES } from '../../../lib/core/base/padded-bytes.ts';

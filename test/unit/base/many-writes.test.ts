@@ -6,7 +6,7 @@ import {
   type ItemWriter,
   type PlannedWrite,
   writeMany,
-} from '../../../lib/map-contract/store/many-writes.ts';
+} from '../../../lib/maps/contract/store/many-writes.ts';
 
 test('setMany starts a full window at once, and then continues with half of it', async (t) => {
   const inFlight: (() => void)[] = [];

@@ -3,9 +3,9 @@
  * §4.4, §4.5).
  */
 import test from 'ava';
-import type { Bucket } from '../../../lib/api/bucket/bucket.ts';
-import type { Entry } from '../../../lib/api/bucket/entry.ts';
-import type { BucketOptions } from '../../../lib/api/bucket/options.ts';
+import type { Bucket } from '../../../lib/client/bucket/bucket.ts';
+import type { Entry } from '../../../lib/client/bucket/entry.ts';
+import type { BucketOptions } from '../../../lib/client/bucket/options.ts';
 import { bucketPrefix, recordKey } from '../../../lib/core/base/address.ts';
 import type { Codec } from '../../../lib/core/base/codec.ts';
 import { string } from '../../../lib/core/base/codecs.ts';

@@ -2,12 +2,12 @@
  * A key with corrupt replicas can be replaced or deleted, based on the remaining intact replicas.
  */
 import test from 'ava';
-import type { ClusterEnvironment } from '../../../lib/api/cluster/cluster.ts';
-import { importLines } from '../../../lib/api/cluster/import.ts';
-import { ClusterMap, environmentOfMap } from '../../../lib/api/map/public/cluster-map.ts';
+import type { ClusterEnvironment } from '../../../lib/cluster/cluster.ts';
+import { importLines } from '../../../lib/cluster/import.ts';
 import { string } from '../../../lib/core/base/codecs.ts';
-import type { MapEnvironment } from '../../../lib/map-contract/store/map-environment.ts';
-import { openItems } from '../../../lib/sequencer/access/open-items.ts';
+import { ClusterMap, environmentOfMap } from '../../../lib/maps/api/public/cluster-map.ts';
+import type { MapEnvironment } from '../../../lib/maps/contract/store/map-environment.ts';
+import { openItems } from '../../../lib/maps/sequencer/access/open-items.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 
 /** Creates a cluster with one key whose first `damagedCount` replicas are corrupt. */

@@ -1,6 +1,6 @@
 /** Other requests of buckets: `has`, `getMany`, `batch`, `ifContext` and retried updates. */
 import test from 'ava';
-import type { BucketOptions } from '../../../lib/api/bucket/options.ts';
+import type { BucketOptions } from '../../../lib/client/bucket/options.ts';
 import { bytes, string } from '../../../lib/core/base/codecs.ts';
 import { json } from '../../../lib/core/base/json.ts';
 import { isRingletError, type RingletError } from '../../../lib/core/errors.ts';

@@ -10,7 +10,7 @@ import type {
   requestOptionNames,
   setOptionNames,
   updateOptionNames,
-} from '../../../lib/api/bucket/options.ts';
+} from '../../../lib/client/bucket/options.ts';
 import {
   type ClientGet,
   type ClientPut,

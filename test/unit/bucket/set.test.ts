@@ -3,8 +3,8 @@
  * makes for one key take effect in their order.
  */
 import test from 'ava';
-import type { Bucket } from '../../../lib/api/bucket/bucket.ts';
-import type { BucketOptions } from '../../../lib/api/bucket/options.ts';
+import type { Bucket } from '../../../lib/client/bucket/bucket.ts';
+import type { BucketOptions } from '../../../lib/client/bucket/options.ts';
 import { string } from '../../../lib/core/base/codecs.ts';
 import { json } from '../../../lib/core/base/json.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';

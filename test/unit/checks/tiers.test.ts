@@ -178,6 +178,6 @@ test('each tier stays within its CPU time, even if every file changes', (t) => {
   };
   const advice = 'Measure new checks with --save-durations, or move checks to a later tier.';
   t.true(totalSecondsOf(inTier('quick')) / 60 < 6, advice);
-  t.true(minutesOf(files.filter((file) => file.startsWith('lib/api/map/'))) < 55, advice);
+  t.true(minutesOf(files.filter((file) => file.startsWith('lib/maps/api/'))) < 55, advice);
   t.true(minutesOf(files) < 90, advice);
 });

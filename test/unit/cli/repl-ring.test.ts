@@ -1,7 +1,7 @@
 /** Tests the REPL commands of `ringlet start` that change the ring. */
 import test from 'ava';
-import type { JoinOptions, RingPlan } from '../../../lib/api/cluster/ring/ring-plan.ts';
-import type { RingTransition } from '../../../lib/api/cluster/ring/ring-transition.ts';
+import type { JoinOptions, RingPlan } from '../../../lib/cluster/ring/ring-plan.ts';
+import type { RingTransition } from '../../../lib/cluster/ring/ring-transition.ts';
 import type { Screen } from '../../../lib/local-cluster/repl/command.ts';
 import { createRepl } from '../../../lib/local-cluster/repl/repl.ts';
 import { createTarget, openRepl, plansOn } from '../../helpers/command/repl-target.ts';

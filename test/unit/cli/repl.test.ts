@@ -1,9 +1,8 @@
 /** Tests the REPL of `ringlet start`: data commands, faults, statistics and help. */
 
 import test from 'ava';
-import type { ClusterEnvironment } from '../../../lib/api/cluster/cluster.ts';
-import { Trace } from '../../../lib/api/cluster/trace.ts';
-import { ClusterMap } from '../../../lib/api/map/public/cluster-map.ts';
+import type { ClusterEnvironment } from '../../../lib/cluster/cluster.ts';
+import { Trace } from '../../../lib/cluster/trace.ts';
 import type { Codec } from '../../../lib/core/base/codec.ts';
 import { bytes, string } from '../../../lib/core/base/codecs.ts';
 import { json } from '../../../lib/core/base/json.ts';
@@ -11,7 +10,8 @@ import { RingletError } from '../../../lib/core/errors.ts';
 import type { Screen } from '../../../lib/local-cluster/repl/command.ts';
 import { mapEntries } from '../../../lib/local-cluster/repl/map-entries.ts';
 import { createRepl } from '../../../lib/local-cluster/repl/repl.ts';
-import { openItems } from '../../../lib/sequencer/access/open-items.ts';
+import { ClusterMap } from '../../../lib/maps/api/public/cluster-map.ts';
+import { openItems } from '../../../lib/maps/sequencer/access/open-items.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 import { openReplCluster } from '../../helpers/command/repl-cluster.ts';
 import { createTarget, openEntries, openRepl } from '../../helpers/command/repl-target.ts';

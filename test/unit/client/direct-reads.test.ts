@@ -1,7 +1,7 @@
 /** Direct reads from shared memory: when they succeed, and when the client must send a message. */
 import test from 'ava';
-import { DirectReads } from '../../../lib/api/client/direct-reads.ts';
-import { HostReadCaches, memoryOf } from '../../../lib/api/client/host-read-caches.ts';
+import { DirectReads } from '../../../lib/client/direct-reads.ts';
+import { HostReadCaches, memoryOf } from '../../../lib/client/host-read-caches.ts';
 import {
   type ActorAddress,
   nodeAddress,

@@ -5,8 +5,8 @@ import {
   NodeHealth,
   UNRESPONSIVE_MS,
   WRITE_RETRY_MS,
-} from '../../../lib/api/client/node-health.ts';
-import { NodeSelector } from '../../../lib/api/client/node-selector.ts';
+} from '../../../lib/client/node-health.ts';
+import { NodeSelector } from '../../../lib/client/node-selector.ts';
 import {
   type ActorAddress,
   nodeAddress,

@@ -1,6 +1,6 @@
 /** Tests how nodes share the memory of the read cache, and how much of it they use. */
 import test from 'ava';
-import { HostReadCaches, memoryOf } from '../../../lib/api/client/host-read-caches.ts';
+import { HostReadCaches, memoryOf } from '../../../lib/client/host-read-caches.ts';
 import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
 import { hashCacheKey, type ReadCache } from '../../../lib/core/runtime/read-cache.ts';
 

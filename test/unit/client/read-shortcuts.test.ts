@@ -1,15 +1,15 @@
 /** A fault disables caches and direct requests only for the partitions that it affects. */
 import test from 'ava';
-import type { RequestSettings } from '../../../lib/api/client/client.ts';
-import type { ReadShortcuts } from '../../../lib/api/client/read-shortcuts.ts';
-import type { ClusterEnvironment } from '../../../lib/api/cluster/cluster.ts';
-import { ClusterMap } from '../../../lib/api/map/public/cluster-map.ts';
+import type { RequestSettings } from '../../../lib/client/client.ts';
+import type { ReadShortcuts } from '../../../lib/client/read-shortcuts.ts';
+import type { ClusterEnvironment } from '../../../lib/cluster/cluster.ts';
 import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.ts';
 import { EMPTY_VECTOR } from '../../../lib/core/clock/version-vector.ts';
 import type { NetworkCommandOptions } from '../../../lib/core/network/rules.ts';
 import type { ChangeRequest } from '../../../lib/core/ring/ring-change.ts';
-import { majorityOf } from '../../../lib/map-contract/format/quorum.ts';
-import { openItems } from '../../../lib/sequencer/access/open-items.ts';
+import { ClusterMap } from '../../../lib/maps/api/public/cluster-map.ts';
+import { majorityOf } from '../../../lib/maps/contract/format/quorum.ts';
+import { openItems } from '../../../lib/maps/sequencer/access/open-items.ts';
 import { readTrafficOf } from '../../helpers/cluster/read-traffic.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 

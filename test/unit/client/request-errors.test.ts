@@ -1,6 +1,6 @@
 /** The messages of failed requests. */
 import test from 'ava';
-import { readError } from '../../../lib/api/client/request-errors.ts';
+import { readError } from '../../../lib/client/request-errors.ts';
 import type { ClientGetReply } from '../../../lib/core/protocol/messages.ts';
 
 test('a failed read reports too few responses only if there were too few', (t) => {

@@ -2,12 +2,8 @@
  * Tests client backpressure and failover: which requests are sent, queued, retried and rejected.
  */
 import test from 'ava';
-import {
-  Client,
-  type ClientPutResult,
-  type RequestSettings,
-} from '../../../lib/api/client/client.ts';
-import { type NodeStatus, UNRESPONSIVE_MS } from '../../../lib/api/client/node-health.ts';
+import { Client, type ClientPutResult, type RequestSettings } from '../../../lib/client/client.ts';
+import { type NodeStatus, UNRESPONSIVE_MS } from '../../../lib/client/node-health.ts';
 import {
   type ActorAddress,
   bucketPrefix,

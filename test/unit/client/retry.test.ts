@@ -1,6 +1,6 @@
 /** Tests retries: which errors are retried, the backoff, and which error is finally thrown. */
 import test from 'ava';
-import { type RetrySettings, retry } from '../../../lib/api/client/retry.ts';
+import { type RetrySettings, retry } from '../../../lib/client/retry.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { type ErrorCode, RingletError } from '../../../lib/core/errors.ts';
 

@@ -1,7 +1,7 @@
 /** Tests session guarantees across coordinators, failures and tombstone GC, and session tokens. */
 import test from 'ava';
-import type { Bucket } from '../../../lib/api/bucket/bucket.ts';
-import { Session } from '../../../lib/api/client/session.ts';
+import type { Bucket } from '../../../lib/client/bucket/bucket.ts';
+import { Session } from '../../../lib/client/session.ts';
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import { type FixtureOptions, VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';

@@ -1,6 +1,6 @@
 /** Requests that are aborted while they wait for others of the same key. */
 import test from 'ava';
-import { type QueuedWrite, WriteQueue } from '../../../lib/api/client/write-queue.ts';
+import { type QueuedWrite, WriteQueue } from '../../../lib/client/write-queue.ts';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
 
 const key = 'k' as RecordKey;

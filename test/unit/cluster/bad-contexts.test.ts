@@ -1,6 +1,6 @@
 /** Tests invalid context tokens and sessions. See `test/helpers/cluster/bad-input.ts`. */
 import test from 'ava';
-import { Session } from '../../../lib/api/client/session.ts';
+import { Session } from '../../../lib/client/session.ts';
 import { bucketPrefix, nodeAddress, recordKey } from '../../../lib/core/base/address.ts';
 import { createHashSeed, hashKey } from '../../../lib/core/base/hash.ts';
 import { decodeContextToken, encodeContextToken } from '../../../lib/core/clock/context-token.ts';

@@ -1,11 +1,11 @@
 /** Exports and lists of maps: after a crash, and while nodes are down. */
 import test from 'ava';
-import type { ClusterEnvironment } from '../../../lib/api/cluster/cluster.ts';
-import { type ExportOptions, exportLines } from '../../../lib/api/cluster/export.ts';
-import { ClusterMap } from '../../../lib/api/map/public/cluster-map.ts';
-import { transact } from '../../../lib/api/map/transactions/transact.ts';
+import type { ClusterEnvironment } from '../../../lib/cluster/cluster.ts';
+import { type ExportOptions, exportLines } from '../../../lib/cluster/export.ts';
 import { splitRecordKey } from '../../../lib/core/base/address.ts';
-import { openItems } from '../../../lib/sequencer/access/open-items.ts';
+import { ClusterMap } from '../../../lib/maps/api/public/cluster-map.ts';
+import { transact } from '../../../lib/maps/api/transactions/transact.ts';
+import { openItems } from '../../../lib/maps/sequencer/access/open-items.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 
 /** Exports as a process does that has just opened the cluster. */

@@ -1,11 +1,11 @@
 /** `cluster.repair`: which partitions it asks for, what it counts, and what it skips. */
 import test from 'ava';
-import type { ClientRepair, ClientRepairResult } from '../../../lib/api/client/client.ts';
+import type { ClientRepair, ClientRepairResult } from '../../../lib/client/client.ts';
 import {
   type RepairOptions,
   type RepairProgress,
   repairPartitions,
-} from '../../../lib/api/cluster/repair.ts';
+} from '../../../lib/cluster/repair.ts';
 import {
   type ActorAddress,
   INTENT_PREFIX,

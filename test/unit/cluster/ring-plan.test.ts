@@ -1,6 +1,6 @@
 /** Tests the validation, preview and commit of ring change plans. */
 import test from 'ava';
-import type { RingPlan } from '../../../lib/api/cluster/ring/ring-plan.ts';
+import type { RingPlan } from '../../../lib/cluster/ring/ring-plan.ts';
 import { nodeAddress } from '../../../lib/core/base/address.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { PlannedRing, planFor } from '../../helpers/protocol/ring-plan-fixture.ts';

@@ -1,8 +1,8 @@
 /** Tests the spans of request traces in virtual time, and that other requests are not traced. */
 
 import test from 'ava';
-import type { Trace } from '../../../lib/api/cluster/trace.ts';
-import type { TraceOptions } from '../../../lib/api/cluster/tracing.ts';
+import type { Trace } from '../../../lib/cluster/trace.ts';
+import type { TraceOptions } from '../../../lib/cluster/tracing.ts';
 import { string } from '../../../lib/core/base/codecs.ts';
 import { describeFailure, type SimulatedSession, simulate } from '../../../lib/sim/simulate.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';

@@ -1,6 +1,6 @@
 /** Tests `cluster.verify` on stores in which garbage collection has reached only some replicas. */
 import test from 'ava';
-import { type VerifyScope, verifyReplicas } from '../../../lib/api/cluster/verification.ts';
+import { type VerifyScope, verifyReplicas } from '../../../lib/cluster/verification.ts';
 import { bucketPrefix, type PartitionId, recordKey } from '../../../lib/core/base/address.ts';
 import { encodeVersionSet, NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
 import type { ActorId } from '../../../lib/core/clock/version-vector.ts';

@@ -1,6 +1,6 @@
 /** Tests what `cluster.verify` reports, using fake nodes with given records. */
 import test from 'ava';
-import { type VerifyReport, verifyReplicas } from '../../../lib/api/cluster/verification.ts';
+import { type VerifyReport, verifyReplicas } from '../../../lib/cluster/verification.ts';
 import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import {

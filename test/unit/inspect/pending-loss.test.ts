@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { lossOf } from '../../../lib/core/store/opening.ts';
-import { queueOfMap } from '../../../lib/embedding/jobs/find-queues.ts';
+import { queueOfMap } from '../../../lib/jobs/find-queues.ts';
 import { storeFilesIn } from '../../../workers/directory/directory-names.ts';
 import { findLosses, inspectNode, surveyDirectory } from '../../../workers/inspect/inspect.ts';
 import { acceptLostRecords } from '../../../workers/recover/accept-lost-records.ts';

@@ -4,9 +4,9 @@ import {
   type Entry,
   PrefetchQueue,
   prefetchLimits,
-} from '../../../lib/embedding/jobs/dispatch/prefetch-queue.ts';
-import type { Job } from '../../../lib/embedding/jobs/job.ts';
-import { keyLimiterName } from '../../../lib/embedding/jobs/leases-and-limiters.ts';
+} from '../../../lib/jobs/dispatch/prefetch-queue.ts';
+import type { Job } from '../../../lib/jobs/job.ts';
+import { keyLimiterName } from '../../../lib/jobs/leases-and-limiters.ts';
 
 const { countMax, pageSize } = prefetchLimits;
 const SIZE_MAX = countMax + 2 * pageSize;

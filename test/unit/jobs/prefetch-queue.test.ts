@@ -4,8 +4,8 @@ import {
   type PageItem,
   PrefetchQueue,
   prefetchLimits,
-} from '../../../lib/embedding/jobs/dispatch/prefetch-queue.ts';
-import { keyLimiterName } from '../../../lib/embedding/jobs/leases-and-limiters.ts';
+} from '../../../lib/jobs/dispatch/prefetch-queue.ts';
+import { keyLimiterName } from '../../../lib/jobs/leases-and-limiters.ts';
 
 const { pageSize, countMax } = prefetchLimits;
 

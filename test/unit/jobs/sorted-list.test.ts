@@ -1,7 +1,7 @@
 /** The sorted list of the prefetch queue, compared with a sorted array. */
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
-import { SortedList } from '../../../lib/embedding/jobs/dispatch/sorted-list.ts';
+import { SortedList } from '../../../lib/jobs/dispatch/sorted-list.ts';
 
 interface Item {
   readonly rank: number;

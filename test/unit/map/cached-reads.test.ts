@@ -1,8 +1,8 @@
 /** Tests which reads of a map the sequencer's caches serve, and when they must not. */
 import test from 'ava';
-import type { ClusterMap } from '../../../lib/api/map/public/cluster-map.ts';
 import { allPartitions } from '../../../lib/core/base/address.ts';
 import { entirePartitionGap } from '../../../lib/core/store/gaps.ts';
+import type { ClusterMap } from '../../../lib/maps/api/public/cluster-map.ts';
 import { ReadFixture } from '../../helpers/cluster/read-fixture.ts';
 import { isScanRequest } from '../../helpers/cluster/read-traffic.ts';
 import { replaceSequencer } from '../../helpers/cluster/replace-sequencer.ts';

@@ -3,9 +3,9 @@
  */
 import test from 'ava';
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
-import { ChangeQueue } from '../../../lib/map-contract/store/change-queue.ts';
-import type { StoredChange } from '../../../lib/map-contract/store/change-source.ts';
-import { ItemWatch } from '../../../lib/sequencer/watch/item-watch.ts';
+import { ChangeQueue } from '../../../lib/maps/contract/store/change-queue.ts';
+import type { StoredChange } from '../../../lib/maps/contract/store/change-source.ts';
+import { ItemWatch } from '../../../lib/maps/sequencer/watch/item-watch.ts';
 
 const BEHIND = { code: 'RINGLET_WATCH_BEHIND' };
 /** The size of a change with a one-letter key, excluding its values. */

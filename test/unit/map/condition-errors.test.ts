@@ -5,7 +5,7 @@ import test from 'ava';
 import ts from 'typescript';
 
 const source = `
-import type { ClusterMap } from '../../../lib/api/map/public/cluster-map.ts';
+import type { ClusterMap } from '../../../lib/maps/api/public/cluster-map.ts';
 declare const map: ClusterMap<{ email: string; at: Date }>;
 const users = map.withIndexes({ email: 'email', feed: ['email', 'at'] }, { checkConditions: true });
 users.first({ index: 'email', equals: 1 });

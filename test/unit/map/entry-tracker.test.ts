@@ -2,10 +2,13 @@
 
 import test from 'ava';
 import type { Ring } from '../../../lib/core/ring/ring.ts';
-import { type EntryRange, entireIndex } from '../../../lib/map-contract/format/key-ranges.ts';
-import { EntryTracker } from '../../../lib/sequencer/index/entry-tracker.ts';
-import { unverifiedPart, withRange } from '../../../lib/sequencer/index/exact-ranges.ts';
-import { type PendingEntry, WriteTracker } from '../../../lib/sequencer/tracking/write-tracker.ts';
+import { type EntryRange, entireIndex } from '../../../lib/maps/contract/format/key-ranges.ts';
+import { EntryTracker } from '../../../lib/maps/sequencer/index/entry-tracker.ts';
+import { unverifiedPart, withRange } from '../../../lib/maps/sequencer/index/exact-ranges.ts';
+import {
+  type PendingEntry,
+  WriteTracker,
+} from '../../../lib/maps/sequencer/tracking/write-tracker.ts';
 
 const index = { name: 'v', id: 7, fields: ['v'], codec: 'json', isWhole: true };
 const rangeOf = (partition: number | null, from: string, to: string) =>

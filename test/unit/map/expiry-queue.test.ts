@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import { sleepOf } from '../../../lib/core/base/time.ts';
-import { ExpiryQueue } from '../../../lib/map-contract/store/expiry-queue.ts';
+import { ExpiryQueue } from '../../../lib/maps/contract/store/expiry-queue.ts';
 
 const COUNT_MAX = 8;
 const NEVER = Number.POSITIVE_INFINITY;

@@ -1,14 +1,14 @@
 /** A get that loads its group keeps the timeout, the errors and the statistics of an ordinary get. */
 import test from 'ava';
-import type { RequestSettings } from '../../../lib/api/client/client.ts';
+import type { RequestSettings } from '../../../lib/client/client.ts';
 import { mapPrefix, type PartitionId, recordKey } from '../../../lib/core/base/address.ts';
 import { GROUP_SEPARATOR } from '../../../lib/core/base/key.ts';
 import type { DirectPage, FoundRecord } from '../../../lib/core/scan/compare-rows.ts';
 import { Cluster } from '../../../lib/index.ts';
-import { GroupLoader } from '../../../lib/sequencer/cache/group-loader.ts';
-import { RowCache } from '../../../lib/sequencer/cache/row-cache.ts';
-import { WriteHistory } from '../../../lib/sequencer/tracking/write-history.ts';
-import { WriteTracker } from '../../../lib/sequencer/tracking/write-tracker.ts';
+import { GroupLoader } from '../../../lib/maps/sequencer/cache/group-loader.ts';
+import { RowCache } from '../../../lib/maps/sequencer/cache/row-cache.ts';
+import { WriteHistory } from '../../../lib/maps/sequencer/tracking/write-history.ts';
+import { WriteTracker } from '../../../lib/maps/sequencer/tracking/write-tracker.ts';
 
 const partition = 0 as PartitionId;
 const keyOf = (key: string) => recordKey(mapPrefix('m'), `group${GROUP_SEPARATOR}${key}`);

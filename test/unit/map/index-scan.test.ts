@@ -1,7 +1,6 @@
 /** Tests queries on an index that has many stale entries. */
 import test from 'ava';
-import { keyAfterPrefix } from '../../../lib/api/bucket/scan.ts';
-import { scanIndex } from '../../../lib/api/map/index/index-scan.ts';
+import { keyAfterPrefix } from '../../../lib/client/bucket/scan.ts';
 import {
   indexPrefix,
   type PartitionId,
@@ -9,10 +8,11 @@ import {
   splitRecordKey,
 } from '../../../lib/core/base/address.ts';
 import { json } from '../../../lib/core/base/json.ts';
-import { entriesOf } from '../../../lib/map-contract/format/entry-keys.ts';
-import { indexerOf } from '../../../lib/map-contract/format/value-indexer.ts';
-import { ReadWindow } from '../../../lib/map-contract/reads/read-window.ts';
-import type { ItemReader } from '../../../lib/map-contract/store/item-reads.ts';
+import { scanIndex } from '../../../lib/maps/api/index/index-scan.ts';
+import { entriesOf } from '../../../lib/maps/contract/format/entry-keys.ts';
+import { indexerOf } from '../../../lib/maps/contract/format/value-indexer.ts';
+import { ReadWindow } from '../../../lib/maps/contract/reads/read-window.ts';
+import type { ItemReader } from '../../../lib/maps/contract/store/item-reads.ts';
 
 const codec = json<{ readonly age: number }>();
 const index = { name: 'age', id: 1, fields: ['age'], codec: codec.name, isWhole: true };

@@ -2,10 +2,10 @@
 import test from 'ava';
 import { INTENT_PREFIX, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
 import { run, type Steps } from '../../../lib/core/base/steps.ts';
-import type { FoundItem } from '../../../lib/map-contract/format/item.ts';
-import { IntentRecords } from '../../../lib/sequencer/intents/intent-records.ts';
-import { Transaction } from '../../../lib/sequencer/intents/transaction.ts';
-import type { ItemRequests } from '../../../lib/sequencer/requests/item-requests.ts';
+import type { FoundItem } from '../../../lib/maps/contract/format/item.ts';
+import { IntentRecords } from '../../../lib/maps/sequencer/intents/intent-records.ts';
+import { Transaction } from '../../../lib/maps/sequencer/intents/transaction.ts';
+import type { ItemRequests } from '../../../lib/maps/sequencer/requests/item-requests.ts';
 
 const location = { partition: 0 as PartitionId, recordKey: `${INTENT_PREFIX}0` as RecordKey };
 const noWrites = Uint8Array.of(0);

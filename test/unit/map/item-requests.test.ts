@@ -3,7 +3,10 @@ import test from 'ava';
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import { run } from '../../../lib/core/base/steps.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
-import { ItemRequests, type TimedSettings } from '../../../lib/sequencer/requests/item-requests.ts';
+import {
+  ItemRequests,
+  type TimedSettings,
+} from '../../../lib/maps/sequencer/requests/item-requests.ts';
 
 type Client = ConstructorParameters<typeof ItemRequests>[0];
 

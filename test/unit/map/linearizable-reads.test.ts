@@ -1,13 +1,13 @@
 /** Tests which source a linearizable read uses: the cache, the replicas, or a change with a lock. */
 import test from 'ava';
-import type { GetResult, RequestSettings } from '../../../lib/api/client/client.ts';
+import type { GetResult, RequestSettings } from '../../../lib/client/client.ts';
 import { MalformedError } from '../../../lib/core/base/bytes.ts';
 import { type Steps, wait } from '../../../lib/core/base/steps.ts';
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
-import type { Item, ItemLocation } from '../../../lib/map-contract/format/item.ts';
-import type { Decide } from '../../../lib/map-contract/store/item-change.ts';
-import { LinearizableReads } from '../../../lib/sequencer/reads/linearizable-reads.ts';
-import { InDoubtReadQueue } from '../../../lib/sequencer/recovery/in-doubt-read-queue.ts';
+import type { Item, ItemLocation } from '../../../lib/maps/contract/format/item.ts';
+import type { Decide } from '../../../lib/maps/contract/store/item-change.ts';
+import { LinearizableReads } from '../../../lib/maps/sequencer/reads/linearizable-reads.ts';
+import { InDoubtReadQueue } from '../../../lib/maps/sequencer/recovery/in-doubt-read-queue.ts';
 
 /** The state of a healthy cluster in which the item is not cached. */
 const normal = {

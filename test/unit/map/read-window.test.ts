@@ -1,7 +1,7 @@
 /** Readers of items limit the total size of the values that they read at once. */
 import test from 'ava';
 import { json } from '../../../lib/index.ts';
-import { ReadWindow } from '../../../lib/map-contract/reads/read-window.ts';
+import { ReadWindow } from '../../../lib/maps/contract/reads/read-window.ts';
 import { SimulatedCluster } from '../../../lib/simulator.ts';
 
 const MIB = 2 ** 20;

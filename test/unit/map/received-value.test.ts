@@ -1,8 +1,8 @@
 /** Tests that every modification of a received value is detected, and nothing else. */
 import test from 'ava';
-import { ReceivedValue } from '../../../lib/api/map/format/received-value.ts';
 import { structured } from '../../../lib/embedding/adapters/structured.ts';
 import type { Codec } from '../../../lib/index.ts';
+import { ReceivedValue } from '../../../lib/maps/api/format/received-value.ts';
 
 function isUnchanged<T>(codec: Codec<T>, written: T, modify: (value: T) => unknown): boolean {
   const stored = codec.encode(written);

@@ -2,8 +2,8 @@
 import test from 'ava';
 import { mapPrefix, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
-import type { ItemWrite } from '../../../lib/map-contract/format/item.ts';
-import { RangeFiller } from '../../../lib/sequencer/cache/range-filler.ts';
+import type { ItemWrite } from '../../../lib/maps/contract/format/item.ts';
+import { RangeFiller } from '../../../lib/maps/sequencer/cache/range-filler.ts';
 import { CacheFixture } from '../../helpers/cluster/cache-fixture.ts';
 
 const MIB = 2 ** 20;

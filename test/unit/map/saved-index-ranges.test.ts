@@ -1,8 +1,8 @@
 /** Tests the stored format of the exact index ranges that a clean shutdown saves. */
 import test from 'ava';
-import { entireIndex } from '../../../lib/map-contract/format/key-ranges.ts';
-import { EntryTracker } from '../../../lib/sequencer/index/entry-tracker.ts';
-import { WriteTracker } from '../../../lib/sequencer/tracking/write-tracker.ts';
+import { entireIndex } from '../../../lib/maps/contract/format/key-ranges.ts';
+import { EntryTracker } from '../../../lib/maps/sequencer/index/entry-tracker.ts';
+import { WriteTracker } from '../../../lib/maps/sequencer/tracking/write-tracker.ts';
 
 /** The archives of each format, in which index 7 of the map "m" is exact. Never regenerate them. */
 const FORMAT_1 = String.raw`{"format":1,"ringEpoch":1,"validFromMs":1000,"indexes":[["m",7,[{"partition":null,"from":"\u0001m\u0000\u0007","to":"\u0001m\u0000\b"}]]]}`;

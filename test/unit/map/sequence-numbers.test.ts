@@ -2,9 +2,16 @@
 import test from 'ava';
 import type { PartitionId } from '../../../lib/core/base/address.ts';
 import { run, type Steps, wait } from '../../../lib/core/base/steps.ts';
-import { type FoundItem, findItem, type ItemWrite } from '../../../lib/map-contract/format/item.ts';
-import type { ItemRequests, TimedSettings } from '../../../lib/sequencer/requests/item-requests.ts';
-import { SequenceNumbers } from '../../../lib/sequencer/requests/sequence-numbers.ts';
+import {
+  type FoundItem,
+  findItem,
+  type ItemWrite,
+} from '../../../lib/maps/contract/format/item.ts';
+import type {
+  ItemRequests,
+  TimedSettings,
+} from '../../../lib/maps/sequencer/requests/item-requests.ts';
+import { SequenceNumbers } from '../../../lib/maps/sequencer/requests/sequence-numbers.ts';
 
 const HOUR_MS = 3_600_000;
 

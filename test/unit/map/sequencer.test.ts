@@ -1,7 +1,7 @@
 /** Tests the sequencer: the order of changes, their deadlines and their errors. */
 
 import test from 'ava';
-import type { RequestSettings, ScanResult } from '../../../lib/api/client/client.ts';
+import type { RequestSettings, ScanResult } from '../../../lib/client/client.ts';
 import {
   type ActorAddress,
   bucketPrefix,
@@ -18,10 +18,10 @@ import { resolveConfig } from '../../../lib/core/config/resolve-config.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { emptyPage } from '../../../lib/core/protocol/messages.ts';
 import { partitionOf } from '../../../lib/core/ring/ring.ts';
-import type { ItemLocation } from '../../../lib/map-contract/format/item.ts';
-import { REMOVAL } from '../../../lib/map-contract/store/item-change.ts';
-import { Sequencer } from '../../../lib/sequencer/sequencer.ts';
-import type { SequencerEnvironment } from '../../../lib/sequencer/sequencer-parts.ts';
+import type { ItemLocation } from '../../../lib/maps/contract/format/item.ts';
+import { REMOVAL } from '../../../lib/maps/contract/store/item-change.ts';
+import { Sequencer } from '../../../lib/maps/sequencer/sequencer.ts';
+import type { SequencerEnvironment } from '../../../lib/maps/sequencer/sequencer-parts.ts';
 import { siblingValueOf } from '../../helpers/cluster/item-bytes.ts';
 import { membershipWith } from '../../helpers/protocol/ring-plan-fixture.ts';
 

@@ -1,6 +1,6 @@
 /** Tests later access to the items of a transaction whose caller gave up midway. */
 import test from 'ava';
-import type { RequestSettings } from '../../../lib/api/client/client.ts';
+import type { RequestSettings } from '../../../lib/client/client.ts';
 import { mapPrefix, type RecordKey, recordKey } from '../../../lib/core/base/address.ts';
 import { run } from '../../../lib/core/base/steps.ts';
 import { sleepOf } from '../../../lib/core/base/time.ts';
@@ -8,8 +8,8 @@ import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
 import { resolveConfig } from '../../../lib/core/config/resolve-config.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { partitionOf } from '../../../lib/core/ring/ring.ts';
-import { Sequencer } from '../../../lib/sequencer/sequencer.ts';
-import type { SequencerEnvironment } from '../../../lib/sequencer/sequencer-parts.ts';
+import { Sequencer } from '../../../lib/maps/sequencer/sequencer.ts';
+import type { SequencerEnvironment } from '../../../lib/maps/sequencer/sequencer-parts.ts';
 import { membershipWith } from '../../helpers/protocol/ring-plan-fixture.ts';
 
 test('two concurrent callers complete an unfinished transaction only once', (t) => {

@@ -2,9 +2,9 @@
 import test from 'ava';
 import { bytes } from '../../../lib/core/base/codecs.ts';
 import { json } from '../../../lib/core/base/json.ts';
-import { lacksField } from '../../../lib/map-contract/format/json-fields.ts';
-import type { MapIndex } from '../../../lib/map-contract/format/map-index.ts';
-import { indexerOf } from '../../../lib/map-contract/format/value-indexer.ts';
+import { lacksField } from '../../../lib/maps/contract/format/json-fields.ts';
+import type { MapIndex } from '../../../lib/maps/contract/format/map-index.ts';
+import { indexerOf } from '../../../lib/maps/contract/format/value-indexer.ts';
 
 const encode = (text: string) => new TextEncoder().encode(text);
 

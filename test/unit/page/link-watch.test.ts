@@ -1,7 +1,7 @@
 /** Tests how the web UI reports the latency and message loss of links. */
 import test from 'ava';
 import type { NamedPeerStats } from '../../../actors/node.ts';
-import type { LinkStats } from '../../../lib/api/cluster/cluster-network.ts';
+import type { LinkStats } from '../../../lib/cluster/cluster-network.ts';
 import { LinkWatch } from '../../../lib/local-cluster/web-ui/link-watch.ts';
 
 const ids = ['a', 'b', 'c'];

@@ -1,6 +1,6 @@
 /** In a cluster on several disks, a write is acknowledged only once it is on two of them. */
 import { CONFIRMED_DOWN_MS } from '../../../actors/replica/failure-detector.ts';
-import type { GetResult } from '../../../lib/api/client/client.ts';
+import type { GetResult } from '../../../lib/client/client.ts';
 import { MessageKind } from '../../../lib/core/protocol/messages.ts';
 import { a, aloneOf, b, c, nodesOn, openOnDisks } from '../../helpers/cluster/on-disks.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';

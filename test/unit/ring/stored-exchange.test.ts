@@ -3,7 +3,7 @@
  * swap, and a ring's history may list some.
  */
 import test from 'ava';
-import { describeRing } from '../../../lib/api/cluster/ring/ring-status.ts';
+import { describeRing } from '../../../lib/cluster/ring/ring-status.ts';
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 

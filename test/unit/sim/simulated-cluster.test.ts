@@ -1,7 +1,7 @@
 /** The simulated cluster as applications use it: time, requests, faults, inspection, forks. */
 import { inspect } from 'node:util';
 import test from 'ava';
-import { Counters } from '../../../lib/api/bucket/counters.ts';
+import { Counters } from '../../../lib/client/bucket/counters.ts';
 import { string } from '../../../lib/core/base/codecs.ts';
 import { json } from '../../../lib/core/base/json.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';

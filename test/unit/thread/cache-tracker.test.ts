@@ -2,7 +2,7 @@
 import test from 'ava';
 import { INDEXED_PREFIX, type RecordKey } from '../../../lib/core/base/address.ts';
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
-import type { Item } from '../../../lib/map-contract/format/item.ts';
+import type { Item } from '../../../lib/maps/contract/format/item.ts';
 import {
   CACHE_BYTES_MAX,
   CacheTracker,

@@ -1,6 +1,6 @@
 /** Tests that the sessions of a remote client end on the sequencer. */
 import test from 'ava';
-import type { IsolationAccess } from '../../../lib/map-contract/store/isolation-access.ts';
+import type { IsolationAccess } from '../../../lib/maps/contract/store/isolation-access.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { connectToItems, locationOf, settings } from '../../helpers/shared/item-connection.ts';
 

@@ -3,9 +3,9 @@ import test from 'ava';
 import type { Codec } from '../../../lib/core/base/codec.ts';
 import { json } from '../../../lib/core/base/json.ts';
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
-import type { Item } from '../../../lib/map-contract/format/item.ts';
-import { indexerOf } from '../../../lib/map-contract/format/value-indexer.ts';
-import { REMOVAL } from '../../../lib/map-contract/store/item-change.ts';
+import type { Item } from '../../../lib/maps/contract/format/item.ts';
+import { indexerOf } from '../../../lib/maps/contract/format/value-indexer.ts';
+import { REMOVAL } from '../../../lib/maps/contract/store/item-change.ts';
 import { connectToItems, locationOf, settings } from '../../helpers/shared/item-connection.ts';
 
 /**

@@ -1,17 +1,17 @@
 /** The map requests of a client in another thread or process, with a fake sequencer. */
 import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
-import type { RequestSettings } from '../../../lib/api/client/client.ts';
+import type { RequestSettings } from '../../../lib/client/client.ts';
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
 import type { Limits } from '../../../lib/core/config/limits.ts';
 import { defaultReplication } from '../../../lib/core/config/replication.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
-import type { Item } from '../../../lib/map-contract/format/item.ts';
+import type { Item } from '../../../lib/maps/contract/format/item.ts';
 import {
   type Decide,
   type NewValue,
   REMOVAL,
-} from '../../../lib/map-contract/store/item-change.ts';
+} from '../../../lib/maps/contract/store/item-change.ts';
 import { askUntil, WAIT_MS_MAX, within } from '../../helpers/runner/ask-until.ts';
 import { connectToItems, locationOf, settings } from '../../helpers/shared/item-connection.ts';
 

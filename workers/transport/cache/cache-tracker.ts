@@ -13,8 +13,8 @@
  */
 import { INTENT_PREFIX } from '../../../lib/core/base/address.ts';
 import type { LockObserver } from '../../../lib/core/base/key-queue.ts';
-import type { Item, ItemLocation } from '../../../lib/map-contract/format/item.ts';
-import type { CacheSupport } from '../../../lib/map-contract/store/cache-support.ts';
+import type { Item, ItemLocation } from '../../../lib/maps/contract/format/item.ts';
+import type { CacheSupport } from '../../../lib/maps/contract/store/cache-support.ts';
 import type { CacheUpdate } from '../item-messages.ts';
 import { blockForLeases } from './lease.ts';
 import { SLOT_COUNT, type StampWriter } from './stamp-file.ts';

@@ -9,7 +9,7 @@
 
 import type { RecordKey } from '../../../lib/core/base/address.ts';
 import { copyBytes } from '../../../lib/core/base/bytes.ts';
-import type { Item, ItemLocation } from '../../../lib/map-contract/format/item.ts';
+import type { Item, ItemLocation } from '../../../lib/maps/contract/format/item.ts';
 import { hostTime } from '../../system/host-time.ts';
 import type { CachedItem, CacheUpdate } from '../item-messages.ts';
 import { LEASE_MS } from './lease.ts';

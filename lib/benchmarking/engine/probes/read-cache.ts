@@ -1,6 +1,7 @@
 /** Measures the share of reads that a cluster's caches serve, and turns those caches off. */
-import { clientReadCountsOf } from '../../../api/map/internal.ts';
+
 import type { Cluster, ClusterOptions } from '../../../index.ts';
+import { clientReadCountsOf } from '../../../maps/api/internal.ts';
 
 /** The options with which every read reaches the nodes. */
 export const uncachedOptions: ClusterOptions = { readCache: false };

@@ -4,11 +4,11 @@
  * Invariant: `changeJobs` makes the same calls that `codeOfChange` shows.
  */
 import { checkInteger, checkOneOf, invalidOption } from '../../../core/base/check.ts';
-import { findQueues, isQueue, type QueueSource } from '../../../embedding/jobs/find-queues.ts';
-import type { JobState } from '../../../embedding/jobs/job.ts';
-import { JobQueue } from '../../../embedding/jobs/job-queue.ts';
-import { changesOf } from '../../../embedding/jobs/job-text.ts';
-import { summarizeQueue } from '../../../embedding/jobs/queue-summary.ts';
+import { findQueues, isQueue, type QueueSource } from '../../../jobs/find-queues.ts';
+import type { JobState } from '../../../jobs/job.ts';
+import { JobQueue } from '../../../jobs/job-queue.ts';
+import { changesOf } from '../../../jobs/job-text.ts';
+import { summarizeQueue } from '../../../jobs/queue-summary.ts';
 import {
   type ChangeRequest,
   type JobCalls,

@@ -2,8 +2,8 @@
  * The JSON messages of the Jobs panel between the server and the browser. This file is also bundled
  * for the browser.
  */
-import type { JobState } from '../../../embedding/jobs/job.ts';
-import type { JobChange, JobSummary } from '../../../embedding/jobs/job-text.ts';
+import type { JobState } from '../../../jobs/job.ts';
+import type { JobChange, JobSummary } from '../../../jobs/job-text.ts';
 import { quoted } from '../code-text.ts';
 
 /** The maximum number of jobs that the panel lists. The ID filter finds the others. */

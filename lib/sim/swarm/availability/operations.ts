@@ -1,5 +1,5 @@
 /** The operations of the availability check, each with the quorums that it depends on. */
-import type { RequestSettings } from '../../../api/client/client.ts';
+import type { RequestSettings } from '../../../client/client.ts';
 import {
   bucketPrefix,
   INTENT_PREFIX,
@@ -13,10 +13,10 @@ import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { EMPTY_VECTOR } from '../../../core/clock/version-vector.ts';
 import { describeKey } from '../../../core/protocol/describe.ts';
 import { partitionOf } from '../../../core/ring/ring.ts';
-import type { ItemLocation } from '../../../map-contract/format/item.ts';
-import { majorityOf } from '../../../map-contract/format/quorum.ts';
-import type { NewValue } from '../../../map-contract/store/item-change.ts';
-import type { Sequencer } from '../../../sequencer/sequencer.ts';
+import type { ItemLocation } from '../../../maps/contract/format/item.ts';
+import { majorityOf } from '../../../maps/contract/format/quorum.ts';
+import type { NewValue } from '../../../maps/contract/store/item-change.ts';
+import type { Sequencer } from '../../../maps/sequencer/sequencer.ts';
 import type { World } from '../../world/world.ts';
 import { pageOf } from '../healthy-zones.ts';
 

@@ -6,7 +6,7 @@
  * interval grows with the response time.
  */
 import { messageOf } from '../../../../core/errors.ts';
-import type { JobState } from '../../../../embedding/jobs/job.ts';
+import type { JobState } from '../../../../jobs/job.ts';
 import {
   changesOf,
   describeOptions,
@@ -15,7 +15,7 @@ import {
   type JobChange,
   type JobSummary,
   pastOf,
-} from '../../../../embedding/jobs/job-text.ts';
+} from '../../../../jobs/job-text.ts';
 import {
   type ChangeRequest,
   codeOfChange,

@@ -6,10 +6,10 @@
  * writes an item can maintain the index.
  */
 
-import { TABLE_ITEM_CODEC } from '../../../../api/map/internal.ts';
 import { readOnlyDecode } from '../../../../core/base/codec.ts';
 import { parsePlainJson } from '../../../../core/base/json-marks.ts';
 import type { Codec, IndexOptions } from '../../../../index.ts';
+import { TABLE_ITEM_CODEC } from '../../../../maps/api/internal.ts';
 import type { Item } from '../values/attribute-value.ts';
 import { withHash } from './key-layout.ts';
 import type { KeySchema } from './key-schema.ts';

@@ -1,0 +1,246 @@
+/**
+ * Detects writes that start inside the callback of an update or a transaction. Such a write is not
+ * part of the change: it survives an abort, and is repeated when the callback is retried. One variable
+ * per thread tracks the synchronous callback that is running. The async context tracks the asynchronous
+ * callbacks of transactions.
+ *
+ * Invariant: if strict mode rejects a nested write, the enclosing change fails too. The callback
+ * cannot await the rejection, so the change would otherwise succeed without that write. A deferred
+ * write is the exception, because it starts after the change has been decided.
+ */
+
+import { createStorage, type Storage } from '../../core/base/async-context.ts';
+import { show } from '../../core/base/check.ts';
+import { InFlightSet } from '../../core/base/in-flight-map.ts';
+import { type CallPolicy, reportSuspicious } from '../../core/base/suspicious-call.ts';
+import { queueMicrotask } from '../../core/base/time.ts';
+import { messageOf, RingletError } from '../../core/errors.ts';
+import type { RequestSettings } from '../request.ts';
+import { rejectPromise } from './entry.ts';
+
+interface RunningCallback {
+  readonly method: 'update' | 'updateMany' | 'transaction';
+  readonly policy: CallPolicy;
+  /** The error of the first nested write that was rejected, or `null`. */
+  error: unknown;
+}
+
+type Write<Target> = (this: Target, ...args: unknown[]) => Promise<unknown>;
+
+const ADVICE =
+  'Make the write after the call has resolved, or list all items in one transaction, as in `transaction([[map, key], [other, key]], ([a, b]) => [newA, newB])`. For a job, use `queue.prepare()`.';
+
+/** A limiter such as fastq starts its next task in the async context of the task that has just ended. */
+const CONTEXT_ADVICE =
+  "If the call belongs to another request, a queue or limiter has passed on the transaction's async context. In that case, wrap its worker function or each task in `AsyncResource.bind()` from `node:async_hooks`.";
+
+/** The number of consecutive microtasks through which a callback is followed. */
+const MICROTASK_DEPTH_MAX = 32;
+
+/** The number of callbacks that are followed outside strict mode. */
+const FOLLOWED_COUNT_MAX = 1000;
+
+let running: RunningCallback | null = null;
+
+/** The callback from which the current microtask descends. */
+let origin: RunningCallback | null = null;
+let isFollowing = false;
+let followedCount = 0;
+
+/** One run of a transaction's asynchronous callback. */
+export interface RunningAttempt {
+  /** The reads of the maps that the callback has used, whether through `tx` or not. */
+  readonly usedReads: Set<object>;
+  /** The session of a retry, for which the reads of its own callback must not wait. */
+  readonly enclosing?: number | undefined;
+}
+
+/** The attempts of transactions whose asynchronous callbacks are running. */
+const attempts = new InFlightSet<RunningAttempt>();
+let currentAttempt: Storage<RunningAttempt | null> | null = null;
+
+/** Runs the asynchronous callback of a transaction. The caller must call {@link endTransaction}. */
+export function runInTransaction<Result>(attempt: RunningAttempt, callback: () => Result): Result {
+  attempts.add(attempt);
+  currentAttempt ??= createStorage();
+  return currentAttempt === null ? callback() : currentAttempt.run(attempt, callback);
+}
+
+export function endTransaction(attempt: RunningAttempt): void {
+  attempts.delete(attempt);
+  // Before Node.js 24, an enabled storage slows down every promise of the thread.
+  if (attempts.size === 0) currentAttempt?.disable();
+}
+
+export function isInTransaction(): boolean {
+  return attempts.size > 0 && attempts.has(currentAttempt?.getStore() as RunningAttempt);
+}
+
+/** Returns settings with which a read does not wait for the transaction whose callback is running. */
+export function withEnclosing(settings: RequestSettings): RequestSettings {
+  const enclosing = attempts.size > 0 ? currentAttempt?.getStore()?.enclosing : undefined;
+  return enclosing === undefined || !isInTransaction() ? settings : { ...settings, enclosing };
+}
+
+/** Tells the transaction whose callback is running, if there is one, that a map is being read. */
+export function recordRead(reads: object): void {
+  if (attempts.size > 0) currentAttempt?.getStore()?.usedReads.add(reads);
+}
+
+/**
+ * Starts background work that is not part of the transaction whose callback has triggered it. The rest
+ * of the async context is kept.
+ */
+export function runOutsideTransaction<Result>(work: () => Result): Result {
+  return isInTransaction() ? currentAttempt!.run(null, work) : work();
+}
+
+/** @throws {RingletError} RINGLET_OPTION_INVALID if the callback of a transaction or an update is running */
+export function checkNotNested(): void {
+  if (running === null && !isInTransaction()) return;
+  const problem = `transaction() was called inside the callback of ${running?.method ?? 'transaction'}(), but transactions cannot be nested`;
+  const usual = 'Use one transaction, and pass its `tx` to the functions that are part of it.';
+  const advice = running === null ? `${usual} ${CONTEXT_ADVICE}` : usual;
+  throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
+}
+
+/** @throws {RingletError} RINGLET_SUSPICIOUS_CALL */
+function reportBypass(policy: CallPolicy, call: string): void {
+  const problem = `${call} was called inside the callback of transaction() without \`tx\`, so an abort does not undo it and a retry repeats it`;
+  const advice =
+    'Make the call after the transaction has resolved. To include a write, use `tx.map(map)`, or pass `{ transaction: tx }` to `queue.add()`.';
+  reportSuspicious(policy, 'RINGLET_NESTED_WRITE', problem, `${advice} ${CONTEXT_ADVICE}`);
+}
+
+/** Enables {@link checkDeferredWrite} on this thread, which adds microtasks to each callback. */
+export function detectDeferredWrites(): void {
+  isFollowing = true;
+}
+
+/**
+ * Starts a chain of microtasks that set {@link origin}. Microtasks run in FIFO order, so those of a
+ * callback and all their descendants run between a chain started before it and one started after it.
+ */
+function markMicrotasks(callback: RunningCallback | null): void {
+  let depth = 0;
+  const mark = (): void => {
+    origin = callback;
+    if (++depth < MICROTASK_DEPTH_MAX) queueMicrotask(mark);
+  };
+  queueMicrotask(mark);
+}
+
+/**
+ * Reports a write that a callback has started through a library such as Keyv, which awaits its own
+ * hooks before it calls the adapter.
+ *
+ * @throws {RingletError} RINGLET_SUSPICIOUS_CALL
+ */
+export function checkDeferredWrite(policy: CallPolicy, call: string, name: string): void {
+  if (origin === null || running !== null) return;
+  const named = `${call} on ${show(name)}`;
+  try {
+    reportNested(policy, named, origin);
+  } catch (error) {
+    // Nothing awaits this write, and the library may swallow its error.
+    policy.warn?.('RINGLET_NESTED_WRITE', messageOf(error));
+    throw error;
+  }
+}
+
+function reportNested(policy: CallPolicy, call: string, callback: RunningCallback): void {
+  const problem = `${call} was called inside the callback of ${callback.method}(), so an abort does not undo it and a retry repeats it`;
+  const strictest = policy.strictMode === true ? policy : callback.policy;
+  reportSuspicious(strictest, 'RINGLET_NESTED_WRITE', problem, ADVICE);
+}
+
+/**
+ * Runs the application's callback of a change.
+ *
+ * @throws {RingletError} if it returns a promise, or starts a write in strict mode.
+ */
+export function runCallback<Result>(
+  policy: CallPolicy,
+  method: RunningCallback['method'],
+  callback: () => Result,
+): Result {
+  const outer = running;
+  const own: RunningCallback = { method, policy, error: null };
+  const isFollowed =
+    isFollowing && (policy.strictMode === true || followedCount++ < FOLLOWED_COUNT_MAX);
+  if (isFollowed) markMicrotasks(own);
+  running = own;
+  try {
+    const result = rejectPromise(method, callback());
+    if (own.error !== null) throw own.error;
+    return result;
+  } finally {
+    running = outer;
+    if (isFollowed) markMicrotasks(null);
+  }
+}
+
+/** Starts a write, and reports it first if a callback is running. */
+export function startWrite<Result>(
+  policy: CallPolicy,
+  call: string,
+  start: () => Promise<Result>,
+): Promise<Result> {
+  const callback = running;
+  if (callback === null) return isInTransaction() ? startBypass(policy, call, start) : start();
+  try {
+    reportNested(policy, call, callback);
+  } catch (error) {
+    callback.error ??= error;
+    const rejected = Promise.reject(error);
+    // The enclosing call fails, so an unhandled rejection need not end the process as well.
+    rejected.catch(() => {});
+    return rejected;
+  }
+  // A write that is built on other writes is reported only once.
+  running = null;
+  try {
+    return start();
+  } finally {
+    running = callback;
+  }
+}
+
+async function startBypass<Result>(
+  policy: CallPolicy,
+  call: string,
+  start: () => Promise<Result>,
+): Promise<Result> {
+  reportBypass(policy, call);
+  return await runOutsideTransaction(start);
+}
+
+/**
+ * Passes the calls of a class's write methods through {@link startWrite}. The methods are wrapped,
+ * because an async function cannot mark its own rejection as handled.
+ *
+ * @param subject The name of an instance in messages, such as `map`.
+ * @param hasTransaction Returns true for the arguments of a call that is part of a transaction.
+ */
+export function guardWrites<Target>(
+  prototype: Target,
+  subject: string,
+  methods: readonly (keyof Target & string)[],
+  policyOf: (target: Target) => CallPolicy,
+  hasTransaction?: (args: readonly unknown[]) => boolean,
+): void {
+  for (const method of methods) {
+    const write = prototype[method] as Write<Target>;
+    const start = (target: Target, args: unknown[]): Promise<unknown> => {
+      if (hasTransaction?.(args)) return write.apply(target, args);
+      const { name } = target as { readonly name?: string };
+      const call = `${subject}.${method}()${name === undefined ? '' : ` on ${show(name)}`}`;
+      return startWrite(policyOf(target), call, () => write.apply(target, args));
+    };
+    const guarded: Write<Target> = function (...args) {
+      return running === null && !isInTransaction() ? write.apply(this, args) : start(this, args);
+    };
+    Object.defineProperties(guarded, { name: { value: method }, length: { value: write.length } });
+    Object.defineProperty(prototype, method, { value: guarded });
+  }
+}

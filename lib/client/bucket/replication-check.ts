@@ -1,0 +1,117 @@
+/**
+ * Detects a bucket whose own N is higher than the N that its keys were written with, so that reads can
+ * miss them. A change of the cluster's N is checked when the cluster opens.
+ *
+ * Only records store their N, and a read that misses a key has no record. In strict mode, a client
+ * therefore samples the bucket before its first read.
+ */
+import type { RecordKey } from '../../core/base/address.ts';
+import { show } from '../../core/base/check.ts';
+import { reportSuspicious } from '../../core/base/suspicious-call.ts';
+import type { HostTime } from '../../core/base/time.ts';
+import { decodeVersionSet, replicationFactorOf, siblingsOf } from '../../core/clock/version-set.ts';
+import { currentQuorums } from '../../core/config/replication.ts';
+import { isRingletError } from '../../core/errors.ts';
+import type { Client } from '../client.ts';
+import { bucketKeyPrefix } from './format.ts';
+import type { Settings } from './options.ts';
+import { type AllBucketsEnvironment, keyAfterPrefix, scanRecords } from './scan.ts';
+
+type Environment = AllBucketsEnvironment & {
+  readonly client: Pick<Client, 'ring'>;
+  readonly time: HostTime;
+};
+
+const SAMPLE_COUNT = 32;
+
+/** Bounds the delay of the first read during an outage. A sample that fails is skipped. */
+const SAMPLE_TIMEOUT_MS = 2000;
+
+/** Bounds the memory of an application that creates a bucket for each customer. */
+const BUCKET_COUNT_MAX = 10_000;
+
+/** The samples of each client by N and bucket name. `null` stands for one that has found no lower N. */
+const samplesByClient = new WeakMap<object, Map<string, Promise<number> | null>>();
+
+export class ReplicationCheck {
+  private readonly environment: Environment;
+  private readonly name: string;
+  private readonly defaults: Settings;
+  private needsSample: boolean;
+
+  constructor(environment: Environment, name: string, defaults: Settings) {
+    this.environment = environment;
+    this.name = name;
+    this.defaults = defaults;
+    this.needsSample = environment.time.strictMode === true;
+  }
+
+  /** Returns the check that a read must await, or `null` if there is none. */
+  beforeRead(settings: Settings): Promise<void> | null {
+    if (!this.needsSample || !this.canMiss(1, settings)) return null;
+    const { client } = this.environment;
+    const { n } = this.defaults.replication;
+    if (!samplesByClient.has(client)) samplesByClient.set(client, new Map());
+    const samples = samplesByClient.get(client)!;
+    const key = `${n} ${this.name}`;
+    if (samples.size > BUCKET_COUNT_MAX) samples.clear();
+    if (!samples.has(key)) samples.set(key, this.sampleLowestN());
+    const sample = samples.get(key) ?? null;
+    this.needsSample = sample !== null;
+    if (sample === null) return null;
+    return sample.then((written) => {
+      // The sample is repeated after a report, because the application may add the replicas.
+      if (this.canMiss(written, settings)) {
+        samples.delete(key);
+        this.report(written);
+      } else if (!this.canMiss(written, this.defaults)) samples.set(key, null);
+    });
+  }
+
+  /** @throws {RingletError} RINGLET_SUSPICIOUS_CALL */
+  checkRecord(record: Uint8Array | null, settings: Settings): void {
+    if (record === null) return;
+    const written = replicationFactorOf(record);
+    if (!this.canMiss(written, settings)) return;
+    const { wallMs } = this.environment.time;
+    const siblings = siblingsOf(decodeVersionSet(record));
+    if (siblings.some(({ value, expiresMs }) => value !== null && expiresMs > wallMs))
+      this.report(written);
+  }
+
+  /** True if the added replicas alone can form a read quorum. */
+  private canMiss(written: number, { replication }: Settings): boolean {
+    if (written >= replication.n) return false;
+    const { members } = this.environment.client.ring;
+    const { n, r } = currentQuorums(replication, members);
+    return r <= Math.min(n, members.length) - written;
+  }
+
+  private async sampleLowestN(): Promise<number> {
+    const { environment, defaults } = this;
+    const from = bucketKeyPrefix(this.name) as RecordKey;
+    const to = keyAfterPrefix(from) as RecordKey;
+    const scan = { from, to, order: 'ascending', limit: SAMPLE_COUNT, keysOnly: true } as const;
+    // The first replica node of a key is the same for every N.
+    const replication = { ...defaults.replication, n: 1, r: 1, pr: 0, strict: true, local: false };
+    const settings = { ...defaults, replication, timeoutMs: SAMPLE_TIMEOUT_MS };
+    let lowest = defaults.replication.n;
+    try {
+      for await (const { record } of scanRecords(environment, scan, settings))
+        lowest = Math.min(lowest, replicationFactorOf(record));
+    } catch (error) {
+      if (!isRingletError(error)) throw error;
+    }
+    return lowest;
+  }
+
+  private report(written: number): void {
+    const { n } = this.defaults.replication;
+    reportSuspicious(
+      this.environment.time,
+      'RINGLET_REPLICATION_CHANGED',
+      `The bucket ${show(this.name)} was opened with N=${n}, so reads can miss its keys that were written with N=${written}`,
+      `Open it with N=${written}, or add the missing replicas: list and get every key once with \`{ r: ${n} }\`.`,
+    );
+  }
+}

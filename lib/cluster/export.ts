@@ -1,0 +1,341 @@
+/**
+ * `cluster.export`: lists the contents of buckets and maps as JSON Lines, which `cluster.import`
+ * and other programs can read.
+ */
+
+import { bucketKeyPrefix, mapKeyPrefix } from '../client/bucket/format.ts';
+import { type BucketsOptions, listNames } from '../client/bucket/names.ts';
+import {
+  type AllBucketsEnvironment,
+  allKeys,
+  keyAfterPrefix,
+  readAllBucketsSettings,
+  readScanOptions,
+  type Scan,
+  scanRecords,
+} from '../client/bucket/scan.ts';
+import type { RequestSettings } from '../client/client.ts';
+import { INDEXED_PREFIX, type RecordKey } from '../core/base/address.ts';
+import { flatten } from '../core/base/batches.ts';
+import { checkBoolean, checkFunction, readOptions } from '../core/base/check.ts';
+import { publicKey, publicNames } from '../core/base/key.ts';
+import { checkEach } from '../core/base/lists.ts';
+import { quorumSize } from '../core/base/quorum-size.ts';
+import { nearestName } from '../core/base/suggestion.ts';
+import type { CallPolicy } from '../core/base/suspicious-call.ts';
+import { reportSuspicious } from '../core/base/suspicious-call.ts';
+import type { Timing } from '../core/base/time.ts';
+import { decodeVersionSet, withoutExpired } from '../core/clock/version-set.ts';
+import { checkAborted, quote, RingletError } from '../core/errors.ts';
+import { findItem, itemAt } from '../maps/contract/format/item.ts';
+import { listIndexes, type WantedIndex } from '../maps/contract/format/map-index.ts';
+import { decodeDefinitions } from '../maps/contract/format/stored-definitions.ts';
+import { scanItemByItem, scanItems } from '../maps/contract/reads/item-scan.ts';
+import type { OwnItems } from '../maps/contract/store/item-access.ts';
+import { formatBeginLine, formatEndLine } from './metadata-line.ts';
+import {
+  formatIndexesLine,
+  formatRecord,
+  type LineRecord,
+  type LineValue,
+  valuesOf,
+} from './record-line.ts';
+
+/** Options for `cluster.export`. */
+export interface ExportOptions {
+  /**
+   * The names of the buckets to export.
+   * @default all buckets, or none if `maps` is set
+   */
+  readonly buckets?: readonly string[] | undefined;
+  /**
+   * The names of the maps to export.
+   * @default all maps, or none if `buckets` is set
+   */
+  readonly maps?: readonly string[] | undefined;
+  /**
+   * Adds lines without a key: the index definitions of empty maps, and a first and a last line with
+   * which an import detects a truncated export. Use it to copy a cluster.
+   *
+   * @default false
+   */
+  readonly full?: boolean | undefined;
+  /**
+   * The number of replicas that must respond for each partition. With fewer than all, the export
+   * can miss keys of buckets and maps that have a lower replication factor than the cluster. It can
+   * also miss bucket writes that exist only as undelivered hints.
+   *
+   * @default N, or the number of nodes if that is lower
+   */
+  readonly r?: number | undefined;
+  /**
+   * The timeout for each page of keys, in milliseconds.
+   * @default the cluster's `requestTimeoutMs`
+   */
+  readonly timeoutMs?: number | undefined;
+  /** Aborts the export, which then fails with RINGLET_ABORTED. */
+  readonly signal?: AbortSignal | undefined;
+  /**
+   * Called for each name in `buckets` or `maps` that has nothing to export, because it is mistyped or
+   * empty. If the callback throws, the export fails with that error.
+   *
+   * @default emits the process warning `RINGLET_EXPORT_EMPTY`
+   */
+  readonly onWarning?: ((message: string) => void) | undefined;
+}
+
+const exportOptionNames = {
+  buckets: true,
+  maps: true,
+  full: true,
+  r: true,
+  timeoutMs: true,
+  signal: true,
+  onWarning: true,
+} as const;
+
+/** The part of a node's statistics that an export needs. */
+export interface HintStats {
+  readonly id: string;
+  readonly counters: { readonly hintCount: number };
+}
+
+interface ExportEnvironment extends AllBucketsEnvironment {
+  readonly items: Pick<OwnItems, 'admission' | 'ready' | 'read' | 'unappliedWrites'>;
+  readonly time: AllBucketsEnvironment['time'] & Timing & CallPolicy;
+  /** Returns the number of undelivered hints on each node that is up, by node ID. */
+  countHints(): Promise<ReadonlyMap<string, number>>;
+}
+
+/** The export fails if hinted handoff makes no progress for this long, or for its timeout if that is longer. */
+const HINT_STALL_MS = 10_000;
+
+const HINT_POLL_MS = 50;
+
+/** Yields a line for every live key, one bucket or map after another and in key order. */
+export async function* exportLines(
+  environment: ExportEnvironment,
+  options: ExportOptions,
+): AsyncGenerator<string, void, void> {
+  const given = readOptions('export option', options, exportOptionNames);
+  const { buckets, maps, full = false, onWarning, ...wanted } = given;
+  checkBoolean('full', full);
+  if (onWarning !== undefined) checkFunction('onWarning', onWarning);
+  const settings = readAllBucketsSettings(environment, wanted);
+  const isAll = buckets === undefined && maps === undefined;
+  const bucketScans = isAll ? [allKeys.buckets] : scansOf('buckets', buckets);
+  const mapScans = isAll ? [allKeys.maps] : scansOf('maps', maps);
+  const replicaCount = Math.min(settings.replication.n, environment.client.ring.members.length);
+  const readsAll = quorumSize(settings.replication.r, replicaCount) >= replicaCount;
+  const hintCount =
+    readsAll && bucketScans.length > 0 ? await awaitHints(environment, settings) : 0;
+  // The format of a full export depends on its indexes, so it reads them before its first line.
+  const announced =
+    full && mapScans.length > 0 ? await readIndexDefinitions(environment, maps, settings) : null;
+  if (full) yield formatBeginLine([...(announced?.values() ?? [])].flat());
+  let lineCount = 0;
+  const empty = { buckets: new Set(buckets), maps: new Set(maps) };
+  for await (const record of recordsOf(environment, bucketScans, settings, scanRecords)) {
+    empty.buckets.delete(record.name);
+    lineCount++;
+    yield formatRecord(record);
+  }
+  // Undelivered hints are reported only after the scan, because the scan's own error is more
+  // helpful if nodes are down.
+  if (hintCount > 0) throw incompleteError(hintCount);
+  if (mapScans.length > 0) {
+    const scanner = await chooseItemScanner(environment, options, settings);
+    const definitions = announced ?? (await readIndexDefinitions(environment, maps, settings));
+    for await (const record of recordsOf(environment, mapScans, settings, scanner)) {
+      const indexes = definitions.get(record.name);
+      definitions.delete(record.name);
+      empty.maps.delete(record.name);
+      lineCount++;
+      yield formatRecord(indexes === undefined ? record : { ...record, indexes });
+    }
+    for (const [map, indexes] of full ? definitions : []) {
+      empty.maps.delete(map);
+      lineCount++;
+      yield formatIndexesLine(map, indexes);
+    }
+  }
+  for (const message of await describeEmpty(environment, empty, wanted)) {
+    const advice = 'If it may be empty, pass `onWarning`.';
+    if (onWarning !== undefined) onWarning(message);
+    else reportSuspicious(environment.time, 'RINGLET_EXPORT_EMPTY', message, advice);
+  }
+  if (full) yield formatEndLine(lineCount);
+}
+
+/** Returns a warning for each name that had nothing to export, with the name that was probably meant. */
+async function describeEmpty(
+  environment: ExportEnvironment,
+  empty: Readonly<Record<'buckets' | 'maps', ReadonlySet<string>>>,
+  options: BucketsOptions,
+): Promise<string[]> {
+  if (empty.buckets.size + empty.maps.size === 0) return [];
+  // The names only improve the advice, so the export does not fail if they cannot be listed.
+  const namesOf = (kind: 'buckets' | 'maps') =>
+    listNames(kind, environment, options).catch((): string[] => []);
+  const known = { bucket: await namesOf('buckets'), map: await namesOf('maps') };
+  const describe = (kind: 'bucket' | 'map', name: string): string => {
+    const other = kind === 'map' ? 'bucket' : 'map';
+    const similar = nearestName(
+      name,
+      known[kind].filter((one) => one !== name),
+    );
+    const guess = similar === null ? 'Check the name.' : `Did you mean ${quote(similar)}?`;
+    const advice = known[other].includes(name)
+      ? `Did you mean the ${other} with that name?`
+      : guess;
+    return `The ${kind} ${quote(name)} is not in the export, because it is empty or does not exist. ${advice}`;
+  };
+  return [
+    ...Array.from(empty.buckets, (name) => describe('bucket', name)),
+    ...Array.from(empty.maps, (name) => describe('map', name)),
+  ];
+}
+
+async function chooseItemScanner(
+  environment: ExportEnvironment,
+  options: ExportOptions,
+  settings: RequestSettings,
+): Promise<typeof scanItems> {
+  await environment.items.admission?.awaitEarlier('export', settings);
+  // In-doubt writes of map items are resolved with majority reads only if `r` is not given. With a
+  // lower `r`, a majority may be unreachable.
+  const isWhole = options.r === undefined && (await hasAny(environment, allKeys.maps, settings));
+  if (await hasAny(environment, allKeys.transactions, settings)) {
+    await environment.items.ready(settings);
+    if ((await environment.items.unappliedWrites(settings)).length > 0)
+      return (...request) => flatten(scanItemByItem(...request));
+  }
+  return isWhole ? scanItems : scanRecords;
+}
+
+/**
+ * Returns the indexes of the given maps, or of all maps, by map name. It scans the stored definitions,
+ * because the sequencer needs a majority of the nodes, which an export with a lower `r` may not have.
+ */
+async function readIndexDefinitions(
+  environment: ExportEnvironment,
+  maps: readonly string[] | undefined,
+  settings: RequestSettings,
+): Promise<Map<string, readonly WantedIndex[]>> {
+  const scan: Scan = {
+    ...allKeys.maps,
+    from: INDEXED_PREFIX as RecordKey,
+    to: keyAfterPrefix(INDEXED_PREFIX) as RecordKey,
+    // The cluster itself discards corrupt definitions, so they must not prevent the export of items.
+    onLost: () => {},
+  };
+  const definitions = new Map<string, readonly WantedIndex[]>();
+  for await (const { key, record } of scanRecords(environment, scan, settings)) {
+    const map = publicKey(key.slice(INDEXED_PREFIX.length)) as string;
+    const { value } = findItem(record, true);
+    if (value === null || maps?.includes(map) === false) continue;
+    const listed = listIndexes(decodeDefinitions(value));
+    // A failed index can have a codec that the map no longer uses, and can then never be rebuilt.
+    const indexes = listed.filter(({ codec }) => codec === listed[0]!.codec);
+    if (indexes.length > 0) definitions.set(map, indexes);
+  }
+  return definitions;
+}
+
+/**
+ * Waits for the delivery of the hints that exist now. A scan reads only replica nodes, so it would miss a
+ * write that exists only as hints. Writes to maps always reach a majority of the replica nodes.
+ *
+ * @returns the number of hints that are left, because a node is down or their delivery has stalled
+ */
+async function awaitHints(
+  environment: ExportEnvironment,
+  { timeoutMs, signal }: RequestSettings,
+): Promise<number> {
+  const { time, client } = environment;
+  // This set holds the nodes that have had no hints at some point during this wait. The export does
+  // not wait for their later hints, because those belong to writes that are concurrent with the
+  // export.
+  const drained = new Set<string>();
+  let [lowestCount, endMs] = [Number.POSITIVE_INFINITY, 0];
+  for (;;) {
+    checkAborted('export()', signal);
+    const counts = await environment.countHints();
+    let leftCount = 0;
+    for (const [id, count] of counts) {
+      if (count === 0) drained.add(id);
+      if (!drained.has(id)) leftCount += count;
+    }
+    if (leftCount < lowestCount) {
+      [lowestCount, endMs] = [leftCount, time.nowMs + Math.max(HINT_STALL_MS, timeoutMs)];
+    }
+    const memberCount = client.ring.members.length;
+    if (leftCount === 0 || counts.size < memberCount || time.nowMs >= endMs) return leftCount;
+    await time.sleep(HINT_POLL_MS);
+  }
+}
+
+function incompleteError(hintCount: number): RingletError {
+  const hints = hintCount === 1 ? '1 hint was' : `${hintCount} hints were`;
+  const problem = `export(): the export may be incomplete, because ${hints} not delivered to the replica nodes`;
+  const advice =
+    'Retry when all nodes are up and can reach each other. To accept missing writes, read fewer than all replicas.';
+  return new RingletError('RINGLET_UNAVAILABLE', problem, { definite: true, advice });
+}
+
+function scansOf(option: 'buckets' | 'maps', names: readonly string[] = []): Scan[] {
+  const prefixOf = option === 'buckets' ? bucketKeyPrefix : mapKeyPrefix;
+  const prefixes = checkEach(option, names, prefixOf);
+  return [...new Set(prefixes)].map((prefix) => readScanOptions(prefix, {}, 1).scan);
+}
+
+/**
+ * Returns true if the range contains a key. The export uses this to skip the crash recovery of maps
+ * when there is nothing to recover, because that recovery writes to the cluster.
+ */
+async function hasAny(
+  environment: ExportEnvironment,
+  scan: Scan,
+  settings: RequestSettings,
+): Promise<boolean> {
+  const any = { ...scan, limit: 1, keysOnly: true };
+  for await (const _ of scanRecords(environment, any, settings)) return true;
+  return false;
+}
+
+async function* recordsOf(
+  environment: ExportEnvironment,
+  scans: readonly Scan[],
+  settings: RequestSettings,
+  scanner: typeof scanItems,
+): AsyncGenerator<LineRecord, void, void> {
+  const { replication, time } = environment;
+  for (const scan of scans) {
+    for await (const { key, record } of scanner(environment, scan, settings)) {
+      const names = publicNames(key);
+      if (names.kind !== 'bucket' && names.kind !== 'map') continue;
+      const set = decodeVersionSet(record);
+      const { lastWriterWins, replicationFactor } = set;
+      const values =
+        names.kind === 'map'
+          ? newestOf(record, time.wallMs)
+          : valuesOf(withoutExpired(set, time.wallMs));
+      // The key is skipped if its last value has expired since the scan found it to be live.
+      if (values.length === 0) continue;
+      // A line includes the replication factor `n` only if it differs from the cluster's. Maps always
+      // use the cluster's replication factor.
+      const isUsual = names.kind === 'map' || replicationFactor === replication.n;
+      const n = isUsual ? null : replicationFactor;
+      yield { ...names, n, lastWriterWins, values };
+    }
+  }
+}
+
+/**
+ * Returns the current value of a map item as a one-element array, or an empty array if the item is
+ * deleted or expired.
+ */
+function newestOf(record: Uint8Array, wallMs: number): LineValue[] {
+  const { value, expiresMs } = itemAt(findItem(record, true), wallMs);
+  return value === null ? [] : [{ bytes: value, expiresMs }];
+}

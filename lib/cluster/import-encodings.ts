@@ -1,0 +1,75 @@
+/**
+ * Checks that the values of an import have the encoding of the maps into which they are written.
+ *
+ * Invariant: a map is sampled before the import writes to it, so an empty map accepts any values.
+ */
+
+import type { RequestSettings } from '../client/client.ts';
+import { show } from '../core/base/check.ts';
+import { bytes } from '../core/base/codecs.ts';
+import { reportSuspicious } from '../core/base/suspicious-call.ts';
+import {
+  type Encoding,
+  findMismatch,
+  inferEncoding,
+  SAMPLE_COUNT,
+} from '../core/base/value-encoding.ts';
+import { runUncounted } from '../core/base/work-counts.ts';
+import { isRingletError, RingletError } from '../core/errors.ts';
+import { ClusterMap } from '../maps/api/public/cluster-map.ts';
+import type { MapEnvironment } from '../maps/contract/store/map-environment.ts';
+
+const ADVICE =
+  "Correct the value. If the map's codec can read it, pass `checkEncoding: false`, or --no-check-encoding to `ringlet import`.";
+
+/** The number of values that must confirm a mismatch, because the first keys of a map are often alike. */
+const CONFIRMATION_COUNT = 10_000;
+
+/** Reports a mismatch, unless the replaced value has one too. `old` is `null` for a new item. */
+export type MismatchReport = (old: Uint8Array | null) => void;
+
+/** Resolves to `undefined` if a value has the encoding of its map. */
+export type EncodingCheck = (value: Uint8Array) => Promise<MismatchReport | undefined>;
+
+/** @param isRequired True if a certain mismatch is an error outside strict mode too. */
+export function encodingCheckOf(
+  name: string,
+  environment: MapEnvironment,
+  { timeoutMs, signal }: Pick<RequestSettings, 'timeoutMs' | 'signal'>,
+  isRequired: boolean,
+): EncodingCheck {
+  const map = new ClusterMap(name, { codec: bytes }, environment);
+  const options = { copy: 'any', timeoutMs, signal: signal ?? undefined } as const;
+  const sample = async (limit: number): Promise<Encoding | null> => {
+    try {
+      return await runUncounted(() => inferEncoding(map.values({ ...options, limit })));
+    } catch (error) {
+      // An import must be able to replace the items of a map that is corrupt.
+      if (!isRingletError(error)) throw error;
+      return null;
+    }
+  };
+  let first: Promise<Encoding | null> | undefined;
+  let confirmed: Promise<Encoding | null> | undefined;
+  return async (value) => {
+    first ??= sample(SAMPLE_COUNT);
+    if (findMismatch(await first, value) === null) return undefined;
+    confirmed ??= sample(CONFIRMATION_COUNT);
+    const expected = (await confirmed) ?? (await first);
+    const mismatch = findMismatch(expected, value);
+    if (mismatch === null) return undefined;
+    return (old) => {
+      if (old !== null && findMismatch(expected, old) !== null) return;
+      const problem = `The readers of the map ${show(name)} may be unable to decode an imported value`;
+      if (isRequired && mismatch.isCertain)
+        throw new RingletError('RINGLET_VALUE_TYPE', `${problem}. ${mismatch.problem}`, {
+          advice: ADVICE,
+        });
+      const warning = `${problem}, because the existing values have another encoding`;
+      const { time } = environment;
+      // A binary value can be valid UTF-8 by chance, so even strict mode accepts it.
+      if (expected === 'binary') time.warn?.('RINGLET_ENCODING_MISMATCH', `${warning}. ${ADVICE}`);
+      else reportSuspicious(time, 'RINGLET_ENCODING_MISMATCH', warning, ADVICE);
+    };
+  };
+}

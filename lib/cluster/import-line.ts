@@ -1,0 +1,140 @@
+/** Validates the lines of an import against the limits of a cluster, before anything is written. */
+
+import type { BucketEnvironment } from '../client/bucket/bucket.ts';
+import { BucketFormat, mapKeyPrefix } from '../client/bucket/format.ts';
+import { isBytes } from '../core/base/bytes.ts';
+import { checkBoolean } from '../core/base/check.ts';
+import { createHashSeed } from '../core/base/hash.ts';
+import type { Key } from '../core/base/key.ts';
+import { MAJORITY } from '../core/base/quorum-size.ts';
+import { defaultLimits, type Limits } from '../core/config/limits.ts';
+import {
+  defaultReplication,
+  type Replication,
+  resolveReplication,
+} from '../core/config/replication.ts';
+import { isRingletError, problemOf, type RingletError, reworded } from '../core/errors.ts';
+import { createMembers, createRing, type Ring } from '../core/ring/ring.ts';
+import { MapFormat } from '../maps/api/format/map-format.ts';
+import type { ItemLocation } from '../maps/contract/format/item.ts';
+import { majorityOf } from '../maps/contract/format/quorum.ts';
+import type { BoundaryLine, IndexesLine } from './metadata-line.ts';
+import { type LineRecord, lineError, oversizedValue, parseRecord } from './record-line.ts';
+
+/**
+ * A line may have this multiple of `siblingCountMax` siblings. An exported key can exceed that limit,
+ * because each coordinator enforces it only on its own replica.
+ */
+const SIBLING_FACTOR = 10;
+
+/** A validated line that is ready to be written. */
+export interface ImportedWrite extends LineRecord {
+  readonly location: ItemLocation;
+  readonly replication: Replication;
+}
+
+/** The cluster settings against which a line is validated. */
+type LineLimits = Pick<BucketEnvironment, 'limits' | 'replication' | 'ring'>;
+
+/**
+ * Parses a line, and checks before anything is written that the cluster would accept it.
+ *
+ * @throws {RingletError} RINGLET_LINE_INVALID
+ */
+export function readLine(
+  text: string | Uint8Array,
+  taker: LineLimits,
+): ImportedWrite | IndexesLine | BoundaryLine {
+  try {
+    const parsed = parseRecord(text, taker.limits.valueBytesMax);
+    if (parsed.kind === 'indexes') mapKeyPrefix(parsed.name);
+    return 'key' in parsed ? checkRecord(parsed, taker) : parsed;
+  } catch (cause) {
+    throw isRingletError(cause, 'RINGLET_LINE_INVALID') ? cause : lineError(cause);
+  }
+}
+
+function checkRecord(record: LineRecord, taker: LineLimits): ImportedWrite {
+  const { kind, n, lastWriterWins, values } = record;
+  const { limits, replication } = taker;
+  const location = locationOf(record, taker);
+  checkBoolean('lastWriterWins', lastWriterWins);
+  const countMax = lastWriterWins ? 1 : SIBLING_FACTOR * limits.siblingCountMax;
+  if (values.length > countMax) {
+    throw new Error(`The key has ${values.length} siblings, but the limit is ${countMax}`);
+  }
+  for (const { bytes } of values) {
+    if (bytes.length <= limits.valueBytesMax) continue;
+    throw oversizedValue(`The value is ${bytes.length} bytes`, limits.valueBytesMax);
+  }
+  const written = { ...record, location };
+  if (kind === 'map' && n !== null) {
+    throw new Error(
+      "A map item cannot have `n`, because maps use the cluster's replication factor",
+    );
+  }
+  if (kind === 'map') return { ...written, replication: majorityOf(replication) };
+  if (n === null) return { ...written, replication };
+  const own = resolveReplication({ n, r: n, w: n, local: false }, replication);
+  return { ...written, replication: { ...own, r: MAJORITY, w: MAJORITY } };
+}
+
+function locationOf({ kind, name, key }: LineRecord, taker: LineLimits): ItemLocation {
+  if (kind === 'map') return new MapFormat(name, taker).locate(key);
+  return new BucketFormat(name, taker).locate(key as Key);
+}
+
+/**
+ * Validates a line without a cluster, against the default limits and those that are given.
+ *
+ * @param line The line number, starting at 1.
+ * @returns the error, or `null` if the line is valid
+ */
+export function problemOfLine(
+  text: string | Uint8Array,
+  line: number,
+  limits: Partial<Limits> = {},
+): RingletError | null {
+  const replication = defaultReplication(1);
+  try {
+    readLine(text, { limits: { ...defaultLimits, ...limits }, replication, ring: singleRing() });
+    return null;
+  } catch (error) {
+    return withLine(error as RingletError, line);
+  }
+}
+
+/** Returns true for the first line of a full export. */
+export function beginsFullExport(text: string | Uint8Array): boolean {
+  try {
+    return parseRecord(text, 0).kind === 'begin';
+  } catch {
+    return false;
+  }
+}
+
+/** Returns a minimal ring, which is enough to locate any key during validation. */
+function singleRing(): Ring {
+  const members = createMembers([{ id: 'a', weight: 1, rack: null }]);
+  return createRing({
+    partitionCount: 2,
+    replicationFactor: 1,
+    hashSeed: createHashSeed(0),
+    members,
+  });
+}
+
+export function withLine(error: RingletError, line: number): RingletError {
+  return reworded(error, `Line ${line}: ${problemOf(error)}`);
+}
+
+/** Returns true for a line with only whitespace, which an import skips. */
+export function isBlank(line: string | Uint8Array): boolean {
+  if (typeof line === 'string') return !/\S/.test(line);
+  if (!isBytes(line)) return false;
+  // A file's first line may contain nothing but a byte order mark.
+  const start = BYTE_ORDER_MARK.every((byte, index) => line[index] === byte) ? 3 : 0;
+  return line.subarray(start).every((byte) => byte <= 0x20);
+}
+
+const BYTE_ORDER_MARK = [0xef, 0xbb, 0xbf];

@@ -1,0 +1,185 @@
+/**
+ * Implements the writes of a single map item: `set()`, `add()`, `update()` and `delete()`. Each one
+ * validates its arguments and submits an atomic write to the store.
+ */
+
+import { nothingReturned } from '../../../client/bucket/entry.ts';
+import { runCallback } from '../../../client/bucket/nested-writes.ts';
+import { reportIfUndefined } from '../../../client/bucket/undefined-options.ts';
+import type { RequestSettings } from '../../../client/client.ts';
+import { bindContext } from '../../../core/base/async-context.ts';
+import { checkBoolean, checkFunction, readOptions } from '../../../core/base/check.ts';
+import type { ItemKey } from '../../../core/base/key.ts';
+import { countCall } from '../../../core/base/work-counts.ts';
+import { isRingletError } from '../../../core/errors.ts';
+import type { Item, ItemLocation } from '../../contract/format/item.ts';
+import { submitAfter } from '../../contract/store/item-access.ts';
+import { type Decision, expiringAt } from '../../contract/store/item-change.ts';
+import { checkVersion, versionOf } from '../format/item-version.ts';
+import {
+  checkKeepExpiry,
+  dropsExpiry,
+  keptExpiryOf,
+  reportDroppedExpiry,
+} from '../format/kept-expiry.ts';
+import { splitExpiry, type ValueWithExpiry } from '../options/expiry.ts';
+import {
+  type ChangeOptions,
+  changeOptionNames,
+  type EntryUpdateOptions,
+  type ItemEntry,
+  type ItemUpdateOptions,
+  type RemoveOptions,
+  removeOptionNames,
+  type StoreOptions,
+  storeOptionNames,
+  updateOptionNames,
+} from '../options/options.ts';
+import { countedDecide } from '../reads/counted-reads.ts';
+import type { MapParts } from './map-parts.ts';
+
+export async function setItem<T>(
+  map: MapParts<T>,
+  key: ItemKey,
+  value: T | ValueWithExpiry<T>,
+  options: StoreOptions,
+): Promise<string> {
+  countCall();
+  const given = readOptions('set option', options, storeOptionNames);
+  const next = map.values.encode(value, given);
+  const { items } = map.environment;
+  const [location, settings] = [map.format.locate(key), map.constrain(map.reads.settingsOf(given))];
+  const { ifVersion } = given;
+  reportIfUndefined(map.environment.time, map.name, 'map.set()', options, 'ifVersion');
+  const declaring = map.ensureIndexes(settings);
+  if (ifVersion === undefined)
+    return versionOf(
+      await submitAfter(items, declaring, settings, (own) => items.set('set', location, next, own)),
+    );
+  const decide = ([item]: readonly Item[]) => {
+    checkVersion(ifVersion, item!);
+    if (dropsExpiry(item!, next, splitExpiry(value, given).expiry)) {
+      const advice =
+        'Pass the `expiresMs` from entry() to keep its expiry, or `expiresMs: null` to remove it.';
+      reportDroppedExpiry(map.environment.time, 'map.set() with `ifVersion`', map.name, advice);
+    }
+    return [next];
+  };
+  const counted = countedDecide(settings.meter, 'keys', decide);
+  const [version] = await submitAfter(items, declaring, settings, (own) =>
+    items.change('set', [location], counted, own),
+  );
+  return versionOf(version!);
+}
+
+export async function addItem<T>(
+  map: MapParts<T>,
+  key: ItemKey,
+  value: T | ValueWithExpiry<T>,
+  options: ChangeOptions,
+): Promise<boolean> {
+  countCall();
+  const given = readOptions('add option', options, changeOptionNames);
+  const [next, location] = [map.values.encode(value, given), map.format.locate(key)];
+  let isAdded = false;
+  const decide = ([item]: readonly Item[]) => {
+    isAdded = item!.value === null;
+    return [isAdded ? next : null];
+  };
+  await changeItem(map, 'add', location, decide, given);
+  return isAdded;
+}
+
+export async function updateItem<T>(
+  map: MapParts<T>,
+  key: ItemKey,
+  change: (value: T | undefined, ...entry: ItemEntry<T>[]) => T | ValueWithExpiry<T>,
+  options: ItemUpdateOptions | EntryUpdateOptions,
+): Promise<T> {
+  countCall();
+  const given = readOptions('update option', options, updateOptionNames);
+  const { withEntry = false } = given;
+  const { time } = map.environment;
+  const keepExpiry = checkKeepExpiry(given.keepExpiry);
+  checkBoolean('withEntry', withEntry);
+  checkFunction('change', change);
+  let changed!: T;
+  const decide = bindContext(([item]: readonly Item[]) => {
+    const keptMs = keptExpiryOf(item!, keepExpiry);
+    const entry = withEntry ? map.values.entryOf(key, item!) : null;
+    const old = entry === null ? map.values.decode(key, item!.value) : entry.value;
+    const indexer = map.values.indexerAfter(location.recordKey, item!, old);
+    // Without `withEntry`, no second argument is passed, so a default parameter of the callback
+    // applies.
+    const decided = runCallback(time, 'update', () =>
+      entry === null ? change(old) : change(old, entry),
+    );
+    const { value, expiry } = splitExpiry(decided, given);
+    if (value === undefined) throw nothingReturned();
+    changed = value;
+    const next = map.values.encode(value, expiry, indexer);
+    if (keepExpiry === undefined && dropsExpiry(item!, next, expiry))
+      reportDroppedExpiry(time, 'map.update()', map.name);
+    return [keptMs !== null && expiry === given ? expiringAt(next, keptMs) : next];
+  });
+  const location = map.format.locate(key);
+  await changeItem(map, 'update', location, decide, given);
+  return changed;
+}
+
+/** Submits a change once the map's indexes are declared. */
+function changeItem<T>(
+  map: MapParts<T>,
+  caller: 'add' | 'update',
+  location: ItemLocation,
+  decide: (items: readonly Item[]) => Decision,
+  options: ChangeOptions,
+): Promise<unknown> {
+  const settings = map.constrain(map.reads.settingsOf(options));
+  const counted = countedDecide(settings.meter, caller === 'add' ? 'keys' : 'items', decide);
+  const { items } = map.environment;
+  return submitAfter(items, map.ensureIndexes(settings), settings, (own) =>
+    items.change(caller, [location], counted, own),
+  );
+}
+
+export async function deleteItem<T>(
+  map: MapParts<T>,
+  key: ItemKey,
+  options: RemoveOptions,
+): Promise<boolean> {
+  countCall();
+  const given = readOptions('delete option', options, removeOptionNames);
+  reportIfUndefined(map.environment.time, map.name, 'map.delete()', options, 'ifVersion');
+  const [location, settings] = [map.format.locate(key), map.reads.settingsOf(given)];
+  settings.meter?.addRows(1);
+  return removeItem(map, location, settings, given.ifVersion);
+}
+
+/** Deletes an item whose key and options have been validated, and returns whether it existed. */
+export async function removeItem<T>(
+  map: MapParts<T>,
+  location: ItemLocation,
+  settings: RequestSettings,
+  ifVersion?: string,
+): Promise<boolean> {
+  const removal = map.values.removal();
+  let isDeleted = false;
+  const decide = ([item]: readonly Item[]) => {
+    if (ifVersion !== undefined) checkVersion(ifVersion, item!);
+    isDeleted = item!.value !== null;
+    return [isDeleted ? removal : null];
+  };
+  const { items } = map.environment;
+  try {
+    await items.change('delete', [location], decide, settings);
+    return isDeleted;
+  } catch (error) {
+    if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT') || ifVersion !== undefined) throw error;
+    // The tombstone must not overwrite a later write of this client.
+    if (items.admission?.order.isFree([location]) === false) throw error;
+    // A corrupt item cannot be read, but it can be overwritten with a tombstone.
+    await items.set('delete', location, removal, settings);
+    return true;
+  }
+}

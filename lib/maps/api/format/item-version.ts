@@ -1,0 +1,24 @@
+/** The public version strings of map items, and the compare-and-set check for `ifVersion`. */
+import { invalidOption } from '../../../core/base/check.ts';
+import { RingletError } from '../../../core/errors.ts';
+import type { Item } from '../../contract/format/item.ts';
+
+/** Formats a sequence number or an etag as a public version string, in base 36. */
+export function versionOf(version: number): string {
+  return version.toString(36);
+}
+
+export function checkVersion(version: string, { value, ticket }: Item): void {
+  if (version === versionOf(value === null ? 0 : ticket)) return;
+  if (typeof version !== 'string' || !/^[0-9a-z]{1,11}$/.test(version)) {
+    throw invalidOption('ifVersion', version, 'a version string from entry() or set()');
+  }
+  throw new RingletError(
+    'RINGLET_CONTEXT_STALE',
+    "The item's version no longer matches `ifVersion`",
+    {
+      advice:
+        'Read the item again with entry(), and retry with its current version if the change still applies.',
+    },
+  );
+}

@@ -1,0 +1,354 @@
+/**
+ * An internal entry point that the package does not export. It has the map functions that only the
+ * job queue, `ringlet move` and `ringlet bench` need. It also re-exports the public declarations
+ * that the job queue uses, because `lib/index.ts` loads the queue's service and is in a higher layer.
+ */
+
+import { runOutsideTransaction } from '../../client/bucket/nested-writes.ts';
+import { keyAfterPrefix } from '../../client/bucket/scan.ts';
+import type { RequestSettings } from '../../client/client.ts';
+import {
+  INDEXED_PREFIX,
+  keyAfter,
+  type PartitionId,
+  type RecordKey,
+} from '../../core/base/address.ts';
+import { flatten } from '../../core/base/batches.ts';
+import { noOptions } from '../../core/base/check.ts';
+import { type ItemKey, publicKey } from '../../core/base/key.ts';
+import type { TrackedCalls } from '../../core/base/tracked-calls.ts';
+import { runUncounted } from '../../core/base/work-counts.ts';
+import type { MapIndex, WantedIndex } from '../contract/format/map-index.ts';
+import type { ChangeListener } from '../contract/store/change-source.ts';
+import { type SequencerEpoch, submitAfter } from '../contract/store/item-access.ts';
+import type { Decide } from '../contract/store/item-change.ts';
+import type {
+  MapEnvironment,
+  MapServices,
+  StoreEnvironment,
+} from '../contract/store/map-environment.ts';
+import type { Service } from '../contract/store/services.ts';
+import { MapFormat } from './format/map-format.ts';
+import type { ItemOptions } from './options/options.ts';
+import { ClusterMap, environmentOfMap, handleOf, partsOf } from './public/cluster-map.ts';
+import { countedDecide } from './reads/counted-reads.ts';
+import { MapAccess, type MapStore } from './transactions/map-access.ts';
+
+export { policyOfBucket } from '../../client/bucket/bucket.ts';
+export { guardWrites, runOutsideTransaction } from '../../client/bucket/nested-writes.ts';
+export {
+  type Page,
+  type PageOptions,
+  pageOptionNames,
+  readPage,
+} from '../../client/bucket/page.ts';
+export type { RequestSettings } from '../../client/client.ts';
+export { QUEUE_INDEX, TABLE_ITEM_CODEC } from '../contract/format/internal-indexes.ts';
+export { rescanUntilSettled } from '../contract/reads/rescan-until-settled.ts';
+export {
+  DEAD_SUFFIX,
+  DONE_SUFFIX,
+  HELD_SUFFIX,
+  hasJobFields,
+  parseRecord,
+  withoutQueueSuffix,
+} from '../contract/store/queue-maps.ts';
+export { withExpiry } from './options/expiry.ts';
+export type { WatchOptions } from './options/options.ts';
+export type { ItemOf } from './transactions/transact.ts';
+export {
+  type OpenInTransaction,
+  type Transaction,
+  writeInTransaction,
+} from './transactions/views.ts';
+export type { ItemChange } from './watch/changes.ts';
+export type { ClusterMap, MapIndex, MapStore, Service, StoreEnvironment, WantedIndex };
+
+/** The part of a cluster, a client or a table store that opens maps and runs transactions. */
+export type Maps = Pick<MapStore, 'map' | 'transaction'>;
+
+export type Environment = Pick<
+  MapServices,
+  'time' | 'random' | 'limits' | 'transactionItemCountMax' | 'queues'
+>;
+
+/**
+ * Returns the clocks, random numbers and limits of a map's store. Time is virtual in the simulator.
+ */
+export function environmentOf<T>(map: ClusterMap<T>): Environment {
+  return environmentOfMap(map);
+}
+
+/** Returns the read counts of the client that a cluster's map shares with all its maps and buckets. */
+export function clientReadCountsOf<T>(map: ClusterMap<T>): {
+  reads: number;
+  hits: number;
+  absent: number;
+} {
+  const { reads, hits, absent } = (environmentOfMap(map) as MapEnvironment).client.readCounts!;
+  return { reads, hits, absent };
+}
+
+/**
+ * Returns the bytes that a map would store for a value.
+ *
+ * @throws {RingletError} if the key or the value is invalid.
+ */
+export function encodeItem<T>(map: ClusterMap<T>, key: ItemKey, value: T): Uint8Array {
+  return handleOf(map, key).encode(value, noOptions).value!;
+}
+
+/**
+ * Writes an item under a key that has never been used, without reading anything first.
+ *
+ * @throws {RingletError} The same errors as `map.set()`.
+ */
+export async function createItem<T>(
+  map: ClusterMap<T>,
+  key: ItemKey,
+  value: T,
+  options: ItemOptions = noOptions,
+): Promise<void> {
+  const { items, location, settingsOf, encode, ensureIndexes } = handleOf(map, key);
+  const settings = settingsOf(options);
+  const next = { ...encode(value, noOptions), isNew: true };
+  await submitAfter(items, ensureIndexes(settings), settings, (own) =>
+    items.set('add', location, next, own),
+  );
+}
+
+/**
+ * Changes one item like a transaction, but does not validate arguments or encode an unchanged value.
+ *
+ * @param change Returns the new value, or its argument to change nothing. It must not mutate it.
+ * @throws {RingletError} The same errors as `cluster.transaction()`.
+ */
+export function changeItem<T>(
+  map: ClusterMap<T>,
+  key: ItemKey,
+  change: (value: T | undefined) => T | undefined,
+): Promise<unknown> {
+  const { items, location, settingsOf, decode, encode, ensureIndexes } = handleOf(map, key);
+  const settings = settingsOf(noOptions);
+  const decide: Decide = (found) => {
+    const value = decode(found[0]!);
+    const next = change(value);
+    return [next === value ? null : encode(next, noOptions)];
+  };
+  const counted = countedDecide(settings.meter, 'items', decide);
+  return submitAfter(items, ensureIndexes(settings), settings, (own) =>
+    items.change('transaction', [location], counted, own),
+  );
+}
+
+/** Writes an item ahead of the client's waiting calls, even those of the same item. */
+export function setUrgently<T>(map: ClusterMap<T>, key: ItemKey, value: T): Promise<unknown> {
+  const { items, location, settingsOf, encode } = handleOf(map, key);
+  return items.set('set', location, encode(value, noOptions), {
+    ...settingsOf(noOptions),
+    priority: 'urgent',
+  });
+}
+
+/** Waits for recovery, and returns true if the map's store can have no in-doubt writes. */
+export function isSettled<T>(map: ClusterMap<T>): Promise<boolean> {
+  const { items, settingsOf } = handleOf(map, 'k');
+  return items.ready(settingsOf(noOptions));
+}
+
+/** Sends a request to a service. With `isEndless`, the call has no timeout. */
+export type ServiceCaller = (request: unknown, isEndless?: boolean) => Promise<unknown>;
+
+/** Returns a function that calls a service of the store that holds a map. */
+export function serviceCallerOf<T>(map: ClusterMap<T>, service: Service): ServiceCaller {
+  const { items, settingsOf } = handleOf(map, 'k');
+  const timed = settingsOf(noOptions);
+  const endless = { ...timed, timeoutMs: Number.POSITIVE_INFINITY };
+  return (request, isEndless) => items.callService(service, request, isEndless ? endless : timed);
+}
+
+/** Sends a request with which a service writes new items of a map, as if it were a write of the first one. */
+export function writeThroughService<T>(
+  map: ClusterMap<T>,
+  key: ItemKey,
+  service: Service,
+  request: unknown,
+): Promise<unknown> {
+  const { items, location, settingsOf, ensureIndexes } = handleOf(map, key);
+  const settings: RequestSettings = { ...settingsOf(noOptions), priority: 'underway' };
+  const call = () => items.callService(service, request, settings);
+  return submitAfter(
+    items,
+    ensureIndexes(settings),
+    settings,
+    (own) => items.admission?.write('add', [location], 0, own, call) ?? call(),
+  );
+}
+
+/** Returns the calls for which `close({ drain: true })` of a map's client waits. */
+export function trackedCallsOf<T>(map: ClusterMap<T>): TrackedCalls | undefined {
+  return environmentOfMap(map).items.admission?.tracked;
+}
+
+class ServiceMaps extends MapAccess {
+  protected readonly mapEnvironment: StoreEnvironment;
+
+  constructor(environment: StoreEnvironment) {
+    super();
+    this.mapEnvironment = environment;
+  }
+}
+
+/** Returns the maps of the environment with which a service was started. */
+export function mapsOf(environment: StoreEnvironment): Maps {
+  return new ServiceMaps(environment);
+}
+
+/**
+ * Reports the changes of a map, or of one key, until the signal is aborted. Unlike a watch, it
+ * reports each change synchronously, before the write is acknowledged. A value that cannot be
+ * decoded is reported as `undefined`, and expiries may be reported late.
+ *
+ * @param onChange It must not throw.
+ * @returns `false` if the map does not belong to a service beside a sequencer. Nothing is reported
+ * then.
+ */
+export function listenTo<T>(
+  map: ClusterMap<T>,
+  { key, signal }: { readonly key?: ItemKey; readonly signal: AbortSignal },
+  onChange: (change: { readonly key: ItemKey; readonly value: T | undefined }) => void,
+): boolean {
+  const { changes } = environmentOfMap(map);
+  if (changes === undefined) return false;
+  const format = formatOf(map);
+  const { decode } = handleOf(map, 'k');
+  const from = key === undefined ? (format.prefix as RecordKey) : format.locate(key).recordKey;
+  const listener: ChangeListener = {
+    from,
+    // Record keys are binary strings, so this character sorts after all of theirs.
+    to: key === undefined ? (`${from}\u0100` as RecordKey) : keyAfter(from),
+    onChange: ({ recordKey, item }) => {
+      let value: T | undefined;
+      try {
+        value = decode(item);
+      } catch {
+        // The write of an undecodable value must not fail because the map has a listener.
+      }
+      const change = { key: format.keyOf(recordKey), value };
+      runUncounted(() => runOutsideTransaction(() => onChange(change)));
+    },
+  };
+  changes.add(listener);
+  signal.addEventListener('abort', () => changes.remove(listener));
+  return true;
+}
+
+/**
+ * Sets whether an item is ephemeral, which means that it is deleted when the caller's thread or
+ * process exits. See `ItemAccess.setEphemeral`.
+ */
+export function setEphemeral<T>(
+  map: ClusterMap<T>,
+  key: ItemKey,
+  isEphemeral: boolean,
+): Promise<SequencerEpoch> {
+  const { items, location, settingsOf } = handleOf(map, key);
+  return items.setEphemeral(location, isEphemeral, settingsOf(noOptions));
+}
+
+/** Declares that a map belongs to a job queue. Call it before the map is written or gets indexes. */
+export function registerQueueMap<T>(map: ClusterMap<T>): void {
+  partsOf(map).isOpenedByQueue = true;
+  environmentOfMap(map).queues?.register(formatOf(map).name);
+}
+
+/**
+ * Returns the object through which a job queue watches one of its JSON maps. In a cluster, that is
+ * the map itself. On a DynamoDB table, its `watch` polls instead of reading the table's stream.
+ */
+export function queueWatcherOf<T>(map: ClusterMap<T>): Pick<ClusterMap<T>, 'watch'> {
+  const environment = partsOf(map).environment;
+  const { queues, items } = environment;
+  if (queues === undefined) return map;
+  const polled = { ...environment, items: { ...items, watch: queues.watch } };
+  return new ClusterMap<T>(map.name, noOptions, polled);
+}
+
+/**
+ * Returns a function that encodes a key of any length as a unique string. Scans of all stores
+ * follow the order of these strings.
+ */
+export function keyTextsOf<T>(map: ClusterMap<T>): (key: ItemKey) => string {
+  const format = formatOf(map);
+  return (key) => format.locate(key).recordKey;
+}
+
+/**
+ * Returns all index definitions that are stored with a map, whoever declared them.
+ *
+ * @throws {RingletError} The same errors as `map.indexNames()`.
+ */
+export function indexesOf<T>(map: ClusterMap<T>): Promise<readonly MapIndex[]> {
+  const { items, settingsOf } = handleOf(map, 'k');
+  return items.indexes.define(formatOf(map).name, [], settingsOf(noOptions));
+}
+
+/** Yields the names of all maps in a map's store that may have index definitions, even if they are empty. */
+export async function* definedMapsOf<T>(map: ClusterMap<T>): AsyncGenerator<string, void, void> {
+  const { reads, environment } = partsOf(map);
+  const keys = reads.readerOf(undefined, reads.settingsOf(noOptions)).keys({
+    from: INDEXED_PREFIX as RecordKey,
+    to: keyAfterPrefix(INDEXED_PREFIX) as RecordKey,
+    order: 'ascending',
+    limit: Number.POSITIVE_INFINITY,
+    // A table stores all of these records under one partition key.
+    ...(environment.isTable && { home: 0 as PartitionId, isHomeOnly: true }),
+  });
+  for await (const { key } of flatten(keys))
+    yield publicKey(key.slice(INDEXED_PREFIX.length)) as string;
+}
+
+/** Declares the indexes that a map was opened with. Returns `null` if it has already done so. */
+export function ensureIndexes<T>(map: ClusterMap<T>): Promise<void> | null {
+  const parts = partsOf(map);
+  return parts.ensureIndexes(parts.reads.settingsOf(noOptions));
+}
+
+/** Declares indexes, and starts their backfill in case the map already has items. */
+export function declareIndexes<T>(
+  map: ClusterMap<T>,
+  wanted: readonly WantedIndex[],
+): Promise<void> {
+  const { indexes, reads } = partsOf(map);
+  return indexes.add(wanted, reads.settingsOf(noOptions));
+}
+
+/**
+ * Returns a view of a JSON map whose scans and index queries report and skip the items that are lost
+ * to corruption. A lost key range or index entry still fails them.
+ */
+export function skippingLostItems<T>(
+  map: ClusterMap<T>,
+  onLost: (key: ItemKey) => void,
+): ClusterMap<T> {
+  const format = formatOf(map);
+  const onLostItem = (key: RecordKey) => onLost(format.keyOf(key));
+  const environment = { ...(environmentOfMap(map) as MapEnvironment), onLostItem };
+  return new ClusterMap<T>(map.name, noOptions, environment);
+}
+
+function formatOf<T>(map: ClusterMap<T>): MapFormat {
+  const { ring } = environmentOfMap(map);
+  return new MapFormat(map.name, { ring, limits: { keyBytesMax: Number.POSITIVE_INFINITY } });
+}
+
+export {
+  checkDeferredWrite,
+  detectDeferredWrites,
+  startWrite,
+} from '../../client/bucket/nested-writes.ts';
+
+/** Replaces the advice for a condition of the wrong type, for users who cannot pass query options. */
+export function setTypeAdvice<T>(map: ClusterMap<T>, advice: string): void {
+  partsOf(map).queries.typeAdvice = advice;
+}

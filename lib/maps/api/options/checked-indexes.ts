@@ -1,0 +1,72 @@
+/**
+ * The types with which `map.withIndexes()` checks field paths at compile time. They follow the given
+ * path instead of listing all paths of a value, so recursive types need no depth limit.
+ */
+import type { IndexDefinition } from '../../contract/format/map-index.ts';
+import type { IndexedValue } from '../../contract/format/ordered-value.ts';
+
+/**
+ * Index definitions whose field paths are checked against the value type `T`. An invalid path is
+ * replaced by its alternatives, which the compiler then lists in its error.
+ */
+export type CheckedIndexes<T, Indexes> = {
+  readonly [Name in keyof Indexes]: Indexes[Name] extends string
+    ? CheckedPath<T, Indexes[Name]>
+    : Indexes[Name] extends readonly unknown[]
+      ? CheckedIndexes<T, Indexes[Name]>
+      : CheckedDefinition<T, Indexes[Name]>;
+};
+
+/** A definition with options, in which an unknown option is an error. */
+type CheckedDefinition<T, Definition> = {
+  readonly [Option in keyof Definition]: Option extends 'fields'
+    ? CheckedIndexes<T, Definition>[Option]
+    : Option extends keyof IndexDefinition
+      ? Definition[Option]
+      : never;
+};
+
+/**
+ * The given field path if it is valid for the value type `T`, and otherwise its alternatives. `Prefix` is
+ * the path that has led to `T`, including its final dot.
+ */
+export type CheckedPath<T, Path extends string, Prefix extends string = ''> = unknown extends T
+  ? `${Prefix}${Path}`
+  : Path extends `${infer Name}.${infer Rest}`
+    ? Name extends FieldName<T>
+      ? CheckedPath<FieldType<T, Name>, Rest, `${Prefix}${Name}.`>
+      : PathsInto<T, Prefix>
+    : Path extends FieldName<T>
+      ? true extends IsIndexable<FieldType<T, Path>>
+        ? `${Prefix}${Path}`
+        : `${Prefix}${Path}.${FieldName<FieldType<T, Path>>}`
+      : PathsInto<T, Prefix>;
+
+/** The paths of the fields of `T`, or the path of `T` itself if it has no fields. */
+type PathsInto<T, Prefix extends string> = [FieldName<T>, Prefix] extends [never, `${infer Path}.`]
+  ? Path
+  : `${Prefix}${FieldName<T>}`;
+
+/** The names that a path can select in any member of the union `T`. */
+type FieldName<T> = T extends IndexedValue | ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>
+  ? never
+  : T extends readonly unknown[]
+    ? 'length' | (number extends T['length'] ? `${number}` : Extract<keyof T, `${number}`>)
+    : Exclude<`${Exclude<keyof T, symbol>}`, `${string}.${string}`>;
+
+/** The type of a field in those members of the union `T` that have it. */
+export type FieldType<T, Name> = T extends unknown
+  ? Name extends FieldName<T>
+    ? T[keyof T &
+        (Name extends keyof T ? Name : Name extends `${infer N extends number}` ? N : never)]
+    : never
+  : never;
+
+/** Includes `true` if a member of the union `T` can be indexed, apart from `null`. */
+type IsIndexable<T> = T extends readonly (infer Element)[] ? IsSortable<Element> : IsSortable<T>;
+
+type IsSortable<T> = unknown extends T
+  ? true
+  : T extends NonNullable<IndexedValue> | { toJSON(key: string): IndexedValue }
+    ? true
+    : false;

@@ -1,0 +1,66 @@
+/** Reads known items of one map at the position of the call among the client's other calls (`call-order.ts`). */
+
+import type { RequestSettings } from '../../../client/client.ts';
+import type { Query } from '../../contract/admission/admission.ts';
+import type { Item, ItemLocation } from '../../contract/format/item.ts';
+import { Call } from '../../contract/order/call.ts';
+import { ownCopy } from '../../contract/reads/named-items.ts';
+import type { ItemAccess } from '../../contract/store/item-access.ts';
+
+/** The sequencer takes this many items in one request. A larger read waits until their writes have finished. */
+const ORDERED_COUNT_MAX = 1024;
+
+/**
+ * @param items The store of a client with admission control.
+ * @param read Reads the items without regard to other calls.
+ */
+export function readInOrder(
+  items: ItemAccess,
+  { caller, map, settings }: Query,
+  locations: readonly ItemLocation[],
+  read: (settings: RequestSettings) => Promise<readonly Item[]>,
+): Promise<readonly Item[]> {
+  const admission = items.admission!;
+  const { order } = admission;
+  const cached = order.isFree(locations) ? items.readCached?.(locations, settings) : null;
+  if (cached) return cached;
+  const mayLock = locations.length <= ORDERED_COUNT_MAX && settings.enclosing === undefined;
+  const write = mayLock ? order.writeBefore(locations) : null;
+  const call = new Call(write === null ? 'read' : 'ordered read', caller, settings, map, locations);
+  call.earlier = write;
+  return admission.read(call, async (own) => {
+    const isLocked = write !== null || (mayLock && order.isInDoubt(locations));
+    const found = (isLocked && (await readLocked(items, locations, own))) || (await read(own));
+    const overlaps = call.earlierGet !== null || call.result !== null || !order.isLast(call);
+    return overlaps && write === null && found.length === 1 ? [resultOf(call, found[0]!)] : found;
+  });
+}
+
+/** Works like `ItemAccess.readInOrder`, but an item may be named several times. */
+async function readLocked(
+  items: ItemAccess,
+  locations: readonly ItemLocation[],
+  settings: RequestSettings,
+): Promise<readonly Item[] | null> {
+  if (locations.length === 1) return await items.readInOrder!(locations, settings);
+  const distinct = [...new Map(locations.map((one) => [one.recordKey, one])).values()];
+  const found = await items.readInOrder!(distinct, settings);
+  if (found === null || distinct.length === locations.length) return found;
+  const byKey = new Map(distinct.map(({ recordKey }, at) => [recordKey, found[at]!]));
+  return locations.map(({ recordKey }) => ownCopy(byKey.get(recordKey)!));
+}
+
+/**
+ * Returns the result of a get. Overlapping gets run concurrently, so the earlier one may find the newer value. The
+ * first to finish therefore also decides for its unfinished predecessors, and never goes back behind a finished one.
+ */
+function resultOf(get: Call, found: Item): Item {
+  if (get.result !== null) return get.result.ticket === found.ticket ? found : ownCopy(get.result);
+  const open: Call[] = [];
+  let call: Call | null = get;
+  for (; call !== null && call.result === null; call = call.earlierGet) open.push(call);
+  const isOlder = call !== null && found.ticket < call.result!.ticket;
+  const result = isOlder ? call!.result! : ownCopy(found);
+  for (const one of open) [one.result, one.earlierGet] = [result, null];
+  return isOlder ? ownCopy(result) : found;
+}

@@ -1,0 +1,264 @@
+/**
+ * Implements `snapshot()`, and `transaction()` with an asynchronous callback.
+ *
+ * A transaction is optimistic, as in FoundationDB. Its callback reads a snapshot, and its writes are
+ * buffered. The commit fails if another write has changed a key or range that was read, and the callback
+ * then runs again, with a reservation of what it wrote and conflicted on (`reservations.ts`). On a DynamoDB table,
+ * it runs again after a backoff instead.
+ *
+ * A transaction that is expected to write first waits at hot keys (`hot-keys.ts`), and can then see writes that are not
+ * durable yet. Its result or error counts only once the sequencer has confirmed those.
+ *
+ * Invariant: the callback runs again only if its commit has definitely not been applied.
+ */
+
+import { checkNotNested, withEnclosing } from '../../../client/bucket/nested-writes.ts';
+import type { RequestSettings } from '../../../client/client.ts';
+import { closedError } from '../../../client/request-errors.ts';
+import { addAbortListener, removeAbortListener } from '../../../core/base/abort-listeners.ts';
+import { checkFunction, checkSignal, noOptions, readOptions } from '../../../core/base/check.ts';
+import { countCall } from '../../../core/base/work-counts.ts';
+import { checkTimeout } from '../../../core/config/durations.ts';
+import { abortError, checkAborted, isRingletError, withCaller } from '../../../core/errors.ts';
+import type { KeyRange } from '../../contract/format/key-ranges.ts';
+import { mapRangeOf } from '../../contract/format/key-ranges.ts';
+import { RangeSet, rangeOfKey } from '../../contract/format/range-set.ts';
+import type { Call } from '../../contract/order/call.ts';
+import type { SnapshotRequest } from '../../contract/store/isolation-access.ts';
+import type { StoreEnvironment } from '../../contract/store/map-environment.ts';
+import type { SnapshotSource } from '../../contract/store/snapshot-source.ts';
+import { readsOf } from '../reads/map-reads.ts';
+import { Attempt, timeoutError } from './attempt.ts';
+import { BufferBudget } from './buffer-budget.ts';
+import { openClusterSnapshot } from './cluster-snapshot.ts';
+import { ViewState } from './view-state.ts';
+import { type Snapshot, type Transaction, viewOf } from './views.ts';
+import { sourceOf, WritePredictor } from './write-predictor.ts';
+
+/** The options of `snapshot()`. */
+export interface SnapshotOptions {
+  /**
+   * How long the snapshot can be read, in milliseconds. Later reads fail with RINGLET_SNAPSHOT_EXPIRED.
+   *
+   * @default 60000
+   */
+  readonly timeoutMs?: number | undefined;
+  /** A signal that makes all further reads fail with RINGLET_ABORTED. @default none */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** The options of `transaction()` with an asynchronous callback. */
+export interface InteractiveTransactionOptions {
+  /**
+   * The time in milliseconds for the entire transaction, including all attempts. Without it, an attempt that may
+   * wait at hot keys gets 25% more than the default time.
+   *
+   * @default no limit on the total, and the cluster's `requestTimeoutMs` for each attempt
+   */
+  readonly timeoutMs?: number | undefined;
+  /** A signal that cancels the transaction with RINGLET_ABORTED. @default none */
+  readonly signal?: AbortSignal | undefined;
+}
+
+const optionNames = { timeoutMs: true, signal: true } as const;
+const SNAPSHOT_TIMEOUT_MS = 60_000;
+/** An attempt may wait at hot keys for this fraction of its timeout, which is extended by as much. */
+const PATIENCE_FRACTION = 1 / 4;
+/** An idle retry keeps its reservation for this fraction of its timeout, plus twice the previous attempt's duration. */
+const IDLE_FRACTION = 1 / 20;
+/** The lag of the process can extend the default timeout of an attempt to this multiple. */
+const LEASE_FACTOR = 120;
+const LEASE_MS_MAX = 2 ** 31 - 1;
+const ATTEMPT_COUNT_MAX = 100;
+/** The number of retries after a snapshot has failed for a reason that no reservation removes. */
+const EXPIRY_COUNT_MAX = 3;
+/** A retry holds the expiry of what it has read from this attempt on, and of those entire maps if that fails. */
+const HOLDING_ATTEMPT = 3;
+/** A transaction that reads other keys in each attempt finally reserves entire maps. */
+const NARROW_ATTEMPT_COUNT_MAX = 10;
+
+export async function runSnapshot<Result>(
+  environment: StoreEnvironment,
+  callback: (view: Snapshot) => Result | Promise<Result>,
+  options: SnapshotOptions = noOptions,
+): Promise<Result> {
+  countCall();
+  checkFunction('callback', callback);
+  const { timeoutMs = SNAPSHOT_TIMEOUT_MS, signal: given } = readOptions(
+    'snapshot option',
+    options,
+    optionNames,
+  );
+  const request = { leaseMs: checkTimeout('timeoutMs', timeoutMs), reserved: null };
+  const signal = checkSignal(given);
+  const settings = withEnclosing({ ...readsOf(environment).settings, signal });
+  const { admission } = environment.items;
+  const read = (admitted?: Call) =>
+    readSnapshot(environment, callback, request, settings, admitted);
+  return await (admission?.callback('snapshot', settings, (_, call) => read(call)) ?? read());
+}
+
+async function readSnapshot<Result>(
+  environment: StoreEnvironment,
+  callback: (view: Snapshot) => Result | Promise<Result>,
+  request: SnapshotRequest,
+  settings: RequestSettings,
+  admitted?: Call,
+): Promise<Result> {
+  const { signal } = settings;
+  const opened = environment.items.admission?.order.holdWrites();
+  let source: SnapshotSource;
+  try {
+    source = await openSource(environment, request, settings, () =>
+      checkAborted('snapshot()', signal),
+    );
+  } finally {
+    opened?.release();
+  }
+  const state = new ViewState('snapshot', source, environment);
+  if (admitted !== undefined) {
+    admitted.activity = state.calls;
+    state.tracksReads = admitted.hasWaited;
+  }
+  const onAbort = () => state.end(() => abortError('snapshot()', signal!, true));
+  addAbortListener(signal, onAbort);
+  try {
+    checkAborted('snapshot()', signal);
+    if (environment.closed?.aborted === true) throw closedError('snapshot');
+    return await callback(viewOf(state, environment));
+  } finally {
+    removeAbortListener(signal, onAbort);
+    state.end();
+    source.close();
+  }
+}
+
+export async function runTransaction<Result>(
+  environment: StoreEnvironment,
+  callback: (tx: Transaction) => Result | Promise<Result>,
+  options: InteractiveTransactionOptions = noOptions,
+): Promise<Result> {
+  const meter = countCall();
+  checkNotNested();
+  const { time } = environment;
+  const given = readOptions('transaction option', options, optionNames);
+  const settings = { ...readsOf(environment).settings, signal: checkSignal(given.signal), meter };
+  const totalMs = given.timeoutMs === undefined ? null : checkTimeout('timeoutMs', given.timeoutMs);
+  const endMs = time.nowMs + (totalMs ?? Number.POSITIVE_INFINITY);
+  const predictor = new WritePredictor(environment.items, sourceOf(callback));
+  const run = (admitted?: Call) =>
+    runAttempts(environment, callback, { settings, endMs, predictor, admitted });
+  const waiting =
+    totalMs === null ? settings : { ...settings, timeoutMs: totalMs, countsWaiting: true };
+  const { admission } = environment.items;
+  return await (admission?.callback('transaction', waiting, (_, call) => run(call)) ?? run());
+}
+
+interface TransactionRun {
+  readonly settings: RequestSettings;
+  /** The deadline of all attempts, or `Infinity`. */
+  readonly endMs: number;
+  readonly predictor: WritePredictor;
+  readonly admitted: Call | undefined;
+}
+
+async function runAttempts<Result>(
+  environment: StoreEnvironment,
+  callback: (tx: Transaction) => Result | Promise<Result>,
+  { settings, endMs, predictor, admitted }: TransactionRun,
+): Promise<Result> {
+  const { time } = environment;
+  const hasDeadline = Number.isFinite(endMs);
+  const checkWaiting = (): void => {
+    checkAborted('transaction()', settings.signal);
+    if (time.nowMs >= endMs) throw timeoutError('other transactions on the same items');
+  };
+  let reserved: readonly KeyRange[] = [];
+  let held: readonly KeyRange[] = [];
+  let idleMsMax: number | undefined;
+  let mayFollowStaging = environment.items.isolation !== undefined;
+  for (let attemptCount = 1, expiryCount = 0; ; attemptCount++) {
+    checkWaiting();
+    const patienceMs =
+      mayFollowStaging && predictor.willWrite ? PATIENCE_FRACTION * settings.timeoutMs : undefined;
+    // A retry with a reservation does not wait at hot keys, and must end before the writes behind it time out.
+    const extraMs = reserved.length === 0 ? (patienceMs ?? 0) : 0;
+    const durationMs = hasDeadline ? Math.max(1, endMs - time.nowMs) : settings.timeoutMs + extraMs;
+    const blocksOthers = reserved.length + held.length > 0;
+    const factor = hasDeadline || blocksOthers || admitted === undefined ? 1 : LEASE_FACTOR;
+    const leaseMs = Math.min(LEASE_MS_MAX, factor * durationMs);
+    if (admitted !== undefined) admitted.hasReservation = blocksOthers;
+    const own = leaseMs < settings.timeoutMs ? { ...settings, timeoutMs: leaseMs } : settings;
+    const source = await openSource(
+      environment,
+      { leaseMs, reserved, held, patienceMs, idleMsMax },
+      own,
+      checkWaiting,
+    );
+    // A retry with a reservation goes first, because others wait for it.
+    const turn = blocksOthers ? undefined : environment.items.admission?.awaitTurn();
+    if (turn !== undefined) await turn;
+    const startMs = time.nowMs;
+    const attempt = new Attempt(environment, source, {
+      settings,
+      admitted,
+      hasDeadline,
+      endMs: Math.min(endMs, startMs + durationMs),
+      leaseEndMs: Math.min(endMs, startMs + leaseMs),
+    });
+    if (attemptCount > 1) attempt.state.enclosing = source.session;
+    try {
+      const result = await attempt
+        .run(callback, patienceMs !== undefined, predictor)
+        .finally(() => BufferBudget.of(environment).release(attempt.state));
+      source.close();
+      return result;
+    } catch (error) {
+      if (!attempt.mayRetry || attemptCount === ATTEMPT_COUNT_MAX) {
+        source.close();
+        throw error;
+      }
+      // An attempt that loses its reservation at least doubles this limit, so a slow callback still succeeds.
+      idleMsMax = IDLE_FRACTION * settings.timeoutMs + 2 * (time.nowMs - startMs);
+      const conflicts = await source.takeConflicts();
+      if (attempt.isUnconfirmed) {
+        mayFollowStaging = false;
+        reserved = [];
+        continue;
+      }
+      const isExpiry = conflicts.length === 0 && !isRingletError(error, 'RINGLET_CONTEXT_STALE');
+      if (isExpiry && ++expiryCount > EXPIRY_COUNT_MAX) throw error;
+      const wanted = [...reserved, ...conflicts, ...attempt.writtenKeys.map(rangeOfKey)];
+      reserved = widen(wanted, attemptCount >= NARROW_ATTEMPT_COUNT_MAX);
+      const expiring = [...attempt.state.expiring.values()];
+      if (
+        attemptCount + 1 >= HOLDING_ATTEMPT &&
+        expiring.some(({ expiresMs }) => expiresMs <= time.wallMs)
+      )
+        held = widen([...held, ...expiring], held.length > 0);
+      if (source.backOff) await source.backOff(attemptCount - 1, endMs - time.nowMs);
+    }
+  }
+}
+
+async function openSource(
+  environment: StoreEnvironment,
+  request: SnapshotRequest,
+  settings: RequestSettings,
+  checkWaiting: () => void,
+): Promise<SnapshotSource> {
+  for (let expiryCount = 0; ; expiryCount++) {
+    try {
+      return await (environment.openSnapshot?.(request, settings) ??
+        openClusterSnapshot(environment.items, request, settings, checkWaiting));
+    } catch (error) {
+      // A session that is still waiting expires if the sequencer closes, or if this thread was blocked.
+      if (!isRingletError(error, 'RINGLET_SNAPSHOT_EXPIRED') || expiryCount === EXPIRY_COUNT_MAX)
+        throw withCaller(error);
+    }
+  }
+}
+
+function widen(ranges: readonly KeyRange[], toEntireMaps: boolean): KeyRange[] {
+  return new RangeSet(toEntireMaps ? ranges.map(({ from }) => mapRangeOf(from)) : ranges).toArray();
+}

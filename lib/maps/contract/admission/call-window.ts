@@ -1,0 +1,305 @@
+/**
+ * A window of a fixed number of running calls, and the queue in front of it. Each map has a lane, which starts its
+ * oldest ready call, and the lanes take turns. Busy threads and processes divide one window (`host-share.ts`).
+ *
+ * The window limits the work in flight, so calls that are stuck on something else must not fill it:
+ *
+ * 1. A call gives up its place once a whole window of later calls has passed it, as during an outage of its partition.
+ * 2. A map that has no running call may start one, even if the window is full.
+ * 3. A callback gives up its place while it has no running call, and waits for neither the event loop nor libuv's pool.
+ *
+ * Invariant: the first two rules never raise the number of running calls above {@link WINDOW_COUNT_MAX} windows.
+ */
+
+import { rejected } from '../../../client/bucket/requests.ts';
+import type { RequestSettings } from '../../../client/request.ts';
+import { queueTimeoutError } from '../../../client/request-errors.ts';
+import { runDetached } from '../../../core/base/async-context.ts';
+import { DelayQueue } from '../../../core/base/delay-queue.ts';
+import { type HostTime, withoutBlocking } from '../../../core/base/time.ts';
+import type { Limits } from '../../../core/config/limits.ts';
+import { RequestList } from '../../../core/runtime/request-list.ts';
+import type { Call } from '../order/call.ts';
+import type { CallOrder } from '../order/call-order.ts';
+import { OverloadDetector } from './overload-detector.ts';
+
+/** A client's part of a host that other threads and processes use too. */
+export interface SharedHost {
+  /** The client may use one of this many equal parts of a window. */
+  readonly partCount: number;
+  /** The total time for which the host has kept this client's markers waiting. */
+  readonly lateMs: number;
+  /** Call this regularly while the client uses more than its smallest part. */
+  onBusy(): void;
+}
+
+export interface WindowEnvironment {
+  readonly limits: Limits;
+  readonly time: HostTime;
+  readonly requestTimeoutMs: number;
+  readonly client: { readonly hasSlowLinks?: boolean };
+  readonly items: { readonly sharedHost?: SharedHost | undefined };
+}
+
+/** The state that all windows of a client share. */
+interface WindowContext {
+  readonly environment: WindowEnvironment;
+  readonly order: CallOrder;
+  waitingCount: number;
+}
+
+type NewCall = Pick<Call, 'kind' | 'caller' | 'map'> & { settings: Partial<RequestSettings> };
+
+interface Lane {
+  /** The ready calls by rank. It may still have calls that have failed. */
+  readonly ready: DelayQueue<Call>;
+  waitingCount: number;
+  runningCount: number;
+}
+
+const WINDOW_COUNT_MAX = 4;
+/** Calls on slow links mostly wait for their round trips, so more of them run at once. */
+const SLOW_LINK_FACTOR = 4;
+/** A client that runs fewer calls than this needs no larger part of a shared host. */
+const BUSY_LOAD = 16;
+/** A call takes one more place for this many written or read items, and for this many bytes of values. */
+const WRITES_PER_PLACE = 4;
+const READS_PER_PLACE = 8;
+const BYTES_PER_PLACE = 64 * 1024;
+const CHECK_MS = 10;
+/** A waiting call fails if running ones have timed out, and none has succeeded for this many timeouts. */
+const STALLED_TIMEOUT_COUNT = 2;
+const IDLE_LANE_COUNT_MAX = 1024;
+
+export class CallWindow {
+  readonly waiting: RequestList<Call> = new RequestList();
+  readonly running: RequestList<Call> = new RequestList();
+  /** True if a call has exceeded its default timeout since the last success. */
+  hasTimedOut = false;
+  private readonly context: WindowContext;
+  /** The clock of default timeouts. */
+  private readonly time: HostTime;
+  private readonly fraction: number;
+  private readonly sizeMax: number;
+  private readonly lanes = new Map<string, Lane>();
+  /** The lanes that have ready calls, in the order of their turns. */
+  private readonly turns = new Set<Lane>();
+  /** The total weight of the running calls. */
+  private load = 0;
+  private lastRank = 0;
+  private startedCount = 0;
+  private succeededRank = 0;
+  private recountedRank = 0;
+  private succeededMs = 0;
+  /** A moving average of the duration of successful calls, while others wait. */
+  private latencyMs = 0;
+  /** It exists only while calls wait, so that an earlier overload cannot shed a later burst. */
+  private overload: OverloadDetector | null = null;
+  private markerCount = 0;
+  private isAdvancing = false;
+
+  /** @param fraction Its size as a fraction of `limits.clientRunningCountMax`. */
+  constructor(context: WindowContext, fraction: number, sizeMax = Number.POSITIVE_INFINITY) {
+    this.context = context;
+    this.time = withoutBlocking(context.environment.time);
+    this.fraction = fraction;
+    this.sizeMax = sizeMax;
+  }
+
+  private get size(): number {
+    const { limits, client, items } = this.context.environment;
+    const total =
+      limits.clientRunningCountMax * (client.hasSlowLinks ? SLOW_LINK_FACTOR : this.fraction);
+    return Math.min(this.sizeMax, Math.ceil(total / (items.sharedHost?.partCount ?? 1)));
+  }
+
+  get hasRoom(): boolean {
+    return this.turns.size === 0 && this.load < this.size;
+  }
+
+  /** Returns the outcome of a call if the queue is overloaded, and otherwise `null`. By default, it is last in its lane. */
+  shed(call: NewCall, position?: number): Promise<never> | null {
+    const { kind, caller, map, settings } = call;
+    const { overload, waiting, turns } = this;
+    if (overload?.isOverloaded !== true || kind === 'ordered read' || settings.priority)
+      return null;
+    const laneCount = position ?? this.lanes.get(map || kind)?.waitingCount ?? 0;
+    const aheadCount = Math.min(waiting.count, laneCount * Math.max(1, turns.size));
+    const limitMs = settings.countsWaiting ? settings.timeoutMs! : null;
+    return overload.rejects(aheadCount, limitMs) ? overload.rejectionOf(caller) : null;
+  }
+
+  // ------------------------------------------------------------------------------------ Waiting
+
+  addWaiting(call: Call): void {
+    const { context } = this;
+    call.rank = ++this.lastRank;
+    call.sinceMs = this.time.nowMs;
+    this.waiting.add(call);
+    this.laneOf(call).waitingCount++;
+    context.waitingCount++;
+    if (this.overload !== null) return;
+    this.overload = new OverloadDetector(context.environment.requestTimeoutMs, call.sinceMs);
+    runDetached(() => void this.checkWhileWaiting());
+  }
+
+  private removeWaiting(call: Call): void {
+    this.waiting.remove(call);
+    this.context.waitingCount--;
+    this.laneOf(call).waitingCount--;
+  }
+
+  onReady(call: Call): void {
+    if (call.endWait === null) return;
+    const lane = this.laneOf(call);
+    lane.ready.push(call.rank, call);
+    this.turns.add(lane);
+    this.advance();
+  }
+
+  advance(): void {
+    const { turns, size, running } = this;
+    if (this.isAdvancing || turns.size === 0) return;
+    this.isAdvancing = true;
+    // The loop visits a lane again once that has moved to the end.
+    for (const lane of turns) {
+      if (this.load >= size && running.count >= 2 * size) break;
+      if (this.load >= size && lane.runningCount > 0) continue;
+      const call = lane.ready.pop();
+      turns.delete(lane);
+      if (lane.ready.size > 0) turns.add(lane);
+      if (call.endWait !== null) this.admit(call);
+    }
+    this.isAdvancing = false;
+  }
+
+  private admit(call: Call): void {
+    const { countsWaiting, timeoutMs } = call.settings;
+    const leftMs = countsWaiting ? call.sinceMs + timeoutMs - this.time.nowMs : timeoutMs;
+    // A call that cannot end before its explicit deadline would only waste work, and leave its outcome unknown.
+    if (leftMs < Math.min(timeoutMs / 2, 1.5 * this.latencyMs)) {
+      const deadline = this.time.sleep(Math.max(0, leftMs));
+      call.endWait!(deadline.then(() => rejected(queueTimeoutError(call))));
+      return;
+    }
+    this.removeWaiting(call);
+    this.begin(call);
+    call.sinceMs = this.time.nowMs;
+    this.context.order.start(call);
+  }
+
+  // ------------------------------------------------------------------------------------ Running
+
+  begin(call: Call): void {
+    call.weight = this.weightOf(call);
+    call.rank = ++this.startedCount;
+    call.isRunning = true;
+    this.load += call.weight;
+    this.running.add(call);
+    this.laneOf(call).runningCount++;
+    if (this.load >= BUSY_LOAD) this.context.environment.items.sharedHost?.onBusy();
+  }
+
+  /** @param isProgress True if the call has run to its end, even if that was an error of the application. */
+  remove(call: Call, isProgress: boolean): void {
+    const lane = this.laneOf(call);
+    if (call.isRunning) {
+      this.running.remove(call);
+      this.load -= call.weight;
+      lane.runningCount--;
+    } else this.removeWaiting(call);
+    if (lane.waitingCount + lane.runningCount === 0 && this.lanes.size > IDLE_LANE_COUNT_MAX)
+      this.lanes.delete(call.map || call.kind);
+    if (isProgress) this.hasTimedOut = false;
+    if (isProgress) this.succeededRank = Math.max(this.succeededRank, call.rank);
+    if (this.overload === null || !call.isRunning) return;
+    this.overload.endedCount++;
+    if (!isProgress) return;
+    this.succeededMs = this.time.nowMs;
+    if (call.hasWaited) this.latencyMs += (this.succeededMs - call.sinceMs - this.latencyMs) / 16;
+  }
+
+  private weightOf({ kind, isWrite, items, bytes }: Call): number {
+    const itemsPerPlace = isWrite ? WRITES_PER_PLACE : READS_PER_PLACE;
+    const weight =
+      1 +
+      (kind === 'commit' ? 0 : Math.floor(items.length / itemsPerPlace)) +
+      Math.floor(bytes / BYTES_PER_PLACE);
+    return Math.min(weight, Math.ceil(this.size / 4));
+  }
+
+  private laneOf({ map, kind }: Call): Lane {
+    const name = map || kind;
+    let lane = this.lanes.get(name);
+    if (lane === undefined) {
+      lane = { ready: new DelayQueue(), waitingCount: 0, runningCount: 0 };
+      this.lanes.set(name, lane);
+    }
+    return lane;
+  }
+
+  // ----------------------------------------------------------------------------- Periodic check
+
+  private async checkWhileWaiting(): Promise<void> {
+    const { context, waiting } = this;
+    do {
+      context.environment.items.sharedHost?.onBusy();
+      await this.time.sleep(CHECK_MS);
+      this.recount();
+      if (this.hasTimedOut) this.failStalled();
+      // While no call waits for a place or a lock, the waiting ones show a slow predecessor rather than overload.
+      const isFull = this.turns.size + context.order.lockTurns.heldCount > 0;
+      const backlogCount = isFull ? waiting.count + Math.min(this.load, this.running.count) : 0;
+      if (this.overload!.update(backlogCount, context.waitingCount, this.time.nowMs))
+        this.shedExcess();
+      this.advance();
+    } while (waiting.count > 0);
+    this.overload = null;
+    this.latencyMs = 0;
+  }
+
+  private recount(): void {
+    const { size, running } = this;
+    // Only a callback can become idle without the success of another call.
+    const hasCallbacks =
+      running.first?.kind === 'snapshot' || running.first?.kind === 'transaction';
+    if (!hasCallbacks && this.recountedRank === this.succeededRank) return;
+    this.recountedRank = this.succeededRank;
+    // A marker has then followed the work that the callbacks had given to libuv's pool.
+    const markerCount = this.time.lag?.markerCount ?? this.markerCount + 1;
+    const hasMarker = markerCount > this.markerCount;
+    this.markerCount = markerCount;
+    let passedCount = 0;
+    this.load = 0;
+    for (let call = running.first; call !== null; call = call.next) {
+      const isIdle = call.activity?.runningCount === 0 && (hasMarker || call.weight === 0);
+      const isPassed =
+        !isIdle &&
+        call.rank + size <= this.succeededRank &&
+        ++passedCount <= (WINDOW_COUNT_MAX - 1) * size;
+      call.weight = isIdle || isPassed ? 0 : this.weightOf(call);
+      this.load += call.weight;
+    }
+  }
+
+  /** Without this, a burst would need a timeout for each of its windows to learn of a total outage. */
+  private failStalled(): void {
+    const { requestTimeoutMs } = this.context.environment;
+    const lastMs = this.time.nowMs - STALLED_TIMEOUT_COUNT * requestTimeoutMs;
+    const late: Call[] = [];
+    for (let call = this.waiting.first; call !== null; call = call.next) {
+      if (Math.max(call.sinceMs, this.succeededMs) > lastMs) break;
+      if (!call.settings.countsWaiting) late.push(call);
+    }
+    // The newest go first, so that no failure lets a successor start.
+    for (const call of late.reverse()) call.endWait?.(rejected(queueTimeoutError(call)));
+  }
+
+  private shedExcess(): void {
+    for (const calls of Map.groupBy(this.waiting.all(), (call) => this.laneOf(call)).values())
+      for (const [position, call] of [...calls.entries()].reverse()) {
+        const outcome = this.shed(call, position);
+        if (outcome !== null) call.endWait?.(outcome);
+      }
+  }
+}

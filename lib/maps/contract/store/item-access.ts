@@ -1,0 +1,169 @@
+/**
+ * The interface between maps and their store, which is the sequencer of a cluster or a DynamoDB
+ * table.
+ */
+
+import type { RequestSettings } from '../../../client/client.ts';
+import type { RecordKey } from '../../../core/base/address.ts';
+import type { Admission } from '../admission/admission.ts';
+import type { SharedHost } from '../admission/call-window.ts';
+import type { Item, ItemLocation, LocatedWrite } from '../format/item.ts';
+import type { MapIndex } from '../format/map-index.ts';
+import type { CacheSupport } from './cache-support.ts';
+import type { ChangeSource, WatchRequest } from './change-source.ts';
+import type { HostAccess } from './host-access.ts';
+import type { IndexAccess } from './index-access.ts';
+import type { IsolationAccess } from './isolation-access.ts';
+import type { Decide, NewValue, ScannedItem } from './item-change.ts';
+import type { PlannedWrite } from './many-writes.ts';
+import type { CallService } from './services.ts';
+
+/**
+ * Reads and changes items, as `sequencer.ts` describes. Other threads and processes forward
+ * these calls to the thread that runs the sequencer.
+ */
+export interface ItemAccess {
+  /** It is `null` outside the sequencer's thread, in a view, and on a table. */
+  readonly host: HostAccess | null;
+  /** Only the clients of a cluster have it. Writes pass through it by themselves, and reads must ask it. */
+  readonly admission?: Admission | undefined;
+  /** Only the clients of a cluster in another thread or process have it. */
+  readonly sharedHost?: SharedHost | undefined;
+  /** True if writes wait for `settings.after`. */
+  readonly keepsOrder?: true;
+  /** The order of the commits. Without it, a call that reads several items reads them independently. */
+  readonly isolation?: IsolationAccess | undefined;
+  /** The shared counters of the writes (`write-stamps.ts`). Only a worker thread has them. */
+  readonly writeStamps?: Int32Array | undefined;
+  read(location: ItemLocation, settings: RequestSettings): Promise<Item>;
+  /**
+   * Reads up to 256 items as of one state. The read takes its turn among their writes, so it sees those that were
+   * passed before it, and no later one. Returns `null` if a full disk prevents that.
+   */
+  readInOrder?(
+    locations: readonly ItemLocation[],
+    settings: RequestSettings,
+  ): Promise<readonly Item[] | null>;
+  /** Returns items of one state if all of them are in a cache of this thread, and otherwise `null`. */
+  readCached?(
+    locations: readonly ItemLocation[],
+    settings: RequestSettings,
+  ): Promise<Item[]> | null;
+  set(
+    operation: string,
+    location: ItemLocation,
+    next: NewValue,
+    settings: RequestSettings,
+  ): Promise<number>;
+  /** Writes many items unconditionally, like {@link set}. See {@link writeMany}. */
+  setMany(
+    writes: Iterable<PlannedWrite>,
+    settings: RequestSettings,
+    firstIndex?: number,
+  ): Promise<void>;
+  /** @param scanned The only item of the change. It is not read again if it is still current. */
+  change(
+    operation: string,
+    locations: readonly ItemLocation[],
+    decide: Decide,
+    settings: RequestSettings,
+    scanned?: ScannedItem,
+  ): Promise<readonly number[]>;
+
+  /** Returns the indexes that a write of an item will probably maintain, if this thread knows them. */
+  knownIndexes?(key: RecordKey): readonly MapIndex[] | undefined;
+  /**
+   * Waits for recovery, which replays the transactions of earlier processes. A scan that does not
+   * call this first could see part of a transaction.
+   *
+   * @returns `false` if in-doubt writes may exist, so that the records on the nodes can differ from
+   * what {@link read} returns. A scan must then read each item individually.
+   */
+  ready(settings: RequestSettings): Promise<boolean>;
+  /**
+   * Returns the writes of the committed transactions that a full disk keeps from being applied. Call
+   * {@link ready} first.
+   */
+  unappliedWrites(settings: RequestSettings): Promise<readonly LocatedWrite[]>;
+  readonly indexes: IndexAccess;
+  /** Opens a watch that reports all changes from now on. */
+  watch(request: WatchRequest, settings: RequestSettings): ChangeSource;
+  /**
+   * Marks an item as ephemeral, or clears that mark. The sequencer deletes an ephemeral item when
+   * the caller's thread or process exits. The mark is kept only in memory, so it does not survive a
+   * failover.
+   */
+  setEphemeral(
+    location: ItemLocation,
+    isEphemeral: boolean,
+    settings: RequestSettings,
+  ): Promise<SequencerEpoch>;
+  /**
+   * Calls a service in the sequencer's thread (see `services.ts`). The request and the response are
+   * JSON values. If `settings.timeoutMs` is `Infinity`, the call waits for as long as the service
+   * needs.
+   */
+  readonly callService: CallService;
+}
+
+/**
+ * Submits a write that must wait for something, such as the declaration of an index. If the store can, it lets no
+ * later call overtake the write meanwhile.
+ */
+export function submitAfter<Result>(
+  { keepsOrder }: ItemAccess,
+  after: Promise<unknown> | null,
+  settings: RequestSettings,
+  submit: (settings: RequestSettings) => Promise<Result>,
+): Promise<Result> {
+  if (after === null) return submit(settings);
+  // A write that is rejected at once does not wait for it.
+  after.catch(() => {});
+  return keepsOrder ? submit({ ...settings, after }) : after.then(() => submit(settings));
+}
+
+/**
+ * Identifies the lifetime of one sequencer. The job queue stores these properties, so their names
+ * must not change.
+ */
+export interface SequencerEpoch {
+  /** The epoch number. It is greater than that of every earlier sequencer that wrote anything. */
+  readonly term: number;
+  /**
+   * True if the caller is in the same process as the sequencer, and therefore cannot outlive it.
+   */
+  readonly isBeside: boolean;
+}
+
+/**
+ * Item access in the sequencer's own thread, with the extra operations needed to shut down and to
+ * serve remote clients.
+ */
+export interface OwnItems extends ItemAccess {
+  readonly isolation: IsolationAccess;
+  /** Returns the {@link writeStamps} for a client. Writes are counted only from the first call on. */
+  shareStamps(): Int32Array;
+  /**
+   * True if recovery is done and no in-doubt writes can exist. {@link ready} returns this value.
+   */
+  readonly isSettled: boolean;
+  /** Returns the interface through which the caches of other processes follow the items. */
+  cacheSupport(): CacheSupport;
+  /** Returns the memory of the sequencer's caches. */
+  cachedBytes(): number;
+  /** The number of open watches. */
+  readonly watchCount: number;
+  /** Deletes the ephemeral item of a client that has exited. A failure is ignored. */
+  deleteEphemeral(location: ItemLocation): void;
+  /**
+   * Stops deleting the ephemeral items of clients that disconnect, because from now on they may
+   * reconnect to the next sequencer.
+   */
+  keepEphemeral(): void;
+  /**
+   * Shuts down the sequencer. Call it before the nodes stop. It never fails.
+   *
+   * @returns `null` if there is nothing to wait for.
+   */
+  close(): Promise<void> | null;
+}

@@ -1,0 +1,178 @@
+/**
+ * Starts the sequencer and the watches of a cluster. It wraps the sequencer's coroutines in
+ * promises, whose errors have the caller's stack trace.
+ */
+
+import { rejected } from '../../../client/bucket/requests.ts';
+import { scanRecordBatches } from '../../../client/bucket/scan.ts';
+import type { Client } from '../../../client/client.ts';
+import { resumeIn, run, runInBackground, type Steps } from '../../../core/base/steps.ts';
+import { withStrictMode } from '../../../core/base/suspicious-call.ts';
+import { type HostTime, withoutBlocking } from '../../../core/base/time.ts';
+import type { ClusterConfig } from '../../../core/config/cluster-config.ts';
+import type { Limits } from '../../../core/config/limits.ts';
+import type { ItemAccess, OwnItems } from '../../contract/store/item-access.ts';
+import { REMOVAL } from '../../contract/store/item-change.ts';
+import { bulkWindowOf, type ItemWriter, writeMany } from '../../contract/store/many-writes.ts';
+import type { MapEnvironment } from '../../contract/store/map-environment.ts';
+import { hostServices } from '../../contract/store/services.ts';
+import { EntryCounter } from '../counts/entry-counter.ts';
+import { hasOlderItems } from '../index/older-items.ts';
+import { Sequencer } from '../sequencer.ts';
+import type { SequencerEnvironment } from '../sequencer-parts.ts';
+import { WriteStamps } from '../tracking/write-stamps.ts';
+import { ItemWatches } from '../watch/item-watches.ts';
+import { IsolationHost } from './isolation-host.ts';
+import { openIndexes } from './open-indexes.ts';
+import { ShortReads } from './short-reads.ts';
+
+interface AccessEnvironment
+  extends SequencerEnvironment,
+    Pick<MapEnvironment, 'random' | 'requestTimeoutMs'> {
+  readonly client: SequencerEnvironment['client'] & Pick<Client, 'get' | 'scan'>;
+  readonly limits: Limits;
+  readonly time: HostTime;
+}
+
+const EPHEMERAL_DELETE_TIMEOUT_MS = 5000;
+
+export function openItems(given: AccessEnvironment): OwnItems {
+  // The deadlines of the sequencer do not pass while its thread is blocked.
+  const environment = { ...given, time: withoutBlocking(given.time) };
+  const { client, time, ring, limits, traceScope } = environment;
+  const sequencer = new Sequencer({
+    ...environment,
+    hasOlderItems: (...request) => hasOlderItems(environment, ...request),
+    scanRecords: (...request) => scanRecordBatches(environment, ...request),
+  });
+  const promised = <Result>(steps: Steps<Result>): Promise<Result> => {
+    const { promise, resolve } = Promise.withResolvers<Result>();
+    run(steps, resolve, (error) => resolve(rejected(error)), traceScope && resumeIn(traceScope));
+    return promise;
+  };
+  const environmentOf = (): MapEnvironment => ownEnvironment;
+  const callService = hostServices(environmentOf);
+  const counter = new EntryCounter(sequencer, environment);
+  const reads = new ShortReads({ sequencer, counter, environmentOf });
+  const change: ItemAccess['change'] = (...request) => items.change(...request);
+  const isolation: IsolationHost = new IsolationHost({
+    sequencer,
+    time,
+    reads,
+    environmentOf,
+    change,
+    ready: (settings) => items.ready(settings),
+    promised,
+  });
+  const items: ItemAccess = {
+    host: {
+      cached: sequencer.cached,
+      indexesOf: (map, settings) => reads.indexesOf(map, settings),
+      listCached: (request, settings) => reads.listCached(request, settings),
+      hasCount: (counted, settings) =>
+        'ranges' in counted
+          ? counter.isCached(counted, settings)
+          : sequencer.cached?.accepts(counted.partition, settings) === true &&
+            sequencer.cached.counts.get(counted, null) !== null,
+      onListed: (request, listing) => reads.onListed(request, listing),
+      trackScan: (...request) => promised(sequencer.trackScan(...request)),
+    },
+    isolation,
+    read: (location, settings) =>
+      new Promise((resolve) => {
+        const onFailed = (error: unknown) => resolve(rejected(error));
+        const resume = traceScope && resumeIn(traceScope);
+        sequencer.startGet(location, settings, { onDone: resolve, onFailed, resume });
+      }),
+    readInOrder: (...request) => promised(sequencer.readInOrder(...request)),
+    readCached: (locations, settings) =>
+      sequencer.cached?.getAll(locations, settings, sequencer.holds) ?? null,
+    set: (...request) => promised(sequencer.set(...request)),
+    setMany: (writes, settings, firstIndex = 0) => {
+      const resume = traceScope && resumeIn(traceScope);
+      const begin: ItemWriter['begin'] = ({ location, next }, onStored, onFailed) =>
+        run(sequencer.set('setMany', location, next, settings), onStored, onFailed, resume);
+      return writeMany({ window: bulkWindowOf(environment), begin }, writes, firstIndex);
+    },
+    change: (...request) => promised(sequencer.change(...request)),
+
+    knownIndexes: (key) => sequencer.indexes.of(key)?.indexes,
+    ready: (settings) => promised(sequencer.readyToRead(settings)),
+    unappliedWrites: async () => sequencer.unappliedWrites(),
+    indexes: openIndexes(sequencer, counter, promised),
+    watch: (...request) => watches.open(...request),
+    // Ephemeral items are deleted when their owner exits. A caller in this thread exits together
+    // with the sequencer, so its items need no tracking.
+    setEphemeral: async (_location, _isEphemeral, settings) => {
+      await promised(sequencer.ready(settings));
+      return { term: sequencer.earlierMax, isBeside: true };
+    },
+    callService: (service, request, settings) => {
+      const error = client.minorityError(service.name, null, settings);
+      return error === null ? callService(service, request, settings) : rejected(error);
+    },
+  };
+  // Work for all clients has neither the location nor the mode of the host's client.
+  const ownEnvironment: MapEnvironment = {
+    ...environment,
+    items,
+    changes: sequencer.changes,
+    location: null,
+    time: withStrictMode(given.time, false),
+  };
+  let keepsEphemeral = false;
+
+  // Watches need a complete recovery, because the change feed does not report its writes.
+  const watches = new ItemWatches({ client, ring, limits, time }, sequencer, {
+    ...items,
+    ready: (settings) => promised(sequencer.ready(settings)),
+  });
+
+  return {
+    ...items,
+
+    isolation,
+    shareStamps: () => {
+      sequencer.holds.stamps ??= new WriteStamps(sequencer.tracker);
+      return sequencer.holds.stamps.counters;
+    },
+    cacheSupport: () => sequencer.cacheSupport(),
+    get isSettled() {
+      return sequencer.isSettled;
+    },
+    cachedBytes: () => sequencer.cachedBytes,
+    get watchCount() {
+      return watches.count;
+    },
+    deleteEphemeral: (location) => {
+      if (keepsEphemeral) return;
+      runInBackground(
+        sequencer.set(
+          'delete',
+          location,
+          REMOVAL,
+          sequencer.backgroundSettings(EPHEMERAL_DELETE_TIMEOUT_MS),
+        ),
+      );
+    },
+    keepEphemeral: () => {
+      keepsEphemeral = true;
+    },
+    close: () => {
+      watches.close();
+      const loss = sequencer.isClosed ? null : sequencer.recordLoss();
+      const steps = sequencer.close() ? sequencer.recordCleanShutdown() : loss;
+      isolation.endWaits();
+      return steps && promised(steps).catch(() => {});
+    },
+  };
+}
+
+/** Returns the cache settings of a cluster for {@link openItems}. */
+export function cacheSettingsOf(
+  config: ClusterConfig,
+): Pick<AccessEnvironment, 'readCache' | 'itemCache'> {
+  const { itemCacheBytes: bytesMax, readCacheBytes: sharedBytesMax } = config.memory;
+  const itemCache = { bytesMax, sharedBytesMax, idleMs: config.background.idleMs };
+  return { readCache: config.readCache, itemCache };
+}

@@ -1,0 +1,115 @@
+/**
+ * Allocates the records that store transaction intents, and finds the remaining ones during
+ * recovery. All intent records are in one partition, so the next process finds them with a single
+ * scan.
+ *
+ * Invariant: two transactions in flight never use the same record.
+ */
+import { keyAfterPrefix } from '../../../client/bucket/scan.ts';
+import type { Client, ScanResult } from '../../../client/client.ts';
+import {
+  INDEXED_PREFIX,
+  INTENT_PREFIX,
+  isIndexKey,
+  keyAfter,
+  type PartitionId,
+  type RecordKey,
+  SEQUENCE_KEY,
+} from '../../../core/base/address.ts';
+import { copyBytes } from '../../../core/base/bytes.ts';
+import { type Steps, wait } from '../../../core/base/steps.ts';
+import { decodeWrites } from '../../../core/clock/intent-writes.ts';
+import type { PageRequest } from '../../../core/protocol/messages.ts';
+import type { ItemLocation } from '../../contract/format/item.ts';
+import { findItem } from '../../contract/format/item.ts';
+import type { ItemRequests, TimedSettings } from '../requests/item-requests.ts';
+import type { Intent } from './transaction.ts';
+
+interface RemainingRecords {
+  readonly intents: readonly ItemLocation[];
+  /** The records that hold the index definitions of maps. See `IndexDefinitions.load`. */
+  readonly indexed: readonly ItemLocation[];
+}
+
+/** The page size of the recovery scan, in records. */
+const COUNT_MAX = 64;
+const BYTES_MAX = 1024 * 1024;
+
+export class IntentRecords {
+  private readonly client: Pick<Client, 'startScan'>;
+  private readonly requests: ItemRequests;
+  private readonly partition: PartitionId;
+  /** Records whose intent has been removed, and that can be reused. */
+  private readonly free: ItemLocation[] = [];
+  private count = 0;
+
+  constructor(client: IntentRecords['client'], requests: ItemRequests, partition: PartitionId) {
+    this.client = client;
+    this.requests = requests;
+    this.partition = partition;
+  }
+
+  /** Returns an unused record for the next transaction. */
+  allocate(): ItemLocation {
+    return this.free.pop() ?? this.locationOf(`${INTENT_PREFIX}${this.count++}` as RecordKey);
+  }
+
+  /** Makes a record available to other transactions. Its intent must have been removed. */
+  release(record: ItemLocation): void {
+    this.free.push(record);
+  }
+
+  /**
+   * Scans for the intents that earlier processes left behind, and for the index definitions of
+   * maps.
+   */
+  *findRemaining(settings: TimedSettings): Steps<RemainingRecords> {
+    const intents: ItemLocation[] = [];
+    const indexed: ItemLocation[] = [];
+    const to = keyAfterPrefix(INDEXED_PREFIX) as RecordKey;
+    for (let from: RecordKey | null = INTENT_PREFIX as RecordKey; from !== null; ) {
+      const wanted: PageRequest = {
+        partitions: [this.partition],
+        from,
+        to,
+        order: 'ascending',
+        countMax: COUNT_MAX,
+        bytesMax: BYTES_MAX,
+        content: 'values',
+        wallMs: 0,
+      };
+      // Lost intents and definitions must not make all items unavailable.
+      const own = { ...this.requests.remaining(settings), skipsLostKeys: true };
+      const { page } = yield* wait<ScanResult>((onDone, onFailed) =>
+        this.client.startScan(wanted, own, onDone, onFailed),
+      );
+      for (const [index, key] of page.keys.entries()) {
+        const record = page.records[index]!;
+        const isLeft = record === null || findItem(record, false).value !== null;
+        if (!isLeft || key === SEQUENCE_KEY) continue;
+        (key.startsWith(INDEXED_PREFIX) ? indexed : intents).push(this.locationOf(key));
+      }
+      from = page.through === null ? null : keyAfter(page.through);
+    }
+    return { intents, indexed };
+  }
+
+  /**
+   * Reads a transaction's intent, or returns `null` if it was removed. The process that wrote it
+   * may have crashed before a majority of the replicas had it. The intent must then be stored again
+   * before it is replayed, or a later read could miss it.
+   */
+  *read(location: ItemLocation, settings: TimedSettings): Steps<Intent | null> {
+    const found = yield* this.requests.read(location, settings);
+    const { value, sequenceNumber, isOnMajority: isStored } = found;
+    if (value === null) return null;
+    const { entries = [], writes = [] } = Object.groupBy(decodeWrites(copyBytes(value)), (one) =>
+      isIndexKey(one.location.recordKey) ? 'entries' : 'writes',
+    );
+    return { location, isStored, isReplayed: true, sequenceNumber, entries, writes };
+  }
+
+  private locationOf(recordKey: RecordKey): ItemLocation {
+    return { partition: this.partition, recordKey };
+  }
+}

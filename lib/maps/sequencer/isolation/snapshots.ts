@@ -1,0 +1,426 @@
+/**
+ * Opens, reads and validates the snapshots of a sequencer.
+ *
+ * Invariant: a snapshot and its reservation end at their deadline at the latest, whatever their caller does.
+ */
+
+import { allKeys } from '../../../client/bucket/scan.ts';
+import type { RequestSettings } from '../../../client/client.ts';
+import { type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
+import { type Deadline, Deadlines } from '../../../core/base/deadlines.ts';
+import { InFlightMap } from '../../../core/base/in-flight-map.ts';
+import { all, awaited, type Steps } from '../../../core/base/steps.ts';
+import type { StepTime } from '../../../core/base/time.ts';
+import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
+import type { ItemLocation, ItemState } from '../../contract/format/item.ts';
+import { type FoundItem, type Item, itemAt } from '../../contract/format/item.ts';
+import type { KeyRange } from '../../contract/format/key-ranges.ts';
+import { mapRangeOf } from '../../contract/format/key-ranges.ts';
+import { RangeSet, rangeOfKey } from '../../contract/format/range-set.ts';
+import type { ExpiringRange, SnapshotRequest } from '../../contract/store/isolation-access.ts';
+import { conflictError, expiredError } from '../../contract/store/isolation-errors.ts';
+import type { CachedReads } from '../cache/cached-reads.ts';
+import type { CommittingTransaction } from '../pipeline/change-request.ts';
+import { lockNameOf, Reservation, type Reservations } from '../pipeline/reservations.ts';
+import type { ExpiryHold, ExpiryHolds } from '../tracking/expiry-holds.ts';
+import { awaitCommits } from '../tracking/pending-commits.ts';
+import type { WriteHistory } from '../tracking/write-history.ts';
+import type { WriteTracker } from '../tracking/write-tracker.ts';
+import { Contender, HotKeys } from './hot-keys.ts';
+import { type SessionContext, SnapshotSession } from './snapshot-session.ts';
+
+/** The snapshot of a listing lasts this long, in case its consumer abandons it without closing it. */
+const PIN_MS = 300_000;
+/**
+ * An opening snapshot waits for the writes that have not read their old values, and its client's later writes wait for
+ * the snapshot. If such a write fails, as in an outage of its partition, no more of them are made for this long.
+ */
+const NO_BLIND_MS = 60_000;
+
+interface OpenSnapshot {
+  readonly session: SnapshotSession;
+  readonly reservation: Reservation | null;
+  readonly contender: Contender;
+  /** The transaction's holds, until its commit takes them over. The first is that of a retry, if it has one. */
+  readonly holds: ExpiryHold[];
+  deadline: Deadline | null;
+}
+
+/** The part of the sequencer that snapshots use. */
+interface Sequencer {
+  readonly tracker: WriteTracker;
+  readonly history: WriteHistory;
+  readonly holds: ExpiryHolds;
+  readonly reservations: Reservations;
+  readonly isRecovered: boolean;
+  readonly cached: Pick<CachedReads, 'accepts' | 'peekAll' | 'onHit'> | undefined;
+  showUnapplied(): unknown;
+  readyToRead(settings: RequestSettings): Steps<boolean>;
+  awaitChanges(settings: RequestSettings, awaited: RangeSet, onlyStaging: boolean): Steps<void>;
+  read(location: ItemLocation, settings: RequestSettings): Steps<Item>;
+  readLocked(location: ItemLocation, settings: RequestSettings): Steps<FoundItem>;
+}
+
+interface SnapshotsOptions {
+  readonly time: StepTime;
+  readonly client: { collectedExpiryOf?(key: RecordKey): number };
+}
+
+export class Snapshots {
+  private readonly sequencer: Sequencer;
+  private readonly options: SnapshotsOptions;
+  private readonly context: SessionContext;
+  private readonly deadlines: Deadlines;
+  private readonly hotKeys: HotKeys;
+  /** An expired snapshot stays here until it is closed, so that its reads report the reason. */
+  private readonly open = new InFlightMap<number, OpenSnapshot>();
+
+  constructor(sequencer: Sequencer, options: SnapshotsOptions) {
+    this.sequencer = sequencer;
+    this.options = options;
+    const { history, holds } = sequencer;
+    const collectedExpiryOf = (key: RecordKey) => options.client.collectedExpiryOf?.(key) ?? 0;
+    this.context = { history, holds, time: options.time, collectedExpiryOf, readBytes: 0 };
+    this.hotKeys = new HotKeys(options.time, sequencer.reservations.requests);
+    this.deadlines = new Deadlines(options.time);
+  }
+
+  /** Opens a snapshot once its ranges are reserved, and returns its Unix time. */
+  *begin(
+    id: number,
+    { leaseMs, reserved, held = [], patienceMs, idleMsMax }: SnapshotRequest,
+    settings: RequestSettings,
+  ): Steps<number> {
+    const { sequencer } = this;
+    const { holds } = sequencer;
+    const open = this.add(id, reserved && new RangeSet(reserved));
+    const { session, reservation } = open;
+    session.isWriter = patienceMs !== undefined;
+    this.renew(id, settings.timeoutMs);
+    // Recovery replays transactions without reporting them to the write tracker.
+    if (!sequencer.isRecovered || settings.location !== undefined)
+      yield* sequencer.readyToRead(settings);
+    session.checkOpen();
+    if (reserved === null) {
+      // A first attempt does not wait here, because it can simply run again if it reads such an item.
+      session.prepare(null);
+      for (const commit of sequencer.history.blindCommitsIn(allKeys.maps)) {
+        while (commit.state === 'writing')
+          yield* awaitCommits(
+            sequencer.tracker,
+            this.options.time,
+            [commit],
+            this.options.time.nowMs + settings.timeoutMs / 16,
+          );
+        if (commit.state !== 'committed')
+          sequencer.history.noBlindUntilMs = this.options.time.nowMs + NO_BLIND_MS;
+      }
+      if (holds.isAnyDue) yield* holds.pass(null, settings);
+    } else if (reservation !== null) {
+      yield* sequencer.reservations.acquire(reservation);
+      session.checkOpen();
+      this.renew(id, leaseMs);
+      this.hotKeys.setReserved(reservation.lockNames, open.contender, true);
+      session.followsStaging = session.isWriter;
+      yield* sequencer.awaitChanges(settings, reservation.ranges, session.isWriter);
+      // Waiting readers go first, or overlapping retries could keep them waiting indefinitely.
+      if (held.length > 0 && holds.waitingCount > 0) yield* holds.pass(null, settings);
+      yield* holds.pass([...reserved, ...held], settings);
+    }
+    sequencer.showUnapplied();
+    const wallMs = session.begin(settings.enclosing);
+    if (reservation === null) open.contender.patienceMs = patienceMs ?? 0;
+    else if (idleMsMax !== undefined)
+      this.hotKeys.revokeIfIdle(open.contender, idleMsMax, () => this.unlock(open));
+    if (held.length > 0) open.holds.push(holds.add(held, wallMs, id));
+    this.setDeadline(open, leaseMs);
+    return wallMs;
+  }
+
+  /**
+   * See `IsolationAccess.pin`.
+   *
+   * @param settle Waits for the pending writes whose old values are unknown.
+   */
+  *pin(id: number, range: KeyRange, settle: Steps<void>): Steps<number> {
+    const open = this.add(id, null);
+    open.deadline = this.deadlines.add(this.options.time.nowMs + PIN_MS, () => this.close(id));
+    open.session.prepare(range);
+    try {
+      yield* settle;
+      this.sequencer.showUnapplied();
+      open.session.begin(undefined);
+      return id;
+    } catch (error) {
+      this.close(id);
+      throw error;
+    }
+  }
+
+  private add(id: number, reserved: RangeSet | null): OpenSnapshot {
+    const reservation = reserved?.size ? new Reservation(String(id), reserved) : null;
+    const session = new SnapshotSession(this.context, reserved, () => {
+      this.deadlines.cancel(open.deadline);
+      this.unblock(open);
+    });
+    const open: OpenSnapshot = {
+      session,
+      reservation,
+      holds: [],
+      contender: new Contender(),
+      deadline: null,
+    };
+    this.open.set(id, open);
+    return open;
+  }
+
+  private unblock(open: OpenSnapshot): void {
+    for (const hold of open.holds) this.sequencer.holds.release(hold);
+    this.unlock(open);
+  }
+
+  /** Releases the turns and the reservation of a transaction. */
+  private unlock({ reservation, contender }: OpenSnapshot): void {
+    this.hotKeys.release(contender);
+    if (reservation === null) return;
+    this.hotKeys.setReserved(reservation.lockNames, contender, false);
+    this.sequencer.reservations.release(reservation);
+  }
+
+  /** Extends the deadline of a snapshot that has not begun, because its caller is still waiting. */
+  renew(id: number, durationMs: number): void {
+    const open = this.open.get(id);
+    if (open?.session.wallMs === null) this.setDeadline(open, durationMs);
+  }
+
+  private setDeadline(open: OpenSnapshot, durationMs: number): void {
+    this.deadlines.cancel(open.deadline);
+    const endMs = this.options.time.nowMs + durationMs;
+    open.deadline = this.deadlines.add(endMs, () => open.session.expire('deadline'));
+  }
+
+  close(id: number): void {
+    const session = this.open.get(id)?.session;
+    this.open.delete(id);
+    session?.expire('unknown');
+  }
+
+  /**
+   * Returns the ranges on which a transaction has conflicted. If it already had a reservation, other writes may hit
+   * another of its reads each time, so the result has all of its reads in the same maps.
+   */
+  conflictsOf(id: number): readonly KeyRange[] {
+    const open = this.open.get(id);
+    const conflicts = open?.session.conflicts.toArray() ?? [];
+    for (const range of conflicts) this.hotKeys.heat(lockNameOf(range));
+    if (!open?.reservation) return conflicts;
+    const maps = new Set(conflicts.map(({ from }) => splitRecordKey(from).name));
+    return [
+      ...conflicts,
+      ...open.session.reads.toArray().filter(({ from }) => maps.has(splitRecordKey(from).name)),
+    ];
+  }
+
+  /** Lets everything that waits for a reservation continue, because the sequencer has closed. */
+  endWaits(): void {
+    const open = this.open.values();
+    for (const { session } of open) if (session.wallMs === null) session.expire('unknown');
+    for (const one of open) this.unblock(one);
+  }
+
+  /** @throws {RingletError} RINGLET_SNAPSHOT_EXPIRED */
+  private sessionOf(id: number): SnapshotSession {
+    const session = this.open.get(id)?.session;
+    if (session === undefined || session.wallMs === null) throw expiredError('unknown');
+
+    session.checkOpen();
+    return session;
+  }
+
+  // -------------------------------------------------------------------------------------- Reads
+
+  *read(id: number, locations: readonly ItemLocation[], settings: RequestSettings): Steps<Item[]> {
+    const session = this.sessionOf(id);
+    const endCall = this.beginCall(id);
+    try {
+      if (this.mayWait(id)) yield* this.awaitTurns(id, [], locations);
+      session.catchUp([], locations);
+      const items =
+        (yield* this.readCached(session, locations, settings)) ??
+        (yield* all(locations.map((location) => this.readItem(session, location, settings))));
+      this.sessionOf(id).checkSeen();
+      return items;
+    } finally {
+      endCall();
+    }
+  }
+
+  /** Shows that a transaction's callback is not idle, until the returned function is called. */
+  beginCall(id: number): () => void {
+    const contender = this.open.get(id)?.contender ?? new Contender();
+    contender.callCount++;
+    contender.idleCount = 0;
+    return () => void contender.callCount--;
+  }
+
+  mayWait(id: number): boolean {
+    return !this.hotKeys.isEmpty && (this.open.get(id)?.contender.patienceMs ?? 0) > 0;
+  }
+
+  /** Returns the session of a transaction that takes turns with others or may do so, and otherwise `null`. */
+  contending(id: number): Pick<SnapshotSession, 'catchUp' | 'isRemoved'> | null {
+    const session = this.sessionOf(id);
+    return session.followsStaging || this.mayWait(id) ? session : null;
+  }
+
+  /** Waits for a transaction's turn at the hot ones among some ranges and items. */
+  *awaitTurns(
+    id: number,
+    ranges: readonly KeyRange[],
+    items: readonly ItemLocation[],
+  ): Steps<void> {
+    const { session, contender } = this.open.get(id)!;
+    const keys = items.map(({ recordKey }) => recordKey).filter((key) => this.hotKeys.isHot(key));
+    for (const range of [...ranges, ...keys.sort().map(rangeOfKey)]) {
+      const name = lockNameOf(range);
+      if (!this.hotKeys.isHot(name)) continue;
+      const mayContinue = yield* this.hotKeys.take(name, contender);
+      session.checkOpen();
+      if (!mayContinue) {
+        for (const key of session.reads.keys)
+          if (contender.turns.includes(key)) session.conflicts.keys.add(key);
+        this.hotKeys.release(contender);
+        session.fail(range, 'contended');
+      }
+      session.followsStaging = session.conflicts.size === 0;
+    }
+  }
+
+  /** Returns the items if all of them are cached, which saves a coroutine for each. */
+  private *readCached(
+    session: SnapshotSession,
+    locations: readonly ItemLocation[],
+    settings: RequestSettings,
+  ): Steps<Item[] | null> {
+    const { cached } = this.sequencer;
+    if (locations.length === 0 || cached?.accepts(null, settings) !== true) return null;
+    const current = cached.peekAll(locations, session.wallMs!, Number.POSITIVE_INFINITY);
+    if (current === null) return null;
+    const items = locations.map(({ recordKey }, at) => {
+      session.addReadKey(recordKey);
+      return session.itemOf(recordKey, current[at]!);
+    });
+    const pause = cached.onHit('get', items.length, locations[0]!.recordKey);
+    if (pause !== null) yield* awaited(pause);
+    return items;
+  }
+
+  private *readItem(
+    session: SnapshotSession,
+    location: ItemLocation,
+    settings: RequestSettings,
+  ): Steps<Item> {
+    const { sequencer } = this;
+    const key = location.recordKey;
+    const wallMs = session.wallMs!;
+    session.addReadKey(key);
+    if (session.replacedItem(key) !== null) return session.itemOf(key, null);
+    let item = yield* sequencer.read(location, settings);
+    // A get omits a value that has expired since the snapshot began.
+    if (
+      item.value === null &&
+      item.ticket !== 0 &&
+      item.expiresMs > wallMs &&
+      session.replacedItem(key) === null
+    ) {
+      item = itemAt(yield* sequencer.readLocked(location, settings), wallMs);
+    }
+    return session.itemOf(key, item.expiresMs > wallMs ? item : { ...item, value: null });
+  }
+
+  /** @param items The items that were read together with the ranges, all of which belong to one map. */
+  replacedIn(
+    id: number,
+    scanned: readonly KeyRange[],
+
+    items: readonly ItemLocation[] = [],
+  ): ItemState[] {
+    return this.sessionOf(id).replacedIn(scanned, items);
+  }
+
+  /** Returns the Unix time of a snapshot. */
+  timeOf(id: number): number {
+    return this.sessionOf(id).wallMs!;
+  }
+
+  // --------------------------------------------------------------------------------- Validation
+
+  /**
+   * Starts a commit. The items that the transaction has seen must still be live, or its retry must have held them.
+   *
+   * @throws {RingletError} A definite error, after which the transaction must run again.
+   */
+  holdExpiring(id: number, expiring: readonly ExpiringRange[]): void {
+    if (expiring.length === 0) return;
+    const session = this.sessionOf(id);
+    const { holds } = this.open.get(id)!;
+    const { wallMs } = this.options.time;
+    const held = new RangeSet(holds[0]?.ranges);
+    let firstMs = NO_EXPIRY;
+    for (const range of expiring) {
+      firstMs = Math.min(firstMs, range.expiresMs);
+      if (
+        range.expiresMs <= wallMs &&
+        !held.contains(range) &&
+        !held.contains(mapRangeOf(range.from))
+      )
+        session.conflicts.add(range);
+    }
+    if (session.conflicts.size > 0) session.validate();
+    holds.push(this.sequencer.holds.add(expiring, firstMs, id));
+  }
+
+  /** True if the result of a transaction without writes must be validated, because it has seen staged writes. */
+  needsValidation(id: number): boolean {
+    return this.sessionOf(id).hasCaughtUp;
+  }
+
+  /** @throws {RingletError} RINGLET_SNAPSHOT_EXPIRED */
+  commitOf(id: number): CommittingTransaction {
+    const { reads, seen } = this.sessionOf(id);
+    const open = this.open.get(id)!;
+    this.beginCall(id);
+    const turns = [...open.contender.turns];
+    return {
+      reads,
+      seen,
+      isFollowed: turns.length === 0 ? null : () => this.hotKeys.isFollowed(open.contender, turns),
+      isContended: open.reservation !== null || open.contender.turns.length > 0,
+      validate: (written, unchanged) => this.validate(open, written, unchanged),
+      takeHolds: () => {
+        for (const hold of open.holds) hold.state = 'firm';
+        return open.holds.splice(0);
+      },
+      onStaged: () => this.unblock(open),
+      onBlocked: () => open.reservation?.yieldToWrites(),
+    };
+  }
+
+  private validate(
+    { session, reservation, holds }: OpenSnapshot,
+    keys: readonly RecordKey[],
+    unchanged: readonly RecordKey[],
+  ): void {
+    const { reservations } = this.sequencer;
+    for (const key of unchanged) session.addReadKey(key);
+    for (const holder of reservations.isEmpty ? [] : reservations.holdersOf(keys)) {
+      if (holder === reservation) continue;
+      // The next attempt may write other keys in the same range, so it queues for all of that.
+      for (const key of keys)
+        if (holder.ranges.has(key))
+          session.conflicts.add(holder.ranges.wideAround(key) ?? rangeOfKey(key));
+    }
+    session.validate();
+    if (holds.some(({ state }) => state === 'ended')) throw conflictError();
+  }
+}

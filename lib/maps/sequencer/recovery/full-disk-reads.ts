@@ -1,0 +1,176 @@
+/**
+ * Reads items without writing, for as long as a full disk prevents recovery or the completion of
+ * earlier writes. The writes of committed transactions are then served from their intents. That
+ * includes the index entries that an intent lists, because the nodes may not have them.
+ *
+ * Invariant: a write is returned only if a majority of the replicas has it, its intent or a rewrite
+ * of it, and no newer value is in doubt. Every later read, in any process, therefore sees it or a
+ * newer one.
+ */
+import type { RecordKey } from '../../../core/base/address.ts';
+import { equalBytes } from '../../../core/base/bytes.ts';
+import { callName } from '../../../core/base/check.ts';
+import { ALL_REPLICAS, MAJORITY, quorumSize } from '../../../core/base/quorum-size.ts';
+import type { Steps } from '../../../core/base/steps.ts';
+import { isTransient } from '../../../core/base/transient.ts';
+import { isRingletError, RingletError } from '../../../core/errors.ts';
+import type {
+  FoundItem,
+  ItemLocation,
+  ItemWrite,
+  LocatedWrite,
+} from '../../contract/format/item.ts';
+import type { IndexDefinitions } from '../index/index-definitions.ts';
+import type { IntentRecords } from '../intents/intent-records.ts';
+import type { Intent } from '../intents/transaction.ts';
+import type { ItemRequests, TimedSettings } from '../requests/item-requests.ts';
+import type { SequenceNumbers } from '../requests/sequence-numbers.ts';
+
+interface UnrecoveredOptions {
+  readonly requests: ItemRequests;
+  readonly sequenceNumbers: SequenceNumbers;
+  readonly intents: IntentRecords;
+  readonly indexes: Pick<IndexDefinitions, 'loadIfIntact'>;
+}
+
+/** The items as earlier processes have left them. It is valid until recovery is done. */
+export class UnrecoveredItems {
+  /** The newest write of each item and index entry in the intents that recovery is certain to replay. */
+  readonly committed = new Map<RecordKey, LocatedWrite>();
+  /** False if a node that may have further intents has not responded. */
+  isComplete = true;
+  /** The same as {@link committed}, for the intents that recovery may or may not replay. */
+  private readonly inDoubt = new Map<RecordKey, LocatedWrite>();
+  private readonly options: UnrecoveredOptions;
+  private readonly isClean: boolean;
+
+  constructor(options: UnrecoveredOptions) {
+    this.options = options;
+    this.isClean = options.sequenceNumbers.isClean;
+  }
+
+  /** True if the records on the nodes match what {@link read} returns. */
+  get isSettled(): boolean {
+    return this.isClean && this.committed.size === 0;
+  }
+
+  /** Loads the intents and the index definitions. */
+  *load(settings: TimedSettings): Steps<void> {
+    if (this.isClean) return yield* this.loadWith(settings);
+    try {
+      yield* this.loadWith(withAllReplicas(settings));
+    } catch (error) {
+      if (!isTransient(error)) throw error;
+      this.isComplete = false;
+      yield* this.loadWith(settings);
+    }
+  }
+
+  private *loadWith(settings: TimedSettings): Steps<void> {
+    const { intents, indexes } = this.options;
+    const left = yield* intents.findRemaining(settings);
+    for (const location of left.indexed) yield* indexes.loadIfIntact(location, settings);
+    for (const location of left.intents) {
+      try {
+        const intent = yield* intents.read(location, settings);
+        if (intent !== null) this.add(intent);
+      } catch (error) {
+        // Recovery may still find an intact majority of this intent, and then replays it.
+        if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
+        this.isComplete = false;
+      }
+    }
+  }
+
+  private add({ isStored, sequenceNumber, entries, writes }: Intent): void {
+    const isCommitted = isStored && sequenceNumber > this.options.sequenceNumbers.resolvedUpTo;
+    const newest = isCommitted ? this.committed : this.inDoubt;
+    for (const located of [...entries, ...writes]) {
+      const key = located.location.recordKey;
+      if (located.write.sequenceNumber > numberOf(newest.get(key))) newest.set(key, located);
+    }
+  }
+
+  /** Returns the current write of an item, or `null` if that cannot be decided without writing. */
+  *read(location: ItemLocation, settings: TimedSettings): Steps<ItemWrite | null> {
+    if (!this.isComplete) return null;
+    const { requests } = this.options;
+    let found = this.isClean ? yield* requests.read(location, settings) : null;
+    const intended = this.committed.get(location.recordKey)?.write;
+    if (found?.isOnMajority !== true)
+      found = yield* readEverywhere(requests, location, settings, intended?.sequenceNumber);
+    if (found === null) return null;
+    if (intended !== undefined && intended.sequenceNumber >= found.sequenceNumber)
+      found = { ...intended, isOnMajority: true };
+    return decided(found, numberOf(this.inDoubt.get(location.recordKey)));
+  }
+}
+
+function numberOf(located: LocatedWrite | undefined): number {
+  return located?.write.sequenceNumber ?? 0;
+}
+
+function withAllReplicas(settings: TimedSettings): TimedSettings {
+  const replication = { ...settings.replication, r: ALL_REPLICAS } as const;
+  return { ...settings, replication, countsExcused: true };
+}
+
+/**
+ * Reads all replicas of an item, and returns the newest write that is not an interrupted rewrite.
+ * Returns `null` if a replica is down or corrupt.
+ *
+ * @param intendedNumber The sequence number of the item's committed intent, which supersedes older writes.
+ */
+export function* readEverywhere(
+  requests: ItemRequests,
+  location: ItemLocation,
+  settings: TimedSettings,
+  intendedNumber = 0,
+): Steps<FoundItem | null> {
+  try {
+    const newest = yield* requests.readAllReplicas(location, withAllReplicas(settings));
+    if (newest.isOnMajority || newest.sequenceNumber <= intendedNumber) return newest;
+    const original = originalOf(newest, yield* requests.readEachReplica(location, settings));
+    return original !== null && original.sequenceNumber >= intendedNumber ? original : newest;
+  } catch (error) {
+    if (!isTransient(error) && !isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
+    return null;
+  }
+}
+
+/**
+ * Returns the write that `newest` merely repeats, or `null` if there is none. A full disk can leave
+ * the rewrite of an item (`in-doubt-writes.ts`) on a minority. Every later read returns one of the
+ * writes on the most recent majority of the replicas, so the value is certain if they all have it.
+ */
+function originalOf(newest: ItemWrite, replicas: readonly (ItemWrite | null)[]): FoundItem | null {
+  if (!replicas.every((write) => write !== null)) return null;
+  const majority = replicas
+    .toSorted((a, b) => b.sequenceNumber - a.sequenceNumber)
+    .slice(0, quorumSize(MAJORITY, replicas.length));
+  if (!majority.every((write) => hasSameValue(write, newest))) return null;
+  // The oldest version is returned, because a later read may miss the newer ones.
+  return { ...majority.at(-1)!, isOnMajority: true };
+}
+
+function hasSameValue(write: ItemWrite, other: ItemWrite): boolean {
+  if (write.value === null || other.value === null) return write.value === other.value;
+  return write.expiresMs === other.expiresMs && equalBytes(write.value, other.value);
+}
+
+/**
+ * Returns the newest write of all replicas if a read may return it, and otherwise `null`.
+ *
+ * @param pendingNumber The sequence number of a write that may still be applied, or 0.
+ */
+export function decided(found: FoundItem | null, pendingNumber: number): ItemWrite | null {
+  if (found === null || found.sequenceNumber < pendingNumber) return null;
+  return found.isOnMajority || found.sequenceNumber === 0 ? found : null;
+}
+
+export function undecidedError({ caller }: TimedSettings): RingletError {
+  const problem = `${callName(caller)}: the item may have an interrupted write, which cannot be resolved while the disk is full`;
+  const advice =
+    "Free some disk space, and start any nodes that are down. Until then, listings, exports and reads with `copy: 'any'` still return the item.";
+  return new RingletError('RINGLET_DISK_FULL', problem, { definite: true, advice });
+}

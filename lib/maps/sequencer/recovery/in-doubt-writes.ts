@@ -1,0 +1,266 @@
+/**
+ * Resolves the in-doubt writes of a crashed process. An in-doubt write reached some replicas but
+ * was never acknowledged, so it may exist on only a minority. A majority read could miss it and a
+ * later read find it, which would violate linearizability. Each such write must therefore take
+ * effect before the next process first returns its item, or never.
+ *
+ * After an unclean shutdown, every partition may contain in-doubt writes. They are resolved in two
+ * ways:
+ *
+ * - On access, an item is read from all of its replica nodes, and the newest write is stored on a
+ *   majority. If a replica node does not respond, its contents are unknown. The value from a
+ *   majority is then rewritten with a sequence number of this process, which fences off anything
+ *   that the node brings back later.
+ * - In the background, anti-entropy compares the replicas of each partition, using the Merkle trees
+ *   that nodes build at startup. Once they are equal, the partition is cleared and returns to
+ *   normal majority reads.
+ *
+ * Invariant: in a cleared partition, no replica holds a write that a majority lacks, unless this
+ * process made that write.
+ *
+ * Writes of the current process whose outcome is unknown are handled in `unfinished-changes.ts`.
+ */
+
+import type { Client, ClientRepairResult } from '../../../client/client.ts';
+import { RepairQueue } from '../../../client/repair-queue.ts';
+import {
+  type ActorAddress,
+  INTENT_PREFIX,
+  type PartitionId,
+  type RecordKey,
+} from '../../../core/base/address.ts';
+import { type Backoff, backoffMs } from '../../../core/base/backoff.ts';
+import { FailureStreak } from '../../../core/base/failure-streak.ts';
+import { run, runInBackground, type Steps, sleep, wait } from '../../../core/base/steps.ts';
+import type { StepTime } from '../../../core/base/time.ts';
+import { isTransient } from '../../../core/base/transient.ts';
+import { REQUEST_TIMEOUT_MS_MAX } from '../../../core/config/durations.ts';
+import type { Replication } from '../../../core/config/replication.ts';
+import { adviceOf, isRingletError, problemOf, RingletError } from '../../../core/errors.ts';
+import type { Ring } from '../../../core/ring/ring.ts';
+import type { FoundItem, ItemLocation } from '../../contract/format/item.ts';
+import type { ItemRequests, TimedSettings } from '../requests/item-requests.ts';
+
+interface InDoubtWritesOptions {
+  readonly client: Pick<Client, 'ring' | 'startRepair' | 'replicaHealthOf'> &
+    Partial<Pick<Client, 'zoneRoundTripMs'>>;
+  readonly requests: ItemRequests;
+  readonly time: StepTime;
+  readonly ring: Ring;
+  readonly replication: Replication;
+  /** Returns a new sequence number that is greater than `above`. */
+  readonly nextSequenceNumber: (above: number, settings: TimedSettings) => number;
+  /** Returns the settings for a background request. */
+  readonly settings: () => TimedSettings;
+  /** Called after partitions have been cleared, which may have made new items visible. */
+  readonly onResolved: () => void;
+}
+
+/** The first timeout of a read of all replicas. By then, its coordinator has reported a silent peer. */
+const FIRST_ATTEMPT_MS = 750;
+
+/** The backoff between background passes over the unresolved partitions. */
+const BACKOFF: Backoff = { firstMs: 100, maxMs: 10_000 };
+/** The timeout of a comparison, for each of its partitions. */
+const COMPARISON_TIMEOUT_MS = 30_000;
+
+/** The reasons for an incomplete comparison, by the state of the replica nodes, with their advice. */
+const OBSTACLES = {
+  unresponsive: [
+    'a replica node is down or does not respond',
+    'Restart or replace it if `cluster.stats()` shows that it is down. Otherwise, reduce the load.',
+  ],
+  isolated: [
+    'a replica node cannot reach its peers',
+    'Heal the network, or reduce the load if the network has no faults.',
+  ],
+  overloaded: ['a replica node is overloaded', 'Wait, or reduce the load.'],
+  healthy: [
+    'all replica nodes respond, but their comparison did not finish',
+    'On a busy machine, wait or reduce the load. If the warning persists, check `cluster.events.recent` for disk or network faults.',
+  ],
+} as const;
+
+export class InDoubtWrites {
+  private readonly options: InDoubtWritesOptions;
+  /** The partitions that may still contain in-doubt writes. */
+  private readonly partitions = new Set<PartitionId>();
+  /** An upper bound on the sequence numbers that earlier processes gave to their writes. */
+  private earlierMax = 0;
+  private isClosed = false;
+
+  constructor(options: InDoubtWritesOptions) {
+    this.options = options;
+  }
+
+  /**
+   * Marks all partitions as possibly containing in-doubt writes, and starts comparing their
+   * replicas in the background. Call it after an unclean shutdown, before any read.
+   */
+  begin(earlierMax: number): void {
+    this.earlierMax = earlierMax;
+    const { partitionCount } = this.options.ring;
+    for (let id = 0; id < partitionCount; id++) this.partitions.add(id as PartitionId);
+    runInBackground(this.compareAll());
+  }
+
+  get mayExist(): boolean {
+    return this.partitions.size > 0;
+  }
+
+  mayBeIn(partition: PartitionId): boolean {
+    return this.partitions.has(partition);
+  }
+
+  /** Stops comparing the replicas of partitions in the background. */
+  close(): void {
+    this.isClosed = true;
+  }
+
+  /**
+   * Reads an item from all of its replica nodes. It waits for slow nodes for up to half of the
+   * remaining time, and returns `null` sooner if the client no longer considers them healthy.
+   */
+  *readAllReplicas(location: ItemLocation, settings: TimedSettings): Steps<FoundItem | null> {
+    const { client, requests, time } = this.options;
+    const lastMs = (time.nowMs + settings.endMs) / 2;
+    for (let timeoutMs = FIRST_ATTEMPT_MS + (client.zoneRoundTripMs ?? 0); ; timeoutMs *= 2) {
+      if (!this.mayAwaitReplicas(location.partition, settings)) return null;
+      const endMs = Math.min(time.nowMs + timeoutMs, lastMs);
+      try {
+        // The read includes nodes that are excluded from quorums after a disk failure. Such a node
+        // has no acknowledged write that the others lack, but it may have an in-doubt write.
+        const found = yield* requests.readAllReplicas(location, {
+          ...settings,
+          endMs,
+          countsExcused: true,
+          // Time in the client's queue is no evidence that a replica node is unresponsive.
+          countsWaiting: false,
+        });
+        // If no replica node has a record of the item, no in-doubt write can appear later.
+        return found.sequenceNumber === 0 ? { ...found, isOnMajority: true } : found;
+      } catch (error) {
+        if (!isTransient(error) && !isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
+        if (!isRingletError(error, 'RINGLET_TIMEOUT') || endMs === lastMs) return null;
+      }
+    }
+  }
+
+  private mayAwaitReplicas(partition: PartitionId, { endMs, timeoutMs }: TimedSettings): boolean {
+    const { client, requests, replication, time } = this.options;
+    // Giving up leads to a rewrite, which cannot succeed on a full disk.
+    if (requests.isDiskFull) return true;
+    const health = client.replicaHealthOf(partition, replication.n);
+    // A coordinator also reports a peer that is only briefly late, so each operation tries once.
+    const isFirstAttempt = time.nowMs < endMs - timeoutMs + FIRST_ATTEMPT_MS / 2;
+    return health === 'healthy' || (health === 'isolated' && isFirstAttempt);
+  }
+
+  /**
+   * Reads an item and resolves its in-doubt writes, so that the result holds until the next change.
+   * The caller must hold the item's lock.
+   */
+  *resolve(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
+    const { requests, nextSequenceNumber, time } = this.options;
+    const fromAll = yield* this.readAllReplicas(location, settings);
+    const found = fromAll ?? (yield* requests.read(location, settings));
+    // If all replicas responded, the read has found the newest write. A write by this process is
+    // also known to be the newest, because any in-doubt write on an unreachable node comes from an
+    // earlier process.
+    const isNewest = fromAll !== null || found.sequenceNumber > this.earlierMax;
+    if (isNewest) {
+      yield* requests.writeBack(location, found, settings);
+      return { ...found, isOnMajority: true };
+    }
+    const { value } = found;
+    const sequenceNumber = nextSequenceNumber(found.sequenceNumber, settings);
+    const expiresMs = value === null ? Math.ceil(time.wallMs) : found.expiresMs;
+    const rewritten = { sequenceNumber, value, expiresMs, isOnMajority: true };
+    yield* requests.store(location, rewritten, settings);
+    return rewritten;
+  }
+
+  private *compareAll(): Steps<void> {
+    const failures = new FailureStreak(
+      this.options.time,
+      'Resolving in-doubt map writes after a crash',
+    );
+    for (let retryCount = 0; ; retryCount++) {
+      const { size } = this.partitions;
+      const cause = yield* this.compare(this.partitions, (equal) => this.partitions.delete(equal));
+      if (this.isClosed) return;
+      if (this.partitions.size < size) {
+        failures.reset();
+        this.options.onResolved();
+      }
+      if (cause === null) return;
+      const problem = `Map reads are slower, because the replicas of ${this.partitions.size} partitions have not been compared yet: ${problemOf(cause)}`;
+      failures.add(
+        new RingletError('RINGLET_UNAVAILABLE', problem, { cause, advice: adviceOf(cause) }),
+      );
+      yield* sleep(this.options.time, backoffMs(BACKOFF, retryCount), true);
+    }
+  }
+
+  /**
+   * Runs anti-entropy, and reports each partition whose replicas are then equal. A record that is
+   * corrupt on every replica is ignored, because it cannot resurrect a write and reading it fails.
+   * @returns the reason why a comparison was incomplete, or `null` if none was
+   */
+  *compare(
+    partitions: Iterable<PartitionId>,
+    onEqual: (partition: PartitionId) => void,
+  ): Steps<RingletError | null> {
+    const { owners } = this.options.client.ring;
+    const queue = new RepairQueue(partitions, (partition) => owners[partition] as ActorAddress);
+    let cause: RingletError | null = null;
+    for (const group of queue.groups) {
+      if (this.isClosed) break;
+      const result = yield* this.repair(group);
+      const outcomes = result instanceof RingletError ? [] : result.outcomes;
+      let failed: PartitionId | null = null;
+      for (const [partition, outcome] of queue.settle(group, outcomes)) {
+        if (outcome === 'done' || outcome === 'damaged') onEqual(partition);
+        else failed ??= partition;
+      }
+      if (failed !== null) cause = yield* this.explain(failed, result);
+    }
+    return cause;
+  }
+
+  private repair(partitions: readonly PartitionId[]): Steps<ClientRepairResult | RingletError> {
+    const { client, replication } = this.options;
+    const timeoutMs = Math.min(REQUEST_TIMEOUT_MS_MAX, COMPARISON_TIMEOUT_MS * partitions.length);
+    const request = {
+      partitions,
+      replicationFactor: replication.n,
+      prefix: '',
+      isThorough: false,
+      timeoutMs,
+      signal: null,
+    };
+    return wait((onDone) => client.startRepair(request, onDone, onDone));
+  }
+
+  /** Returns the reason for a partition's incomplete comparison. */
+  private *explain(
+    partition: PartitionId,
+    result: ClientRepairResult | RingletError,
+  ): Steps<RingletError> {
+    const { client, replication, requests, settings } = this.options;
+    // The comparison may have failed because the client asked a node that no longer stores the
+    // partition. Reading any key of the partition updates the client's view of the ring.
+    const location = { partition, recordKey: INTENT_PREFIX as RecordKey };
+    yield* wait<void>((onDone) =>
+      run(
+        requests.read(location, settings()),
+        () => onDone(),
+        () => onDone(),
+      ),
+    );
+    if (result instanceof RingletError) return result;
+    const health = client.replicaHealthOf(partition, replication.n);
+    const [problem, advice] = OBSTACLES[result.status === 'overloaded' ? result.status : health];
+    return new RingletError('RINGLET_UNAVAILABLE', problem, { advice });
+  }
+}

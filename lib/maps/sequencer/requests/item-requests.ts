@@ -1,0 +1,303 @@
+/**
+ * The quorum reads and writes of single items that the sequencer sends to the nodes, including
+ * retries. Only the caller that holds a key's lock may write its item.
+ *
+ * Invariants:
+ *
+ * 1. Writes are idempotent, because the sequence number identifies a repeated write.
+ * 2. A write that fails with a definite error is not stored, and never will be.
+ */
+
+import { countRequest } from '../../../client/bucket/scan.ts';
+import type {
+  Client,
+  ClientPutResult,
+  GetResult,
+  RequestSettings,
+  ScanResult,
+} from '../../../client/client.ts';
+import type { SequencedWrite } from '../../../client/request.ts';
+import { keyAfter } from '../../../core/base/address.ts';
+import { type Backoff, backoffMs } from '../../../core/base/backoff.ts';
+import { ALL_REPLICAS, type Quorum } from '../../../core/base/quorum-size.ts';
+import { type Begin, run, type Steps, sleep, wait } from '../../../core/base/steps.ts';
+import type { StepTime } from '../../../core/base/time.ts';
+import { isTransient } from '../../../core/base/transient.ts';
+import { encodeSequencedRecord } from '../../../core/clock/sequenced-record.ts';
+import { counterOf, EMPTY_VECTOR, SEQUENCER } from '../../../core/clock/version-vector.ts';
+import { isRingletError, type RingletError } from '../../../core/errors.ts';
+import { preferenceList } from '../../../core/ring/preference-lists.ts';
+import {
+  type FoundItem,
+  findItem,
+  type ItemLocation,
+  type ItemWrite,
+} from '../../contract/format/item.ts';
+import { EntryWindow } from './entry-window.ts';
+
+/** The settings of an operation that consists of several requests with one deadline. */
+export interface TimedSettings extends RequestSettings {
+  readonly caller: string;
+  /** The deadline of the entire operation, on the monotonic clock. Only `EntryWindow` extends it. */
+  endMs: number;
+}
+
+/** The backoff between retries of a failed write. */
+const BACKOFF: Backoff = { firstMs: 2, maxMs: 250 };
+
+/** A write gives up after this many retries if replica nodes reject it for lack of space. */
+const FULL_DISK_RETRY_COUNT = 4;
+
+/** The disk counts as full for this long after such a write. */
+const FULL_DISK_MS = 2000;
+
+export class ItemRequests {
+  private readonly client: Pick<Client, 'startGet' | 'startPut' | 'startScan' | 'ring'>;
+  private readonly time: StepTime;
+  readonly entryWindow: EntryWindow;
+  private diskFullMs = Number.NEGATIVE_INFINITY;
+
+  constructor(client: ItemRequests['client'], time: StepTime) {
+    this.client = client;
+    this.time = time;
+    this.entryWindow = new EntryWindow(time);
+  }
+
+  /** True if a write has recently failed because of a full disk, whatever its error code was. */
+  get isDiskFull(): boolean {
+    return this.time.nowMs < this.diskFullMs + FULL_DISK_MS;
+  }
+
+  /** Returns true if an operation that had to write may have failed because of a full disk. */
+  isOfFullDisk(error: unknown): boolean {
+    return isRingletError(error, 'RINGLET_DISK_FULL') || (this.isDiskFull && isTransient(error));
+  }
+
+  /** Reads an item from R replicas. */
+  *read(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
+    const found = (yield this.get(location, settings)) as GetResult;
+    return findItem(found.record, found.isAgreed);
+  }
+
+  /**
+   * Reads an item from all replica nodes. By default, it skips nodes that are excluded from quorums
+   * after a disk failure, because the others also have their acknowledged writes.
+   */
+  *readAllReplicas(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
+    return yield* this.readReplicas(location, ALL_REPLICAS, settings);
+  }
+
+  /** Reads an item from `count` replica nodes. */
+  *readReplicas(location: ItemLocation, count: Quorum, settings: TimedSettings): Steps<FoundItem> {
+    const replication = { ...settings.replication, r: count };
+    const { record, isAgreed } = yield* wait(this.get(location, { ...settings, replication }));
+    return findItem(record, isAgreed);
+  }
+
+  /**
+   * Reads an item from each replica node separately. A result is `null` if that node has lost data
+   * or had to consult another one.
+   */
+  *readEachReplica(location: ItemLocation, settings: TimedSettings): Steps<(ItemWrite | null)[]> {
+    const { ring } = this.client;
+    const replication = { ...settings.replication, r: 1, pr: 0 };
+    const owners = preferenceList(ring, location.partition, replication.n);
+    const writes: (ItemWrite | null)[] = [];
+    for (const { id, address } of ring.members.filter((one) => owners.includes(one.address))) {
+      const found = yield* wait(
+        this.get(location, { ...settings, replication, coordinatorId: id }),
+      );
+      const isOwn = found.isAgreed && found.replicaCount === 1 && found.preferred === address;
+      writes.push(isOwn ? findItem(found.record, false) : null);
+    }
+    return writes;
+  }
+
+  /** Returns true if R replicas agree that an item exists. None of them reads its value. */
+  *existsOnMajority(
+    { partition, recordKey }: ItemLocation,
+    settings: TimedSettings,
+  ): Steps<boolean> {
+    const slice = {
+      partitions: [partition],
+      from: recordKey,
+      to: keyAfter(recordKey),
+      countMax: 1,
+    };
+    const wanted = countRequest(slice, this.time.wallMs);
+    const { count } = yield* wait<ScanResult>((onDone, onFailed) =>
+      this.client.startScan(wanted, this.remaining(settings), onDone, onFailed),
+    );
+    return count === 1;
+  }
+
+  private get({ partition, recordKey }: ItemLocation, settings: TimedSettings): Begin<GetResult> {
+    const own = this.remaining(settings);
+    return (onDone, onFailed) =>
+      this.client.startGet(partition, recordKey, 'quorum', own, onDone, onFailed);
+  }
+
+  /**
+   * Writes the result of a read back to a majority of the replicas, unless it is already there, so
+   * that every later read sees it or a newer write.
+   */
+  *writeBack(location: ItemLocation, found: FoundItem, settings: TimedSettings): Steps<void> {
+    const isNothing = found.sequenceNumber === 0;
+    if (found.isOnMajority || isNothing) return;
+    try {
+      yield* this.store(location, found, settings);
+    } catch (error) {
+      if (!this.isOfFullDisk(error)) throw error;
+      // A replica that the read did not ask may complete the majority.
+      const all = yield* this.readAllReplicas(location, settings);
+      if (!all.isOnMajority || all.sequenceNumber !== found.sequenceNumber) throw error;
+    }
+  }
+
+  /**
+   * Ensures that a majority stores this write or a newer one. Unlike {@link store}, it fails if the
+   * record is corrupt, because that record may have held a newer write.
+   */
+  *ensureStored(location: ItemLocation, write: ItemWrite, settings: TimedSettings): Steps<void> {
+    const found = yield* this.read(location, settings);
+    if (found.sequenceNumber >= write.sequenceNumber)
+      yield* this.writeBack(location, found, settings);
+    else yield* this.store(location, write, settings);
+  }
+
+  /**
+   * Writes an item to a majority of its replicas, each of which keeps it unless it has a newer write.
+   * If the outcome is unknown, the write is retried with backoff until the deadline. A definite
+   * failure is not retried, and a full disk ends the retries early.
+   *
+   * @returns The write's sequence number, or a higher one if the nodes reported a newer write.
+   */
+  *store(location: ItemLocation, write: ItemWrite, settings: TimedSettings): Steps<number> {
+    const sent = encodeWrite(write, settings);
+    try {
+      // Every write takes this path, so it yields directly instead of creating a `wait` coroutine.
+      return newestNumberOf(
+        sent,
+        (yield this.attempt(location, sent, settings)) as ClientPutResult,
+      );
+    } catch (error) {
+      return yield* this.retry(location, sent, settings, error);
+    }
+  }
+
+  /**
+   * Works like {@link store} for any number of index entries that get the same write.
+   *
+   * @throws The first error, once all started writes have settled.
+   */
+  *storeAll(
+    locations: readonly ItemLocation[],
+    write: ItemWrite,
+    settings: TimedSettings,
+  ): Steps<void> {
+    if (locations.length === 0) return;
+    const sent = encodeWrite(write, settings);
+    yield* this.entryWindow.write(locations, settings, (group) =>
+      wait(this.putAll(group, () => sent, settings)),
+    );
+  }
+
+  /** Works like {@link store} for several concurrent writes, and throws once all have settled. */
+  *storeEach(
+    writes: readonly { readonly location: ItemLocation; readonly write: ItemWrite }[],
+    settings: TimedSettings,
+  ): Steps<void> {
+    if (writes.length === 0) return;
+    const locations = writes.map(({ location }) => location);
+    const sent = writes.map(({ write }) => encodeWrite(write, settings));
+    yield this.putAll(locations, (index) => sent[index]!, settings);
+  }
+
+  /** Sends one or more writes, and starts a coroutine only for a key that needs a retry. */
+  private putAll(
+    locations: readonly ItemLocation[],
+    writeAt: (index: number) => SequencedWrite,
+    settings: TimedSettings,
+  ): Begin<unknown> {
+    const own = this.remaining(settings);
+    return (onDone, onFailed) => {
+      let leftCount = locations.length;
+      let failure: { readonly error: unknown } | null = null;
+      const end = (): void => {
+        if (--leftCount > 0) return;
+        if (failure === null) onDone(undefined);
+        else onFailed(failure.error);
+      };
+      for (let index = 0; index < locations.length; index++) {
+        const location = locations[index]!;
+        const sent = writeAt(index);
+        this.client.startPut(location.partition, location.recordKey, sent, own, end, (first) =>
+          run(this.retry(location, sent, settings, first), end, (error) => {
+            failure ??= { error };
+            end();
+          }),
+        );
+      }
+    };
+  }
+
+  private attempt(
+    { partition, recordKey }: ItemLocation,
+    sent: SequencedWrite,
+    settings: TimedSettings,
+  ): Begin<ClientPutResult> {
+    return (onDone, onFailed) =>
+      this.client.startPut(partition, recordKey, sent, this.remaining(settings), onDone, onFailed);
+  }
+
+  /** Continues a write whose first attempt has failed. */
+  private *retry(
+    location: ItemLocation,
+    sent: SequencedWrite,
+    settings: TimedSettings,
+    firstError: unknown,
+  ): Steps<number> {
+    let reason: RingletError | null = null;
+    let error = firstError;
+    for (let retryCount = 0; ; retryCount++) {
+      if (!isRingletError(error)) throw error;
+      // Once an attempt may have been stored, a later definite error must not replace its
+      // indefinite one.
+      reason ??= error;
+      const staysFull =
+        isRingletError(error.cause, 'RINGLET_DISK_FULL') &&
+        (this.isDiskFull || retryCount >= FULL_DISK_RETRY_COUNT);
+      if (error.code === 'RINGLET_DISK_FULL' || staysFull) {
+        this.diskFullMs = this.time.nowMs;
+        throw reason;
+      }
+      const delayMs = backoffMs(BACKOFF, retryCount);
+      const mayRetry = !reason.definite && isTransient(error) && !settings.signal?.aborted;
+      if (!mayRetry || this.time.nowMs + delayMs >= settings.endMs) throw reason;
+      yield* sleep(this.time, delayMs);
+      try {
+        return newestNumberOf(sent, yield* wait(this.attempt(location, sent, settings)));
+      } catch (next) {
+        error = next;
+      }
+    }
+  }
+
+  /** Returns the settings for the next request, with the time until the deadline as its timeout. */
+  remaining(settings: TimedSettings): RequestSettings {
+    const leftMs = settings.endMs - this.time.nowMs;
+    // If less than a millisecond of the timeout has elapsed, the settings are reused to avoid a
+    // copy.
+    if (leftMs > settings.timeoutMs - 1) return settings;
+    return { ...settings, timeoutMs: Math.max(1, leftMs) };
+  }
+}
+
+function encodeWrite(write: ItemWrite, { replication }: TimedSettings): SequencedWrite {
+  const { sequenceNumber } = write;
+  return { record: encodeSequencedRecord(write, replication.n), sequenceNumber };
+}
+
+function newestNumberOf({ sequenceNumber }: SequencedWrite, { context }: ClientPutResult): number {
+  return Math.max(sequenceNumber, counterOf(context ?? EMPTY_VECTOR, SEQUENCER));
+}

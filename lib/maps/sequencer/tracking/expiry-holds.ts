@@ -1,0 +1,264 @@
+/**
+ * Gives expiry its place in the serial order. An expiry acts like a delete that follows every change which has
+ * seen the item as live. Such a change therefore *holds* the expiry until it has committed, and a read that
+ * would see the item as expired waits for it. A hold costs readers nothing until one of its items expires.
+ *
+ * Invariants:
+ *
+ * 1. A hold is added at a time when its items are live, so no reader can have seen them as expired.
+ * 2. A transaction that has not been validated delays nobody indefinitely. A reader revokes its hold before it
+ *    would time out, and a change that has locks does so at once. The transaction then runs again.
+ */
+
+import type { RequestSettings } from '../../../client/request.ts';
+import { TIMEOUT_ADVICE } from '../../../client/request-errors.ts';
+import { addAbortListener, removeAbortListener } from '../../../core/base/abort-listeners.ts';
+import {
+  indexPrefix,
+  isIndexKey,
+  keyAfter,
+  type RecordKey,
+  splitRecordKey,
+} from '../../../core/base/address.ts';
+import { type Steps, Task, wait } from '../../../core/base/steps.ts';
+import type { StepTime } from '../../../core/base/time.ts';
+import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
+import { checkAborted, RingletError } from '../../../core/errors.ts';
+import { type ItemValue, type ItemWrite, itemAt } from '../../contract/format/item.ts';
+import type { KeyRange } from '../../contract/format/key-ranges.ts';
+import { rangeOfKey } from '../../contract/format/range-set.ts';
+import { BEGUN, ENDED } from '../../contract/format/stamp-counters.ts';
+import { conflictError } from '../../contract/store/isolation-errors.ts';
+import type { WriteStamps } from './write-stamps.ts';
+import type { Commit, WriteTracker } from './write-tracker.ts';
+
+export interface ExpiryHold {
+  /** The items or index entries whose expiry is held. */
+  readonly ranges: readonly KeyRange[];
+  /** None of the held items expires before this Unix time. */
+  readonly fromMs: number;
+  /** The session of the holder, or 0 for a change that has locked the items. */
+  readonly owner: number;
+  state: 'revocable' | 'firm' | 'in-doubt' | 'ended';
+  /** Run when the hold ends or is in doubt. */
+  readonly waiters: (() => void)[];
+}
+
+/** A staged change, whose commit continues if its caller gives up. */
+interface HoldingChange {
+  readonly isRunning: boolean;
+  readonly commit: Commit | null;
+  onSettled(resume: () => void): void;
+}
+
+interface ExpiryHoldsOptions {
+  readonly time: StepTime;
+  readonly tracker: WriteTracker;
+  /** True if an item may have several entries in an index. */
+  readonly isMultiValued: (map: string, id: number) => boolean;
+}
+
+/** A reader revokes a hold after this fraction of its timeout. */
+const PATIENCE_FRACTION = 0.75;
+const NO_HOLDS: readonly ExpiryHold[] = [];
+
+export class ExpiryHolds {
+  /** Tells other threads about the holds, once there are any such threads. */
+  stamps: WriteStamps | null = null;
+  /** The number of callers that are waiting in {@link pass}. */
+  waitingCount = 0;
+  private readonly options: ExpiryHoldsOptions;
+  /** Each hold has the stamps that have counted it. */
+  private readonly holds = new Map<ExpiryHold, WriteStamps | null>();
+  /** The holds of single items by their keys, and all others under `null`. */
+  private readonly byKey = new Map<RecordKey | null, Set<ExpiryHold>>();
+  /** No hold is due before this time. */
+  private dueMs = NO_EXPIRY;
+
+  constructor(options: ExpiryHoldsOptions) {
+    this.options = options;
+  }
+
+  add(ranges: readonly KeyRange[], fromMs: number, owner: number): ExpiryHold {
+    const hold: ExpiryHold = {
+      ranges,
+      fromMs,
+      owner,
+      state: owner === 0 ? 'firm' : 'revocable',
+      waiters: [],
+    };
+    this.holds.set(hold, this.stamps);
+    for (const key of ranges.map(itemKeyOf))
+      this.byKey.set(key, (this.byKey.get(key) ?? new Set()).add(hold));
+    this.stamps?.countHold(ranges, BEGUN);
+    this.dueMs = Math.min(this.dueMs, fromMs);
+    return hold;
+  }
+
+  /** Holds a locked item that a change has seen at a time, if it is live then and has an expiry. */
+  addLocked(key: RecordKey, { value, expiresMs }: ItemValue, seenMs: number): ExpiryHold | null {
+    return value === null || expiresMs === NO_EXPIRY || expiresMs <= seenMs
+      ? null
+      : this.add([rangeOfKey(key)], expiresMs, 0);
+  }
+
+  release(hold: ExpiryHold): void {
+    this.holds.get(hold)?.countHold(hold.ranges, ENDED);
+    this.holds.delete(hold);
+    for (const key of hold.ranges.map(itemKeyOf)) {
+      const others = this.byKey.get(key);
+      if (others?.delete(hold) && others.size === 0) this.byKey.delete(key);
+    }
+    hold.state = 'ended';
+    for (const wake of hold.waiters.splice(0)) wake();
+  }
+
+  /** Lets others pass the hold of a change that has been withdrawn, because it may now have to wait for them. */
+  loosen(hold: ExpiryHold): void {
+    if (hold.owner === 0) this.release(hold);
+    if (hold.state === 'firm') hold.state = 'revocable';
+    for (const wake of hold.waiters.splice(0)) wake();
+  }
+
+  /** Undoes {@link loosen} for a transaction. It conflicts if its hold has been revoked meanwhile. */
+  tighten(hold: ExpiryHold): void {
+    if (hold.state === 'ended') throw conflictError();
+    hold.state = 'firm';
+  }
+
+  /** Releases the holds of a change that has ended. If its write is in doubt, they last until that is completed. */
+  releaseAfter(holds: readonly ExpiryHold[], change: HoldingChange | undefined): void {
+    if (change?.isRunning === true) return change.onSettled(() => this.releaseAfter(holds, change));
+    for (const hold of holds) {
+      if (change?.commit?.state !== 'in-doubt') this.release(hold);
+      else {
+        hold.state = 'in-doubt';
+        this.options.tracker.afterEnd(change.commit, () => this.release(hold));
+        for (const wake of hold.waiters.splice(0)) wake();
+      }
+    }
+  }
+
+  get isAnyDue(): boolean {
+    if (this.holds.size === 0) return false;
+    const { wallMs } = this.options.time;
+    if (wallMs < this.dueMs) return false;
+    let firstMs = NO_EXPIRY;
+    for (const { fromMs } of this.holds.keys()) {
+      if (fromMs <= wallMs) return true;
+      firstMs = Math.min(firstMs, fromMs);
+    }
+    this.dueMs = firstMs;
+    return false;
+  }
+
+  /**
+   * Returns the holds whose items may have expired, except those of one session.
+   *
+   * @param keys The only items that concern the caller.
+   */
+  due(own?: number, keys?: readonly RecordKey[]): readonly ExpiryHold[] {
+    if (!this.isAnyDue) return NO_HOLDS;
+    const { wallMs } = this.options.time;
+    const candidates =
+      keys === undefined
+        ? [...this.holds.keys()]
+        : [null, ...keys].flatMap((key) => [...(this.byKey.get(key) ?? NO_HOLDS)]);
+    return candidates.filter(({ fromMs, owner }) => fromMs <= wallMs && owner !== own);
+  }
+
+  /** True if a range may contain one of a hold's items, or an index entry of one. */
+  overlaps(hold: ExpiryHold, { from, to }: KeyRange): boolean {
+    const { name } = splitRecordKey(from);
+    const id = indexIdOf(from);
+    return hold.ranges.some((held) => {
+      if (splitRecordKey(held.from).name !== name) return false;
+      const isComparable =
+        indexIdOf(held.from) === id && (id === 0 || !this.options.isMultiValued(name, id));
+      return !isComparable || (held.from < to && from < held.to);
+    });
+  }
+
+  /** True if an item is absent because of an expiry that may be held. */
+  hides(hold: ExpiryHold, key: RecordKey, { value, expiresMs }: ItemValue): boolean {
+    return value === null && expiresMs >= hold.fromMs && this.overlaps(hold, rangeOfKey(key));
+  }
+
+  /**
+   * Waits until no expiry is held in some ranges. For `null`, it waits for all holds that are not in doubt.
+   *
+   * @throws {RingletError} Always definite.
+   */
+  pass(ranges: readonly KeyRange[] | null, settings: RequestSettings): Steps<void> {
+    const isAwaited = (hold: ExpiryHold) =>
+      ranges?.some((range) => this.overlaps(hold, range)) ?? hold.state !== 'in-doubt';
+    const keys = ranges?.every(itemKeyOf) ? ranges.map(({ from }) => from) : undefined;
+    return this.awaitEach(
+      () => this.due(settings.enclosing, keys).find(isAwaited),
+      PATIENCE_FRACTION,
+      settings,
+    );
+  }
+
+  /** Works like {@link pass} for the items that a change has locked and read. */
+  passLocked(
+    keys: readonly RecordKey[],
+    found: readonly (ItemWrite | null)[],
+    settings: RequestSettings,
+  ): Steps<void> {
+    const isAwaited = (hold: ExpiryHold) =>
+      found.some(
+        (item, at) =>
+          item?.value && this.hides(hold, keys[at]!, itemAt(item, this.options.time.wallMs)),
+      );
+    return this.awaitEach(
+      () => this.due(settings.snapshot ?? settings.enclosing, keys).find(isAwaited),
+      0,
+      settings,
+    );
+  }
+
+  private *awaitEach(
+    nextHold: () => ExpiryHold | undefined,
+    patience: number,
+    { timeoutMs, signal }: RequestSettings,
+  ): Steps<void> {
+    const { time } = this.options;
+    const startMs = time.nowMs;
+    for (;;) {
+      const hold = nextHold();
+      if (hold === undefined) return;
+      checkAborted('Map request', signal);
+      const leftMs = startMs + (hold.state === 'revocable' ? patience : 1) * timeoutMs - time.nowMs;
+      if (leftMs > 0) {
+        const task = new Task(wait<void>((onDone) => hold.waiters.push(onDone)));
+        const wake = () => task.wake();
+        addAbortListener(signal, wake);
+        this.waitingCount++;
+        yield* task.waitAtMost(time, leftMs);
+        this.waitingCount--;
+        removeAbortListener(signal, wake);
+      } else if (hold.state === 'revocable') this.release(hold);
+      else {
+        const problem =
+          'The request timed out waiting for a write that depends on an item which has just expired';
+        throw new RingletError('RINGLET_TIMEOUT', problem, {
+          definite: true,
+          advice: TIMEOUT_ADVICE,
+        });
+      }
+    }
+  }
+}
+
+/** Returns the key of a range that holds a single item. */
+function itemKeyOf({ from, to }: KeyRange): RecordKey | null {
+  return to === keyAfter(from) && !isIndexKey(from) ? from : null;
+}
+
+/** Returns the ID of an entry's index, or 0 for an item. */
+function indexIdOf(key: RecordKey): number {
+  if (!isIndexKey(key)) return 0;
+  const end = indexPrefix(splitRecordKey(key).name, 1).length;
+  return (key.charCodeAt(end - 2) << 8) | key.charCodeAt(end - 1);
+}

@@ -1,0 +1,23 @@
+/** Waits for pending commits. */
+
+import { type Steps, Task, wait } from '../../../core/base/steps.ts';
+import type { StepTiming } from '../../../core/base/time.ts';
+import type { Commit, WriteTracker } from './write-tracker.ts';
+
+/** Waits until commits have ended, but not beyond a monotonic time. Returns true if all have ended. */
+export function* awaitCommits(
+  tracker: WriteTracker,
+  time: StepTiming,
+  commits: readonly Commit[],
+  endMs: number,
+): Steps<boolean> {
+  for (const commit of commits) {
+    if (!tracker.pendingCommits.has(commit)) continue;
+    if (time.nowMs >= endMs) return false;
+    const task = new Task(wait<void>((onDone) => tracker.afterEnd(commit, onDone)));
+    yield* task.waitAtMost(time, endMs - time.nowMs);
+
+    if (!task.isDone) return false;
+  }
+  return true;
+}

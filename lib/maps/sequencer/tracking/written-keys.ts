@@ -1,0 +1,84 @@
+/**
+ * Finds the keys of a range whose writes overlap a scan. It must be created before the scan starts,
+ * and closed afterward.
+ *
+ * Invariant: if a key is unchanged, no write of it has been in flight or in doubt since this object was
+ * created. The scan's majority has then returned the key's newest write.
+ */
+import { isIndexKey, keyAfter, type RecordKey } from '../../../core/base/address.ts';
+import type { FoundItem, Item, ItemLocation } from '../../contract/format/item.ts';
+import { isInRange, type KeyRange } from '../../contract/format/key-ranges.ts';
+import type { ScannedItem } from '../../contract/store/item-change.ts';
+import type { HistoryReader, WriteHistory } from './write-history.ts';
+import type { WriteTracker } from './write-tracker.ts';
+
+export class WrittenKeys {
+  private readonly history: WriteHistory;
+  private readonly range: { from: RecordKey; readonly to: RecordKey };
+  private readonly reader: HistoryReader;
+  /** The entries that were still being removed after their commits when the scan began. */
+  private readonly obsolete: ItemLocation[] = [];
+  /** The tracker's count of losses when the scan began, or -1 once this object is closed. */
+  private lossCount: number;
+
+  constructor(history: WriteHistory, { from, to }: KeyRange) {
+    const { tracker } = history;
+    tracker.checkLosses();
+    this.history = history;
+    this.range = { from, to };
+    this.reader = history.open(this.range, 'keys');
+    this.lossCount = tracker.lossCount;
+    if (!isIndexKey(from)) return;
+    for (const { entry, state } of tracker.pendingEntries.between(from, to))
+      if (state === 'committed') this.obsolete.push(entry);
+  }
+
+  /** False after a loss, and once this object is closed. */
+  private get isComplete(): boolean {
+    const { history } = this;
+    history.tracker.checkLosses();
+    return (
+      this.lossCount === history.tracker.lossCount && !history.isLost(this.reader, this.range.from)
+    );
+  }
+
+  /** Returns the written keys in a part of the range, or `null` if they are unknown. */
+  locationsIn(part: KeyRange): ReadonlyMap<RecordKey, ItemLocation> | null {
+    if (!this.isComplete) return null;
+    const changed = this.history.changesIn(this.reader, part).map(([first]) => first!.location);
+    const obsolete = this.obsolete.filter(({ recordKey }) => isInRange(part, recordKey));
+    return new Map([...changed, ...obsolete].map((location) => [location.recordKey, location]));
+  }
+
+  /**
+   * Returns the item of an ascending scan if it is still current, or `null` if it must be read again.
+   * The caller must hold its lock. The keys up to this one are no longer tracked.
+   *
+   * @param tracker The caller's tracker, which belongs to another sequencer after a failover.
+   */
+  confirm(tracker: WriteTracker, key: RecordKey, item: Item): FoundItem | null {
+    const { ticket, value, expiresMs } = item;
+    if (tracker !== this.history.tracker || !this.isComplete || key < this.range.from) return null;
+    this.range.from = keyAfter(key);
+    // A scan omits an expired value, which still has index entries.
+    if (this.history.changesOf(this.reader, key).length > 0 || value === null) return null;
+    if (tracker.mayBeCollected(expiresMs)) return null;
+    return { sequenceNumber: ticket, value, expiresMs, isOnMajority: false };
+  }
+
+  close(): void {
+    this.history.close(this.reader);
+    this.lossCount = -1;
+  }
+}
+
+/** Works like {@link WrittenKeys.confirm} for an item that may not have been scanned. */
+export function confirmScanned(
+  tracker: WriteTracker,
+  key: RecordKey,
+  scanned: ScannedItem | undefined,
+): FoundItem | null {
+  return scanned?.written instanceof WrittenKeys
+    ? scanned.written.confirm(tracker, key, scanned.item)
+    : null;
+}

@@ -1,0 +1,395 @@
+/**
+ * Implements `map.watch()` for a cluster. It subscribes each watch to the sequencer's change feed,
+ * runs its initial scan, and deletes watched items when they expire, so that the expiry is reported
+ * as a change.
+ *
+ * Expiry times come from a keys-only scan. Watches of the same range share that scan, and it is
+ * skipped for ranges that are known to have no expiring items.
+ */
+
+import {
+  allKeys,
+  type Scan,
+  type ScanEnvironment,
+  scanRecords,
+} from '../../../client/bucket/scan.ts';
+import type { RequestSettings } from '../../../client/client.ts';
+import { closedError } from '../../../client/request-errors.ts';
+import { type PartitionId, type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
+import { FailureStreak } from '../../../core/base/failure-streak.ts';
+import { run } from '../../../core/base/steps.ts';
+import type { HostTime } from '../../../core/base/time.ts';
+import { decodeVersionSet, expiryOf, NO_EXPIRY } from '../../../core/clock/version-set.ts';
+import type { Limits } from '../../../core/config/limits.ts';
+import type { Ring } from '../../../core/ring/ring.ts';
+import type { ItemLocation } from '../../contract/format/item.ts';
+import { findItem, type Item, itemAt } from '../../contract/format/item.ts';
+import { isInRange } from '../../contract/format/key-ranges.ts';
+import { scanItems } from '../../contract/reads/item-scan.ts';
+import { rescanUntilSettled } from '../../contract/reads/rescan-until-settled.ts';
+import { ChangeQueue } from '../../contract/store/change-queue.ts';
+import type {
+  ChangeListener,
+  ChangeSource,
+  StoredChange,
+  WatchRequest,
+} from '../../contract/store/change-source.ts';
+import { ExpiryQueue } from '../../contract/store/expiry-queue.ts';
+import type { ItemAccess } from '../../contract/store/item-access.ts';
+import type { Sequencer } from '../sequencer.ts';
+import type { Commit } from '../tracking/write-tracker.ts';
+import { ItemWatch } from './item-watch.ts';
+
+interface WatchesEnvironment {
+  readonly client: ScanEnvironment['client'];
+  readonly ring: Ring;
+  /** `watchExpiryCountMax` lets tests lower the capacity of the {@link ExpiryQueue}. */
+  readonly limits: Pick<Limits, 'watchBytesMax'> & { readonly watchExpiryCountMax?: number };
+  readonly time: HostTime;
+}
+
+/**
+ * The keys from `from` (inclusive) to `to` (exclusive), in one partition or, if that is `null`, in
+ * all.
+ */
+interface Range {
+  readonly from: RecordKey;
+  readonly to: RecordKey;
+  readonly partition: PartitionId | null;
+}
+
+interface OpenWatch extends ChangeListener, Range {
+  readonly request: WatchRequest;
+  readonly settings: RequestSettings;
+  readonly watch: ItemWatch;
+  readonly queue: ChangeQueue;
+  /** The Unix time at which the watch was opened. Earlier expirations are not reported. */
+  readonly sinceMs: number;
+  /**
+   * Resolves to `true` once the expiry times in the range are loaded, or to `false` if the watch
+   * closes first. It is `null` if loading has not started.
+   */
+  areExpiriesLoaded: Promise<boolean> | null;
+}
+
+/** The maximum number of ranges that are cached as having no expiring items. */
+const RANGE_COUNT_MAX = 64;
+/**
+ * The maximum number of maps that are remembered as having expiring values. Beyond this limit,
+ * every map is assumed to have such values.
+ */
+const EXPIRING_COUNT_MAX = 1024;
+
+/**
+ * The delay before a failed scan for expiry times, or a failed delete of an expired item, is
+ * retried.
+ */
+const RETRY_DELAY_MS = 1000;
+/** How long the initial scan pauses while the consumer's queue is too full. */
+const BACKPRESSURE_DELAY_MS = 5;
+
+/** An initial scan rereads the items that have changed after at most this many items. */
+const STEP_COUNT_MAX = 16_384;
+
+export class ItemWatches {
+  private readonly environment: WatchesEnvironment;
+  private readonly sequencer: Sequencer;
+  private readonly items: Pick<ItemAccess, 'ready' | 'read'>;
+  private readonly all = new Set<OpenWatch>();
+  private readonly expiries: ExpiryQueue;
+  private readonly expiryFailures: FailureStreak;
+  /**
+   * The key ranges in which no item expires. When a key is written with an expiry time, every range
+   * that contains the key is removed from this list. The same applies to `beingRead`, the ranges
+   * that are being scanned.
+   */
+  private rangesWithoutExpiry: readonly Range[] = [];
+  private beingRead: readonly Range[] = [];
+  /**
+   * The names of the maps to which this process has written expiring values, or `null` if there are
+   * too many.
+   */
+  private expiring: Set<string> | null = new Set();
+
+  constructor(environment: WatchesEnvironment, sequencer: Sequencer, items: ItemWatches['items']) {
+    this.environment = environment;
+    this.sequencer = sequencer;
+    this.items = items;
+    const { time } = environment;
+    this.expiryFailures = new FailureStreak(time, 'Deleting the expired items of a watch');
+    this.expiries = new ExpiryQueue({
+      time,
+      countMax: environment.limits.watchExpiryCountMax,
+      onDue: (location) => this.expire(location),
+      onReloadNeeded: () => {
+        for (const open of this.all) open.areExpiriesLoaded = null;
+        for (const open of this.all) open.areExpiriesLoaded = this.loadExpiries(open);
+      },
+    });
+    const { from, to } = allKeys.maps;
+    sequencer.tracker.add({ from, to, onCommit: (commit) => this.noteExpiringWrites(commit) });
+  }
+
+  private noteExpiringWrites({ changes }: Commit): void {
+    for (const { location, write } of changes) {
+      if (write.value === null || write.expiresMs === NO_EXPIRY) continue;
+      const key = location.recordKey;
+      this.expiring?.add(splitRecordKey(key).name);
+      if (this.expiring !== null && this.expiring.size > EXPIRING_COUNT_MAX) this.expiring = null;
+      if (this.rangesWithoutExpiry.length === 0 && this.beingRead.length === 0) continue;
+      const isElsewhere = (range: Range) => !isInRange(range, key);
+      this.rangesWithoutExpiry = this.rangesWithoutExpiry.filter(isElsewhere);
+      this.beingRead = this.beingRead.filter(isElsewhere);
+    }
+  }
+
+  get count(): number {
+    return this.all.size;
+  }
+
+  /** Opens a watch that reports all changes from now on. */
+  open(request: WatchRequest, settings: RequestSettings): ChangeSource {
+    const { limits, time } = this.environment;
+    const { from, to, partition, isInitial, isLatestOnly } = request;
+    const onEnd = () => this.remove(open);
+    const queue = new ChangeQueue({ bytesMax: limits.watchBytesMax, isLatestOnly, onEnd });
+    const watch = new ItemWatch(request, queue, !isInitial);
+    const onChange: OpenWatch['onChange'] = (change, location, isExpiry) => {
+      this.trackExpiry(location, change.item);
+      // An item that expired before the watch was opened may be discovered only now, and is not
+      // reported.
+      if (!isExpiry || change.item.expiresMs > sinceMs) watch.onChange(change, location);
+    };
+    const sinceMs = time.wallMs;
+    const range = { from, to, partition };
+    const own = { request, settings, watch, queue, sinceMs, areExpiriesLoaded: null };
+    const open: OpenWatch = { ...range, ...own, onChange, wantsBlindDeletes: true };
+    this.all.add(open);
+    this.sequencer.changes.add(open);
+    if (this.sequencer.isClosed) queue.close(closedError('watch'));
+    if (isInitial) void this.listUntilSettled(open);
+    else open.areExpiriesLoaded = this.loadExpiries(open);
+    return { take: () => queue.take(), close: () => queue.close(null) };
+  }
+
+  private remove(open: OpenWatch): void {
+    this.all.delete(open);
+    this.sequencer.changes.remove(open);
+    if (this.all.size === 0) this.expiries.clear();
+  }
+
+  /** Closes all watches when the cluster shuts down. */
+  close(): void {
+    for (const { queue } of this.all) queue.close(null);
+  }
+
+  // ------------------------------------------------- Listing the existing items for a new watch
+
+  /** Lists the existing items, and later those that in-doubt writes turn out to have created. */
+  private async listUntilSettled(open: OpenWatch): Promise<void> {
+    if (this.sequencer.isSettled) return this.list(open);
+    const { watch, queue, settings } = open;
+    watch.setTracking(true);
+    const rescanned = rescanUntilSettled({
+      time: this.environment.time,
+      activity: 'Scanning a watched map after a crash',
+      isSettled: () => this.items.ready(settings),
+      hasEnded: () => queue.hasEnded || !watch.isTracking,
+      scan: () => listed.then(() => this.listMissed(open)),
+    });
+    const listed = this.list(open);
+    await rescanned;
+    watch.setTracking(false);
+  }
+
+  private async listMissed(open: OpenWatch): Promise<void> {
+    const { watch, queue, settings } = open;
+    const records = scanRecords(this.environment, scanOf(open, true), settings);
+    for await (const { key: recordKey, partition } of records) {
+      if (queue.hasEnded) return;
+      if (!watch.mayHaveMissed(recordKey)) continue;
+      await this.reread({ partition, recordKey }, (item) => {
+        this.trackExpiry({ partition, recordKey }, item);
+        if (watch.mayHaveMissed(recordKey))
+          watch.show({ recordKey, item, before: null, isInitial: false });
+      });
+    }
+  }
+
+  /**
+   * Reads an item under its lock. When `onItem` is called, the item's next change may already hold
+   * the lock, but cannot have been applied yet.
+   */
+  private reread(location: ItemLocation, onItem: (item: Item) => void): Promise<void> {
+    return new Promise((onDone, onFailed) =>
+      run(this.sequencer.expire(location), (item) => onDone(onItem(item)), onFailed),
+    );
+  }
+
+  private async list(open: OpenWatch): Promise<void> {
+    const { watch, queue } = open;
+    try {
+      while (watch.unlisted < open.to && !queue.hasEnded) {
+        watch.beginStep();
+        for (const location of watch.endStep(await this.listStep(open))) {
+          await this.reread(location, (item) =>
+            watch.show(initialChange(location.recordKey, item)),
+          );
+        }
+        while (watch.unlisted < open.to && !queue.hasRoom && !queue.hasEnded)
+          await this.environment.time.sleep(BACKPRESSURE_DELAY_MS);
+      }
+    } catch (error) {
+      queue.close(error);
+    }
+  }
+
+  /** Lists the next items. Returns true if it has reached the end of the range. */
+  private async listStep(open: OpenWatch): Promise<boolean> {
+    const { settings, watch, queue, sinceMs } = open;
+    const scan = { ...scanOf(open, false), from: watch.unlisted };
+    // The scan lists every item that was live when the watch started. If such an item has expired
+    // since, its expiry is reported afterward as a change.
+    const time = { nowMs: 0, wallMs: sinceMs };
+    const environment = { ...this.environment, ...this.readerFor(open), time };
+    let count = 0;
+    for await (const { key, partition, record } of scanItems(environment, scan, settings)) {
+      const item = itemAt(findItem(record, true), sinceMs);
+      const location = { partition, recordKey: key };
+      this.trackExpiry(location, item);
+      if (item.value === null) continue;
+      count++;
+      watch.list(initialChange(key, item), location, this.sequencer.tracker.isPending(key));
+      while (!queue.hasRoom && !queue.hasEnded) {
+        if (watch.shouldEndStep) return false;
+        await this.environment.time.sleep(BACKPRESSURE_DELAY_MS);
+      }
+      if (queue.hasEnded || count === STEP_COUNT_MAX) return false;
+    }
+    return true;
+  }
+
+  /**
+   * Wraps the reads of a watch's initial scan. A response omits items whose delete
+   * is stored but not yet published to the change feed. Those items are marked for rereading,
+   * because the consumer would otherwise see the delete of an item that it never received.
+   */
+  private readerFor(open: OpenWatch) {
+    const { client } = this.environment;
+    const noteRemovals = () => {
+      for (const { items } of new Set(this.sequencer.tracker.pendingItems.values())) {
+        for (const { location, write } of items) {
+          const isWatched = open.partition === null || location.partition === open.partition;
+          if (write.expiresMs !== NO_EXPIRY && isWatched && isInRange(open, location.recordKey))
+            open.watch.mayMiss(location);
+        }
+      }
+    };
+    const noting: WatchesEnvironment['client'] = {
+      ring: client.ring,
+      get: (...request) => client.get(...request).finally(noteRemovals),
+      scan: (...request) => client.scan(...request).finally(noteRemovals),
+      startRange: (wanted, settings, onDone, onFailed) => {
+        if (client.startRange === undefined) return onDone(null);
+        const onPage: typeof onDone = (page) => {
+          noteRemovals();
+          onDone(page);
+        };
+        client.startRange(wanted, settings, onPage, onFailed);
+      },
+    };
+    const items: ItemWatches['items'] = {
+      ready: (settings) => this.items.ready(settings),
+      read: (...request) => this.items.read(...request).finally(noteRemovals),
+    };
+    // The change feed reports the writes of a transaction once they are applied.
+    return { client: noting, items: { ...items, unappliedWrites: async () => [] } };
+  }
+
+  // ---------------------------------------------------- Tracking and deleting expiring items
+
+  private trackExpiry(location: ItemLocation, { value, expiresMs }: Item): void {
+    this.expiries.schedule(location, value === null ? NO_EXPIRY : expiresMs);
+  }
+
+  /**
+   * Schedules the expiry times of a watch's items, including items that have expired since it was
+   * opened.
+   *
+   * @returns `false` if the watch closed first.
+   */
+  private async loadExpiries(open: OpenWatch): Promise<boolean> {
+    if (this.rangesWithoutExpiry.some((range) => covers(range, open))) return true;
+    // Another watch that covers this range may already have loaded the expiry times, and keeps them
+    // current. This watch waits only for loads that have already started. A load that starts later
+    // may be waiting for this one, which would deadlock.
+    const others = [...this.all].filter((other) => other !== open && covers(other, open));
+    for (const areKnown of others.map(({ areExpiriesLoaded }) => areExpiriesLoaded)) {
+      if (areKnown !== null && (await areKnown)) return true;
+    }
+    return this.scanExpiries(open);
+  }
+
+  private async scanExpiries(open: OpenWatch): Promise<boolean> {
+    const { settings, sinceMs, queue } = open;
+    const { time } = this.environment;
+    const failures = new FailureStreak(time, 'Reading the expiry times of watched items');
+    const environment = { ...this.environment, time: { nowMs: 0, wallMs: sinceMs } };
+    const { name } = splitRecordKey(open.from);
+    while (!queue.hasEnded) {
+      const range: Range = { from: open.from, to: open.to, partition: open.partition };
+      this.beingRead = [...this.beingRead, range];
+      let hasNoExpiry = true;
+      try {
+        await this.items.ready(settings);
+        if (this.sequencer.hasWrittenAll && this.expiring?.has(name) === false) return true;
+        const scan = scanOf(open, true);
+        for await (const { key, partition, record } of scanRecords(environment, scan, settings)) {
+          if (queue.hasEnded) return false;
+          const expiresMs = expiryOf(decodeVersionSet(record));
+          if (expiresMs === NO_EXPIRY) continue;
+          hasNoExpiry = false;
+          this.expiries.schedule({ partition, recordKey: key }, expiresMs);
+        }
+        if (hasNoExpiry && this.beingRead.includes(range)) {
+          this.rangesWithoutExpiry = [...this.rangesWithoutExpiry, range].slice(-RANGE_COUNT_MAX);
+        }
+        return true;
+      } catch (error) {
+        failures.add(error);
+        // The nodes are unavailable, so the scan is retried. An expired item could not be deleted
+        // now anyway.
+        await time.sleep(RETRY_DELAY_MS, true);
+      } finally {
+        this.beingRead = this.beingRead.filter((other) => other !== range);
+      }
+    }
+    return false;
+  }
+
+  private expire(location: ItemLocation): void {
+    const onDone = (item: Item) => {
+      this.expiryFailures.reset();
+      this.trackExpiry(location, item);
+    };
+    const onFailed = (error: unknown) => {
+      this.expiryFailures.add(error);
+      this.expiries.schedule(location, this.environment.time.wallMs + RETRY_DELAY_MS);
+    };
+    if (this.all.size > 0) run(this.sequencer.expire(location), onDone, onFailed);
+  }
+}
+
+function covers(range: Range, { from, to, partition }: Range): boolean {
+  const hasPartition = range.partition === null || range.partition === partition;
+  return hasPartition && range.from <= from && range.to >= to;
+}
+
+function scanOf({ from, to, partition: home }: OpenWatch, keysOnly: boolean): Scan {
+  const scan = { from, to, order: 'ascending', limit: Number.POSITIVE_INFINITY, keysOnly } as const;
+  return { ...scan, ...(home !== null && { home, isHomeOnly: true }) };
+}
+
+function initialChange(recordKey: RecordKey, item: Item): StoredChange {
+  return { recordKey, item, before: null, isInitial: true };
+}
