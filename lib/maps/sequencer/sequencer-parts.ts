@@ -116,8 +116,8 @@ export interface SequencerEnvironment {
   /** Lets the simulator count the writes that store several changes. */
   readonly onSharedCommit?: (itemCount: number) => void;
   readonly onStaged?: PipelineOptions['onStaged'];
-  /** Lets the simulator count the rare states of the caches. */
-  readonly probe?: Pick<Probe, 'sometimes'>;
+  /** Lets the simulator count rare states and force rare branches. It also enables the expensive assertions. */
+  readonly probe?: Probe | undefined;
 }
 
 export interface SequencerOptions extends SequencerEnvironment {
@@ -321,7 +321,7 @@ export function createSequencerParts(
     itemIndexes,
     tracker,
   });
-  const orderedReads = new OrderedReads({ work, requests, lockedReads });
+  const orderedReads = new OrderedReads({ time, holds, work, requests, lockedReads });
   const shared = {
     time,
     work,

@@ -70,6 +70,7 @@ import type { CachedReads } from './cache/cached-reads.ts';
 import type { IndexDefinitions } from './index/index-definitions.ts';
 import type { ItemIndexes } from './index/item-indexes.ts';
 import type { UnfinishedChanges } from './intents/unfinished-changes.ts';
+import { BlindWrites } from './isolation/blind-writes.ts';
 import { Snapshots } from './isolation/snapshots.ts';
 import type { Reservations } from './pipeline/reservations.ts';
 import type { LinearizableReads, ReadCaller } from './reads/linearizable-reads.ts';
@@ -107,6 +108,7 @@ export class Sequencer {
   /** Publishes each change to watches after it has taken effect. */
   readonly changes: ChangeFeed;
   readonly snapshots: Snapshots;
+  readonly blindWrites: BlindWrites;
   readonly history: WriteHistory;
   readonly holds: ExpiryHolds;
   readonly reservations: Reservations;
@@ -146,6 +148,15 @@ export class Sequencer {
     this.indexes = this.parts.indexes;
     this.itemIndexes = this.parts.itemIndexes;
     this.holders = this.parts.holders;
+    const { client, time, replication, requestTimeoutMs = BACKGROUND_TIMEOUT_MS } = environment;
+    this.blindWrites = new BlindWrites({
+      time,
+      history: this.history,
+      isResponsive: (partition) =>
+        client.replicaHealthOf(partition, replication.n) !== 'unresponsive',
+      isDiskFull: () => this.isDiskFull,
+      complete: (location) => this.readLocked(location, this.backgroundSettings(requestTimeoutMs)),
+    });
     this.snapshots = new Snapshots(this, environment);
   }
 
@@ -191,7 +202,8 @@ export class Sequencer {
     const change = (decide: Decide, started: StartedReads | undefined) =>
       this.changeByDeadline(locations, decide, timed, true, false, undefined, started);
     try {
-      const found = yield* this.parts.orderedReads.read(locations.length, change, timed);
+      const keys = mapList(locations, ({ recordKey }) => recordKey);
+      const found = yield* this.parts.orderedReads.read(keys, change, timed);
       for (const { value } of found) this.environment.client.readCounts?.add(false, value === null);
       return found;
     } catch (error) {
@@ -361,7 +373,7 @@ export class Sequencer {
     settings: TimedSettings,
   ): Steps<Item> {
     const { wallMs } = this.environment.time;
-    this.indexes.tracker.observeClock();
+    this.indexes.tracker.onExpired(splitRecordKey(location.recordKey).name, found.expiresMs);
     const write = removalWith(this.nextSequenceNumber(found.sequenceNumber, settings), wallMs);
     // The item's index entries have expired with it.
     const staged = { location, write, before: found, seenMs: wallMs, entries: null };

@@ -29,12 +29,12 @@ const SHORT_TTL_MS = 60;
 
 export class IsolationCalls {
   readonly hasIndex: boolean;
+  readonly ttlRate: number;
   private readonly random: Prng;
   private readonly variants: Prng | null;
   private readonly time: { readonly wallMs: number };
   private readonly hotKeys: readonly string[];
   private readonly hotRate: number;
-  private readonly ttlRate: number;
   private lastId = 0;
 
   constructor(random: Prng, variants: Prng | null, time: IsolationCalls['time']) {
@@ -77,6 +77,14 @@ export class IsolationCalls {
     );
   }
 
+  /** Draws a count, which uses the index if the map has one. */
+  drawCount(): RangeQuery {
+    for (;;) {
+      const selection = this.drawSelection(this.hasIndex);
+      if ('index' in selection.options === this.hasIndex) return countOf(selection);
+    }
+  }
+
   private drawSelection(mayUseIndex: boolean): Selection {
     for (;;) {
       const selection = drawSelection(this.random);
@@ -84,11 +92,11 @@ export class IsolationCalls {
     }
   }
 
-  drawSet(key: string): SetStep {
+  /** @param ttlMs By default, the item has a short TTL or none. */
+  drawSet(key: string, ttlMs?: number): SetStep {
     const { random, time } = this;
-    const expiresMs = random.chance(this.ttlRate)
-      ? Math.ceil(time.wallMs) + 1 + random.int(SHORT_TTL_MS)
-      : NO_EXPIRY;
+    const drawnMs = random.chance(this.ttlRate) ? 1 + random.int(SHORT_TTL_MS) : NO_EXPIRY;
+    const expiresMs = Math.ceil(time.wallMs) + (ttlMs ?? drawnMs);
     this.lastId += 1 + random.int(COLOR_COUNT);
     return { kind: 'set', key, value: { id: this.lastId, expiresMs } };
   }

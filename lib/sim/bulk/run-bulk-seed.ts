@@ -145,6 +145,7 @@ async function runWorkload(
     onEnded: () => virtual.recordCompletion(),
     report,
     sometimes: (id, condition) => probe.sometimes(id, condition),
+    buggify: (site) => probe.buggify(site),
     log,
   });
 

@@ -24,6 +24,8 @@ export interface SharedRun {
    * reaches a rare state.
    */
   readonly sometimes: (id: string, condition: boolean) => void;
+  /** Returns true if a rare branch should be taken now. */
+  readonly buggify: (site: string) => boolean;
   /** Returns true once a violation has been reported or the caller has asked to stop the run. */
   readonly isOver: () => boolean;
 }

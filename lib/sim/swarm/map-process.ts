@@ -41,7 +41,12 @@ export class MapProcess {
   watchChecker: WatchChecker | null = null;
   private readonly aborter = new AbortController();
 
-  constructor({ world, plan, sometimes }: Pick<SharedRun, 'world' | 'plan' | 'sometimes'>) {
+  constructor({
+    world,
+    plan,
+    sometimes,
+    buggify,
+  }: Pick<SharedRun, 'world' | 'plan' | 'sometimes' | 'buggify'>) {
     const client = world.clients[0]!;
     const whileAlive =
       <Given extends unknown[]>(task: (...given: Given) => void) =>
@@ -129,7 +134,7 @@ export class MapProcess {
       replication: world.config.replication,
       limits: world.config.limits,
       ...itemCacheOf(plan),
-      probe: { sometimes },
+      probe: { sometimes, buggify },
       onSharedCommit: (itemCount) => {
         sometimes('maps: changes of one item share a write', itemCount === 1);
         sometimes('maps: changes of several items share a transaction', itemCount > 1);

@@ -392,15 +392,17 @@ export class MapSessions {
     const { world } = this.options;
     const keys = this.locations.map(({ recordKey }) => recordKey);
     const operation = this.begin(keys);
+    let found: readonly Item[] = [];
     const decide = (items: readonly Item[]) => {
+      found = items;
       operation.found = items.map(foundValueOf);
-      for (const [index, location] of this.locations.entries()) {
-        this.process.watchChecker?.onRead(location, items[index]!);
-      }
       return items.map(() => null);
     };
     const steps = this.process.sequencer.change('read', this.locations, decide, this.settings);
     this.follow(operation, steps, () => {
+      // The callback may have seen the staged write of a caller that gave up, which is delivered only at its commit.
+      for (const [index, location] of this.locations.entries())
+        this.process.watchChecker?.onRead(location, found[index]!);
       operation.end('done', world.nowMs);
       this.hasReadAll = true;
     });

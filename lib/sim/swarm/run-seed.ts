@@ -251,6 +251,7 @@ class Run {
       model,
       report,
       sometimes,
+      buggify: (site: string) => this.probe.buggify(site),
       isOver,
     };
     const log = this.hooks.trace ?? null;

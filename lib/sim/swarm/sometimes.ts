@@ -132,6 +132,7 @@ export const requiredSometimes: readonly string[] = [
   'row cache: a point fill is discarded',
   'row cache: a range fill skips a write',
   'row cache: a row is evicted',
+  'row cache: a scan skips an empty range',
   'rules: a caller gives up a write with an unknown outcome',
   'rules: a stall fails the updates of a hot key',
   'scrub: Merkle trees are rebuilt',

@@ -40,6 +40,7 @@ export class CacheFixture {
       time,
       client,
       isSettled: () => true,
+      probe: { buggify: () => true, sometimes: () => {} },
     });
     this.counts = new CountCache({
       tracker,

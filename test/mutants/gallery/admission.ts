@@ -108,7 +108,7 @@ export const admissionMutants: readonly Mutant[] = [
     'if (isLinkedByRead) return true;',
   ]),
   slow('order-snapshots-keep-waiting', 'each snapshot waits for a write that fails', 'only once', [
-    'lib/maps/sequencer/isolation/snapshots.ts',
+    'lib/maps/sequencer/isolation/blind-writes.ts',
     'NO_BLIND_MS = 60_000',
     'NO_BLIND_MS = 0',
   ]),

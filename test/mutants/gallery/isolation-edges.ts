@@ -9,6 +9,8 @@ const session = 'lib/maps/sequencer/isolation/snapshot-session.ts';
 const own = detectedIn('sim/isolation/own-writes');
 const unawaited = detectedIn('sim/isolation/unawaited-calls');
 const expiry = detectedIn('sim/isolation/expiry-order');
+const moments = detectedIn('sim/isolation/expiry-moments');
+const failures = detectedIn('sim/pipeline/failures');
 const listing = detectedIn('sim/isolation/listing-states');
 const history = detectedIn('sim/isolation/shared-history');
 const threads = detectedIn('threads/shared/blocked-host-reads');
@@ -45,6 +47,56 @@ export const isolationEdgeMutants: readonly Mutant[] = [
     'a transaction writes what it has read in a snapshot without a report',
     'a snapshot in a transaction',
     [`${views}/view-map.ts`, 'recordRead(this.origin)'],
+  ),
+  moments(
+    'watch-ignores-hold',
+    'a watch reports the expiry of an item that was renewed in time',
+    'renews after a get',
+    [
+      'lib/maps/sequencer/tracking/expiry-holds.ts',
+      'isHeld ? item.expiresMs - 1 : wallMs',
+      'wallMs',
+    ],
+  ),
+  moments(
+    'hold-covers-unseen-item',
+    'a watch omits the expiry of an item that a transaction has not seen',
+    'without having seen',
+    [
+      'lib/maps/sequencer/tracking/expiry-holds.ts',
+      'isHeld ? item.expiresMs - 1 : wallMs',
+      'item.expiresMs - 1',
+    ],
+  ),
+  moments(
+    'watch-drops-overdue-expiry',
+    'a watch reports an item, but never its expiry',
+    'ran out during',
+    ['lib/maps/sequencer/watch/item-watch.ts', ' && !this.overdue.has(recordKey)'],
+  ),
+  moments(
+    'snapshot-counts-leftover-entry',
+    'a snapshot counts the entry of an item that has expired since',
+    "snapshot's count",
+    ['lib/maps/sequencer/counts/entry-counter.ts', ' || !tracker.isExactAt(map, asOfMs)'],
+  ),
+  moments(
+    'ordered-read-revives-item',
+    'a getMany shows a write together with an item that expired before it',
+    'behind a slow write',
+    ['lib/maps/sequencer/reads/ordered-read.ts', 'item.expiresMs <= wallMs &&', 'false &&'],
+  ),
+  moments(
+    'ordered-read-ignores-hold',
+    'a getMany misses an item that a later update sees',
+    'behind a slow write',
+    ['lib/maps/sequencer/reads/ordered-read.ts', 'holds.keepsLive(hold, keys[at]!, item)', 'false'],
+  ),
+  failures(
+    'snapshot-leaves-blind-write',
+    'a new snapshot cannot read an item whose write is in doubt',
+    'completes a blind write',
+    ['lib/maps/sequencer/isolation/blind-writes.ts', "commit.state !== 'in-doubt' ||", 'true ||'],
   ),
   expiry(
     'transaction-holds-no-expiry',

@@ -39,7 +39,35 @@ function mutant(
   return { id, bug, ...detector, changes: [{ file, replace, by }] };
 }
 
+/** A commit or a read often outlasts the TTL of its items. */
+const slowRun: Detector = {
+  ...isolationRun,
+  plan: { ...isolationRun.plan, syncMs: 30, latencyMs: 10 },
+};
+
 export const isolationMutants: readonly Mutant[] = [
+  mutant(
+    'expiry-precedes-its-holder',
+    'a watch reports an expiry between a read and its write',
+    { ...isolationRun, plan: { ...isolationRun.plan, faults: ['delay'], latencyMs: 3 } },
+    [
+      'lib/maps/sequencer/tracking/expiry-holds.ts',
+      'isHeld ? item.expiresMs - 1 : wallMs',
+      'wallMs',
+    ],
+  ),
+  mutant(
+    'expiry-precedes-its-watch',
+    'a watch keeps an item whose slow write it has reported',
+    slowRun,
+    ['lib/maps/sequencer/watch/item-watch.ts', ' && !this.overdue.has(recordKey)'],
+  ),
+  mutant(
+    'snapshot-counts-expired-lease',
+    'a snapshot counts an item that has come and gone since',
+    isolationRun,
+    ['lib/maps/sequencer/counts/entry-counter.ts', ' || !tracker.isExactAt(map, asOfMs)'],
+  ),
   mutant('phantom', 'a transaction ignores an insert into a range that it has read', isolationRun, [
     history,
     'if (endsUnseen(reader, chain))',

@@ -54,8 +54,8 @@ const fillMutants = [
   ]),
   mutant('point-fill-outlives-a-loss', 'a get caches a value that was lost meanwhile', model, [
     rowCache,
-    "this.pointFills.clear();\n    if (cause === 'outage')",
-    "if (cause === 'outage')",
+    'this.pointFills.clear();\n    this.emptyRanges.clear();',
+    'this.emptyRanges.clear();',
   ]),
   mutant('range-fill-outlives-a-loss', 'a page caches values that were lost meanwhile', model, [
     'lib/maps/sequencer/tracking/written-keys.ts',
@@ -125,7 +125,7 @@ const writeMutants = [
 const expiryMutants = [
   mutant('cursor-ignores-expiry', 'a cached scan lists an expired item', model, [
     cursor,
-    '(expiresMs === NO_EXPIRY || expiresMs > time.wallMs)',
+    'expiresMs === NO_EXPIRY || expiresMs > time.wallMs',
     'true',
   ]),
   mutant(
@@ -141,9 +141,31 @@ const expiryMutants = [
   ]),
   mutant('cursor-ignores-early-collection', 'a scan lists a value that was collected', model, [
     cursor,
-    '? this.tracker.mayBeCollected(expiresMs)',
-    '? false',
+    ' || this.tracker.mayBeCollected(expiresMs)',
   ]),
+  mutant('empty-range-outlives-a-write', 'a scan skips an item that was added later', model, [
+    rowCache,
+    'this.emptyRanges.exclude(key);',
+  ]),
+  mutant('empty-range-outlives-a-loss', 'a scan skips an item that a repair has restored', model, [
+    rowCache,
+    'this.emptyRanges.clear();',
+  ]),
+  mutant(
+    'empty-range-hides-older-state',
+    'a snapshot skips the items that have expired since it began',
+    byTest({
+      file: 'test/sim/isolation/expiry-moments.test.ts',
+      title: 'later reads have skipped',
+    }),
+    ['lib/maps/sequencer/cache/empty-ranges.ts', ' || range.sinceMs > wallMs'],
+  ),
+  mutant(
+    'cursor-passes-removed-rows',
+    'each read passes all deleted and expired rows',
+    byTest({ file: 'test/sim/isolation/growth.test.ts', title: 'reads past' }),
+    [cursor, 'this.empty.add({ from, to, sinceMs });'],
+  ),
 ];
 
 const lossMutants = [

@@ -56,6 +56,14 @@ async function readAll(rows: SnapshotMap<Row>, size: number): Promise<void> {
   }
 }
 
+/** Reads the first and the last row repeatedly, by key and by index. */
+async function readEnds(rows: SnapshotMap<Row>, count: number): Promise<void> {
+  for (const at of upTo(2 * count)) {
+    await rows.first({ reverse: at % 2 === 1 });
+    await rows.first({ index: 'value', reverse: at % 2 === 1 });
+  }
+}
+
 function inOneTransaction(
   step: (rows: TransactionMap<Row>, at: number) => Promise<unknown>,
 ): Workload {
@@ -91,6 +99,26 @@ const workloads: Record<string, Workload> = {
     for await (const key of rows.keys()) await rows.update(key, negate);
     atPeak();
     await rows.clear();
+  },
+  'pops of a queue': async ({ rows }, size) => {
+    for (const at of upTo(size)) {
+      await rows.first({ index: 'value' });
+      await rows.first();
+      // The deletes run ahead of the reads, so the cache first learns of them as single rows.
+      await rows.delete(keyAt(at));
+      await rows.delete(keyAt(at + 1));
+    }
+  },
+  'reads past deleted items': async ({ rows }, size) => {
+    for (const at of upTo(size - 1)) await rows.delete(keyAt(at));
+    await readEnds(rows, size);
+  },
+  'reads past expired items': async ({ cluster, rows }, size) => {
+    await rows.setMany(rowsUpTo(size), { ttlMs: 10_000 });
+    await listOf(rows.values({ index: 'value' }));
+    await cluster.sleep(10_000);
+    await readEnds(rows, size);
+    await cluster.snapshot((view) => readEnds(view.map(rows), size));
   },
   'reads of changed items in a snapshot': ({ cluster, rows }, size, atPeak) =>
     cluster.snapshot(async (view) => {
@@ -193,8 +221,8 @@ async function measure(workload: Workload, tuning: Tuning, size: number) {
 }
 
 for (const [name, workload] of Object.entries(workloads)) {
-  // The caches matter only to the reads of one caller.
-  for (const isCached of /^(open|gets)/.test(name) ? [true] : [false, true]) {
+  // The caches matter only to the reads of one caller. Without them, the nodes pass deleted and expired rows.
+  for (const isCached of /^(open|gets|reads past|pops of)/.test(name) ? [true] : [false, true]) {
     test(`${isCached ? 'cached' : 'uncached'}: ${name} have no quadratic cost [slow]`, async (t) => {
       const small = await measure(workload, { isCached }, SMALL);
       const large = await measure(workload, { isCached }, LARGE);

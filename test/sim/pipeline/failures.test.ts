@@ -332,3 +332,13 @@ pipelineTest(
     t.is((await outcomesOf(calls))[1], 'failed');
   },
 );
+
+pipelineTest(
+  'a new snapshot completes a blind write that is in doubt',
+  async (t, { cluster, script, numbers }) => {
+    script('c', 'in doubt');
+    t.deepEqual(await outcomesOf([numbers.set('c', 1)]), ['in doubt']);
+    const read = () => cluster.snapshot((view) => view.map(numbers).get('c'));
+    t.deepEqual(await outcomesOf([read(), read()]), [1, 1]);
+  },
+);

@@ -121,14 +121,20 @@ for (const nodes of [9, 45]) {
 }
 
 test('the initial items of a watch take one round trip between zones', async (t) => {
-  const { mapAt, measure } = await open({ ...zoned, nodes: 9 });
+  // Virtual time advances during a longer loop that makes no request.
+  const count = 30;
+  const { mapAt, measure } = await open({ ...zoned, nodes: 9 }, count);
   const listInitial = async () => {
     const found: unknown[] = [];
     for await (const { key } of mapAt('zone-2').watch({ initial: true }))
-      if (found.push(key) === keys.length) break;
+      if (found.push(key) === count) break;
     return found;
   };
-  t.like(await measure(listInitial), { result: keys, roundTrips: 1, coordinatedCount: 0 });
+  t.like(await measure(listInitial), {
+    result: keysUpTo(count),
+    roundTrips: 1,
+    coordinatedCount: 0,
+  });
 });
 
 test('a local quorum and an eventually consistent page ask only their own zone', async (t) => {

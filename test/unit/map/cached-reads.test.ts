@@ -2,7 +2,7 @@
 import test from 'ava';
 import { allPartitions } from '../../../lib/core/base/address.ts';
 import { entirePartitionGap } from '../../../lib/core/store/gaps.ts';
-import type { ClusterMap } from '../../../lib/maps/api/public/cluster-map.ts';
+import { ClusterMap } from '../../../lib/maps/api/public/cluster-map.ts';
 import { ReadFixture } from '../../helpers/cluster/read-fixture.ts';
 import { isScanRequest } from '../../helpers/cluster/read-traffic.ts';
 import { replaceSequencer } from '../../helpers/cluster/replace-sequencer.ts';
@@ -174,8 +174,10 @@ test('nothing fills the caches while an earlier process may have writes in doubt
 
 test('a get does not return the old value of an unfinished transaction', async (t) => {
   const { fixture, cluster } = await open();
-  const { delays } = replaceSequencer(cluster);
+  const { delays, environment, items } = replaceSequencer(cluster);
   const map = cluster.map<number>('m');
+  // The reads of the same client would wait for the transaction.
+  const other = new ClusterMap<number>('m', {}, { ...environment, items });
   await fixture.replicate([map.set('a', 0), map.set('b', 0)]);
   delays.request = (key) => (key.endsWith('mb') ? 100 : 0);
   const transaction = cluster.transaction(
@@ -186,8 +188,8 @@ test('a get does not return the old value of an unfinished transaction', async (
     () => [1, 1],
   );
   await cluster.run(10);
-  t.is(await fixture.settle(map.get('a')), 1);
-  t.deepEqual(await fixture.settle(map.getMany(['b'])), [1]);
+  t.is(await fixture.settle(other.get('a')), 1);
+  t.deepEqual(await fixture.settle(other.getMany(['b'])), [1]);
   await fixture.settle(transaction);
 });
 

@@ -91,9 +91,9 @@ const locationOf = (key: string) => ({ partition: 1 as PartitionId, recordKey: k
 function openList() {
   const opened = open(1_000_000);
   const range = { from: 'a' as RecordKey, to: 'z' as RecordKey };
-  const watch = new ItemWatch(range, opened.queue, false);
+  const watch = new ItemWatch(range, opened.queue, false, 0);
   watch.beginStep();
-  const change = (key: string) => watch.onChange(changeOf(key, 1), locationOf(key));
+  const change = (key: string) => watch.onChange(changeOf(key, 1), locationOf(key), false);
   const list = (key: string, isChanging: boolean) =>
     watch.list(changeOf(key, 1), locationOf(key), isChanging);
   return { ...opened, watch, change, list };
@@ -129,7 +129,11 @@ test('a watch fails if more than 100,000 items have to be reread', async (t) => 
   const { queue, watch } = openList();
   const stored = changeOf('k', 1);
   const change = (index: number) =>
-    watch.onChange(stored, { partition: 1 as PartitionId, recordKey: `k${index}` as RecordKey });
+    watch.onChange(
+      stored,
+      { partition: 1 as PartitionId, recordKey: `k${index}` as RecordKey },
+      false,
+    );
   for (let index = 0; index < 100_000; index++) change(index);
   t.false(queue.hasEnded);
   change(100_000);

@@ -36,6 +36,7 @@ import {
   type WriteTracker,
 } from '../tracking/write-tracker.ts';
 import { WrittenKeys } from '../tracking/written-keys.ts';
+import { EmptyRanges } from './empty-ranges.ts';
 import { type CacheSize, RowBudget, totalBytesOf } from './row-budget.ts';
 import { RowCursor } from './row-cursor.ts';
 import { rowBytesOf } from './row-table.ts';
@@ -58,7 +59,7 @@ interface RowCacheOptions extends CacheSize {
   readonly client: { readonly readCacheUsedBytes?: number };
   /** True if no write of an earlier process can still appear. */
   readonly isSettled: () => boolean;
-  readonly probe?: Pick<Probe, 'sometimes'> | undefined;
+  readonly probe?: Probe | undefined;
 }
 
 /** Which rows a lookup accepts, and whether it protects them from eviction. */
@@ -93,6 +94,7 @@ export class RowCache implements WriteObserver {
   private readonly options: RowCacheOptions;
   private readonly rows: Rows;
   private readonly budget: RowBudget;
+  private readonly emptyRanges: EmptyRanges;
   private readonly pointFills = new Map<RecordKey, PointFill>();
   private readonly rangeFills = new Set<WrittenKeys>();
   /** The size of the rows that bulk writes have added to complete ranges since the last scan. */
@@ -103,6 +105,7 @@ export class RowCache implements WriteObserver {
     const totalBytes = totalBytesOf(options);
     this.options = options;
     this.rows = new Rows(totalBytes);
+    this.emptyRanges = new EmptyRanges(options.probe);
     this.budget = new RowBudget(this.rows, options);
     this.allowanceBytes = Math.ceil(ALLOWANCE_FRACTION * totalBytes);
     this.isEnabled = totalBytes > 0;
@@ -162,10 +165,10 @@ export class RowCache implements WriteObserver {
   }
 
   /** @param isOfWrite True if the cursor serves a write, so that it does not renew the allowance of bulk writes. */
-  openCursor(scan: ConstructorParameters<typeof RowCursor>[2], isOfWrite = false): RowCursor {
+  openCursor(scan: ConstructorParameters<typeof RowCursor>[3], isOfWrite = false): RowCursor {
     if (!isOfWrite) this.bulkBytes = 0;
     this.budget.wasUsed = true;
-    return new RowCursor(this.rows, this.options.tracker, scan);
+    return new RowCursor(this.rows, this.emptyRanges, this.options.tracker, scan);
   }
 
   // -------------------------------------------------------------------------------------- Fills
@@ -297,6 +300,7 @@ export class RowCache implements WriteObserver {
     const { rows, budget } = this;
     const { table } = rows;
     if (this.pointFills.size > 0) this.pointFills.delete(key);
+    this.emptyRanges.exclude(key);
     if (table.count === 0) return;
     const position = table.seek(key);
     if (table.hasKey(position, key)) {
@@ -344,6 +348,7 @@ export class RowCache implements WriteObserver {
 
   onLoss({ cause, isAtRisk }: Loss): void {
     this.pointFills.clear();
+    this.emptyRanges.clear();
     if (cause === 'outage') this.rows.invalidatePartitions(isAtRisk);
     else this.clear();
   }

@@ -11,13 +11,11 @@ import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import type { Item, ItemLocation } from '../../contract/format/item.ts';
 import type { ListedRow } from '../../contract/store/item-reads.ts';
 import type { WriteTracker } from '../tracking/write-tracker.ts';
+import type { EmptyRanges } from './empty-ranges.ts';
 import { COMPLETE, KNOWN, LISTED, NO_PARTITION, type Rows, STATE_MASK, USED } from './rows.ts';
 
 /** Only the first rows of a scan are protected from eviction, so that a full scan protects few. */
 const USED_COUNT_MAX = 1024;
-
-/** After this many rows that the nodes may have garbage-collected, a read of their range removes them. */
-const COLLECTED_COUNT_MAX = 256;
 
 /** Stands for the item of a row whose value the scan does not need. */
 const UNREAD: Item = { ticket: 0, value: null, expiresMs: 0 };
@@ -28,86 +26,129 @@ export class RowCursor {
   /** The key at which {@link next} has stopped, if only that key must be read from the nodes. */
   unknown: ItemLocation | null = null;
   private readonly rows: Rows;
+  private readonly empty: EmptyRanges;
   private readonly tracker: WriteTracker;
   private readonly scan: Pick<Scan, 'from' | 'to' | 'order' | 'keysOnly'>;
-  /** The last key that the cursor has passed. */
-  private last: RecordKey | null = null;
+  /** The start of the remaining range in the order of the scan, or the last key that an ascending scan has passed. */
+  private bound: RecordKey;
+  private isPastBound = false;
   /** The position of the first row after the cursor in key order, at this version of the table. */
   private position = 0;
   private version = -1;
   private passedCount = 0;
+  /** The key of the row that {@link findLive} has returned. */
+  private foundKey!: RecordKey;
 
-  constructor(rows: Rows, tracker: WriteTracker, scan: RowCursor['scan']) {
+  constructor(rows: Rows, empty: EmptyRanges, tracker: WriteTracker, scan: RowCursor['scan']) {
     this.rows = rows;
+    this.empty = empty;
     this.tracker = tracker;
     this.scan = scan;
+    this.bound = scan.order === 'ascending' ? scan.from : scan.to;
     this.isComplete = scan.from >= scan.to;
   }
 
   /** The start of the range that remains. */
   get from(): RecordKey {
-    const { last, scan } = this;
-    return last === null || scan.order === 'descending' ? scan.from : keyAfter(last);
+    if (this.scan.order === 'descending') return this.scan.from;
+    return this.isPastBound ? keyAfter(this.bound) : this.bound;
   }
 
   get to(): RecordKey {
-    const { last, scan } = this;
-    return last === null || scan.order === 'ascending' ? scan.to : last;
+    return this.scan.order === 'ascending' ? this.scan.to : this.bound;
   }
 
   /** Returns the next live row, or `null` at the end of the range or of what the cache knows. */
   next(time: { readonly wallMs: number }): ListedRow | null {
+    const position = this.findLive(time);
+    this.unknown = null;
+    if (position < 0) return null;
     const { rows, scan } = this;
     const { table } = rows;
+    const flags = table.flagsOf(position);
+    const partition = table.partitionOf(position);
+    const expiresMs = table.expiresMsOf(position);
+    const isLive = exists(rows, position);
+    const isUnknown = !isLive || this.tracker.mayBeCollected(expiresMs);
+    if (isLive && (flags & STATE_MASK) === LISTED && !scan.keysOnly) return null;
+    // Outside a complete range, one read of the rest is cheaper than a read of this key and then the rest.
+    if (isUnknown && (partition === NO_PARTITION || (flags & COMPLETE) === 0)) return null;
+    const key = this.foundKey;
+    this.pass(position, key);
+    if (isUnknown) {
+      this.unknown = { partition, recordKey: key };
+      return null;
+    }
+    const item = scan.keysOnly
+      ? UNREAD
+      : { ticket: table.sequenceNumberOf(position), value: table.copyValue(position), expiresMs };
+    return { key, partition, item, expiresMs, isKnownToExist: true };
+  }
+
+  /** Passes the deleted and expired rows. Returns the position of the next live or unknown row, or -1. */
+  private findLive(time: { readonly wallMs: number }): number {
+    const { rows, scan, bound, isPastBound } = this;
+    const { table } = rows;
     const isAscending = scan.order === 'ascending';
-    this.unknown = null;
-    if (this.version !== table.version) {
-      this.position = table.seek(isAscending ? this.from : this.to);
-      this.version = table.version;
-    }
-    const { last } = this;
-    for (let collectedCount = 0; !this.isComplete; ) {
+    let [found, stepCount, sinceMs] = [-1, 0, 0];
+    if (this.version !== table.version) this.seek();
+    for (; !this.isComplete; stepCount++) {
       const position = isAscending ? this.findNext() : this.findPrevious();
-      if (position < 0) return null;
-      const key = table.keyOf(position);
-      const flags = table.flagsOf(position);
-      if (this.passedCount++ < USED_COUNT_MAX) table.setFlags(position, flags | USED);
-      if (isAscending ? key >= scan.to : key < scan.from) break;
-      const state = flags & STATE_MASK;
-      const partition = table.partitionOf(position);
-      const expiresMs = table.expiresMsOf(position);
-      const exists = state === LISTED || (state === KNOWN && table.hasValue(position));
-      const isLive = exists && (expiresMs === NO_EXPIRY || expiresMs > time.wallMs);
-      const isUnknown = isLive
-        ? this.tracker.mayBeCollected(expiresMs)
-        : !exists && !rows.isAbsent(position);
-      if (isLive && state === LISTED && !scan.keysOnly) return null;
-      // Outside a complete range, one read of the rest is cheaper than a read of this key and then the rest.
-      if (isUnknown && (partition === NO_PARTITION || (flags & COMPLETE) === 0)) return null;
-      if (
-        exists &&
-        this.tracker.mayBeCollected(expiresMs) &&
-        ++collectedCount > COLLECTED_COUNT_MAX
-      ) {
-        this.last = last;
-        this.version = -1;
-        return null;
+      if (position >= 0) {
+        const key = table.keyOf(position);
+        if (this.passedCount++ < USED_COUNT_MAX)
+          table.setFlags(position, table.flagsOf(position) | USED);
+        this.isComplete = isAscending ? key >= scan.to : key < scan.from;
+        if (this.isComplete) break;
+        const hasValue = exists(rows, position);
+        const expiresMs = hasValue ? table.expiresMsOf(position) : 0;
+        if (
+          hasValue ? expiresMs === NO_EXPIRY || expiresMs > time.wallMs : !rows.isAbsent(position)
+        ) {
+          found = position;
+          this.foundKey = key;
+          break;
+        }
+        sinceMs = Math.max(sinceMs, expiresMs);
+        this.pass(position, key);
       }
-      this.last = key;
-      this.position = isAscending ? table.next(position) : position;
-      if (!isAscending && key === scan.from) this.isComplete = true;
-      if (isUnknown) {
-        this.unknown = { partition, recordKey: key };
-        return null;
-      }
-      if (!isLive) continue;
-      const item = scan.keysOnly
-        ? UNREAD
-        : { ticket: table.sequenceNumberOf(position), value: table.copyValue(position), expiresMs };
-      return { key, partition, item, expiresMs, isKnownToExist: true };
+      const skipped = this.isComplete ? null : this.empty.next(this.here, isAscending, time.wallMs);
+      if (skipped === null && position < 0) break;
+      if (skipped === null) continue;
+      sinceMs = Math.max(sinceMs, skipped.sinceMs);
+      this.skipTo(isAscending ? skipped.to : skipped.from);
     }
-    this.isComplete = true;
-    return null;
+    if (stepCount > 0 && this.empty.isWanted(stepCount)) {
+      const start = isPastBound ? keyAfter(bound) : bound;
+      const [from, to] = isAscending ? [start, this.here] : [this.here, start];
+      this.empty.add({ from, to, sinceMs });
+    }
+    return found;
+  }
+
+  /** The cursor is between this key and the previous one. */
+  private get here(): RecordKey {
+    return this.scan.order === 'ascending' ? this.from : this.to;
+  }
+
+  private seek(): void {
+    this.position = this.rows.table.seek(this.here);
+    this.version = this.rows.table.version;
+  }
+
+  private pass(position: number, key: RecordKey): void {
+    this.bound = key;
+    this.isPastBound = this.scan.order === 'ascending';
+    this.position = this.isPastBound ? this.rows.table.next(position) : position;
+    if (!this.isPastBound && key === this.scan.from) this.isComplete = true;
+  }
+
+  private skipTo(bound: RecordKey): void {
+    const { from, to } = this.scan;
+    this.isComplete = bound <= from || bound >= to;
+    this.bound = bound < from ? from : bound > to ? to : bound;
+    this.isPastBound = false;
+    this.seek();
   }
 
   /** Returns the position of the next row, or -1 if the gap before it is not known to be empty. */
@@ -128,4 +169,10 @@ export class RowCursor {
     if (this.passedCount === 0) rows.markGapUsed(position);
     return rows.table.previous(position);
   }
+}
+
+/** True if a row has a value, which may have expired. */
+function exists({ table }: Rows, position: number): boolean {
+  const state = table.flagsOf(position) & STATE_MASK;
+  return state === LISTED || (state === KNOWN && table.hasValue(position));
 }

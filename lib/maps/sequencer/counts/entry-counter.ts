@@ -87,7 +87,7 @@ export class EntryCounter {
     const { map, ranges } = selection;
     const { tracker } = this.sequencer.indexes;
     const [index, tracked] = [this.completeIndex(selection), tracker.of(map)];
-    if (index === undefined || tracked === null || this.mayRepeatItems(selection)) return null;
+    if (index === undefined || tracked === null || this.mayMiscount(selection)) return null;
     const known = this.recall(selection, tracked, settings);
     if (known.missing.length === 0) {
       const start = indexPrefix(map, index.id) as RecordKey;
@@ -107,12 +107,13 @@ export class EntryCounter {
     if (selection.asOfMs === undefined) yield* this.sequencer.holds.pass(ranges, settings);
     const count = yield* this.countMissing(attempt, selection);
     const isValid = tracker.of(map) === tracked && this.completeIndex(selection) !== undefined;
-    return isValid && !this.mayRepeatItems(selection) ? count : null;
+    return isValid && !this.mayMiscount(selection) ? count : null;
   }
 
-  /** True if the sum of the ranges' counts may include an item that matches several alternatives. */
-  private mayRepeatItems({ map, id, isMerged }: EntrySelection): boolean {
-    return isMerged === true && this.sequencer.indexes.tracker.isMultiValued(map, id);
+  /** True if the count may include an item twice, for several alternatives, or one that was deleted at its expiry. */
+  private mayMiscount({ map, id, isMerged, asOfMs }: EntrySelection): boolean {
+    const { tracker } = this.sequencer.indexes;
+    return (isMerged === true && tracker.isMultiValued(map, id)) || !tracker.isExactAt(map, asOfMs);
   }
 
   isCached(selection: EntrySelection, settings: RequestSettings): boolean {

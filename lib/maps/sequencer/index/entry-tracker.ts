@@ -22,7 +22,7 @@
  * entries in it. Until then, the entries in its exact ranges all belong to different items.
  *
  * An expired item is deleted before its entries. The invariant therefore holds only while
- * the clock is not behind any time at which that may have happened.
+ * the clock is not behind any time at which that may have happened, and not for a snapshot from before that expiry.
  */
 
 import {
@@ -33,6 +33,7 @@ import {
 } from '../../../core/base/address.ts';
 import { bytesOfText, NO_BYTES } from '../../../core/base/bytes.ts';
 import type { Clocks } from '../../../core/base/time.ts';
+import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import type { Ring } from '../../../core/ring/ring.ts';
 import { isQueueIndex } from '../../contract/format/internal-indexes.ts';
 import type { ItemLocation } from '../../contract/format/item.ts';
@@ -96,6 +97,8 @@ export class EntryTracker implements WriteObserver {
   private readonly maps = new Map<string, TrackedMap | null>();
   /** The IDs of each map's multi-valued indexes. They outlive its exact ranges, as writes in flight do. */
   private readonly multiValued = new Map<string, Set<number>>();
+  /** The last expiry time of each map's items that were deleted without their entries. */
+  private readonly deletedMs = new Map<string, number>();
   /** Increases whenever exact ranges are discarded. */
   discardCount = 0;
   private lastVersion = 0;
@@ -115,6 +118,18 @@ export class EntryTracker implements WriteObserver {
   of(map: string): TrackedMap | null {
     this.checkLosses();
     return this.observeClock() ? (this.maps.get(map) ?? null) : null;
+  }
+
+  /** Call this before an expired item is deleted without its entries. */
+  onExpired(map: string, expiresMs: number): void {
+    this.observeClock();
+    if (this.maps.has(map) && expiresMs !== NO_EXPIRY)
+      this.deletedMs.set(map, Math.max(expiresMs, this.deletedMs.get(map) ?? 0));
+  }
+
+  /** True if the entries that are live at an earlier Unix time all belong to the current values of their items. */
+  isExactAt(map: string, asOfMs: number | undefined): boolean {
+    return asOfMs === undefined || asOfMs >= (this.deletedMs.get(map) ?? 0);
   }
 
   /** Records that expired records may be ignored or deleted. Returns false if the clock is behind. */
@@ -141,7 +156,8 @@ export class EntryTracker implements WriteObserver {
   /** @param added The indexes that this process has just declared. */
   onDefined(map: string, indexes: readonly MapIndex[], added: readonly MapIndex[]): void {
     this.checkLosses();
-    if (indexes.length === 0) this.multiValued.delete(map);
+    if (indexes.length === 0)
+      for (const known of [this.multiValued, this.deletedMs]) known.delete(map);
     if (indexes.length === 0) this.maps.delete(map);
     // A job queue creates items without reading their previous values.
     else if (indexes.some(isQueueIndex)) this.maps.set(map, null);

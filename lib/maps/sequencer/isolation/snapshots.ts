@@ -4,7 +4,6 @@
  * Invariant: a snapshot and its reservation end at their deadline at the latest, whatever their caller does.
  */
 
-import { allKeys } from '../../../client/bucket/scan.ts';
 import type { RequestSettings } from '../../../client/client.ts';
 import { type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import { type Deadline, Deadlines } from '../../../core/base/deadlines.ts';
@@ -23,19 +22,13 @@ import type { CachedReads } from '../cache/cached-reads.ts';
 import type { CommittingTransaction } from '../pipeline/change-request.ts';
 import { lockNameOf, Reservation, type Reservations } from '../pipeline/reservations.ts';
 import type { ExpiryHold, ExpiryHolds } from '../tracking/expiry-holds.ts';
-import { awaitCommits } from '../tracking/pending-commits.ts';
 import type { WriteHistory } from '../tracking/write-history.ts';
-import type { WriteTracker } from '../tracking/write-tracker.ts';
+import type { BlindWrites } from './blind-writes.ts';
 import { Contender, HotKeys } from './hot-keys.ts';
 import { type SessionContext, SnapshotSession } from './snapshot-session.ts';
 
 /** The snapshot of a listing lasts this long, in case its consumer abandons it without closing it. */
 const PIN_MS = 300_000;
-/**
- * An opening snapshot waits for the writes that have not read their old values, and its client's later writes wait for
- * the snapshot. If such a write fails, as in an outage of its partition, no more of them are made for this long.
- */
-const NO_BLIND_MS = 60_000;
 
 interface OpenSnapshot {
   readonly session: SnapshotSession;
@@ -48,7 +41,7 @@ interface OpenSnapshot {
 
 /** The part of the sequencer that snapshots use. */
 interface Sequencer {
-  readonly tracker: WriteTracker;
+  readonly blindWrites: BlindWrites;
   readonly history: WriteHistory;
   readonly holds: ExpiryHolds;
   readonly reservations: Reservations;
@@ -104,17 +97,7 @@ export class Snapshots {
     if (reserved === null) {
       // A first attempt does not wait here, because it can simply run again if it reads such an item.
       session.prepare(null);
-      for (const commit of sequencer.history.blindCommitsIn(allKeys.maps)) {
-        while (commit.state === 'writing')
-          yield* awaitCommits(
-            sequencer.tracker,
-            this.options.time,
-            [commit],
-            this.options.time.nowMs + settings.timeoutMs / 16,
-          );
-        if (commit.state !== 'committed')
-          sequencer.history.noBlindUntilMs = this.options.time.nowMs + NO_BLIND_MS;
-      }
+      yield* sequencer.blindWrites.settle(settings);
       if (holds.isAnyDue) yield* holds.pass(null, settings);
     } else if (reservation !== null) {
       yield* sequencer.reservations.acquire(reservation);

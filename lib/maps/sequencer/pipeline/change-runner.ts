@@ -95,7 +95,7 @@ export class ChangeRunner {
       return null;
     try {
       const change = new Change(request, settings, false);
-      this.prepareWrites(change, locations, [action], UNREAD, time.wallMs);
+      this.prepareWrites(change, locations, [action], UNREAD, [time.wallMs]);
       pipeline.stage(change);
       return change;
     } finally {
@@ -243,7 +243,10 @@ export class ChangeRunner {
         : this.readLatest(request, change);
       if (holds.isAnyDue) yield* holds.passLocked(keys, found, settings);
     }
-    const seenMs = time.wallMs;
+    const { wallMs } = time;
+    const seenMs = mapList(found, (item, at) =>
+      holds.seenMsOf(keys[at]!, item, wallMs, settings.snapshot),
+    );
     let decision: Decision = NONE;
     try {
       if (typeof action === 'function') {
@@ -485,17 +488,16 @@ export class ChangeRunner {
   private itemsOf(
     keys: readonly RecordKey[],
     found: readonly FoundItem[],
-    seenMs: number,
+    seenMs: readonly number[],
     held: ExpiryHold[],
   ): Item[] {
     const { holds, pipeline } = this.options;
     return mapList(found, (write, at) => {
-      const hold = holds.addLocked(keys[at]!, write, seenMs);
+      const hold = holds.addLocked(keys[at]!, write, seenMs[at]!);
       if (hold !== null) held.push(hold);
+      const item = itemAt(write, seenMs[at]!);
       // A codec may pass the bytes of a staged write to a callback that mutates them.
-      return pipeline.latest.has(keys[at]!)
-        ? ownCopy(itemAt(write, seenMs))
-        : itemAt(write, seenMs);
+      return pipeline.latest.has(keys[at]!) ? ownCopy(item) : item;
     });
   }
 
@@ -507,7 +509,7 @@ export class ChangeRunner {
     locations: readonly ItemLocation[],
     decision: Decision,
     found: readonly (FoundItem | null)[],
-    seenMs: number,
+    seenMs: readonly number[],
   ): void {
     const { time, nextSequenceNumber } = this.options;
     const numbers = mapList(found, (item) => item?.sequenceNumber ?? 0);
@@ -523,7 +525,7 @@ export class ChangeRunner {
         location: locations[at]!,
         write: writeOf(next, sequenceNumber, wallMs),
         before: found[at]!,
-        seenMs,
+        seenMs: seenMs[at]!,
         entries: null,
       });
     }

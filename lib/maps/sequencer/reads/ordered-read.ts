@@ -2,22 +2,30 @@
  * Reads items at their turn among the writes, as a change that writes nothing. If several items are read, the change
  * only starts the reads of those that are not in memory. A slow item then keeps no other item locked.
  *
- * Invariant: no write of an item is sent to the nodes while such a read of it is in flight.
+ * Invariants:
+ *
+ * 1. No write of an item is sent to the nodes while such a read of it is in flight.
+ * 2. The change cannot hold the expiry of an item that it has not read yet. Such an item therefore counts as expired
+ *    if it has expired by the time at which the change commits, unless another change holds it.
  */
 import type { RecordKey } from '../../../core/base/address.ts';
 import { InFlightMap } from '../../../core/base/in-flight-map.ts';
 import type { Steps } from '../../../core/base/steps.ts';
+import type { Clocks } from '../../../core/base/time.ts';
 import { asDefinite } from '../../../core/errors.ts';
 import { type Item, type ItemLocation, itemAt } from '../../contract/format/item.ts';
 import type { Decide } from '../../contract/store/item-change.ts';
 import type { ItemRequests, TimedSettings } from '../requests/item-requests.ts';
 import { SharedTask, type SharedWork } from '../requests/shared-work.ts';
+import type { ExpiryHolds } from '../tracking/expiry-holds.ts';
 import type { LockedReads } from './locked-reads.ts';
 
 /** The reads that a change has started, by the position of their items. */
 export type StartedReads = Map<number, SharedTask<Item>>;
 
 interface OrderedReadsOptions {
+  readonly time: Clocks;
+  readonly holds: ExpiryHolds;
   readonly work: SharedWork;
   readonly requests: ItemRequests;
   readonly lockedReads: Pick<LockedReads, 'committed'>;
@@ -37,7 +45,7 @@ export class OrderedReads {
 
   /** @param change Runs the change. */
   *read(
-    count: number,
+    keys: readonly RecordKey[],
     change: (decide: Decide, started: StartedReads | undefined) => Steps<unknown>,
     settings: TimedSettings,
   ): Steps<readonly Item[]> {
@@ -47,10 +55,17 @@ export class OrderedReads {
       found = [...items];
       return items.map(() => null);
     };
-    yield* change(decide, count > 1 ? started : undefined);
+    yield* change(decide, keys.length > 1 ? started : undefined);
+    if (started.size === 0) return found;
+    const { time, holds } = this.options;
+    const { wallMs } = time;
+    const due = holds.due(undefined, keys);
     for (const [at, read] of started) {
       yield* this.awaitEnd(read, settings);
-      found[at] = yield* read.join();
+      const item = yield* read.join();
+      const hasExpired =
+        item.expiresMs <= wallMs && !due.some((hold) => holds.keepsLive(hold, keys[at]!, item));
+      found[at] = hasExpired ? { ...item, value: null } : item;
     }
     return found;
   }

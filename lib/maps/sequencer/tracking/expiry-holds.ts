@@ -37,6 +37,8 @@ export interface ExpiryHold {
   readonly ranges: readonly KeyRange[];
   /** None of the held items expires before this Unix time. */
   readonly fromMs: number;
+  /** The Unix time at which the hold was added. */
+  readonly addedMs: number;
   /** The session of the holder, or 0 for a change that has locked the items. */
   readonly owner: number;
   state: 'revocable' | 'firm' | 'in-doubt' | 'ended';
@@ -83,6 +85,7 @@ export class ExpiryHolds {
     const hold: ExpiryHold = {
       ranges,
       fromMs,
+      addedMs: this.options.time.wallMs,
       owner,
       state: owner === 0 ? 'firm' : 'revocable',
       waiters: [],
@@ -93,6 +96,28 @@ export class ExpiryHolds {
     this.stamps?.countHold(ranges, BEGUN);
     this.dueMs = Math.min(this.dueMs, fromMs);
     return hold;
+  }
+
+  /**
+   * Returns the Unix time as of which a change sees a locked item. That is the present, unless the change's transaction
+   * holds the item's expiry and therefore precedes it. Callbacks, watches and unique indexes all use this time.
+   */
+  seenMsOf(
+    key: RecordKey,
+    item: ItemValue | null,
+    wallMs: number,
+    session: number | undefined,
+  ): number {
+    if (session === undefined || item?.value == null || item.expiresMs > wallMs) return wallMs;
+    const isHeld = this.due(undefined, [key]).some(
+      (hold) => hold.owner === session && this.keepsLive(hold, key, item),
+    );
+    return isHeld ? item.expiresMs - 1 : wallMs;
+  }
+
+  /** True if a hold has kept every get from showing an item's expiry. */
+  keepsLive(hold: ExpiryHold, key: RecordKey, { expiresMs }: ItemValue): boolean {
+    return hold.addedMs < expiresMs && this.hides(hold, key, { value: null, expiresMs });
   }
 
   /** Holds a locked item that a change has seen at a time, if it is live then and has an expiry. */

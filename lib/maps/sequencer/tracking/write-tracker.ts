@@ -26,7 +26,7 @@ export interface WrittenItem {
   readonly write: ItemWrite;
   /** The previous write, even if it has expired, or `null` if it was not read. */
   readonly before: FoundItem | null;
-  /** The Unix time at which `before` was read, which decides whether it counts as expired. */
+  /** The Unix time that decides whether `before` counts as expired (`ExpiryHolds.seenMsOf`). */
   readonly seenMs: number;
 }
 

@@ -25,6 +25,8 @@ const REPORTED_COUNT_MAX = 1_000_000;
 export class ItemWatch {
   private readonly to: RecordKey;
   private readonly queue: ChangeQueue;
+  /** The Unix time at which the watch was opened. */
+  private readonly sinceMs: number;
   /** The first key that the scan has not passed. It equals `to` once the scan is complete. */
   unlisted: RecordKey;
   private isInStep = false;
@@ -33,19 +35,26 @@ export class ItemWatch {
   /** The existing items that have been reported, or `null` if they are not tracked. */
   private reported: Set<RecordKey> | null = null;
 
+  /** The reported items whose expiry precedes the watch, because their writes were slow. */
+  private readonly overdue = new Set<RecordKey>();
+
   /** @param isListed True if no initial scan is needed. */
   constructor(
     { from, to }: Pick<WatchRequest, 'from' | 'to'>,
     queue: ChangeQueue,
     isListed: boolean,
+    sinceMs: number,
   ) {
+    this.sinceMs = sinceMs;
     this.to = to;
     this.queue = queue;
     this.unlisted = isListed ? to : from;
   }
 
-  onChange(change: StoredChange, location: ItemLocation): void {
+  onChange(change: StoredChange, location: ItemLocation, isExpiry: boolean): void {
     const { recordKey } = location;
+    // An item that expired before the watch was opened may be discovered only now.
+    if (isExpiry && change.item.expiresMs <= this.sinceMs && !this.overdue.has(recordKey)) return;
     const isUnlisted = recordKey >= this.unlisted;
     if (isUnlisted && !this.isInStep) return;
     if (isUnlisted || this.changing.has(recordKey)) this.readAgain(location);
@@ -119,10 +128,13 @@ export class ItemWatch {
   }
 
   private report(change: StoredChange): void {
+    const { recordKey, item } = change;
     this.queue.add(change);
+    if (item.value !== null && item.expiresMs <= this.sinceMs) this.overdue.add(recordKey);
+    else if (this.overdue.size > 0) this.overdue.delete(recordKey);
     if (this.reported === null) return;
-    if (change.item.value === null) this.reported.delete(change.recordKey);
-    else if (this.reported.add(change.recordKey).size > REPORTED_COUNT_MAX) this.reported = null;
+    if (item.value === null) this.reported.delete(recordKey);
+    else if (this.reported.add(recordKey).size > REPORTED_COUNT_MAX) this.reported = null;
   }
 
   private readAgain(location: ItemLocation): void {

@@ -63,7 +63,7 @@ interface OpenWatch extends ChangeListener, Range {
   readonly settings: RequestSettings;
   readonly watch: ItemWatch;
   readonly queue: ChangeQueue;
-  /** The Unix time at which the watch was opened. Earlier expirations are not reported. */
+  /** The Unix time at which the watch was opened. */
   readonly sinceMs: number;
   /**
    * Resolves to `true` once the expiry times in the range are loaded, or to `false` if the watch
@@ -153,14 +153,12 @@ export class ItemWatches {
     const { from, to, partition, isInitial, isLatestOnly } = request;
     const onEnd = () => this.remove(open);
     const queue = new ChangeQueue({ bytesMax: limits.watchBytesMax, isLatestOnly, onEnd });
-    const watch = new ItemWatch(request, queue, !isInitial);
+    const sinceMs = time.wallMs;
+    const watch = new ItemWatch(request, queue, !isInitial, sinceMs);
     const onChange: OpenWatch['onChange'] = (change, location, isExpiry) => {
       this.trackExpiry(location, change.item);
-      // An item that expired before the watch was opened may be discovered only now, and is not
-      // reported.
-      if (!isExpiry || change.item.expiresMs > sinceMs) watch.onChange(change, location);
+      watch.onChange(change, location, isExpiry);
     };
-    const sinceMs = time.wallMs;
     const range = { from, to, partition };
     const own = { request, settings, watch, queue, sinceMs, areExpiriesLoaded: null };
     const open: OpenWatch = { ...range, ...own, onChange, wantsBlindDeletes: true };

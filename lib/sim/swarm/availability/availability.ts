@@ -44,7 +44,12 @@ class AvailabilityCheck {
     this.checked = checked;
     this.random = new Prng(plan.seed).split('availability');
     this.world = drawWorld(plan.seed, this.random);
-    const { sequencer } = new MapProcess({ world: this.world, plan, sometimes });
+    const { sequencer } = new MapProcess({
+      world: this.world,
+      plan,
+      sometimes,
+      buggify: () => false,
+    });
     this.operations = new Operations(this.world, sequencer, this.random);
     // The first use of maps needs the partition of the intents, so it precedes the outages.
     const steps = sequencer.ready(this.operations.mapSettings);
