@@ -22,6 +22,7 @@ const rows: readonly (readonly [name: string, file: string, description: string]
     'bench/overload/main.ts',
     'measure transactions that arrive faster than they commit',
   ],
+  ['ablations', 'bench/ablations/main.ts', 'measure what each fast path of maps saves'],
   ['unique', 'bench/unique.ts', 'compare a unique index with a second map'],
   ['move', 'bench/move.ts', 'measure `ringlet move` while it is killed and resumed'],
   ['page', 'test/helpers/browser/page-cost.ts', 'measure the overhead of the web UI'],

@@ -3,9 +3,9 @@
  * needs a new thread or process, because those cache the mutated modules that they have loaded.
  */
 import { Worker } from 'node:worker_threads';
+import type { Change } from '../../bench/harness/source-changes.ts';
 import { inParallel } from '../../lib/core/base/parallel.ts';
 import type { Plan } from '../../lib/sim/plan/plan.ts';
-import type { Change } from './loader.ts';
 import { invariantOf, type Mutant, type NamedTest } from './mutant.ts';
 import { runTest } from './run-test.ts';
 

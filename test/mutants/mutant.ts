@@ -1,6 +1,7 @@
 /** The definition of a mutant. */
+
+import type { Change } from '../../bench/harness/source-changes.ts';
 import type { Plan } from '../../lib/sim/plan/plan.ts';
-import type { Change } from './loader.ts';
 
 /** Selects the AVA tests of one file whose titles contain `title`. */
 export interface NamedTest {

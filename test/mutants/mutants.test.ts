@@ -3,10 +3,10 @@
  * the simulator detects them.
  */
 import test from 'ava';
+import { applyChanges } from '../../bench/harness/source-changes.ts';
 import { messageOf } from '../../lib/core/errors.ts';
 import { readText } from '../helpers/project/project-files.ts';
 import { gallery } from './gallery.ts';
-import { applyChanges } from './loader.ts';
 
 test('a mutant is rejected unless its text occurs exactly once', (t) => {
   const change = { file: 'a.ts', replace: 'x', by: 'y' };

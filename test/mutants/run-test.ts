@@ -1,9 +1,9 @@
 /** Runs an AVA test against a mutant, for bugs that the simulator's own checkers cannot detect. */
 import { type ExecFileException, execFile } from 'node:child_process';
 import { promisify } from 'node:util';
+import { type Change, changedEnvironment } from '../../bench/harness/source-changes.ts';
 import { projectFolder } from '../helpers/project/project-files.ts';
 import { batchCommand } from '../together/batch.ts';
-import type { Change } from './loader.ts';
 import type { NamedTest } from './mutant.ts';
 
 /**
@@ -14,14 +14,15 @@ export async function runTest(
   { file, title }: NamedTest,
   changes: readonly Change[],
 ): Promise<string | null> {
+  const { NODE_OPTIONS, SOURCE_CHANGES } = changedEnvironment(changes);
   const { args, env } = batchCommand([{ name: file, file, titles: [title] }], {
     isIsolated: true,
-    nodeOptions: `--import=${new URL('./preload.ts', import.meta.url)}`,
+    nodeOptions: NODE_OPTIONS,
   });
   try {
     await promisify(execFile)(process.execPath, [...args, '--tap'], {
       cwd: projectFolder,
-      env: { ...process.env, ...env, MUTANT_CHANGES: JSON.stringify(changes) },
+      env: { ...process.env, ...env, SOURCE_CHANGES },
     });
     return null;
   } catch (cause) {

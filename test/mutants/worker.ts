@@ -5,9 +5,9 @@
 
 import '../together/quick-modules.js';
 import { parentPort, workerData } from 'node:worker_threads';
+import { installChanges } from '../../bench/harness/source-changes.ts';
 import { readText } from '../helpers/project/project-files.ts';
 import type { Found, Hunt, HuntResult, HuntRun } from './hunt.ts';
-import { installChanges } from './loader.ts';
 import { invariantOf } from './mutant.ts';
 
 const { changes, runs, checkers, scenario, powerCuts }: Hunt = workerData;

@@ -27,7 +27,7 @@ registerHooks({
   },
 });
 
-if (!isMainThread && process.env.MUTANT_CHANGES === undefined) {
+if (!isMainThread && process.env.SOURCE_CHANGES === undefined) {
   registerHooks({
     load(url, context, nextLoad) {
       if (url !== threadUrl) return nextLoad(url, context);

@@ -5,9 +5,9 @@
 import fs from 'node:fs/promises';
 import path from 'node:path';
 import { build } from 'esbuild';
+import { applyChanges } from '../../../bench/harness/source-changes.ts';
 import { type PageFiles, staticFiles } from '../../../lib/local-cluster/web-ui/files.ts';
 import type { Plan } from '../../../lib/sim/plan/plan.ts';
-import { applyChanges } from '../../mutants/loader.ts';
 
 const root = path.resolve(import.meta.dirname, '../../..');
 const brokenFile = 'actors/request/writes/put-core.ts';

@@ -2,9 +2,10 @@
  * Mutants of clusters on several disks: replication to a second disk, and the exclusion of a failed
  * disk from quorums.
  */
+
+import type { Change } from '../../../bench/harness/source-changes.ts';
 import type { Plan } from '../../../lib/sim/plan/plan.ts';
 import { healthy } from '../bucket-plans.ts';
-import type { Change } from '../loader.ts';
 import type { Mutant, NamedTest } from '../mutant.ts';
 
 const putCoordinator = 'actors/request/writes/put-coordinator.ts';

@@ -1,9 +1,8 @@
 /**
- * Applies a mutant by replacing source text while modules load, so the bug is never written to the
- * project's files. It affects only the calling process or worker thread, and only modules that are
- * not loaded yet.
+ * Replaces source text while modules load, so a mutant or an ablation is never written to the project's files. It
+ * affects only the calling process or worker thread, and only modules that are not loaded yet.
  *
- * Invariant: the text to replace occurs exactly once in its file, so an outdated mutant fails
+ * Invariant: the text to replace occurs exactly once in its file, so an outdated change fails
  * instead of silently doing nothing.
  */
 import { registerHooks } from 'node:module';
@@ -46,4 +45,12 @@ export function installChanges(changes: readonly Change[]): void {
       return { ...loaded, source: applyChanges(file, source, changes) };
     },
   });
+}
+
+/** Returns the environment variables that apply some changes in all threads of a process and of its children. */
+export function changedEnvironment(changes: readonly Change[]) {
+  return {
+    NODE_OPTIONS: `--import=${new URL('./preload-changes.ts', import.meta.url)}`,
+    SOURCE_CHANGES: JSON.stringify(changes),
+  };
 }
