@@ -198,26 +198,6 @@ export class KeyQueue {
     if (this.beginning.length > 0) this.beginNext();
   }
 
-  /** Returns the first waiter of a key, if it could start once the `held` keys were released. */
-  nextOf(key: string, held: ReadonlySet<string>): Caller | null {
-    const waiter = this.waitLists.get(key)?.first?.waiter;
-    if (waiter === undefined) return null;
-    for (const entry of waiter.entries) {
-      if (entry.before !== null || !held.has(entry.key)) return null;
-    }
-    return waiter.caller;
-  }
-
-  /**
-   * Lets the holder of a key take over the waiter that {@link nextOf} has just returned. Neither
-   * callback of the waiter is called. The holder does its work, and must release its keys too.
-   */
-  takeOver(key: string): void {
-    const { waiter } = this.waitLists.get(key)!.first!;
-    this.endWait(waiter);
-    for (const entry of waiter.entries) this.dequeue(entry);
-  }
-
   /**
    * Takes a key from a caller with a deadline that holds it, but is still waiting for other keys. That caller
    * gets it back when it is released, which must happen without waiting for any of those other keys.

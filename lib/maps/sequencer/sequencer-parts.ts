@@ -34,12 +34,12 @@ import { Reservations } from './pipeline/reservations.ts';
 import { LinearizableReads } from './reads/linearizable-reads.ts';
 import { LockedReads } from './reads/locked-reads.ts';
 import { OrderedReads } from './reads/ordered-read.ts';
-import { InDoubtReadQueue } from './recovery/in-doubt-read-queue.ts';
 import { InDoubtWrites } from './recovery/in-doubt-writes.ts';
 import { Recovery } from './recovery/recovery.ts';
-import { ItemRequests, type TimedSettings } from './requests/item-requests.ts';
+import { ItemRequests } from './requests/item-requests.ts';
 import { SequenceNumbers } from './requests/sequence-numbers.ts';
 import { SharedWork } from './requests/shared-work.ts';
+import type { TimedSettings } from './requests/timed-settings.ts';
 import { ChangeFeed } from './tracking/change-feed.ts';
 import { ExpiryHolds } from './tracking/expiry-holds.ts';
 import { OutageTracker } from './tracking/outage-tracker.ts';
@@ -378,7 +378,6 @@ export function createSequencerParts(
     tracker,
     unfinished,
     inDoubtWrites,
-    inDoubtReads: new InDoubtReadQueue(time, limits.clientHeldCountMax),
     recovery,
     withDeadline: (settings) => sequencer.withDeadline('get', settings, settings.countsWaiting),
     change: (location, ...request) => change([location], ...request),

@@ -75,7 +75,7 @@ import { Snapshots } from './isolation/snapshots.ts';
 import type { Reservations } from './pipeline/reservations.ts';
 import type { LinearizableReads, ReadCaller } from './reads/linearizable-reads.ts';
 import type { StartedReads } from './reads/ordered-read.ts';
-import type { TimedSettings } from './requests/item-requests.ts';
+import type { TimedSettings } from './requests/timed-settings.ts';
 import {
   createSequencerParts,
   type SequencerEnvironment,

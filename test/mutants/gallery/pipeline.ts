@@ -3,7 +3,8 @@ import { detectedIn, type Mutant } from '../mutant.ts';
 
 const pipeline = 'lib/maps/sequencer/pipeline/pipeline.ts';
 const runner = 'lib/maps/sequencer/pipeline/change-runner.ts';
-const hotKeys = 'lib/maps/sequencer/isolation/hot-keys.ts';
+const hotKeys = 'lib/maps/sequencer/pipeline/hot-keys.ts';
+const reservations = 'lib/maps/sequencer/pipeline/reservations.ts';
 const session = 'lib/maps/sequencer/isolation/snapshot-session.ts';
 const work = 'lib/maps/sequencer/requests/shared-work.ts';
 const lockedReads = 'lib/maps/sequencer/reads/locked-reads.ts';
@@ -19,7 +20,7 @@ const independence = detectedIn('sim/pipeline/independence');
 const detaching = detectedIn('sim/pipeline/detaching');
 const slowLinks = detectedIn('sim/pipeline/slow-links');
 const closing = detectedIn('sim/pipeline/closing');
-const turns = detectedIn('sim/pipeline/hot-keys');
+const queueing = detectedIn('sim/pipeline/hot-keys');
 
 export const pipelineMutants: readonly Mutant[] = [
   order('pipeline-shares-nothing', 'dependent transactions commit one at a time', 'share commits', [
@@ -27,7 +28,7 @@ export const pipelineMutants: readonly Mutant[] = [
     'open.length > 0 &&',
     'false &&',
   ]),
-  turns(
+  queueing(
     'pipeline-range-never-hot',
     'transactions that take the first item of a range run twice',
     'take turns at the',
@@ -63,15 +64,16 @@ export const pipelineMutants: readonly Mutant[] = [
     'shares no intent',
     [pipeline, 'changes.every(this.acceptsIntent)', 'true'],
   ),
-  turns(
+  queueing(
     'pipeline-never-delays',
     'a batch does not wait for the next transaction',
     'waits briefly for',
-    [pipeline, 'last!.isFollowed?.() !== true', 'true'],
+    [pipeline, 'last!.hasSuccessor?.() !== true', 'true'],
   ),
   order('pipeline-has-no-hot-keys', 'transactions at a hot key run twice', 'share commits', [
     hotKeys,
-    'this.untilMs.set(name, this.time.nowMs + HOT_MS);',
+    "this.set(name, 'hot');",
+    ';',
   ]),
   order(
     'pipeline-ignores-readers',
@@ -205,51 +207,47 @@ export const pipelineMutants: readonly Mutant[] = [
     'derived from a failed write',
     [runner, "change.seen.some(({ batch }) => batch.state !== 'committed')", 'false'],
   ),
-  turns(
-    'pipeline-idle-keeps-turn',
-    'an idle callback keeps its turn at a hot key',
+  queueing(
+    'pipeline-idle-keeps-hot-key',
+    'an idle callback keeps its reservation of a hot key',
     'a slow callback',
-    [hotKeys, 'const IDLE_CHECK_COUNT_MAX = ', 'const IDLE_CHECK_COUNT_MAX = Infinity * '],
+    [reservations, 'OPTIONAL_IDLE_MS = 30', 'OPTIONAL_IDLE_MS = Infinity'],
   ),
-  turns(
-    'pipeline-turns-deadlock',
-    'transactions wait for each other at two hot keys',
-    'opposite orders',
-    [hotKeys, 'skipsQueue && this.mayDeadlock(name, contender)', 'false'],
+  queueing(
+    'pipeline-waits-forever',
+    'a transaction waits at a hot key without a limit',
+    'a quarter of',
+    [reservations, 'nowMs >= endMs &&', 'false &&'],
   ),
-  turns('pipeline-readers-queue', 'a read-only transaction waits at a hot key', 'does not queue', [
-    attempts,
-    ' && predictor.willWrite',
-  ]),
-  turns(
+  queueing(
+    'pipeline-readers-queue',
+    'read-only transactions keep waiting at a hot key',
+    'only until the first',
+    [hotKeys, "this.set(name, 'shared');"],
+  ),
+  queueing(
     'pipeline-idle-keeps-reservation',
     'an idle retry keeps its reservation',
     'loses its reservation',
     [attempts, 'patienceMs, idleMsMax }', 'patienceMs }'],
   ),
-  turns(
+  queueing(
     'pipeline-slow-retry-starves',
     'a slow callback loses its reservation in every attempt',
     'becomes slow',
     [attempts, ' + 2 * (time.nowMs - startMs)'],
   ),
-  turns(
+  queueing(
     'pipeline-retry-outlasts-writes',
     'a retry gets the extra time for hot keys',
     'a busy retry',
     [attempts, 'reserved.length === 0 ?', 'true ?'],
   ),
-  turns(
-    'pipeline-turn-blocks-retry',
-    'an idle turn ends only if another turn is awaited',
+  queueing(
+    'pipeline-first-attempt-blocks-retry',
+    'an idle first attempt keeps its reservation',
     'does not block a retry',
-    [hotKeys, '() => this.release(contender)', '() => {}'],
-  ),
-  turns(
-    'pipeline-confuses-bound-callbacks',
-    'all bound callbacks share one prediction',
-    'a bound read-only',
-    ['lib/maps/api/transactions/write-predictor.ts', 'callback.name + '],
+    [reservations, 'this.limitIdleTime(reservation, OPTIONAL_IDLE_MS);', ';'],
   ),
   failures(
     'pipeline-rerun-awaits-reservation',

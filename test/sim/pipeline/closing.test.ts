@@ -74,7 +74,7 @@ pipelineTest('transactions do not start, and do not run again', async (t, fixtur
   const { cluster, increment } = fixture;
   let startCount = 0;
   const waiting = () =>
-    fixture.asWriter(async (tx) => {
+    fixture.inTransaction(async (tx) => {
       startCount++;
       await tx.map(fixture.numbers).update('a', (value) => value! + 1);
     });

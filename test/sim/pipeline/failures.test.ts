@@ -248,7 +248,7 @@ pipelineTest(
 
 pipelineTest(
   'a rerun does not wait for the reservation of a transaction behind it',
-  async (t, { cluster, asWriter, inOrder, numbers, outside, rows, script, time }) => {
+  async (t, { cluster, inTransaction, inOrder, numbers, outside, rows, script, time }) => {
     await rows.set('first', { value: 1 });
     let earlier: Promise<unknown[]> | undefined;
     const failing = () => numbers.set('a', 10);
@@ -262,7 +262,7 @@ pipelineTest(
       );
     script('a', 'failed');
     const startMs = time.nowMs;
-    await asWriter(async (tx) => {
+    await inTransaction(async (tx) => {
       if (earlier === undefined) {
         await listOf(tx.map(rows).keys({ index: 'value' }));
         await tx.map(numbers).set('c', 1);
@@ -282,7 +282,7 @@ pipelineTest(
 
 pipelineTest(
   'a rerun revokes the expiry hold of a transaction behind it',
-  async (t, { cluster, asWriter, inOrder, numbers, script }) => {
+  async (t, { cluster, inTransaction, inOrder, numbers, script }) => {
     // The item expires after all three calls are staged, and before the first one fails.
     await numbers.set('lease', 7, { ttlMs: 1.7 * WRITE_MS });
     const earlier = () =>
@@ -295,7 +295,7 @@ pipelineTest(
       );
     const leases: unknown[] = [];
     const later = () =>
-      asWriter(async (tx) => {
+      inTransaction(async (tx) => {
         leases.push(await tx.map(numbers).get('lease'));
         await tx.map(numbers).set('a', 2);
         return leases;

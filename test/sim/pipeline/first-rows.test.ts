@@ -9,10 +9,10 @@ const SEAT_COUNT = 200;
 
 async function openSeats(hasIndex: boolean, reverse: boolean) {
   const fixture = await openPipeline({ isCached: true, isRemote: true });
-  const { asWriter, rows, run, environment } = fixture;
+  const { inTransaction, rows, run, environment } = fixture;
   const counts = { attempts: 0, scans: 0 };
   const take = () =>
-    asWriter(async (tx) => {
+    inTransaction(async (tx) => {
       counts.attempts++;
       const seats = tx.map(rows);
       const seat = await (hasIndex
@@ -61,12 +61,12 @@ for (const hasIndex of [false, true]) {
 }
 
 test('a transaction runs again if it has skipped an entry whose removal then fails', async (t) => {
-  const { asWriter, rows, numbers, inOrder, script, run } = await openSeats(true, false);
+  const { inTransaction, rows, numbers, inOrder, script, run } = await openSeats(true, false);
   const query = { index: 'value', gte: 0 };
   const take = () =>
-    asWriter(async (tx) => tx.map(rows).delete((await tx.map(rows).first(query))!.key));
+    inTransaction(async (tx) => tx.map(rows).delete((await tx.map(rows).first(query))!.key));
   const note = () =>
-    asWriter(async (tx) =>
+    inTransaction(async (tx) =>
       tx.map(numbers).set('next', (await tx.map(rows).first(query))!.value.value),
     );
   script(mapPrefix('rows') + keyAt(2), 'failed');
@@ -75,9 +75,9 @@ test('a transaction runs again if it has skipped an entry whose removal then fai
 });
 
 test('a row that is removed and added again is still the first', async (t) => {
-  const { asWriter, rows, inOrder, run } = await openSeats(true, false);
+  const { inTransaction, rows, inOrder, run } = await openSeats(true, false);
   const moveTo = (value: number) => () =>
-    asWriter(async (tx) => {
+    inTransaction(async (tx) => {
       const seat = await tx.map(rows).first({ index: 'value', gte: 0 });
       await tx.map(rows).set(keyAt(2), { value });
       return seat!.value.value;
@@ -106,10 +106,10 @@ test('transactions do not wait for an unavailable row that they only read ahead'
 });
 
 test('a plain update shares no intent with a transaction that writes one other item', async (t) => {
-  const { asWriter, numbers, inOrder, sent, run } = await openPipeline({ isCached: true });
+  const { inTransaction, numbers, inOrder, sent, run } = await openPipeline({ isCached: true });
   const update = () => numbers.update('a', (value) => value! + 1);
   const copy = () =>
-    asWriter(async (tx) => tx.map(numbers).set('c', (await tx.map(numbers).get('a'))!));
+    inTransaction(async (tx) => tx.map(numbers).set('c', (await tx.map(numbers).get('a'))!));
   await run(() => inOrder(update, update, copy));
   t.deepEqual(sent, ['a', 'a', 'c']);
 });

@@ -64,14 +64,14 @@ export async function openPipeline(tuning: Tuning) {
     });
     return 0 as RequestId;
   };
-  /** All of these transactions have the same source code, so they are expected to write. */
-  const asWriter = <Result>(body: (tx: Transaction) => Promise<Result>): Promise<Result> =>
+  /** Runs a transaction through a helper function, as many applications do. */
+  const inTransaction = <Result>(body: (tx: Transaction) => Promise<Result>): Promise<Result> =>
     cluster.transaction(async (writer) => await body(writer));
   const increment = (
     key = 'a',
     more?: (tx: Transaction, value: number) => Promise<unknown>,
   ): Promise<number> =>
-    asWriter(async (tx) => {
+    inTransaction(async (tx) => {
       const value = (await tx.map(numbers).get(key))!;
       seen.push(value);
       await tx.map(numbers).set(key, value + 1);
@@ -93,7 +93,7 @@ export async function openPipeline(tuning: Tuning) {
     time,
     sent,
     seen,
-    asWriter,
+    inTransaction,
     increment,
     increments: (count: number) => upTo(count).map(() => increment()),
     /** Sets the outcomes of the next writes of a key, or of the next intents. */

@@ -1,4 +1,4 @@
-/** Tests that a turn at a hot key or a reservation delays others only briefly. */
+/** Tests that a reservation delays others only briefly. */
 import test from 'ava';
 import type { Transaction } from '../../../lib/index.ts';
 import { type Fixture, openPipeline, outcomesOf, pipelineTest, WRITE_MS } from './fixture.ts';
@@ -8,7 +8,7 @@ for (const [name, delayMs, outcome] of [
   ['a client that never responds', 3_000_000, 'failed'],
 ] as const) {
   pipelineTest(
-    `${name} loses its turn`,
+    `${name} loses its reservation of a hot key`,
     async (t, { cluster, inOrder, increment, increments, time }) => {
       const others = async () => {
         const startMs = time.nowMs;
@@ -40,33 +40,49 @@ pipelineTest(
 );
 
 pipelineTest(
-  'a read-only transaction does not queue',
+  'read-only transactions queue at a hot key only until the first of them has run',
   async (t, { cluster, inOrder, increment, numbers, time }) => {
-    const get = (tx: Transaction) => tx.map(numbers).get('a');
-    const reader = async () => {
+    const read = async () => {
       const startMs = time.nowMs;
-      const value = await cluster.transaction(get);
-      t.true(time.nowMs - startMs < 10);
-      return value;
+      await cluster.transaction((tx) => tx.map(numbers).get('a'));
+      return time.nowMs - startMs < 10 ? 'at once' : 'later';
     };
-    const writer = () => increment('a', () => cluster.sleep(15));
-    t.deepEqual(await inOrder(writer, writer, writer, reader), [1, 2, 3, 0]);
+    const write = () => increment('a', () => cluster.sleep(15)).then(() => 'written');
+    t.is((await inOrder(write, write, write, read)).at(-1), 'later');
+    // Conflicts no longer make the key hot.
+    await Promise.all([write(), write(), write()]);
+    t.is((await inOrder(write, write, write, read)).at(-1), 'at once');
   },
 );
 
 pipelineTest(
-  'a bound read-only callback is not mistaken for a bound writer',
-  async (t, { cluster, inOrder, numbers }) => {
-    const write = (key: string, tx: Transaction) => tx.map(numbers).set(key, 1);
-    const read = (key: string, tx: Transaction) => tx.map(numbers).get(key);
-    await cluster.transaction(write.bind(null, 'c'));
-    const reader = () => cluster.transaction(read.bind(null, 'a'));
-    t.deepEqual(await inOrder(() => numbers.update('a', () => 1), reader), [1, 0]);
+  'writers run once, although a read-only transaction elsewhere shares their helper function',
+  async (t, { inTransaction, increments, numbers, seen }) => {
+    for (let count = 0; count < 10; count++) await inTransaction((tx) => tx.map(numbers).get('c'));
+    await Promise.all(increments(10));
+    t.is(seen.length, 10);
   },
 );
 
 pipelineTest(
-  'an idle turn does not block a retry',
+  'a transaction stops waiting at a hot key after a quarter of its timeout',
+  async (t, { cluster, inOrder, increment, numbers, time }) => {
+    const busy = () =>
+      increment('a', async (tx) => {
+        for (let count = 0; count < 400; count++)
+          await cluster.sleep(10).then(() => tx.map(numbers).get('c'));
+      });
+    const startMs = time.nowMs;
+    const read = () =>
+      cluster
+        .transaction((tx) => tx.map(numbers).get('a'))
+        .then((value) => [value, time.nowMs - startMs < 3000]);
+    t.deepEqual(await inOrder(busy, read), [1, [0, true]]);
+  },
+);
+
+pipelineTest(
+  'an idle first attempt does not block a retry',
   async (t, { cluster, attemptsOf, inOrder, increment, numbers, outside }) => {
     const retry = () =>
       attemptsOf(async (tx, attempt) => {
@@ -150,14 +166,14 @@ test('a commit waits briefly for the transactions at its hot key', async (t) => 
 });
 
 for (const reverse of [false, true]) {
-  test(`transactions take turns at the ${reverse ? 'last' : 'first'} item of a range`, async (t) => {
-    const { asWriter, texts, run } = await openPipeline({ isCached: true });
+  test(`transactions queue at the ${reverse ? 'last' : 'first'} item of a range`, async (t) => {
+    const { inTransaction, texts, run } = await openPipeline({ isCached: true });
     await run(() =>
       texts.setMany(Array.from({ length: 400 }, (_, at) => [`seat${at}`, ''] as const)),
     );
     let attemptCount = 0;
     const take = () =>
-      asWriter(async (tx) => {
+      inTransaction(async (tx) => {
         attemptCount++;
         const { key } = (await tx.map(texts).first({ reverse }))!;
         await tx.map(texts).delete(key);

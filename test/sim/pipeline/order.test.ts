@@ -48,9 +48,9 @@ for (const read of ['key', 'range'] as const) {
 
 pipelineTest(
   'a transaction does not move to staged writes that contradict its reads',
-  async (t, { cluster, asWriter, inOrder, increment, numbers }) => {
+  async (t, { cluster, inTransaction, inOrder, increment, numbers }) => {
     const reader = () =>
-      asWriter(async (tx) => {
+      inTransaction(async (tx) => {
         const copy = await tx.map(numbers).get('c');
         await cluster.sleep(WRITE_MS / 2);
         t.is(await tx.map(numbers).get('a'), copy);

@@ -11,11 +11,11 @@ for (const kind of ['read-only', 'throwing'] as const) {
   for (const outcome of ['ok', 'failed', 'in doubt'] as const) {
     pipelineTest(
       `a ${kind} attempt reports only a durable write: ${outcome}`,
-      async (t, { cluster, asWriter, script, inOrder, numbers }) => {
+      async (t, { cluster, inTransaction, script, inOrder, numbers }) => {
         const seen: unknown[] = [];
         let durable: number | undefined;
         const reader = () =>
-          asWriter(async (tx) => {
+          inTransaction(async (tx) => {
             const value = await tx.map(numbers).get('a');
             seen.push(value);
             return finish(value);
@@ -33,10 +33,10 @@ for (const kind of ['read-only', 'throwing'] as const) {
 
 pipelineTest(
   'a read-only attempt does not miss a write that commits before one that it has seen',
-  async (t, { cluster, asWriter, delays, inOrder, numbers }) => {
+  async (t, { cluster, inTransaction, delays, inOrder, numbers }) => {
     delays.request = (key) => (key.endsWith('a') ? 4 * WRITE_MS : 0);
     const reader = () =>
-      asWriter(async (tx) => {
+      inTransaction(async (tx) => {
         const values = await tx.map(numbers).getMany(['a', 'c']);
         await cluster.sleep(2 * WRITE_MS);
         return values;

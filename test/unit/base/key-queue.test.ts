@@ -208,26 +208,3 @@ test(`key locks are mutually exclusive and deadlock-free under random calls (see
   t.is(openCount, 0);
   t.true(queue.isIdle);
 });
-
-test('a lock holder batches queued waiters in order, stopping at one that needs a lock held elsewhere', (t) => {
-  const queue = new KeyQueue({ time: { nowMs: 0, sleep: () => Promise.resolve() } });
-  const started: string[] = [];
-  const acquire = (operation: string, keys: string, skipsQueue = false) =>
-    queue.acquire(
-      [...keys],
-      { operation, skipsQueue },
-      () => started.push(operation),
-      () => t.fail(),
-    );
-  for (const keys of ['a', 'x', 'ab', 'bc', 'ax', 'ad']) acquire(keys, keys);
-  acquire('read', 'a', true);
-  const held = new Set('abc');
-  const taken = [...'aabab'].map((key) => {
-    const next = queue.nextOf(key, held);
-    if (next !== null) queue.takeOver(key);
-    return next?.operation;
-  });
-  t.deepEqual(taken, ['read', 'ab', 'bc', undefined, undefined]);
-  queue.release([...'abcx']);
-  t.deepEqual(started, ['a', 'x', 'ax']);
-});

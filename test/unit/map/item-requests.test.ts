@@ -3,10 +3,8 @@ import test from 'ava';
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import { run } from '../../../lib/core/base/steps.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
-import {
-  ItemRequests,
-  type TimedSettings,
-} from '../../../lib/maps/sequencer/requests/item-requests.ts';
+import { ItemRequests } from '../../../lib/maps/sequencer/requests/item-requests.ts';
+import type { TimedSettings } from '../../../lib/maps/sequencer/requests/timed-settings.ts';
 
 type Client = ConstructorParameters<typeof ItemRequests>[0];
 

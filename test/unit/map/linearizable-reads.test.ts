@@ -7,7 +7,6 @@ import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
 import type { Item, ItemLocation } from '../../../lib/maps/contract/format/item.ts';
 import type { Decide } from '../../../lib/maps/contract/store/item-change.ts';
 import { LinearizableReads } from '../../../lib/maps/sequencer/reads/linearizable-reads.ts';
-import { InDoubtReadQueue } from '../../../lib/maps/sequencer/recovery/in-doubt-read-queue.ts';
 
 /** The state of a healthy cluster in which the item is not cached. */
 const normal = {
@@ -53,7 +52,6 @@ function read(changes: Partial<typeof normal>): unknown[] {
       mayBeIn: () => state.mayBeInDoubt,
       readAllReplicas: () => step('all', found),
     },
-    inDoubtReads: new InDoubtReadQueue({ nowMs: 0 } as never, 0),
     recovery: {
       isDone: state.isRecovered,
       unrecovered: null,

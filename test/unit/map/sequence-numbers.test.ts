@@ -7,11 +7,9 @@ import {
   findItem,
   type ItemWrite,
 } from '../../../lib/maps/contract/format/item.ts';
-import type {
-  ItemRequests,
-  TimedSettings,
-} from '../../../lib/maps/sequencer/requests/item-requests.ts';
+import type { ItemRequests } from '../../../lib/maps/sequencer/requests/item-requests.ts';
 import { SequenceNumbers } from '../../../lib/maps/sequencer/requests/sequence-numbers.ts';
+import type { TimedSettings } from '../../../lib/maps/sequencer/requests/timed-settings.ts';
 
 const HOUR_MS = 3_600_000;
 

@@ -20,7 +20,6 @@ import type { SnapshotSource } from '../../contract/store/snapshot-source.ts';
 import { checkCallback } from './callback-checks.ts';
 import { ViewState } from './view-state.ts';
 import { type Transaction, viewOf } from './views.ts';
-import type { WritePredictor } from './write-predictor.ts';
 
 const SLOW_CALLBACK_ADVICE =
   'Raise `timeoutMs`, or do slow work such as network requests before the transaction.';
@@ -89,17 +88,14 @@ export class Attempt {
   async run<Result>(
     callback: (tx: Transaction) => Result | Promise<Result>,
     maySeeStaged: boolean,
-    predictor: WritePredictor,
   ): Promise<Result> {
     let result: Result;
     try {
       result = await this.runCallback(callback);
     } catch (error) {
-      if (this.hasThrown) predictor.record(false);
       if (this.hasThrown && maySeeStaged) await this.confirm();
       throw error;
     }
-    predictor.record(this.state.writes.size > 0);
     if (this.state.writes.size > 0) await this.commit();
     else if (maySeeStaged) await this.confirm();
     return result;

@@ -33,7 +33,6 @@ import { BufferBudget } from './buffer-budget.ts';
 import { openClusterSnapshot } from './cluster-snapshot.ts';
 import { ViewState } from './view-state.ts';
 import { type Snapshot, type Transaction, viewOf } from './views.ts';
-import { sourceOf, WritePredictor } from './write-predictor.ts';
 
 /** The options of `snapshot()`. */
 export interface SnapshotOptions {
@@ -50,8 +49,8 @@ export interface SnapshotOptions {
 /** The options of `transaction()` with an asynchronous callback. */
 export interface InteractiveTransactionOptions {
   /**
-   * The time in milliseconds for the entire transaction, including all attempts. Without it, an attempt that may
-   * wait at hot keys gets 25% more than the default time.
+   * The time in milliseconds for the entire transaction, including all attempts. Without it, the first
+   * attempt gets 25% more than the default time, because it may wait at a hot key.
    *
    * @default no limit on the total, and the cluster's `requestTimeoutMs` for each attempt
    */
@@ -62,7 +61,7 @@ export interface InteractiveTransactionOptions {
 
 const optionNames = { timeoutMs: true, signal: true } as const;
 const SNAPSHOT_TIMEOUT_MS = 60_000;
-/** An attempt may wait at hot keys for this fraction of its timeout, which is extended by as much. */
+/** An attempt may wait at a hot key for this fraction of its timeout, which is extended by as much. */
 const PATIENCE_FRACTION = 1 / 4;
 /** An idle retry keeps its reservation for this fraction of its timeout, plus twice the previous attempt's duration. */
 const IDLE_FRACTION = 1 / 20;
@@ -145,9 +144,8 @@ export async function runTransaction<Result>(
   const settings = { ...readsOf(environment).settings, signal: checkSignal(given.signal), meter };
   const totalMs = given.timeoutMs === undefined ? null : checkTimeout('timeoutMs', given.timeoutMs);
   const endMs = time.nowMs + (totalMs ?? Number.POSITIVE_INFINITY);
-  const predictor = new WritePredictor(environment.items, sourceOf(callback));
   const run = (admitted?: Call) =>
-    runAttempts(environment, callback, { settings, endMs, predictor, admitted });
+    runAttempts(environment, callback, { settings, endMs, admitted });
   const waiting =
     totalMs === null ? settings : { ...settings, timeoutMs: totalMs, countsWaiting: true };
   const { admission } = environment.items;
@@ -158,14 +156,13 @@ interface TransactionRun {
   readonly settings: RequestSettings;
   /** The deadline of all attempts, or `Infinity`. */
   readonly endMs: number;
-  readonly predictor: WritePredictor;
   readonly admitted: Call | undefined;
 }
 
 async function runAttempts<Result>(
   environment: StoreEnvironment,
   callback: (tx: Transaction) => Result | Promise<Result>,
-  { settings, endMs, predictor, admitted }: TransactionRun,
+  { settings, endMs, admitted }: TransactionRun,
 ): Promise<Result> {
   const { time } = environment;
   const hasDeadline = Number.isFinite(endMs);
@@ -176,11 +173,10 @@ async function runAttempts<Result>(
   let reserved: readonly KeyRange[] = [];
   let held: readonly KeyRange[] = [];
   let idleMsMax: number | undefined;
-  let mayFollowStaging = environment.items.isolation !== undefined;
+  let maySeeStaged = environment.items.isolation !== undefined;
   for (let attemptCount = 1, expiryCount = 0; ; attemptCount++) {
     checkWaiting();
-    const patienceMs =
-      mayFollowStaging && predictor.willWrite ? PATIENCE_FRACTION * settings.timeoutMs : undefined;
+    const patienceMs = maySeeStaged ? PATIENCE_FRACTION * settings.timeoutMs : undefined;
     // A retry with a reservation does not wait at hot keys, and must end before the writes behind it time out.
     const extraMs = reserved.length === 0 ? (patienceMs ?? 0) : 0;
     const durationMs = hasDeadline ? Math.max(1, endMs - time.nowMs) : settings.timeoutMs + extraMs;
@@ -209,7 +205,7 @@ async function runAttempts<Result>(
     if (attemptCount > 1) attempt.state.enclosing = source.session;
     try {
       const result = await attempt
-        .run(callback, patienceMs !== undefined, predictor)
+        .run(callback, maySeeStaged)
         .finally(() => BufferBudget.of(environment).release(attempt.state));
       source.close();
       return result;
@@ -222,7 +218,7 @@ async function runAttempts<Result>(
       idleMsMax = IDLE_FRACTION * settings.timeoutMs + 2 * (time.nowMs - startMs);
       const conflicts = await source.takeConflicts();
       if (attempt.isUnconfirmed) {
-        mayFollowStaging = false;
+        maySeeStaged = false;
         reserved = [];
         continue;
       }

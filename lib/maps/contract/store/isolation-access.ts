@@ -36,7 +36,7 @@ export interface SnapshotRequest {
   /** The ranges whose items stay live for the transaction until it has ended (`expiry-holds.ts`). */
   readonly held?: readonly KeyRange[] | undefined;
   /**
-   * How long a transaction that is expected to write may wait at hot keys (`hot-keys.ts`). It can then see staged
+   * How long a transaction may wait at a hot key (`reservations.ts`). With a reservation, it sees staged
    * writes, so it must commit even if it writes nothing or throws. @default it sees only commits
    */
   readonly patienceMs?: number | undefined;

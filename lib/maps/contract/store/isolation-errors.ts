@@ -22,10 +22,6 @@ const EXPIRY_REASONS = {
     'an item has expired during a write that depends on it, and whose outcome is unknown',
     'Open a new snapshot once the cluster is healthy.',
   ],
-  contended: [
-    'its transaction must run again, after others on the same items',
-    'Let the error leave the callback.',
-  ],
   collected: [
     'the nodes may have garbage-collected items that have expired since it was opened',
     'Keep a snapshot of expiring items open for less than a minute.',

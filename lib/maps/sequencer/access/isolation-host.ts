@@ -251,7 +251,7 @@ export class IsolationHost implements IsolationAccess {
 
   readonly commit: IsolationAccess['commit'] = async (session, writes, expiring, settings) => {
     const { snapshots } = this.options.sequencer;
-    if (writes.length === 0 && !snapshots.needsValidation(session)) return this.closeNow(session);
+    if (writes.length === 0 && !snapshots.endReadOnly(session)) return this.closeNow(session);
     snapshots.holdExpiring(session, expiring);
     const decide: Decide = (found) =>
       writes.map(({ next }, at) =>

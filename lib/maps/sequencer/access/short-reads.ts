@@ -139,8 +139,8 @@ export class ShortReads {
     let reads = readsOf(request, listing);
     if (snapshots.mayWait(session))
       await new Promise((resolve, reject) =>
-        run(snapshots.awaitTurns(session, ...reads), resolve, reject),
-      ).finally(snapshots.beginCall(session));
+        run(snapshots.reserveHot(session, ...reads), resolve, reject),
+      );
     if (contending !== null) {
       contending.catchUp(...reads);
       lastRemoved ??=

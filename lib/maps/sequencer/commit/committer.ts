@@ -25,8 +25,8 @@ import { CarriedEntries, type CarriedEntriesOptions } from '../intents/carried-e
 import type { IntentRecords } from '../intents/intent-records.ts';
 import { Transaction } from '../intents/transaction.ts';
 import type { UnfinishedChanges } from '../intents/unfinished-changes.ts';
-import type { TimedSettings } from '../requests/item-requests.ts';
 import type { SequenceNumbers } from '../requests/sequence-numbers.ts';
+import type { TimedSettings } from '../requests/timed-settings.ts';
 import type { Commit, WriteTracker } from '../tracking/write-tracker.ts';
 import type { StagedWrite } from '../unique/unique-claims.ts';
 

@@ -44,7 +44,8 @@ import { decodeDefinitions, encodeDefinitions } from '../../contract/format/stor
 import { IndexRemovals, isInForce } from '../../contract/store/constraints.ts';
 import type { IndexBackfill } from '../../contract/store/index-access.ts';
 import { withoutQueueSuffix } from '../../contract/store/queue-maps.ts';
-import type { ItemRequests, TimedSettings } from '../requests/item-requests.ts';
+import type { ItemRequests } from '../requests/item-requests.ts';
+import type { TimedSettings } from '../requests/timed-settings.ts';
 import { type CollectionSource, EarlyCollections } from './early-collections.ts';
 import type { EntryTracker } from './entry-tracker.ts';
 

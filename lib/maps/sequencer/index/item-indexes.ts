@@ -48,7 +48,8 @@ import {
   type SharedName,
 } from '../../contract/store/queue-maps.ts';
 import type { CarriedEntries } from '../intents/carried-entries.ts';
-import type { ItemRequests, TimedSettings } from '../requests/item-requests.ts';
+import type { ItemRequests } from '../requests/item-requests.ts';
+import type { TimedSettings } from '../requests/timed-settings.ts';
 import {
   ABSENT_MS,
   type Commit,

@@ -29,8 +29,9 @@ import {
 } from '../../../core/errors.ts';
 import type { ItemLocation, LocatedWrite } from '../../contract/format/item.ts';
 import { removalWith } from '../../contract/format/item.ts';
-import type { ItemRequests, TimedSettings } from '../requests/item-requests.ts';
+import type { ItemRequests } from '../requests/item-requests.ts';
 import type { SequenceNumbers } from '../requests/sequence-numbers.ts';
+import type { TimedSettings } from '../requests/timed-settings.ts';
 import type { IntentRecords } from './intent-records.ts';
 
 interface AppliedIntentsOptions {

@@ -8,7 +8,8 @@
 import type { PartitionId } from '../../../core/base/address.ts';
 import type { ItemLocation, ItemWrite, LocatedWrite } from '../../contract/format/item.ts';
 import { GROUP_COUNT_MAX } from '../../contract/format/transaction-limits.ts';
-import type { ItemRequests, TimedSettings } from '../requests/item-requests.ts';
+import type { ItemRequests } from '../requests/item-requests.ts';
+import type { TimedSettings } from '../requests/timed-settings.ts';
 
 export interface CarriedEntriesOptions {
   readonly requests: ItemRequests;

@@ -22,7 +22,8 @@ import { decodeWrites } from '../../../core/clock/intent-writes.ts';
 import type { PageRequest } from '../../../core/protocol/messages.ts';
 import type { ItemLocation } from '../../contract/format/item.ts';
 import { findItem } from '../../contract/format/item.ts';
-import type { ItemRequests, TimedSettings } from '../requests/item-requests.ts';
+import type { ItemRequests } from '../requests/item-requests.ts';
+import type { TimedSettings } from '../requests/timed-settings.ts';
 import type { Intent } from './transaction.ts';
 
 interface RemainingRecords {

@@ -26,7 +26,8 @@ import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { isRingletError } from '../../../core/errors.ts';
 import type { ItemLocation, LocatedWrite } from '../../contract/format/item.ts';
 import { GROUP_COUNT_MAX } from '../../contract/format/transaction-limits.ts';
-import type { ItemRequests, TimedSettings } from '../requests/item-requests.ts';
+import type { ItemRequests } from '../requests/item-requests.ts';
+import type { TimedSettings } from '../requests/timed-settings.ts';
 
 export interface Intent {
   readonly location: ItemLocation;
@@ -125,7 +126,7 @@ export class Transaction {
   /** Unlike an item, a corrupt entry is overwritten in a replay, because its item may be written next. */
   private *storeEntries(settings: TimedSettings): Steps<void> {
     const { requests, intent } = this;
-    yield* requests.entryWindow.write(intent.entries, settings, (group) =>
+    yield* requests.writeEntries(intent.entries, settings, (group) =>
       requests.storeEach(group, settings),
     );
     this.areEntriesStored = true;

@@ -16,8 +16,8 @@ import { runInBackground, type Steps } from '../../../core/base/steps.ts';
 import type { StepTime } from '../../../core/base/time.ts';
 import { asDefinite, isRingletError } from '../../../core/errors.ts';
 import type { ItemLocation, ItemWrite, LocatedWrite } from '../../contract/format/item.ts';
-import type { TimedSettings } from '../requests/item-requests.ts';
 import { SharedTask, type SharedWork } from '../requests/shared-work.ts';
+import type { TimedSettings } from '../requests/timed-settings.ts';
 import type { Transaction } from './transaction.ts';
 
 /** A change that may already have taken effect, and that must therefore be completed. */

@@ -2,7 +2,7 @@
  * One snapshot on the sequencer, which is a position in the history of writes. For a transaction, it also has the
  * keys and ranges that were read, which it validates at the commit.
  *
- * A transaction that has waited for its turn moves on to the staged writes, if nothing that it has read has changed.
+ * A transaction that has been granted a reservation moves on to the staged writes, if nothing that it has read has changed.
  *
  * Invariant: all reads show one state. It consists of the commits that the write tracker had reported at the
  * snapshot's position, or of the changes that were staged at a later one.
@@ -51,10 +51,10 @@ export class SnapshotSession {
   readonly reads: RangeSet = new RangeSet();
   /** The ranges on which the transaction has conflicted. */
   readonly conflicts: RangeSet = new RangeSet();
-  /** True for a transaction that is expected to write. Only that may see staged writes. */
-  isWriter = false;
-  /** True from the transaction's turn at a hot key or a reservation, until one of its reads is overwritten. */
-  followsStaging = false;
+  /** True for a transaction that may come to see staged writes. */
+  maySeeStaged = false;
+  /** True from the grant of the transaction's reservation, until one of its reads is overwritten. */
+  seesStaged = false;
   /** The staged changes that the transaction has read. */
   readonly seen: Set<StagedChange> = new Set();
   private readonly context: SessionContext;
@@ -79,7 +79,7 @@ export class SnapshotSession {
   /** Makes writes read the values that they replace, without taking the snapshot yet. */
   prepare(range: KeyRange | null): void {
     this.checkOpen();
-    this.reader ??= this.context.history.open(range, this.isWriter ? 'both' : 'before');
+    this.reader ??= this.context.history.open(range, this.maySeeStaged ? 'both' : 'before');
   }
 
   begin(enclosing: number | undefined): number {
@@ -132,7 +132,7 @@ export class SnapshotSession {
 
   /** Moves a transaction to the latest staged state before it reads some ranges or items, if they have changed. */
   catchUp(ranges: readonly KeyRange[], items: readonly ItemLocation[]): void {
-    if (!this.followsStaging) return;
+    if (!this.seesStaged) return;
     const { history } = this.context;
     this.checkOpen();
     const reader = this.reader!;
@@ -142,8 +142,8 @@ export class SnapshotSession {
     )
       return;
     this.findConflicts(this.reads);
-    this.followsStaging = this.conflicts.size === 0;
-    if (this.followsStaging) reader.cut = history.position;
+    this.seesStaged = this.conflicts.size === 0;
+    if (this.seesStaged) reader.cut = history.position;
   }
 
   /** True if the transaction has moved on to the staged writes. */

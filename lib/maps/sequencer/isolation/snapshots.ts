@@ -20,20 +20,24 @@ import type { ExpiringRange, SnapshotRequest } from '../../contract/store/isolat
 import { conflictError, expiredError } from '../../contract/store/isolation-errors.ts';
 import type { CachedReads } from '../cache/cached-reads.ts';
 import type { CommittingTransaction } from '../pipeline/change-request.ts';
-import { lockNameOf, Reservation, type Reservations } from '../pipeline/reservations.ts';
+import { Reservation, type Reservations } from '../pipeline/reservations.ts';
+import { SharedTask } from '../requests/shared-work.ts';
 import type { ExpiryHold, ExpiryHolds } from '../tracking/expiry-holds.ts';
 import type { WriteHistory } from '../tracking/write-history.ts';
 import type { BlindWrites } from './blind-writes.ts';
-import { Contender, HotKeys } from './hot-keys.ts';
 import { type SessionContext, SnapshotSession } from './snapshot-session.ts';
 
 /** The snapshot of a listing lasts this long, in case its consumer abandons it without closing it. */
 const PIN_MS = 300_000;
+const ignore = (): void => {};
 
 interface OpenSnapshot {
   readonly session: SnapshotSession;
-  readonly reservation: Reservation | null;
-  readonly contender: Contender;
+  reservation: Reservation | null;
+  /** The wait for an optional reservation, which delays all reads of the transaction. */
+  reserving: SharedTask<void> | null;
+  /** How long the transaction may wait at a hot key. */
+  patienceMs: number;
   /** The transaction's holds, until its commit takes them over. The first is that of a retry, if it has one. */
   readonly holds: ExpiryHold[];
   deadline: Deadline | null;
@@ -64,7 +68,6 @@ export class Snapshots {
   private readonly options: SnapshotsOptions;
   private readonly context: SessionContext;
   private readonly deadlines: Deadlines;
-  private readonly hotKeys: HotKeys;
   /** An expired snapshot stays here until it is closed, so that its reads report the reason. */
   private readonly open = new InFlightMap<number, OpenSnapshot>();
 
@@ -74,7 +77,6 @@ export class Snapshots {
     const { history, holds } = sequencer;
     const collectedExpiryOf = (key: RecordKey) => options.client.collectedExpiryOf?.(key) ?? 0;
     this.context = { history, holds, time: options.time, collectedExpiryOf, readBytes: 0 };
-    this.hotKeys = new HotKeys(options.time, sequencer.reservations.requests);
     this.deadlines = new Deadlines(options.time);
   }
 
@@ -88,7 +90,7 @@ export class Snapshots {
     const { holds } = sequencer;
     const open = this.add(id, reserved && new RangeSet(reserved));
     const { session, reservation } = open;
-    session.isWriter = patienceMs !== undefined;
+    session.maySeeStaged = patienceMs !== undefined;
     this.renew(id, settings.timeoutMs);
     // Recovery replays transactions without reporting them to the write tracker.
     if (!sequencer.isRecovered || settings.location !== undefined)
@@ -103,18 +105,16 @@ export class Snapshots {
       yield* sequencer.reservations.acquire(reservation);
       session.checkOpen();
       this.renew(id, leaseMs);
-      this.hotKeys.setReserved(reservation.lockNames, open.contender, true);
-      session.followsStaging = session.isWriter;
-      yield* sequencer.awaitChanges(settings, reservation.ranges, session.isWriter);
+      session.seesStaged = session.maySeeStaged;
+      yield* sequencer.awaitChanges(settings, reservation.ranges, session.seesStaged);
       // Waiting readers go first, or overlapping retries could keep them waiting indefinitely.
       if (held.length > 0 && holds.waitingCount > 0) yield* holds.pass(null, settings);
       yield* holds.pass([...reserved, ...held], settings);
     }
     sequencer.showUnapplied();
     const wallMs = session.begin(settings.enclosing);
-    if (reservation === null) open.contender.patienceMs = patienceMs ?? 0;
-    else if (idleMsMax !== undefined)
-      this.hotKeys.revokeIfIdle(open.contender, idleMsMax, () => this.unlock(open));
+    if (reservation === null) open.patienceMs = patienceMs ?? 0;
+    else if (idleMsMax !== undefined) sequencer.reservations.limitIdleTime(reservation, idleMsMax);
     if (held.length > 0) open.holds.push(holds.add(held, wallMs, id));
     this.setDeadline(open, leaseMs);
     return wallMs;
@@ -141,7 +141,7 @@ export class Snapshots {
   }
 
   private add(id: number, reserved: RangeSet | null): OpenSnapshot {
-    const reservation = reserved?.size ? new Reservation(String(id), reserved) : null;
+    const reservation = reserved?.size ? new Reservation(String(id), reserved, false) : null;
     const session = new SnapshotSession(this.context, reserved, () => {
       this.deadlines.cancel(open.deadline);
       this.unblock(open);
@@ -149,25 +149,18 @@ export class Snapshots {
     const open: OpenSnapshot = {
       session,
       reservation,
+      reserving: null,
+      patienceMs: 0,
       holds: [],
-      contender: new Contender(),
       deadline: null,
     };
     this.open.set(id, open);
     return open;
   }
 
-  private unblock(open: OpenSnapshot): void {
-    for (const hold of open.holds) this.sequencer.holds.release(hold);
-    this.unlock(open);
-  }
-
-  /** Releases the turns and the reservation of a transaction. */
-  private unlock({ reservation, contender }: OpenSnapshot): void {
-    this.hotKeys.release(contender);
-    if (reservation === null) return;
-    this.hotKeys.setReserved(reservation.lockNames, contender, false);
-    this.sequencer.reservations.release(reservation);
+  private unblock({ holds, reservation }: OpenSnapshot): void {
+    for (const hold of holds) this.sequencer.holds.release(hold);
+    if (reservation !== null) this.sequencer.reservations.release(reservation);
   }
 
   /** Extends the deadline of a snapshot that has not begun, because its caller is still waiting. */
@@ -195,8 +188,8 @@ export class Snapshots {
   conflictsOf(id: number): readonly KeyRange[] {
     const open = this.open.get(id);
     const conflicts = open?.session.conflicts.toArray() ?? [];
-    for (const range of conflicts) this.hotKeys.heat(lockNameOf(range));
-    if (!open?.reservation) return conflicts;
+    for (const range of conflicts) this.sequencer.reservations.onConflict(range);
+    if (open?.reservation?.isOptional !== false) return conflicts;
     const maps = new Set(conflicts.map(({ from }) => splitRecordKey(from).name));
     return [
       ...conflicts,
@@ -224,9 +217,9 @@ export class Snapshots {
 
   *read(id: number, locations: readonly ItemLocation[], settings: RequestSettings): Steps<Item[]> {
     const session = this.sessionOf(id);
+    if (this.mayWait(id)) yield* this.reserveHot(id, [], locations);
     const endCall = this.beginCall(id);
     try {
-      if (this.mayWait(id)) yield* this.awaitTurns(id, [], locations);
       session.catchUp([], locations);
       const items =
         (yield* this.readCached(session, locations, settings)) ??
@@ -240,43 +233,47 @@ export class Snapshots {
 
   /** Shows that a transaction's callback is not idle, until the returned function is called. */
   beginCall(id: number): () => void {
-    const contender = this.open.get(id)?.contender ?? new Contender();
-    contender.callCount++;
-    contender.idleCount = 0;
-    return () => void contender.callCount--;
+    return this.open.get(id)?.reservation?.beginCall() ?? ignore;
   }
 
+  /** True if a transaction's next read may have to wait at a hot key. */
   mayWait(id: number): boolean {
-    return !this.hotKeys.isEmpty && (this.open.get(id)?.contender.patienceMs ?? 0) > 0;
+    const open = this.open.get(id);
+    if (open === undefined || open.patienceMs === 0) return false;
+    return open.reserving === null
+      ? this.sequencer.reservations.hasHotKeys
+      : open.reserving.outcome === null;
   }
 
-  /** Returns the session of a transaction that takes turns with others or may do so, and otherwise `null`. */
+  /** Returns the session of a transaction that sees staged writes or may come to, and otherwise `null`. */
   contending(id: number): Pick<SnapshotSession, 'catchUp' | 'isRemoved'> | null {
     const session = this.sessionOf(id);
-    return session.followsStaging || this.mayWait(id) ? session : null;
+    return session.seesStaged || this.mayWait(id) ? session : null;
   }
 
-  /** Waits for a transaction's turn at the hot ones among some ranges and items. */
-  *awaitTurns(
+  /** Reserves the hot ones among some ranges and items. A transaction does so only once, so it cannot deadlock. */
+  *reserveHot(
     id: number,
     ranges: readonly KeyRange[],
     items: readonly ItemLocation[],
   ): Steps<void> {
-    const { session, contender } = this.open.get(id)!;
-    const keys = items.map(({ recordKey }) => recordKey).filter((key) => this.hotKeys.isHot(key));
-    for (const range of [...ranges, ...keys.sort().map(rangeOfKey)]) {
-      const name = lockNameOf(range);
-      if (!this.hotKeys.isHot(name)) continue;
-      const mayContinue = yield* this.hotKeys.take(name, contender);
-      session.checkOpen();
-      if (!mayContinue) {
-        for (const key of session.reads.keys)
-          if (contender.turns.includes(key)) session.conflicts.keys.add(key);
-        this.hotKeys.release(contender);
-        session.fail(range, 'contended');
-      }
-      session.followsStaging = session.conflicts.size === 0;
+    const open = this.open.get(id)!;
+    const { reservations } = this.sequencer;
+    if (open.reserving === null) {
+      const hot = [...ranges, ...items.map(({ recordKey }) => rangeOfKey(recordKey))].filter(
+        (range) => reservations.isHot(range),
+      );
+      if (hot.length === 0) return;
+      open.reservation = new Reservation(String(id), new RangeSet(hot), true);
+      open.reserving = new SharedTask(this.awaitReservation(open));
     }
+    yield* open.reserving.join();
+    open.session.checkOpen();
+  }
+
+  private *awaitReservation({ session, reservation, patienceMs }: OpenSnapshot): Steps<void> {
+    if (yield* this.sequencer.reservations.tryAcquire(reservation!, patienceMs))
+      session.seesStaged = session.conflicts.size === 0;
   }
 
   /** Returns the items if all of them are cached, which saves a coroutine for each. */
@@ -363,22 +360,27 @@ export class Snapshots {
     holds.push(this.sequencer.holds.add(expiring, firstMs, id));
   }
 
-  /** True if the result of a transaction without writes must be validated, because it has seen staged writes. */
-  needsValidation(id: number): boolean {
-    return this.sessionOf(id).hasCaughtUp;
+  /** Ends a transaction without writes. Returns true if it must still be validated, because it has seen staged writes. */
+  endReadOnly(id: number): boolean {
+    const session = this.sessionOf(id);
+    const { reservation } = this.open.get(id)!;
+    if (reservation?.isOptional === true) this.sequencer.reservations.onReadOnly(reservation);
+    return session.hasCaughtUp;
   }
 
   /** @throws {RingletError} RINGLET_SNAPSHOT_EXPIRED */
   commitOf(id: number): CommittingTransaction {
     const { reads, seen } = this.sessionOf(id);
     const open = this.open.get(id)!;
+    const { reservation } = open;
+    const { reservations } = this.sequencer;
     this.beginCall(id);
-    const turns = [...open.contender.turns];
     return {
       reads,
       seen,
-      isFollowed: turns.length === 0 ? null : () => this.hotKeys.isFollowed(open.contender, turns),
-      isContended: open.reservation !== null || open.contender.turns.length > 0,
+      isContended: reservation !== null,
+      hasSuccessor:
+        reservation?.isOptional === true ? () => reservations.hasSuccessor(reservation) : null,
       validate: (written, unchanged) => this.validate(open, written, unchanged),
       takeHolds: () => {
         for (const hold of open.holds) hold.state = 'firm';

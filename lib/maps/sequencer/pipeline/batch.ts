@@ -6,8 +6,8 @@ import type { Begin } from '../../../core/base/steps.ts';
 import { SharedMeter } from '../../../core/base/work-counts.ts';
 import type { ItemWrite } from '../../contract/format/item.ts';
 import { RangeSet } from '../../contract/format/range-set.ts';
-import type { TimedSettings } from '../requests/item-requests.ts';
 import type { SharedTask } from '../requests/shared-work.ts';
+import type { TimedSettings } from '../requests/timed-settings.ts';
 import type { Commit, PendingEntry, StagedChange, WriteState } from '../tracking/write-tracker.ts';
 import type { ClaimedWrites, StagedWrite } from '../unique/unique-claims.ts';
 
@@ -56,7 +56,7 @@ export class Change implements StagedChange {
   /** True for a read of several items, and for a write that follows one. They would otherwise commit in turn. */
   isLinkedByRead = false;
   /** Returns true while a transaction is running that will probably join its batch. */
-  isFollowed: (() => boolean) | null = null;
+  hasSuccessor: (() => boolean) | null = null;
   /** Its position in the order of staging. */
   order = 0;
   batch!: Batch;

@@ -5,7 +5,7 @@ import type { ItemLocation } from '../../contract/format/item.ts';
 import type { RangeSet } from '../../contract/format/range-set.ts';
 import type { Decide, NewValue, ScannedItem } from '../../contract/store/item-change.ts';
 import type { StartedReads } from '../reads/ordered-read.ts';
-import type { TimedSettings } from '../requests/item-requests.ts';
+import type { TimedSettings } from '../requests/timed-settings.ts';
 import type { ExpiryHold } from '../tracking/expiry-holds.ts';
 import type { StagedChange } from '../tracking/write-tracker.ts';
 import type { Turn } from './batch.ts';
@@ -30,8 +30,8 @@ export interface CommittingTransaction {
   readonly seen: ReadonlySet<StagedChange>;
   /** True if other transactions queue behind it. */
   readonly isContended: boolean;
-  /** Returns true while another transaction has its turn at one of the same hot keys. */
-  readonly isFollowed: (() => boolean) | null;
+  /** Returns true while another transaction has or awaits a reservation of the same hot key. */
+  readonly hasSuccessor: (() => boolean) | null;
   /**
    * Checks that the transaction may write some items and index entries now.
    *

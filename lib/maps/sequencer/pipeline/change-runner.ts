@@ -26,8 +26,8 @@ import type { IndexDefinitions } from '../index/index-definitions.ts';
 import type { ItemIndexes } from '../index/item-indexes.ts';
 import type { UnfinishedChanges } from '../intents/unfinished-changes.ts';
 import type { LockedReads } from '../reads/locked-reads.ts';
-import type { TimedSettings } from '../requests/item-requests.ts';
 import { abandonedWaitError, SharedTask } from '../requests/shared-work.ts';
+import type { TimedSettings } from '../requests/timed-settings.ts';
 import type { ExpiryHold, ExpiryHolds } from '../tracking/expiry-holds.ts';
 import { ABSENT_MS } from '../tracking/write-tracker.ts';
 import { confirmScanned } from '../tracking/written-keys.ts';
@@ -229,7 +229,7 @@ export class ChangeRunner {
       change.seen.push(earlier);
     }
     change.isContended = transaction?.isContended === true;
-    change.isFollowed = transaction?.isFollowed ?? null;
+    change.hasSuccessor = transaction?.hasSuccessor ?? null;
     let found: readonly (FoundItem | null)[];
     if (typeof action !== 'function')
       found = [

@@ -8,7 +8,7 @@
 import { interruptedError } from '../../../client/request-errors.ts';
 import { InFlightSet } from '../../../core/base/in-flight-map.ts';
 import type { Begin, Steps } from '../../../core/base/steps.ts';
-import type { TimedSettings } from '../requests/item-requests.ts';
+import type { TimedSettings } from '../requests/timed-settings.ts';
 
 export class Interrupter {
   isClosed = false;

@@ -6,8 +6,9 @@ import type { PartitionId } from '../../../core/base/address.ts';
 import type { Steps } from '../../../core/base/steps.ts';
 import type { StepTiming } from '../../../core/base/time.ts';
 import type { ItemLocation } from '../../contract/format/item.ts';
-import type { ItemRequests, TimedSettings } from '../requests/item-requests.ts';
+import type { ItemRequests } from '../requests/item-requests.ts';
 import { SharedTask, type SharedWork } from '../requests/shared-work.ts';
+import type { TimedSettings } from '../requests/timed-settings.ts';
 
 interface PartitionProbesOptions {
   readonly time: StepTiming;

@@ -33,8 +33,9 @@ import type { Committer } from '../commit/committer.ts';
 import { countWrites } from '../commit/counted-writes.ts';
 import type { LockedReads } from '../reads/locked-reads.ts';
 import type { OrderedReads } from '../reads/ordered-read.ts';
-import type { ItemRequests, TimedSettings } from '../requests/item-requests.ts';
+import type { ItemRequests } from '../requests/item-requests.ts';
 import { abandonedWaitError, type SharedWork } from '../requests/shared-work.ts';
+import type { TimedSettings } from '../requests/timed-settings.ts';
 import { RangeIndex } from '../tracking/range-index.ts';
 import type { WriteHistory } from '../tracking/write-history.ts';
 import type { StagedChange, WriteTracker } from '../tracking/write-tracker.ts';
@@ -238,7 +239,7 @@ export class Pipeline {
     return batch;
   }
 
-  /** Without a shared intent, each of the transactions that take turns would wait for the previous one's fsyncs. */
+  /** Without a shared intent, each of the transactions that queue at one key would wait for the previous one's fsyncs. */
   private readonly acceptsIntent = (change: Change): boolean => {
     const { isContended, isLinkedByRead, writes, settings } = change;
     const { isHealthy, intentPartition } = this.options;
@@ -275,7 +276,7 @@ export class Pipeline {
 
   private startOrDelay(batch: Batch): void {
     const last = batch.changes.at(-1);
-    if (batch.state !== 'open' || last!.isFollowed?.() !== true) return this.start(batch);
+    if (batch.state !== 'open' || last!.hasSuccessor?.() !== true) return this.start(batch);
     const { nowMs } = this.options.time;
     batch.delay ??= this.deadlines.add(
       nowMs + Math.min(DELAY_MS_MAX, last!.settings.timeoutMs / 64),

@@ -1,12 +1,13 @@
 /**
- * The leased locks with which a transaction that has conflicted runs again. Retries queue here for the
- * keys that they write and the ranges on which they conflicted, so that each of them succeeds in turn
- * instead of all racing again.
+ * The leased locks for which contending transactions queue, so that they succeed one after the other instead of all
+ * racing again. A retry reserves the keys that it writes and the ranges on which it has conflicted before it starts.
+ * A first attempt makes one *optional* reservation, when it first reads a hot key or range (`hot-keys.ts`). It goes on
+ * without that if the wait takes too long, or if the holder is idle or turns out not to write.
  *
  * Validation alone makes transactions correct. A reservation only keeps other writes away. The commit of another
  * transaction fails as a conflict. An ordinary write waits for the holders of its keys before it locks them. Its
  * index entries are known only under those locks, so it waits for their holders there, for a limited time.
- * A holder that stays idle loses its reservation (`hot-keys.ts`), but can still commit if it passes validation.
+ * A holder that stays idle loses its reservation, but can still commit if it passes validation.
  *
  * Invariants:
  *
@@ -14,33 +15,59 @@
  * 2. Requests for the same key or range are granted in order, and waiting writes go ahead between two holders.
  * 3. Ordinary writes of a key pass in the order of their calls, even if only the earlier one needs a reserved key.
  */
+
 import { isIndexKey, keyAfter, type RecordKey } from '../../../core/base/address.ts';
+import { Alarm } from '../../../core/base/alarm.ts';
 import { KeyQueue } from '../../../core/base/key-queue.ts';
 import { type Steps, Task, wait } from '../../../core/base/steps.ts';
 import type { StepTiming } from '../../../core/base/time.ts';
 import { type KeyRange, mapRangeOf } from '../../contract/format/key-ranges.ts';
 import { RangeSet } from '../../contract/format/range-set.ts';
-import type { TimedSettings } from '../requests/item-requests.ts';
+import type { TimedSettings } from '../requests/timed-settings.ts';
 import { RangeIndex } from '../tracking/range-index.ts';
+import { HotKeys } from './hot-keys.ts';
+
+/** The interval at which idle holders are looked for. Counting the checks omits the time in which this thread was blocked. */
+const CHECK_MS = 10;
+/** No optional reservation is held or awaited while its holder is idle for longer than this. */
+const OPTIONAL_IDLE_MS = 30;
 
 export class Reservation {
   readonly name: string;
   readonly ranges: RangeSet;
+  readonly lockNames: readonly string[];
+  readonly isOptional: boolean;
   /** True once the holder needs a lock, which a write that waits for it may have. */
   isYielding = false;
+  /** The number of the holder's calls that are running, and the time for which it has made none. */
+  private callCount = 0;
+  private idleMs = 0;
   /** The writes that wait under their locks. */
   readonly parked: (() => void)[] = [];
   /** The later requests whose ranges overlap these without being the same. */
-  readonly followers: (() => void)[] = [];
-  readonly released: AbortController = new AbortController();
+  readonly overlapping: (() => void)[] = [];
+  isReleased = false;
+  /** Ends the wait of a request that is released before it has been granted. */
+  cancel: (() => void) | null = null;
 
-  constructor(name: string, ranges: RangeSet) {
+  constructor(name: string, ranges: RangeSet, isOptional: boolean) {
     this.name = name;
     this.ranges = ranges;
+    this.lockNames = [...new Set([...ranges.keys, ...ranges.wide.map(lockNameOf)])];
+    this.isOptional = isOptional;
   }
 
-  get lockNames(): string[] {
-    return [...new Set([...this.ranges.keys, ...this.ranges.wide.map(lockNameOf)])];
+  /** Shows that the holder is not idle, until the returned function is called. */
+  beginCall(): () => void {
+    this.callCount++;
+    this.idleMs = 0;
+    return () => void this.callCount--;
+  }
+
+  /** Records that some time has passed, and returns how long the holder has been idle. */
+  tick(elapsedMs: number): number {
+    if (this.callCount === 0) this.idleMs += elapsedMs;
+    return this.idleMs;
   }
 
   yieldToWrites(): void {
@@ -57,32 +84,87 @@ export interface Passage {
 
 export class Reservations {
   private readonly time: StepTiming;
-  /** Orders the requests for the same keys and ranges, together with the turns at hot keys (`hot-keys.ts`). */
-  readonly requests: KeyQueue;
+  /** Orders the requests for the same keys and ranges. */
+  private readonly requests: KeyQueue;
   /** The requests that have left that queue, including the holders. */
   private readonly admitted = new Set<Reservation>();
   private readonly admittedByKey = new RangeIndex<Reservation>();
   /** Has a lock for each holder, and for each key of the ordinary writes that wait for one. */
   private readonly holders: KeyQueue;
   private readonly passages = new Set<Passage>();
+  /** The time for which each running holder may be idle. */
+  private readonly idleLimits = new Map<Reservation, number>();
+  /** The optional reservations that are waiting, with their deadlines. */
+  private readonly waiting = new Map<Reservation, number>();
+  private readonly hotKeys: HotKeys;
+  private readonly alarm: Alarm;
 
   constructor(time: StepTiming) {
     this.time = time;
     this.requests = new KeyQueue({ time, waitingCountMax: Number.POSITIVE_INFINITY });
     this.holders = new KeyQueue({ time });
+    this.alarm = new Alarm(time, () => this.check());
+    this.hotKeys = new HotKeys(time);
   }
 
   get isEmpty(): boolean {
     return this.holders.isIdle;
   }
 
+  get hasHotKeys(): boolean {
+    return !this.hotKeys.isEmpty;
+  }
+
+  isHot(range: KeyRange): boolean {
+    return this.hotKeys.isHot(lockNameOf(range));
+  }
+
+  onConflict(range: KeyRange): void {
+    this.hotKeys.heat(lockNameOf(range));
+  }
+
+  /** Reports that the holder of a reservation has not written anything. */
+  onReadOnly({ lockNames }: Reservation): void {
+    for (const name of lockNames) this.hotKeys.share(name);
+    this.endWaitsAt(new Set(lockNames));
+  }
+
+  /** True if another transaction has, or waits for, one of the locks of a granted reservation. */
+  hasSuccessor(reservation: Reservation): boolean {
+    const { lockNames } = reservation;
+    if (!this.admitted.has(reservation))
+      return lockNames.some((name) => this.requests.isLocked(name));
+    for (const waiter of this.waiting.keys())
+      if (waiter.lockNames.some((name) => lockNames.includes(name))) return true;
+    return false;
+  }
+
+  /** Works like {@link acquire} for an optional reservation, and returns true if it has been granted. */
+  *tryAcquire(reservation: Reservation, patienceMs: number): Steps<boolean> {
+    // A canceled request stays in the queue until it is passed, which is cheaper than a signal for each.
+    const task = new Task(this.enqueue(reservation, null));
+    if (!task.isDone) {
+      for (const name of reservation.lockNames) this.hotKeys.heat(name);
+      this.waiting.set(reservation, this.time.nowMs + patienceMs);
+      this.alarm.set(this.time.nowMs + CHECK_MS);
+      reservation.cancel = () => task.wake();
+      yield* task.waitUntilWoken();
+      this.waiting.delete(reservation);
+    }
+    if (!reservation.isReleased) this.limitIdleTime(reservation, OPTIONAL_IDLE_MS);
+    return !reservation.isReleased;
+  }
+
   /** Waits until a reservation is granted or released. The caller must {@link release} it in any case. */
   *acquire(reservation: Reservation): Steps<void> {
-    const {
-      ranges,
-      lockNames,
-      released: { signal },
-    } = reservation;
+    const aborter = new AbortController();
+    reservation.cancel = () => aborter.abort(null);
+    yield* this.enqueue(reservation, aborter.signal);
+    reservation.cancel = null;
+  }
+
+  private *enqueue(reservation: Reservation, signal: AbortSignal | null): Steps<void> {
+    const { ranges, lockNames } = reservation;
     const isAdmitted = yield* wait<boolean>((onDone) =>
       this.requests.acquire(
         lockNames,
@@ -92,14 +174,15 @@ export class Reservations {
       ),
     );
     if (!isAdmitted) return;
-    if (signal.aborted) return this.requests.release(lockNames);
+    if (reservation.isReleased) return this.requests.release(lockNames);
     const earlier = this.admittedByKey.overlapping(ranges);
     this.admitted.add(reservation);
     this.admittedByKey.add(reservation);
     for (const other of earlier)
-      if (this.admitted.has(other)) yield* wait<void>((onDone) => other.followers.push(onDone));
-    if (signal.aborted) return;
+      if (this.admitted.has(other)) yield* wait<void>((onDone) => other.overlapping.push(onDone));
+    if (reservation.isReleased) return;
     this.holders.tryAcquire([reservation.name]);
+    if (ranges.wide.length === 0) return;
     const maps = new RangeSet(
       ranges.wide.filter(({ from }) => isIndexKey(from)).map(({ from }) => mapRangeOf(from)),
     );
@@ -109,13 +192,44 @@ export class Reservations {
     }
   }
 
+  /** Releases a granted reservation once its holder has made no call for some time. */
+  limitIdleTime(reservation: Reservation, idleMsMax: number): void {
+    this.idleLimits.set(reservation, idleMsMax);
+    this.alarm.set(this.time.nowMs + CHECK_MS);
+  }
+
+  private check(): void {
+    const { nowMs } = this.time;
+    const idle = [...this.idleLimits].map(([holder, idleMsMax]) => ({
+      holder,
+      idleMsMax,
+      idleMs: holder.tick(CHECK_MS),
+    }));
+    // The others may be just as slow, so they would gain nothing by waiting for each other.
+    const slow = idle.filter(({ idleMs }) => idleMs >= OPTIONAL_IDLE_MS);
+    if (slow.length > 0) this.endWaitsAt(new Set(slow.flatMap(({ holder }) => holder.lockNames)));
+    for (const [waiter, endMs] of [...this.waiting])
+      if (nowMs >= endMs && this.waiting.has(waiter)) this.release(waiter);
+    for (const { holder, idleMs, idleMsMax } of idle) if (idleMs >= idleMsMax) this.release(holder);
+    if (this.idleLimits.size + this.waiting.size > 0) this.alarm.set(nowMs + CHECK_MS);
+  }
+
+  private endWaitsAt(names: ReadonlySet<string>): void {
+    // The last ones leave first, so that none is granted meanwhile.
+    for (const waiter of [...this.waiting.keys()].reverse())
+      if (waiter.lockNames.some((name) => names.has(name))) this.release(waiter);
+  }
+
   release(reservation: Reservation): void {
-    reservation.released.abort(null);
+    this.idleLimits.delete(reservation);
+    if (reservation.isReleased) return;
+    reservation.isReleased = true;
+    reservation.cancel?.();
     if (!this.admitted.delete(reservation)) return;
     this.admittedByKey.delete(reservation);
     reservation.yieldToWrites();
     if (this.holders.isLocked(reservation.name)) this.holders.release([reservation.name]);
-    for (const resume of reservation.followers) resume();
+    for (const resume of reservation.overlapping) resume();
     this.requests.release(reservation.lockNames);
   }
 
@@ -184,7 +298,7 @@ export class Reservations {
  * A listing with a limit ends at a key that changes with each write, as when transactions take the first free seat. The
  * name of a range therefore has only the bound at which such a listing starts. Ranges with the same name overlap.
  */
-export function lockNameOf({ from, to }: KeyRange): string {
+function lockNameOf({ from, to }: KeyRange): string {
   if (to === keyAfter(from)) return from;
   return to === keyAfter(to.slice(0, -1)) ? `from ${from}` : `to ${to}`;
 }

@@ -29,10 +29,11 @@ import type { CachedReads } from '../cache/cached-reads.ts';
 import { type Lookup, newestWriteOf, type RowCache } from '../cache/row-cache.ts';
 import type { UnfinishedChanges } from '../intents/unfinished-changes.ts';
 import { decided, readEverywhere, undecidedError } from '../recovery/full-disk-reads.ts';
-import type { InDoubtReadQueue } from '../recovery/in-doubt-read-queue.ts';
 import type { InDoubtWrites } from '../recovery/in-doubt-writes.ts';
 import type { Recovery } from '../recovery/recovery.ts';
-import type { ItemRequests, TimedSettings } from '../requests/item-requests.ts';
+import type { ItemRequests } from '../requests/item-requests.ts';
+import { Semaphore } from '../requests/semaphore.ts';
+import type { TimedSettings } from '../requests/timed-settings.ts';
 import type { WriteTracker } from '../tracking/write-tracker.ts';
 
 interface LinearizableReadsOptions {
@@ -45,7 +46,6 @@ interface LinearizableReadsOptions {
   readonly tracker: Pick<WriteTracker, 'pendingItems' | 'show'>;
   readonly unfinished: UnfinishedChanges;
   readonly inDoubtWrites: InDoubtWrites;
-  readonly inDoubtReads: InDoubtReadQueue;
   readonly recovery: Recovery;
   /** Adds a deadline to the settings of a read. */
   readonly withDeadline: (settings: RequestSettings) => TimedSettings;
@@ -68,13 +68,23 @@ export interface ReadCaller {
   readonly resume?: Resume | undefined;
 }
 
+/** This many reads fill the nodes' batches, and do not make a healthy replica look unresponsive. */
+const IN_DOUBT_COUNT_MAX = 256;
+
 export class LinearizableReads {
   /** The results that were absent under their locks, so that no running change precedes their expiry. */
   readonly absentUnderLock: WeakSet<Item> = new WeakSet();
   private readonly options: LinearizableReadsOptions;
+  /** A read of an item that may have in-doubt writes can need two gets and a write within one deadline. */
+  private readonly inDoubtReads: Semaphore;
 
   constructor(options: LinearizableReadsOptions) {
     this.options = options;
+    this.inDoubtReads = new Semaphore(options.time, {
+      countMax: IN_DOUBT_COUNT_MAX,
+      event: 'recovery',
+      isPatient: ({ countsWaiting }) => countsWaiting !== true,
+    });
   }
 
   /** Starts a read. It fails with the same errors as `bucket.get()`. */
@@ -196,7 +206,7 @@ export class LinearizableReads {
 
   /** Reads an item during recovery, or one that may have an unfinished or in-doubt write. */
   private *readUnsettled(location: ItemLocation, called: TimedSettings): Steps<Item> {
-    const { recovery, unfinished, inDoubtWrites, inDoubtReads } = this.options;
+    const { recovery, unfinished, inDoubtWrites } = this.options;
     const timed = recovery.isDone ? called : yield* recovery.prepareReads(called);
     if (recovery.unrecovered !== null) {
       const write = yield* recovery.unrecovered.read(location, timed);
@@ -207,7 +217,8 @@ export class LinearizableReads {
     // A read that waits for an unfinished change must not delay the reads of other items.
     if (unfinished.has(location.recordKey) || !inDoubtWrites.mayBeIn(location.partition))
       return yield* this.readAfterRecovery(location, timed);
-    return yield* inDoubtReads.run(timed, (own) => this.readAfterRecovery(location, own));
+    const own = { ...timed };
+    return yield* this.inDoubtReads.run(1, own, () => this.readAfterRecovery(location, own));
   }
 
   private *readAfterRecovery(location: ItemLocation, timed: TimedSettings): Steps<Item> {

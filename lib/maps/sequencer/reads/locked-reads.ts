@@ -26,8 +26,9 @@ import type { RowCache } from '../cache/row-cache.ts';
 import type { UnfinishedChanges } from '../intents/unfinished-changes.ts';
 import type { InDoubtWrites } from '../recovery/in-doubt-writes.ts';
 import { readInGroups } from '../requests/grouped-reads.ts';
-import type { ItemRequests, TimedSettings } from '../requests/item-requests.ts';
+import type { ItemRequests } from '../requests/item-requests.ts';
 import { SharedTask, type SharedWork } from '../requests/shared-work.ts';
+import type { TimedSettings } from '../requests/timed-settings.ts';
 import type { WriteTracker } from '../tracking/write-tracker.ts';
 
 interface LockedReadsOptions {

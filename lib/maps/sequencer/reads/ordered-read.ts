@@ -15,8 +15,9 @@ import type { Clocks } from '../../../core/base/time.ts';
 import { asDefinite } from '../../../core/errors.ts';
 import { type Item, type ItemLocation, itemAt } from '../../contract/format/item.ts';
 import type { Decide } from '../../contract/store/item-change.ts';
-import type { ItemRequests, TimedSettings } from '../requests/item-requests.ts';
+import type { ItemRequests } from '../requests/item-requests.ts';
 import { SharedTask, type SharedWork } from '../requests/shared-work.ts';
+import type { TimedSettings } from '../requests/timed-settings.ts';
 import type { ExpiryHolds } from '../tracking/expiry-holds.ts';
 import type { LockedReads } from './locked-reads.ts';
 

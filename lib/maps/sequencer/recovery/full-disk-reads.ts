@@ -23,8 +23,9 @@ import type {
 import type { IndexDefinitions } from '../index/index-definitions.ts';
 import type { IntentRecords } from '../intents/intent-records.ts';
 import type { Intent } from '../intents/transaction.ts';
-import type { ItemRequests, TimedSettings } from '../requests/item-requests.ts';
+import type { ItemRequests } from '../requests/item-requests.ts';
 import type { SequenceNumbers } from '../requests/sequence-numbers.ts';
+import type { TimedSettings } from '../requests/timed-settings.ts';
 
 interface UnrecoveredOptions {
   readonly requests: ItemRequests;

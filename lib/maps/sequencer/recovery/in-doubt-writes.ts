@@ -39,7 +39,8 @@ import type { Replication } from '../../../core/config/replication.ts';
 import { adviceOf, isRingletError, problemOf, RingletError } from '../../../core/errors.ts';
 import type { Ring } from '../../../core/ring/ring.ts';
 import type { FoundItem, ItemLocation } from '../../contract/format/item.ts';
-import type { ItemRequests, TimedSettings } from '../requests/item-requests.ts';
+import type { ItemRequests } from '../requests/item-requests.ts';
+import type { TimedSettings } from '../requests/timed-settings.ts';
 
 interface InDoubtWritesOptions {
   readonly client: Pick<Client, 'ring' | 'startRepair' | 'replicaHealthOf'> &

@@ -29,8 +29,9 @@ import type { IndexDefinitions } from '../index/index-definitions.ts';
 import type { IntentRecords } from '../intents/intent-records.ts';
 import { type Intent, Transaction } from '../intents/transaction.ts';
 import { readInGroups } from '../requests/grouped-reads.ts';
-import type { ItemRequests, TimedSettings } from '../requests/item-requests.ts';
+import type { ItemRequests } from '../requests/item-requests.ts';
 import type { SequenceNumbers } from '../requests/sequence-numbers.ts';
+import type { TimedSettings } from '../requests/timed-settings.ts';
 import { UnrecoveredItems } from './full-disk-reads.ts';
 import type { InDoubtWrites } from './in-doubt-writes.ts';
 

@@ -33,14 +33,8 @@ import {
   type ItemLocation,
   type ItemWrite,
 } from '../../contract/format/item.ts';
-import { EntryWindow } from './entry-window.ts';
-
-/** The settings of an operation that consists of several requests with one deadline. */
-export interface TimedSettings extends RequestSettings {
-  readonly caller: string;
-  /** The deadline of the entire operation, on the monotonic clock. Only `EntryWindow` extends it. */
-  endMs: number;
-}
+import { Semaphore } from './semaphore.ts';
+import type { TimedSettings } from './timed-settings.ts';
 
 /** The backoff between retries of a failed write. */
 const BACKOFF: Backoff = { firstMs: 2, maxMs: 250 };
@@ -51,16 +45,26 @@ const FULL_DISK_RETRY_COUNT = 4;
 /** The disk counts as full for this long after such a write. */
 const FULL_DISK_MS = 2000;
 
+/** The index entries in flight may fill a quarter of the smallest default queue of a client. */
+const ENTRY_COUNT_MAX = 4096;
+/** The number of entries of one item that are written concurrently. */
+const ENTRY_GROUP_COUNT_MAX = 1024;
+
 export class ItemRequests {
   private readonly client: Pick<Client, 'startGet' | 'startPut' | 'startScan' | 'ring'>;
   private readonly time: StepTime;
-  readonly entryWindow: EntryWindow;
+  /** Backpressure for the writes of index entries. The items of a bulk operation wait behind all others. */
+  readonly entryWindow: Semaphore;
   private diskFullMs = Number.NEGATIVE_INFINITY;
 
   constructor(client: ItemRequests['client'], time: StepTime) {
     this.client = client;
     this.time = time;
-    this.entryWindow = new EntryWindow(time);
+    this.entryWindow = new Semaphore(time, {
+      countMax: ENTRY_COUNT_MAX,
+      event: 'entries',
+      isPatient: ({ isBatched }) => isBatched === true,
+    });
   }
 
   /** True if a write has recently failed because of a full disk, whatever its error code was. */
@@ -197,9 +201,18 @@ export class ItemRequests {
   ): Steps<void> {
     if (locations.length === 0) return;
     const sent = encodeWrite(write, settings);
-    yield* this.entryWindow.write(locations, settings, (group) =>
+    yield* this.writeEntries(locations, settings, (group) =>
       wait(this.putAll(group, () => sent, settings)),
     );
+  }
+
+  /** Waits for room in the entry window, and then writes the entries of one item in consecutive groups. */
+  writeEntries<Entry>(
+    entries: readonly Entry[],
+    settings: TimedSettings,
+    writeGroup: (group: readonly Entry[]) => Steps<unknown>,
+  ): Steps<void> {
+    return this.entryWindow.run(entries.length, settings, () => inGroups(entries, writeGroup));
   }
 
   /** Works like {@link store} for several concurrent writes, and throws once all have settled. */
@@ -300,4 +313,12 @@ function encodeWrite(write: ItemWrite, { replication }: TimedSettings): Sequence
 
 function newestNumberOf({ sequenceNumber }: SequencedWrite, { context }: ClientPutResult): number {
   return Math.max(sequenceNumber, counterOf(context ?? EMPTY_VECTOR, SEQUENCER));
+}
+
+function* inGroups<Entry>(
+  entries: readonly Entry[],
+  write: (group: readonly Entry[]) => Steps<unknown>,
+): Steps<void> {
+  for (let start = 0; start < entries.length; start += ENTRY_GROUP_COUNT_MAX)
+    yield* write(entries.slice(start, start + ENTRY_GROUP_COUNT_MAX));
 }

@@ -15,7 +15,8 @@ import type { Clocks } from '../../../core/base/time.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { isRingletError, RingletError } from '../../../core/errors.ts';
 import type { FoundItem, ItemWrite } from '../../contract/format/item.ts';
-import type { ItemRequests, TimedSettings } from './item-requests.ts';
+import type { ItemRequests } from './item-requests.ts';
+import type { TimedSettings } from './timed-settings.ts';
 
 /** Sequence numbers follow the wall clock, with this many numbers per millisecond. */
 const NUMBERS_PER_MS = 1024;

@@ -12,7 +12,7 @@ import { Deadlines } from '../../../core/base/deadlines.ts';
 import { run, type Steps, wait } from '../../../core/base/steps.ts';
 import type { StepTiming } from '../../../core/base/time.ts';
 import { abortError, RingletError } from '../../../core/errors.ts';
-import type { TimedSettings } from './item-requests.ts';
+import type { TimedSettings } from './timed-settings.ts';
 
 /** Work keeps the deadline of the caller that starts it, if at least this fraction of the default timeout is left. */
 const LEFT_FRACTION_MIN = 0.9;
@@ -22,7 +22,11 @@ const EVENTS = {
   earlier: 'earlier requests on the same key to finish',
   read: 'the replicas to respond',
   write: 'the replicas to store the write',
+  entries: 'earlier index entries to be written',
+  recovery: 'earlier reads, which are slower during crash recovery',
 } as const;
+
+export type AwaitedEvent = keyof typeof EVENTS;
 
 /** A coroutine that starts immediately, and for which any number of callers can wait. */
 export class SharedTask<Result> {
@@ -92,7 +96,7 @@ export class SharedWork {
     started: SharedTask<Result> | undefined,
     start: (own: TimedSettings) => SharedTask<Result>,
     settings: TimedSettings,
-    event: keyof typeof EVENTS,
+    event: AwaitedEvent,
   ): Steps<Result> {
     if (started?.outcome === null)
       yield* this.waitInTime(settings, (resume) => started.onEnd(resume), event);
@@ -114,7 +118,7 @@ export class SharedWork {
   waitInTime(
     settings: TimedSettings,
     register: (resume: () => void) => void,
-    event: keyof typeof EVENTS = 'earlier',
+    event: AwaitedEvent = 'earlier',
   ): Steps<void> {
     const { deadlines } = this;
     const { signal, endMs } = settings;
@@ -139,7 +143,7 @@ export class SharedWork {
 /** The error of a caller whose signal is aborted, or whose deadline has passed. It is indefinite only for a write. */
 export function abandonedWaitError(
   { caller, signal }: TimedSettings,
-  event: keyof typeof EVENTS,
+  event: AwaitedEvent,
 ): RingletError {
   const definite = event !== 'write';
   if (signal?.aborted === true) return abortError(callName(caller), signal, definite);

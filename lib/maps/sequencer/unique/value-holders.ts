@@ -17,7 +17,8 @@ import { hasUniqueIndex } from '../../contract/format/map-index.ts';
 import type { Indexer } from '../../contract/format/value-indexer.ts';
 import type { IndexDefinitions } from '../index/index-definitions.ts';
 import type { LockedReads } from '../reads/locked-reads.ts';
-import type { ItemRequests, TimedSettings } from '../requests/item-requests.ts';
+import type { ItemRequests } from '../requests/item-requests.ts';
+import type { TimedSettings } from '../requests/timed-settings.ts';
 import { awaitCommits } from '../tracking/pending-commits.ts';
 import type { WriteTracker, WrittenItem } from '../tracking/write-tracker.ts';
 

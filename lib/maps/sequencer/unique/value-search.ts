@@ -19,7 +19,7 @@ import { isValueError } from '../../contract/format/index-failure.ts';
 import type { MapIndex } from '../../contract/format/map-index.ts';
 import type { Claim } from '../../contract/format/unique-values.ts';
 import type { Indexer, ItemEntries } from '../../contract/format/value-indexer.ts';
-import type { TimedSettings } from '../requests/item-requests.ts';
+import type { TimedSettings } from '../requests/timed-settings.ts';
 
 /** Scans the records on a majority of the nodes, without locks or caches. */
 export type ScanRecords = (scan: Scan, settings: RequestSettings) => Batches<ScannedRecord>;
