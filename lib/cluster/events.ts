@@ -143,7 +143,7 @@ const REPORTED_BUCKET_COUNT_MAX = 1000;
 export class ClusterEvents {
   private readonly listeners = new Set<Listener>();
   private readonly latest: ClusterEvent[] = [];
-  private readonly followers = new Set<(event: LoggedEvent) => void>();
+  private readonly subscribers = new Set<(event: LoggedEvent) => void>();
   private readonly logged: LoggedEvent[] = [];
   private readonly onListenerError: OnListenerError | undefined;
 
@@ -205,13 +205,13 @@ export class ClusterEvents {
     readonly stop: () => void;
   } {
     const guarded = guardListener(listener, this.onListenerError);
-    this.followers.add(guarded);
-    return { earlier: [...this.logged], stop: () => void this.followers.delete(guarded) };
+    this.subscribers.add(guarded);
+    return { earlier: [...this.logged], stop: () => void this.subscribers.delete(guarded) };
   }
 
   /** For internal use. Records an event, and passes it only to the listeners of {@link follow}. */
   log(event: LoggedEvent): void {
-    emit(event, this.logged, this.followers);
+    emit(event, this.logged, this.subscribers);
   }
 
   /** For internal use. Records an event and passes it to the listeners. */

@@ -2,9 +2,9 @@
  * The host's side of the ring changes that one client process commits.
  *
  * Invariants:
- * 1. A client adds nodes only while it has its turn in the host's commit queue, so two plans never
+ * 1. A client adds nodes only while it is first in the host's commit queue, so two plans never
  *    assign the same address.
- * 2. A client loses its turn when it disconnects or stalls, so it cannot block other processes.
+ * 2. A client loses its place when it disconnects or stalls, so it cannot block other processes.
  */
 import { NODE_COUNT_MAX } from '../../lib/core/base/address.ts';
 import { isBytes } from '../../lib/core/base/bytes.ts';
@@ -19,13 +19,13 @@ import type { Served } from '../transport/call-port.ts';
 import { checkValid } from '../transport/formats.ts';
 import type { CommitMethods } from './host-messages.ts';
 
-/** A client loses its turn after this time without progress. */
+/** A client loses its place after this time without progress. */
 const STALL_MS_MAX = 60_000;
 
 export class ClientCommits {
   private readonly host: () => ThreadHost;
   private readonly sendView: () => void;
-  /** Ends the client's turn. It is `null` while the client has none. */
+  /** Gives up the client's place. It is `null` while the client has none. */
   private release: (() => void) | null = null;
   private stallTimer: HostTimer | null = null;
   /** The latest step of the commit, which must finish before the next commit starts. */
@@ -60,7 +60,7 @@ export class ClientCommits {
 
   private begin(signal: AbortSignal | null): Promise<void> {
     const begun = Promise.withResolvers<void>();
-    const turn = async (): Promise<void> => {
+    const commit = async (): Promise<void> => {
       signal?.throwIfAborted();
       const ended = Promise.withResolvers<void>();
       this.release = ended.resolve;
@@ -70,7 +70,7 @@ export class ClientCommits {
       await ended.promise;
       await this.lastStep;
     };
-    this.host().runCommit(turn).catch(begun.reject);
+    this.host().runCommit(commit).catch(begun.reject);
     return begun.promise;
   }
 
@@ -92,7 +92,7 @@ export class ClientCommits {
     this.stallTimer = setTimeout(() => this.end(), STALL_MS_MAX).unref();
   }
 
-  /** Ends the client's turn, if it has one. */
+  /** Gives up the client's place, if it has one. */
   end(): void {
     if (this.stallTimer !== null) clearTimeout(this.stallTimer);
     this.release?.();

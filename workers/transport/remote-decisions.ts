@@ -41,7 +41,7 @@ interface RemoteChange {
   /** True once the sequencer has asked for the change. No other change may run its callback then. */
   hasStarted: boolean;
   /** The next change of the chain. */
-  follower: RemoteChange | null;
+  successor: RemoteChange | null;
   /** How many callbacks to request with this one. It grows while the predictions are right. */
   windowCount: number;
 }
@@ -68,13 +68,13 @@ export class RemoteDecisions {
       callbacks,
       precomputed: proposal,
       hasStarted: false,
-      follower: null,
+      successor: null,
       windowCount: WINDOW_COUNT_MIN,
     };
     if (optimisticOperations.has(operation) && locations.length === 1) {
       const { recordKey } = locations[0]!;
       const tail = this.tails.get(recordKey);
-      if (tail !== undefined) tail.follower = change;
+      if (tail !== undefined) tail.successor = change;
       this.tails.set(recordKey, change);
     } else this.endChainsOf(locations);
     return change;
@@ -96,11 +96,11 @@ export class RemoteDecisions {
     items: readonly Item[],
     waitOf: () => CallWait,
   ): SentDecision | Promise<SentDecision> {
-    const { callbacks, precomputed, follower } = change;
+    const { callbacks, precomputed, successor } = change;
     change.precomputed = null;
     change.hasStarted = true;
     if (precomputed !== null && isBasedOn(precomputed, items[0]!)) return [precomputed.next];
-    if (follower === null) return this.calls.call('decide', { callbacks, items }, waitOf());
+    if (successor === null) return this.calls.call('decide', { callbacks, items }, waitOf());
     return this.decideChain(change, items[0]!, waitOf());
   }
 
@@ -110,7 +110,7 @@ export class RemoteDecisions {
     wait: CallWait,
   ): Promise<SentDecision> {
     const chain = [first];
-    for (let next = first.follower; next !== null; next = next.follower) {
+    for (let next = first.successor; next !== null; next = next.successor) {
       if (next.hasStarted || chain.length === first.windowCount) break;
       next.precomputed = null;
       chain.push(next);
@@ -126,8 +126,8 @@ export class RemoteDecisions {
       before = next.value;
       hadExpiry = willExpire(next);
     }
-    const { follower } = chain[values.length - 1]!;
-    if (follower !== null) follower.windowCount = Math.min(WINDOW_COUNT_MAX, 8 * values.length);
+    const { successor } = chain[values.length - 1]!;
+    if (successor !== null) successor.windowCount = Math.min(WINDOW_COUNT_MAX, 8 * values.length);
     return [values[0]!];
   }
 }

@@ -146,8 +146,8 @@ export class RemoteItems implements ItemAccess {
     this.calls = new CallPort<ClientMethods, ServerMethods>(this.link, {
       decide: ({ callbacks, items }) => this.callbacksOf(callbacks).decide(items),
       decideChain: async ({ callbacks: [first, ...others], item }) => {
-        const followers = others.map((id) => this.callbacks.get(id));
-        return decideChain(this.callbacksOf(first!), followers, item);
+        const successors = others.map((id) => this.callbacks.get(id));
+        return decideChain(this.callbacksOf(first!), successors, item);
       },
       reportMissing: async ({ callbacks, at, cause }) =>
         this.callbacksOf(callbacks).constraints![at]!.onMissing(cause),

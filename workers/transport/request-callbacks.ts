@@ -108,12 +108,12 @@ export class RequestCallbacks {
 /**
  * Runs the callbacks of consecutive changes of one item, each on the result of the one before.
  *
- * @param followers The callbacks after the first. An abandoned request is `undefined`.
- * @returns The new values of the first change, and of as many followers as could be decided.
+ * @param successors The callbacks after the first. An abandoned request is `undefined`.
+ * @returns The new values of the first change, and of as many successors as could be decided.
  */
 export function decideChain(
   first: RequestCallbacks,
-  followers: readonly (RequestCallbacks | undefined)[],
+  successors: readonly (RequestCallbacks | undefined)[],
   item: Item,
 ): SentDecision {
   const endMs = hostTime.nowMs + CHAIN_MS_MAX;
@@ -121,7 +121,7 @@ export function decideChain(
   let { value } = item;
   let hasExpiry = isExpiring(item);
   let bytes = 0;
-  for (const callbacks of [first, ...followers]) {
+  for (const callbacks of [first, ...successors]) {
     if (callbacks === undefined) break;
     // A codec may pass the bytes to a callback that mutates them.
     const own = value && copyBytes(value);

@@ -1,15 +1,15 @@
 /**
- * Synchronous dependencies between tasks. Unlike a promise, a latch resumes its followers without a microtask, so
+ * Synchronous dependencies between tasks. Unlike a promise, a latch resumes its successors without a microtask, so
  * nothing can come between the two.
  */
 
 /** Opens once its owner has released it, and all latches that it follows have opened. */
 export class Latch {
   isOpen = false;
-  /** Runs before the followers open. It must not throw. */
+  /** Runs before the successors open. It must not throw. */
   onOpen: (() => void) | null = null;
   private count = 1;
-  private followers: Latch[] | null = null;
+  private successors: Latch[] | null = null;
 
   /** True if it waits for another latch. Read it only before {@link release}. */
   get isBlocked(): boolean {
@@ -20,25 +20,25 @@ export class Latch {
   follow(earlier: Latch | null | undefined): void {
     if (!earlier || earlier.isOpen) return;
     this.count++;
-    if (earlier.followers === null) earlier.followers = [this];
-    else earlier.followers.push(this);
+    if (earlier.successors === null) earlier.successors = [this];
+    else earlier.successors.push(this);
   }
 
   release(): void {
     if (--this.count > 0) return;
-    if (this.followers === null && this.onOpen === null) {
+    if (this.successors === null && this.onOpen === null) {
       this.isOpen = true;
       return;
     }
-    // A chain of followers can be too long for recursion.
+    // A chain of successors can be too long for recursion.
     const opening: Latch[] = [this];
     for (const latch of opening) {
-      const { onOpen, followers } = latch;
+      const { onOpen, successors } = latch;
       latch.isOpen = true;
-      latch.onOpen = latch.followers = null;
+      latch.onOpen = latch.successors = null;
       onOpen?.();
-      if (followers !== null)
-        for (const next of followers) if (--next.count === 0) opening.push(next);
+      if (successors !== null)
+        for (const next of successors) if (--next.count === 0) opening.push(next);
     }
   }
 }

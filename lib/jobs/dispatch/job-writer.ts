@@ -84,11 +84,11 @@ export class JobWriter {
     // A worker receives its jobs in order, even if their claims complete out of order. A claim that
     // fails does not delay the others.
     const before = session.lastClaim;
-    const turn = Promise.withResolvers<void>();
-    session.lastClaim = turn.promise;
-    const result = await this.claim(session, entry, () => turn.resolve(before));
+    const claimed = Promise.withResolvers<void>();
+    session.lastClaim = claimed.promise;
+    const result = await this.claim(session, entry, () => claimed.resolve(before));
     await before;
-    turn.resolve();
+    claimed.resolve();
     if (result?.type === 'claimed' && !result.isExhausted) {
       session.endClaim({ id, job: result.job });
       this.releaseSurplus(session);

@@ -72,7 +72,7 @@ export const admissionMutants: readonly Mutant[] = [
     'if (onProgress === undefined) {',
   ]),
   threads('order-floods-lock', 'a client sends all transactions of a hot key', 'few transactions', [
-    'lib/maps/contract/order/lock-turns.ts',
+    'lib/maps/contract/order/lock-waiters.ts',
     'WAITING_COUNT_MAX = 4',
     'WAITING_COUNT_MAX = 400',
   ]),
@@ -206,7 +206,7 @@ export const admissionMutants: readonly Mutant[] = [
     'admission-no-turns',
     'all ready callbacks run in one iteration',
     'let the event loop run',
-    [admission, 'TURN_COUNT_MIN = 8', 'TURN_COUNT_MIN = 1000'],
+    [admission, 'PACED_COUNT_MIN = 8', 'PACED_COUNT_MIN = 1000'],
   ),
   threads('admission-full-first-window', 'a new client sends a full window', 'an eighth', [
     window,

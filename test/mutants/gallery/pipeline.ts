@@ -274,10 +274,10 @@ export const pipelineMutants: readonly Mutant[] = [
     [pipeline, '(sent && (', '(undefined && ('],
   ),
   order(
-    'pipeline-unbounded-followers',
-    'a batch accepts any number of followers',
-    'further followers',
-    [runner, 'batch.followers!.length >= BATCH_CHANGE_COUNT_MAX', 'false'],
+    'pipeline-unbounded-dependents',
+    'a batch accepts any number of dependents',
+    'further dependents',
+    [runner, 'batch.dependents!.length >= BATCH_CHANGE_COUNT_MAX', 'false'],
   ),
   order('pipeline-unbounded-values', 'staged values escape the byte limit', 'the byte limit', [
     runner,

@@ -70,7 +70,7 @@ pipelineTest(
 );
 
 pipelineTest(
-  'further followers of a full batch wait for the lock',
+  'further dependents of a full batch wait for the lock',
   async (t, { cluster, numbers }) => {
     const refusal = new Error('refused');
     let decidedCount = 0;

@@ -61,7 +61,7 @@ export class Attempt {
     this.state = new ViewState('transaction', source, environment);
     this.settings = options.settings;
     this.options = options;
-    this.state.calls.awaitTurn = environment.items.admission?.awaitTurn;
+    this.state.calls.pace = environment.items.admission?.pace;
     this.startMs = environment.time.nowMs;
     this.earlierLateMs = this.lateMs;
   }

@@ -192,8 +192,8 @@ async function runAttempts<Result>(
       checkWaiting,
     );
     // A retry with a reservation goes first, because others wait for it.
-    const turn = blocksOthers ? undefined : environment.items.admission?.awaitTurn();
-    if (turn !== undefined) await turn;
+    const pause = blocksOthers ? undefined : environment.items.admission?.pace();
+    if (pause !== undefined) await pause;
     const startMs = time.nowMs;
     const attempt = new Attempt(environment, source, {
       settings,

@@ -25,7 +25,7 @@ export class RunningCalls {
   /** True once the callback and all of its calls have ended. */
   hasDrained = false;
   /** Returns a promise if the callback must let others run before it continues. */
-  awaitTurn: (() => Promise<void> | undefined) | undefined = undefined;
+  pace: (() => Promise<void> | undefined) | undefined = undefined;
   private hasReturned = false;
   private startedCount = 0;
   private onIdle: (() => void) | null = null;
@@ -34,8 +34,8 @@ export class RunningCalls {
     this.start();
     try {
       const result = await read;
-      const turn = this.awaitTurn?.();
-      if (turn !== undefined) await turn;
+      const pause = this.pace?.();
+      if (pause !== undefined) await pause;
       return result;
     } catch (error) {
       if (this.hasReturned) this.failures.push({ error, isFatal: () => true });

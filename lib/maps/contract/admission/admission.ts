@@ -38,8 +38,8 @@ export interface Query {
   readonly isCached?: () => boolean;
 }
 
-/** With fewer running callbacks than this, they do not take turns on the event loop. */
-const TURN_COUNT_MIN = 8;
+/** With fewer running callbacks than this, they do not yield to the event loop. */
+const PACED_COUNT_MIN = 8;
 
 export class Admission implements WaitContext {
   readonly time: HostTime;
@@ -166,9 +166,9 @@ export class Admission implements WaitContext {
     return this.submit(this.callbacks, new Call(kind, kind, settings, ''), start);
   }
 
-  /** Returns a promise if a callback must take turns with others before it continues. */
-  readonly awaitTurn = (): Promise<void> | undefined =>
-    this.callbacks.running.count >= TURN_COUNT_MIN ? this.time.awaitTurn?.() : undefined;
+  /** Returns a promise if a callback must let others run before it continues. */
+  readonly pace = (): Promise<void> | undefined =>
+    this.callbacks.running.count >= PACED_COUNT_MIN ? this.time.pace?.() : undefined;
 
   /** Commits a transaction. It needs a place, because many callbacks that were idle can return together. */
   commit(
@@ -222,7 +222,7 @@ export class Admission implements WaitContext {
     window: CallWindow,
     call: Call,
     start: Start<Result>,
-    takesTurns = false,
+    locksInHost = false,
   ): Promise<Result> {
     const { settings } = call;
     if (this.isClosed || this.order.isExempt(settings))
@@ -231,7 +231,7 @@ export class Admission implements WaitContext {
       window.hasRoom && window.waiting.count === 0 ? null : this.refuse(window, call);
     if (rejection !== null) return rejection;
     this.time.lag?.retain(1, window === this.callbacks);
-    if (takesTurns) this.order.lockTurns.add(call, this.options.client.hasSlowLinks === true);
+    if (locksInHost) this.order.lockWaiters.add(call, this.options.client.hasSlowLinks === true);
     const mayStart = this.order.add(call) && window.hasRoom;
     // The writes in the window may be waiting for the reservation that a commit releases.
     if (!mayStart && !call.hasReservation) return this.enqueue(window, call, start);

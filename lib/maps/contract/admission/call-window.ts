@@ -82,8 +82,8 @@ export class CallWindow {
   private readonly fraction: number;
   private readonly sizeMax: number;
   private readonly lanes = new Map<string, Lane>();
-  /** The lanes that have ready calls, in the order of their turns. */
-  private readonly turns = new Set<Lane>();
+  /** The lanes that have ready calls, in round-robin order. */
+  private readonly readyLanes = new Set<Lane>();
   /** The total weight of the running calls. */
   private load = 0;
   private lastRank = 0;
@@ -114,17 +114,17 @@ export class CallWindow {
   }
 
   get hasRoom(): boolean {
-    return this.turns.size === 0 && this.load < this.size;
+    return this.readyLanes.size === 0 && this.load < this.size;
   }
 
   /** Returns the outcome of a call if the queue is overloaded, and otherwise `null`. By default, it is last in its lane. */
   shed(call: NewCall, position?: number): Promise<never> | null {
     const { kind, caller, map, settings } = call;
-    const { overload, waiting, turns } = this;
+    const { overload, waiting, readyLanes } = this;
     if (overload?.isOverloaded !== true || kind === 'ordered read' || settings.priority)
       return null;
     const laneCount = position ?? this.lanes.get(map || kind)?.waitingCount ?? 0;
-    const aheadCount = Math.min(waiting.count, laneCount * Math.max(1, turns.size));
+    const aheadCount = Math.min(waiting.count, laneCount * Math.max(1, readyLanes.size));
     const limitMs = settings.countsWaiting ? settings.timeoutMs! : null;
     return overload.rejects(aheadCount, limitMs) ? overload.rejectionOf(caller) : null;
   }
@@ -153,21 +153,21 @@ export class CallWindow {
     if (call.endWait === null) return;
     const lane = this.laneOf(call);
     lane.ready.push(call.rank, call);
-    this.turns.add(lane);
+    this.readyLanes.add(lane);
     this.advance();
   }
 
   advance(): void {
-    const { turns, size, running } = this;
-    if (this.isAdvancing || turns.size === 0) return;
+    const { readyLanes, size, running } = this;
+    if (this.isAdvancing || readyLanes.size === 0) return;
     this.isAdvancing = true;
     // The loop visits a lane again once that has moved to the end.
-    for (const lane of turns) {
+    for (const lane of readyLanes) {
       if (this.load >= size && running.count >= 2 * size) break;
       if (this.load >= size && lane.runningCount > 0) continue;
       const call = lane.ready.pop();
-      turns.delete(lane);
-      if (lane.ready.size > 0) turns.add(lane);
+      readyLanes.delete(lane);
+      if (lane.ready.size > 0) readyLanes.add(lane);
       if (call.endWait !== null) this.admit(call);
     }
     this.isAdvancing = false;
@@ -248,7 +248,7 @@ export class CallWindow {
       this.recount();
       if (this.hasTimedOut) this.failStalled();
       // While no call waits for a place or a lock, the waiting ones show a slow predecessor rather than overload.
-      const isFull = this.turns.size + context.order.lockTurns.heldCount > 0;
+      const isFull = this.readyLanes.size + context.order.lockWaiters.heldCount > 0;
       const backlogCount = isFull ? waiting.count + Math.min(this.load, this.running.count) : 0;
       if (this.overload!.update(backlogCount, context.waitingCount, this.time.nowMs))
         this.shedExcess();

@@ -21,7 +21,7 @@ import { Barrier, Latch } from '../../../core/base/latch.ts';
 import type { ItemLocation } from '../format/item.ts';
 import { GROUP_COUNT_MAX } from '../format/transaction-limits.ts';
 import type { Call } from './call.ts';
-import { LockTurns } from './lock-turns.ts';
+import { LockWaiters } from './lock-waiters.ts';
 
 export type Outcome = 'done' | 'failed' | 'in doubt';
 
@@ -33,7 +33,7 @@ interface MapCalls {
 const IN_DOUBT_COUNT_MAX = 100_000;
 
 export class CallOrder {
-  readonly lockTurns: LockTurns = new LockTurns();
+  readonly lockWaiters: LockWaiters = new LockWaiters();
   /** The last call on each item, until it has finished. */
   private readonly last = new InFlightMap<RecordKey, Call>();
   /** The items whose last write has an unknown outcome. It may still be waiting in the sequencer. */
@@ -185,11 +185,11 @@ export class CallOrder {
    */
   start(call: Call): void {
     if (this.isHeld(call)) {
-      const turn = new Latch();
-      turn.follow(this.opening.cut());
-      this.opening.add(turn);
-      turn.onOpen = () => call.endWait?.(null);
-      turn.release();
+      const held = new Latch();
+      held.follow(this.opening.cut());
+      this.opening.add(held);
+      held.onOpen = () => call.endWait?.(null);
+      held.release();
     } else call.endWait!(null);
     call.started.release();
   }

@@ -12,7 +12,7 @@ export type CallKind =
   | 'long write'
   /** A write that goes on to items which are not known yet. */
   | 'stream'
-  /** A read of known items that takes its turn among their writes in the sequencer. */
+  /** A read of known items that is ordered among their writes in the sequencer. */
   | 'ordered read'
   /** Any other read of known items. */
   | 'read'
@@ -42,7 +42,7 @@ export class Call implements Linked<Call> {
   readonly started: Latch = new Latch();
   /** Opens when it and all earlier calls on its items have settled. */
   readonly finished: Latch = new Latch();
-  /** Opens when its callback has run (`lock-turns.ts`). */
+  /** Opens when its callback has run (`lock-waiters.ts`). */
   decided: Latch | null = null;
   /** For an ordered read, the write that it follows. For a transaction or its commit, the earlier reads and long writes. */
   earlier: Latch | null = null;

@@ -37,7 +37,7 @@ export interface ItemAccess {
   readonly writeStamps?: Int32Array | undefined;
   read(location: ItemLocation, settings: RequestSettings): Promise<Item>;
   /**
-   * Reads up to 256 items as of one state. The read takes its turn among their writes, so it sees those that were
+   * Reads up to 256 items as of one state. The read is ordered among their writes, so it sees those that were
    * passed before it, and no later one. Returns `null` if a full disk prevents that.
    */
   readInOrder?(

@@ -51,7 +51,7 @@ const IDS_PER_MS = 1000;
 
 export class IsolationHost implements IsolationAccess {
   private readonly options: IsolationHostOptions;
-  private readonly followers = new Map<number, HistoryReader>();
+  private readonly readers = new Map<number, HistoryReader>();
   /** The counts and the snapshots whose callers still wait for a result. */
   private readonly tasks = new Map<number, Task<number>>();
   private lastId: number;
@@ -93,7 +93,7 @@ export class IsolationHost implements IsolationAccess {
   }
 
   async follow(range: KeyRange): Promise<number> {
-    this.followers.set(++this.lastId, this.options.sequencer.history.open(range, 'write'));
+    this.readers.set(++this.lastId, this.options.sequencer.history.open(range, 'write'));
     return this.lastId;
   }
 
@@ -112,7 +112,7 @@ export class IsolationHost implements IsolationAccess {
     for (const range of isScan ? ranges : []) yield* this.awaitBlindWrites(range, settings);
     if (holds.isAnyDue) yield* holds.pass(ranges, settings);
     sequencer.showUnapplied();
-    const reader = this.followers.get(session);
+    const reader = this.readers.get(session);
     if (reader === undefined || history.isLost(reader, reader.range!.from)) return null;
     const states: ItemState[] = [];
     for (const versions of ranges.flatMap((range) => history.changesIn(reader, range))) {
@@ -278,9 +278,9 @@ export class IsolationHost implements IsolationAccess {
   }
 
   private closeNow(session: number): void {
-    const reader = this.followers.get(session);
+    const reader = this.readers.get(session);
     if (reader !== undefined) this.options.sequencer.history.close(reader);
-    this.followers.delete(session);
+    this.readers.delete(session);
     this.tasks.delete(session);
     this.options.sequencer.snapshots.close(session);
   }

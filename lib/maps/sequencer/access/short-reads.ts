@@ -269,7 +269,7 @@ export class ShortReads {
       index === null
         ? request.selected[0]!.ranges[0]!
         : mapRangeOf(mapPrefix(request.map) as RecordKey);
-    const follower = session === 0 ? await isolation.follow(range, settings) : 0;
+    const readerId = session === 0 ? await isolation.follow(range, settings) : 0;
     try {
       const found = await this.readRows(request, index, session, asOfMs, settings);
       if (found === null) return null;
@@ -279,7 +279,7 @@ export class ShortReads {
       const ranges = index === null ? coveredBy(request, found) : [range];
       const commits =
         asOfMs === undefined
-          ? await isolation.commitsOf(follower, ranges, index === null, settings)
+          ? await isolation.commitsOf(readerId, ranges, index === null, settings)
           : { states: NONE, wallMs: asOfMs };
       if (commits === null || this.indexOf(request, settings) === undefined) return null;
       return { ...found, ...commits };
@@ -288,7 +288,7 @@ export class ShortReads {
       if (isRingletError(error, 'RINGLET_RECORD_CORRUPT')) return null;
       throw error;
     } finally {
-      if (follower !== 0) void isolation.close(follower, settings);
+      if (readerId !== 0) void isolation.close(readerId, settings);
     }
   }
 

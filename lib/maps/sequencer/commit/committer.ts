@@ -130,7 +130,7 @@ export class Committer {
     else for (const cleanup of cleanups) cleanup(settings);
   }
 
-  /** The entries stay pending until their turn, and a newer write of an entry wins against its removal. */
+  /** The entries stay pending until their slice runs, and a newer write of an entry wins against its removal. */
   private *cleanUpInSlices(
     cleanups: readonly EntryCleanup[],
     settings: TimedSettings,

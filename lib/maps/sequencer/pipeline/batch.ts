@@ -14,7 +14,7 @@ import type { ClaimedWrites, StagedWrite } from '../unique/unique-claims.ts';
 export const NONE: readonly never[] = [];
 
 /** The place of a call in the order of the calls on its keys (`rerun-order.ts`). */
-export interface Turn {
+export interface RankedCall {
   readonly rank: number;
   readonly keys: readonly RecordKey[];
 }
@@ -30,7 +30,7 @@ export interface StagedItem {
 
 /** One run of a change, from its decision until its outcome is known. */
 export class Change implements StagedChange {
-  readonly turn: Turn;
+  readonly call: RankedCall;
   readonly settings: TimedSettings;
   /** True if the change must not share a commit, and builds only on durable values. */
   readonly isAlone: boolean;
@@ -53,7 +53,7 @@ export class Change implements StagedChange {
   isSeen = false;
   /** True if other transactions are likely to follow it on the same keys. */
   isContended = false;
-  /** True for a read of several items, and for a write that follows one. They would otherwise commit in turn. */
+  /** True for a read of several items, and for a write that follows one. They would otherwise commit one after the other. */
   isLinkedByRead = false;
   /** Returns true while a transaction is running that will probably join its batch. */
   hasSuccessor: (() => boolean) | null = null;
@@ -67,8 +67,8 @@ export class Change implements StagedChange {
   outcome: Outcome | null = null;
   private onEnd: ((outcome: Outcome) => void) | null = null;
 
-  constructor(turn: Turn, settings: TimedSettings, isAlone: boolean) {
-    this.turn = turn;
+  constructor(call: RankedCall, settings: TimedSettings, isAlone: boolean) {
+    this.call = call;
     this.settings = settings;
     this.isAlone = isAlone;
   }
@@ -118,7 +118,7 @@ export class Batch {
   state: 'open' | 'sealed' | WriteState = 'open';
   readonly changes: Change[] = [];
   /** The changes of one key that write nothing, and only wait for a write in this batch. */
-  followers: Change[] | null = null;
+  dependents: Change[] | null = null;
   /** The pending batches that must commit before this one, and those that wait for it. */
   predecessors: readonly Batch[] = NONE;
   successors: Batch[] | null = null;
@@ -131,11 +131,11 @@ export class Batch {
   waiters: (() => void)[] | null = null;
   private writesByKey: Map<RecordKey, ItemWrite> | null = null;
 
-  /** The changes and their followers, in the order of their calls. */
+  /** The changes and their dependents, in the order of their calls. */
   get callers(): readonly Change[] {
-    return this.followers === null
+    return this.dependents === null
       ? this.changes
-      : [...this.changes, ...this.followers].sort(byRank);
+      : [...this.changes, ...this.dependents].sort(byRank);
   }
 
   get isWaiting(): boolean {
@@ -212,5 +212,5 @@ export function coalesce(writes: readonly StagedWrite[]): StagedWrite[] {
 }
 
 export function byRank(one: Change, other: Change): number {
-  return one.turn.rank - other.turn.rank;
+  return one.call.rank - other.call.rank;
 }

@@ -8,9 +8,9 @@ import type { StartedReads } from '../reads/ordered-read.ts';
 import type { TimedSettings } from '../requests/timed-settings.ts';
 import type { ExpiryHold } from '../tracking/expiry-holds.ts';
 import type { StagedChange } from '../tracking/write-tracker.ts';
-import type { Turn } from './batch.ts';
+import type { RankedCall } from './batch.ts';
 
-export interface ChangeRequest extends Turn {
+export interface ChangeRequest extends RankedCall {
   readonly locations: readonly ItemLocation[];
   /** The callback of a change, or the value of an unconditional write. */
   readonly action: Decide | NewValue;

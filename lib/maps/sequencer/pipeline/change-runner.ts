@@ -171,15 +171,15 @@ export class ChangeRunner {
   }
 
   /** Completes the in-doubt writes of a locked change's items, and returns true if its batch has then committed. */
-  private *hasCommitted({ turn, batch }: Change, settings: TimedSettings): Steps<boolean> {
-    for (const key of turn.keys) yield* this.options.unfinished.finishFirst(key, settings);
+  private *hasCommitted({ call, batch }: Change, settings: TimedSettings): Steps<boolean> {
+    for (const key of call.keys) yield* this.options.unfinished.finishFirst(key, settings);
     return batch.state === 'committed';
   }
 
   /** Returns the result of a change that is done, or throws its error. */
-  resultOf({ turn, result, error }: Change): readonly number[] {
+  resultOf({ call, result, error }: Change): readonly number[] {
     if (result !== null) return result;
-    this.options.pipeline.reruns.remove(turn);
+    this.options.pipeline.reruns.remove(call);
     throw error;
   }
 
@@ -192,7 +192,7 @@ export class ChangeRunner {
       change.result = NONE;
       pipeline.stage(change);
       outcome = yield change.ending;
-      pipeline.reruns.remove(change.turn);
+      pipeline.reruns.remove(change.call);
       if (change.result === null) throw change.error;
     }
   }
@@ -293,8 +293,8 @@ export class ChangeRunner {
       earlier.onSettled(() => {
         if (!isWaiting || earlier.isSound || change.hasYielded) return;
         change.hasYielded = true;
-        pipeline.reruns.add(change.turn);
-        queue.release(change.turn.keys);
+        pipeline.reruns.add(change.call);
+        queue.release(change.call.keys);
       });
     }
     try {
@@ -328,7 +328,7 @@ export class ChangeRunner {
       for (const hold of held) if (hold.owner !== 0) holds.tighten(hold);
       const isRead = writes.length === 0 && change.assumptions.length === 0;
       if (isRead && pipeline.conflictsOf(change).length === 0) change.end('done');
-      else if (isRead && keys.length === 1 && transaction === null) pipeline.addFollower(change);
+      else if (isRead && keys.length === 1 && transaction === null) pipeline.addDependent(change);
       else {
         if (transaction !== null) held.push(...transaction.takeHolds());
         if (transaction !== null)
@@ -575,10 +575,10 @@ export class ChangeRunner {
   }
 }
 
-/** True if two full batches are waiting ahead of a change, or if it follows a batch that has too many followers. */
+/** True if two full batches are waiting ahead of a change, or if it follows a batch that has too many dependents. */
 function isFarBehind({ batch, order, outcome }: Change): boolean {
   if (outcome !== null) return false;
-  if (order === 0) return batch.followers!.length >= BATCH_CHANGE_COUNT_MAX;
+  if (order === 0) return batch.dependents!.length >= BATCH_CHANGE_COUNT_MAX;
   return batch.predecessors.some(({ predecessors }) =>
     predecessors.some(({ isWaiting }) => isWaiting),
   );

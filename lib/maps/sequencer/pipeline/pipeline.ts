@@ -171,10 +171,10 @@ export class Pipeline {
   }
 
   /** Lets a change of one key that writes nothing share the outcome of the write that it has seen. */
-  addFollower(change: Change): void {
+  addDependent(change: Change): void {
     change.batch = change.seen[0]!.batch;
-    change.batch.followers ??= [];
-    change.batch.followers.push(change);
+    change.batch.dependents ??= [];
+    change.batch.dependents.push(change);
     this.startTiming(change);
   }
 
@@ -255,7 +255,7 @@ export class Pipeline {
       for (const change of other.changes) change.batch = batch;
       batch.changes.push(...other.changes.splice(0));
       for (const earlier of other.predecessors) batch.follow(earlier);
-      batch.followers = [...(batch.followers ?? NONE), ...(other.followers ?? NONE)];
+      batch.dependents = [...(batch.dependents ?? NONE), ...(other.dependents ?? NONE)];
       batch.onSettled(() => other.wake());
     }
     batch.changes.sort((one, other) => one.order - other.order);
@@ -441,7 +441,7 @@ export class Pipeline {
     const readers = batch.callers.filter(
       ({ writes, outcome }) => writes.length === 0 && outcome === null,
     );
-    for (const { turn } of readers) this.reruns.add(turn);
+    for (const { call } of readers) this.reruns.add(call);
     this.withdraw(batch.successors ?? NONE, NONE, () => {
       for (const change of batch.callers) {
         this.release(change);
@@ -471,7 +471,7 @@ export class Pipeline {
       this.remove(change);
       this.options.history.withdraw(change);
       this.options.onStaged?.(change, true);
-      if (change.outcome === null) this.reruns.add(change.turn);
+      if (change.outcome === null) this.reruns.add(change.call);
     }
     for (const change of changes) this.release(change);
     report?.();

@@ -6,50 +6,50 @@
  */
 import type { RecordKey } from '../../../core/base/address.ts';
 import { Heap, type HeapNode } from '../../../core/base/heap.ts';
-import type { Turn } from './batch.ts';
+import type { RankedCall } from './batch.ts';
 
 interface Listing {
   /** The position of the change at each of its keys. */
-  readonly nodes: readonly HeapNode<Turn>[];
+  readonly nodes: readonly HeapNode<RankedCall>[];
   /** Resumes the change, if it is waiting. */
   readonly resume: (() => void) | null;
 }
 
 export class RerunOrder {
-  private readonly byKey = new Map<RecordKey, Heap<Turn>>();
-  private readonly listed = new Map<Turn, Listing>();
+  private readonly byKey = new Map<RecordKey, Heap<RankedCall>>();
+  private readonly listed = new Map<RankedCall, Listing>();
   /** The changes that have become the first of a key, while {@link remove} resumes them. */
-  private readonly firsts: Turn[] = [];
+  private readonly firsts: RankedCall[] = [];
 
-  add(turn: Turn, resume: (() => void) | null = null): void {
+  add(call: RankedCall, resume: (() => void) | null = null): void {
     const nodes =
-      this.listed.get(turn)?.nodes ??
-      turn.keys.map((key) => {
+      this.listed.get(call)?.nodes ??
+      call.keys.map((key) => {
         if (!this.byKey.has(key)) this.byKey.set(key, new Heap());
-        return this.byKey.get(key)!.add(turn.rank, turn);
+        return this.byKey.get(key)!.add(call.rank, call);
       });
-    this.listed.set(turn, { nodes, resume });
+    this.listed.set(call, { nodes, resume });
   }
 
   /** True if an earlier change of one of the keys must be staged first. */
-  isBlocked({ rank, keys }: Turn): boolean {
+  isBlocked({ rank, keys }: RankedCall): boolean {
     return (
       this.listed.size > 0 &&
       keys.some((key) => (this.byKey.get(key)?.first?.priority ?? rank) < rank)
     );
   }
 
-  remove(turn: Turn): void {
-    const listing = this.listed.size === 0 ? undefined : this.listed.get(turn);
+  remove(call: RankedCall): void {
+    const listing = this.listed.size === 0 ? undefined : this.listed.get(call);
     if (listing === undefined) return;
-    this.listed.delete(turn);
+    this.listed.delete(call);
     const { firsts } = this;
     const isNested = firsts.length > 0;
-    for (const [at, key] of turn.keys.entries()) {
-      const turns = this.byKey.get(key)!;
-      turns.delete(listing.nodes[at]!);
-      if (turns.first === undefined) this.byKey.delete(key);
-      else firsts.push(turns.first.item);
+    for (const [at, key] of call.keys.entries()) {
+      const calls = this.byKey.get(key)!;
+      calls.delete(listing.nodes[at]!);
+      if (calls.first === undefined) this.byKey.delete(key);
+      else firsts.push(calls.first.item);
     }
     // A resumed change may end at once. The outer loop then resumes the next, which avoids a stack overflow.
     if (isNested) return;

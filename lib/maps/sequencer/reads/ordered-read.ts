@@ -1,5 +1,5 @@
 /**
- * Reads items at their turn among the writes, as a change that writes nothing. If several items are read, the change
+ * Reads items at their position among the writes, as a change that writes nothing. If several items are read, the change
  * only starts the reads of those that are not in memory. A slow item then keeps no other item locked.
  *
  * Invariants:

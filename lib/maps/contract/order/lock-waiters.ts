@@ -14,7 +14,7 @@ const CHAINED_COUNT_MAX = 256;
 /** On slow links, the waiting calls must read their items together. */
 const SLOW_COUNT_MAX = 256;
 
-export class LockTurns {
+export class LockWaiters {
   /** The number of calls that have had to wait here, and whose callbacks have not run yet. */
   heldCount = 0;
   /** The `decided` latches of the last calls on each item. */

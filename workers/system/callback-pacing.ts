@@ -9,8 +9,8 @@ const SLICE_MS = 25;
 /** The time is checked between groups, whose size doubles up to this limit. */
 const GROUP_COUNT_MAX = 16;
 
-/** Returns an implementation of `HostTime.awaitTurn`. */
-export function createCallbackTurns(
+/** Returns an implementation of `HostTime.pace`. */
+export function createCallbackPacer(
   now: () => number,
   afterMicrotasks: () => Promise<void>,
   inNextIteration: (callback: () => void) => unknown,
