@@ -15,6 +15,8 @@
  * 2. The segments stay within a size limit. At the limit, adjacent segments are merged, and if that
  *    frees too little, the shortest are discarded.
  * 3. Each call reads a bounded number of outlines, and does not depend on the node's clock.
+ *
+ * Without summaries, counts of varying ranges need 12 times the CPU time (ablation `count-summaries`).
  */
 import { keyAfter, type PartitionId, type RecordKey } from '../../lib/core/base/address.ts';
 import { firstIndexOf } from '../../lib/core/base/search.ts';

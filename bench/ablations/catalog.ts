@@ -43,8 +43,8 @@ export const ablations: Readonly<Record<string, Ablation>> = {
     ['orders', 'warm'],
   ),
   reservations: ablation(runInView, 'reserved = widen(wanted,', 'reserved = widen([],', [
-    'orders',
-    'slow-links',
+    'slow-increments',
+    'warm',
   ]),
   'carried-entries': ablation(`${sequencer}/commit/committer.ts`, 'mayCarry ? new', 'false ? new', [
     'separate-orders',
@@ -81,7 +81,7 @@ export const ablations: Readonly<Record<string, Ablation>> = {
     `${sequencer}/sequencer.ts`,
     'this.environment.readCache !== false &&',
     'false &&',
-    ['lookups', 'client'],
+    ['hot-lookups', 'client'],
   ),
   'snapshot-shortcuts': ablation(
     'lib/maps/api/transactions/view-reader.ts',

@@ -33,7 +33,9 @@ async function measure(
   signal: AbortSignal,
 ): Promise<Figures> {
   const program = path.join(import.meta.dirname, 'trial-process.ts');
-  const env = { ...process.env, ...changedEnvironment(changes) };
+  const changed = changedEnvironment(changes);
+  // The threads of the nodes do not inherit preloaded modules.
+  const env = { ...process.env, ...changed, RINGLET_NODE_OPTIONS: changed.NODE_OPTIONS };
   const given = [program, JSON.stringify([trial, scale])];
   return JSON.parse((await promisify(execFile)(process.execPath, given, { env, signal })).stdout);
 }

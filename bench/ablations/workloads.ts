@@ -1,4 +1,5 @@
 /** The workloads of the ablation benchmark, and the conditions under which they run. */
+import { setTimeout } from 'node:timers/promises';
 import type { Cluster } from '../../lib/index.ts';
 
 /**
@@ -18,6 +19,8 @@ interface Workload {
 }
 
 const ITEM_COUNT = 10_000;
+/** The response time of a service that a callback waits for. */
+const SERVICE_MS = 40;
 const CART_LENGTH = 10;
 const NOTE = 'A note of typical length. '.repeat(8);
 
@@ -56,6 +59,16 @@ export const workloads = {
     callCount: 2000,
     call: (cluster, at) => placeOrder(cluster, 'next', at),
   },
+  'slow-increments': {
+    callerCount: 16,
+    callCount: 48,
+    call: (cluster) =>
+      cluster.transaction(async (tx) => {
+        const count = (await tx.map(numbersOf(cluster)).get('next')) ?? 0;
+        await setTimeout(SERVICE_MS);
+        await tx.map(numbersOf(cluster)).set('next', count + 1);
+      }),
+  },
   'separate-orders': {
     callerCount: 16,
     callCount: 3000,
@@ -83,6 +96,12 @@ export const workloads = {
     callCount: 50_000,
     load: loadNumbers,
     call: (cluster, at) => numbersOf(cluster).get(keyOf(at)),
+  },
+  'hot-lookups': {
+    callerCount: 1,
+    callCount: 20_000,
+    load: loadNumbers,
+    call: (cluster, at) => numbersOf(cluster).get(keyOf(at % 500)),
   },
   carts: {
     callerCount: 16,

@@ -47,7 +47,7 @@ export function installChanges(changes: readonly Change[]): void {
   });
 }
 
-/** Returns the environment variables that apply some changes in all threads of a process and of its children. */
+/** Returns the environment variables that apply some changes in a process and in its children. */
 export function changedEnvironment(changes: readonly Change[]) {
   return {
     NODE_OPTIONS: `--import=${new URL('./preload-changes.ts', import.meta.url)}`,

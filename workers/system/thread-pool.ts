@@ -8,6 +8,8 @@
  * harmless whenever it runs.
  *
  * Invariant: no operation enters the pool while an abandoned one of the same thread is still there.
+ *
+ * With I/O threads alone, a cluster needs about 20 MiB more, which a small container lacks (ablation `pooled-fsyncs`).
  */
 
 import fs from 'node:fs';

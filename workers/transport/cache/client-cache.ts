@@ -5,6 +5,8 @@
  * Invariant: an item is returned only if it is current at some moment during the call. That holds
  * if its stamp is unchanged, so this host has not started to change it (`stamp-file.ts`), and if
  * the lease is valid, so no later host has (`lease.ts`).
+ *
+ * Without it, consecutive gets of 500 items take 1.4 times as long (ablation `client-cache`).
  */
 
 import type { RecordKey } from '../../../lib/core/base/address.ts';

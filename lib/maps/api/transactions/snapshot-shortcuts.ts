@@ -4,6 +4,8 @@
  * it must record what it has read, and when that expires.
  *
  * Invariant: the differences are requested after the current state was read, so they cover every write in it.
+ *
+ * Without them, a page and a count of 1,000 items need 3.8 times the CPU time (ablation `snapshot-shortcuts`).
  */
 
 import type { RequestSettings } from '../../../client/client.ts';

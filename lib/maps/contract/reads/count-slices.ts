@@ -6,6 +6,8 @@
  * overridden keys are listed too (`count-overrides.ts`).
  *
  * Invariant: an item that exists throughout the call is counted exactly once, as in a scan.
+ *
+ * If coordinators listed the keys instead, counts over slow links would take 4.7 times as long (ablation `coordinated-counts`).
  */
 import { countRequest } from '../../../client/bucket/scan.ts';
 import type { RequestSettings } from '../../../client/client.ts';

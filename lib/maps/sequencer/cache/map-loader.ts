@@ -5,6 +5,8 @@
  *
  * Invariant: each miss pays for a few rows, which together cost a fraction of that miss. Loading
  * therefore adds little to the cost of a map that is too large to cache.
+ *
+ * Without this, lookups in a cold map need 1.6 times the CPU time (ablation `map-loader`).
  */
 import { keyAfterPrefix } from '../../../client/bucket/scan.ts';
 import type { Client, RequestSettings } from '../../../client/client.ts';

@@ -2,7 +2,7 @@
  * Remembers the keys and ranges on which transactions have recently conflicted, by the names of their locks. A
  * transaction reserves such a key when it reads it (`reservations.ts`), so that its callback runs only once.
  *
- * Without this, 100 transactions on one counter need 1.8 times the CPU time.
+ * Without this, transactions on one counter need 1.4 times the CPU time (ablation `hot-keys`).
  */
 import type { Clocks } from '../../../core/base/time.ts';
 

@@ -1,6 +1,8 @@
 /**
  * Reads the items of transactions while they wait for their locks, so that they do not have to read them one after
  * the other while they hold a hot key. The results stay with the locks (`locked-reads.ts`).
+ *
+ * Without this, payments to one account over slow links take 4 times as long (ablation `prefetcher`).
  */
 
 import type { ItemLocation } from '../../contract/format/item.ts';

@@ -4,6 +4,8 @@
  *
  * Invariant: if a key is unchanged, no write of it has been in flight or in doubt since this object was
  * created. The scan's majority has then returned the key's newest write.
+ *
+ * If `updateMany` read its items again, it would need 1.2 to 1.5 times the CPU time (ablation `confirm-scanned`).
  */
 import { isIndexKey, keyAfter, type RecordKey } from '../../../core/base/address.ts';
 import type { FoundItem, Item, ItemLocation } from '../../contract/format/item.ts';
