@@ -182,20 +182,22 @@ export function createSequencerParts(
   environment: SequencerOptions,
   sequencer: SequencerOperations,
 ): SequencerParts {
-  const { client, time, ring, replication, limits } = environment;
+  const { client, time, ring, replication, limits, probe } = environment;
   const { change, lock, nextSequenceNumber, backgroundSettings: settings } = sequencer;
   const tracker = new WriteTracker({ client, outages: new OutageTracker(client, replication.n) });
   const history = new WriteHistory(
     tracker,
     environment.historyBytesMax ?? HISTORY_FRACTION * limits.memoryBytesMax,
+    probe,
   );
   history.indexesOf = (key) => indexes.of(key);
   const holds = new ExpiryHolds({
     time,
     tracker,
+    probe,
     isMultiValued: (map, id) => entryTracker.isMultiValued(map, id),
   });
-  const reservations = new Reservations(time);
+  const reservations = new Reservations(time, probe);
   const changes = new ChangeFeed(tracker);
   const queue = new KeyQueue({ time, bytesMax: limits.clientHeldBytesMax });
   const { rows, counts, cached } = createCaches(environment, history, sequencer);
@@ -320,6 +322,7 @@ export function createSequencerParts(
     unfinished,
     itemIndexes,
     tracker,
+    probe,
   });
   const orderedReads = new OrderedReads({ time, holds, work, requests, lockedReads });
   const shared = {
@@ -337,6 +340,7 @@ export function createSequencerParts(
     ...shared,
     committer,
     intentPartition: partition,
+    probe,
     watchBytesMax: limits.watchBytesMax,
     onSharedCommit: environment.onSharedCommit,
     onStaged: environment.onStaged,

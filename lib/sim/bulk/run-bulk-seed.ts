@@ -179,7 +179,9 @@ async function runWorkload(
   }
   // The counters of the nodes are left out, because the main run must reach those states itself.
   const counts = [...probe.counts].filter(([id]) =>
-    /^(bulk|isolation|ranges|row cache|rules|unique): /.test(id),
+    /^(bulk|history|holds|isolation|pipeline|ranges|reservations|row cache|rules|unique): /.test(
+      id,
+    ),
   );
   return { violation, fingerprint: world.fingerprint, sometimes: Object.fromEntries(counts) };
 }

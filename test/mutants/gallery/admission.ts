@@ -96,7 +96,7 @@ export const admissionMutants: readonly Mutant[] = [
     'order-read-keeps-locks',
     'a getMany locks its items while it reads the nodes',
     'does not lock',
-    [orderedRead, 'count > 1 ? started : undefined', 'undefined'],
+    [orderedRead, 'keys.length > 1 ? started : undefined', 'undefined'],
   ),
   slow('order-read-sees-later', 'a write reaches the nodes before a read', 'earlier getMany()', [
     'lib/maps/sequencer/pipeline/pipeline.ts',

@@ -70,6 +70,7 @@ test('a watch reports the expiry of an item that a transaction replaces without 
     await cluster.transaction(async (tx) => {
       await tx.map(numbers).get('lease');
       await tx.map(rows).set('seat', { value: 2 });
+      await tx.map(numbers).set('order', 1);
       delayCommit(cluster);
     });
     t.deepEqual(await end(), [1, 'gone', 2]);

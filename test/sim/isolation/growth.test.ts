@@ -212,7 +212,7 @@ function liveBytes(): number {
 }
 
 async function measure(workload: Workload, tuning: Tuning, size: number) {
-  const tuned = openTuned(tuning);
+  const tuned = openTuned({ ...tuning, hasAssertions: false });
   await tuned.run(() => tuned.rows.setMany(rowsUpTo(size)));
   await takeCounts();
   const samples = [liveBytes()];

@@ -108,8 +108,8 @@ pipelineTest(
 test('a committed transaction does not keep its predecessors in memory', async (t) => {
   const references: ReadonlySet<unknown>[] = [];
   const { run, increments } = await openPipeline({
-    onStaged: ({ turn }) => {
-      const seen = (turn as ChangeRequest).transaction?.seen;
+    onStaged: ({ call }) => {
+      const seen = (call as ChangeRequest).transaction?.seen;
       if (seen?.size) references.push(seen);
     },
   });

@@ -14,6 +14,7 @@
 import { rejected } from '../../../client/bucket/requests.ts';
 import type { RequestSettings } from '../../../client/request.ts';
 import { queueTimeoutError } from '../../../client/request-errors.ts';
+import { assert } from '../../../core/base/assert.ts';
 import { runDetached } from '../../../core/base/async-context.ts';
 import { DelayQueue } from '../../../core/base/delay-queue.ts';
 import { type HostTime, withoutBlocking } from '../../../core/base/time.ts';
@@ -182,6 +183,7 @@ export class CallWindow {
       call.endWait!(deadline.then(() => rejected(queueTimeoutError(call))));
       return;
     }
+    assert(call.ready.isOpen, 'a call starts before its predecessors');
     this.removeWaiting(call);
     this.begin(call);
     call.sinceMs = this.time.nowMs;
@@ -191,6 +193,7 @@ export class CallWindow {
   // ------------------------------------------------------------------------------------ Running
 
   begin(call: Call): void {
+    assert(!call.isRunning, 'a call is admitted twice');
     call.weight = this.weightOf(call);
     call.rank = ++this.startedCount;
     call.isRunning = true;
@@ -208,6 +211,7 @@ export class CallWindow {
       this.load -= call.weight;
       lane.runningCount--;
     } else this.removeWaiting(call);
+    assert(this.load >= 0 && lane.runningCount >= 0 && lane.waitingCount >= 0, 'a call ends twice');
     if (lane.waitingCount + lane.runningCount === 0 && this.lanes.size > IDLE_LANE_COUNT_MAX)
       this.lanes.delete(call.map || call.kind);
     if (isProgress) this.hasTimedOut = false;

@@ -15,6 +15,7 @@ import {
   type RecordKey,
   splitRecordKey,
 } from '../../../core/base/address.ts';
+import { assert } from '../../../core/base/assert.ts';
 import { GROUP_SEPARATOR } from '../../../core/base/key.ts';
 import { type Steps, Task, wait } from '../../../core/base/steps.ts';
 import type { StepTiming } from '../../../core/base/time.ts';
@@ -88,6 +89,7 @@ export class CountCache implements WriteObserver {
     if (asOfMs !== undefined && !this.isValidAt(cached, asOfMs)) return null;
     this.counts.delete(cached);
     this.counts.add(cached);
+    assert(cached.count >= 0, 'a cached count is negative');
     return cached.count;
   }
 

@@ -75,6 +75,11 @@ export class EmptyRanges {
       if (last.to > to) inserted.push({ ...last, from: to });
     } else if (inserted.length === 0) return;
     ranges.splice(start, end - start, ...inserted);
+    if (this.probe !== undefined)
+      assert(
+        ranges.every((range, at) => at === 0 || ranges[at - 1]!.to <= range.from),
+        'empty ranges overlap',
+      );
     if (ranges.length > RANGE_COUNT_MAX) this.ranges = inserted;
   }
 }

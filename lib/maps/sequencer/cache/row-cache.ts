@@ -13,7 +13,9 @@
  *    data loss or if an earlier process may have left writes in doubt.
  * 4. A possible data loss removes all rows that it can affect.
  */
+
 import { END_KEY, isIndexKey, MAP_START, type RecordKey } from '../../../core/base/address.ts';
+import { assert } from '../../../core/base/assert.ts';
 import type { StepTiming } from '../../../core/base/time.ts';
 import { expiryOfRecord, SiblingCursor } from '../../../core/clock/sibling-cursor.ts';
 import type { Probe } from '../../../core/runtime/actor.ts';
@@ -129,6 +131,7 @@ export class RowCache implements WriteObserver {
     const position = table.seek(key);
     if (!table.hasKey(position, key)) {
       if (needsWrite || !rows.isCompleteBefore(position)) return null;
+      assert(!tracker.pendingItems.has(key), 'a pending key is in a complete range');
       if (lookup === 'read') rows.markGapUsed(position);
       return NO_ITEM;
     }
@@ -138,6 +141,7 @@ export class RowCache implements WriteObserver {
     if ((lookup === 'written' || lookup === 'take') && (flags & WRITTEN) === 0) return null;
     const expiresMs = table.expiresMsOf(position);
     if (table.hasValue(position) && tracker.mayBeCollected(expiresMs)) return null;
+    assert(!tracker.pendingItems.has(key), 'the row of a pending key is known');
     const sequenceNumber = table.sequenceNumberOf(position);
     const value = table.copyValue(position);
     if (lookup !== 'stream') table.setFlags(position, flags | USED);

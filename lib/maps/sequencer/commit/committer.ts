@@ -17,6 +17,7 @@ import type { StepTime } from '../../../core/base/time.ts';
 import { TimeSlices } from '../../../core/base/time-slices.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { adviceOf, asDefinite, isRingletError, RingletError } from '../../../core/errors.ts';
+import type { Probe } from '../../../core/runtime/actor.ts';
 import type { ItemLocation, LocatedWrite } from '../../contract/format/item.ts';
 import { GROUP_COUNT_MAX } from '../../contract/format/transaction-limits.ts';
 import type { EntryCleanup, ItemIndexes } from '../index/item-indexes.ts';
@@ -43,6 +44,7 @@ interface CommitterOptions extends CarriedEntriesOptions {
   readonly itemIndexes: ItemIndexes;
 
   readonly tracker: WriteTracker;
+  readonly probe?: Probe | undefined;
 }
 
 export class Committer {
@@ -130,6 +132,17 @@ export class Committer {
     else for (const cleanup of cleanups) cleanup(settings);
   }
 
+  /** Lets the simulator leave a shared commit in doubt, which random faults rarely do. */
+  private mayLoseResponse({ staged }: Commit): void {
+    if (
+      staged.length > 1 &&
+      this.options.probe?.buggify('pipeline: lose the response of a shared commit') === true
+    )
+      throw new RingletError('RINGLET_TIMEOUT', 'The simulator has dropped a response', {
+        definite: false,
+      });
+  }
+
   /** The entries stay pending until their slice runs, and a newer write of an entry wins against its removal. */
   private *cleanUpInSlices(
     cleanups: readonly EntryCleanup[],
@@ -156,6 +169,7 @@ export class Committer {
     let newest: number;
     try {
       newest = yield* requests.store(location, write, settings);
+      this.mayLoseResponse(commit);
     } catch (error) {
       if (isRingletError(error) && !error.definite) {
         tracker.doubt(commit);
@@ -230,6 +244,8 @@ export class Committer {
     try {
       if (replaced !== undefined)
         yield* transaction.begin(settings, (store) => appliedIntents.replace(replaced, store));
+      else if (this.options.probe !== undefined) yield* transaction.begin(settings);
+      this.mayLoseResponse(commit);
       yield* complete(settings);
     } catch (error) {
       if (transaction.mayBeCommitted) {

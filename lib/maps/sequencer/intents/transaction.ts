@@ -19,6 +19,7 @@
  * 2. An intent is removed or replaced only once all of its items are written.
  * 3. No item is written before the index entries of the intent are stored, even in a replay.
  */
+import { assert } from '../../../core/base/assert.ts';
 import { splitBySize } from '../../../core/base/lists.ts';
 import { all, type Steps } from '../../../core/base/steps.ts';
 import { encodeWrites } from '../../../core/clock/intent-writes.ts';
@@ -98,6 +99,7 @@ export class Transaction {
   *complete(settings: TimedSettings): Steps<void> {
     if (this.state === 'done') return;
     yield* this.begin(settings);
+    assert(this.isBeingApplied, 'an item is written before its intent and entries');
     const { writes, isReplayed } = this.intent;
     // If the writes overflowed the client's queue together, every attempt would fail.
     const groups = splitBySize(writes, ({ write }) => write.value?.length ?? 0, GROUP_COUNT_MAX);

@@ -6,6 +6,7 @@
 
 import type { RequestSettings } from '../../../client/client.ts';
 import { type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
+import { assert } from '../../../core/base/assert.ts';
 import { type Deadline, Deadlines } from '../../../core/base/deadlines.ts';
 import { InFlightMap } from '../../../core/base/in-flight-map.ts';
 import { all, awaited, type Steps } from '../../../core/base/steps.ts';
@@ -383,6 +384,10 @@ export class Snapshots {
         reservation?.isOptional === true ? () => reservations.hasSuccessor(reservation) : null,
       validate: (written, unchanged) => this.validate(open, written, unchanged),
       takeHolds: () => {
+        assert(
+          open.holds.every(({ state }) => state !== 'ended'),
+          'a revoked hold is staged',
+        );
         for (const hold of open.holds) hold.state = 'firm';
         return open.holds.splice(0);
       },

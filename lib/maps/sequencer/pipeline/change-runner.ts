@@ -4,7 +4,9 @@
  *
  * Invariant: a caller gets no result, and no error of its callback, until everything that it has seen is durable.
  */
+
 import { type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
+import { assert } from '../../../core/base/assert.ts';
 import type { KeyQueue } from '../../../core/base/key-queue.ts';
 import { mapList } from '../../../core/base/map-list.ts';
 import { all, awaited, type Steps, Task, wait } from '../../../core/base/steps.ts';
@@ -77,6 +79,7 @@ export class ChangeRunner {
   /**
    * Stages an unconditional write that has nothing to read or to wait for, which saves the coroutines of
    * {@link apply}. Returns `null` for any other request. If the change is withdrawn, the caller must apply it.
+   * Without this, sets need 1.2 times the CPU time (ablation `stage-at-once`).
    */
   stageAtOnce(request: ChangeRequest): Change | null {
     const { time, queue, pipeline, indexes, mayBeInDoubt } = this.options;
@@ -177,7 +180,11 @@ export class ChangeRunner {
   }
 
   /** Returns the result of a change that is done, or throws its error. */
-  resultOf({ call, result, error }: Change): readonly number[] {
+  resultOf({ call, order, batch, result, error }: Change): readonly number[] {
+    assert(
+      result === null || order === 0 || batch.state === 'committed',
+      'a result is not durable',
+    );
     if (result !== null) return result;
     this.options.pipeline.reruns.remove(call);
     throw error;
@@ -311,9 +318,13 @@ export class ChangeRunner {
     unchanged: readonly RecordKey[],
     held: ExpiryHold[],
   ): Outcome | null {
-    const { pipeline, claims, holds } = this.options;
+    const { pipeline, claims, holds, queue } = this.options;
     const { keys, transaction, settings } = request;
     const { writes, entries, seen, claimed } = change;
+    assert(
+      change.hasYielded || keys.every((key) => queue.isLocked(key)),
+      'a change is staged without its locks',
+    );
     try {
       transaction?.validate(
         [
@@ -424,6 +435,7 @@ export class ChangeRunner {
   /**
    * An item that a transaction writes without reading it is normally new. If others queue behind the transaction, it
    * assumes so instead of waiting for the nodes, and its batch checks that before it sends anything.
+   * Without this, orders on one counter need 1.3 times the CPU time (ablation `assume-new`).
    */
   private assumeNew(
     { transaction, settings }: ChangeRequest,

@@ -18,6 +18,7 @@
 import { interruptedError } from '../../../client/request-errors.ts';
 import { addAbortListener, removeAbortListener } from '../../../core/base/abort-listeners.ts';
 import { type PartitionId, type RecordKey, SEQUENCE_KEY } from '../../../core/base/address.ts';
+import { AssertionError, assert } from '../../../core/base/assert.ts';
 import { callName } from '../../../core/base/check.ts';
 import type { Deadlines } from '../../../core/base/deadlines.ts';
 import { InFlightMap, InFlightSet } from '../../../core/base/in-flight-map.ts';
@@ -26,6 +27,7 @@ import { all, run, type Steps } from '../../../core/base/steps.ts';
 import type { StepTime } from '../../../core/base/time.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { isRingletError, problemOf, reworded } from '../../../core/errors.ts';
+import type { Probe } from '../../../core/runtime/actor.ts';
 import type { ItemLocation, ItemWrite } from '../../contract/format/item.ts';
 import { GROUP_COUNT_MAX } from '../../contract/format/transaction-limits.ts';
 import { CHANGE_BYTES } from '../../contract/store/change-queue.ts';
@@ -40,6 +42,7 @@ import { RangeIndex } from '../tracking/range-index.ts';
 import type { WriteHistory } from '../tracking/write-history.ts';
 import type { StagedChange, WriteTracker } from '../tracking/write-tracker.ts';
 import type { StagedWrite, UniqueClaims } from '../unique/unique-claims.ts';
+import { assertConsistent } from './assert-consistent.ts';
 import { Batch, byRank, type Change, coalesce, NONE, type StagedItem } from './batch.ts';
 import { PartitionProbes } from './partition-probes.ts';
 import { RerunOrder } from './rerun-order.ts';
@@ -58,6 +61,7 @@ export interface PipelineOptions {
   /** True if a majority of a partition's replica nodes is known to be up and reachable. */
   readonly isHealthy: (partition: PartitionId, settings: TimedSettings) => boolean;
   readonly watchBytesMax: number;
+  readonly probe?: Probe | undefined;
   /** Lets the simulator follow the order of staging. */
   readonly onStaged?: ((change: StagedChange, isWithdrawn: boolean) => void) | undefined;
   /** Called before a commit of several changes is sent, with the number of its items. */
@@ -67,7 +71,10 @@ export interface PipelineOptions {
 /** The limits of a batch, all of whose values stay in memory until they are published. */
 const BATCH_BYTES_MAX = 4 * 1024 * 1024;
 export const BATCH_CHANGE_COUNT_MAX = 2048;
-/** A batch waits at most this long for the transactions that queue at its hot keys, like PostgreSQL's `commit_delay`. */
+/**
+ * A batch waits at most this long for the transactions that queue at its hot keys, like PostgreSQL's `commit_delay`.
+ * Otherwise, ten callers on slow disks take 1.4 times as long (ablation `commit-delay`).
+ */
 const DELAY_MS_MAX = 25;
 
 export class Pipeline {
@@ -140,6 +147,11 @@ export class Pipeline {
   /** The caller must hold the locks of the written items, and everything that the change has seen must be sound. */
   stage(change: Change): void {
     if (this.isClosed) throw interruptedError(change.settings, true);
+    assert(change.order === 0, 'a change is staged twice');
+    assert(
+      change.seen.every(({ isSound }) => isSound),
+      'a change builds on a failed write',
+    );
     const conflicts = this.conflictsOf(change);
     change.isLinkedByRead =
       conflicts.length > 0 &&
@@ -164,6 +176,7 @@ export class Pipeline {
     if (change.ranges.size > 0) this.readers.add(change);
     this.options.history.stage(change);
     this.options.onStaged?.(change, false);
+    if (this.options.probe !== undefined) assertConsistent(this.changes, this.latest);
     for (const other of conflicts)
       if (other !== batch && other.delay !== null) this.startIfReady(other);
     if (batch.changes.length === 1 || batch.delay !== null) this.startIfReady(batch);
@@ -190,6 +203,7 @@ export class Pipeline {
       const key = location.recordKey;
       const replaced = this.latest.get(key);
       if (replaced !== undefined) {
+        assert(replaced.write.sequenceNumber < write.sequenceNumber, 'a sequence number goes back');
         change.replaced ??= new Map();
         change.replaced.set(key, replaced);
       }
@@ -231,7 +245,8 @@ export class Pipeline {
       fits &&
       !addsIntent &&
       conflicts.every(({ state }) => state !== 'in-doubt') &&
-      open.every(({ changes }) => haveSameRoute(changes[0]!.settings, settings));
+      open.every(({ changes }) => haveSameRoute(changes[0]!.settings, settings)) &&
+      this.options.probe?.buggify('pipeline: seal a batch early') !== true;
     const batch = mayJoin ? open[0]! : new Batch();
     batch.itemCount = mayJoin ? itemCount : writes.length;
     batch.bytes = mayJoin ? bytes : ownBytes;
@@ -250,6 +265,7 @@ export class Pipeline {
   };
 
   private merge(batch: Batch, others: readonly Batch[]): void {
+    this.options.probe?.sometimes('pipeline: batches are merged', true);
     for (const other of others) {
       other.state = 'failed';
       for (const change of other.changes) change.batch = batch;
@@ -268,9 +284,12 @@ export class Pipeline {
     if (!batch.isReady) return;
     if (batch.state === 'open' && afterMicrotasks !== undefined) {
       // The callers that the last commit has answered can then join this batch, instead of the one after it.
-      void Promise.resolve()
-        .then(afterMicrotasks)
-        .then(() => this.startOrDelay(batch));
+      const answered = Promise.resolve().then(afterMicrotasks);
+      // The callbacks of their transactions first let each other run (`HostTime.pace`).
+      const isPaced = batch.changes.at(-1)!.hasSuccessor !== null;
+      void (isPaced ? answered.then(afterMicrotasks) : answered).then(() =>
+        this.startOrDelay(batch),
+      );
     } else this.startOrDelay(batch);
   }
 
@@ -309,7 +328,7 @@ export class Pipeline {
 
   /** Returns `null` if the batch has committed. Otherwise, it had no effect, and the returned changes must run alone. */
   private *store(batch: Batch, settings: TimedSettings): Steps<readonly Change[] | null> {
-    const { tracker, committer, orderedReads, onSharedCommit } = this.options;
+    const { tracker, committer, orderedReads, onSharedCommit, probe } = this.options;
     const { changes } = batch;
     const isShared = changes.length > 1;
     let culprits: Change[] | null = null;
@@ -322,6 +341,8 @@ export class Pipeline {
         culprits.push(change);
       }
     }
+    if (isShared && probe?.buggify('pipeline: fail the probe of a shared commit') === true)
+      culprits ??= [changes.at(-1)!];
     if (culprits !== null) return culprits;
     let each = isShared ? changes.flatMap(({ writes }) => writes) : changes[0]!.writes;
     if (each.length === 0) return null;
@@ -364,6 +385,12 @@ export class Pipeline {
   private onCommitted(batch: Batch): void {
     const { changes, commit } = batch;
     const successors = batch.successors ?? NONE;
+    assert(batch.predecessors.length === 0, 'a batch commits before its predecessors');
+    assert(batch.state === 'writing' || batch.state === 'in-doubt', 'a batch ends twice');
+    this.options.probe?.sometimes(
+      'pipeline: a shared commit in doubt is completed',
+      batch.state === 'in-doubt' && changes.length > 1,
+    );
     batch.state = 'committed';
     batch.successors = null;
     for (const change of changes) this.remove(change);
@@ -429,6 +456,9 @@ export class Pipeline {
 
   private onFailed(batch: Batch, error: unknown, { caller }: TimedSettings): void {
     const { changes, commit } = batch;
+    const { probe } = this.options;
+    // The changes of a shared commit would run again, which would hide the bug from the simulator.
+    if (probe !== undefined && error instanceof AssertionError) throw error;
     if (commit?.state !== 'in-doubt') {
       this.withdraw([batch], changes, () => changes.length === 1 && changes[0]!.reject(error));
       return;
@@ -441,12 +471,18 @@ export class Pipeline {
     const readers = batch.callers.filter(
       ({ writes, outcome }) => writes.length === 0 && outcome === null,
     );
+    const isShared = changes.length > 1;
+    probe?.sometimes(
+      'pipeline: a shared commit in doubt has successors',
+      isShared && batch.successors !== null,
+    );
+    probe?.sometimes('pipeline: a commit in doubt has a reader', readers.length > 0);
     for (const { call } of readers) this.reruns.add(call);
     this.withdraw(batch.successors ?? NONE, NONE, () => {
       for (const change of batch.callers) {
         this.release(change);
         if (change.writes.length === 0) change.end('rerun');
-        else change.reject(changes.length === 1 ? error : sharedError(error, caller, change));
+        else change.reject(isShared ? sharedError(error, caller, change) : error);
       }
       batch.wake();
     });
@@ -466,7 +502,17 @@ export class Pipeline {
     for (const { successors } of batches) for (const next of successors ?? NONE) batches.add(next);
     const pending = [...batches].filter(({ state }) => state !== 'failed');
     const changes = pending.flatMap((batch) => batch.callers).sort(byRank);
-    for (const batch of pending) batch.state = 'failed';
+    this.options.probe?.sometimes(
+      'pipeline: a batch is withdrawn with its successors',
+      pending.length > first.length,
+    );
+    for (const batch of pending) {
+      assert(
+        (batch.commit?.state ?? 'failed') === 'failed',
+        'a batch is withdrawn after it was sent',
+      );
+      batch.state = 'failed';
+    }
     for (const change of changes) {
       this.remove(change);
       this.options.history.withdraw(change);
@@ -489,6 +535,7 @@ export class Pipeline {
     if (settings.signal?.aborted !== true && time.nowMs < settings.endMs)
       return this.startTiming(change);
     const isShared = batch.changes.length > 1 || batch.successors !== null || change.isSeen;
+    this.options.probe?.sometimes('pipeline: a caller detaches from a shared commit', isShared);
     if (writes.length > 0 && batch.isWaiting && !isShared)
       this.withdraw([batch], NONE, () => change.reject(abandonedWaitError(settings, 'earlier')));
     else change.reject(abandonedWaitError(settings, writes.length > 0 ? 'write' : 'earlier'));

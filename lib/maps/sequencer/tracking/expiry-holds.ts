@@ -20,10 +20,12 @@ import {
   type RecordKey,
   splitRecordKey,
 } from '../../../core/base/address.ts';
+import { assert } from '../../../core/base/assert.ts';
 import { type Steps, Task, wait } from '../../../core/base/steps.ts';
 import type { StepTime } from '../../../core/base/time.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { checkAborted, RingletError } from '../../../core/errors.ts';
+import type { Probe } from '../../../core/runtime/actor.ts';
 import { type ItemValue, type ItemWrite, itemAt } from '../../contract/format/item.ts';
 import type { KeyRange } from '../../contract/format/key-ranges.ts';
 import { rangeOfKey } from '../../contract/format/range-set.ts';
@@ -58,6 +60,7 @@ interface ExpiryHoldsOptions {
   readonly tracker: WriteTracker;
   /** True if an item may have several entries in an index. */
   readonly isMultiValued: (map: string, id: number) => boolean;
+  readonly probe?: Probe | undefined;
 }
 
 /** A reader revokes a hold after this fraction of its timeout. */
@@ -82,6 +85,7 @@ export class ExpiryHolds {
   }
 
   add(ranges: readonly KeyRange[], fromMs: number, owner: number): ExpiryHold {
+    assert(ranges.length > 0 && fromMs !== NO_EXPIRY, 'a hold has no expiring item');
     const hold: ExpiryHold = {
       ranges,
       fromMs,
@@ -112,6 +116,7 @@ export class ExpiryHolds {
     const isHeld = this.due(undefined, [key]).some(
       (hold) => hold.owner === session && this.keepsLive(hold, key, item),
     );
+    this.options.probe?.sometimes('holds: a commit precedes an expiry that has passed', isHeld);
     return isHeld ? item.expiresMs - 1 : wallMs;
   }
 
@@ -157,6 +162,8 @@ export class ExpiryHolds {
     for (const hold of holds) {
       if (change?.commit?.state !== 'in-doubt') this.release(hold);
       else {
+        assert(hold.state !== 'revocable', 'a change was sent with a revocable hold');
+        this.options.probe?.sometimes('holds: a hold is in doubt', true);
         hold.state = 'in-doubt';
         this.options.tracker.afterEnd(change.commit, () => this.release(hold));
         for (const wake of hold.waiters.splice(0)) wake();
@@ -248,13 +255,14 @@ export class ExpiryHolds {
     patience: number,
     { timeoutMs, signal }: RequestSettings,
   ): Steps<void> {
-    const { time } = this.options;
+    const { time, probe } = this.options;
     const startMs = time.nowMs;
     for (;;) {
       const hold = nextHold();
       if (hold === undefined) return;
       checkAborted('Map request', signal);
       const leftMs = startMs + (hold.state === 'revocable' ? patience : 1) * timeoutMs - time.nowMs;
+      probe?.sometimes('holds: a hold is revoked', leftMs <= 0 && hold.state === 'revocable');
       if (leftMs > 0) {
         const task = new Task(wait<void>((onDone) => hold.waiters.push(onDone)));
         const wake = () => task.wake();

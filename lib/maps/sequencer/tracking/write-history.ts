@@ -14,9 +14,11 @@
  */
 
 import { END_KEY, MAP_START, type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
+import { assert } from '../../../core/base/assert.ts';
 import { InFlightMap, InFlightSet } from '../../../core/base/in-flight-map.ts';
 import { upperBound } from '../../../core/base/search.ts';
 import { SortedMap } from '../../../core/base/sorted-map.ts';
+import type { Probe } from '../../../core/runtime/actor.ts';
 import type { ItemLocation, ItemValue, ItemWrite } from '../../contract/format/item.ts';
 import { isInRange, type KeyRange, mapRangeOf } from '../../contract/format/key-ranges.ts';
 import { RangeSet } from '../../contract/format/range-set.ts';
@@ -117,6 +119,7 @@ export class WriteHistory implements WriteObserver {
   indexesOf: (key: RecordKey) => object | null = () => null;
   /** The pipeline's changes, in the order of their staging. */
   staged: Iterable<StagedChange> = [];
+  private readonly probe: Probe | undefined;
   private readonly maps = new Map<string, MapHistory>();
   private readonly readersOfAll = new Readers();
   private readonly pending = new InFlightMap<Commit | StagedChange, PendingVersion[]>();
@@ -127,7 +130,8 @@ export class WriteHistory implements WriteObserver {
   private sweepBytes = 0;
 
   /** The history must be the tracker's first observer, because the others may start readers. */
-  constructor(tracker: WriteTracker, bytesMax: number) {
+  constructor(tracker: WriteTracker, bytesMax: number, probe?: Probe) {
+    this.probe = probe;
     this.tracker = tracker;
     this.bytesMax = bytesMax;
     tracker.add(this);
@@ -151,6 +155,7 @@ export class WriteHistory implements WriteObserver {
       reader.range === null ? this.readersOfAll : this.find(reader.range.from)?.readers;
     if (readers?.all.delete(reader) !== true) return;
     readers.counts[reader.needs]--;
+    assert(this.readerCount > 0 && this.isRecording, 'the history has stopped under a reader');
     // While writes are pending, the next reader would have to record all of them again.
     if (--this.readerCount === 0 && this.pending.size === 0) this.stopRecording();
   }
@@ -335,6 +340,10 @@ export class WriteHistory implements WriteObserver {
   private markSent({ staged, changes }: Commit): void {
     let at = 0;
     for (const change of staged) {
+      assert(
+        change.writes.length === 0 || this.pending.has(change),
+        'a write is sent before it is in the history',
+      );
       for (const { version, group } of this.pending.get(change) ?? []) {
         version.isSent = true;
         if (group === null) continue;
@@ -379,6 +388,8 @@ export class WriteHistory implements WriteObserver {
     const endedAt = ++this.position;
     for (const { version, map, group } of versions) {
       const { counts } = map.readers;
+      assert(version.endedAt === PENDING, 'a write is charged twice');
+      assert(isVoid || version.isSent, 'a write commits without having been sent');
       version.endedAt = endedAt;
       version.isVoid = isVoid;
       version.change = null;
@@ -395,7 +406,8 @@ export class WriteHistory implements WriteObserver {
     }
     const isFull = this.bytes > this.sweepBytes;
     if (this.readerCount === 0 && (isFull || this.pending.size === 0)) this.stopRecording();
-    else if (isFull) this.makeRoom();
+    else if (isFull || this.probe?.buggify('history: sweep early') === true) this.makeRoom();
+    assert(this.bytes <= this.bytesMax, 'the history exceeds its limit');
   }
 
   // ------------------------------------------------------------------------------------- Memory
@@ -412,6 +424,7 @@ export class WriteHistory implements WriteObserver {
         .sort((one, other) => one.position - other.position);
       const keptFrom = Math.min(this.position, readers.slice(0, count).at(-1)!.position + 1);
       for (const reader of readers) if (reader.position < keptFrom) reader.onLosing?.(name);
+      this.probe?.sometimes('history: a reader loses a map', readers[0]!.position < keptFrom);
       map.keptFrom = keptFrom;
       this.sweep();
     }

@@ -12,6 +12,7 @@
  */
 
 import { allPartitions, type RecordKey } from '../../../core/base/address.ts';
+import { assert } from '../../../core/base/assert.ts';
 import { InFlightMap, InFlightSet } from '../../../core/base/in-flight-map.ts';
 import { SortedMap } from '../../../core/base/sorted-map.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
@@ -194,6 +195,7 @@ export class WriteTracker {
     commit.staged = staged;
     if (items.length > 0) this.commits.add(commit);
     for (const written of items) {
+      assert(!this.items.has(written.location.recordKey), 'two commits of an item overlap');
       this.items.set(written.location.recordKey, commit);
       this.notifyBegin(written.location, null, commit, written);
     }
@@ -281,6 +283,7 @@ export class WriteTracker {
   }
 
   private end(commit: Commit, state: WriteState): void {
+    assert(commit.state === 'writing' || commit.state === 'in-doubt', 'a commit ends twice');
     setState(commit, state);
     this.commits.delete(commit);
     for (const { location } of commit.items) this.items.delete(location.recordKey);
