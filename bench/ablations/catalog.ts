@@ -38,8 +38,8 @@ export const ablations: Readonly<Record<string, Ablation>> = {
   ]),
   'hot-keys': ablation(
     `${sequencer}/pipeline/hot-keys.ts`,
-    "this.stateOf(name) === 'hot'",
-    'false',
+    'READER_COUNT_MAX = 4',
+    'READER_COUNT_MAX = 0',
     ['orders', 'warm'],
   ),
   reservations: ablation(runInView, 'reserved = widen(wanted,', 'reserved = widen([],', [

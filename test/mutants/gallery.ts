@@ -48,6 +48,19 @@ import { watchMutants } from './gallery/watches.ts';
 import { zoneMutants } from './gallery/zones.ts';
 import type { Mutant } from './mutant.ts';
 
+/** The assertions of maps would stop a simulated run before its checkers could show that they detect the bug. */
+function withoutAssertions(mutant: Mutant): Mutant {
+  const { test, changes } = mutant;
+  if (test !== undefined || !changes.some(({ file }) => file.startsWith('lib/maps/')))
+    return mutant;
+  const disabled = {
+    file: 'lib/core/base/assert.ts',
+    replace: 'if (!condition)',
+    by: 'if (false)',
+  };
+  return { ...mutant, changes: [...changes, disabled] };
+}
+
 export const gallery: readonly Mutant[] = [
   ...versionMutants,
   ...storeMutants,
@@ -90,4 +103,4 @@ export const gallery: readonly Mutant[] = [
   ...watchMutants,
   ...jobMutants,
   ...tableMutants,
-];
+].map(withoutAssertions);

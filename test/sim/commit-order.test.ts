@@ -3,7 +3,7 @@ import test from 'ava';
 import type { Client } from '../../lib/client/client.ts';
 import { mapPrefix, type RequestId } from '../../lib/core/base/address.ts';
 import { RingletError } from '../../lib/core/errors.ts';
-import type { ClusterMap } from '../../lib/maps/api/public/cluster-map.ts';
+import { ClusterMap } from '../../lib/maps/api/public/cluster-map.ts';
 import type { SimulatedCluster } from '../../lib/simulator.ts';
 import { atEachMoment, endOf, openSmallCluster } from '../helpers/cluster/interruptions.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
@@ -14,7 +14,7 @@ const isKey = (key: string, name: string) => key === ITEMS + name;
 /** A map in which `a` and `b` are 0. */
 async function open() {
   const cluster = openSmallCluster({ requestTimeoutMs: 4000 });
-  const { environment, delays, crash } = replaceSequencer(cluster);
+  const { environment, items, delays, crash } = replaceSequencer(cluster);
   const { client } = environment;
   const { startPut } = client;
   let lost: string | null = null;
@@ -34,7 +34,9 @@ async function open() {
     return end;
   };
   const snapshot = () => cluster.snapshot((view) => view.map(map).getMany(['a', 'b']));
-  return { cluster, map, client, delays, crash, inDoubt, snapshot };
+  /** The same map in another client, whose reads do not wait for the writes of the first. */
+  const other = new ClusterMap<number>('m', {}, { ...environment, items });
+  return { cluster, map, other, client, delays, crash, inDoubt, snapshot };
 }
 
 type Copy = (cluster: SimulatedCluster, map: ClusterMap<number>) => Promise<unknown>;
@@ -83,11 +85,11 @@ test('a transaction conflicts with a write in doubt that it has read past', asyn
 });
 
 test('a snapshot includes a write that a get has returned', async (t) => {
-  const { cluster, map, delays, snapshot } = await open();
+  const { cluster, map, other, delays, snapshot } = await open();
   delays.answer = () => 100;
   const written = map.update('a', () => 1);
   await cluster.run(20);
-  t.is(await cluster.settle(map.get('a')), 1);
+  t.is(await cluster.settle(other.get('a')), 1);
   t.deepEqual(await cluster.settle(snapshot()), [1, 0]);
   await cluster.settle(written);
 });

@@ -92,6 +92,16 @@ export const isolationEdgeMutants: readonly Mutant[] = [
     'behind a slow write',
     ['lib/maps/sequencer/reads/ordered-read.ts', 'holds.keepsLive(hold, keys[at]!, item)', 'false'],
   ),
+  moments(
+    'read-time-follows-holds',
+    'a read takes its time after it has checked the holds',
+    'whenever the clock',
+    [
+      'lib/maps/sequencer/tracking/expiry-holds.ts',
+      '=== undefined) return wallMs;',
+      '=== undefined) return this.options.time.wallMs;',
+    ],
+  ),
   failures(
     'snapshot-leaves-blind-write',
     'a new snapshot cannot read an item whose write is in doubt',
@@ -134,7 +144,8 @@ export const isolationEdgeMutants: readonly Mutant[] = [
   ]),
   expiry('page-ignores-hold', 'a page sees a held expiry', 'a page sees', [
     host,
-    'yield* holds.pass(ranges, settings)',
+    'timeToRead(ranges,',
+    'timeToRead([],',
   ]),
   expiry('cached-listing-ignores-hold', 'a cached listing sees a held expiry', 'a listing sees', [
     'lib/maps/sequencer/access/short-reads.ts',
@@ -143,15 +154,19 @@ export const isolationEdgeMutants: readonly Mutant[] = [
   ]),
   expiry('listing-ignores-hold', 'a listing without a limit sees a held expiry', 'a listing sees', [
     host,
-    'yield* holds.pass([range], settings);\n  }',
-    ';\n  }',
+    'return range.asOfMs ?? (yield* holds.timeToRead([range],',
+    'return range.asOfMs ?? (yield* holds.timeToRead([],',
   ]),
   expiry(
     'count-ignores-hold',
     'a count sees a held expiry',
     'a count sees',
-    [host, 'yield* holds.pass([range], settings);\n    const', ';\n    const'],
-    [host, 'yield* this.settle(range, settings);'],
+    [
+      host,
+      'cachedMs = range.asOfMs ?? (yield* holds.timeToRead([range],',
+      'cachedMs = (yield* holds.timeToRead([],',
+    ],
+    [host, 'yield* this.settle(range, settings);', 'time.wallMs;'],
   ),
   expiry(
     'index-count-ignores-hold',
@@ -159,10 +174,9 @@ export const isolationEdgeMutants: readonly Mutant[] = [
     'an index count sees',
     [
       'lib/maps/sequencer/counts/entry-counter.ts',
-      'holds.pass(selection.ranges,',
-      'holds.pass([],',
+      'timeToRead(selection.ranges,',
+      'timeToRead([],',
     ],
-    ['lib/maps/sequencer/counts/entry-counter.ts', 'holds.pass(ranges,', 'holds.pass([],'],
   ),
   expiry(
     'read-waits-for-own-transaction',

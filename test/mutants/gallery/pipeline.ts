@@ -31,7 +31,7 @@ export const pipelineMutants: readonly Mutant[] = [
   queueing(
     'pipeline-range-never-hot',
     'transactions that take the first item of a range run twice',
-    'take turns at the',
+    'queue at the',
     ['lib/maps/sequencer/pipeline/reservations.ts', 'to === keyAfter(to.slice(0, -1))', 'false'],
   ),
   firstRows(
@@ -72,8 +72,8 @@ export const pipelineMutants: readonly Mutant[] = [
   ),
   order('pipeline-has-no-hot-keys', 'transactions at a hot key run twice', 'share commits', [
     hotKeys,
-    "this.set(name, 'hot');",
-    ';',
+    'READER_COUNT_MAX = 4',
+    'READER_COUNT_MAX = 0',
   ]),
   order(
     'pipeline-ignores-readers',
@@ -216,14 +216,32 @@ export const pipelineMutants: readonly Mutant[] = [
   queueing(
     'pipeline-waits-forever',
     'a transaction waits at a hot key without a limit',
-    'a quarter of',
+    'only a quarter of',
     [reservations, 'nowMs >= endMs &&', 'false &&'],
   ),
   queueing(
     'pipeline-readers-queue',
     'read-only transactions keep waiting at a hot key',
-    'only until the first',
-    [hotKeys, "this.set(name, 'shared');"],
+    'outnumber the writers',
+    [hotKeys, 'hasWrites ? -1 : 1', '0'],
+  ),
+  queueing(
+    'pipeline-reader-blocks-writes',
+    'a first attempt delays plain writes',
+    'does not delay plain',
+    [reservations, 'if (reservation.isOptional) return;'],
+  ),
+  queueing(
+    'pipeline-first-attempt-has-no-lease',
+    'a busy first attempt delays retries indefinitely',
+    'a busy first attempt',
+    [reservations, 'this.leases.set(reservation, this.time.nowMs + patienceMs);'],
+  ),
+  queueing(
+    'pipeline-reader-needs-write-in-doubt',
+    'a read-only transaction fails because a write is in doubt',
+    'is in doubt',
+    [session, ' && this.reserved!.size === 0', ' && false'],
   ),
   queueing(
     'pipeline-idle-keeps-reservation',

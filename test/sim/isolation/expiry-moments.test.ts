@@ -156,3 +156,32 @@ for (const isRenewed of [false, true]) {
     });
   });
 }
+
+const heldReads: Record<string, (tuned: Tuned) => Promise<unknown>> = {
+  'a page': async ({ rows }) => (await rows.page()).items.length,
+  'a count': ({ rows }) => rows.count(),
+  'an index count': ({ rows }) => rows.count({ index: 'value' }),
+  'a snapshot': ({ cluster, rows }) => cluster.snapshot((view) => view.map(rows).has('seat')),
+};
+
+for (const [name, read] of Object.entries(heldReads)) {
+  test(`${name} sees a renewed item, whenever the clock passes its old expiry`, async (t) => {
+    for (let tickAt = 0; tickAt < 24; tickAt++) {
+      const tuned = openTuned();
+      const { cluster, rows, delays, run } = tuned;
+      await run(async () => {
+        await rows.set('seat', { value: 1 }, { ttlMs: 1000 });
+        delays.request = () => 300;
+        const renewed = rows.update('seat', (row) => row!, { ttlMs: 60_000 });
+        await cluster.sleep(50);
+        // A real clock can advance between two statements.
+        let readCount = 0;
+        Object.defineProperty(tuned.clock, 'skewMs', {
+          get: () => (readCount++ < tickAt ? 0 : 1000),
+        });
+        t.is(Number(await read(tuned)), 1, `after ${tickAt} reads of the clock`);
+        await renewed;
+      });
+    }
+  });
+}

@@ -40,7 +40,7 @@ pipelineTest(
 );
 
 pipelineTest(
-  'read-only transactions queue at a hot key only until the first of them has run',
+  'read-only transactions queue at a hot key only until they outnumber the writers',
   async (t, { cluster, inOrder, increment, numbers, time }) => {
     const read = async () => {
       const startMs = time.nowMs;
@@ -49,6 +49,7 @@ pipelineTest(
     };
     const write = () => increment('a', () => cluster.sleep(15)).then(() => 'written');
     t.is((await inOrder(write, write, write, read)).at(-1), 'later');
+    for (let count = 0; count < 4; count++) await read();
     // Conflicts no longer make the key hot.
     await Promise.all([write(), write(), write()]);
     t.is((await inOrder(write, write, write, read)).at(-1), 'at once');
@@ -56,28 +57,53 @@ pipelineTest(
 );
 
 pipelineTest(
-  'writers run once, although a read-only transaction elsewhere shares their helper function',
+  'writers run once, although read-only transactions share their helper function',
   async (t, { inTransaction, increments, numbers, seen }) => {
-    for (let count = 0; count < 10; count++) await inTransaction((tx) => tx.map(numbers).get('c'));
+    for (const key of 'cccccccca') await inTransaction((tx) => tx.map(numbers).get(key));
     await Promise.all(increments(10));
     t.is(seen.length, 10);
   },
 );
 
+/** Starts a transaction that reads the hot key `a`, and then stays busy for 8 seconds. */
+function holdHotKey({ cluster, inTransaction, numbers }: Fixture): Promise<unknown> {
+  const busy = inTransaction(async (tx) => {
+    await tx.map(numbers).get('a');
+    for (let count = 0; count < 800; count++)
+      await cluster.sleep(10).then(() => tx.map(numbers).get('c'));
+  });
+  return Promise.race([busy, cluster.sleep(20)]);
+}
+
+pipelineTest('a first attempt waits for only a quarter of its timeout', async (t, fixture) => {
+  const { cluster, numbers } = fixture;
+  await holdHotKey(fixture);
+  t.is(await cluster.transaction((tx) => tx.map(numbers).get('a'), { timeoutMs: 400 }), 0);
+});
+
+pipelineTest('a first attempt at a hot key does not delay plain writes', async (t, fixture) => {
+  await holdHotKey(fixture);
+  await t.notThrowsAsync(fixture.numbers.set('a', 1, { timeoutMs: 3 * WRITE_MS }));
+});
+
+pipelineTest('a busy first attempt does not keep its hot key from a retry', async (t, fixture) => {
+  const { attemptsOf, numbers, outside, time } = fixture;
+  await holdHotKey(fixture);
+  const startMs = time.nowMs;
+  await attemptsOf(async (tx, attempt) => {
+    await tx.map(numbers).update('b', (value) => value! + 1);
+    await tx.map(numbers).set('a', 1);
+    if (attempt === 1) await outside(() => numbers.set('b', 0));
+  });
+  t.true(time.nowMs - startMs < 4000);
+});
+
 pipelineTest(
-  'a transaction stops waiting at a hot key after a quarter of its timeout',
-  async (t, { cluster, inOrder, increment, numbers, time }) => {
-    const busy = () =>
-      increment('a', async (tx) => {
-        for (let count = 0; count < 400; count++)
-          await cluster.sleep(10).then(() => tx.map(numbers).get('c'));
-      });
-    const startMs = time.nowMs;
-    const read = () =>
-      cluster
-        .transaction((tx) => tx.map(numbers).get('a'))
-        .then((value) => [value, time.nowMs - startMs < 3000]);
-    t.deepEqual(await inOrder(busy, read), [1, [0, true]]);
+  'a read-only transaction succeeds while a write of its hot key is in doubt',
+  async (t, { inTransaction, numbers, script }) => {
+    script('a', ...Array.from({ length: 20 }, () => 'in doubt' as const));
+    t.deepEqual(await outcomesOf([numbers.update('a', () => 1)]), ['in doubt']);
+    t.is(await inTransaction((tx) => tx.map(numbers).get('a')), 0);
   },
 );
 

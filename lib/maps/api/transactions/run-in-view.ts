@@ -176,7 +176,10 @@ async function runAttempts<Result>(
   let maySeeStaged = environment.items.isolation !== undefined;
   for (let attemptCount = 1, expiryCount = 0; ; attemptCount++) {
     checkWaiting();
-    const patienceMs = maySeeStaged ? PATIENCE_FRACTION * settings.timeoutMs : undefined;
+    const mayWait = maySeeStaged && (attemptCount === 1 || reserved.length > 0);
+    const patienceMs = mayWait
+      ? PATIENCE_FRACTION * Math.min(settings.timeoutMs, Math.max(0, endMs - time.nowMs))
+      : undefined;
     // A retry with a reservation does not wait at hot keys, and must end before the writes behind it time out.
     const extraMs = reserved.length === 0 ? (patienceMs ?? 0) : 0;
     const durationMs = hasDeadline ? Math.max(1, endMs - time.nowMs) : settings.timeoutMs + extraMs;
@@ -205,7 +208,7 @@ async function runAttempts<Result>(
     if (attemptCount > 1) attempt.state.enclosing = source.session;
     try {
       const result = await attempt
-        .run(callback, maySeeStaged)
+        .run(callback, mayWait)
         .finally(() => BufferBudget.of(environment).release(attempt.state));
       source.close();
       return result;

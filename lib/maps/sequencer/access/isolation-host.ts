@@ -107,10 +107,10 @@ export class IsolationHost implements IsolationAccess {
     isScan: boolean,
     settings: RequestSettings,
   ): Steps<FollowedCommits | null> {
-    const { sequencer, time } = this.options;
+    const { sequencer } = this.options;
     const { history, holds, tracker } = sequencer;
     for (const range of isScan ? ranges : []) yield* this.awaitBlindWrites(range, settings);
-    if (holds.isAnyDue) yield* holds.pass(ranges, settings);
+    const wallMs = yield* holds.timeToRead(ranges, settings);
     sequencer.showUnapplied();
     const reader = this.readers.get(session);
     if (reader === undefined || history.isLost(reader, reader.range!.from)) return null;
@@ -131,7 +131,7 @@ export class IsolationHost implements IsolationAccess {
         versions.findLast(({ endedAt, isVoid }) => endedAt !== PENDING && !isVoid)?.write;
       if (state) states.push({ location: last.location, item: writeAsItem(state) });
     }
-    return { states, wallMs: time.wallMs };
+    return { states, wallMs };
   }
 
   readonly pin: IsolationAccess['pin'] = async (range, settings) => {
@@ -140,11 +140,14 @@ export class IsolationHost implements IsolationAccess {
     return promised(sequencer.snapshots.pin(++this.lastId, range, this.settle(range, settings)));
   };
 
-  /** Waits until a range has a known state, which includes the writes that precede its expiries. */
-  private *settle(range: Omit<CountedRange, 'partition'>, settings: RequestSettings): Steps<void> {
+  /** Waits until a range has a known state, which includes the writes that precede its expiries. Returns its time. */
+  private *settle(
+    range: Omit<CountedRange, 'partition'>,
+    settings: RequestSettings,
+  ): Steps<number> {
     const { holds } = this.options.sequencer;
     yield* this.awaitBlindWrites(range, settings);
-    if (range.asOfMs === undefined && holds.isAnyDue) yield* holds.pass([range], settings);
+    return range.asOfMs ?? (yield* holds.timeToRead([range], settings));
   }
 
   /**
@@ -183,10 +186,10 @@ export class IsolationHost implements IsolationAccess {
     const { history, holds, cached } = sequencer;
     if (cached !== undefined)
       yield* cached.counts.awaitMeasurement(range, time, settings.timeoutMs);
-    if (range.asOfMs === undefined && holds.isAnyDue) yield* holds.pass([range], settings);
+    const cachedMs = range.asOfMs ?? (yield* holds.timeToRead([range], settings));
     const cacheOf = () =>
       cached?.accepts(range.partition, settings) === true ? cached.counts : null;
-    const known = cacheOf()?.get(range, null, range.asOfMs) ?? null;
+    const known = cacheOf()?.get(range, null, cachedMs) ?? null;
     if (known !== null) {
       const pause = cached!.onHit('scan', 0, range.from);
       if (pause !== null) yield* awaited(pause);
@@ -194,15 +197,10 @@ export class IsolationHost implements IsolationAccess {
     }
     const reader = history.open(range, 'expiry');
     try {
-      yield* this.settle(range, settings);
+      const wallMs = yield* this.settle(range, settings);
       const counts = cacheOf();
       reader.position = history.position;
-      const overrides = new CountOverrides(
-        history,
-        reader,
-        range,
-        Math.floor(range.asOfMs ?? time.wallMs),
-      );
+      const overrides = new CountOverrides(history, reader, range, Math.floor(wallMs));
       const measuring = counts?.begin(range, null) ?? null;
       let tally: Tally | null = null;
       try {
@@ -251,14 +249,22 @@ export class IsolationHost implements IsolationAccess {
 
   readonly commit: IsolationAccess['commit'] = async (session, writes, expiring, settings) => {
     const { snapshots } = this.options.sequencer;
-    if (writes.length === 0 && !snapshots.endReadOnly(session)) return this.closeNow(session);
+    if (!snapshots.endCallback(session, writes.length > 0)) return this.closeNow(session);
     snapshots.holdExpiring(session, expiring);
     const decide: Decide = (found) =>
       writes.map(({ next }, at) =>
         next.value === null && found[at]!.value === null ? null : next,
       );
     const locations = writes.map(({ location }) => location);
-    await this.options.change('transaction', locations, decide, { ...settings, snapshot: session });
+    const endCall = snapshots.beginCall(session);
+    try {
+      await this.options.change('transaction', locations, decide, {
+        ...settings,
+        snapshot: session,
+      });
+    } finally {
+      endCall();
+    }
     this.closeNow(session);
   };
 

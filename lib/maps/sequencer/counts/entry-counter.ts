@@ -82,13 +82,12 @@ export class EntryCounter {
         this.environment.time,
         settings.timeoutMs,
       );
-    if (selection.asOfMs === undefined && this.sequencer.holds.isAnyDue)
-      yield* this.sequencer.holds.pass(selection.ranges, settings);
+    const cachedAt = yield* this.withTime(selection, settings);
     const { map, ranges } = selection;
     const { tracker } = this.sequencer.indexes;
     const [index, tracked] = [this.completeIndex(selection), tracker.of(map)];
     if (index === undefined || tracked === null || this.mayMiscount(selection)) return null;
-    const known = this.recall(selection, tracked, settings);
+    const known = this.recall(cachedAt, tracked, settings);
     if (known.missing.length === 0) {
       const start = indexPrefix(map, index.id) as RecordKey;
       const pause = this.sequencer.cached?.onHit('scan', ranges.length - 1, start) ?? null;
@@ -104,10 +103,18 @@ export class EntryCounter {
       // Reading the items needs no writes, and reports the error if it matters.
       return null;
     }
-    if (selection.asOfMs === undefined) yield* this.sequencer.holds.pass(ranges, settings);
-    const count = yield* this.countMissing(attempt, selection);
+    const count = yield* this.countMissing(attempt, yield* this.withTime(selection, settings));
     const isValid = tracker.of(map) === tracked && this.completeIndex(selection) !== undefined;
     return isValid && !this.mayMiscount(selection) ? count : null;
+  }
+
+  /** Returns a selection with the time as of which its entries count as expired. */
+  private *withTime(selection: EntrySelection, settings: RequestSettings): Steps<EntrySelection> {
+    if (selection.asOfMs !== undefined) return selection;
+    return {
+      ...selection,
+      asOfMs: yield* this.sequencer.holds.timeToRead(selection.ranges, settings),
+    };
   }
 
   /** True if the count may include an item twice, for several alternatives, or one that was deleted at its expiry. */

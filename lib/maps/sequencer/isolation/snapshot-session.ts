@@ -84,14 +84,15 @@ export class SnapshotSession {
     this.reader ??= this.context.history.open(range, this.maySeeStaged ? 'both' : 'before');
   }
 
-  begin(enclosing: number | undefined): number {
-    const { history, holds, time } = this.context;
+  begin(enclosing: number | undefined, wallMs: number = this.context.time.wallMs): number {
+    const { history, holds } = this.context;
     this.prepare(null);
     const reader = this.reader!;
     reader.position = history.position;
     if (this.reserved !== null) reader.onLosing = (map) => this.advance(map);
-    this.wallMs = time.wallMs;
-    if (reader.range === null) this.overdue = holds.due(enclosing);
+    this.wallMs = wallMs;
+    if (reader.range === null)
+      this.overdue = holds.due(enclosing).filter(({ fromMs }) => fromMs <= wallMs);
     return this.wallMs;
   }
 
@@ -156,6 +157,8 @@ export class SnapshotSession {
   /** Call this before a read returns. Without a change that it has seen, the transaction has no consistent state. */
   checkSeen(): void {
     for (const change of this.seen) {
+      // A first attempt may be read-only. It could then not succeed with a reservation while that change is in doubt.
+      if (!change.isSound && this.reserved!.size === 0) throw expiredError('item');
       if (!change.isSound) this.fail(rangeOfKey(change.writes[0]!.location.recordKey), 'item');
       if (change.commit?.state === 'committed') this.seen.delete(change);
     }

@@ -97,11 +97,12 @@ export class Snapshots {
     if (!sequencer.isRecovered || settings.location !== undefined)
       yield* sequencer.readyToRead(settings);
     session.checkOpen();
+    let readMs: number | undefined;
     if (reserved === null) {
       // A first attempt does not wait here, because it can simply run again if it reads such an item.
       session.prepare(null);
       yield* sequencer.blindWrites.settle(settings);
-      if (holds.isAnyDue) yield* holds.pass(null, settings);
+      readMs = yield* holds.timeToRead(null, settings);
     } else if (reservation !== null) {
       yield* sequencer.reservations.acquire(reservation);
       session.checkOpen();
@@ -113,10 +114,10 @@ export class Snapshots {
       yield* holds.pass([...reserved, ...held], settings);
     }
     sequencer.showUnapplied();
-    const wallMs = session.begin(settings.enclosing);
+    const wallMs = session.begin(settings.enclosing, readMs);
     if (reservation === null) open.patienceMs = patienceMs ?? 0;
     else if (idleMsMax !== undefined) sequencer.reservations.limitIdleTime(reservation, idleMsMax);
-    if (held.length > 0) open.holds.push(holds.add(held, wallMs, id));
+    if (held.length > 0) open.holds.push(holds.add(held, wallMs, id, wallMs));
     this.setDeadline(open, leaseMs);
     return wallMs;
   }
@@ -126,7 +127,7 @@ export class Snapshots {
    *
    * @param settle Waits for the pending writes whose old values are unknown.
    */
-  *pin(id: number, range: KeyRange, settle: Steps<void>): Steps<number> {
+  *pin(id: number, range: KeyRange, settle: Steps<unknown>): Steps<number> {
     const open = this.add(id, null);
     open.deadline = this.deadlines.add(this.options.time.nowMs + PIN_MS, () => this.close(id));
     open.session.prepare(range);
@@ -358,15 +359,16 @@ export class Snapshots {
         session.conflicts.add(range);
     }
     if (session.conflicts.size > 0) session.validate();
-    holds.push(this.sequencer.holds.add(expiring, firstMs, id));
+    holds.push(this.sequencer.holds.add(expiring, firstMs, id, wallMs));
   }
 
-  /** Ends a transaction without writes. Returns true if it must still be validated, because it has seen staged writes. */
-  endReadOnly(id: number): boolean {
+  /** Ends a transaction's callback. Returns true if it must be validated, because it writes or has seen staged writes. */
+  endCallback(id: number, hasWrites: boolean): boolean {
     const session = this.sessionOf(id);
     const { reservation } = this.open.get(id)!;
-    if (reservation?.isOptional === true) this.sequencer.reservations.onReadOnly(reservation);
-    return session.hasCaughtUp;
+    if (reservation?.isOptional === true)
+      this.sequencer.reservations.onDecided(reservation, hasWrites);
+    return hasWrites || session.hasCaughtUp;
   }
 
   /** @throws {RingletError} RINGLET_SNAPSHOT_EXPIRED */
@@ -375,7 +377,6 @@ export class Snapshots {
     const open = this.open.get(id)!;
     const { reservation } = open;
     const { reservations } = this.sequencer;
-    this.beginCall(id);
     return {
       reads,
       seen,

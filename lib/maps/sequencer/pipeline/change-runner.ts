@@ -160,7 +160,9 @@ export class ChangeRunner {
         // If it was decided again, a change without writes would see the later writes of its batch.
         const isRead = change.writes.length === 0 && transaction === null;
         inDoubt = isRead && change.batch?.state === 'in-doubt' ? change : null;
-        if (inDoubt === null) for (const hold of held) holds.loosen(hold);
+        if (inDoubt !== null) continue;
+        for (const hold of held) holds.loosen(hold);
+        change = null;
       }
     } catch (error) {
       // When the sequencer closes, only the pipeline knows whether the write has been sent.

@@ -1,8 +1,8 @@
 /**
  * The leased locks for which contending transactions queue, so that they succeed one after the other instead of all
  * racing again. A retry reserves the keys that it writes and the ranges on which it has conflicted before it starts.
- * A first attempt makes one *optional* reservation, when it first reads a hot key or range (`hot-keys.ts`). It goes on
- * without that if the wait takes too long, or if the holder is idle or turns out not to write.
+ * A first attempt makes one *optional* reservation, when it first reads a hot key or range (`hot-keys.ts`). That
+ * delays only other transactions, which go on without it if the wait takes too long, or if the holder is idle.
  *
  * Validation alone makes transactions correct. A reservation only keeps other writes away. The commit of another
  * transaction fails as a conflict. An ordinary write waits for the holders of its keys before it locks them. Its
@@ -101,6 +101,8 @@ export class Reservations {
   private readonly idleLimits = new Map<Reservation, number>();
   /** The optional reservations that are waiting, with their deadlines. */
   private readonly waiting = new Map<Reservation, number>();
+  /** The optional reservations that have been granted, with their deadlines. */
+  private readonly leases = new Map<Reservation, number>();
   private readonly hotKeys: HotKeys;
   private readonly alarm: Alarm;
 
@@ -129,11 +131,11 @@ export class Reservations {
     this.hotKeys.heat(lockNameOf(range));
   }
 
-  /** Reports that the holder of a reservation has not written anything. */
-  onReadOnly({ lockNames }: Reservation): void {
-    this.probe?.sometimes('reservations: a holder writes nothing', true);
-    for (const name of lockNames) this.hotKeys.share(name);
-    this.endWaitsAt(new Set(lockNames));
+  /** Reports whether a transaction with an optional reservation has written anything. */
+  onDecided({ lockNames }: Reservation, hasWrites: boolean): void {
+    const shared = lockNames.filter((name) => this.hotKeys.count(name, hasWrites));
+    this.probe?.sometimes('reservations: most holders of a key write nothing', shared.length > 0);
+    if (shared.length > 0) this.endWaitsAt(new Set(shared));
   }
 
   /** True if another transaction has, or waits for, one of the locks of a granted reservation. */
@@ -148,13 +150,17 @@ export class Reservations {
 
   /** Works like {@link acquire} for an optional reservation, and returns true if it has been granted. */
   *tryAcquire(reservation: Reservation, patienceMs: number): Steps<boolean> {
-    // A canceled request stays in the queue until it is passed, which is cheaper than a signal for each.
-    const task = new Task(this.enqueue(reservation, null));
+    // A canceled request for one key can stay in the queue until it is passed, which is cheaper than a signal.
+    const aborter = reservation.lockNames.length > 1 ? new AbortController() : null;
+    const task = new Task(this.enqueue(reservation, aborter?.signal ?? null));
     if (!task.isDone) {
       for (const name of reservation.lockNames) this.hotKeys.heat(name);
       this.waiting.set(reservation, this.time.nowMs + patienceMs);
       this.alarm.set(this.time.nowMs + CHECK_MS);
-      reservation.cancel = () => task.wake();
+      reservation.cancel = () => {
+        aborter?.abort(null);
+        task.wake();
+      };
       yield* task.waitUntilWoken();
       this.waiting.delete(reservation);
       this.probe?.sometimes(
@@ -163,8 +169,10 @@ export class Reservations {
       );
       this.probe?.sometimes('reservations: a first attempt stops waiting', reservation.isReleased);
     }
-    if (!reservation.isReleased) this.limitIdleTime(reservation, OPTIONAL_IDLE_MS);
-    return !reservation.isReleased;
+    if (reservation.isReleased) return false;
+    this.leases.set(reservation, this.time.nowMs + patienceMs);
+    this.limitIdleTime(reservation, OPTIONAL_IDLE_MS);
+    return true;
   }
 
   /** Waits until a reservation is granted or released. The caller must {@link release} it in any case. */
@@ -197,6 +205,7 @@ export class Reservations {
       earlier.every(({ isReleased }) => isReleased),
       'two holders have overlapping ranges',
     );
+    if (reservation.isOptional) return;
     assert(this.holders.tryAcquire([reservation.name]), 'a transaction has two reservations');
     if (ranges.wide.length === 0) return;
     const maps = new RangeSet(
@@ -226,6 +235,7 @@ export class Reservations {
     if (slow.length > 0) this.endWaitsAt(new Set(slow.flatMap(({ holder }) => holder.lockNames)));
     for (const [waiter, endMs] of [...this.waiting])
       if (nowMs >= endMs && this.waiting.has(waiter)) this.release(waiter);
+    for (const [holder, endMs] of [...this.leases]) if (nowMs >= endMs) this.release(holder);
     for (const { holder, idleMs, idleMsMax } of idle) {
       const isRevoked =
         idleMs >= idleMsMax || this.probe?.buggify('reservations: revoke early') === true;
@@ -243,6 +253,7 @@ export class Reservations {
 
   release(reservation: Reservation): void {
     this.idleLimits.delete(reservation);
+    this.leases.delete(reservation);
     if (reservation.isReleased) return;
     reservation.isReleased = true;
     reservation.cancel?.();

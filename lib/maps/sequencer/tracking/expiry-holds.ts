@@ -39,7 +39,7 @@ export interface ExpiryHold {
   readonly ranges: readonly KeyRange[];
   /** None of the held items expires before this Unix time. */
   readonly fromMs: number;
-  /** The Unix time at which the hold was added. */
+  /** The Unix time at which the holder has checked that its items are live. */
   readonly addedMs: number;
   /** The session of the holder, or 0 for a change that has locked the items. */
   readonly owner: number;
@@ -84,12 +84,12 @@ export class ExpiryHolds {
     this.options = options;
   }
 
-  add(ranges: readonly KeyRange[], fromMs: number, owner: number): ExpiryHold {
+  add(ranges: readonly KeyRange[], fromMs: number, owner: number, addedMs: number): ExpiryHold {
     assert(ranges.length > 0 && fromMs !== NO_EXPIRY, 'a hold has no expiring item');
     const hold: ExpiryHold = {
       ranges,
       fromMs,
-      addedMs: this.options.time.wallMs,
+      addedMs,
       owner,
       state: owner === 0 ? 'firm' : 'revocable',
       waiters: [],
@@ -129,7 +129,7 @@ export class ExpiryHolds {
   addLocked(key: RecordKey, { value, expiresMs }: ItemValue, seenMs: number): ExpiryHold | null {
     return value === null || expiresMs === NO_EXPIRY || expiresMs <= seenMs
       ? null
-      : this.add([rangeOfKey(key)], expiresMs, 0);
+      : this.add([rangeOfKey(key)], expiresMs, 0, seenMs);
   }
 
   release(hold: ExpiryHold): void {
@@ -222,14 +222,29 @@ export class ExpiryHolds {
    * @throws {RingletError} Always definite.
    */
   pass(ranges: readonly KeyRange[] | null, settings: RequestSettings): Steps<void> {
+    return this.awaitEach(() => this.firstAwaited(ranges, settings), PATIENCE_FRACTION, settings);
+  }
+
+  private firstAwaited(
+    ranges: readonly KeyRange[] | null,
+    { enclosing }: RequestSettings,
+  ): ExpiryHold | undefined {
     const isAwaited = (hold: ExpiryHold) =>
       ranges?.some((range) => this.overlaps(hold, range)) ?? hold.state !== 'in-doubt';
     const keys = ranges?.every(itemKeyOf) ? ranges.map(({ from }) => from) : undefined;
-    return this.awaitEach(
-      () => this.due(settings.enclosing, keys).find(isAwaited),
-      PATIENCE_FRACTION,
-      settings,
-    );
+    return this.due(enclosing, keys).find(isAwaited);
+  }
+
+  /**
+   * Works like {@link pass}, and returns the Unix time as of which the caller must then read. The clock may already
+   * have passed another held expiry.
+   */
+  *timeToRead(ranges: readonly KeyRange[] | null, settings: RequestSettings): Steps<number> {
+    for (;;) {
+      const { wallMs } = this.options.time;
+      if (!this.isAnyDue || this.firstAwaited(ranges, settings) === undefined) return wallMs;
+      yield* this.pass(ranges, settings);
+    }
   }
 
   /** Works like {@link pass} for the items that a change has locked and read. */
