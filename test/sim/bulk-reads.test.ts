@@ -4,6 +4,7 @@ import { keyAfterPrefix, scanRecords } from '../../lib/client/bucket/scan.ts';
 import type { Client } from '../../lib/client/client.ts';
 import { indexPrefix, mapPrefix, type RecordKey } from '../../lib/core/base/address.ts';
 import { type IndexOptions, json, RingletError } from '../../lib/index.ts';
+import { ClusterMap } from '../../lib/maps/api/public/cluster-map.ts';
 import { openSmallCluster } from '../helpers/cluster/interruptions.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
 import { settingsOf } from '../helpers/cluster/request-settings.ts';
@@ -20,7 +21,7 @@ const INDEXES = { n: 'n', tag: 'tags' };
 
 async function open(indexes: IndexOptions = {}) {
   const cluster = openSmallCluster();
-  const { environment, delays } = replaceSequencer(cluster);
+  const { environment, items, delays } = replaceSequencer(cluster);
   const counts = { gets: 0, decodes: 0 };
   const { client } = environment;
   const startGet = client.startGet.bind(client);
@@ -53,7 +54,9 @@ async function open(indexes: IndexOptions = {}) {
   };
   const map = await cluster.settle(declare(indexes));
   const load = await costOf(() => map.setMany(KEYS.map((key) => [key, { n: 1, tags: ['old'] }])));
-  return { cluster, client, map, delays, declare, costOf, countEntries, load };
+  /** The same map in another client, whose calls the first one does not wait for. */
+  const other = new ClusterMap('m', { codec }, { ...environment, items });
+  return { other, cluster, client, map, delays, declare, costOf, countEntries, load };
 }
 
 function mutate(value: Value | undefined): Value {
@@ -103,10 +106,10 @@ test('updateMany() rereads only an item that is written after its scan', async (
 });
 
 test('updateMany() keeps a write that is in flight when it starts', async (t) => {
-  const { cluster, map, delays } = await open();
+  const { cluster, map, other, delays } = await open();
   delays.request = () => 50;
   delays.pageMs = 100;
-  const written = map.setMany([['b', { n: 10, tags: [] }]]);
+  const written = other.setMany([['b', { n: 10, tags: [] }]]);
   await cluster.run(1);
   await cluster.settle(Promise.all([written, map.updateMany(mutate)]));
   t.like(await cluster.settle(map.get('b')), { n: 11 });
@@ -116,9 +119,9 @@ test('updateMany() keeps a write that is in doubt when it starts', async (t) => 
   const { cluster, client, map } = await open();
   const { startPut } = client;
   const lose = (...request: Parameters<Client['startPut']>): void =>
-    request[5](new RingletError('RINGLET_TIMEOUT', 'The write is lost', { definite: false }));
+    request[5](new RingletError('RINGLET_ABORTED', 'The write is lost', { definite: false }));
   Object.assign(client, { startPut: lose });
-  const written = map.set('b', { n: 10, tags: [] }, { timeoutMs: 20 });
+  const written = map.set('b', { n: 10, tags: [] });
   await t.throwsAsync(cluster.settle(written), { any: true });
   client.startPut = startPut;
   await cluster.settle(map.updateMany(mutate));

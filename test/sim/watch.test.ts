@@ -2,6 +2,7 @@
 import test from 'ava';
 import { Prng } from '../../lib/core/base/prng.ts';
 import type { ClusterMap, ItemChange, ItemChanges, ItemKey } from '../../lib/index.ts';
+import { ClusterMap as OwnMap } from '../../lib/maps/api/public/cluster-map.ts';
 import type { WorldObserver } from '../../lib/sim/world/observers.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 import { isScanRequest } from '../helpers/cluster/read-traffic.ts';
@@ -81,11 +82,14 @@ test('a watch that starts during `clear` reports the delete of each item that a 
       // Without a cache, `clear` asks the nodes whether an item exists, but does not read its value.
       const cluster = SimulatedCluster.open({ seed: 3, links: { latencyMs: 1 }, readCache: false });
       // A read can then overtake a delete that was sent before the watch started.
-      replaceSequencer(cluster).delays.request = () => 10;
+      const { delays, environment, items } = replaceSequencer(cluster);
+      delays.request = () => 10;
+      // The client that reads would wait for its own delete.
+      const other = new OwnMap<number>('m', {}, { ...environment, items });
       const map = cluster.map<number>('m');
       const work = async () => {
         await map.set('a', 1);
-        const cleared = map.clear();
+        const cleared = other.clear();
         await cluster.sleep(delayMs + 0.5);
         const changes = map.watch({ latestOnly });
         const isFound = await map.has('a');

@@ -87,7 +87,12 @@ export async function runBulkSeed(
   let fingerprint = '';
   for (const [checker, Workload, nodeCountMax] of WORKLOADS) {
     if (invariants?.some((name) => checker.startsWith(`${name} `)) === false) continue;
-    const report = await runWorkload(checker, Workload, bulkPlanOf(given, nodeCountMax), hooks);
+    const report = await runWorkload(
+      checker,
+      Workload,
+      bulkPlanOf(given, nodeCountMax, checker),
+      hooks,
+    );
     fingerprint += report.fingerprint;
     for (const [id, count] of Object.entries(report.sometimes))
       sometimes[id] = (sometimes[id] ?? 0) + count;
@@ -187,11 +192,13 @@ async function runWorkload(
 }
 
 /** Adapts a plan so that its faults stay within what the majorities of a map tolerate. */
-function bulkPlanOf(plan: Plan, nodeCountMax: number): Plan {
+function bulkPlanOf(plan: Plan, nodeCountMax: number, checker: string): Plan {
   const small = fitPlan({ ...plan, nodes: Math.min(plan.nodes, nodeCountMax), disks: 0 });
   const w = Math.floor(Math.min(small.n, small.nodes, memberCountMinOf(small)) / 2) + 1;
   const { clientSentCountMax, clientHeldCountMax, coordinatorCountMax } = defaultLimits;
-  const allowsMaps = mapSessionsOf({ ...plan, mapSessions: 1 }) > 0;
+  // The rules promise that calls wait instead of failing, which needs the client's queue.
+  const lacksQueue = checker === RULES_CHECKER && plan.clientHeldCountMax === 0;
+  const allowsMaps = mapSessionsOf({ ...plan, mapSessions: 1 }) > 0 && !lacksQueue;
   return fitPlan({
     ...small,
     ...(!allowsMaps && { clientSentCountMax, clientHeldCountMax, coordinatorCountMax }),

@@ -399,6 +399,12 @@ export const pipelineMutants: readonly Mutant[] = [
     [runner, 'inDoubt !== null && (', 'false && ('],
   ),
   failures(
+    'merge-forgets-reads',
+    'a read in a merged batch sees its later writes',
+    'is merged into',
+    [pipeline, 'of other.callers) change.batch', 'of other.changes) change.batch'],
+  ),
+  failures(
     'read-timeout-skips-write',
     'a read that times out misses an earlier write',
     'after a full disk',

@@ -342,3 +342,22 @@ pipelineTest(
     t.deepEqual(await outcomesOf([read(), read()]), [1, 1]);
   },
 );
+
+pipelineTest(
+  'a read keeps its position if its batch is merged into one that ends in doubt',
+  async (t, { cluster, script, inOrder, numbers }) => {
+    const update = (key: string) => () => numbers.update(key, (value) => value! + 1);
+    const updateBoth = () =>
+      cluster.transaction(
+        [
+          [numbers, 'a'],
+          [numbers, 'b'],
+        ],
+        ([a, b]) => [a! + 1, b! + 1],
+      );
+    script('intent', 'in doubt');
+    const [a, b] = [update('a'), update('b')];
+    const outcomes = await inOrder(a, b, a, b, () => numbers.get('b'), updateBoth);
+    t.deepEqual(outcomes.slice(3), ['in doubt', 2, 'in doubt']);
+  },
+);

@@ -132,8 +132,8 @@ test("callbacks that queue for libuv's pool do not time out [slow]", async (t) =
   const hash = () => promisify(pbkdf2)('password', 'salt', 50_000, 32, 'sha512');
   const startMs = performance.now();
   await Promise.all(upTo(8).map(hash));
-  // The hashes keep the pool busy for about two timeouts, and each callback uses it twice.
-  const count = Math.ceil((8 * TIMEOUT_MS) / (performance.now() - startMs));
+  // The hashes keep the pool busy for about three timeouts, and each callback uses it twice.
+  const count = Math.ceil((12 * TIMEOUT_MS) / (performance.now() - startMs));
   const signUp = (at: number) =>
     cluster.transaction(async (tx) => {
       await hash();

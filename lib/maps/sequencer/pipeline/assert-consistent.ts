@@ -17,6 +17,10 @@ export function assertConsistent(
     const { batch } = change;
     assert(batch.changes.includes(change), 'a pending change is in no batch');
     assert(batch.isRunning || batch.state === 'in-doubt', 'a pending change has ended');
+    assert(
+      batch.callers.every((caller) => caller.batch === batch),
+      'a caller waits for another batch',
+    );
     assert(!precedes(batch, batch), 'a batch waits for itself');
     for (const other of earlier) {
       const isOrdered = other.batch === batch || precedes(other.batch, batch);

@@ -268,7 +268,7 @@ export class Pipeline {
     this.options.probe?.sometimes('pipeline: batches are merged', true);
     for (const other of others) {
       other.state = 'failed';
-      for (const change of other.changes) change.batch = batch;
+      for (const change of other.callers) change.batch = batch;
       batch.changes.push(...other.changes.splice(0));
       for (const earlier of other.predecessors) batch.follow(earlier);
       batch.dependents = [...(batch.dependents ?? NONE), ...(other.dependents ?? NONE)];
