@@ -199,20 +199,38 @@ export class Sequencer {
     settings: RequestSettings,
   ): Steps<readonly Item[] | null> {
     const timed = this.withDeadline('get', settings);
-    const change = (decide: Decide, started: StartedReads | undefined) =>
-      this.changeByDeadline(locations, decide, timed, true, false, undefined, started);
+    const { requests, runner, orderedReads } = this.parts;
+    let decidedNumber: number | undefined;
+    const change = (decide: Decide, started: StartedReads | undefined) => {
+      const own: Decide = (items) => {
+        decidedNumber = runner.lastNumber;
+        return decide(items);
+      };
+      return this.changeByDeadline(locations, own, timed, true, false, undefined, started);
+    };
+    const keys = mapList(locations, ({ recordKey }) => recordKey);
     try {
-      const keys = mapList(locations, ({ recordKey }) => recordKey);
-      const found = yield* this.parts.orderedReads.read(keys, change, timed);
+      const found = yield* orderedReads.read(keys, change, timed);
       for (const { value } of found) this.environment.client.readCounts?.add(false, value === null);
       return found;
     } catch (error) {
+      if (!requests.isOfFullDisk(error)) throw error;
+      const failedNumber = runner.errorsAfterWrites.get(error as Error);
       // If the read has timed out while it waited for an earlier write, an ordinary one could miss that write.
-      const { requests, runner } = this.parts;
-      const isEarly =
-        isRingletError(error, 'RINGLET_TIMEOUT') && !runner.errorsAfterWrites.has(error);
-      if (requests.isOfFullDisk(error) && !isEarly) return null;
-      throw error;
+      const isEarly = isRingletError(error, 'RINGLET_TIMEOUT') && failedNumber === undefined;
+      if (isEarly) throw error;
+      // An ordinary read needs no write. It must not return a later write, which no longer waits for it.
+      const lastNumber = Math.max(
+        this.earlierMax,
+        failedNumber ?? decidedNumber ?? runner.lastNumber,
+      );
+      const get = (location: ItemLocation) =>
+        wait<Item>((onDone, onFailed) => this.startGet(location, settings, { onDone, onFailed }));
+      const isWhole =
+        keys.length === 1 || (this.isSettled && !keys.some((key) => this.unfinished.has(key)));
+      const found = yield* all(locations.map(get));
+      if (found.some(({ ticket }) => ticket > lastNumber)) throw error;
+      return isWhole ? found : null;
     }
   }
 

@@ -408,7 +408,7 @@ export const pipelineMutants: readonly Mutant[] = [
     'read-timeout-skips-write',
     'a read that times out misses an earlier write',
     'after a full disk',
-    ['lib/maps/sequencer/sequencer.ts', ' && !isEarly'],
+    ['lib/maps/sequencer/sequencer.ts', 'if (isEarly) throw error;'],
   ),
   slowLinks(
     'prefetch-never-starts',

@@ -65,8 +65,10 @@ const CAUTIOUS_COUNT_MAX = 1000;
 const UNREAD = [null];
 
 export class ChangeRunner {
-  /** The errors of locked reads that failed after all earlier writes of their items had ended. */
-  readonly errorsAfterWrites = new WeakSet<Error>();
+  /** The errors of locked reads that failed after all earlier writes of their items had ended, with {@link lastNumber} then. */
+  readonly errorsAfterWrites = new WeakMap<Error, number>();
+  /** The sequence number of the last change. */
+  lastNumber = 0;
   private readonly options: ChangeRunnerOptions;
   private readonly prefetcher: Prefetcher;
   private readonly cautiousUntilMs = new Map<string, number>();
@@ -419,7 +421,8 @@ export class ChangeRunner {
     try {
       while (reads.length > 0) yield* all(reads.splice(0, GROUP_COUNT_MAX));
     } catch (error) {
-      if (change.seen.length === 0 && isRingletError(error)) this.errorsAfterWrites.add(error);
+      if (change.seen.length === 0 && isRingletError(error))
+        this.errorsAfterWrites.set(error, this.lastNumber);
       throw error;
     }
     return found;
@@ -545,6 +548,7 @@ export class ChangeRunner {
     }
     change.writes = writes;
     change.result = numbers;
+    this.lastNumber = Math.max(this.lastNumber, sequenceNumber);
   }
 
   /** Every value is indexed, even if it is never stored, so that an invalid one fails only its own call. */
