@@ -1,6 +1,7 @@
 /** Mutants that make a request fail or wait although its keys have a responsive quorum. */
 import { detectedIn, type Mutant } from '../mutant.ts';
 
+const pipeline = 'lib/maps/sequencer/pipeline/pipeline.ts';
 const failover = 'lib/client/failover.ts';
 
 export const availabilityMutants: readonly Mutant[] = [
@@ -53,6 +54,24 @@ export const availabilityMutants: readonly Mutant[] = [
     test: {
       file: 'test/sim/availability.test.ts',
       title: 'a read succeeds right after a network partition has healed',
+    },
+  },
+  {
+    id: 'batched-write-joins-unrelated-items',
+    bug: 'updates of different items share a transaction, and fail if the intent partition is unavailable',
+    checkers: ['test'],
+    changes: [
+      { file: pipeline, replace: '!addsIntent &&', by: '' },
+      // The updates would otherwise succeed when they run again alone.
+      {
+        file: pipeline,
+        replace: 'changes.length === 1 && changes[0]!.reject(error)',
+        by: 'changes.map((one) => one.reject(error))',
+      },
+    ],
+    test: {
+      file: 'test/sim/pipeline/independence.test.ts',
+      title: 'updates behind a read-only transaction succeed',
     },
   },
   {

@@ -53,7 +53,9 @@ export class Change implements StagedChange {
   isSeen = false;
   /** True if other transactions are likely to follow it on the same keys. */
   isContended = false;
-  /** True for a read of several items, and for a write that follows one. They would otherwise commit one after the other. */
+  /** True for a `getMany` that follows a write of its client (`ordered-read.ts`). */
+  isOrderedRead = false;
+  /** True for such a read, and for a write that follows one. They would otherwise commit one after the other. */
   isLinkedByRead = false;
   /** Returns true while a transaction is running that will probably join its batch. */
   hasSuccessor: (() => boolean) | null = null;

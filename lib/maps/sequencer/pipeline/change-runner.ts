@@ -239,6 +239,7 @@ export class ChangeRunner {
       if (change.isAlone) yield* pipeline.awaitChange(earlier, settings);
       change.seen.push(earlier);
     }
+    change.isOrderedRead = request.startedReads !== undefined;
     change.isContended = transaction?.isContended === true;
     change.hasSuccessor = transaction?.hasSuccessor ?? null;
     let found: readonly (FoundItem | null)[];

@@ -117,10 +117,10 @@ export class Pipeline {
     return batches;
   }
 
-  /** True if a staged change that writes nothing has read an item, so that a write of the item has to follow it. */
+  /** True if a staged `getMany` has read an item, so that a write of the item has to follow it. */
   hasReader(key: RecordKey): boolean {
     if (this.readers.isEmpty) return false;
-    for (const { writes } of this.readers.ownersOf([key])) if (writes.length === 0) return true;
+    for (const { isOrderedRead } of this.readers.ownersOf([key])) if (isOrderedRead) return true;
     return false;
   }
 
@@ -153,9 +153,10 @@ export class Pipeline {
       'a change builds on a failed write',
     );
     const conflicts = this.conflictsOf(change);
+    const [first] = change.writes;
     change.isLinkedByRead =
       conflicts.length > 0 &&
-      (change.writes.length === 0 || this.hasReader(change.writes[0]!.location.recordKey));
+      (change.isOrderedRead || (first !== undefined && this.hasReader(first.location.recordKey)));
     const mayShare =
       (conflicts.length > 0 || change.isContended) &&
       !change.isAlone &&
