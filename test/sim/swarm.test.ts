@@ -3,9 +3,12 @@
  * Some seeds are fixed for their faults, and a sweep varies the others.
  */
 import test from 'ava';
+import { bucketPrefix } from '../../lib/core/base/address.ts';
 import { drawPlan } from '../../lib/sim/plan/draw-plan.ts';
 import { faultKinds } from '../../lib/sim/plan/plan.ts';
+import { checkServed } from '../../lib/sim/swarm/liveness.ts';
 import { runSeed } from '../../lib/sim/swarm/run-seed.ts';
+import { World } from '../../lib/sim/world/world.ts';
 import { seed as sweepSeed } from '../helpers/runner/seed.ts';
 import { describeViolation } from '../helpers/runner/swarm.ts';
 
@@ -32,8 +35,29 @@ test('all invariants hold under random faults with the seeds of the current swee
   }
 });
 
-test('liveness is judged by the new ring if the survivors switch to it [slow]', (t) => {
-  t.is(describeViolation(runSeed(drawPlan(201))), null);
+test('liveness is judged by the new ring if the survivors switch to it', (t) => {
+  for (const keepsQuorum of [true, false]) {
+    const world = new World({ seed: 1, nodes: 3 });
+    const reported: string[] = [];
+    let hasQuorum = true;
+    // The request gets no response, and the ring switches meanwhile.
+    const update = () => {
+      hasQuorum = keepsQuorum;
+    };
+    const options = {
+      world,
+      workload: { update },
+      report: (checker: string) => reported.push(checker),
+      restartStopped: () => {},
+      isOver: () => false,
+    };
+    checkServed(
+      options as never,
+      { key: `${bucketPrefix('b')}k`, bucket: {} } as never,
+      () => hasQuorum,
+    );
+    t.deepEqual(reported, keepsQuorum ? ['I17 liveness'] : []);
+  }
 });
 
 test('all invariants hold when entire disks fail in clusters with two and three disks [slow]', (t) => {
