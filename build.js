@@ -49,7 +49,11 @@ removeFiles((file) => file.endsWith('.js') && file !== `dist/${TESTING}`);
  * The library's chunks: what the command line needs to start, the rest of what the simulator can
  * share (it must not load Node.js modules), and the code that runs a cluster on threads.
  */
-const GROUP_PATTERNS = [/^lib\/core\/(base|config)\//, /^lib\/(core|api)\//, /^workers\//];
+const GROUP_PATTERNS = [
+  /^lib\/core\/(base|config)\//,
+  /^lib\/(core|client|maps|cluster)\//,
+  /^workers\//,
+];
 const entryFiles = Object.values(entries)
   .map((entry) => entry.default?.replace('./dist/', ''))
   .filter((file) => file !== undefined && file !== TESTING);
