@@ -4,7 +4,7 @@
  * A first attempt makes one *optional* reservation, when it first reads a hot key or range (`hot-keys.ts`). That
  * delays only other transactions, which go on without it if the wait takes too long, or if the holder is idle.
  *
- * Validation alone makes transactions correct. A reservation only keeps other writes away. The commit of another
+ * Validation alone makes transactions correct. A retry's reservation only keeps other writes away. The commit of another
  * transaction fails as a conflict. An ordinary write waits for the holders of its keys before it locks them. Its
  * index entries are known only under those locks, so it waits for their holders there, for a limited time.
  * A holder that stays idle loses its reservation, but can still commit if it passes validation.
@@ -15,7 +15,7 @@
  * 2. Requests for the same key or range are granted in order, and waiting writes go ahead between two holders.
  * 3. Ordinary writes of a key pass in the order of their calls, even if only the earlier one needs a reserved key.
  *
- * Without those of retries, slow callbacks on one key take 1.6 times as long, and can starve (ablation `reservations`).
+ * If retries reserved nothing, slow callbacks on one key would take 1.6 times as long (ablation `reservations`).
  */
 
 import { isIndexKey, keyAfter, type RecordKey } from '../../../core/base/address.ts';
@@ -206,7 +206,8 @@ export class Reservations {
       'two holders have overlapping ranges',
     );
     if (reservation.isOptional) return;
-    assert(this.holders.tryAcquire([reservation.name]), 'a transaction has two reservations');
+    const isAcquired = this.holders.tryAcquire([reservation.name]);
+    assert(isAcquired, 'a transaction has two reservations');
     if (ranges.wide.length === 0) return;
     const maps = new RangeSet(
       ranges.wide.filter(({ from }) => isIndexKey(from)).map(({ from }) => mapRangeOf(from)),
