@@ -2,10 +2,11 @@
  * Reads orders from a CSV file with the columns of the UCI "Online Retail" data set. An invalid line
  * is an error, because skipping it would change the workload.
  */
-import { type InvoiceColumns, normalizeName } from '../../lib/cli/demo/carts/invoice-columns.ts';
+import type { InvoiceColumns } from '../../lib/cli/demo/carts/invoice-columns.ts';
 import { invoiceLineOf, readRecords, surveyInvoices } from '../../lib/cli/demo/carts/invoices.ts';
 import { show } from '../../lib/core/base/check.ts';
 import { InputError } from '../../lib/terminal/exit.ts';
+import { normalizeName } from '../../lib/terminal/input/csv-table.ts';
 import { type Order, type OrderLine, totalOf } from './shop.ts';
 
 /** The columns that an order needs in addition to those of a cart. */

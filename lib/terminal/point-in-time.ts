@@ -38,6 +38,19 @@ export function parsePointInTime(text: string, nowMs: number = Date.now()): Date
   return Number.isNaN(time.getTime()) ? reject(EXPECTED) : time;
 }
 
+/**
+ * Parses a date with a time of day from a file. A time without a zone is in UTC.
+ * @returns the Unix time in milliseconds, or the reason why the text is invalid, which may be empty
+ */
+export function readDateTime(text: string): number | string {
+  try {
+    return parseAbsolute(text.replace(/\s+/g, ' ').toUpperCase(), Date.now(), 'Z');
+  } catch (error) {
+    if (!(error instanceof InvalidArgumentError)) throw error;
+    return error.message.replace(EXPECTED, '').trim();
+  }
+}
+
 /** Without `@`, a number must start with 1, so that a date such as 2026030114 is not misread. */
 function parseUnixTime(text: string): number | null {
   if (/^@?1\d{12}$/.test(text)) return Number(text.replace('@', ''));
@@ -57,7 +70,7 @@ function parseRelative(text: string, nowMs: number): number | null {
   return nowMs - parseDurationMs(duration);
 }
 
-function parseAbsolute(text: string, nowMs: number): number {
+function parseAbsolute(text: string, nowMs: number, defaultZone?: string): number {
   const expanded = text
     .replace(COMPACT, '$1-$2-$3T$4:$5:$6')
     .replace(/^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(?!\d)/, '$1-$2-$3T$4:$5')
@@ -84,7 +97,7 @@ function parseAbsolute(text: string, nowMs: number): number {
   const date = rest.filter((word) => !zones.includes(word)).join(' ');
   const daysAgo = ['TODAY', 'YESTERDAY'].indexOf(date);
   const givenDayMs = daysAgo < 0 ? parseDate(date) : null;
-  if (zones.length === 0) reject(`Add a time zone: ${ZONE_FORMS}.`);
+  if (zones.length === 0) zones.push(defaultZone ?? reject(`Add a time zone: ${ZONE_FORMS}.`));
   const timeOfDayMs = parseClock(clock);
   const [times, ...others] = zones.map((name) => {
     const zone = parseTimeZone(name, givenDayMs === null ? nowMs : givenDayMs + timeOfDayMs);

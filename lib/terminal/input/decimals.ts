@@ -57,18 +57,38 @@ export function readDecimal(
     // Adding 0 turns -0 into 0, because some comparisons distinguish the two.
     return Math.round(Number(text) * 10 ** scale) + 0;
   }
+  const parts = splitDecimal(text, scale, mark);
+  if (typeof parts === 'string') return parts;
+  if (/[1-9]/.test(parts.fraction)) return 'too precise';
+  if (parts.whole.length > DIGITS_MAX) return 'too large';
+  return parts.whole === '' ? 0 : Number(parts.whole) * (parts.isNegative ? -1 : 1);
+}
+
+/**
+ * Parses a number like {@link readDecimal}, but returns its digits before and after the decimal
+ * mark, so that it can have any precision. `whole` has no leading zeros.
+ */
+export function splitDecimal(
+  text: string,
+  scale: number,
+  mark: DecimalMark | null,
+): { isNegative: boolean; whole: string; fraction: string } | NoDecimal {
   const [, sign, digits, exponent = '0'] = matchNumber(text) ?? [];
   if (digits === undefined) return 'no number';
   const read = readDigits(digits, mark);
   if (typeof read === 'string') return read;
-  const all = read.whole + read.fraction;
   // `length` is the number of digits before the decimal mark after the exponent and the scale have
   // shifted it.
   const length = read.whole.length + Number(exponent) + scale;
-  if (/[1-9]/.test(all.slice(Math.max(0, length)))) return 'too precise';
-  const whole = all.slice(0, Math.max(0, length)).padEnd(length, '0').replace(/^0+/, '');
-  if (whole.length > DIGITS_MAX) return 'too large';
-  return whole === '' ? 0 : Number(whole) * (sign === '-' ? -1 : 1);
+  const all = '0'.repeat(Math.max(0, -length)) + (read.whole + read.fraction).padEnd(length, '0');
+  const whole = all.slice(0, Math.max(0, length)).replace(/^0+/, '');
+  return { isNegative: sign === '-', whole, fraction: all.slice(Math.max(0, length)) };
+}
+
+/** Returns true for a number such as `1.7E+09`, whose last digits a spreadsheet may have dropped. */
+export function isAbbreviated(text: string): boolean {
+  const match = /^\d(?:[.,](\d+))?E\+(\d+)$/i.exec(text);
+  return match !== null && (match[1] ?? '').length < Number(match[2]);
 }
 
 /**

@@ -1,13 +1,16 @@
 /**
- * Detects a file's type from its first bytes: text in one of the supported encodings, gzip, or an
- * unsupported format that an error message can name.
+ * Detects a file's type from its first bytes: text in one of the supported encodings, gzip, zstd, or
+ * an unsupported format that an error message can name.
  */
+import { zstdFrameTypeOf } from './zstd-frames.ts';
 
 export type Encoding = 'utf-8' | 'utf-16le' | 'utf-16be';
 
+export type Compression = 'gzip' | 'zstd';
+
 type FileKind =
   | { readonly type: 'text'; readonly encoding: Encoding }
-  | { readonly type: 'gzip' }
+  | { readonly type: Compression }
   | { readonly type: 'other'; readonly what: string; readonly advice: Remedy };
 
 /**
@@ -16,7 +19,7 @@ type FileKind =
  */
 export type Remedy = 'save' | 'unpack' | { readonly say: string };
 
-/** This many bytes suffice to recognize gzip and the encodings of text. */
+/** This many bytes suffice to recognize gzip, zstd and the encodings of text. */
 export const KIND_BYTES_MIN = 4;
 
 const UTF_32 = { say: 'Save it as UTF-8.' };
@@ -32,7 +35,6 @@ const SIGNATURES: readonly (readonly [start: RegExp, what: string, remedy: Remed
   [/^(?:\xff\xfe\0\0|\0\0\xfe\xff)/, 'encoded as UTF-32', UTF_32],
   [/^BZh\d/, 'compressed with bzip2', 'unpack'],
   [/^\xfd7zXZ\0/, 'compressed with xz', 'unpack'],
-  [/^\x28\xb5\x2f\xfd/, 'compressed with zstd', 'unpack'],
   [/^7z\xbc\xaf/, 'a 7z archive', 'unpack'],
   [/^Rar!\x1a/, 'a RAR archive', 'unpack'],
   [/^[\s\S]{257}ustar/, 'a tar archive', 'unpack'],
@@ -88,6 +90,7 @@ const SIDE_FRACTION_MIN = 0.95;
  */
 export function kindOf(head: Buffer, name: string): FileKind {
   if (head[0] === 0x1f && head[1] === 0x8b) return { type: 'gzip' };
+  if (head.length >= KIND_BYTES_MIN && zstdFrameTypeOf(head) !== null) return { type: 'zstd' };
   const start = head.toString('latin1').replace(/^\xef\xbb\xbf/, '');
   if (/^PK(?:\x03\x04|\x05\x06)/.test(start)) return zipKind(start, name);
   const found = SIGNATURES.find(([pattern]) => pattern.test(start));

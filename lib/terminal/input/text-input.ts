@@ -1,6 +1,6 @@
 /**
  * Reads the text files and pipes that users pass to commands, as a stream of lines. The input can
- * be gzipped, can be UTF-8 or UTF-16, and can have any line endings.
+ * be compressed with gzip or zstd, can be UTF-8 or UTF-16, and can have any line endings.
  *
  * Invariants:
  * 1. A file's type is detected from its content, not its name. A file that is not text is rejected
@@ -14,11 +14,18 @@ import { isUtf8 } from 'node:buffer';
 import { fstatSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { pipeline, Readable } from 'node:stream';
-import { createGunzip } from 'node:zlib';
+import { createGunzip, createZstdDecompress } from 'node:zlib';
 import { codeOf } from '../../core/errors.ts';
 import { InputError, inputErrorOf } from '../exit.ts';
-import { type Encoding, KIND_BYTES_MIN, kindOf, type Remedy } from './file-kind.ts';
+import {
+  type Compression,
+  type Encoding,
+  KIND_BYTES_MIN,
+  kindOf,
+  type Remedy,
+} from './file-kind.ts';
 import { JsonArraySplitter, startsObjectArray } from './json-array.ts';
+import { splitZstdFrames } from './zstd-frames.ts';
 
 /** Describes the input that a command expects, for error messages and size limits. */
 export interface TextFormat {
@@ -187,16 +194,16 @@ async function* readChunks(source: Chunks, name: string): AsyncGenerator<Buffer>
   }
 }
 
-/** Decompresses the input if it is gzipped, and converts it to UTF-8. */
+/** Decompresses the input if it is compressed, and converts it to UTF-8. */
 async function decode(source: Chunks, name: string, form: TextFormat): Promise<Chunks> {
   const { head, chunks } = await peek(source);
   const kind = kindOf(head, name);
   if (kind.type === 'other') throw refusal(name, kind.what, kind.advice, form);
   if (kind.type === 'text') return toUtf8(chunks, kind.encoding);
-  const unpacked = await peek(unpack(chunks, name));
-  const packed = kindOf(unpacked.head, name.replace(/\.gz$/i, ''));
-  if (packed.type === 'gzip') throw refusal(name, 'gzipped twice', 'unpack', form);
+  const unpacked = await peek(unpack(chunks, name, kind.type));
+  const packed = kindOf(unpacked.head, name.replace(/\.(?:gz|zst)$/i, ''));
   if (packed.type === 'other') throw refusal(name, packed.what, packed.advice, form);
+  if (packed.type !== 'text') throw refusal(name, 'compressed twice', 'unpack', form);
   return toUtf8(unpacked.chunks, packed.encoding);
 }
 
@@ -233,14 +240,16 @@ async function* prepend(first: Buffer, rest: AsyncIterator<Buffer>): AsyncGenera
   yield* { [Symbol.asyncIterator]: () => rest };
 }
 
-async function* unpack(chunks: Chunks, name: string): AsyncGenerator<Buffer> {
-  const gunzip = createGunzip({ chunkSize: CHUNK_BYTES });
-  // The pipeline passes errors of both streams on to `gunzip`, which is read below.
-  pipeline(Readable.from(chunks), gunzip, () => {});
+async function* unpack(chunks: Chunks, name: string, type: Compression): AsyncGenerator<Buffer> {
+  const output = (type === 'gzip' ? createGunzip : createZstdDecompress)({
+    chunkSize: CHUNK_BYTES,
+  });
+  // The pipeline passes errors of both streams on to `output`, which is read below.
+  pipeline(Readable.from(type === 'gzip' ? chunks : splitZstdFrames(chunks)), output, () => {});
   try {
-    yield* gunzip;
+    yield* output;
   } catch (error) {
-    const cause = codeOf(error) === 'Z_BUF_ERROR' ? 'the gzip data is truncated' : error;
+    const cause = codeOf(error) === 'Z_BUF_ERROR' ? `the ${type} data is truncated` : error;
     throw inputErrorOf(`Cannot decompress ${name}`, cause, 'Copy or download the file again.');
   }
 }

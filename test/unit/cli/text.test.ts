@@ -1,8 +1,9 @@
 /** The reader of text files: it gives the same lines for every encoding, and recognizes files that are not text. */
+import { hash } from 'node:crypto';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { gzipSync } from 'node:zlib';
+import { constants, gzipSync, zstdCompressSync } from 'node:zlib';
 import test from 'ava';
 import fc from 'fast-check';
 import {
@@ -153,7 +154,6 @@ const others: [content: Buffer, message: RegExp, name?: string][] = [
   [start('{\\rtf1\\ansi'), /a rich text file/],
   [start('\n<!DOCTYPE HTML>'), /an HTML page/],
   [start(`${'a'.repeat(257)}ustar`), /a tar archive\. Extract/],
-  [start('(\xb5/\xfd'), /compressed with zstd\. Decompress/],
   [start('\xff\xfe\0\0a\0\0\0'), /encoded as UTF-32\. Save it as UTF-8\.$/],
   [start('version https://git-lfs.github.com/spec/v1'), /git lfs pull/],
   [Buffer.alloc(1000), /is not a text file/],
@@ -161,7 +161,7 @@ const others: [content: Buffer, message: RegExp, name?: string][] = [
 
 for (const [content, message, name] of others) {
   test(`the text reader rejects an unsupported file type with ${message}${name === undefined ? '' : `, ${name}`}`, async (t) => {
-    for (const bytes of [content, gzipSync(content)]) {
+    for (const bytes of [content, gzipSync(content), zstdCompressSync(content)]) {
       await t.throwsAsync(withFile(bytes, readLines, name), { name: 'InputError', message });
     }
   });
@@ -175,10 +175,38 @@ test('the text reader explains invalid gzip data and unreadable paths', async (t
     packed.subarray(0, -10),
     /the gzip data is truncated\. Copy or download the file again\.$/,
   );
-  await refuse(gzipSync(packed), /gzipped twice\. Decompress it first\.$/);
+  await refuse(gzipSync(packed), /compressed twice\. Decompress it first\.$/);
+  await refuse(zstdCompressSync(packed), /compressed twice/);
   await refuse(packed.fill(0, 20, 30), /file: /);
   await t.throwsAsync(readLines(tmpdir()), { message: /Cannot read the file: .* is a directory/ });
   await t.throwsAsync(readLines('/nowhere/at/all'), { message: /Cannot read the file: ENOENT/ });
+});
+
+const skippableFrame = Buffer.of(0x50, 0x2a, 0x4d, 0x18, 2, 0, 0, 0, 7, 7);
+const withChecksum = { params: { [constants.ZSTD_c_checksumFlag]: 1 } };
+
+test('the text reader reads every frame of a zstd file', async (t) => {
+  // The frames have raw, run-length and compressed blocks, and the last one spans several chunks.
+  const noise = Array.from({ length: 12_000 }, (_, index) => hash('sha256', `${index}`));
+  const texts = ['a\n', '', `${'b'.repeat(400_000)}\n`, noise.join('\n')];
+  const frames = texts.map((text, index) => zstdCompressSync(text, index % 2 ? withChecksum : {}));
+  for (const parts of [frames, frames.flatMap((frame) => [skippableFrame, frame])]) {
+    t.deepEqual(await withFile(Buffer.concat(parts), readLines), texts.join('').split('\n'));
+  }
+});
+
+test('the text reader rejects zstd data that is truncated or followed by other data', async (t) => {
+  const frame = zstdCompressSync('a line\n'.repeat(1000), withChecksum);
+  const refuse = (rest: Uint8Array, message: RegExp) =>
+    t.throwsAsync(withFile(Buffer.concat([frame, rest]), readLines), {
+      name: 'InputError',
+      message,
+    });
+  for (let length = 1; length < frame.length; length++) {
+    await refuse(frame.subarray(0, length), /the zstd data is truncated\. Copy or download/);
+  }
+  await refuse(Buffer.from('more text\n'), /a zstd frame is followed by other data/);
+  await refuse(Buffer.from(frame).fill(0, frame.length - 4), /^Cannot decompress .*checksum/);
 });
 
 test('the text reader enforces its line and file size limits, even for a gzip bomb [slow]', async (t) => {

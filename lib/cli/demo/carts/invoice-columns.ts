@@ -5,7 +5,13 @@
 
 import { show } from '../../../core/base/check.ts';
 import { InputError } from '../../../terminal/exit.ts';
-import { splitFields } from '../../../terminal/input/csv.ts';
+import {
+  type CsvLayout,
+  fieldsOf,
+  normalizeName,
+  SEPARATORS,
+  type TextLine,
+} from '../../../terminal/input/csv-table.ts';
 
 /**
  * The accepted names of each column, taken from the releases of the data set and from files derived
@@ -22,18 +28,7 @@ export type Column = keyof typeof COLUMN_NAMES;
 
 const columns = Object.keys(COLUMN_NAMES) as Column[];
 
-/**
- * The number of characters of a line that are searched for column names. The lines before the
- * header can have any length.
- */
-const HEADER_LENGTH_MAX = 10_000;
-
-const SEPARATORS = [',', ';', '\t', '|'] as const;
-
-export interface InvoiceColumns {
-  readonly separator: string;
-  /** The normalized names of all columns in the header. */
-  readonly names: readonly string[];
+export interface InvoiceColumns extends CsvLayout {
   /** The index of each column that a cart needs. */
   readonly indexes: Readonly<Record<Column, number>>;
 }
@@ -45,7 +40,7 @@ export interface InvoiceColumns {
  */
 export function findColumns(line: string): InvoiceColumns | null {
   for (const separator of SEPARATORS) {
-    const fields = fieldsOf(line, separator);
+    const fields = fieldsOf(line, separator).map(normalizeName);
     const indexes = columns.map((column) => positionOf(column, fields));
     if (indexes.includes(-1)) continue;
     for (const position of indexes) {
@@ -64,10 +59,10 @@ export function findColumns(line: string): InvoiceColumns | null {
 /**
  * Returns an explanation that names the columns missing from the line that most resembles a header.
  */
-export function missingColumns(lines: readonly { line: number; text: string }[]): string {
+export function missingColumns(lines: readonly TextLine[]): string {
   const candidates = lines.flatMap(({ line, text }) =>
     SEPARATORS.map((separator) => {
-      const fields = fieldsOf(text, separator);
+      const fields = fieldsOf(text, separator).map(normalizeName);
       return { line, text, missing: columns.filter((column) => positionOf(column, fields) < 0) };
     }),
   );
@@ -76,19 +71,6 @@ export function missingColumns(lines: readonly { line: number; text: string }[])
   );
   const names = nearest.missing.map((column) => COLUMN_NAMES[column].slice(0, 2).join(' or '));
   return `the closest match, line ${nearest.line} (${show(nearest.text)}), has no column ${names.join(', ')}`;
-}
-
-/** Splits a line into column names, normalized to ignore case, spaces and punctuation. */
-function fieldsOf(line: string, separator: string): string[] {
-  const fields = splitFields(line.slice(0, HEADER_LENGTH_MAX), separator);
-  return typeof fields === 'string' ? [] : fields.map(normalizeName);
-}
-
-export function normalizeName(name: string): string {
-  return name
-    .normalize('NFKC')
-    .toLowerCase()
-    .replace(/[^\p{L}\p{N}]/gu, '');
 }
 
 /**

@@ -5,14 +5,14 @@
  */
 import { show } from '../../../core/base/check.ts';
 import { InputError } from '../../../terminal/exit.ts';
-import { type CsvItem, CsvParser, type CsvProblem } from '../../../terminal/input/csv.ts';
+import type { CsvItem, CsvProblem } from '../../../terminal/input/csv.ts';
+import { type CsvBatch, readTable } from '../../../terminal/input/csv-table.ts';
 import {
   type DecimalMark,
   decimalMarkOf,
   type NoDecimal,
   readDecimal,
 } from '../../../terminal/input/decimals.ts';
-import { openText, type TextFormat, textOf } from '../../../terminal/input/text-input.ts';
 import type { CartLine } from './cart.ts';
 import {
   type Column,
@@ -33,14 +33,6 @@ export interface InvoiceSurvey {
   readonly lineCount: number;
   readonly decimalMark: DecimalMark | null;
 }
-
-const FORM: TextFormat = { what: 'the file', advice: 'Save it as CSV.', lineBytesMax: 2 ** 20 };
-
-/** The number of non-blank lines at the start of the file that are searched for the header. */
-const HEADER_LINES_MAX = 100;
-
-/** The maximum number of line breaks within the header. */
-const HEADER_BREAKS_MAX = 10;
 
 /** The maximum length of an invoice number or a stock code, in characters. */
 const NAME_LENGTH_MAX = 200;
@@ -103,85 +95,12 @@ export async function* readInvoices(
   }
 }
 
-interface Records {
-  readonly columns: InvoiceColumns;
-  readonly items: readonly CsvItem[];
-}
-
 /** Yields the CSV records below the header, in batches. */
-export async function* readRecords(file: string): AsyncGenerator<Records> {
-  const input = await openText(file, FORM);
-  try {
-    if (input.size === null) {
-      throw new InputError(
-        `${file} is a pipe, but the input must be read twice. Save it to a file first.`,
-      );
-    }
-    const table = new InvoiceTable();
-    for await (const lines of input.lines) {
-      const items = lines.flatMap((line) => table.push(textOf(line)));
-      if (table.columns !== null) yield { columns: table.columns, items };
-      else if (table.hasGivenUp) break;
-    }
-    if (table.columns === null)
-      throw new InputError(
-        `Cannot find a header in ${file}: ${table.explainMissingHeader()}. Pass a CSV file with the columns InvoiceNo, StockCode, Quantity and UnitPrice.`,
-      );
-    yield { columns: table.columns, items: table.end() };
-  } finally {
-    input.close();
-  }
-}
-
-/** An incremental parser that first searches for the header and then parses the lines below it. */
-class InvoiceTable {
-  columns: InvoiceColumns | null = null;
-  private parser: CsvParser | null = null;
-  private lineCount = 0;
-  /** The non-blank lines before the header, such as titles. */
-  private readonly above: { readonly line: number; readonly text: string }[] = [];
-
-  /** True if the first {@link HEADER_LINES_MAX} lines had no header. */
-  get hasGivenUp(): boolean {
-    return this.above.length >= HEADER_LINES_MAX;
-  }
-
-  push(text: string): CsvItem[] {
-    this.lineCount += 1;
-    if (this.parser !== null) return this.parser.push(text);
-    if (this.hasGivenUp || text.trim() === '') return [];
-    this.columns = findColumns(text) ?? this.findMultilineHeader(text);
-    if (this.columns === null) {
-      this.above.push({ line: this.lineCount, text });
-    } else {
-      const { names, separator } = this.columns;
-      this.parser = new CsvParser(names.length, separator, this.lineCount + 1);
-    }
-    return [];
-  }
-
-  /**
-   * Looks for a header that ends with this line but began on an earlier one. Quoted column names
-   * can contain line breaks, so such a header begins at a line with an unclosed quote.
-   */
-  private findMultilineHeader(text: string): InvoiceColumns | null {
-    const lines = this.above.slice(-HEADER_BREAKS_MAX).map((line) => line.text);
-    for (const [index, first] of lines.entries()) {
-      if (first.split('"').length % 2 === 1) continue;
-      const columns = findColumns([...lines.slice(index), text].join('\n'));
-      if (columns !== null) return columns;
-    }
-    return null;
-  }
-
-  end(): CsvItem[] {
-    return this.parser?.end() ?? [];
-  }
-
-  /** Returns the reason why no header was found, for an error message. */
-  explainMissingHeader(): string {
-    return this.above.length === 0 ? 'the file is empty' : missingColumns(this.above);
-  }
+export function readRecords(file: string): AsyncGenerator<CsvBatch<InvoiceColumns>> {
+  return readTable(file, findColumns, (lines) => {
+    const reason = lines.length === 0 ? 'the file is empty' : missingColumns(lines);
+    return `Cannot find a header in ${file}: ${reason}. Pass a CSV file with the columns InvoiceNo, StockCode, Quantity and UnitPrice.`;
+  });
 }
 
 const NUMBER_PROBLEMS: Readonly<Record<NoDecimal, string>> = {
