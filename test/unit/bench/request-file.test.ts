@@ -15,6 +15,7 @@ import {
 import { InputError } from '../../../lib/terminal/exit.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 import { seed } from '../../helpers/runner/seed.ts';
+import '../../helpers/runner/same-cases.ts';
 
 const folder = fs.mkdtempSync(join(tmpdir(), 'ringlet-requests-'));
 test.after.always(() => fs.rmSync(folder, { recursive: true }));
@@ -133,6 +134,13 @@ test('the digest depends on every column', async (t) => {
   ] as const;
   const files = await Promise.all(changes.map(([from, to]) => open(CLEAN.replace(from, to))));
   t.is(new Set(files.map((file) => file.digest)).size, changes.length);
+});
+
+test('the digest ignores the spelling of keys and the grouping of repeated requests', async (t) => {
+  const digestOf = async (rows: string) => (await open(`time,op,key,op_count\n${rows}`)).digest;
+  const digest = await digestOf('1,get,é,2\n1,get,7,1');
+  t.is(await digestOf('1,get,e\u0301,1\n1,get,e\u0301,1\n1,get,7.0,1'), digest);
+  t.not(await digestOf('1,get,é,1\n1,get,7,2'), digest);
 });
 
 const META = 'op_time,key,key_size,op,op_count,size,cache_hits,ttl\n';
@@ -265,6 +273,10 @@ const faults: readonly (readonly [
   ],
   [`9,get,z,1\n${CLEAN}`, /Line 1 .* precedes the header/],
   [`9,z,1,0,9,touch,0\n${TWITTER}`, /Line 1 .* looks like a request/],
+  [`9,z,1,0,9,"get\nx",0\n${TWITTER}`, /Line 1 .*"9,z,1,0,9,.*looks like a request/],
+  [`n/a,z,1,0,9,get,0\n${TWITTER}`, /Line 1 .* the time "n\/a"/],
+  [CLEAN.replace('size', 'size_kb'), /"size_kb" has an unsupported unit/, 'size=4'],
+  [timed(['1'], 'Time (min)'), /"Time \(min\)" has an unsupported unit/, 'time=1'],
   [CLEAN + CLEAN, /Line 6 .* the header is repeated/],
   [`${CLEAN}14,get,a`, /Line 6 .* 3 columns, expected 4/],
   [`${CLEAN}14,,a,1`, /Line 6 .* the operation is empty/],

@@ -70,6 +70,8 @@ export async function openRequestFile(
   const written = new Set<string>();
   const busySeconds = new Map<number, number>();
   const hash = createHash('sha256');
+  let previousEntry = '';
+  let requestCount = 0;
   let largest = { size: 0, line: 0 };
   let second = { atMs: 0, count: 0 };
   for await (const batch of rows.read()) {
@@ -77,7 +79,11 @@ export async function openRequestFile(
     let text = '';
     for (const { line, atMs, kind, key, size, count } of batch) {
       countByKind[kind] += count;
-      text += `${atMs} ${kind} ${size} ${count} ${key.length} ${key}\n`;
+      // The digest ignores how repeated requests are grouped into rows, and how a key is spelled.
+      const entry = `\0${atMs} ${kind} ${size} ${key.normalize().replace(/^(\d+)\.0$/, '$1')}\0`;
+      if (entry !== previousEntry) text += requestCount + entry;
+      previousEntry = entry;
+      requestCount += count;
       if (size !== null && size > largest.size) largest = { size, line };
       if (atMs !== second.atMs) second = { atMs, count: 0 };
       second.count += count;
@@ -97,7 +103,6 @@ export async function openRequestFile(
     }
     hash.update(text);
   }
-  const requestCount = countByKind.READ + countByKind.UPDATE + countByKind.DELETE;
   if (requestCount === 0) {
     throw new InputError(
       `${file} has no requests${rows.ignoredCount > 0 ? ' that --columns does not ignore' : ''}.`,
@@ -119,7 +124,7 @@ export async function openRequestFile(
     keyCount: loaded.size + written.size,
     loaded,
     largest,
-    digest: hash.update(`${lengthMs}`).digest('hex').slice(0, 16),
+    digest: hash.update(`${requestCount} ${lengthMs}`).digest('hex').slice(0, 16),
     remarks: remarksOf(survey, rows),
     read: readerOf(survey, {
       requestCount,

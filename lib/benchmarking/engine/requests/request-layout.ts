@@ -43,6 +43,7 @@ const HEADERS = {
   key: /^key$/,
   size: /^(?:(?:value|object)?size(?:b|(?:in)?bytes)?|bytes)$/,
 };
+const OTHER_UNIT = /(?<![a-z])(?:[kmg]i?b|(?:kilo|mega)bytes|min(?:utes)?|hours|days)(?![a-z])/i;
 const COLUMNS = Object.keys(HEADERS) as Column[];
 const REQUIRED = ['time', 'operation', 'key'] as const;
 const TWITTER = { time: '1', operation: '6', key: '2', size: '4' };
@@ -113,7 +114,8 @@ export function findLayout(
     const isTwitter =
       fields.findLastIndex((field) => field !== '') === 6 &&
       isOperation(fields[5]) &&
-      [0, 2, 3].every((index) => /^\d/.test(fields[index]!)) &&
+      isNumber(fields[2]?.replace(/[.,]0+$/, '')) &&
+      options.columns.operation === undefined &&
       Object.values(options.columns).every(isNumber);
     const columns = isTwitter ? { ...TWITTER, ...options.columns } : options.columns;
     const matches = matchColumns(fields, columns);
@@ -124,7 +126,10 @@ export function findLayout(
     };
     const startsWithRecord = REQUIRED.every((column) => isNumber(columns[column]));
     if (startsWithRecord && !isRequest(fields)) continue;
-    const stray = above.find((line) => isRequest(split(line.text)));
+    // Quotes are removed, because a line with an unclosed quote has no fields.
+    const stray = above.find(({ text }) =>
+      [text, text.replaceAll('"', '')].map((line) => split(line)).some(isRequest),
+    );
     if (stray !== undefined) {
       throw new InputError(
         `Line ${stray.line} (${show(stray.text)}) looks like a request, but ${startsWithRecord ? 'does not have the layout of the following rows' : 'precedes the header'}. Correct or remove it.`,
@@ -137,6 +142,14 @@ export function findLayout(
     const header = hasHeaderAbove ? before : startsWithRecord ? fields.map(() => '') : fields;
     const indexes = chooseColumns(header, columns, options);
     if (indexes === null) continue;
+    const unsupported = [indexes.size, options.unit === undefined ? indexes.time : -1]
+      .map((index) => header[index] ?? '')
+      .find((name) => OTHER_UNIT.test(name));
+    if (unsupported !== undefined) {
+      throw new InputError(
+        `The column ${show(unsupported)} has an unsupported unit. Convert sizes to bytes and times to seconds, and rename the column.`,
+      );
+    }
     const names = header.map(normalizeName);
     const labels = COLUMNS.filter((column) => indexes[column] >= 0).map(
       (column) => header[indexes[column]] || indexes[column] + 1,
