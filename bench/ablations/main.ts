@@ -2,13 +2,13 @@
  * `npm run bench -- ablations`: switches off the fast paths of maps one at a time, and reports what that costs. Each
  * run has its own process, and the two sides alternate.
  */
-import { execFile } from 'node:child_process';
 import path from 'node:path';
-import { promisify } from 'node:util';
 import { Argument, Command, Option } from 'commander';
 import { integer, JSON_DESCRIPTION } from '../../lib/terminal/options.ts';
 import { createOutput } from '../../lib/terminal/output.ts';
 import { runCommand } from '../harness/command.ts';
+import { median } from '../harness/measurement.ts';
+import { runProgram } from '../harness/run-program.ts';
 import { type Change, changedEnvironment } from '../harness/source-changes.ts';
 import { ablations } from './catalog.ts';
 import type { Figures } from './trial-process.ts';
@@ -35,14 +35,11 @@ async function measure(
   const program = path.join(import.meta.dirname, 'trial-process.ts');
   const changed = changedEnvironment(changes);
   // The threads of the nodes do not inherit preloaded modules.
-  const env = { ...process.env, ...changed, RINGLET_NODE_OPTIONS: changed.NODE_OPTIONS };
-  const given = [program, JSON.stringify([trial, scale])];
-  return JSON.parse((await promisify(execFile)(process.execPath, given, { env, signal })).stdout);
-}
-
-function medianOf(runs: readonly Figures[], name: keyof Figures): number {
-  const sorted = runs.map((run) => run[name]).sort((one, other) => one - other);
-  return (sorted[(sorted.length - 1) >> 1]! + sorted[sorted.length >> 1]!) / 2;
+  const env = { ...changed, RINGLET_NODE_OPTIONS: changed.NODE_OPTIONS };
+  const args = [JSON.stringify([trial, scale])];
+  const { status, stdout, stderr } = await runProgram(program, args, { env, signal });
+  if (status !== 0) throw new Error(`The trial exited with ${status}: ${stderr}`);
+  return JSON.parse(stdout);
 }
 
 async function runAblations(
@@ -67,9 +64,9 @@ async function runAblations(
         off.push(await measure(trial, scale, changes, signal));
       }
       const ratios = (['cpuMs', 'elapsedMs', 'peakMiB'] as const).map(
-        (figure) => medianOf(off, figure) / medianOf(on, figure),
+        (figure) => median(off.map((run) => run[figure])) / median(on.map((run) => run[figure])),
       );
-      const failed = [on, off].map((runs) => medianOf(runs, 'failedCount')).join(', ');
+      const failed = [on, off].map((runs) => median(runs.map((run) => run.failedCount))).join(', ');
       rows.push({ name, trial, on, off });
       print([name, trial.join(', '), ...ratios.map((ratio) => ratio.toFixed(2)), failed]);
     }

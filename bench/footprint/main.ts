@@ -2,8 +2,6 @@
  * `npm run bench -- footprint`: measures the memory and disk usage of a cluster, beside plain SQLite.
  * Each step runs in a new process.
  */
-import { fork } from 'node:child_process';
-import { once } from 'node:events';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -15,6 +13,7 @@ import { labels } from '../cost/sides.ts';
 import { bundleProgram } from '../harness/bundle.ts';
 import { integers, readArguments } from '../harness/command.ts';
 import { formatFigure } from '../harness/measurement.ts';
+import { runProgram } from '../harness/run-program.ts';
 import {
   addSizeOptions,
   listPhases,
@@ -47,15 +46,10 @@ Examples:
 
 async function runStep(setup: StepSetup): Promise<Figures> {
   const execArgv = given.hostHeap ? [] : [...SMALL_HEAP_FLAGS];
-  const child = fork(program, [JSON.stringify(setup)], { execArgv });
-  let figures: Figures | undefined;
-  child.once('message', (message) => {
-    figures = message as Figures;
-    child.kill('SIGKILL');
-  });
-  const [code, signal] = await once(child, 'close');
-  if (figures === undefined)
-    throw new Error(`The step ${setup.step} exited with ${code ?? signal}`);
+  const args = [JSON.stringify(setup)];
+  const run = await runProgram<Figures>(program, args, { execArgv, messages: 'first' });
+  const [figures] = run.messages;
+  if (figures === undefined) throw new Error(`The step ${setup.step} exited with ${run.status}`);
   return figures;
 }
 

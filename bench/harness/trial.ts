@@ -3,14 +3,13 @@
  * measurements as JSON on its last line of output. The parent takes the median of several trials,
  * so that neither a warm heap nor load from another process skews the result.
  */
-import { execFile } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
 import { isRingletError, messageOf } from '../../lib/core/errors.ts';
 import type { Measurement } from './measurement.ts';
+import { runProgram } from './run-program.ts';
 
 /** The URL of a benchmark script that calls {@link runAsTrial}, and the script's options. */
 interface Trial {
@@ -57,17 +56,14 @@ export async function runTrial(
 ): Promise<Measurement[]> {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-bench-'));
   try {
-    const script = fileURLToPath(file);
-    const { stdout } = await promisify(execFile)(
-      process.execPath,
-      [script, JSON.stringify(options)],
-      { signal, env: { ...process.env, TMPDIR: folder } },
-    );
+    const args = [JSON.stringify(options)];
+    const env = { TMPDIR: folder };
+    const { status, stdout, stderr } = await runProgram(fileURLToPath(file), args, { env, signal });
+    if (status !== 0) throw new Error(stderr.trim() || `The trial exited with ${status}.`);
     return JSON.parse(stdout.trimEnd().split('\n').at(-1)!) as Measurement[];
   } catch (error) {
     signal.throwIfAborted();
-    const { stderr = '' } = error as { stderr?: string };
-    throw new TrialError(stderr.trim() || messageOf(error), { cause: error });
+    throw new TrialError(messageOf(error), { cause: error });
   } finally {
     // The removal is retried because a killed process may still be finishing its last write.
     fs.rmSync(folder, { recursive: true, force: true, maxRetries: 10 });

@@ -1,6 +1,4 @@
 /** `npm run bench -- nodes`: measures how the cost of a cluster grows with its number of nodes. */
-import { fork } from 'node:child_process';
-import { once } from 'node:events';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -14,6 +12,7 @@ import { bundleProgram } from '../harness/bundle.ts';
 import { integers, positive, readArguments } from '../harness/command.ts';
 import { formatFigure, median } from '../harness/measurement.ts';
 import { markdownTable } from '../harness/page.ts';
+import { runProgram } from '../harness/run-program.ts';
 import {
   addCheckoutOptions,
   type CheckoutArguments,
@@ -63,22 +62,23 @@ async function runCluster(
   const options = { ...DEFAULT_OPTIONS, ...given.options, nodes };
   const setup: ClusterSetup = { ...given, checkout: checkouts.get(label)!, steps, options };
   const isProfiled = given.profile !== undefined && label === labels.own;
-  const child = fork(program, [JSON.stringify(setup)], {
-    execArgv: isProfiled ? ['--cpu-prof', `--cpu-prof-dir=${given.profile}`] : [],
-    env: { ...process.env, TMPDIR: root, TEMP: root },
-    timeout: Math.ceil(1000 * given.timeout),
-    killSignal: 'SIGKILL',
-  });
-  const completed: unknown[] = [];
-  child.on('message', (figures) => completed.push(figures));
-  const [code, signal] = await once(child, 'close');
-  if (code !== 0) {
-    const step = steps[completed.length] ?? 'close';
-    const outcome = child.killed ? 'exceeded --timeout' : `exited with ${code ?? signal}`;
+  const { status, wasKilled, messages } = await runProgram<NodeFigures>(
+    program,
+    [JSON.stringify(setup)],
+    {
+      execArgv: isProfiled ? ['--cpu-prof', `--cpu-prof-dir=${given.profile}`] : [],
+      env: { TMPDIR: root, TEMP: root },
+      timeoutMs: Math.ceil(1000 * given.timeout),
+      messages: 'all',
+    },
+  );
+  if (status !== 0) {
+    const step = steps[messages.length] ?? 'close';
+    const outcome = wasKilled ? 'exceeded --timeout' : `exited with ${status}`;
     output.remark(`${label} with ${formatCount(nodes)} nodes ${outcome} in the step "${step}".`);
     process.exitCode = ExitStatus.Failed;
   }
-  return Object.assign({}, ...completed);
+  return Object.assign({}, ...messages);
 }
 
 /** The largest cluster cannot grow, so its join is measured on a cluster with one node fewer. */

@@ -1,10 +1,10 @@
 /** Runs a stage on each side in turn, checks the answers against SQLite, and reports the figures. */
-import { fork } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
 import { labels } from '../cost/sides.ts';
 import { SMALL_HEAP_FLAGS } from '../footprint/container.ts';
 import { median } from '../harness/measurement.ts';
+import { runProgram } from '../harness/run-program.ts';
 import { splitProfiles } from './profiles.ts';
 import type { Metric, Report } from './report.ts';
 import type { StageResult, StageSetup } from './stage.ts';
@@ -76,17 +76,10 @@ async function runStage(
     ...(side.containerMiB > 0 ? SMALL_HEAP_FLAGS : []),
     ...(side.profileDir === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${rawDir}`]),
   ];
-  const child = fork(program, [JSON.stringify({ ...side, rows })], { execArgv, signal });
-  let result: StageResult | undefined;
-  child.once('message', (message) => {
-    result = message as StageResult;
-  });
-  // An interrupted child must have exited before its directory is removed.
-  const status = await new Promise((resolve, reject) => {
-    child.on('error', (error) => signal.aborted || reject(error));
-    child.once('close', (code, signalName) => resolve(code ?? signalName));
-  });
-  signal.throwIfAborted();
+  const args = [JSON.stringify({ ...side, rows })];
+  const options = { execArgv, signal, messages: 'all' } as const;
+  const { status, messages } = await runProgram<StageResult>(program, args, options);
+  const [result] = messages;
   if (status !== 0 || result === undefined) {
     throw new Error(
       `The process that ran ${rows.join(', ')} on ${side.label} exited with ${status}.`,

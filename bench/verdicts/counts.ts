@@ -1,5 +1,4 @@
 /** `npm run bench -- count-verdicts`: measures how often the check of `ringlet bench --counts` is right. */
-import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -9,6 +8,7 @@ import { ExitStatus } from '../../lib/terminal/exit.ts';
 import { integer } from '../../lib/terminal/options.ts';
 import { formatTable } from '../../lib/terminal/output.ts';
 import { addCheckout, readArguments } from '../harness/command.ts';
+import { runProgram } from '../harness/run-program.ts';
 import {
   CHANGES_VARIABLE,
   type CountChangeName,
@@ -48,17 +48,20 @@ const main =
 const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-verdicts-'));
 process.once('exit', () => fs.rmSync(directory, { recursive: true, force: true }));
 
-function runGate(change: string, ...flags: string[]): { outcome: string; changes: CountChange[] } {
+async function runGate(
+  change: string,
+  ...flags: string[]
+): Promise<{ outcome: string; changes: CountChange[] }> {
   const args = [
-    ...[main, 'bench', '--json', ...flags],
+    ...['bench', '--json', ...flags],
     ...['--workload', path.join(import.meta.dirname, 'count-workload.ts')],
     ...['--counts', path.join(directory, 'counts.json'), ...(given.flags.match(/\S+/g) ?? [])],
   ];
   // Without the cache, most of a check's time goes to compiling the sources.
-  const NODE_COMPILE_CACHE = path.join(directory, 'compiled');
-  const env = { NODE_COMPILE_CACHE, ...process.env, [CHANGES_VARIABLE]: change };
+  const NODE_COMPILE_CACHE = process.env.NODE_COMPILE_CACHE ?? path.join(directory, 'compiled');
+  const env = { NODE_COMPILE_CACHE, [CHANGES_VARIABLE]: change };
   const startMs = performance.now();
-  const { stdout, stderr } = spawnSync(process.execPath, args, { env, encoding: 'utf8' });
+  const { stdout, stderr } = await runProgram(main, args, { env });
   if (stdout === '') throw new Error(`The check of "${change}" did not finish: ${stderr}`);
   const result = JSON.parse(stdout);
   const seconds = (performance.now() - startMs) / 1000;
@@ -66,8 +69,8 @@ function runGate(change: string, ...flags: string[]): { outcome: string; changes
   return result;
 }
 
-function isCheckRight(change: CountChangeName | 'unchanged'): boolean {
-  const { outcome, changes } = runGate(change);
+async function isCheckRight(change: CountChangeName | 'unchanged'): Promise<boolean> {
+  const { outcome, changes } = await runGate(change);
   if (change === 'unchanged') return outcome === 'passed' && changes.length === 0;
   const [operation, counter, verdict] = expectations[change];
   return (
@@ -78,15 +81,14 @@ function isCheckRight(change: CountChangeName | 'unchanged'): boolean {
   );
 }
 
-if (runGate('baseline', '--accept').outcome !== 'saved') process.exit(ExitStatus.Failed);
-const tallies = (['unchanged', ...(given.only ?? allChanges)] as const).map((change) => {
+if ((await runGate('baseline', '--accept')).outcome !== 'saved') process.exit(ExitStatus.Failed);
+const tallies = [];
+for (const change of ['unchanged', ...(given.only ?? allChanges)] as const) {
   const length = change === 'unchanged' ? given.unchanged : given.changed;
-  return {
-    change,
-    length,
-    rightCount: Array.from({ length }).filter(() => isCheckRight(change)).length,
-  };
-});
+  let rightCount = 0;
+  for (let index = 0; index < length; index++) if (await isCheckRight(change)) rightCount += 1;
+  tallies.push({ change, length, rightCount });
+}
 const rows = tallies.map(({ change, length, rightCount }) => [
   change,
   change in regressions ? 'failed' : 'passed',

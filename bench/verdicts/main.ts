@@ -2,7 +2,6 @@
  * `npm run bench -- verdicts`: measures how often the baseline check is right. Runs are saved and
  * reused, so that other tolerances can be evaluated without measuring again.
  */
-import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
 import { Command, Option } from 'commander';
@@ -18,6 +17,7 @@ import { ExitStatus } from '../../lib/terminal/exit.ts';
 import { integer } from '../../lib/terminal/options.ts';
 import { formatTable } from '../../lib/terminal/output.ts';
 import { readArguments } from '../harness/command.ts';
+import { runProgram } from '../harness/run-program.ts';
 import { type Change, changeDescriptions } from './changes.ts';
 
 const UNCHANGED_PER_ROUND = 4;
@@ -49,22 +49,24 @@ const regressions = changes.filter((change) => change !== 'unchanged');
 // Runs with other flags must not be mistaken for these.
 const directory = path.join(given.results, given.flags.replace(/\W+/g, '-').replace(/^-/, ''));
 
-function runOf(name: string, change: Change, baseline?: Baseline): Promise<Baseline> {
+async function runOf(name: string, change: Change, baseline?: Baseline): Promise<Baseline> {
   const file = path.join(directory, `${name}.json`);
   if (fs.existsSync(file)) return readBaseline(file);
+  const main = path.join(import.meta.dirname, '../../lib/cli/main.ts');
   const args = [
-    ...[path.join(import.meta.dirname, '../../lib/cli/main.ts'), 'bench'],
+    'bench',
     ...['--workload', path.join(import.meta.dirname, 'workload.ts'), '--save-baseline', file],
     ...`--records 1000 --seed 1 ${given.flags}`.trim().split(/\s+/),
   ];
   const env = {
-    ...process.env,
     RINGLET_VERDICTS_CHANGE: change,
     RINGLET_VERDICTS_BASELINE: JSON.stringify(
       Object.fromEntries(baseline?.metrics.map(({ name, value }) => [name, value]) ?? []),
     ),
   };
-  execFileSync(process.execPath, args, { env });
+  const { status, stderr } = await runProgram(main, args, { env });
+  process.stderr.write(stderr);
+  if (status !== 0) throw new Error(`The run ${name} exited with ${status}.`);
   return readBaseline(file);
 }
 
