@@ -2,6 +2,7 @@
 import type { ActorAddress } from '../core/base/address.ts';
 import {
   defaultLinkSettings,
+  hasEffect,
   type LinkSettings,
   type NetworkCommand,
   type RuleVerdict,
@@ -66,6 +67,8 @@ export function describeFaults(
       case 'set-default':
         return [{ type: 'default', settings: withoutDefaults(command.settings) }];
       case 'set-link': {
+        // Settings without an effect matter only as an exception to the default settings.
+        if (!hasEffect(command.settings) && commands[0]?.type !== 'set-default') return [];
         const settings = withoutDefaults(command.settings);
         const links = linksOf([command.source], [command.target]);
         return links.map((link) => ({ type: 'link', ...link, settings }));

@@ -12,6 +12,7 @@ import { RingletError } from '../errors.ts';
 import type { Message } from '../protocol/messages.ts';
 import { Link } from './link.ts';
 import {
+  hasEffect,
   type LinkSettings,
   type MessageRule,
   matchesFilter,
@@ -30,6 +31,8 @@ export class NetworkFaults {
   private readonly random: Prng;
   /** The links, keyed by source and target address. Each link is created on first use. */
   private readonly linkOf = new Map<number, Link>();
+  /** The links that differ from a new one. Settings without an effect still override later defaults. */
+  private readonly changedLinks = new Set<Link>();
   private readonly faultyLinks = new Set<Link>();
   /** The message rules by ID, in the order in which they are evaluated. */
   private readonly rules = new Map<string, MessageRule>();
@@ -116,7 +119,7 @@ export class NetworkFaults {
         this.setFault(command, { settings: null });
         return;
       case 'set-default':
-        this.defaultSettings = command.settings;
+        this.defaultSettings = hasEffect(command.settings) ? command.settings : null;
         return;
       case 'reset-default':
         this.defaultSettings = null;
@@ -157,6 +160,8 @@ export class NetworkFaults {
     const link = Object.assign(this.linkBetween(source, target), fault);
     if (link.isFaulty) this.faultyLinks.add(link);
     else this.faultyLinks.delete(link);
+    if (link.isFaulty || link.settings !== null) this.changedLinks.add(link);
+    else this.changedLinks.delete(link);
   }
 
   private partition(groups: readonly (readonly ActorAddress[])[]): void {
@@ -191,7 +196,7 @@ export class NetworkFaults {
     this.defaultSettings = null;
     this.rules.clear();
     this.groupOf.clear();
-    for (const link of this.faultyLinks) {
+    for (const link of this.changedLinks) {
       this.setFault(link, { settings: null, isBlocked: false, isHeld: false });
     }
   }
@@ -207,7 +212,7 @@ export class NetworkFaults {
       commands.push({ type: 'partition', groups: [...groups.values()] });
     }
     for (const [id, rule] of this.rules) commands.push({ type: 'rule', id, rule });
-    for (const link of this.faultyLinks) commands.push(...link.activeFaultCommands());
+    for (const link of this.changedLinks) commands.push(...link.activeFaultCommands());
     return commands;
   }
 }

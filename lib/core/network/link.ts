@@ -8,7 +8,7 @@ import type { ActorAddress } from '../base/address.ts';
 import type { Prng } from '../base/prng.ts';
 import { messageBytes } from '../protocol/frame.ts';
 import type { Message } from '../protocol/messages.ts';
-import type { LinkSettings, NetworkCommand } from './rules.ts';
+import { hasEffect, type LinkSettings, type NetworkCommand } from './rules.ts';
 
 /**
  * The reason why the network dropped a message.
@@ -89,7 +89,7 @@ export class Link {
   }
 
   get isFaulty(): boolean {
-    return this.settings !== null || this.isBlocked || this.isHeld;
+    return (this.settings !== null && hasEffect(this.settings)) || this.isBlocked || this.isHeld;
   }
 
   /** Returns the commands that recreate this link's faults on another network. */

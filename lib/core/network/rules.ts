@@ -77,6 +77,14 @@ export const defaultLinkSettings: LinkSettings = Object.freeze({
   queueBytesMax: 1024 * 1024,
 });
 
+/** Returns false if a link with these settings delivers each message at once, like one without any. */
+export function hasEffect(settings: LinkSettings): boolean {
+  const { latencyMs, jitterMs, loss, duplication, reordering, bandwidthBytesPerSecond } = settings;
+  return (
+    latencyMs + jitterMs + loss + duplication + reordering > 0 || bandwidthBytesPerSecond !== null
+  );
+}
+
 /** Selects the messages that match all three fields. A `null` field matches every message. */
 export interface EnvelopeFilter {
   /** The addresses of the sending nodes. */

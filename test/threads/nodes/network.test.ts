@@ -240,3 +240,21 @@ async function durationOf(request: Promise<unknown>): Promise<number> {
   await request;
   return performance.now() - startedMs;
 }
+
+test('link settings without an effect are no fault, unless they are an exception to the default', async (t) => {
+  const { cluster } = await openThreads(t, options);
+  const { network } = cluster;
+  const stock = cluster.map<number>('stock');
+  await stock.set('tea', 12);
+  const isCached = async () => (await cluster.trace(() => stock.get('tea'))).counts.cacheHits > 0;
+  await network.link('a', 'b').set({ latencyMs: 20 });
+  await network.link('a', 'b').set({ latencyMs: 0 });
+  await network.setDefault({ loss: 0 });
+  t.deepEqual(await network.faults(), []);
+  await askUntil(isCached, Boolean);
+  await network.setDefault({ latencyMs: 1 });
+  t.like(await network.faults(), [{ type: 'default' }, { type: 'link', settings: {} }]);
+  await network.heal();
+  await network.setDefault({ latencyMs: 1 });
+  t.is((await network.faults()).length, 1);
+});
