@@ -94,6 +94,16 @@ export { hasOtherProcesses, isHostProcess } from './shared/open-shared.ts';
 export { ProcessClient } from './shared/process-client.ts';
 export { acceptStopRequests } from './shared/stop-requests.ts';
 export { inheritOwner } from './system/file-owner.ts';
+export {
+  setVirtualHost,
+  type VirtualHost,
+  type VirtualStoreOptions,
+} from './system/virtual-host.ts';
 export type { ThreadLoadSample } from './thread/thread-load.ts';
 export { LatencyRecorder } from './transport/request-latencies.ts';
 export type { StoreSettings } from './transport/thread-messages.ts';
+
+/** Loads the modules that opening a cluster with `threads: 0` would otherwise read from the disk. */
+export function loadInlineHost(): Promise<unknown> {
+  return Promise.all([import('./host/open-host.ts'), import('./thread/node-thread.ts')]);
+}

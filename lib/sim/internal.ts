@@ -44,7 +44,9 @@ export { COORDINATOR_WORK, LoadEstimates, OwnLoad, REPLICA_WORK } from '../core/
 export { CORRUPT, type StoredRecord } from '../core/store/partition-store.ts';
 export { BULK_CHECKER, isBulkChecker, runBulkSeed } from './bulk/run-bulk-seed.ts';
 export type { Write, WriteOutcome } from './checkers/oracle.ts';
+export { SimulatedDisk } from './disk/disk.ts';
 export type { CommittedPut } from './disk/disk-file.ts';
+export { createInstantBudget } from './instant-budget.ts';
 export {
   type PlanChanges,
   parseChanges,
@@ -59,6 +61,7 @@ export { runSeedTwice } from './swarm/determinism.ts';
 export { watchSeed } from './swarm/run-seed.ts';
 export { type RunPlan, type ShrinkProgress, shrinking } from './swarm/shrink.ts';
 export { FULL_SWEEP_SEED_COUNT, requiredSometimes } from './swarm/sometimes.ts';
+export { Fingerprint } from './world/fingerprint.ts';
 export { joinObservers } from './world/observers.ts';
 export { storedKeys } from './world/stored-keys.ts';
 export { createTraceFilter, isQuiet, MessageTrace } from './world/trace.ts';

@@ -59,6 +59,8 @@ export interface HeldCluster {
    * while another directory did the same. @default none
    */
   readonly diverged?: readonly string[];
+  /** True if the directory does not exist, so that nothing is saved. */
+  readonly isMissing?: boolean;
 }
 
 export class ClusterDirectories implements DirectoryContext {
@@ -83,12 +85,15 @@ export class ClusterDirectories implements DirectoryContext {
   /** True once the format for unique indexes is durable. */
   private hasUniqueFormat: boolean;
 
-  constructor({ cluster, home, folders, diverged }: HeldCluster, { sharing = 'no' }: LockOptions) {
+  constructor(
+    { cluster, home, folders, diverged, isMissing }: HeldCluster,
+    { sharing = 'no' }: LockOptions,
+  ) {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.lost = promise;
     this.onLost = resolve;
     this.cluster = cluster;
-    this.writer = new ClusterFileWriter(home.path, cluster.revision);
+    this.writer = new ClusterFileWriter(isMissing ? null : home.path, cluster.revision);
     this.hasUniqueFormat = cluster.format >= UNIQUE_FORMAT_VERSION;
     this.lockOptions = { sharing };
     this.home = home;

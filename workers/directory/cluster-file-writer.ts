@@ -22,14 +22,15 @@ export class ClusterFileWriter {
   savedRevision: number;
   /** Resolves when all background writes so far have succeeded or failed. */
   settled: Promise<void> = Promise.resolve();
-  private readonly directory: string;
+  /** The directory, or `null` if the cluster has none and its state exists only in memory. */
+  private readonly directory: string | null;
   private readonly disk = new Disk();
   /** The content that the next background write saves, or `null` if nothing is unsaved. */
   private unsaved: ClusterFile | null = null;
   /** A background write is canceled when this number changes. */
   private generation = 0;
 
-  constructor(directory: string, savedRevision: number) {
+  constructor(directory: string | null, savedRevision: number) {
     this.directory = directory;
     this.savedRevision = savedRevision;
   }
@@ -38,7 +39,7 @@ export class ClusterFileWriter {
   write(cluster: ClusterFile): void {
     // The temporary file of a background write is about to be replaced.
     this.generation++;
-    writeCluster(this.directory, cluster);
+    if (this.directory !== null) writeCluster(this.directory, cluster);
     this.onSaved(cluster);
   }
 
@@ -53,6 +54,7 @@ export class ClusterFileWriter {
   private async saveUpTo(revision: number): Promise<void> {
     while (this.unsaved !== null && this.savedRevision < revision) {
       const { unsaved, generation, directory } = this;
+      if (directory === null) return this.onSaved(unsaved);
       const isWanted = () => generation === this.generation;
       try {
         await runInBackground(writeClusterSteps(directory, unsaved, isWanted), this.disk);
@@ -66,13 +68,13 @@ export class ClusterFileWriter {
   private onSaved(cluster: ClusterFile): void {
     this.savedRevision = cluster.revision;
     if (this.unsaved !== null && this.unsaved.revision <= cluster.revision) this.unsaved = null;
-    writeSpare(this.directory, cluster);
+    if (this.directory !== null) writeSpare(this.directory, cluster);
   }
 
   /** Makes the spare copy durable, so that a power loss cannot bring back an earlier one. */
   async syncSpare(): Promise<void> {
     try {
-      await runInBackground(syncSpareSteps(this.directory), this.disk);
+      if (this.directory !== null) await runInBackground(syncSpareSteps(this.directory), this.disk);
     } catch {
       // The cluster works without the spare, and the next open rewrites an outdated one.
     }

@@ -196,10 +196,9 @@ export function openMissingDirectory({ shape }: ShapeOptions): DataDirectory {
   // This promise never resolves, because no other process can lock a directory that does not exist.
   const lost = new Promise<void>(() => {});
   const home = { path: directory, lost, stopSharing: () => {}, close: () => {} };
-  const held = { cluster, home, folders: [], isNew: true };
+  const held = { cluster, home, folders: [], isNew: true, isMissing: true };
   return {
     ...directoryOf(held, new ClusterDirectories(held, {}), true),
-    saveMembers: async () => {},
     removeFiles: () => {},
     setAside: () => {},
   };

@@ -79,6 +79,14 @@ export class HostClients {
     return { itemCacheBytes: this.items?.cachedBytes() ?? 0, queueBytes };
   }
 
+  /** The number of times that a request of this thread has had to wait for its client's send window. */
+  get windowWaitCount(): number {
+    return [...this.endpoints.values()].reduce(
+      (sum, { client }) => sum + client.windowWaitCount,
+      0,
+    );
+  }
+
   /** The number of clients in other threads and processes. */
   get remoteCount(): number {
     return this.remotes.size;

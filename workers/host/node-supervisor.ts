@@ -28,6 +28,7 @@ import type { LostStore } from '../../lib/core/runtime/host.ts';
 import { haveAllWrites } from '../../lib/core/runtime/loss-tolerance.ts';
 import { setTimeout } from '../system/host-time.ts';
 import { ioThreadLimitOf, ioThreads } from '../system/io-threads.ts';
+import { virtualHost } from '../system/virtual-host.ts';
 import { canceledStartError } from '../transport/control.ts';
 import type {
   ClosedNode,
@@ -451,8 +452,8 @@ export class NodeSupervisor {
       // An in-memory node on a worker thread loses its store when it is killed.
       const hasStore =
         config.durability === 'memory'
-          ? node.state === 'up' || config.threads === 0
-          : existsSync(storePath);
+          ? node.state === 'up' || (config.threads === 0 && virtualHost === null)
+          : virtualHost !== null || existsSync(storePath);
       return hasStore && state?.hasAmnesia === false;
     });
     const addresses = complete.map(([other]) => other);

@@ -38,6 +38,7 @@ import { awaitOwnerExits } from '../directory/hold-cluster.ts';
 import type { ShapeOptions } from '../directory/matching-cluster.ts';
 import { hostTime } from '../system/host-time.ts';
 import { randomNumber } from '../system/random.ts';
+import { virtualHost } from '../system/virtual-host.ts';
 import { awaitLeases } from '../transport/cache/lease.ts';
 import type { RequestLatencies } from '../transport/request-latencies.ts';
 import type { ThreadStats } from '../transport/thread-messages.ts';
@@ -108,7 +109,7 @@ export async function openHost(
     started = await startHost(options, directory, experiment, workers);
     const { config, ring, host, openEvents, listeners } = started;
     const { client, latencies } = await host.openClient();
-    if (config.dataDir === null)
+    if (config.dataDir === null && virtualHost === null)
       void hostTime.sleep(REMOVAL_DELAY_MS, true).then(() => removeAbandonedDirectories());
     const environment = {
       ...environmentOf(config, ring, client),
@@ -186,6 +187,16 @@ export function environmentOf(
 async function openDirectory(options: ClusterOptions): Promise<DataDirectory> {
   const config = resolveConfig(options, machineDefaults());
   const shape = shapeOptionsOf(options);
+  if (virtualHost !== null) {
+    if (config.dataDir === null && config.threads === 0) return openMissingDirectory(shape);
+    throw new RingletError(
+      'RINGLET_OPTION_INVALID',
+      'A simulated cluster has no files or threads',
+      {
+        advice: 'Use the cluster that the benchmark passes to the workload.',
+      },
+    );
+  }
   try {
     return await openWhenFree(config, shape);
   } catch (error) {
@@ -221,6 +232,7 @@ export function shapeOptionsOf(options: ClusterOptions): ShapeOptions {
 }
 
 function machineDefaults() {
+  if (virtualHost !== null) return { coreCount: 1, randomSeed: randomNumber() };
   return {
     coreCount: availableParallelism(),
     containerBytes: process.constrainedMemory(),

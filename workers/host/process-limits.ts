@@ -3,10 +3,12 @@
  *
  * Invariant: only nodes that cannot run are rejected, so the figures here are lower bounds.
  */
+
 import type { Durability } from '../../lib/core/config/durability.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 import { countAvailableFiles } from '../system/open-files.ts';
 import { fileLimitAdvice } from '../system/system-errors.ts';
+import { virtualHost } from '../system/virtual-host.ts';
 
 const IS_WINDOWS = process.platform === 'win32';
 /** The descriptors that a store always needs. On Windows, SQLite's two files use handles instead. */
@@ -32,7 +34,7 @@ export function checkProcessLimits(
   totalCount: number = startingCount,
 ): void {
   checkContainer(totalCount);
-  if (durability === 'memory') return;
+  if (durability === 'memory' || virtualHost !== null) return;
   // Opening a store briefly needs one more descriptor, to fsync its directory.
   const neededCount = NODE_FILE_COUNT * startingCount + 1;
   const availableCount = countAvailableFiles(neededCount);

@@ -24,6 +24,7 @@ import {
 } from '../../lib/core/errors.ts';
 import { clearTimeout, performance, setTimeout } from '../system/host-time.ts';
 import { cpuTimeMs } from '../system/processes.ts';
+import { virtualHost } from '../system/virtual-host.ts';
 import { explainChangedPackage, explainMissingFile } from '../thread/assert-unbundled.ts';
 import type { ThreadApi } from '../thread/node-thread.ts';
 import { Control } from '../transport/control.ts';
@@ -124,8 +125,8 @@ export class ThreadFleet {
 
   private launch(index: number): Thread {
     const { config, createTask, onNotice, threadEntry, workers } = this.options;
-    const control = new MessageChannel();
-    const notice = new MessageChannel();
+    const control = virtualHost?.createChannel() ?? new MessageChannel();
+    const notice = virtualHost?.createChannel() ?? new MessageChannel();
     const ports = { controlPort: control.port2, noticePort: notice.port2 };
     const isOwn = config.threads === 0;
     const runner: ThreadRunner = isOwn
@@ -160,7 +161,7 @@ export class ThreadFleet {
     // After a clean stop, the response to `stop` may still be unread. The port closes automatically
     // after delivering it.
     if (error !== null || !this.isStopping) thread.control.close();
-    if (this.isStopping) this.readLastNotices(thread.noticePort);
+    if (this.isStopping && virtualHost === null) this.readLastNotices(thread.noticePort);
     thread.noticePort.close();
     const willRestart = this.options.restartsThreads() && this.mayRestart(index);
     this.pendingExits.set(index, this.restartWhenGone(thread, cause, willRestart));

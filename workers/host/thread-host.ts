@@ -61,6 +61,7 @@ import { type DirectoryLayout, disksWith } from '../directory/directory-layout.t
 import { removeAbandonedDirectories } from '../directory/held-directory.ts';
 import { hostTime, setImmediate } from '../system/host-time.ts';
 import { randomNumber } from '../system/random.ts';
+import { virtualHost } from '../system/virtual-host.ts';
 import type { ThreadApi } from '../thread/node-thread.ts';
 import type { ThreadLoadSample } from '../thread/thread-load.ts';
 import type { ClientEndpoint } from '../transport/client-endpoint.ts';
@@ -279,7 +280,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     const unannounced = addresses.filter(
       (address) => !known.some((state) => isKnownToMembers(state, address)),
     );
-    this.endWatch = watchForForgottenClose(() => this.countPorts());
+    if (virtualHost === null) this.endWatch = watchForForgottenClose(() => this.countPorts());
     void directory.directories.lost.then(() => this.abandon());
     for (const state of known) this.ring.learn(state);
     for (const notice of this.failedEarly) this.onNodeFailed(notice);
@@ -414,12 +415,15 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     return this.callAll('sampleLoad');
   }
 
-  /** Limits each node's replica operations per second (`node-meter.ts`). `null` removes the limit. */
-  async setNodeCapacity(opsPerSecond: number | null): Promise<void> {
+  /**
+   * Limits each node's replica operations per second (`node-meter.ts`). `null` removes the limit.
+   * @param isRemote True if the clients must act like those on other machines, and avoid the direct paths.
+   */
+  async setNodeCapacity(opsPerSecond: number | null, isRemote = true): Promise<void> {
     if (opsPerSecond !== null && !isNumber(opsPerSecond, 1, Number.MAX_VALUE)) {
       throw invalidOption('node capacity', opsPerSecond, 'at least 1 operation per second');
     }
-    this.clients.setMetered(opsPerSecond !== null);
+    this.clients.setMetered(opsPerSecond !== null && isRemote);
     await this.threads.setNodeCapacity(opsPerSecond);
   }
 
@@ -823,7 +827,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       this.options.directory.close();
       // Abandoned temporary directories are also removed on close, because a short-lived
       // application may exit before the cleanup that was scheduled when it opened the cluster.
-      if (this.options.config.dataDir === null) void removeAbandonedDirectories();
+      if (this.options.config.dataDir === null && virtualHost === null)
+        void removeAbandonedDirectories();
     }
   }
 }

@@ -17,6 +17,8 @@ import {
   knownDurableNumber,
   type OpenReport,
 } from '../../lib/core/store/opening.ts';
+import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
+import { virtualHost } from '../system/virtual-host.ts';
 import { type DiskSteps, runBlocking, throttleProgress } from '../wal/disk-steps.ts';
 import { EpochFilter, replay } from '../wal/wal-replay.ts';
 import { WriteAheadLog } from '../wal/write-ahead-log.ts';
@@ -66,6 +68,11 @@ export function openNodeStore(options: NodeStoreOptions): NodeStore {
  * RINGLET_STORE_FAILED, or RINGLET_OPTION_INVALID for an in-memory store whose file exists
  */
 export function* openStoreSteps(options: NodeStoreOptions): DiskSteps<NodeStore> {
+  if (virtualHost !== null) {
+    const { image, disk } = options;
+    const afterDelay = (action: () => void) => disk!.afterDelay(action);
+    return withoutFiles(virtualHost.openStore({ ...options, image: image!, afterDelay }));
+  }
   if (options.durability === 'memory') {
     if (fs.existsSync(options.path)) {
       throw new RingletError(
@@ -77,13 +84,7 @@ export function* openStoreSteps(options: NodeStoreOptions): DiskSteps<NodeStore>
     const { image } = options;
     const status = (image?.incarnation ?? null) === null ? 'created' : 'recovered';
     const store = openMemoryStore({ incarnation: options.createIncarnation(), image });
-    const openReport = { status, detail: '' } as const;
-    // biome-ignore lint/correctness/useYield: an in-memory store has no disk to wait for.
-    function* discardSteps(): DiskSteps {
-      store.discard();
-    }
-    const memoryUse = { writeBufferBytes: 0, pageCacheBytes: 0 };
-    return Object.assign(store, { openReport, memoryUse, backUp: () => null, discardSteps });
+    return withoutFiles(Object.assign(store, { openReport: { status, detail: '' } as const }));
   }
   checkSqliteVersion(sqliteVersion());
   const diagnosis = new FailureDiagnosis(options);
@@ -284,4 +285,13 @@ function openOwnFile(options: NodeStoreOptions, checkpoint: WalCheckpoint | null
   // The file is not quarantined if only a transient error has prevented its migration.
   if (hasOlderFormat(options.path)) throw new Error('the file has not been migrated');
   throw new CorruptFileError("SQLite's write-ahead log has an older format than the file");
+}
+
+function withoutFiles(store: PartitionStore & Pick<NodeStore, 'openReport'>): NodeStore {
+  // biome-ignore lint/correctness/useYield: such a store has no disk to wait for.
+  function* discardSteps(): DiskSteps {
+    store.discard();
+  }
+  const memoryUse = { writeBufferBytes: 0, pageCacheBytes: 0 };
+  return Object.assign(store, { memoryUse, backUp: () => null, discardSteps });
 }

@@ -4,10 +4,12 @@
  * `/dev/urandom` is unavailable.
  */
 import fs from 'node:fs';
+import { virtualHost } from './virtual-host.ts';
 
 const SOURCE = '/dev/urandom';
 
 export function randomBytes(count: number): Buffer {
+  if (virtualHost !== null) return virtualHost.randomBytes(count);
   return readSource(count) ?? process.getBuiltinModule('node:crypto').randomBytes(count);
 }
 

@@ -26,6 +26,7 @@ import type { NetworkCommand } from '../../lib/core/network/rules.ts';
 import { messageBytes } from '../../lib/core/protocol/frame.ts';
 import { memberStatus } from '../../lib/core/protocol/messages.ts';
 import { encodeMembershipState } from '../../lib/core/ring/membership-codec.ts';
+import { modeledDurationOf } from '../../lib/core/runtime/background-scheduler.ts';
 import type { ListedSpace, NodeRingReport, ReplicaPage } from '../../lib/core/runtime/host.ts';
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import type { TransferAction } from '../../lib/core/runtime/transfer.ts';
@@ -41,6 +42,7 @@ import {
   setImmediate,
   setTimeout,
 } from '../system/host-time.ts';
+import { virtualHost } from '../system/virtual-host.ts';
 import { exposeControl } from '../transport/control.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import {
@@ -695,6 +697,7 @@ export class NodeThread {
 }
 
 function durationOf(work: () => void): number {
+  if (virtualHost !== null) return modeledDurationOf(work);
   const startMs = performance.now();
   work();
   return performance.now() - startMs;

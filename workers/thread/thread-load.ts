@@ -2,6 +2,7 @@
  * The meters of a thread's nodes, which outlive node restarts. While the nodes have a modeled
  * capacity, this also measures how busy the real thread and its disks are.
  */
+import { performance as nodePerformance } from 'node:perf_hooks';
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import { NodeMeter } from '../../lib/core/runtime/node-meter.ts';
 import { performance } from '../system/host-time.ts';
@@ -11,6 +12,8 @@ export interface ThreadLoadSample {
   readonly threadIndex: number;
   /** The time spent in turns, plus the time for which the average node then waited for its disk. */
   readonly busyMs: number;
+  /** The time for which the thread's event loop was not idle, with or without a capacity. */
+  readonly activeMs: number;
   readonly nodes: readonly { id: string; operationCount: number; transferBytes: number }[];
 }
 
@@ -60,6 +63,11 @@ export class ThreadLoad {
       operationCount,
       transferBytes,
     }));
-    return { threadIndex, busyMs: this.busyMs, nodes };
+    return {
+      threadIndex,
+      busyMs: this.busyMs,
+      activeMs: nodePerformance.eventLoopUtilization().active,
+      nodes,
+    };
   }
 }

@@ -34,7 +34,7 @@ export class Disk {
     file.syncInBackground((error) => this.afterDelay(() => onEnd(error)));
   }
 
-  private afterDelay(action: () => void): void {
+  afterDelay(action: () => void): void {
     if (this.delayMs === 0) return action();
     const end = () => {
       clearTimeout(timer);

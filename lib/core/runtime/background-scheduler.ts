@@ -201,3 +201,12 @@ function firstOf(one: Slice | null, other: Slice): Slice {
   const order = one.dueMs - other.dueMs || one.cell.sliceEndMs[kind] - other.cell.sliceEndMs[kind];
   return order <= 0 ? one : other;
 }
+
+/** The time that a step counts against the share in virtual time, where it does not block the thread. */
+const MODELED_STEP_MS = 0.125;
+
+/** Runs a step in virtual time, and returns the duration that it is assumed to have. */
+export function modeledDurationOf(work: () => void): number {
+  work();
+  return MODELED_STEP_MS;
+}

@@ -6,6 +6,7 @@
  * thread asleep while messages are waiting, therefore also occurs here.
  */
 import type { ActorAddress } from '../../core/base/address.ts';
+import { modeledDurationOf } from '../../core/runtime/background-scheduler.ts';
 import type { NodeCell } from '../../core/runtime/node-cell.ts';
 import { type TurnEnvironment, type TurnLimits, TurnRunner } from '../../core/runtime/turn.ts';
 import type { RunQueue } from './run-queue.ts';
@@ -21,14 +22,6 @@ interface VirtualThreadOptions {
   readonly skewOf: (node: ActorAddress, wallMs: number) => number;
   /** Runs `action` at the virtual time `timeMs`. */
   readonly at: (timeMs: number, action: () => void) => void;
-}
-
-/** The time that a background step counts against the scheduler's share. It does not block the thread. */
-const STEP_MS = 0.125;
-
-function modeledDurationOf(work: () => void): number {
-  work();
-  return STEP_MS;
 }
 
 export class VirtualThread {
