@@ -103,6 +103,8 @@ export async function startEtcd(): Promise<Target> {
       etcd.kv.range({ key: Buffer.from(key) }).then(({ kvs }) => kvs[0]?.value, rethrow),
     insert: put,
     update: put,
+    delete: (key) =>
+      Promise.reject(new StoreError('NO_DELETES', `The published workloads do not delete ${key}.`)),
     async readModifyWrite(key, value) {
       const isFound = (await store.read(key)) !== undefined;
       await put(key, value);

@@ -18,7 +18,7 @@ const commonNames: ReadonlySet<string> = new Set<OptionName>([
   ...(['compare', 'against', 'workload', 'duration', 'warmup', 'at', 'timeline'] as const),
   ...(['slo', 'maxErrors', 'maxStale', 'baseline', 'saveBaseline', 'threshold'] as const),
   ...(['failOnInconclusive', 'data', 'load', 'loadOnly', 'seed', 'out', 'json'] as const),
-  ...(['counts', 'accept', 'executions'] as const),
+  ...(['counts', 'accept', 'executions', 'requests', 'speed', 'columns', 'simulated'] as const),
 ]);
 
 const aliases = new Map([

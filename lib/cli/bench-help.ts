@@ -29,8 +29,24 @@ A flag takes precedence over a property: --records replaces recordcount, and
 --duration replaces both operationcount and maxexecutiontime. The built-in
 workloads set none of these properties. Ctrl-C prints the results so far.
 
---compare, --slo, --target, --at, --node-capacity and --workload can be combined
-with each other. --against works with --compare, --slo and --target.
+--compare, --slo, --target, --at, --node-capacity, --workload and --simulated
+can be combined with each other. --against works with --compare, --slo,
+--target, --requests and the event "rate".
+
+With --target, --slo, a "rate" event or --requests, the loop is open: each
+operation starts when it is due, however many are in flight, unless --clients
+limits them. A rate is sustained unless the backlog keeps growing. If the load
+generator, --clients or the client's window is the bottleneck, a notice says so.
+
+--requests reads a CSV file with the columns time, operation, key and size, or
+with the layout of Twitter's or Meta's cache traces. The file can be compressed
+with gzip or zstd. In --columns, time, operation, key and size take a header or
+a column number; read, write, delete and ignore take operation names, joined by
+"+"; and unit takes s, ms, us or ns.
+
+--simulated runs the same client and nodes in virtual time, with modeled links,
+disks and node capacity. Its figures depend on the command and --seed (1 by
+default), but not on the machine. It measures no CPU time.
 
 --counts is a check for CI that does not depend on the speed of the machine. It
 runs each operation equally often, one at a time and with seed 1, and fails if
@@ -41,8 +57,7 @@ own code. Create the file with --accept, and commit it.
 With --slo, the benchmark runs about ten open-loop steps at different rates, and
 --duration is the length of each step. A step passes if it meets the objective,
 keeps up with its rate, and stays within --max-stale and --max-errors (0.1% by
-default). The operations in flight are limited to --clients only if that flag
-is given.
+default).
 
 --at and --timeline inject faults at times that count from the end of the
 warm-up. An event is one of these commands of "ringlet start":
@@ -52,6 +67,8 @@ warm-up. An event is one of these commands of "ringlet start":
                resume, cancel
   maintenance  repair, backup
   requests     quorum, as in "10s quorum r=1 w=1" (only for buckets)
+The event "10s rate 2000" sets the rate in ops/s, and "20s rate 5000 over 30s"
+ramps it. Before the first of them, the rate is that of --target.
 A zone or a list can replace a node, as in "5s kill zone-1" or "5s kill a,b".
 The run prints a row for each second and by default ends 10s after the last
 event. It then removes the remaining faults, measures how long the replicas take
@@ -85,6 +102,9 @@ Examples:
   ringlet bench -P workloada --api map --records 100000 --duration 1m
   ringlet bench --slo "p99.9<300ms" --out report.html
   ringlet bench --at "5s kill b" --at "15s restart b" --out report.html
+  ringlet bench --at "0s rate 20000 over 30s" --out report.html
+  ringlet bench --requests trace.csv.gz --speed 10 --against sqlite
+  ringlet bench --simulated --zones 3 --zone-latency 40ms --target 300
   ringlet bench -P workloada --against sqlite --against redis://localhost
   ringlet bench --slo "p99<50ms" --target 2000 --compare "3,1,1 3,2,2"
   ringlet bench --node-capacity 500 --compare "nodes=3 nodes=6 nodes=12"

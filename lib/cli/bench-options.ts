@@ -21,6 +21,12 @@ function percentage(max: number): (text: string) => number {
   };
 }
 
+function speedFactor(text: string): number {
+  const factor = Number(/^(\d*\.?\d+)x?$/i.exec(text)?.[1]);
+  if (factor >= 0.001 && factor <= 1e6) return factor;
+  throw new InvalidArgumentError('Expected a factor from 0.001 to 1000000, such as 10 or 0.5.');
+}
+
 /** Rejects the next option as the name of the file, as in `--counts --accept`. */
 function countsFile(text: string): string {
   if (!text.startsWith('--')) return text;
@@ -36,6 +42,7 @@ function runOption(flags: string, description: string): Option {
 const timedOptions: OptionName[] = [
   ...(['duration', 'warmup', 'clients', 'target', 'arrivals', 'nodeCapacity'] as const),
   ...(['compare', 'against', 'slo', 'at', 'timeline', 'maxErrors', 'maxStale'] as const),
+  ...(['requests', 'speed', 'columns', 'simulated'] as const),
   ...(['baseline', 'saveBaseline', 'threshold', 'failOnInconclusive', 'out', 'data'] as const),
 ];
 
@@ -53,6 +60,23 @@ export function addBenchOptions(command: Command): Command {
       '--workload <file>',
       'run your own workload, a TypeScript or JavaScript module, instead of YCSB',
     )
+    .option(
+      '--requests <file>',
+      'replay the requests in a CSV file at their recorded times, instead of YCSB (see below)',
+    )
+    .option(
+      '--speed <factor>',
+      'replay --requests this many times as fast (default: 1)',
+      speedFactor,
+    )
+    .option(
+      '--columns <list>',
+      'name the columns and operations of --requests, as in "key=lbn,read=28,write=2a"',
+    )
+    .option(
+      '--simulated',
+      'run in virtual time on modeled machines, so that every run gives the same figures (see below)',
+    )
     .addOption(
       runOption(
         '--duration <time>',
@@ -62,7 +86,7 @@ export function addBenchOptions(command: Command): Command {
     .addOption(
       runOption(
         '--warmup <time>',
-        `how long to run the workload before measuring (default: ${benchDefaults.warmupSeconds}s, or 0 for a run with an operationcount)`,
+        `how long to run the workload before measuring (default: ${benchDefaults.warmupSeconds}s; ${benchDefaults.simulatedWarmupSeconds}s with --simulated; 0 with --requests or an operationcount)`,
       ).argParser(parseSeconds),
     )
     .option(
@@ -80,7 +104,7 @@ export function addBenchOptions(command: Command): Command {
     )
     .option(
       '--clients <count>',
-      "number of concurrent operations (default: the workload's threadcount, or 64)",
+      "number of concurrent operations (default: the workload's threadcount, or 64; at a given rate, as many as fit in memory)",
       integer(1, 65_536),
     )
     .option(
@@ -139,7 +163,7 @@ export function addBenchOptions(command: Command): Command {
     .addOption(
       runOption(
         '--at <event>',
-        'run a REPL command during the run, such as "10s kill b"; repeatable',
+        'inject a fault or change the rate during the run, as in "10s kill b" or "20s rate 5000 over 30s"; repeatable',
       ).argParser(addValue),
     )
     .addOption(
@@ -182,7 +206,7 @@ export function addBenchOptions(command: Command): Command {
     )
     .option(
       '--threshold <percent>',
-      `the slowdown that --baseline tolerates, even without noise (default: ${100 * benchDefaults.threshold}%)`,
+      `the slowdown that --baseline tolerates, even without noise (default: ${100 * benchDefaults.threshold}%, or ${100 * benchDefaults.simulatedThreshold}% with --simulated)`,
       percentage(1000),
     )
     .option(

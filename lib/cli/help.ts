@@ -425,7 +425,7 @@ ${exitStatuses({ 0: 'the export is complete', 1: 'the export failed, or may be m
 export const importHelp: CommandHelp = {
   summary: 'Import JSON Lines or a DynamoDB export into a data directory',
   description:
-    'Import the JSON Lines that "ringlet export" writes, or a table that was exported from DynamoDB. The input may be gzipped, and may be one JSON array instead of lines.',
+    'Import the JSON Lines that "ringlet export" writes, or a table that was exported from DynamoDB. The input may be compressed with gzip or zstd, and may be one JSON array instead of lines.',
   details: `
 Each line replaces the stored value of its key, and other keys are not changed.
 An import is idempotent, so you can run it again after an interruption. Keys

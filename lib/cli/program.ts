@@ -540,7 +540,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
   const carts = addCommand(replay, 'carts', help.replayCartsHelp)
     .argument(
       '<file>',
-      'CSV file, optionally gzipped, with the columns of the UCI "Online Retail" data set',
+      'CSV file, optionally compressed, with the columns of the UCI "Online Retail" data set',
     )
     .addOption(
       new Option(

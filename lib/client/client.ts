@@ -284,6 +284,10 @@ export class Client {
     return this.requests.queue.bytes;
   }
 
+  get windowWaitCount(): number {
+    return this.requests.queue.windowWaitCount;
+  }
+
   /**
    * Reads a key's merged record from R nodes.
    *

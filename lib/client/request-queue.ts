@@ -28,6 +28,8 @@ export class RequestQueue {
   private readonly forNodes = new RequestList<ClientRequest>();
   /** The total size of the queued values. */
   bytes = 0;
+  /** The number of times that a request has had to wait for the send window. */
+  windowWaitCount = 0;
   /** A lower bound for the deadlines of all queued requests. */
   private dueMs = Number.POSITIVE_INFINITY;
   /** The time of the last response from any node that was not a timeout. */
@@ -58,6 +60,7 @@ export class RequestQueue {
   /** Appends a request regardless of the limits. A request that is already queued is moved. */
   add(request: ClientRequest, awaited: Awaited): void {
     this.remove(request);
+    if (awaited === 'window') this.windowWaitCount++;
     request.queuedIn = awaited === 'nodes' ? this.forNodes : this.forWindow;
     request.queuedIn.add(request);
     if (awaited === 'nodes') request.countsWaiting = true;

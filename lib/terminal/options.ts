@@ -170,16 +170,21 @@ export function clusterSettings(config: ClusterConfig) {
 export function clusterLine(
   config: ClusterConfig,
   replication: Replication | null = config.replication,
+  nodes = nodesText(config),
 ): string {
   const zones = zonesText(config);
-  const threads = config.threads === 0 ? 'the main thread' : plural(config.threads, 'thread');
   return [
-    `${plural(config.nodes.length, 'node')} on ${threads}`,
+    nodes,
     ...(zones === null ? [] : [zones]),
     ...(replication === null ? [] : [replicationText(replication)]),
     `durability ${config.durability}`,
     `seed ${config.seed}`,
   ].join(', ');
+}
+
+/** Returns text such as `5 nodes on 1 thread`. */
+export function nodesText({ nodes, threads }: ClusterConfig): string {
+  return `${plural(nodes.length, 'node')} on ${threads === 0 ? 'the main thread' : plural(threads, 'thread')}`;
 }
 
 export function replicationText({

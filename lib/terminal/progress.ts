@@ -5,6 +5,9 @@ import cliProgress from 'cli-progress';
 const SHOW_AFTER_MS = 1000;
 const INTERVAL_MS = 100;
 
+/** A simulated benchmark replaces the global timer, but its progress is drawn in real time. */
+const { setInterval } = globalThis;
+
 interface ProgressBar extends Disposable {
   /**
    * Removes the bar. A bar that is declared with `using` is also removed at the end of its block.
@@ -66,8 +69,9 @@ export function showProgress(
     gracefulExit: false,
     forceRedraw: true,
   });
-  const startMs = performance.now();
+  let startMs: number | undefined;
   const timer = setInterval(() => {
+    startMs ??= performance.now() - INTERVAL_MS;
     if (shown === bar) bar.update(done(), payload());
     else if (shown === null && performance.now() - startMs > SHOW_AFTER_MS) {
       bar.start(total ?? 0, done(), payload());

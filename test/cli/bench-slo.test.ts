@@ -64,10 +64,8 @@ function setupOf(perform: () => Promise<unknown>, clients: number | null) {
 
 test.serial('a step of an SLO search reports when --clients throttles its load', async (t) => {
   t.like(await runStep(await setupOf(setImmediate, 1), 5000), { clients: 1, throttled: true });
-  t.like(await runStep(await setupOf(setImmediate, null), 5000), {
-    clients: 10_000,
-    throttled: false,
-  });
+  const unlimited = (await runStep(await setupOf(setImmediate, null), 5000))!;
+  t.true(unlimited.clients >= 10_000 && !unlimited.throttled);
 });
 
 test.serial('an SLO search waits for the store to recover before its next step', async (t) => {

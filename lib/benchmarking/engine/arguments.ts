@@ -38,6 +38,11 @@ export interface BenchArguments extends ClusterArguments {
   readonly timeline?: string;
   /** The path of a workload module, which replaces the YCSB workload. */
   readonly workload?: string;
+  /** The path of a file of recorded requests, which replaces the YCSB workload. */
+  readonly requests?: string;
+  readonly speed?: number;
+  readonly columns?: string;
+  readonly simulated?: boolean;
   /** False if `--no-cache` is given. */
   readonly cache?: boolean;
   /** The modeled limit of each node, in operations per second. */
@@ -68,7 +73,7 @@ export interface ComparedSetting extends Partial<BenchArguments> {
 
 /** @throws {InputError} if options contradict each other */
 export function checkArguments(given: BenchArguments): void {
-  const { workload, against, out, saveBaseline } = given;
+  const { workload, requests, against, out, saveBaseline } = given;
   const hasYcsbOptions =
     given.properties.length + given.property.length > 0 || given.api === 'map' || given.versioned;
   const rules: [isViolated: boolean | undefined, message: string][] = [
@@ -85,8 +90,26 @@ export function checkArguments(given: BenchArguments): void {
       '--compare needs at least two settings, such as "3,1,1 3,2,2". To benchmark a single setting, use its flag, such as --replication. To compare it with the defaults, add the setting "default".',
     ],
     [
-      against && (given.at ?? given.timeline) !== undefined,
-      'A timeline cannot be used with --against, because the benchmark cannot inject faults into other stores. Remove one of them.',
+      given.simulated && against !== undefined,
+      '--simulated cannot be used with --against, because other stores run only in real time. Remove one of them.',
+    ],
+    [
+      given.simulated && ((given.data ?? given.threads) !== undefined || given.loadOnly),
+      '--simulated cannot be used with --data, --load-only or --threads, because a simulated cluster has neither files nor threads. Remove those options.',
+    ],
+    [
+      requests === undefined && (given.speed ?? given.columns) !== undefined,
+      '--speed and --columns need --requests. Add a file of recorded requests.',
+    ],
+    [
+      requests !== undefined &&
+        (given.properties.length + given.property.length > 0 ||
+          (workload ?? given.records) !== undefined),
+      '--requests cannot be used with -P, -p, --records or --workload, because the file is the workload. Remove those options.',
+    ],
+    [
+      requests !== undefined && (given.target ?? given.arrivals) !== undefined,
+      '--requests cannot be used with --target or --arrivals, because requests start at their recorded times. Use --speed to change the rate.',
     ],
     [
       against && given.nodeCapacity !== undefined,

@@ -14,12 +14,14 @@ import { checkBaselineTarget, readBaseline } from './baseline/file.ts';
 import { inheritOptions } from './baseline/inherited-options.ts';
 import { allSettingsOf, checkSameSettings } from './baseline/settings.ts';
 import { runComparison } from './comparison/comparison-run.ts';
-import { type BenchPlan, createPlan } from './plan.ts';
+import { benchDefaults } from './defaults.ts';
+import { type BenchPlan, commandsOf, createPlan } from './plan.ts';
 import { checkReportFile } from './report/file.ts';
 import { publish } from './report/publish.ts';
 import { announce } from './report/summary.ts';
 import type { Results } from './results.ts';
 import { createSessions, type Session } from './run/session.ts';
+import { simulation } from './simulation/current.ts';
 import { runOnce } from './single-run.ts';
 import { runSlo } from './slo/run-slo.ts';
 import { withTargets } from './targets/with-targets.ts';
@@ -27,22 +29,29 @@ import { runTimelines } from './timeline/timeline-run.ts';
 import { checkTimeline } from './timeline/validation.ts';
 import { checkLoadedRecords } from './validity.ts';
 
-export async function runBenchmark(
-  options: BenchArguments,
-  terminal: Terminal,
-): Promise<ExitStatus> {
+export async function runBenchmark(given: BenchArguments, terminal: Terminal): Promise<ExitStatus> {
+  if (!given.simulated) return run(given, terminal);
+  const { seed = benchDefaults.simulatedSeed } = given;
+  const { Simulation } = await import('./simulation/simulation.ts');
+  return new Simulation(seed).run(terminal.signal, (signal) =>
+    run({ ...given, seed }, { ...terminal, signal }),
+  );
+}
+
+async function run(options: BenchArguments, terminal: Terminal): Promise<ExitStatus> {
   const { output, signal } = terminal;
   const baseline = options.baseline === undefined ? null : await readBaseline(options.baseline);
   const given = baseline === null ? options : inheritOptions(options, baseline);
   const plan = await createPlan(given, output, signal);
   if (given.out !== undefined) checkReportFile(given.out);
   if (given.saveBaseline !== undefined) checkBaselineTarget(given.saveBaseline);
+  await simulation?.begin();
   return withTargets(plan, given, terminal, async (targets) => {
     const { config } = targets[0]!.ringlet!;
     const settings = allSettingsOf(plan, given, targets);
     const environment = environmentOf(targets);
     if (baseline !== null) checkSameSettings(baseline, settings);
-    if (plan.events !== null)
+    if (commandsOf(plan).length > 0)
       for (const target of targets) await checkTimeline(target.plan!, target.ringlet!);
     announce(plan, config, targets, output);
     const sessions = createSessions(plan, targets, config.seed, signal);

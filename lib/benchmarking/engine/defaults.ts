@@ -5,9 +5,13 @@ import { durationSeconds } from '../../terminal/duration.ts';
 export const benchDefaults = {
   durationSeconds: 10,
   warmupSeconds: 5,
+  /** In virtual time, only the queues and the caches need to warm up. */
+  simulatedWarmupSeconds: 1,
+  simulatedSeed: 1,
   records: 10_000,
   /** The slowdown that a baseline check tolerates, as a fraction. */
   threshold: 0.3,
+  simulatedThreshold: 0.1,
   /** How often each operation runs with `--counts`. */
   executions: 100,
 } as const;

@@ -3,13 +3,17 @@ import { basename, isAbsolute } from 'node:path';
 import { MAJORITY, quorumSize } from '../../core/base/quorum-size.ts';
 import type { Replication } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
-import type { Output } from '../../terminal/output.ts';
+import { type Output, round } from '../../terminal/output.ts';
 import { type BenchArguments, type ComparedSetting, checkArguments } from './arguments.ts';
 import { sideArguments, varies } from './comparison/compared-settings.ts';
 import { benchDefaults } from './defaults.ts';
 import { loadWorkloadModule, type WorkloadModule } from './module/load.ts';
+import { curveOf, type Requests, workloadOf } from './requests/replay.ts';
+import { openRequestFile } from './requests/request-file.ts';
 import type { Arrivals } from './run/arrivals.ts';
-import { runLengthOf } from './run-length.ts';
+import type { LoadCurve } from './run/load-curve.ts';
+import { replayLengthOf, runLengthOf } from './run-length.ts';
+import { simulationModel } from './simulation/model.ts';
 import { type Objective, resolveObjectives } from './slo/objective.ts';
 import { parseTargets, type TargetAddress } from './targets/addresses.ts';
 import { ALL_ZONES, NO_LOCATION } from './targets/zone-clients.ts';
@@ -19,6 +23,7 @@ import {
   readTimeline,
   type TimelineEvent,
 } from './timeline/events.ts';
+import { loadOf } from './timeline/rate-events.ts';
 import { type GivenProperties, readProperties } from './workload/property-files.ts';
 import {
   remarksOf,
@@ -35,6 +40,8 @@ export interface BenchPlan {
   readonly workload: WorkloadSettings;
   /** The user's own workload, or `null` for a YCSB workload. */
   readonly module: WorkloadModule | null;
+  /** The recorded requests that replace the YCSB workload, which then only summarizes them. */
+  readonly requests: Requests | null;
   /** The properties that the user has set and that no flag replaces. */
   readonly properties: readonly (readonly [name: string, value: string])[];
   /** The command-line options that reproduce the workload without its property files. */
@@ -52,6 +59,7 @@ export interface BenchPlan {
   readonly others: readonly TargetAddress[];
   readonly hasCache: boolean;
   readonly nodeCapacity: number | null;
+  readonly isSimulated: boolean;
 
   /** The duration of the unmeasured run that precedes the measured run, or 0 for none. */
   readonly warmupSeconds: number;
@@ -60,11 +68,15 @@ export interface BenchPlan {
   readonly clients: number;
   /** If it is set, this replaces `clients`, so that the load grows with the cluster. */
   readonly clientsPerNode: number | null;
-  /** True if `--clients` is given. Only then does `clients` limit the steps of an SLO. */
+  /** True if `--clients` is given. Only then does `clients` limit an open loop. */
   readonly hasClientsFlag: boolean;
+  /** The rate of an open loop. With a curve, it is the rate of the warm-up, or the mean of a replay. */
   readonly targetPerSecond: number | null;
+  /** The rate over time, if `rate` events or recorded requests make it vary. */
+  readonly curve: LoadCurve | null;
   /** The spacing of operations in an open loop. A closed loop ignores it. */
   readonly arrivals: Arrivals;
+  /** The timeline, or `null` without one. That of a replay may be empty. */
   readonly events: readonly TimelineEvent[] | null;
   /** How often each operation runs with `--counts`, or `null` in a timed run. */
   readonly executions: number | null;
@@ -92,7 +104,12 @@ export async function createPlan(
 ): Promise<BenchPlan> {
   const all = (given.compare ?? [{}]).map((setting) => sideArguments(given, setting));
   for (const own of all) checkArguments(own);
-  const events = await readTimeline(given);
+  const requests = await readRequests(given, output, signal);
+  // A replay is followed second by second, unless it is only a comparison.
+  const isComparison = all.length > 1 || given.against !== undefined;
+  const isFollowed =
+    requests !== null && !given.loadOnly && (!isComparison || given.slo !== undefined);
+  const events = (await readTimeline(given)) ?? (isFollowed ? [] : null);
   const module =
     given.workload === undefined ? null : await loadWorkloadModule(given.workload, signal);
   const read = async (own: BenchArguments): Promise<GivenProperties> => {
@@ -106,32 +123,60 @@ export async function createPlan(
   const sides: BenchPlan[] = [];
   const plans: BenchPlan[] = [];
   for (const own of all)
-    plans.push(planSide(own, shared ?? (await read(own)), { events, module, sides }));
+    plans.push(planSide(own, shared ?? (await read(own)), { events, module, requests, sides }));
   sides.push(...plans);
   return sides[0]!;
+}
+
+async function readRequests(
+  given: BenchArguments,
+  output: Output,
+  signal: AbortSignal,
+): Promise<Requests | null> {
+  const { requests, columns, speed = 1 } = given;
+  if (requests === undefined) return null;
+  const file = await openRequestFile(requests, columns, signal);
+  for (const remark of file.remarks) output.remark(`${file.name}: ${remark}`);
+  const options = [
+    ...['--requests', isAbsolute(requests) ? file.name : requests],
+    ...(columns === undefined ? [] : ['--columns', columns]),
+    ...(speed === 1 ? [] : ['--speed', `${speed}`]),
+  ];
+  return { file, speed, options };
 }
 
 function planSide(
   given: BenchArguments,
   properties: GivenProperties,
-  { events, module, sides }: Pick<BenchPlan, 'events' | 'module' | 'sides'>,
+  { events, module, requests, sides }: Pick<BenchPlan, 'events' | 'module' | 'requests' | 'sides'>,
 ): BenchPlan {
   const { nodeCapacity = null, slo: objectives = null } = given;
-  const timedSeconds = events
+  const timedSeconds = events?.length
     ? defaultDurationOf(events)
     : objectives && benchDefaults.durationSeconds;
-  const ycsb = planWorkload(given, properties, timedSeconds);
+  const ycsb = requests
+    ? planReplay(given, requests)
+    : planWorkload(given, properties, timedSeconds);
   const { workload } = ycsb;
-  if (events !== null) checkTimes(events, workload.secondsMax!);
-  checkWorkload(given, workload);
+  if (events !== null) checkEvents(given, events, workload.secondsMax!);
+  // Only the flag turns an SLO search into the check of one rate.
+  const target = given.target ?? (objectives === null ? workload.targetPerSecond : null);
+  const load = requests
+    ? replayLoadOf(requests, ycsb)
+    : (loadOf(events ?? [], target) ?? { curve: null, targetPerSecond: target });
+  checkWorkload(given, { ...workload, targetPerSecond: load.targetPerSecond });
   // All sides get the same default arrivals, even if only some of them have a capacity.
   const isModeled =
     nodeCapacity !== null || varies({ compared: given.compare ?? [] }, 'nodeCapacity');
   const clients = given.clients ?? workload.clients;
   return {
     ...ycsb,
-    name: module?.name ?? (given.properties.map((file) => basename(file)).join('+') || 'defaults'),
+    name:
+      (module ?? requests?.file)?.name ??
+      (given.properties.map((file) => basename(file)).join('+') || 'defaults'),
+    ...load,
     module,
+    requests,
     api: given.api ?? 'bucket',
     isVersioned: given.versioned ?? false,
     isLoadOnly: given.loadOnly ?? workload.isLoadOnly,
@@ -142,14 +187,13 @@ function planSide(
     // Clients on other machines could not read the nodes' memory, so a capacity turns the cache off.
     hasCache: given.cache !== false && nodeCapacity === null,
     nodeCapacity,
+    isSimulated: given.simulated ?? false,
     clients: clients ?? CLIENTS_DEFAULT,
     clientsPerNode:
       clients === null && nodeCapacity !== null
         ? Math.min(CLIENTS_PER_NODE_MAX, Math.ceil(nodeCapacity / CAPACITY_PER_CLIENT))
         : null,
     hasClientsFlag: given.clients !== undefined,
-    // Only the flag turns an SLO search into the check of one rate.
-    targetPerSecond: given.target ?? (objectives === null ? workload.targetPerSecond : null),
     arrivals: given.arrivals ?? (objectives || isModeled ? 'poisson' : 'uniform'),
     events,
     executions: given.counts === undefined ? null : (given.executions ?? benchDefaults.executions),
@@ -164,12 +208,73 @@ function planSide(
   };
 }
 
+type WorkloadPlan = Pick<
+  BenchPlan,
+  'source' | 'workload' | 'warmupSeconds' | 'properties' | 'workloadOptions'
+>;
+
+function planReplay(given: BenchArguments, requests: Requests): WorkloadPlan {
+  const { warmupSeconds, ...length } = replayLengthOf(
+    given,
+    requests.file.lengthMs / requests.speed / 1000,
+  );
+  return {
+    source: null,
+    workload: { ...workloadOf(requests, resolveWorkload(new Map())), ...length },
+    warmupSeconds,
+    properties: [],
+    workloadOptions: [
+      ...requests.options,
+      ...(warmupSeconds > 0 ? ['--warmup', `${warmupSeconds}s`] : []),
+      ...(given.duration === undefined ? [] : ['--duration', `${given.duration}s`]),
+      ...(given.api === 'map' ? ['--api', 'map'] : []),
+    ],
+  };
+}
+
+function replayLoadOf(
+  requests: Requests,
+  { workload, warmupSeconds }: WorkloadPlan,
+): Pick<BenchPlan, 'curve' | 'targetPerSecond'> {
+  const curve = curveOf(requests, warmupSeconds);
+  return { curve, targetPerSecond: round(curve.meanRateOf(0, workload.secondsMax!), 3) };
+}
+
+/** @throws {InputError} if an event comes too late, or contradicts the other options */
+function checkEvents(
+  given: BenchArguments,
+  events: readonly TimelineEvent[],
+  seconds: number,
+): void {
+  const isReplay = given.requests !== undefined;
+  checkTimes(
+    events,
+    seconds,
+    isReplay && given.duration === undefined ? 'lower --speed' : undefined,
+  );
+  for (const { origin, rate, name } of events) {
+    if (rate !== undefined && isReplay)
+      throw new InputError(
+        `${origin}: Recorded requests have their own rate. Remove the event, and use --speed.`,
+      );
+    if (rate === undefined && given.against !== undefined) {
+      throw new InputError(
+        `${origin}: A timeline cannot be used with --against unless it only sets rates, because the benchmark cannot inject faults into other stores. Remove one of them.`,
+      );
+    }
+    if (name === 'backup' && given.simulated)
+      throw new InputError(
+        `${origin}: A simulated cluster has no files to back up. Remove the event or --simulated.`,
+      );
+  }
+}
+
 /** @param timedSeconds The default duration of a run that ignores `operationcount`, or `null`. */
 function planWorkload(
   given: BenchArguments,
   { all, chosen, hasFiles, source }: GivenProperties,
   timedSeconds: number | null,
-): Pick<BenchPlan, 'source' | 'workload' | 'warmupSeconds' | 'properties' | 'workloadOptions'> {
+): WorkloadPlan {
   const records = given.records ?? (chosen.has('recordcount') ? null : benchDefaults.records);
   const recordProperty = records === null ? [] : [['recordcount', String(records)] as const];
   const resolved = resolveWorkload(new Map([...all, ...recordProperty]));
@@ -223,7 +328,7 @@ function checkWorkload(
       'dotransactions=false only loads the records, but the other options need a measured run. Add -p dotransactions=true.',
     );
   }
-  if (given.arrivals !== undefined && !(slo ?? given.target ?? targetPerSecond)) {
+  if (given.arrivals !== undefined && !(slo ?? targetPerSecond)) {
     throw new InputError(
       '--arrivals needs --target or --slo, because a closed loop starts each operation when the previous one ends. Add a rate, such as --target 1000.',
     );
@@ -235,14 +340,29 @@ function checkWorkload(
   }
 }
 
-/** Returns the arrivals of the plan's open loop, or `null` if it measures a closed loop. */
-export function arrivalsOf({ arrivals, objectives, targetPerSecond }: BenchPlan): Arrivals | null {
-  return objectives === null && targetPerSecond === null ? null : arrivals;
+/** Returns the arrivals of the plan's open loop, or `null` for a closed loop and for a replay. */
+export function arrivalsOf({
+  arrivals,
+  objectives,
+  targetPerSecond,
+  requests,
+}: BenchPlan): Arrivals | null {
+  return (objectives ?? targetPerSecond) === null || requests !== null ? null : arrivals;
 }
 
 /** Returns true if the nodes of any side have a modeled capacity. */
 export function hasCapacity(plan: BenchPlan): boolean {
   return plan.nodeCapacity !== null || varies(plan, 'nodeCapacity');
+}
+
+/** Returns the capacity of the plan's nodes. Simulated ones always have one, or a closed loop would have no limit. */
+export function capacityOf({ nodeCapacity, isSimulated }: BenchPlan): number | null {
+  return nodeCapacity ?? (isSimulated ? simulationModel.nodeCapacity : null);
+}
+
+/** Returns the events that are REPL commands, which are all but those that set the rate. */
+export function commandsOf({ events }: Pick<BenchPlan, 'events'>): TimelineEvent[] {
+  return (events ?? []).filter(({ rate }) => rate === undefined);
 }
 
 /** Returns the quorums that the plan's operations use. A map uses majorities, regardless of R and W. */

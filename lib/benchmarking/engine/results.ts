@@ -20,7 +20,7 @@ import { sideOf } from './targets/target.ts';
 /** The measured run that stands for one side. */
 export interface SideRun
   extends Observations,
-    Pick<PhaseReport, 'operations' | 'errors' | 'opsPerSecond'> {
+    Pick<PhaseReport, 'operations' | 'errors' | 'opsPerSecond' | 'notStarted'> {
   readonly label: string;
 }
 

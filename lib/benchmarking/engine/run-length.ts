@@ -5,6 +5,7 @@
  * workload property.
  */
 import { InputError } from '../../terminal/exit.ts';
+import { round } from '../../terminal/output.ts';
 import { benchDefaults } from './defaults.ts';
 import type { WorkloadSettings } from './workload/settings.ts';
 
@@ -12,6 +13,7 @@ interface LengthArguments {
   readonly duration?: number;
   readonly warmup?: number;
   readonly loadOnly?: boolean;
+  readonly simulated?: boolean;
 }
 
 export interface RunLength {
@@ -47,6 +49,27 @@ export function runLengthOf(
   return {
     operationCount: Number.POSITIVE_INFINITY,
     secondsMax: given.duration ?? secondsMax ?? timedSeconds ?? benchDefaults.durationSeconds,
-    warmupSeconds: given.warmup ?? benchDefaults.warmupSeconds,
+    warmupSeconds:
+      given.warmup ?? benchDefaults[given.simulated ? 'simulatedWarmupSeconds' : 'warmupSeconds'],
   };
+}
+
+/**
+ * Returns the length of a replay, which ends with its recording. A warm-up uses up the beginning.
+ * @throws {InputError} if nothing would be left to measure
+ */
+export function replayLengthOf(
+  { duration, warmup = 0 }: LengthArguments,
+  seconds: number,
+): RunLength {
+  if (warmup >= seconds) {
+    throw new InputError(
+      `The replay takes only ${round(seconds, 3)} s, so the warm-up would use all of its requests. Shorten or remove --warmup.`,
+    );
+  }
+  const secondsMax = Math.min(
+    duration ?? Number.POSITIVE_INFINITY,
+    Math.ceil(1000 * (seconds - warmup)) / 1000,
+  );
+  return { operationCount: Number.POSITIVE_INFINITY, secondsMax, warmupSeconds: warmup };
 }

@@ -25,7 +25,7 @@ export async function runOnce(session: Session, output: Output): Promise<Results
       drawFigures([session], figures, { tables: [totalsOf(plan, run!)], cpuTime: cpu ?? '' }),
     runs: run === null ? [] : [{ ...run, label: target.label }],
     metrics: measurement === null ? [] : metricsOf('', measurement),
-    notices: noticesOf(run, plan.warmupSeconds, signal.aborted),
+    notices: noticesOf(plan, run, signal.aborted),
     problems: [],
     hasPassed: true,
   };

@@ -6,6 +6,7 @@
 import { quote } from '../../core/errors.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { formatCount, plural } from '../../terminal/output.ts';
+import { commandsOf } from './plan.ts';
 import { operationLabel } from './report/descriptions.ts';
 import type { Notice } from './report/notices.ts';
 import { failureOf, type Session } from './run/session.ts';
@@ -29,14 +30,15 @@ export function invalidityOf(session: Session): string | null {
 }
 
 function problemOf({ plan, measured }: Session): string | null {
-  const { operations, errors, errorsByCode, byOperation, notFound } = measured.report();
+  const { operations, errors, errorsByCode, byOperation } = measured.report();
+  const notFound = measured.notFound - measured.deleted;
   const codes = Object.keys(errorsByCode).join(', ');
   if (operations > 0 && errors === operations) return `every operation failed (${codes}).`;
   const broken = Object.entries(byOperation).find(
     ([, one]) => one.operations >= ATTEMPTS_MIN && one.errors === one.operations,
   );
   // In a timeline, an outage of all writes or all reads can be the subject of the measurement.
-  if (broken !== undefined && plan.events === null) {
+  if (broken !== undefined && commandsOf(plan).length === 0) {
     return `the operation ${quote(operationLabel(plan, broken[0]))} failed every time (${codes}).`;
   }
   if (notFound <= NOT_FOUND_SHARE.invalid * measured.reads) return null;
@@ -52,9 +54,16 @@ export function validityNoticesOf(session: Session): Notice[] {
       message: `${target.label}: the operation ${quote(name)} never waited for a request, so its figures do not measure the cluster. Return or await each promise, and iterate over each scan.`,
     }),
   );
+  // A YCSB workload can delete so many of its records that it no longer measures much.
+  const isDepleted =
+    plan.requests === null && measured.notFound > NOT_FOUND_SHARE.invalid * measured.reads;
   const [missing, reads, shareMax] =
     plan.module === null
-      ? [measured.notFound, measured.reads, NOT_FOUND_SHARE.notice]
+      ? [
+          measured.notFound - (isDepleted ? 0 : measured.deleted),
+          measured.reads,
+          NOT_FOUND_SHARE.notice,
+        ]
       : [measured.absentKeyReads, measured.report().cache?.reads ?? 0, NOT_FOUND_SHARE.invalid];
   if (missing > shareMax * reads && invalidityOf(session) === null) {
     const message = `${target.label}: ${describeMisses(missing, reads)}, so the results do not represent reads of stored data.`;
@@ -74,7 +83,12 @@ function describeMisses(missing: number, reads: number): string {
  */
 export async function checkLoadedRecords({ plan, target }: Session): Promise<void> {
   const { workload } = plan;
-  if (!target.isLoaded || plan.module !== null || workload.proportions.INSERT === 1) return;
+  if (
+    !target.isLoaded ||
+    (plan.module ?? plan.requests) !== null ||
+    workload.proportions.INSERT === 1
+  )
+    return;
   const { insertStart, insertCount } = workload;
   const count = Math.min(SAMPLED_RECORDS_MAX, insertCount);
   let missing = 0;

@@ -34,7 +34,7 @@ interface Loop<Operation> extends Work<Operation> {
   /** The operations per second of an open loop. @default null, which selects a closed loop */
   readonly targetPerSecond?: number | null;
   /** Returns the time of each operation from the start of an open loop. @default even spacing */
-  dueMs?(index: number): number;
+  dueMs?(index: number): number | Promise<number>;
   /**
    * The delay after a failed operation in a closed loop, which keeps immediate errors from causing
    * a busy loop. @default 0
@@ -135,7 +135,8 @@ export async function runOperations<Operation>(loop: Loop<Operation>): Promise<v
     for (let index = 0; ; index++) {
       // Each start time is computed from the index, because summing intervals would accumulate
       // rounding errors.
-      const intendedMs = startMs + (loop.dueMs?.(index) ?? (index * 1000) / targetPerSecond);
+      const due = loop.dueMs?.(index) ?? (index * 1000) / targetPerSecond;
+      const intendedMs = startMs + (typeof due === 'number' ? due : await due);
       await clock.sleep(intendedMs - clock.nowMs);
       if (!(await runner.start(take, intendedMs))) break;
       const pause = loop.pause?.() ?? null;

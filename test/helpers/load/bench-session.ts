@@ -16,6 +16,7 @@ export function storeOf(wait: () => Promise<unknown> = async () => {}): BenchSto
     read: () => wait().then(() => new Uint8Array()),
     insert: wait,
     update: wait,
+    delete: wait,
     readModifyWrite: () => wait().then(() => true),
     scan: () => wait().then(() => 1),
   };

@@ -67,7 +67,7 @@ test('the archived baseline of the current format is read with all its metrics',
   t.is(stored.format, RESULT_FORMAT);
   t.deepEqual(metrics, [...stored.metrics, ...stored.workMetrics]);
   // Earlier releases cannot read a new metric, so it requires a new format and a new archive.
-  t.deepEqual([RESULT_FORMAT, Object.keys(metricLabels).length], [4, 24]);
+  t.deepEqual([RESULT_FORMAT, Object.keys(metricLabels).length], [5, 24]);
 });
 
 test('a baseline of format 3 is compared without the counters that it lacks', async (t) => {
@@ -83,7 +83,7 @@ test('an unusable baseline is rejected with the reason', async (t) => {
     [text.slice(0, 200), /truncated/],
     ['{"format":1,"settings":{}}', /not a result/],
     [JSON.stringify({ settings: sample.settings }), /earlier release/],
-    [changed({ format: 5, settings: 0 }), /format 5.*newer release/],
+    [changed({ format: 6, settings: 0 }), /format 6.*newer release/],
     [changed({ failure: 'The load failed.' }), /results are invalid/],
     [changed({ interrupted: true }), /interrupted/],
     [changed({ metrics: undefined }), /no measurements/],
@@ -154,4 +154,10 @@ test('a randomly corrupted baseline gives an input error or a readable compariso
       t.true(error instanceof InputError, `seed ${seed}, round ${round}: ${error}`);
     }
   }
+});
+
+test('a baseline of format 4 is read with all its metrics', async (t) => {
+  const stored = JSON.parse(archived(4));
+  const { metrics } = await readBaseline(fileWith(t, archived(4)));
+  t.deepEqual(metrics, [...stored.metrics, ...stored.workMetrics]);
 });

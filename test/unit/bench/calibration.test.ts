@@ -70,8 +70,8 @@ test.serial('a comparison of rates lets the backlog of an overloaded side grow',
   const given = { ...READS, compare: [{ target: 200 }, { target: 50 }], warmup: 1, duration: 10 };
   await inVirtualTime(async () => {
     const [side] = await compareSessions([await sessionOf(given, storeOf(queueOf(SERVICE_MS)))]);
-    // At twice the capacity, the operation that completes after 10 s was due after 5 s.
-    isNear(t, side!.report().p99, 5000, 0.15);
+    // At twice the capacity, the operation that is due after 10 s completes after 20 s.
+    isNear(t, side!.report().p99, 10_000, 0.02);
   });
 });
 
@@ -115,7 +115,7 @@ for (const arrivals of ['poisson', 'uniform'] as const) {
     const store = storeOf(queueOf(SERVICE_MS));
     const run = await measure({ target: 200, duration: 5, arrivals }, store);
     isNear(t, run.opsPerSecond, 100, 0.02);
-    t.true(run.notStarted > 0);
+    t.like(run, { operations: 1000, notStarted: 0, fellBehind: { offeredPerSecond: 200 } });
   });
 
   test.serial(

@@ -1,7 +1,7 @@
 /** The percentiles and the throughput of benchmark rounds, and the retries of the load phase. */
 import test from 'ava';
 import { figuresOf } from '../../../lib/benchmarking/engine/comparison/figures.ts';
-import { closedLoopLoad, openLoopLoad } from '../../../lib/benchmarking/engine/run/full-load.ts';
+import { ClosedLoop } from '../../../lib/benchmarking/engine/run/closed-loop.ts';
 import { Measurement } from '../../../lib/benchmarking/engine/run/measurement.ts';
 import { StoreError } from '../../../lib/benchmarking/engine/targets/store.ts';
 import { sessionOf, storeOf } from '../../helpers/load/bench-session.ts';
@@ -35,28 +35,13 @@ test('a side whose operations all fail has no latency, and is not reported as fa
   t.like(figuresOf(plan, sides), [{ p50: { median: 2 } }, { p50: null, difference: null }]);
 });
 
-test('a constant latency does not lower the throughput of an open loop, but a backlog does', (t) => {
-  const secondsWith = (latencyMsOf: (index: number) => number) => {
-    const load = openLoopLoad(100, 100);
-    for (let index = 0; index < 100; index++) load.onFinished!(index, latencyMsOf(index));
-    return load.secondsFor(100);
-  };
-  t.is(
-    secondsWith(() => 200),
-    1,
-  );
-  t.is(
-    secondsWith((index) => 200 + 10 * index),
-    2,
-    'the target serves half of the offered rate',
-  );
-});
-
 test('a short closed loop reports exactly the rate of a saturated queue', (t) => {
-  const load = closedLoopLoad(4);
-  for (let client = 0; client < 4; client++) load.onReady!(client, 0);
-  for (let index = 0; index < 10; index++) load.onReady!(index % 4, 100 * (index + 1));
-  t.is(load.secondsFor(10), 1);
+  const loop = new ClosedLoop(4, 10, Number.POSITIVE_INFINITY);
+  for (let client = 0; client < 4; client++) loop.mayStart(client, 0, client);
+  for (let index = 0; index < 10; index++) loop.mayStart(index % 4, 100 * (index + 1), 4 + index);
+  const total = Object.assign(new Measurement(), { seconds: 1.5 });
+  loop.finish(total, 10, null);
+  t.is(total.seconds - total.drainSeconds, 1);
 });
 
 test('a throttled request is retried in the load phase, and is an error in the measured run', async (t) => {
@@ -71,12 +56,4 @@ test('a throttled request is retried in the load phase, and is an error in the m
   await session.prepare();
   t.like(session.load, { operations: 2, errors: 0 });
   t.like((await session.measure()).report(), { operations: 2, errors: 1 });
-});
-
-test('an open loop does not mistake a mix of fast and slow operations for a growing backlog', (t) => {
-  const load = openLoopLoad(200, 40);
-  // A quarter of the first half goes to a distant zone, and half of the second.
-  for (let index = 0; index < 40; index++)
-    load.onFinished!(index, index % (index < 20 ? 4 : 2) === 0 ? 200 : 10);
-  t.is(load.secondsFor(40), 0.2);
 });

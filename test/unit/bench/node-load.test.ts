@@ -13,7 +13,7 @@ function sample(timeMs: number, busyMs: number, counts: Record<string, number>):
     timeMs,
     eventLoop,
     members: Object.keys(counts),
-    threads: [{ threadIndex: 0, busyMs, nodes }],
+    threads: [{ threadIndex: 0, busyMs, activeMs: 0, nodes }],
   };
 }
 

@@ -1,6 +1,6 @@
 /** Tests that the load generator can overload a target. */
 import test from 'ava';
-import { createEventLoopPause } from '../../../lib/benchmarking/engine/run/pacing.ts';
+import { pacingOf } from '../../../lib/benchmarking/engine/run/pacing.ts';
 import { runPhase } from '../../../lib/benchmarking/engine/run/phase.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 
@@ -8,7 +8,7 @@ test.serial('an open loop gets a limited time to catch up after a long pause', a
   let nowMs = 0;
   performance.now = () => nowMs;
   t.teardown(() => void Reflect.deleteProperty(performance, 'now'));
-  const pause = createEventLoopPause(true);
+  const { pause } = pacingOf(true);
   nowMs += 10;
   const paused = pause();
   nowMs += 1000;

@@ -147,14 +147,15 @@ test.serial('bench: the cluster stays open for the partial results after Ctrl-C'
   t.is(result, 'partial');
 });
 
-test.serial('bench: notices mark runs that are too short, behind schedule or interrupted', (t) => {
-  const run = { seconds: 10, operations: 5000, notStarted: 0 };
-  const codesOf = (...args: Parameters<typeof noticesOf>) =>
-    noticesOf(...args).map(({ code }) => code);
+test.serial('bench: notices mark runs that are too short or interrupted', (t) => {
+  const run = { seconds: 10, operations: 5000 };
+  const codesOf = (own: typeof run, warmupSeconds: number, isInterrupted: boolean) =>
+    noticesOf({ warmupSeconds, isSimulated: false, requests: null }, own, isInterrupted).map(
+      ({ code }) => code,
+    );
   t.deepEqual(codesOf(run, 5, false), []);
   t.deepEqual(codesOf({ ...run, seconds: 60 }, 0, false), []);
   t.deepEqual(codesOf(run, 0, false), ['too-short']);
   t.deepEqual(codesOf({ ...run, operations: 999 }, 5, false), ['too-short']);
   t.deepEqual(codesOf({ ...run, seconds: 2 }, 5, true), ['interrupted', 'too-short']);
-  t.deepEqual(codesOf({ ...run, notStarted: 1 }, 5, false), ['behind-schedule']);
 });

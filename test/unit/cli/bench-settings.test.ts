@@ -140,7 +140,10 @@ test('bench: each side runs with its own settings, and the printed command repea
   );
   const plan = await planOf(given);
   t.deepEqual([...sharesOf(plan).keys()], ['READ', 'UPDATE']);
-  t.regex(describeClients(plan), /^2 or 64, open loop at 5 or 9 ops/);
+  t.regex(
+    describeClients(plan),
+    /^open loop at 5 or 9 ops.*, at most 2 operations or any number of operations in flight/,
+  );
   t.regex(describeRecords(plan), /^7 or 10,000 in a map or bucket/);
   const { signal } = new AbortController();
   const terminal = { output: createOutput(true), signal, memoryBudget: given.memoryBudget };

@@ -74,8 +74,8 @@ test('a fast step fails if it is too short to show the queue of a nearly saturat
       duration: seconds,
       arrivals,
     });
-    const { phase, judge } = prepareStep(plan, opsPerSecond);
-    phase.onFinished!({ kind: 'READ', latencyMs: 1, errorCode: null, result: undefined }, 1);
+    const { phase, judge } = prepareStep({ plan, inFlightCountMax: 1024 }, opsPerSecond);
+    phase.onFinished!({ kind: 'READ', latencyMs: 1, errorCode: null, result: undefined });
     const nodes = [{ id: 'a', opsPerSecond, utilization: opsPerSecond / 100 }];
     const nodeLoad = { ...new NodeLoad().report(100), nodes };
     return judge({ ...new Measurement().report(), seconds, opsPerSecond, nodeLoad }).failures;
@@ -114,14 +114,13 @@ interface StepModel {
   readonly slow?: number;
   readonly failed?: number;
   readonly notStarted?: number;
-  /** The throughput. The target is 1,000 ops/s. */
-  readonly opsPerSecond?: number;
+  readonly isBehind?: boolean;
 }
 
 /** Returns the failures of a step of 10,000 operations whose slow operations take 300 ms. */
 function failuresOf(slo: string, model: StepModel): readonly Failure[] {
-  const { slow = 0, failed = 0, notStarted = 0, opsPerSecond = 1000 } = model;
-  const recorder = new StepRecorder(parseSlo(slo), 1000);
+  const { slow = 0, failed = 0, notStarted = 0, isBehind = false } = model;
+  const recorder = new StepRecorder(parseSlo(slo));
   for (let index = 0; index < 10_000 - notStarted; index++) {
     const hasFailed = index >= slow && index < slow + failed;
     recorder.record({
@@ -130,7 +129,10 @@ function failuresOf(slo: string, model: StepModel): readonly Failure[] {
       errorCode: hasFailed ? 'DOWN' : null,
     });
   }
-  return recorder.verdict({ opsPerSecond, notStarted }).failures;
+  const fellBehind = isBehind
+    ? { atSeconds: 0, offeredPerSecond: 1000, completedPerSecond: 950 }
+    : null;
+  return recorder.verdict({ opsPerSecond: 1000, notStarted, fellBehind }).failures;
 }
 
 test('slow, failed and unstarted operations all count as SLO violations', (t) => {
@@ -143,9 +145,9 @@ test('slow, failed and unstarted operations all count as SLO violations', (t) =>
 });
 
 test('SLO search: a load step within the latency limit still fails on errors or a missed target rate', (t) => {
-  t.deepEqual(failuresOf('p50<1s', { failed: 10, opsPerSecond: 980 }), []);
+  t.deepEqual(failuresOf('p50<1s', { failed: 10 }), []);
   t.deepEqual(failuresOf('p50<1s', { failed: 11 }), ['errors']);
-  t.deepEqual(failuresOf('p50<1s', { opsPerSecond: 950 }), ['rate']);
+  t.deepEqual(failuresOf('p50<1s', { isBehind: true }), ['rate']);
 });
 
 test('SLO search: the result has a warning if the load steps were too short', (t) => {

@@ -38,6 +38,8 @@ interface CheckOptions {
   /** The tolerated slowdown as a fraction: 0.3 allows a ratio of 1.3. */
   readonly threshold?: number;
   readonly failOnInconclusive?: boolean;
+  /** True for runs in virtual time, which have no noise. */
+  readonly simulated?: boolean;
   readonly environment?: Partial<Environment>;
 }
 
@@ -46,7 +48,8 @@ export function compareWithBaseline(
   metrics: readonly Metric[],
   options: CheckOptions = {},
 ): BaselineCheck {
-  const { threshold = benchDefaults.threshold, environment = environmentOf() } = options;
+  const { simulated = false, environment = environmentOf() } = options;
+  const { threshold = benchDefaults[simulated ? 'simulatedThreshold' : 'threshold'] } = options;
   const [old, current] = [byId(baseline.metrics), byId(metrics)];
   const [oldWork, currentWork] = [baseline.metrics.filter(isWork), metrics.filter(isWork)];
   const judged = [...new Map([...old, ...current])].map(([id, { side, operation, name }]) => {
@@ -56,7 +59,13 @@ export function compareWithBaseline(
       workOf(oldWork, side, operation),
       workOf(currentWork, side, operation),
     ] as const;
-    return { side, operation, name, ...values, ...judge(before, after, threshold, related) };
+    return {
+      side,
+      operation,
+      name,
+      ...values,
+      ...judge(before, after, threshold, simulated, related),
+    };
   });
   const verified = judged.map(
     (one): MetricCheck => (hasStoppedWorking(one, judged) ? { ...one, verdict: 'regressed' } : one),
@@ -71,9 +80,11 @@ export function compareWithBaseline(
         ? { ...one, verdict: 'ok' }
         : one,
   );
-  // The baseline of an earlier release describes less of its environment.
+  // The baseline of an earlier release describes less of its environment. Virtual time ignores the machine.
   const environmentChanges = Object.entries(environment)
-    .filter(([name]) => name !== 'date' && name in baseline.environment)
+    .filter(
+      ([name]) => (simulated ? name === 'node' : name !== 'date') && name in baseline.environment,
+    )
     .flatMap(([name, value]) => differencesOf(baseline.environment[name], value, [name]));
   const isConclusive = !checks.some(isInconclusive);
   const outcome = checks.some(hasFailed) ? 'failed' : isConclusive ? 'passed' : 'inconclusive';
@@ -197,8 +208,8 @@ function notesOf({ metrics, environmentChanges }: BaselineCheck): string[] {
 }
 
 /** Returns a warning if no unchanged run can get a conclusive result against a new baseline. */
-export function baselineWarningOf(metrics: readonly Metric[]): string | null {
-  const judged = metrics.map((metric) => ({ ...metric, ...judge(metric, metric, 0) }));
+export function baselineWarningOf(metrics: readonly Metric[], isSimulated = false): string | null {
+  const judged = metrics.map((metric) => ({ ...metric, ...judge(metric, metric, 0, isSimulated) }));
   if (!judged.some(isInconclusive)) return null;
   return `The measurements ${describeDoubts(judged)}, so a check of an unchanged run would be inconclusive. Save the baseline again with a longer --warmup and --duration, or on a quieter machine.`;
 }

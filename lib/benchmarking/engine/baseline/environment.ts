@@ -3,6 +3,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import { packageVersion } from '../../../../workers/system/version.ts';
 import type { ClusterConfig } from '../../../index.ts';
+import { realDate, simulation } from '../simulation/current.ts';
 import type { Target } from '../targets/target.ts';
 
 export interface Environment {
@@ -41,12 +42,12 @@ export function environmentOf(targets: readonly Target[] = []): Environment {
     memoryLimitMiB:
       limitBytes > 0 && limitBytes < os.totalmem() ? Math.round(limitBytes / 2 ** 20) : null,
     nodeFlags: flags.match(/(?<!\S)--[\w-]+(=\d+(?!\S))?/g)?.join(' ') ?? '',
-    fileSystem: config ? fileSystemOf(config) : null,
+    fileSystem: config && simulation === null ? fileSystemOf(config) : null,
     noLoad: targets.some(({ isLoaded }) => isLoaded),
     servers: targets
       .filter(({ isInProcess }) => !isInProcess)
       .map(({ durability, replicas }) => `${durability}, replicas: ${replicas}`),
-    date: new Date().toISOString(),
+    date: realDate().toISOString(),
   };
 }
 

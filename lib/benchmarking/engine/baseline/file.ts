@@ -23,10 +23,10 @@ import {
 /**
  * Format 2 added the metrics `errorShare` and `stall`, and the setting `arrivals`. Format 3 added
  * more percentiles, the mean, the CPU time, the work done and further settings. Format 4 added the
- * counters of calls, rows, bytes and replica writes, in the member `workMetrics`. Metrics and settings
- * are compared only if the baseline has them.
+ * counters of calls, rows, bytes and replica writes, in the member `workMetrics`. Format 5 added the
+ * settings `simulated`, `requests` and `inFlightMax`. Metrics and settings are compared only if the baseline has them.
  */
-export const RESULT_FORMAT = 4;
+export const RESULT_FORMAT = 5;
 
 export type Fields = Readonly<Record<string, unknown>>;
 

@@ -11,7 +11,7 @@ import { type Baseline, type Fields, isFields } from './file.ts';
 import { oneLine } from './metric.ts';
 
 /** The baselines of earlier releases lack these settings, so their values are unknown. */
-const LATER_SETTINGS = ['memoryBudget', 'sloClients', 'partitions', 'sides'];
+const LATER_SETTINGS = ['memoryBudget', 'sloClients', 'partitions', 'sides', 'inFlightMax'];
 
 const IGNORED = { seed: undefined, source: undefined };
 
@@ -31,6 +31,7 @@ export function allSettingsOf(
   return {
     ...sides[0]!.settings,
     memoryBudget: given.memoryBudget ?? null,
+    inFlightMax: plan.targetPerSecond !== null && plan.hasClientsFlag ? plan.clients : null,
     // A flag that the first side overrides still applies to the others.
     ...(sides.length > 1 && {
       sides: sides.map(({ settings, replication }) => ({ ...settings, replication, ...IGNORED })),

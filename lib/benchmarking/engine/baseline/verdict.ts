@@ -1,5 +1,6 @@
 /** Judges one metric of a run against the same metric of a baseline. */
 import { round } from '../../../terminal/output.ts';
+import { simulationModel } from '../simulation/model.ts';
 import { isLatency, isThroughput, isWork, type Metric } from './metric.ts';
 import {
   allowanceOf,
@@ -62,9 +63,10 @@ export function judge(
   before: Metric | undefined,
   after: Metric | undefined,
   threshold: number,
+  isSimulated = false,
   related: RelatedWork = [{}, {}],
 ): Judgment {
-  const judgment = compare(before, after, threshold, related);
+  const judgment = compare(before, after, threshold, isSimulated, related);
   const hasPassed = judgment.verdict !== 'regressed' && judgment.verdict !== 'missing';
   const isTooFew = hasPassed && [before, after].some(hasTooFewSamples);
   return isTooFew ? { ...judgment, verdict: 'too few samples' } : judgment;
@@ -80,6 +82,7 @@ function compare(
   before: Metric | undefined,
   after: Metric | undefined,
   threshold: number,
+  isSimulated: boolean,
   related: RelatedWork,
 ): Judgment {
   if (before === undefined || !isMeasured(before))
@@ -94,7 +97,8 @@ function compare(
       verdict: after?.value === 0 && isThroughput(after) ? 'regressed' : 'missing',
     };
   }
-  if (isSpeed(before) && isSpeed(after)) return judgeSpeed(before, after, threshold);
+  if (isSpeed(before) && isSpeed(after))
+    return (isSimulated ? judgeExactly : judgeSpeed)(before, after, threshold);
   return isWork(before) ? judgeWork(before, after, related) : judgeShare(before, after);
 }
 
@@ -102,6 +106,21 @@ function isMeasured(metric: Metric): boolean {
   return (
     Number.isFinite(metric.value) && (isThroughput(metric) ? metric.value : metric.operations) > 0
   );
+}
+
+/** In virtual time, nothing is noise. Only figures that depend on single operations are left out. */
+function judgeExactly(before: SpeedMetric, after: SpeedMetric, threshold: number): Judgment {
+  const isTail = isLatency(before) && !['p50', 'mean'].includes(before.name);
+  if (before.name === 'stall' || (isTail && hasFewOperations(before)))
+    return { ...NO_FIGURES, verdict: 'not compared' };
+  const slowdown = slowdownOf(before, after.value);
+  // A latency of microseconds may change by the time of a round trip, however large the ratio is.
+  const slack = isLatency(before)
+    ? slowdownOf(before, before.value + 2 * simulationModel.linkMs)
+    : 1;
+  const allowed = Math.max(1 + threshold, slack);
+  const verdict = slowdown > allowed ? 'regressed' : 1 / slowdown > allowed ? 'improved' : 'ok';
+  return { slowdown: round(slowdown, 3), noise: 1, allowed: round(allowed, 3), verdict };
 }
 
 function judgeSpeed(before: SpeedMetric, after: SpeedMetric, threshold: number): Judgment {

@@ -6,13 +6,7 @@ import { printSection } from '../report/summary.ts';
 import { metricsOf, type Results } from '../results.ts';
 import { failureOf, type Session } from '../run/session.ts';
 import { compareSessions, isSequential, roundCountOf } from './comparison.ts';
-import {
-  figuresOf,
-  isBehindInRounds,
-  ROUND_COUNT_MIN,
-  type SettingFigures,
-  type SideRounds,
-} from './figures.ts';
+import { figuresOf, ROUND_COUNT_MIN, type SideRounds } from './figures.ts';
 import { drawFigures } from './report.ts';
 import { cpuNotesOf, notesOf, tablesOf } from './tables.ts';
 
@@ -40,7 +34,9 @@ export async function runComparison(
   const cpuNotes = cpuNotesOf(figures);
   if (roundCount > 0) {
     output.say(
-      `Throughput is the median of ${plural(roundCount, 'round')}, with the interquartile range in parentheses.`,
+      plan.requests === null
+        ? `Throughput is the median of ${plural(roundCount, 'round')}, with the interquartile range in parentheses.`
+        : 'Each side has replayed the requests once.',
     );
     output.say(
       'Percentiles cover all successful operations. Each side is compared with the first.',
@@ -58,10 +54,7 @@ export async function runComparison(
     metrics: measurements.flatMap((all, index) =>
       metricsOf(runs[index]!.label, all, runs[index]!.opsPerSecond),
     ),
-    notices:
-      roundCount === 0
-        ? []
-        : [...lengthNoticesOf(plan, sessions, sides), ...backlogNoticesOf(sessions, figures)],
+    notices: roundCount === 0 ? [] : lengthNoticesOf(plan, sessions, sides),
     problems: isPartial ? [describePartial(plan, roundCount, failureOf(sessions) === null)] : [],
     hasPassed: true,
   };
@@ -92,23 +85,9 @@ function lengthNoticesOf(
     return [{ code: 'too-short', message }];
   }
   const least = (name: 'seconds' | 'operations') => Math.min(...sides.map(({ run }) => run[name]));
-  const shortest = {
-    seconds: round(least('seconds'), 1),
-    operations: least('operations'),
-    notStarted: 0,
-  };
-  return noticesOf(shortest, plan.warmupSeconds, false);
-}
-
-/** Returns a notice for each side of an open loop whose backlog grows during a round. */
-function backlogNoticesOf(
-  sessions: readonly Session[],
-  sides: readonly SettingFigures[],
-): Notice[] {
-  return sides
-    .filter((side, index) => isBehindInRounds(sessions[index]!.plan, side))
-    .map(({ label }) => ({
-      code: 'behind-schedule',
-      message: `${label} did not keep up with the target rate. Its latencies are too low, because its backlog would keep growing under a sustained load. Use a lower rate.`,
-    }));
+  return noticesOf(
+    plan,
+    { seconds: round(least('seconds'), 1), operations: least('operations') },
+    false,
+  );
 }

@@ -10,7 +10,8 @@
  */
 import { showProgress } from '../../../terminal/progress.ts';
 import { arrivalsOf, type BenchPlan, hasCapacity } from '../plan.ts';
-import { Measurement } from '../run/measurement.ts';
+import type { Bottleneck } from '../run/bottleneck.ts';
+import { Measurement, type PhaseReport } from '../run/measurement.ts';
 import { failureOf, type Session } from '../run/session.ts';
 import { varies } from './compared-settings.ts';
 
@@ -18,6 +19,9 @@ export const ROUND_COUNT = 21;
 
 /** Queues take longer rounds to reach a steady state. They decide the result with a capacity or several rates. */
 const QUEUEING_ROUND_COUNT = 9;
+
+/** A side that falls behind in this share of its rounds is measured again, without a break. */
+const DOUBTFUL_SHARE = 1 / 3;
 
 export function roundCountOf(plan: BenchPlan): number {
   const hasQueues = hasCapacity(plan) || varies(plan, 'target');
@@ -27,10 +31,11 @@ export function roundCountOf(plan: BenchPlan): number {
 /**
  * Returns true if each side runs without a break, and its rounds are consecutive periods of that run.
  * A break would empty the queues, which build up slowly near saturation. That would flatten the curve
- * of several rates, and hide the effect of random arrivals on modeled nodes.
+ * of several rates, and hide the effect of random arrivals on modeled nodes or of recorded bursts. In
+ * virtual time, there is no other load that rounds would have to even out.
  */
 export function isSequential(plan: BenchPlan): boolean {
-  if (varies(plan, 'target')) return true;
+  if (varies(plan, 'target') || plan.requests !== null || plan.isSimulated) return true;
   return hasCapacity(plan) && plan.sides.some((side) => arrivalsOf(side) === 'poisson');
 }
 
@@ -56,7 +61,8 @@ export async function compareSessions(sessions: readonly Session[]): Promise<Mea
   using _progress = showProgress('compare', (roundCount + 1) * sessions.length, () => doneCount);
   for (const session of sessions) {
     // Without a warm-up period, one discarded round warms up the JIT compiler.
-    await (plan.warmupSeconds > 0 ? session.warmUp() : session.measure(round));
+    if (plan.warmupSeconds > 0) await session.warmUp();
+    else if (plan.requests === null && !plan.isSimulated) await session.measure(round);
     doneCount++;
   }
   if (isSequential(plan)) {
@@ -79,5 +85,19 @@ export async function compareSessions(sessions: readonly Session[]): Promise<Mea
     }
     for (const [index, part] of parts.entries()) totals[index]!.merge(part);
   }
+  for (const [index, session] of entries) {
+    const { parts } = totals[index]!;
+    if (parts.filter(({ fellBehind }) => fellBehind).length >= DOUBTFUL_SHARE * roundCount) {
+      // A round is too short to tell a backlog from a queue that is still reaching its usual length.
+      const run = await session.measure({ partCount: roundCount });
+      if (!signal.aborted) totals[index] = run;
+    } else if (session.plan.targetPerSecond === null)
+      totals[index]!.bottleneck = usualBottleneckOf(parts);
+  }
   return totals;
+}
+
+function usualBottleneckOf(rounds: readonly PhaseReport[]): Bottleneck | null {
+  const groups = Map.groupBy(rounds, ({ bottleneck }) => bottleneck);
+  return [...groups].find(([, { length }]) => length > rounds.length / 2)?.[0] ?? null;
 }

@@ -6,9 +6,8 @@
 import type { OperationSummary } from '../../../terminal/latencies.ts';
 import { formatCount } from '../../../terminal/output.ts';
 import type { BenchPlan } from '../plan.ts';
-import { hasFallenBehind } from '../report/notices.ts';
 import { summariesOf } from '../results.ts';
-import type { Observations, PhaseReport } from '../run/measurement.ts';
+import { type Observations, observationsIn, type PhaseReport } from '../run/measurement.ts';
 import { type Side, sideOf } from '../targets/target.ts';
 
 /**
@@ -97,7 +96,7 @@ export function figuresOf(plan: BenchPlan, sides: readonly SideRounds[]): Settin
   };
   return sides.map((own, index) => {
     const first = index === 0 ? undefined : sides[0];
-    const { notStarted, notFound, errorsByCode, cache, consistency, nodeLoad, work } = own.run;
+    const { notStarted, notFound, errorsByCode } = own.run;
     const cpuTimes = own.rounds.flatMap(({ cpuMicrosPerOperation }) => cpuMicrosPerOperation ?? []);
     // The CPU time of an open loop is an estimate, which is too rough to rank the sides.
     const hasCpuTime = cpuTimes.length > 0 && plan.targetPerSecond === null;
@@ -107,9 +106,11 @@ export function figuresOf(plan: BenchPlan, sides: readonly SideRounds[]): Settin
     return {
       ...sideOf(own.side),
       ...summarize(own, first, measureOf(plan)),
+      // The rounds of a replay differ because of its load, so their median would mean nothing.
+      ...(plan.requests !== null && { opsPerSecond: spreadOf([own.run.opsPerSecond]) }),
       cpuMicrosPerOperation: hasCpuTime ? spreadOf(cpuTimes) : null,
       byOperation: Object.fromEntries(byOperation),
-      ...{ notStarted, notFound, errorsByCode, cache, consistency, nodeLoad, work },
+      ...{ notStarted, notFound, errorsByCode, ...observationsIn(own.run) },
     };
   });
 }
@@ -137,11 +138,6 @@ function summarize(
     p999: latency('p999'),
     difference: isComparable ? compare(rounds, first.rounds, measure, ratio) : null,
   };
-}
-
-/** Returns true if an open loop missed its rate in most rounds. */
-export function isBehindInRounds(plan: BenchPlan, figures: OperationFigures): boolean {
-  return hasFallenBehind(plan, { ...figures, opsPerSecond: figures.opsPerSecond.median });
 }
 
 function spreadOf(values: readonly number[]): Spread {

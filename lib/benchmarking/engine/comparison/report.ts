@@ -13,7 +13,6 @@ import type { Session } from '../run/session.ts';
 import {
   type Difference,
   describeDifference,
-  isBehindInRounds,
   type Measure,
   measureOf,
   type SettingFigures,
@@ -43,7 +42,7 @@ export function drawFigures(
   const sides = settings.map((setting, index) => {
     const { plan, clients } = sessions[index]!;
     const run = { ...setting, opsPerSecond: setting.opsPerSecond.median };
-    const isBehind = isBehindInRounds(plan, setting);
+    const isBehind = setting.fellBehind !== null;
     const latenciesMs = { p50: setting.p50?.median, p99: setting.p99?.median };
     return {
       label: run.label,
@@ -53,7 +52,7 @@ export function drawFigures(
       isBehind,
       figures: columnsOf(run, latenciesMs),
       failures: [],
-      warnings: warningsOf(plan, run, isBehind),
+      warnings: warningsOf(plan, run),
     };
   });
   const { plan } = sessions[0]!;

@@ -111,21 +111,15 @@ export function kindsOf(plan: BenchPlan, settings: readonly SettingFigures[]): s
   );
 }
 
-/**
- * Returns one warning line for each kind of failed operation, for reads that found no record, and
- * for an open loop that fell behind.
- */
+/** Returns one warning line for each kind of failed operation, and for reads that found no record. */
 export function notesOf(settings: readonly SettingFigures[]): string[] {
   return settings.flatMap((setting) => {
     const errors = Object.entries(setting.errorsByCode).map(
       ([code, count]) => `${plural(count, 'operation')} failed with ${code}`,
     );
-    const { notFound, notStarted } = setting;
+    const { notFound } = setting;
     const misses = notFound > 0 ? [`${plural(notFound, 'read')} found no record`] : [];
-    const late = `the target rate was not sustained (${plural(notStarted, 'operation')} not started)`;
-    return [...errors, ...misses, ...(notStarted > 0 ? [late] : [])].map(
-      (note) => `${setting.label}: ${note}`,
-    );
+    return [...errors, ...misses].map((note) => `${setting.label}: ${note}`);
   });
 }
 

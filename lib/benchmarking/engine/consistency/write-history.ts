@@ -5,7 +5,8 @@
  * The writes of a record are numbered in the order in which they start. A write is superseded once a
  * write that started after its acknowledgment has been acknowledged too. The record has lost a write
  * if it finally holds no value, or only superseded values. Concurrent writes may win in any order,
- * and a failed write may win at any time, because it can still be applied later.
+ * and a failed write may win at any time, because it can still be applied later. A delete is a write
+ * whose value is the absence of the record.
  *
  * Invariant: the check never reports a write that was not lost.
  */
@@ -31,6 +32,10 @@ export class WriteHistory {
   firstAcknowledgedMs = Number.POSITIVE_INFINITY;
   lastAcknowledgedMs = Number.POSITIVE_INFINITY;
   inFlightCount = 0;
+  /** The time by which every delete was superseded. It is infinite while one may win, and `null` without any. */
+  deletedUntilMs: number | null = null;
+  /** The deletes that may still win. A failed one stays, under the number 0. */
+  private deletes: Set<number> | null = null;
   private lastStarted = 0;
   /** The acknowledged writes that are not superseded. There is at most one for each client. */
   private current: AcknowledgedWrite[] = [];
@@ -61,9 +66,12 @@ export class WriteHistory {
     this.current = [{ write: 0, lastStarted: 0 }];
   }
 
-  start(write: number): void {
+  start(write: number, isDelete = false): void {
     this.lastStarted = write;
     this.inFlightCount += 1;
+    if (!isDelete) return;
+    this.deletes = (this.deletes ?? new Set<number>()).add(write);
+    this.deletedUntilMs = Number.POSITIVE_INFINITY;
   }
 
   /** Records the acknowledgment of a write, and returns the writes that it supersedes. */
@@ -74,11 +82,17 @@ export class WriteHistory {
     const all = this.current.concat({ write, lastStarted: this.lastStarted });
     const count = all.findIndex(({ lastStarted }) => lastStarted >= write);
     this.current = all.slice(count);
-    return all.slice(0, count);
+    const superseded = all.slice(0, count);
+    for (const { write: old } of this.deletes === null ? [] : superseded) {
+      if (old > 0 && this.deletes!.delete(old) && this.deletes!.size === 0)
+        this.deletedUntilMs = nowMs;
+    }
+    return superseded;
   }
 
   fail(write: number): void {
     this.inFlightCount -= 1;
+    if (this.deletes?.delete(write)) this.deletes.add(0);
     this.failed ??= [];
     const ranges = this.failed;
     const before = ranges.findLastIndex(([first]) => first <= write);

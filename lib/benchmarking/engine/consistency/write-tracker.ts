@@ -51,6 +51,8 @@ export class WriteTracker {
   private oldest: Iterator<[string, WriteHistory]> | null = null;
   /** The number of the latest failed write among the dropped histories. */
   private droppedFailure = 0;
+  /** True if a dropped history had a delete. With a failed write among them, it may still be applied. */
+  private hasDroppedDelete = false;
   /** A ring buffer, indexed by write number, of the times at which writes were superseded. */
   private readonly supersededMs = new Float64Array(RECENT_WRITE_COUNT);
   private writeCount = 0;
@@ -72,17 +74,36 @@ export class WriteTracker {
   }
 
   /** Stamps a value, passes it to `store`, and records whether the write was acknowledged. */
-  async write<T>(
+  write<T>(key: string, value: Uint8Array, store: (stamped: Uint8Array) => Promise<T>): Promise<T> {
+    return this.track(key, false, (write) => store(this.stamp(value, write)));
+  }
+
+  /** Runs a delete, and records whether it was acknowledged. */
+  delete<T>(key: string, store: () => Promise<T>): Promise<T> {
+    return this.track(key, true, store);
+  }
+
+  /** Returns true if a delete of the record has started. It may also be true if its history was dropped. */
+  hasDeleted(key: string): boolean {
+    return this.hasDroppedDelete || (this.histories.get(key)?.deletedUntilMs ?? null) !== null;
+  }
+
+  /** The keys of the records that the loss check covers. */
+  get keys(): Iterable<string> {
+    return this.histories.keys();
+  }
+
+  private async track<T>(
     key: string,
-    value: Uint8Array,
-    store: (stamped: Uint8Array) => Promise<T>,
+    isDelete: boolean,
+    store: (write: number) => Promise<T>,
   ): Promise<T> {
     const history = this.historyOf(key);
     const write = ++this.writeCount;
-    history.start(write);
+    history.start(write, isDelete);
     this.supersededMs[write % RECENT_WRITE_COUNT] = Number.POSITIVE_INFINITY;
     try {
-      const result = await store(this.stamp(value, write));
+      const result = await store(write);
       const nowMs = performance.now();
       for (const { write: old } of history.acknowledge(write, nowMs)) {
         if (this.isRecent(old)) this.supersededMs[old % RECENT_WRITE_COUNT] = nowMs;
@@ -103,6 +124,7 @@ export class WriteTracker {
     const history = this.histories.get(key);
     if (history === undefined) return undefined;
     let sinceMs = history.firstAcknowledgedMs;
+    if (values.length === 0) sinceMs = Math.max(sinceMs, this.deletedUntilMsOf(history));
     for (const value of values) {
       sinceMs = Math.max(sinceMs, this.supersededMsOf(this.numberOf(value), history));
     }
@@ -112,8 +134,9 @@ export class WriteTracker {
   /**
    * Compares the stored records with the acknowledged writes. No write may be in flight.
    * @param records All records of the store, in any order.
+   * @param keepsSiblings True for a versioned bucket, in which a value survives a delete that has not read it.
    */
-  async check(records: AsyncIterable<StoredRecord>): Promise<LossReport> {
+  async check(records: AsyncIterable<StoredRecord>, keepsSiblings = false): Promise<LossReport> {
     const unseen = new Map([...this.histories].filter(([, history]) => history.isAcknowledged));
     const checkedRecords = unseen.size;
     const stale: string[] = [];
@@ -121,10 +144,12 @@ export class WriteTracker {
       const history = unseen.get(key);
       if (history === undefined || values.length === 0) continue;
       unseen.delete(key);
+      if (keepsSiblings && this.mayBeDeleted(history)) continue;
       const found = values.map((value) => this.numberOf(value));
       if (found.some((write) => this.mayHaveFailed(write, history))) continue;
       if (history.hasLostWrite(found)) stale.push(key);
     }
+    for (const [key, history] of unseen) if (this.mayBeDeleted(history)) unseen.delete(key);
     return {
       acknowledgedWrites: this.acknowledgedCount,
       checkedRecords,
@@ -141,6 +166,16 @@ export class WriteTracker {
     if (write < history.firstWrite) return history.firstAcknowledgedMs;
     if (this.isRecent(write)) return this.supersededMs[write % RECENT_WRITE_COUNT]!;
     return history.mayWin(write) ? Number.POSITIVE_INFINITY : history.lastAcknowledgedMs;
+  }
+
+  /** Returns a time by which the absence of a record was certainly superseded, or infinity. */
+  private deletedUntilMsOf(history: WriteHistory): number {
+    if (this.hasDroppedDelete && this.droppedFailure > 0) return Number.POSITIVE_INFINITY;
+    return history.deletedUntilMs ?? 0;
+  }
+
+  private mayBeDeleted(history: WriteHistory): boolean {
+    return this.deletedUntilMsOf(history) === Number.POSITIVE_INFINITY;
   }
 
   private isRecent(write: number): boolean {
@@ -174,6 +209,7 @@ export class WriteTracker {
       this.histories.delete(key);
       if (history.inFlightCount === 0) {
         this.droppedFailure = Math.max(this.droppedFailure, history.lastFailedWrite);
+        this.hasDroppedDelete ||= history.deletedUntilMs !== null;
         return;
       }
       this.histories.set(key, history);

@@ -39,7 +39,7 @@ export async function withProtectedCluster<T>(
   if (dataDir === undefined) return withCluster(options, terminal, work);
   const { output, signal } = terminal;
   const isNew = !fs.existsSync(dataDir);
-  const needsHashes = plan.module !== null || !hasStandardRecords(plan.workload);
+  const needsHashes = (plan.module ?? plan.requests) !== null || !hasStandardRecords(plan.workload);
   const scope = needsHashes || plan.events !== null ? {} : { [`${plan.api}s`]: tables };
   let copy: string | undefined;
   let hasRunInPlace = false;

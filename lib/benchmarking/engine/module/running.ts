@@ -58,6 +58,7 @@ export async function startWorkload(
     supervisor.throwIfFailed();
     return untilAborted(supervisor.call(step, work, expectedOf), signal);
   };
+  supervisor.followSimulation();
   instrumentApi(cluster);
   const random = new Prng(seed);
   const mix = random.split('mix');

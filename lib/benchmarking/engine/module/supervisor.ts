@@ -2,17 +2,22 @@
  * Calls the code of a workload module, and turns its hangs and uncaught errors into input errors.
  * It stays active until the process exits, because the module's timers may do so too.
  *
- * Invariant: every call settles, or the process exits with a message. All calls share one timer.
+ * Invariant: every call settles, or the process exits with a message. All calls share one timer, which
+ * times the oldest of them. The others may just be waiting behind it in the queue of an overloaded store.
  */
 
 import { type Linked, RequestList } from '../../../../workers/internal.ts';
 import { asSentence, isRingletError } from '../../../core/errors.ts';
 import { InputError } from '../../../terminal/exit.ts';
+import { simulation } from '../simulation/current.ts';
 import { defaultTimeouts } from './definition.ts';
 import type { WorkloadSource } from './source.ts';
-import { startWatchdog, TICK_MS } from './watchdog.ts';
+import { setRealInterval, startWatchdog, TICK_MS } from './watchdog.ts';
 
 const IMPORT_TIMEOUT_MS = 30_000;
+
+const REAL_IO_ADVICE =
+  'With --simulated, a module can wait only for the cluster and for timers. Use synchronous calls such as readFileSync, or do the I/O at the top level of the module.';
 
 /** A part of the module that can be called. */
 export interface Step {
@@ -38,15 +43,30 @@ export class Supervisor {
   private readonly name: string;
   /** The calls in flight. A `Set` would keep finished calls alive until the next full GC. */
   private calls = new RequestList<Call>();
+  private timer: NodeJS.Timeout;
 
   constructor(name: string, source: WorkloadSource) {
     this.name = name;
     this.source = source;
     // This timer also keeps the process alive while it waits for a promise that never settles.
-    setInterval(() => this.tick(), TICK_MS);
+    this.timer = setRealInterval(() => this.tick(), TICK_MS);
     startWatchdog((blockedMs) => this.checkBlocked(blockedMs));
     process.on('unhandledRejection', (error) => this.onStray('an unawaited promise', error));
     process.on('uncaughtException', (error) => this.onStray('a callback', error));
+  }
+
+  /** Measures the time limits in the virtual time of a simulation, if there is one, and detects real I/O. */
+  followSimulation(): void {
+    if (simulation === null) return;
+    clearInterval(this.timer);
+    this.timer = setInterval(() => this.tick(), TICK_MS);
+    simulation.onRealIo = () => this.failForRealIo('the code');
+  }
+
+  private failForRealIo(label: string): void {
+    this.fail(
+      `${label}${this.source.positionOf(new Error())} waited for real I/O. ${REAL_IO_ADVICE}`,
+    );
   }
 
   /**
@@ -65,7 +85,9 @@ export class Supervisor {
     calls.add(call);
     void (async () => {
       try {
-        resolve(await work());
+        const result = await work();
+        if (simulation?.isOutside) this.failForRealIo(step.label);
+        resolve(result);
       } catch (error) {
         reject(expectedOf?.(error) ?? this.failWith(step.label, error));
       }
@@ -99,12 +121,15 @@ export class Supervisor {
   }
 
   private tick(): void {
-    for (const call of this.calls.all()) {
-      const { label, limit } = call.step;
-      const limitMs = this.limitMsOf(limit);
-      if (call.tickCount++ * TICK_MS < limitMs) continue;
-      this.fail(`${label} did not finish within ${limitMs} ms. ${adviceFor(limit)}`);
-    }
+    const call = this.calls.first;
+    if (call === null) return;
+    const { label, limit } = call.step;
+    const limitMs = this.limitMsOf(limit);
+    if (call.tickCount++ * TICK_MS < limitMs) return;
+    const problem = `${label} did not finish within ${limitMs} ms. ${adviceFor(limit)}`;
+    if (simulation === null || limit === null) this.fail(problem);
+    // Virtual time can pass faster than a file is read.
+    else void simulation.awaitRealIo().then(() => this.fail(`${problem} ${REAL_IO_ADVICE}`));
   }
 
   private checkBlocked(blockedMs: number): InputError | null {

@@ -12,6 +12,10 @@ import { errorLine, exitStatusOf, restoreDefaultSignalHandling } from '../../../
 
 export const TICK_MS = 100;
 
+/** A simulation replaces the global timers, but a blocked thread is blocked in real time. */
+export const setRealInterval = setInterval;
+const setRealImmediate = setImmediate;
+
 /** The thread interrupts the main thread each time that it has missed this many more ticks. */
 const MISSED_TICK_COUNT = 5;
 
@@ -35,7 +39,7 @@ const threadScript = `
  */
 export function startWatchdog(check: (blockedMs: number) => Error | null): void {
   const missed = new Int32Array(new SharedArrayBuffer(4));
-  setInterval(() => Atomics.store(missed, 0, 0), TICK_MS).unref();
+  setRealInterval(() => Atomics.store(missed, 0, 0), TICK_MS).unref();
   Reflect.set(globalThis, Symbol.for(CALLBACK), () => {
     const error = check(Atomics.load(missed, 0) * TICK_MS);
     if (error !== null) exitWith(error);
@@ -56,7 +60,7 @@ export function startWatchdog(check: (blockedMs: number) => Error | null): void 
 function suspendSignalHandlers(): void {
   for (const name of stopSignals) {
     for (const listener of process.rawListeners(name)) {
-      setImmediate(() => process.on(name, listener as () => void));
+      setRealImmediate(() => process.on(name, listener as () => void));
     }
   }
   restoreDefaultSignalHandling();

@@ -4,7 +4,8 @@
  */
 import { performance } from 'node:perf_hooks';
 import { hostOf, ThreadHost, type ThreadLoadSample } from '../../../../workers/internal.ts';
-import { RingletError } from '../../../index.ts';
+import { type Cluster as OwnCluster, RingletError } from '../../../index.ts';
+import { simulation } from '../simulation/current.ts';
 
 type Cluster = Parameters<typeof hostOf>[0];
 
@@ -13,7 +14,7 @@ const BALANCE_TOLERANCE = 0.15;
 /** At this utilization of the busiest node, the modeled capacity limits the run. */
 const SATURATED_UTILIZATION = 0.85;
 /** A thread that is less busy than this limits nothing. Its clients need part of the time too. */
-const BUSY_SHARE_MIN = 0.5;
+export const BUSY_SHARE_MIN = 0.5;
 /** An event loop with more iterations than this for each I/O event is polling, not working. */
 const LOOPS_PER_EVENT_MAX = 4;
 const CLIENT_THREAD = -1;
@@ -42,13 +43,17 @@ export interface NodeLoadReport {
   readonly bytesMoved: number;
 }
 
-/** Limits every node, including those that restart or join later. `null` removes the limit. */
+/**
+ * Limits every node, including those that restart or join later. `null` removes the limit.
+ * @param isRemote True if the clients are modeled as other machines too.
+ */
 export async function setNodeCapacity(
   cluster: Cluster,
   opsPerSecond: number | null,
+  isRemote = true,
 ): Promise<void> {
   const host = hostOf(cluster);
-  if (host instanceof ThreadHost) return host.setNodeCapacity(opsPerSecond);
+  if (host instanceof ThreadHost) return host.setNodeCapacity(opsPerSecond, isRemote);
   if (opsPerSecond === null) return;
   throw new RingletError('RINGLET_OPTION_INVALID', 'A shared cluster cannot have a node capacity', {
     definite: true,
@@ -65,6 +70,21 @@ export async function sampleNodes(cluster: Cluster): Promise<NodeSample> {
   const { loopCount, events } = performance.nodeTiming.uvMetricsInfo;
   const eventLoop = { activeMs: performance.eventLoopUtilization().active, loopCount, events };
   return { timeMs: performance.now(), members, down, threads, eventLoop };
+}
+
+/** Returns the number of times that a call or a request has waited for one of the client's windows. */
+export function queuedCountOf(cluster: OwnCluster): number {
+  const host = hostOf(cluster);
+  const requestCount = host instanceof ThreadHost ? host.clients.windowWaitCount : 0;
+  return requestCount + cluster.latencies().queue.count;
+}
+
+/** Returns the share of the time for which the busiest real thread of a cluster or its clients was working. */
+export function activeShareOf(before: NodeSample, after: NodeSample): number {
+  const activeMs = after.threads.map(({ threadIndex, activeMs }) =>
+    increase(activeMs, before.threads.find((one) => one.threadIndex === threadIndex)?.activeMs),
+  );
+  return ratio(Math.max(clientBusyMs(before, after), ...activeMs), after.timeMs - before.timeMs);
 }
 
 /** Adds up the load in any number of intervals. */
@@ -121,6 +141,7 @@ export class NodeLoad {
       peakToMean: mean === 0 ? 1 : peak / mean,
       isMachineBound:
         capacity !== null &&
+        simulation === null &&
         busyShare >= BUSY_SHARE_MIN &&
         peak / capacity < Math.min(SATURATED_UTILIZATION, busyShare),
       bytesMoved: this.bytesMoved,

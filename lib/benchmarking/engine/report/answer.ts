@@ -35,6 +35,9 @@ interface Findings {
 /** The notices that limit what the sentence may claim. */
 const caveatTexts: Readonly<Partial<Record<Notice['code'], string>>> = {
   'too-short': 'short run',
+  'clients-bound': 'limited by the number of clients',
+  'generator-bound': 'limited by the load generator',
+  'window-bound': "limited by the client's window",
   'machine-bound': 'limited by this machine',
   'no-capacity': 'all nodes share one machine',
   'no-work': 'an operation did no work',
@@ -50,7 +53,7 @@ export function answerOf(report: ModeReport | null, findings: Findings): Answer 
   const { plan, signal } = sessions[0]!;
   const caveats = [
     ...(signal.aborted ? ['interrupted'] : []),
-    ...(hasCapacity(plan) ? ['modeled capacity'] : []),
+    ...(plan.isSimulated ? ['simulated'] : hasCapacity(plan) ? ['modeled capacity'] : []),
     ...(report.caveats ?? []),
     ...caveatsOf(notices),
   ];

@@ -24,7 +24,8 @@ export function reproducingCommand(
   // If the sides have their own clusters, the first cluster's values do not apply to the others.
   const cluster = variesCluster(plan) ? given : { ...config, nodes: config.nodes.length };
   const { replication } = compared.length > 0 ? given : config;
-  const hasFixedClients = objectives === null ? plan.clientsPerNode === null : plan.hasClientsFlag;
+  const isClosedLoop = (objectives ?? plan.targetPerSecond) === null;
+  const hasFixedClients = isClosedLoop ? plan.clientsPerNode === null : plan.hasClientsFlag;
   const percent = (share: number | null) => (share === null ? null : `${round(100 * share, 6)}%`);
   // The first side's value of a compared option must not become the default of the other sides.
   const common = <Name extends OptionName, T>(name: Name, value: T) =>
@@ -36,11 +37,11 @@ export function reproducingCommand(
     '--at': eventTextsOf(plan),
     '--replication': replication && settingText({ replication }),
     '--nodes': cluster.nodes,
-    '--threads': cluster.threads,
+    '--threads': plan.isSimulated ? null : cluster.threads,
     '--durability': cluster.durability,
     '--memory-budget': given.memoryBudget,
     '--clients': common('clients', hasFixedClients ? plan.clients : null),
-    '--target': common('target', plan.targetPerSecond),
+    '--target': common('target', plan.curve === null ? plan.targetPerSecond : given.target),
     '--arrivals': common('arrivals', arrivalsOf(plan)),
     '--node-capacity': given.nodeCapacity,
     '--location': given.location,
@@ -53,11 +54,12 @@ export function reproducingCommand(
   return [
     ...['npx', 'ringlet', 'bench'],
     ...(varies(plan, 'properties', 'property', 'records', 'api')
-      ? workloadFlags(given)
+      ? [...(plan.requests?.options ?? []), ...workloadFlags(given)]
       : plan.workloadOptions),
     ...Object.entries(options).flatMap(([flag, values]) =>
       [values ?? []].flat().flatMap((value) => [flag, value]),
     ),
+    ...(plan.isSimulated ? ['--simulated'] : []),
     ...(given.cache === false ? ['--no-cache'] : []),
     ...(varies(plan, 'zones', 'zoneLatency')
       ? givenZoneFlags(given)

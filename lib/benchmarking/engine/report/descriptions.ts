@@ -1,10 +1,11 @@
 /** Describes the settings of a benchmark, for the terminal, the HTML report and the JSON output. */
 import type { ClusterConfig } from '../../../index.ts';
-import { clusterSettings, replicationText } from '../../../terminal/options.ts';
+import { clusterSettings, nodesText, replicationText } from '../../../terminal/options.ts';
 import { formatCount, plural } from '../../../terminal/output.ts';
 import { zonesText } from '../../../terminal/zones.ts';
 import { settingText, varies } from '../comparison/compared-settings.ts';
-import { arrivalsOf, type BenchPlan, hasCapacity, quorumsOf } from '../plan.ts';
+import { arrivalsOf, type BenchPlan, capacityOf, hasCapacity, quorumsOf } from '../plan.ts';
+import { simulationModel } from '../simulation/model.ts';
 import { describeSlo } from '../slo/objective.ts';
 import type { Side } from '../targets/target.ts';
 import { ALL_ZONES, usesAllZones } from '../targets/zone-clients.ts';
@@ -56,6 +57,9 @@ function describeMix(plan: BenchPlan, origin: string): string {
   const mix = [...sharesOf(plan)]
     .filter(([, share]) => share > 0)
     .map(([kind, share]) => `${kind} ${formatShare(share)}`);
+  const { requests } = plan;
+  if (requests !== null)
+    return `${plan.name} (${requests.file.layout}): ${plural(requests.file.requestCount, 'request')}, ${mix.join(', ')}`;
   const keys =
     plan.module === null ? `, ${plan.workload.requestDistribution} key distribution` : '';
   return `${plan.name}${origin}: ${mix.join(', ')}${keys}`;
@@ -64,6 +68,8 @@ function describeMix(plan: BenchPlan, origin: string): string {
 export function describeRecords(plan: BenchPlan): string {
   const count = anyOf(plan, ({ workload }) => formatCount(workload.insertCount));
   if (plan.module !== null) return `${count}, passed to the module's setup`;
+  if (plan.requests !== null)
+    return `${formatCount(plan.workload.recordCount)} in a ${anyOf(plan, ({ api }) => api)}, of which the ${count} that are read first are loaded`;
   return `${count} in a ${anyOf(plan, ({ api }) => api)}, each with ${anyOf(plan, describeFields)}`;
 }
 
@@ -95,32 +101,51 @@ export function describeLength(plan: BenchPlan): string {
 }
 
 export function describeClients(plan: BenchPlan): string {
-  const rate = plan.targetPerSecond && anyOf(plan, (side) => formatCount(side.targetPerSecond!));
+  if ((plan.objectives ?? plan.targetPerSecond) === null) {
+    const count = anyOf(plan, ({ clients, clientsPerNode }) =>
+      clientsPerNode === null ? `${clients}` : `${clientsPerNode} for each node`,
+    );
+    return `${count}, closed loop`;
+  }
+  const openLoop = `open loop${describeRate(plan)}`;
+  if (!plan.hasClientsFlag && !varies(plan, 'clients')) return openLoop;
+  const limit = anyOf(plan, ({ hasClientsFlag, clients }) =>
+    hasClientsFlag ? `at most ${plural(clients, 'operation')}` : 'any number of operations',
+  );
+  return `${openLoop}, ${limit} in flight`;
+}
+
+function describeRate(plan: BenchPlan): string {
+  const { requests, curve, targetPerSecond } = plan;
+  if (requests !== null) {
+    const speed = requests.speed === 1 ? '' : `${requests.speed} times `;
+    return ` at ${speed}the recorded speed, ${formatCount(targetPerSecond!)} ops/s on average`;
+  }
   const arrivals = anyOf(plan, (side) =>
     side.arrivals === 'poisson' ? 'random (Poisson)' : 'evenly spaced',
   );
-  const openLoop = `open loop${rate === null ? '' : ` at ${rate} ops/s`} with ${arrivals} arrivals`;
-  if (plan.objectives !== null) {
-    if (!plan.hasClientsFlag && !varies(plan, 'clients')) return openLoop;
-    const limit = anyOf(plan, ({ hasClientsFlag, clients }) =>
-      hasClientsFlag ? `at most ${plural(clients, 'operation')}` : 'any number of operations',
-    );
-    return `${openLoop}, ${limit} in flight`;
-  }
-  const count = anyOf(plan, ({ clients, clientsPerNode }) =>
-    clientsPerNode === null ? `${clients}` : `${clientsPerNode} for each node`,
+  if (targetPerSecond === null) return ` with ${arrivals} arrivals`;
+  const rate = anyOf(plan, (side) =>
+    formatCount(side.curve?.peakPerSecond ?? side.targetPerSecond!),
   );
-  return `${count}, ${rate === null ? 'closed loop' : openLoop}`;
+  return ` at ${curve === null ? '' : 'up to '}${rate} ops/s with ${arrivals} arrivals`;
+}
+
+/** Describes what a simulated run assumes, or returns `null` for a run in real time. */
+export function describeModel(plan: BenchPlan): string | null {
+  if (!plan.isSimulated) return null;
+  const { linkMs, fsyncMs, clientCapacity } = simulationModel;
+  return `virtual time; a link takes ${linkMs} ms plus any injected latency, an fsync takes ${fsyncMs} ms, a node reads or writes ${formatCapacity(plan)} replicas/s (--node-capacity), and a closed loop starts at most ${formatCount(clientCapacity)} ops/s`;
 }
 
 export function describeCapacity(plan: BenchPlan): string | null {
-  if (!hasCapacity(plan)) return null;
+  if (!hasCapacity(plan) || plan.isSimulated) return null;
   return `${formatCapacity(plan)} ops/s for each node (modeled)`;
 }
 
 export function formatCapacity(plan: BenchPlan): string {
-  return anyOf(plan, ({ nodeCapacity }) =>
-    nodeCapacity === null ? 'unlimited' : formatCount(nodeCapacity),
+  return anyOf(plan, (side) =>
+    capacityOf(side) === null ? 'unlimited' : formatCount(capacityOf(side)!),
   );
 }
 
@@ -135,9 +160,8 @@ export function describeQuorums(plan: BenchPlan, { replication }: ClusterConfig)
   return replication.strict && !varies(plan, 'strict') ? 'strict' : null;
 }
 
-/** Returns text such as `5 nodes on 1 thread`. */
-export function describeNodes({ nodes, threads }: ClusterConfig): string {
-  return `${plural(nodes.length, 'node')} on ${threads === 0 ? 'the main thread' : plural(threads, 'thread')}`;
+export function describeNodes({ isSimulated }: BenchPlan, config: ClusterConfig): string {
+  return isSimulated ? plural(config.nodes.length, 'simulated node') : nodesText(config);
 }
 
 export function variesCluster(plan: BenchPlan): boolean {
@@ -166,7 +190,7 @@ export function conditionsOf(
       'Replication',
       varies(plan, 'replication') ? null : replicationText(quorumsOf(plan, config.replication)),
     ),
-    ['Cluster', describeNodes(config)],
+    ['Cluster', describeNodes(plan, config)],
     ...optional('Zones', describeZones(plan, config)),
     ['Durability', config.durability],
   ];
@@ -175,6 +199,7 @@ export function conditionsOf(
     ['Records', describeRecords(plan)],
     ['Run', describeLength(plan)],
     ['Clients', describeClients(plan)],
+    ...optional('Model', describeModel(plan)),
     ...optional('Capacity', describeCapacity(plan)),
     ...optional('Timeline', describeTimeline(plan)),
     ...optional('Quorums', describeQuorums(plan, config)),
@@ -192,7 +217,7 @@ const LISTED_EVENT_COUNT = 6;
 
 export function describeTimeline(plan: BenchPlan): string | null {
   const texts = eventTextsOf(plan);
-  if (texts === undefined) return null;
+  if (!texts?.length) return null;
   return texts.length > LISTED_EVENT_COUNT ? plural(texts.length, 'event') : texts.join('; ');
 }
 
@@ -208,7 +233,8 @@ export function settingsOf(plan: BenchPlan, config: ClusterConfig): Record<strin
     versioned: plan.isVersioned,
     api: plan.api,
     requestdistribution: workload.requestDistribution,
-    proportions: workload.proportions,
+    // The baselines of earlier releases have no proportion of deletes.
+    proportions: { ...workload.proportions, DELETE: workload.proportions.DELETE || undefined },
     fieldcount: workload.fieldCount,
     fieldlength: workload.fieldLengthMax,
     writeallfields: !workload.writesOneField,
@@ -233,6 +259,12 @@ export function settingsOf(plan: BenchPlan, config: ClusterConfig): Record<strin
     cache: plan.hasCache,
     nodeCapacity: plan.nodeCapacity,
     ...(module === null ? ycsb : { proportions: Object.fromEntries(module.shares) }),
+    ...(plan.isSimulated && {
+      simulated: { ...simulationModel, nodeCapacity: capacityOf(plan), seed: config.seed },
+    }),
+    ...(plan.requests !== null && {
+      requests: { digest: plan.requests.file.digest, speed: plan.requests.speed },
+    }),
     ...(compared.length > 0 && { compare: compared.map(settingText) }),
     ...(others.length > 0 && { against: others.map(({ text }) => text) }),
     ...(plan.events !== null && { events: eventTextsOf(plan) }),

@@ -12,6 +12,10 @@ export interface Notice {
     | 'interrupted'
     | 'too-short'
     | 'behind-schedule'
+    | 'held-back'
+    | 'clients-bound'
+    | 'generator-bound'
+    | 'window-bound'
     | 'machine-bound'
     | 'no-capacity'
     | 'no-work'
@@ -37,8 +41,12 @@ const OPERATIONS_MIN = 1000;
  * @param run The results of the run phase, or `null` if it did not start.
  */
 export function noticesOf(
-  run: Pick<PhaseReport, 'seconds' | 'operations' | 'notStarted'> | null,
-  warmupSeconds: number,
+  {
+    warmupSeconds,
+    isSimulated,
+    requests,
+  }: Pick<BenchPlan, 'warmupSeconds' | 'isSimulated' | 'requests'>,
+  run: Pick<PhaseReport, 'seconds' | 'operations'> | null,
   isInterrupted: boolean,
 ): Notice[] {
   const notices: Notice[] = [];
@@ -49,9 +57,10 @@ export function noticesOf(
         : 'The run was interrupted, so these results are partial.';
     notices.push({ code: 'interrupted', message });
   }
-  if (run === null) return notices;
-  const { seconds, operations, notStarted } = run;
-  const isWarm = warmupSeconds > 0;
+  // A recording has the length that it has.
+  if (run === null || requests !== null) return notices;
+  const { seconds, operations } = run;
+  const isWarm = warmupSeconds > 0 || isSimulated;
   if (seconds < (isWarm ? WARM_SECONDS_MIN : COLD_SECONDS_MIN) || operations < OPERATIONS_MIN) {
     const measured = `${plural(operations, 'operation')} in ${round(seconds, 2)} s${isWarm ? '' : ' without a warm-up'}`;
     notices.push({
@@ -59,31 +68,7 @@ export function noticesOf(
       message: `This run is too short to be meaningful: it measured ${measured}. Measure at least ${WARM_SECONDS_MIN} s and ${formatCount(OPERATIONS_MIN)} operations after a warm-up, for example with --warmup 5s --duration 30s.`,
     });
   }
-  if (notStarted > 0) {
-    notices.push({
-      code: 'behind-schedule',
-      message: `The run fell behind the target rate and ended with ${plural(notStarted, 'operation')} due but not started. The latencies exclude these operations, so they are too low. Lower --target or raise --clients.`,
-    });
-  }
   return notices;
-}
-
-/** An open loop has missed its target if it completes less than this share of the rate. */
-const SUSTAINED_SHARE_MIN = 0.9;
-
-type Throughput = Pick<PhaseReport, 'operations' | 'errors' | 'opsPerSecond'>;
-
-/** Returns true for a closed loop, and for an open loop that could not keep up with its rate. */
-export function isSaturated(
-  { targetPerSecond }: BenchPlan,
-  { operations, errors, opsPerSecond }: Throughput,
-): boolean {
-  if (targetPerSecond === null) return true;
-  return opsPerSecond < SUSTAINED_SHARE_MIN * targetPerSecond * (1 - errors / operations);
-}
-
-export function hasFallenBehind(plan: BenchPlan, run: Throughput): boolean {
-  return plan.targetPerSecond !== null && isSaturated(plan, run);
 }
 
 export function workloadNoticesOf({ sides, module, compared }: BenchPlan): Notice[] {
@@ -127,12 +112,13 @@ export function storageNoticesOf(configs: readonly ClusterConfig[]): Notice[] {
 export function capacityNoticesOf(
   plan: BenchPlan,
   sides: readonly Target[],
-  runs: readonly (Throughput & Pick<PhaseReport, 'nodeLoad'> & Pick<Side, 'label'>)[],
+  runs: readonly (Pick<PhaseReport, 'nodeLoad' | 'fellBehind'> & Pick<Side, 'label'>)[],
 ): Notice[] {
-  if (hasCapacity(plan)) {
-    const planOf = (label: string) => sides.find((side) => side.label === label)?.plan ?? plan;
+  if (hasCapacity(plan) || plan.isSimulated) {
     return runs
-      .filter((run) => run.nodeLoad?.isMachineBound && isSaturated(planOf(run.label), run))
+      .filter(
+        (run) => run.nodeLoad?.isMachineBound && (plan.targetPerSecond === null || run.fellBehind),
+      )
       .map(({ label }) => ({
         code: 'machine-bound',
         message: `${label}: this machine was the bottleneck instead of the modeled capacity, so separate machines would do better. Lower --node-capacity.`,

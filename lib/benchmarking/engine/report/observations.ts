@@ -13,7 +13,7 @@ export function observationsOf(plan: BenchPlan, runs: readonly SideRun[]): Table
   return [
     ...workSectionsOf(plan, runs),
     readSection(plan, runs),
-    ...(hasCapacity(plan) ? [loadSection(plan, runs)] : []),
+    ...(hasCapacity(plan) || plan.isSimulated ? [loadSection(plan, runs)] : []),
   ];
 }
 
@@ -60,7 +60,7 @@ function readSection({ module, sides }: BenchPlan, runs: readonly SideRun[]): Ta
     ...(hasStale
       ? ['A stale read missed an acknowledged write. Its staleness is the age of that write.']
       : []),
-    ...(module === null ? [] : ['Stale reads are measured only in YCSB workloads.']),
+    ...(module === null ? [] : ['Stale reads are not measured in a workload module.']),
   ];
   return { title, tables: [[head, ...rows]], notes };
 }

@@ -9,6 +9,7 @@ import { cpus } from 'node:os';
 import { packageVersion } from '../../../../workers/system/version.ts';
 import { plural } from '../../../terminal/output.ts';
 import { Markup, markup } from '../../charts/markup.ts';
+import { realDate } from '../simulation/current.ts';
 import { reportStyle } from './style.ts';
 
 /** A row of the report's "Setup" section. */
@@ -131,6 +132,6 @@ function machineConditions(): Condition[] {
   return [
     ['Machine', `${plural(cores.length, 'core')}, ${cores[0]?.model.trim() ?? 'unknown'}`],
     ['Software', `Ringlet ${packageVersion}, Node.js ${process.version}`],
-    ['Date', new Date().toISOString().slice(0, 10)],
+    ['Date', realDate().toISOString().slice(0, 10)],
   ];
 }

@@ -20,11 +20,13 @@ import { type Violation, violationsOf } from '../limits.ts';
 import type { BenchPlan } from '../plan.ts';
 import type { Results } from '../results.ts';
 import { failureOf, type Session } from '../run/session.ts';
+import { simulation } from '../simulation/current.ts';
 import { invalidityOf, validityNoticesOf } from '../validity.ts';
 import { answerOf } from './answer.ts';
 import { reproducingCommand } from './command.ts';
 import { conditionsOf } from './descriptions.ts';
 import { writeReportFile } from './file.ts';
+import { loadNoticesOf } from './load-notices.ts';
 import {
   capacityNoticesOf,
   locationNoticesOf,
@@ -62,9 +64,18 @@ export async function publish(
   const notices = [
     ...sessions.flatMap(validityNoticesOf),
     ...results.notices,
+    ...runs.flatMap((run) =>
+      loadNoticesOf(
+        sessions.find(({ target }) => target.label === run.label)!,
+        run,
+        sessions.length > 1,
+      ),
+    ),
     ...workloadNoticesOf(plan),
     ...locationNoticesOf(plan, sides),
-    ...storageNoticesOf(sides.flatMap(({ ringlet }) => ringlet?.config ?? [])),
+    ...(plan.isSimulated
+      ? []
+      : storageNoticesOf(sides.flatMap(({ ringlet }) => ringlet?.config ?? []))),
     ...capacityNoticesOf(plan, sides, runs),
   ];
   const isComplete = failureOf(sessions) === null && !signal.aborted;
@@ -105,6 +116,8 @@ export async function publish(
 
   for (const section of [...observations, ...verdicts]) printSection(section, output);
   for (const problem of problems) output.say(`\n${problem}`);
+  const fingerprint = simulation?.fingerprint;
+  if (fingerprint !== undefined) output.say(`\nFingerprint  ${fingerprint}`);
   printSection({ tables: resultTables }, output);
   if (answer !== null && failure === null) output.say(`\n${answer.sentence}`);
   const json = {
@@ -113,13 +126,14 @@ export async function publish(
     interrupted: signal.aborted,
     workload: plan.name,
     settings,
+    fingerprint,
     command: command.join(' '),
     ...{ format: RESULT_FORMAT, environment, ...metricMembersOf(metrics) },
   };
   output.result(json);
   if (failure !== null) output.remark(`ringlet: ${failure}`);
   if (given.saveBaseline !== undefined) {
-    const warning = baselineWarningOf(metrics);
+    const warning = baselineWarningOf(metrics, plan.isSimulated);
     if (hasPassed) {
       saveBaseline(given.saveBaseline, json);
       if (warning !== null) output.remark(`Warning: ${warning}`);
@@ -139,7 +153,10 @@ export async function publish(
         ...(page?.details ?? []),
         ...observations.map(draw),
       ],
-      conditions: conditionsOf(plan, config, sides, page?.conditions ?? []),
+      conditions: conditionsOf(plan, config, sides, [
+        ...(page?.conditions ?? []),
+        ...(fingerprint ? [['Fingerprint', fingerprint] as const] : []),
+      ]),
       command,
     });
     writeReportFile(given.out, html);
@@ -163,7 +180,10 @@ async function findViolations(
     const message = await session.verify();
     if (message !== null) violations.push({ label, reason: 'verification', message });
     if (!given.failOnInconclusive || given.saveBaseline === undefined) continue;
-    const warning = baselineWarningOf(metrics.filter(({ side }) => [label, ''].includes(side)));
+    const warning = baselineWarningOf(
+      metrics.filter(({ side }) => [label, ''].includes(side)),
+      plan.isSimulated,
+    );
     if (warning !== null) violations.push({ label, reason: 'inconclusive', message: warning });
   }
   return violations;

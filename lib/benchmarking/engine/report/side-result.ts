@@ -3,7 +3,6 @@ import { formatCount, formatMs } from '../../../terminal/output.ts';
 import type { BenchPlan } from '../plan.ts';
 import type { SideResult, SideRun } from '../results.ts';
 import { formatShare, UNKNOWN } from './descriptions.ts';
-import { hasFallenBehind } from './notices.ts';
 import { formatStaleShare } from './observations.ts';
 import type { Cell, ReportTable } from './page.ts';
 
@@ -25,15 +24,11 @@ export function columnsOf(
 }
 
 /** Returns the warnings for a run without an SLO. Errors within `--max-errors` need none. */
-export function warningsOf(
-  plan: BenchPlan,
-  run: SideRun,
-  isBehind = hasFallenBehind(plan, run),
-): string[] {
+export function warningsOf(plan: BenchPlan, run: SideRun): string[] {
   const hasErrors = run.errors > 0 && plan.errorShareMax === null;
   return [
     ...(hasErrors ? [`${formatShare(run.errors / run.operations)} errors`] : []),
-    ...(isBehind ? ['fell behind'] : []),
+    ...(run.fellBehind ? ['fell behind'] : []),
   ];
 }
 

@@ -13,6 +13,8 @@ import {
   describeCapacity,
   describeClients,
   describeLength,
+  describeModel,
+  describeNodes,
   describeQuorums,
   describeRecords,
   describesSides,
@@ -37,15 +39,20 @@ export function announce(
   const origin = plan.source === null ? '' : ` (${plan.source})`;
   const cluster = variesCluster(plan)
     ? `one per setting, seed ${config.seed}`
-    : clusterLine(config, varies(plan, 'replication') ? null : quorumsOf(plan, config.replication));
+    : clusterLine(
+        config,
+        varies(plan, 'replication') ? null : quorumsOf(plan, config.replication),
+        describeNodes(plan, config),
+      );
   output.say(`workload  ${describeWorkload(plan, origin)}`);
   output.say(`records   ${describeRecords(plan)}`);
   output.say(`cluster   ${cluster}`);
   const quorums = describeQuorums(plan, config);
   if (quorums !== null) output.say(`quorums   ${quorums}`);
-  if (hasCapacity(plan)) output.say(`capacity  ${describeCapacity(plan)}`);
+  if (plan.isSimulated) output.say(`model     ${describeModel(plan)}`);
+  else if (hasCapacity(plan)) output.say(`capacity  ${describeCapacity(plan)}`);
   if (!plan.isLoadOnly) output.say(`run       ${describeLength(plan)}`);
-  if (plan.events !== null) output.say(`timeline  ${describeTimeline(plan)}`);
+  if (plan.events?.length) output.say(`timeline  ${describeTimeline(plan)}`);
   const place = usesAllZones(plan, config) && !variesCluster(plan) ? ', in every zone' : '';
   output.say(`clients   ${describeClients(plan)}${place}`);
   output.say();

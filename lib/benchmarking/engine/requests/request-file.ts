@@ -31,6 +31,8 @@ export interface RequestFile {
   readonly countByKind: Readonly<Record<RecordedRequest['kind'], number>>;
   /** The length of the recording. It ends with the last whole second, or a mean interval after the last request. */
   readonly lengthMs: number;
+  /** The number of requests in each of the equal intervals that cover the recording. */
+  readonly histogram: Histogram;
   readonly keyCount: number;
   /** The keys whose first request is a read, in file order, each with its first size above 0. */
   readonly loaded: ReadonlyMap<string, number | null>;
@@ -46,6 +48,14 @@ export interface RequestFile {
    */
   read(): AsyncGenerator<readonly RecordedRequest[]>;
 }
+
+interface Histogram {
+  intervalMs: number;
+  counts: number[];
+}
+
+/** The intervals of the histogram start at this length, which doubles whenever there would be too many. */
+const INTERVALS = { firstMs: 1000 / 64, countMax: 4096 } as const;
 
 const BATCH_COUNT_MAX = 500;
 const BUFFERED_ROW_COUNT_MAX = 500;
@@ -70,6 +80,7 @@ export async function openRequestFile(
   const written = new Set<string>();
   const busySeconds = new Map<number, number>();
   const hash = createHash('sha256');
+  const histogram: Histogram = { intervalMs: INTERVALS.firstMs, counts: [] };
   let previousEntry = '';
   let requestCount = 0;
   let largest = { size: 0, line: 0 };
@@ -79,6 +90,10 @@ export async function openRequestFile(
     let text = '';
     for (const { line, atMs, kind, key, size, count } of batch) {
       countByKind[kind] += count;
+      while (atMs >= histogram.intervalMs * INTERVALS.countMax) coarsen(histogram);
+      const interval = Math.floor(atMs / histogram.intervalMs);
+      while (histogram.counts.length <= interval) histogram.counts.push(0);
+      histogram.counts[interval]! += count;
       // The digest ignores how repeated requests are grouped into rows, and how a key is spelled.
       const entry = `\0${atMs} ${kind} ${size} ${key.normalize().replace(/^(\d+)\.0$/, '$1')}\0`;
       if (entry !== previousEntry) text += requestCount + entry;
@@ -115,7 +130,9 @@ export async function openRequestFile(
     );
   }
   const lengthMs = lastMs + (areWholeSeconds ? 1000 : lastMs / (requestCount - 1) || 1);
+  while (areWholeSeconds && histogram.intervalMs < 1000) coarsen(histogram);
   return {
+    histogram,
     name: basename(file),
     layout: survey.layout.description,
     requestCount,
@@ -133,6 +150,14 @@ export async function openRequestFile(
       spreadMs: areWholeSeconds ? 1000 : 0,
     }),
   };
+}
+
+function coarsen(histogram: Histogram): void {
+  const { counts } = histogram;
+  histogram.intervalMs *= 2;
+  histogram.counts = counts.flatMap((count, index) =>
+    index % 2 === 0 ? count + (counts[index + 1] ?? 0) : [],
+  );
 }
 
 function remarksOf({ layout }: Survey, { times, ignoredCount }: RequestRows): string[] {

@@ -5,6 +5,7 @@
  * rate is exactly the target rate.
  */
 import type { Prng } from '../../../core/base/prng.ts';
+import type { LoadCurve } from './load-curve.ts';
 
 /** Poisson arrivals are random, like those of independent users. Uniform ones are evenly spaced. */
 export type Arrivals = 'poisson' | 'uniform';
@@ -13,7 +14,7 @@ export type Arrivals = 'poisson' | 'uniform';
  * How long after the time limit an open loop still starts operations that were due before it. A
  * short delay at the very end therefore does not count as falling behind.
  */
-const CATCH_UP_MS = 100;
+export const CATCH_UP_MS = 100;
 
 /**
  * Returns the number of operations by which a burst of Poisson arrivals can plausibly exceed an
@@ -28,30 +29,37 @@ export class Schedule {
   readonly catchUpMs: number;
   /** How much later the latest operation is due than it would be with even spacing. */
   offsetMs = 0;
-  private readonly rate: number;
-  private readonly count: number;
   private readonly lengthMs: number;
+  private readonly curve: LoadCurve;
+  private readonly count: number;
+  /** The number of operations that the curve has in the phase, which `count` rounds up. */
+  private readonly exactCount: number;
   private readonly random: Prng | null;
-  private dueMs = 0;
+  /** The position of the latest operation, as the curve's count of operations until its time. */
+  private position = 0;
 
   /** @param random The source of Poisson arrivals, which need a finite count, or `null`. */
-  constructor(rate: number, count: number, secondsMax: number, random: Prng | null) {
-    this.rate = rate;
+  constructor(curve: LoadCurve, count: number, lengthMs: number, random: Prng | null) {
+    this.curve = curve;
     this.count = count;
-    this.lengthMs = 1000 * Math.min(secondsMax, count / rate);
+    this.lengthMs = lengthMs;
+    this.exactCount = curve.countUntil(lengthMs / 1000);
     this.random = random;
-    this.catchUpMs = Math.max(CATCH_UP_MS, random ? (1000 * burstCountOf(count)) / rate : 0);
+    const burstMs = random && count > 0 ? (lengthMs * burstCountOf(count)) / count : 0;
+    this.catchUpMs = Math.max(CATCH_UP_MS, burstMs);
   }
 
   /** Returns the time of an operation from the start of the phase. Call it for each index in order. */
   next(index: number): number {
-    const evenMs = (index * 1000) / this.rate;
-    if (this.random === null || index >= this.count) return evenMs;
-    // Given their number, Poisson arrivals are independent and uniform over the phase. This draws the
-    // earliest of the remaining ones, so the schedule needs no memory.
+    if (index >= this.count) return this.lengthMs;
+    const evenMs = this.curve.msOf(index);
+    if (this.random === null) return evenMs;
+    // Given their number, Poisson arrivals are independent and uniform over the count of the curve. This draws
+    // the earliest of the remaining ones, so the schedule needs no memory.
     const fraction = -Math.expm1(Math.log1p(-this.random.float()) / (this.count - index));
-    this.dueMs += fraction * (this.lengthMs - this.dueMs);
-    this.offsetMs = this.dueMs - evenMs;
-    return this.dueMs;
+    this.position += fraction * (this.exactCount - this.position);
+    const dueMs = this.curve.msOf(this.position);
+    this.offsetMs = dueMs - evenMs;
+    return dueMs;
   }
 }

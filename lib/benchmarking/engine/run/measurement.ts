@@ -14,9 +14,12 @@ import {
   NodeLoad,
   type NodeLoadReport,
   type NodeSample,
+  queuedCountOf,
   sampleNodes,
 } from '../probes/node-load.ts';
 import { readCountsOf } from '../probes/read-cache.ts';
+import type { FellBehind } from './backlog.ts';
+import type { Bottleneck } from './bottleneck.ts';
 import type { Sample } from './task.ts';
 
 /** How a target served its operations. A member is `null` if it does not apply to the run. */
@@ -27,6 +30,18 @@ export interface Observations {
   readonly nodeLoad: NodeLoadReport | null;
   /** The mean work of each type of operation in a cluster. */
   readonly work: Record<string, SampledWork> | null;
+  /** Where an open loop started to fall behind. It is `null` if the rate was sustained. */
+  readonly fellBehind: FellBehind | null;
+  /** What limited a closed loop or made an open loop fall behind, if that was not the store. */
+  readonly bottleneck: Bottleneck | null;
+  /** The number of operations whose start the limit on operations in flight has delayed. */
+  readonly heldBack: number;
+}
+
+/** Returns the observations of a run, without its other members. */
+export function observationsIn(run: Observations): Observations {
+  const { cache, consistency, nodeLoad, work, fellBehind, bottleneck, heldBack } = run;
+  return { cache, consistency, nodeLoad, work, fellBehind, bottleneck, heldBack };
 }
 
 /** The counters of the successful operations in a sample, and the size of that sample. */
@@ -56,11 +71,17 @@ export interface ClusterSample {
   readonly reads: number;
   readonly hits: number;
   readonly absent: number;
+  /** The number of calls and requests that have waited for the client's window. */
+  readonly queued: number;
   readonly nodes: NodeSample;
 }
 
 export async function sampleCluster(cluster: Cluster): Promise<ClusterSample> {
-  return { ...readCountsOf(cluster), nodes: await sampleNodes(cluster) };
+  return {
+    ...readCountsOf(cluster),
+    queued: queuedCountOf(cluster),
+    nodes: await sampleNodes(cluster),
+  };
 }
 
 /** The figures of one type of operation that a baseline compares. */
@@ -75,13 +96,23 @@ export class Measurement {
   /** The profiles of the same periods. */
   readonly partProfiles: ReadonlyMap<string, Profile>[] = [];
   seconds = 0;
-  /** The part of `seconds` that does not count toward the throughput. See `full-load.ts`. */
+  /** The part of `seconds` that does not count toward the throughput. See {@link setLoadedMs}. */
   drainSeconds = 0;
   notStarted = 0;
+  heldBack = 0;
+  /** These four findings apply to one uninterrupted phase, so merging does not pass them on. */
+  fellBehind: FellBehind | null = null;
+  bottleneck: Bottleneck | null = null;
+  /** True if the operations spent most of their latency waiting for the load generator's thread. */
+  hasStartedLate = false;
+  /** The mean time from the actual start of an operation to its end, as a multiple of the shortest. */
+  serviceRatio = 1;
   cpuMicros = 0;
   /** The successful YCSB operations that read, and those among them that found no record. */
   reads = 0;
   notFound = 0;
+  /** The reads that found no record because the workload had deleted it. */
+  deleted = 0;
   /** The cluster's own count of reads of absent keys, which also covers workload modules. */
   absentKeyReads = 0;
   readonly latencies: Latencies = new Latencies();
@@ -109,7 +140,16 @@ export class Measurement {
     sums.notFoundShare = (sums.notFoundShare ?? 0) + Number(!result.isFound);
     this.reads += 1;
     if (!result.isFound) this.notFound += 1;
+    if (result.isDeleted) this.deleted += 1;
     this.readCounts.record(result);
+  }
+
+  /**
+   * Sets the time that the operations take under the full load. At its end, a phase waits for the operations
+   * in flight and starts no new ones. Counting that wait would understate the throughput of a short round.
+   */
+  setLoadedMs(loadedMs: number): void {
+    this.drainSeconds = Math.max(0, this.seconds - loadedMs / 1000) || 0;
   }
 
   /** Returns the number of operations of one type whose work or result was counted. */
@@ -155,6 +195,8 @@ export class Measurement {
     this.reads += part.reads;
     this.absentKeyReads += part.absentKeyReads;
     this.notFound += part.notFound;
+    this.deleted += part.deleted;
+    this.heldBack += part.heldBack;
     this.latencies.merge(part.latencies);
     this.readCounts.merge(part.readCounts);
     if (part.nodeLoad === null) return;
@@ -201,6 +243,9 @@ export class Measurement {
       consistency: this.readCounts.report(),
       nodeLoad: this.nodeLoad?.report(this.nodeCapacity) ?? null,
       work: work.length === 0 ? null : Object.fromEntries(work),
+      fellBehind: this.fellBehind,
+      bottleneck: this.bottleneck,
+      heldBack: this.heldBack,
     };
   }
 }

@@ -1,6 +1,8 @@
 /** The clocks of the benchmark's load generator, and its pauses for the event loop. */
 import { setImmediate, setTimeout } from 'node:timers/promises';
 import type { Timing } from '../../../core/base/time.ts';
+import { simulation } from '../simulation/current.ts';
+import { simulationModel } from '../simulation/model.ts';
 
 /** The time by which a Node.js timer can fire late. */
 const TIMER_MS = 2;
@@ -62,7 +64,7 @@ const CATCH_UP = { ratio: 4, msMax: 400 } as const;
  * Operations that complete without I/O, such as cached reads, would otherwise starve timers and
  * signal handlers. The function returns a promise to wait for, or `null` if no pause is due.
  */
-export function createEventLoopPause(isOpenLoop = false): () => Promise<void> | null {
+function createEventLoopPause(isOpenLoop: boolean): () => Promise<void> | null {
   let dueMs = performance.now() + BUSY_MS;
   let pause: Promise<void> | null = null;
   return () => {
@@ -77,4 +79,27 @@ export function createEventLoopPause(isOpenLoop = false): () => Promise<void> | 
     }
     return pause;
   };
+}
+
+/**
+ * Returns the pause of a closed loop in virtual time, where a cached read takes no time at all. The clients
+ * share the modeled capacity, and those that resume in the same millisecond do so together.
+ */
+function createModeledPause(clock: Timing): () => Promise<void> | null {
+  const countMax = simulationModel.clientCapacity / 1000;
+  let [slotMs, count] = [0, 0];
+  return () => {
+    if (clock.nowMs >= slotMs + 1) [slotMs, count] = [clock.nowMs, 0];
+    else if (count === countMax) [slotMs, count] = [slotMs + 1, 0];
+    count += 1;
+    return slotMs > clock.nowMs ? clock.sleep(slotMs - clock.nowMs) : null;
+  };
+}
+
+/** Returns the clock of a load generator, and the function with which it pauses between operations. */
+export function pacingOf(isOpenLoop: boolean): { clock: Timing; pause(): Promise<void> | null } {
+  if (simulation === null)
+    return { clock: isOpenLoop ? exactClock : timerClock, pause: createEventLoopPause(isOpenLoop) };
+  const { clock } = simulation;
+  return { clock, pause: isOpenLoop ? () => null : createModeledPause(clock) };
 }

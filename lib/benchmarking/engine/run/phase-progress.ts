@@ -1,6 +1,8 @@
 /** The progress line of a benchmark phase, which shows the current throughput and the errors. */
+
 import { formatCount, plural } from '../../../terminal/output.ts';
 import { showProgress } from '../../../terminal/progress.ts';
+import { simulation } from '../simulation/current.ts';
 
 /** The numbers of operations that a phase has completed so far. */
 export interface PhaseCounts {
@@ -20,13 +22,15 @@ export function showPhaseProgress(
   counts: Readonly<PhaseCounts>,
 ): Disposable {
   const { label, count, secondsMax = null } = phase;
-  const startMs = performance.now();
+  // The progress bar runs on a real timer, but shows the time of the benchmark.
+  const now = () => simulation?.clock.nowMs ?? performance.now();
+  const startMs = now();
   let window = { startMs, succeeded: 0 };
   let rate: number | null = null;
   const details = () => {
-    const nowMs = performance.now();
+    const nowMs = now();
     if (rate === null || nowMs - window.startMs >= RATE_WINDOW_MS) {
-      rate = ((counts.succeeded - window.succeeded) * 1000) / (nowMs - window.startMs);
+      rate = ((counts.succeeded - window.succeeded) * 1000) / Math.max(1, nowMs - window.startMs);
       window = { startMs: nowMs, succeeded: counts.succeeded };
     }
     return [`${formatCount(rate)} ops/s`, plural(counts.failed, 'error')];
@@ -35,6 +39,6 @@ export function showPhaseProgress(
   if (Number.isFinite(count)) return showProgress(label, count, done, details);
   if (secondsMax === null) return showProgress(label, null, done, details);
   const total = Math.ceil(secondsMax);
-  const seconds = () => Math.min(total, Math.floor((performance.now() - startMs) / 1000));
+  const seconds = () => Math.min(total, Math.floor((now() - startMs) / 1000));
   return showProgress(label, total, seconds, details);
 }

@@ -4,13 +4,15 @@ import type { Prng } from '../../../core/base/prng.ts';
 import { runOperations } from '../../../core/base/runner.ts';
 import type { Timing } from '../../../core/base/time.ts';
 import { isRingletError } from '../../../core/errors.ts';
-import { round } from '../../../terminal/output.ts';
 import { untilInterrupted } from '../../../terminal/with-cluster.ts';
+import { simulation } from '../simulation/current.ts';
 import { StoreError } from '../targets/store.ts';
-import { Schedule } from './arrivals.ts';
-import { closedLoopLoad, openLoopLoad } from './full-load.ts';
+import { ClosedLoop } from './closed-loop.ts';
+import type { LoadCurve } from './load-curve.ts';
+import type { Loop } from './loop.ts';
 import { Measurement } from './measurement.ts';
-import { busyCpuMicros, createEventLoopPause, exactClock, timerClock } from './pacing.ts';
+import { OpenLoop } from './open-loop.ts';
+import { busyCpuMicros, pacingOf } from './pacing.ts';
 import { type PhaseCounts, showPhaseProgress } from './phase-progress.ts';
 import type { Sample, Task, TaskResult } from './task.ts';
 
@@ -30,6 +32,12 @@ export interface Phase {
   readonly clients: number;
   /** The rate of an open loop, or `null` for a closed loop. */
   readonly targetPerSecond: number | null;
+  /** The rate over time, if it is not `targetPerSecond` throughout. */
+  readonly curve?: LoadCurve | null;
+  /** Returns the due time of the next recorded request, which is infinite after the last one. */
+  recordedMs?(): number | Promise<number>;
+  /** The number of faults that are injected during the phase. @default 0 */
+  readonly faultCount?: number;
   /** The source of an open loop's Poisson arrivals. Without it, they are evenly spaced. */
   readonly arrivalRandom?: Prng | null;
   /** The maximum number of operations, which may be infinite. */
@@ -39,17 +47,16 @@ export interface Phase {
   readonly partCount?: number;
   /** True if the target runs in another process, whose CPU time is not visible here. */
   readonly isRemote?: boolean;
-  /** The clock that paces an open loop. @default {@link exactClock} */
+  /** The clock that paces an open loop. @default a clock that polls */
   readonly clock?: Timing;
   /** Called just before the first operation. */
   onBegin?(): void;
-  /** Called when an operation completes. The count of operations in flight includes it. */
-  onFinished?(sample: Sample, inFlightCount: number): void;
+  onFinished?(sample: Sample): void;
 }
 
 interface Started {
   readonly task: Task;
-  readonly index: number;
+  readonly startMs: number;
   result: TaskResult | undefined;
 }
 
@@ -59,56 +66,57 @@ export async function runPhase(
   nextTask: (nowMs: number) => Task,
   signal: AbortSignal,
 ): Promise<Measurement> {
-  const { clients, targetPerSecond, partCount = 1, arrivalRandom = null } = phase;
-  const secondsMax = phase.secondsMax ?? Number.POSITIVE_INFINITY;
+  const { clients, targetPerSecond, partCount = 1 } = phase;
   const isOpenLoop = targetPerSecond !== null;
-  const countMax = isOpenLoop
-    ? Math.min(phase.count, Math.ceil(round(secondsMax * targetPerSecond, 6)))
-    : phase.count;
-  const fullLoad = isOpenLoop ? openLoopLoad(targetPerSecond, countMax) : closedLoopLoad(clients);
-  const schedule = isOpenLoop
-    ? new Schedule(targetPerSecond, countMax, secondsMax, arrivalRandom)
-    : null;
-  const catchUpMs = schedule?.catchUpMs ?? 0;
+  const loop: Loop = isOpenLoop
+    ? new OpenLoop(phase)
+    : new ClosedLoop(clients, phase.count, 1000 * (phase.secondsMax ?? Number.POSITIVE_INFINITY));
+  const { clock, pause } = pacingOf(isOpenLoop);
   const counts: PhaseCounts = { succeeded: 0, failed: 0 };
   let startedCount = 0;
+  const service = { sumMs: 0, minMs: Number.POSITIVE_INFINITY };
   let nextPart = 1;
   let isReported = false;
   using _progress = showPhaseProgress(phase, counts);
   phase.onBegin?.();
-  const cpuMicros = phase.isRemote ? () => 0 : busyCpuMicros;
+  const cpuMicros = phase.isRemote || simulation !== null ? () => 0 : busyCpuMicros;
   const startMs = performance.now();
   const parts = [{ measurement: new Measurement(), startMs, startCpu: cpuMicros() }];
-  const endMs = startMs + secondsMax * 1000 + catchUpMs;
-  let interruptedMs = signal.aborted ? startMs : Number.POSITIVE_INFINITY;
+  let interruptedMs = signal.aborted ? 0 : null;
   using _listener = addAbortListener(signal, () => {
-    interruptedMs = Math.min(interruptedMs, performance.now());
+    interruptedMs ??= clock.nowMs - startMs;
   });
   const running = runOperations<Started>({
-    clock: phase.clock ?? (isOpenLoop ? exactClock : timerClock),
+    clock: phase.clock ?? clock,
     clients,
     targetPerSecond,
-    dueMs: (index) => schedule!.next(index),
+    dueMs: (index) => loop.dueMs!(index),
     errorDelayMs: ERROR_DELAY_MS,
-    pause: createEventLoopPause(isOpenLoop),
+    pause,
     next(client) {
       const nowMs = performance.now();
-      fullLoad.onReady?.(client, nowMs);
-      if (startedCount >= countMax || signal.aborted || nowMs >= endMs) return null;
-      // Parts are timed as if arrivals were evenly spaced, so that bursts do not appear as noise.
-      const evenMs = nowMs - (schedule?.offsetMs ?? 0);
-      const progress = Math.max(startedCount / countMax, (evenMs - startMs) / (endMs - startMs));
+      const inFlightCount = startedCount - counts.succeeded - counts.failed;
+      if (signal.aborted || !loop.mayStart(client, nowMs - startMs, startedCount, inFlightCount))
+        return null;
+      const [progress, partMs] = loop.partTimeOf(nowMs - startMs, startedCount++);
       if (progress * partCount >= nextPart) {
         nextPart = Math.floor(progress * partCount) + 1;
-        parts.push({ measurement: new Measurement(), startMs: evenMs, startCpu: cpuMicros() });
+        parts.push({
+          measurement: new Measurement(),
+          startMs: startMs + partMs,
+          startCpu: cpuMicros(),
+        });
       }
-      return { task: nextTask(nowMs), index: startedCount++, result: undefined };
+      return { task: nextTask(nowMs), startMs: nowMs, result: undefined };
     },
     async perform(started) {
       started.result = await started.task.run();
     },
-    finish({ task, index, result }, latencyMs, error) {
+    finish({ task, result, startMs: beginMs }, latencyMs, error) {
       if (isReported) return;
+      const nowMs = isOpenLoop ? performance.now() : beginMs + latencyMs;
+      service.sumMs += nowMs - beginMs;
+      service.minMs = Math.min(service.minMs, nowMs - beginMs);
       const sample = {
         kind: task.kind,
         latencyMs,
@@ -118,8 +126,8 @@ export async function runPhase(
         counts: task.counts,
       };
       parts.at(-1)!.measurement.record(sample);
-      fullLoad.onFinished?.(index, latencyMs);
-      phase.onFinished?.(sample, startedCount - counts.succeeded - counts.failed);
+      loop.onFinished?.(sample, nowMs - startMs);
+      phase.onFinished?.(sample);
       counts[error === null ? 'succeeded' : 'failed'] += 1;
     },
   });
@@ -127,13 +135,9 @@ export async function runPhase(
     if (!signal.aborted || error !== signal.reason) throw error;
   });
   isReported = true;
-  const total = mergeParts(parts, performance.now(), cpuMicros());
-  const seconds = signal.aborted ? null : fullLoad.secondsFor(startedCount);
-  total.drainSeconds = Math.max(0, total.seconds - (seconds ?? total.seconds));
-  if (isOpenLoop) {
-    const dueCount = Math.floor(((interruptedMs - catchUpMs - startMs) / 1000) * targetPerSecond);
-    total.notStarted = Math.max(0, Math.min(countMax, dueCount) - startedCount);
-  }
+  const total = mergeParts(parts, clock.nowMs, cpuMicros());
+  total.serviceRatio = service.sumMs / startedCount / service.minMs;
+  loop.finish(total, startedCount, interruptedMs);
   return total;
 }
 

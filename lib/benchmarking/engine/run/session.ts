@@ -2,16 +2,20 @@
  * A workload on one target. Every mode of the benchmark prepares a session for each side, and then
  * measures it one or more times: once, in rounds, at several rates, or during a timeline.
  */
+import { getHeapStatistics } from 'node:v8';
 import { Prng } from '../../../core/base/prng.ts';
 import { asSentence, messageOf } from '../../../core/errors.ts';
 import { plural } from '../../../terminal/output.ts';
 import { WriteTracker } from '../consistency/write-tracker.ts';
 import type { RunningWorkload } from '../module/load.ts';
-import type { BenchPlan } from '../plan.ts';
+import { type BenchPlan, capacityOf } from '../plan.ts';
 import { setNodeCapacity } from '../probes/node-load.ts';
+import { Replay } from '../requests/replay.ts';
+import { simulation } from '../simulation/current.ts';
 import type { Target } from '../targets/target.ts';
 import { CoreWorkload } from '../workload/core-workload.ts';
 import { operationKinds, type WorkloadSettings } from '../workload/settings.ts';
+import { bottleneckOf } from './bottleneck.ts';
 import { Measurement, type PhaseReport, sampleCluster } from './measurement.ts';
 import { type Phase, runPhase } from './phase.ts';
 import type { Task } from './task.ts';
@@ -20,6 +24,21 @@ import { YcsbTasks } from './ycsb-tasks.ts';
 
 /** The number of periods into which a run is divided to measure its noise. */
 export const PART_COUNT = 10;
+
+/** The operations in flight may use this share of the heap. Each is assumed to need this much besides its value. */
+const IN_FLIGHT_MEMORY = { heapShare: 1 / 4, bytesEach: 4096 } as const;
+
+/** The heap that a simulation assumes, so that its results do not depend on the machine. */
+const SIMULATED_HEAP_BYTES = 2 ** 32;
+
+/** Returns the number of operations in flight that an open loop has memory for. */
+function inFlightCountMaxOf({ workload }: BenchPlan): number {
+  const heapBytes = simulation ? SIMULATED_HEAP_BYTES : getHeapStatistics().heap_size_limit;
+  const valueBytes = workload.fieldCount * workload.fieldLengthMax;
+  return Math.ceil(
+    (IN_FLIGHT_MEMORY.heapShare * heapBytes) / (IN_FLIGHT_MEMORY.bytesEach + valueBytes),
+  );
+}
 
 /**
  * Returns a session for each target. All of them stop if one target fails.
@@ -51,9 +70,11 @@ export class Session {
   readonly plan: BenchPlan;
   readonly target: Target;
   readonly signal: AbortSignal;
-  /** The default limit on operations in flight. */
+  /** The number of clients in a closed loop. */
   readonly clients: number;
-  /** The tasks of a YCSB workload, or `null` for a workload module. */
+  /** The limit on operations in flight in an open loop. */
+  readonly inFlightCountMax: number;
+  /** The tasks of a YCSB workload or of recorded requests, or `null` for a workload module. */
   readonly ycsb: YcsbTasks | null = null;
   load: PhaseReport | null = null;
   warmup: PhaseReport | null = null;
@@ -61,6 +82,7 @@ export class Session {
   measured: Measurement = new Measurement();
   private readonly seed: number;
   private readonly arrivalRandom: Prng | null;
+  private readonly replay: Replay | null = null;
   private module: RunningWorkload | null = null;
   private nodeCapacity: number | null = null;
 
@@ -73,10 +95,17 @@ export class Session {
     const { clientsPerNode, workload } = plan;
     this.clients =
       clientsPerNode && target.cluster ? clientsPerNode * target.cluster.nodes : plan.clients;
+    this.inFlightCountMax = plan.hasClientsFlag ? plan.clients : inFlightCountMaxOf(plan);
     if (plan.module !== null) return;
+    this.replay = plan.requests && new Replay(plan.requests, seed);
     // A timeline ends with a loss check, which needs the history of every loaded record.
-    const tracker = new WriteTracker(plan.events ? workload.insertCount : 0);
-    this.ycsb = new YcsbTasks(new CoreWorkload(workload, seed), target.store, tracker);
+    const keptCount = plan.requests?.file.keyCount ?? (plan.events ? workload.insertCount : 0);
+    const tracker = new WriteTracker(keptCount);
+    this.ycsb = new YcsbTasks(
+      this.replay ?? new CoreWorkload(workload, seed),
+      target.store,
+      tracker,
+    );
   }
 
   /** Loads the records or runs the module's setup. The target rate and the capacity do not apply. */
@@ -92,7 +121,7 @@ export class Session {
         hasTrials: plan.executions === null,
         signal,
       });
-    } else if (!isLoaded) {
+    } else if (!isLoaded && count > 0) {
       const phase = {
         label: 'load',
         clients: plan.clients,
@@ -118,27 +147,32 @@ export class Session {
    * @param changes The differences from the load and the length of the plan.
    */
   async measure(changes: Partial<Phase> = {}): Promise<Measurement> {
-    const { plan, clients, signal, arrivalRandom } = this;
-    const { targetPerSecond, nodeCapacity } = plan;
+    const { plan, target, replay, signal, arrivalRandom } = this;
     const { operationCount: count, secondsMax } = plan.workload;
-    const phase = {
+    const { targetPerSecond = plan.targetPerSecond } = changes;
+    const phase: Phase = {
       label: 'run',
-      clients,
+      clients: targetPerSecond === null ? this.clients : this.inFlightCountMax,
       targetPerSecond,
       arrivalRandom,
       count,
       secondsMax,
-      isRemote: !this.target.isInProcess,
+      isRemote: !target.isInProcess,
+      ...(await replay?.beginPhase(changes.secondsMax ?? secondsMax!)),
       ...changes,
     };
     const tasks = this.ycsb ?? this.module!;
-    const { ringlet } = this.target;
-    await this.setCapacity(nodeCapacity);
+    const { ringlet } = target;
+    await this.setCapacity(capacityOf(plan));
     const before = ringlet && (await sampleCluster(ringlet));
     const sampler = ringlet && new WorkSampler();
     const nextTask = (nowMs: number) => sampler?.select(tasks.next(), nowMs) ?? tasks.next();
+    const loopBefore = performance.eventLoopUtilization();
     const measurement = await runPhase(phase, nextTask, signal);
-    if (before) measurement.recordCluster(before, await sampleCluster(ringlet), nodeCapacity);
+    const threadShare = performance.eventLoopUtilization(loopBefore).utilization;
+    const samples = before && ([before, await sampleCluster(ringlet)] as const);
+    if (samples) measurement.recordCluster(...samples, capacityOf(plan));
+    measurement.bottleneck = bottleneckOf({ phase, target, measurement, threadShare, samples });
     this.measured.merge(measurement);
     return measurement;
   }
@@ -167,7 +201,7 @@ export class Session {
     const { ringlet } = this.target;
     if (ringlet === undefined || opsPerSecond === this.nodeCapacity) return;
     this.nodeCapacity = opsPerSecond;
-    await setNodeCapacity(ringlet, opsPerSecond);
+    await setNodeCapacity(ringlet, opsPerSecond, this.plan.nodeCapacity !== null);
   }
 
   /** Runs the check of a workload module, and returns the problem that it found, or `null`. */
@@ -176,8 +210,9 @@ export class Session {
     return this.signal.aborted ? null : ((await this.module?.verify?.()) ?? null);
   }
 
-  /** Stops a workload module. The target stays open. */
+  /** Stops a workload module, and closes the file of recorded requests. The target stays open. */
   async close(): Promise<void> {
+    this.replay?.close();
     await this.setCapacity(null).finally(() => this.module?.close());
   }
 }

@@ -23,6 +23,8 @@ export interface Work {
 /** What an operation observed when it read from the target. */
 export interface TaskResult {
   readonly isFound: boolean;
+  /** True if no record was found because the workload has deleted it. */
+  readonly isDeleted?: boolean;
   /** The number of values that a read of one record returned. Other operations omit it. */
   readonly valueCount?: number;
   /** How long before the start of a stale read its value had been replaced. */

@@ -1,4 +1,4 @@
-/** Turns the operations of a YCSB workload into tasks on a store, and checks each read for staleness. */
+/** Turns the operations of a YCSB workload or of recorded requests into tasks on a store, and checks each read for staleness. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { backoffMs, type JitteredBackoff } from '../../../core/base/backoff.ts';
 import type { WriteTracker } from '../consistency/write-tracker.ts';
@@ -11,14 +11,16 @@ const LOAD_BACKOFF: JitteredBackoff = { firstMs: 25, maxMs: 2000, jitter: 0.5 };
 /** The load stops retrying once no insert has succeeded for this long. */
 const LOAD_STALL_MS_MAX = 20_000;
 
+export type OperationSource = Pick<CoreWorkload, 'nextLoad' | 'drawOperation' | 'finishInsert'>;
+
 export class YcsbTasks {
   /** The store of the next operations. A timeline replaces it when it changes the quorums. */
   store: BenchStore;
   readonly tracker: WriteTracker;
-  private readonly source: CoreWorkload;
+  private readonly source: OperationSource;
   private loadedMs: number | null = null;
 
-  constructor(source: CoreWorkload, store: BenchStore, tracker: WriteTracker) {
+  constructor(source: OperationSource, store: BenchStore, tracker: WriteTracker) {
     this.source = source;
     this.store = store;
     this.tracker = tracker;
@@ -58,7 +60,7 @@ export class YcsbTasks {
     if (change !== undefined) {
       const current = await store.read(key);
       await tracker.write(key, change(current), (stamped) => store.update(key, stamped));
-      return { isFound: current !== undefined };
+      return this.resultOf(key, current !== undefined);
     }
     switch (kind) {
       case 'READ': {
@@ -67,7 +69,9 @@ export class YcsbTasks {
           ? await store.readSiblings(key)
           : listOf(await store.read(key));
         const staleMs = tracker.stalenessOf(key, values, startMs);
-        return { isFound: values.length > 0, valueCount: values.length, staleMs };
+        const isFound = values.length > 0;
+        const isDeleted = !isFound && tracker.hasDeleted(key);
+        return { isFound, isDeleted, valueCount: values.length, staleMs };
       }
       case 'INSERT':
         await tracker
@@ -80,12 +84,18 @@ export class YcsbTasks {
       case 'SCAN':
         return { isFound: (await store.scan(key, operation.scanLength)) > 0 };
       case 'READ-MODIFY-WRITE':
-        return {
-          isFound: await tracker.write(key, value, (stamped) =>
-            store.readModifyWrite(key, stamped),
-          ),
-        };
+        return this.resultOf(
+          key,
+          await tracker.write(key, value, (stamped) => store.readModifyWrite(key, stamped)),
+        );
+      case 'DELETE':
+        await tracker.delete(key, () => store.delete(key));
+        return;
     }
+  }
+
+  private resultOf(key: string, isFound: boolean): TaskResult {
+    return { isFound, isDeleted: !isFound && this.tracker.hasDeleted(key) };
   }
 }
 

@@ -2,6 +2,7 @@
 
 import { addCounts, formatLatency } from '../../../terminal/latencies.ts';
 import { formatCount, formatMs, plural } from '../../../terminal/output.ts';
+import { describeBottleneck } from '../report/load-notices.ts';
 import { WARM_SECONDS_MIN } from '../report/notices.ts';
 import { formatStaleShare } from '../report/observations.ts';
 import type { PhaseReport } from '../run/measurement.ts';
@@ -95,7 +96,11 @@ export function notesOf(outcome: Outcome): string[] {
   }
   if (failed?.throttled === true) {
     notes.push(
-      `At ${formatCount(failed.targetPerSecond)} ops/s, the load was throttled by the limit of ${plural(failed.clients, 'operation')} in flight, so the cluster may sustain a higher rate. The limit is set by --clients, and is at most 65,536.`,
+      `At ${formatCount(failed.targetPerSecond)} ops/s, the load was throttled by the limit of ${plural(failed.clients, 'operation')} in flight, so the cluster may sustain a higher rate. Raise or remove --clients.`,
+    );
+  } else if (failed?.bottleneck && failed !== decidingStepOf(outcome)) {
+    notes.push(
+      `At ${formatCount(failed.targetPerSecond)} ops/s, ${describeBottleneck(failed.bottleneck, failed.clients)}`,
     );
   }
   if (outcome.rate !== null && outcome.stepSeconds < WARM_SECONDS_MIN) {

@@ -13,9 +13,6 @@ import { latenciesOf, latencyNameOf, type Objective } from './objective.ts';
 /** The default for the share of operations that may fail, even if the SLO allows more violations. */
 const ERROR_SHARE_MAX = 0.001;
 
-/** The share of the target rate that a step must achieve. */
-const RATE_SHARE_MIN = 0.97;
-
 /** The number of operations that a step needs beyond its highest percentile. */
 const TAIL_OPERATIONS_MIN = 5;
 const OPERATIONS_MIN = 100;
@@ -24,7 +21,7 @@ const OPERATIONS_MIN = 100;
 const UNITS_PER_MS = 1000;
 
 /**
- * The reasons for which a step fails: slow operations, failed operations, a rate below the target,
+ * The reasons for which a step fails: slow operations, failed operations, a rate that is not sustained,
  * stale reads, a node too close to its modeled capacity, an objective whose operation never ran, or
  * an invalid run.
  */
@@ -66,15 +63,13 @@ interface Tally {
 
 export class StepRecorder {
   private readonly objectives: readonly Objective[];
-  private readonly rate: number;
   /** A tally for each operation that the SLO names. The key `undefined` covers all operations. */
   private readonly tallies = new Map<string | undefined, Tally>();
   /** For each objective, the number of successful operations that exceeded its limit. */
   private readonly slowCounts: number[];
 
-  constructor(objectives: readonly Objective[], rate: number) {
+  constructor(objectives: readonly Objective[]) {
     this.objectives = objectives;
-    this.rate = rate;
     this.slowCounts = objectives.map(() => 0);
     for (const operation of new Set([undefined, ...objectives.map((one) => one.operation)])) {
       this.tallies.set(operation, { histogram: createHistogram(), errors: 0 });
@@ -97,7 +92,11 @@ export class StepRecorder {
 
   /** @param others The failures that the caller has found, such as stale reads. */
   verdict(
-    { opsPerSecond, notStarted }: Pick<PhaseReport, 'opsPerSecond' | 'notStarted'>,
+    {
+      opsPerSecond,
+      notStarted,
+      fellBehind,
+    }: Pick<PhaseReport, 'opsPerSecond' | 'notStarted' | 'fellBehind'>,
     errorShareMax: number | null = null,
     others: readonly Failure[] = [],
   ): Verdict {
@@ -108,8 +107,7 @@ export class StepRecorder {
     const errorShare = all.errors / (all.histogram.count + all.errors + notStarted);
     if (errorShare > (errorShareMax ?? ERROR_SHARE_MAX)) failures.add('errors');
     for (const failure of others) failures.add(failure);
-    const rateShareMin = RATE_SHARE_MIN - Math.min(errorShareMax ?? 0, errorShare);
-    if (opsPerSecond < this.rate * rateShareMin) failures.add('rate');
+    if (fellBehind !== null) failures.add('rate');
     const latencies = latenciesOf(this.objectives).map((latency) => {
       const { histogram } = this.tallies.get(latency.operation)!;
       const units = histogram.count === 0 ? 0 : histogram.percentile(latency.percentile);

@@ -6,7 +6,12 @@
 import { formatCount } from '../../../terminal/output.ts';
 import type { BenchPlan } from '../plan.ts';
 import { burstCountOf } from '../run/arrivals.ts';
-import type { Measurement, Observations, PhaseReport } from '../run/measurement.ts';
+import {
+  type Measurement,
+  type Observations,
+  observationsIn,
+  type PhaseReport,
+} from '../run/measurement.ts';
 import type { Phase } from '../run/phase.ts';
 import { PART_COUNT, type Session } from '../run/session.ts';
 import { failuresOf } from '../timeline/results.ts';
@@ -27,9 +32,8 @@ export interface Step
   readonly timelineFailures?: readonly string[];
 }
 
-/** The range of the derived limit on operations in flight. */
-const CLIENTS_MIN = 1024;
-const CLIENTS_MAX = 65_536;
+/** The limit on operations in flight while the store settles. */
+const PROBE_CLIENTS = 1024;
 
 /** The light load that probes for the end of a backlog, and the limit on the number of probes. */
 const PROBE = { targetPerSecond: 200, secondsMax: 0.25, countMax: 40 } as const;
@@ -39,7 +43,7 @@ const SATURATION_MIN = 0.8;
 
 /** Returns the load of a step, and a function that judges the run with that load. */
 export function prepareStep(
-  plan: BenchPlan,
+  { plan, inFlightCountMax: clients }: Pick<Session, 'plan' | 'inFlightCountMax'>,
   rate: number,
 ): { phase: Partial<Phase>; judge(run: PhaseReport): Step } {
   const objectives = plan.objectives!;
@@ -47,34 +51,25 @@ export function prepareStep(
   // allows. A limit of that size therefore delays operations only in a step that is already too slow.
   const limitMs = Math.max(...objectives.map((objective) => objective.limitMs));
   const clientsNeeded = Math.ceil((2 * rate * limitMs) / 1000);
-  const clients = plan.hasClientsFlag
-    ? plan.clients
-    : Math.min(CLIENTS_MAX, Math.max(CLIENTS_MIN, clientsNeeded));
-  const recorder = new StepRecorder(objectives, rate);
-  let hasReachedLimit = false;
+  const recorder = new StepRecorder(objectives);
   return {
     phase: {
       label: `${formatCount(rate)} ops/s`,
-      clients,
       targetPerSecond: rate,
-      onFinished(sample, inFlightCount) {
-        hasReachedLimit ||= inFlightCount === clients;
-        recorder.record(sample);
-      },
+      onFinished: (sample) => recorder.record(sample),
     },
     judge(run) {
       const { byOperation, operations, errors, errorsByCode, notStarted } = run;
-      const { cache, consistency, nodeLoad, work } = run;
       const failures: Failure[] = [];
-      if ((consistency?.staleShare ?? 0) > (plan.staleShareMax ?? 1)) failures.push('stale');
+      if ((run.consistency?.staleShare ?? 0) > (plan.staleShareMax ?? 1)) failures.push('stale');
       if (hasSaturatedNode(plan, run)) failures.push('saturated');
       return {
         targetPerSecond: rate,
         ...recorder.verdict(run, plan.errorShareMax, failures),
         ...{ operations, errors, errorsByCode, notStarted, clients },
-        ...{ cache, consistency, nodeLoad, work },
+        ...observationsIn(run),
         byOperation,
-        throttled: hasReachedLimit && clients < clientsNeeded,
+        throttled: run.heldBack > 0 && clients < clientsNeeded,
       };
     },
   };
@@ -110,7 +105,7 @@ export async function runStep(
 ): Promise<Step | null> {
   const { plan, signal } = session;
   if (signal.aborted) return null;
-  const { phase, judge } = prepareStep(plan, rate);
+  const { phase, judge } = prepareStep(session, rate);
   const timeline = plan.events && new Timeline(session);
   const measurement = await (timeline ?? session).measure({ ...phase, partCount: PART_COUNT });
   onMeasured?.(measurement);
@@ -133,7 +128,7 @@ export async function settle(
   const secondsMax = Math.min(PROBE.secondsMax, session.plan.workload.secondsMax! / 4);
   const phase = {
     label: 'settle',
-    clients: CLIENTS_MIN,
+    clients: PROBE_CLIENTS,
     targetPerSecond: Math.min(PROBE.targetPerSecond, 1 + opsPerSecond / 4),
     arrivalRandom: null,
     secondsMax,

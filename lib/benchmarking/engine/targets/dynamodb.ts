@@ -205,6 +205,7 @@ function storeOn(request: Request, failed: AbortController): BenchStore {
     read,
     insert: put,
     update: put,
+    delete: (key) => perform('DeleteItem', { Key: { key: { S: key } } }),
     async readModifyWrite(key, value) {
       const isFound = (await read(key)) !== undefined;
       await put(key, value);

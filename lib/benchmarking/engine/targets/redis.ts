@@ -155,6 +155,8 @@ function storeOn(
     insert: (key, value) =>
       hasScans ? Promise.all([set(key, value), write(['ZADD', index, '0', key])]) : set(key, value),
     update: set,
+    // The index keeps the key, because an update may create the record again.
+    delete: (key) => write(['DEL', prefix + key]),
     async readModifyWrite(key, value) {
       const isFound = (await read(key)) !== undefined;
       await set(key, value);

@@ -53,7 +53,7 @@ export function ringletTarget(
     label,
     durability: durabilityTexts[durability],
     replicas: n === 1 ? '1' : `${n}; a write waits for ${w}`,
-    method: `${plan.module === null ? `a ${plan.api} with ` : ''}${replicationText(quorums)}; ${describeNodes(cluster.config)}${zones === null ? '' : `, ${zones}`}`,
+    method: `${plan.module === null ? `a ${plan.api} with ` : ''}${replicationText(quorums)}; ${describeNodes(plan, cluster.config)}${zones === null ? '' : `, ${zones}`}`,
     isInProcess: true,
     replication: quorums,
     cluster: { nodes: nodes.length, threads, durability },
@@ -87,6 +87,7 @@ function optionsOf(given: BenchArguments, { hasCache, location }: BenchPlan): Cl
     ...clusterOptionsOf({ ...given, location: isPlaced ? location : undefined }),
     ...(given.strict && { replication: { ...given.replication, strict: true } }),
     ...(!hasCache && uncachedOptions),
+    ...(given.simulated && { threads: 0 }),
     ...(given.counts !== undefined && { requestTimeoutMs: COUNTS_TIMEOUT_MS }),
   };
 }
@@ -179,7 +180,8 @@ async function targetOf(
     label || replicationText(quorumsOf(plan, cluster.config.replication)),
     setting,
   );
-  const needsRecords = plan.module === null && plan.workload.proportions.INSERT < 1;
+  const needsRecords =
+    (plan.module ?? plan.requests) === null && plan.workload.proportions.INSERT < 1;
   if (!given.load && needsRecords && (await target.store.scan('\0', 1)) === 0) {
     throw new InputError(
       `--no-load needs records in the ${plan.api} ${quote(collectionName(plan, setting))}, but it is empty. Run the same benchmark once without --no-load.`,

@@ -70,6 +70,7 @@ function storeOn(database: Database.Database): BenchStore {
   const upsert = database.prepare(
     'INSERT INTO records VALUES (?, ?) ON CONFLICT (key) DO UPDATE SET value = excluded.value',
   );
+  const remove = database.prepare('DELETE FROM records WHERE key = ?');
   const transaction = database.transaction((writes: readonly (() => unknown)[]) => {
     for (const write of writes) write();
   });
@@ -79,6 +80,7 @@ function storeOn(database: Database.Database): BenchStore {
     read: async (key) => attempt(() => select.get(key)),
     insert: put,
     update: put,
+    delete: (key) => batcher.add(() => remove.run(key)),
     async readModifyWrite(key, value) {
       let isFound = false;
       await batcher.add(() => {

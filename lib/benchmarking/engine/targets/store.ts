@@ -20,6 +20,7 @@ export interface BenchStore {
   readSiblings?(key: string): Promise<readonly Uint8Array[]>;
   insert(key: string, value: Uint8Array): Promise<unknown>;
   update(key: string, value: Uint8Array): Promise<unknown>;
+  delete(key: string): Promise<unknown>;
   /** Resolves to false if the record did not exist. */
   readModifyWrite(key: string, value: Uint8Array): Promise<boolean>;
   /** Resolves to the number of records that were read. */
@@ -44,6 +45,7 @@ export class StoreError extends Error {
 
 /** The part of the bucket API that a benchmark uses. */
 interface RecordBucket extends WorkloadStore<Uint8Array> {
+  delete(key: string): Promise<unknown>;
   entries(range: { readonly gte: string; readonly limit: number }): AsyncIterable<unknown>;
 }
 
@@ -65,6 +67,7 @@ export function bucketStore(bucket: RecordBucket, isVersioned = false): BenchSto
     readSiblings: async (key) => (await bucket.get(key)).siblings,
     insert: put,
     update: isVersioned ? readModifyWrite : put,
+    delete: (key) => bucket.delete(key),
     readModifyWrite,
     scan: (gte, limit) => countOf(bucket.entries({ gte, limit })),
   };
@@ -77,6 +80,7 @@ export function mapStore(map: ClusterMap<Uint8Array>): BenchStore {
     read: (key) => map.get(key),
     insert: set,
     update: set,
+    delete: (key) => map.delete(key),
     async readModifyWrite(key, value) {
       let isFound = false;
       await map.update(key, (current) => {

@@ -34,16 +34,21 @@ export function drawComparedTimelines(
 ): Markup {
   const charts = sides.map(({ results }) => timelineChartOf(results, title));
   const shown = [
-    ['ops/s', 'Throughput (ops/s)'],
-    ['p99', 'p99 latency (ms)'],
-    ['errors', 'Errors/s'],
+    [0, 'Throughput (ops/s)'],
+    [1, 'p99 latency (ms)'],
+    [0, 'Errors/s'],
   ] as const;
-  const panels = shown.map(([seriesName, label], index) => {
+  const panels = shown.map(([seriesIndex, label], index) => {
     const panel = charts[0]!.panels[index]!;
-    const series = charts.map((chart, side) => ({
+    const series: Series[] = charts.map((chart, side) => ({
       name: sides[side]!.label,
-      points: chart.panels[index]!.series.find(({ name }) => name === seriesName)!.points,
+      points: chart.panels[index]!.series[seriesIndex]!.points,
     }));
+    series.push(
+      ...panel.series
+        .filter(({ name }) => name === 'offered')
+        .map(({ name, points }) => ({ name, points })),
+    );
     return { ...panel, y: { ...panel.y, label }, series };
   });
   return drawFigure({ ...charts[0]!, panels });
@@ -63,6 +68,16 @@ export function timelineChartOf(timeline: ChartedTimeline, title: string): Chart
   const hasStaleReads = timeline.series.some(({ staleReads }) => staleReads > 0);
   const errors: Series = { name: 'errors', color: 'orange', points: rateOf('errors') };
   const stale: Series = { name: 'stale reads', color: 'blue', points: rateOf('staleReads') };
+  const isOpenLoop = typeof timeline.series[0]?.offeredPerSecond === 'number';
+  const completed: Series = {
+    name: isOpenLoop ? 'completed' : 'ops/s',
+    points: stepsOf(({ opsPerSecond }) => opsPerSecond),
+  };
+  const offered: Series = {
+    name: 'offered',
+    color: 'gray',
+    points: stepsOf((point) => point.offeredPerSecond),
+  };
   const rateAxis = { scale: 'linear', includes: [0, 2] } as const;
   return {
     title,
@@ -72,7 +87,7 @@ export function timelineChartOf(timeline: ChartedTimeline, title: string): Chart
       {
         y: { ...rateAxis, label: 'Throughput (ops/s)' },
         height: 140,
-        series: [{ name: 'ops/s', points: stepsOf(({ opsPerSecond }) => opsPerSecond) }],
+        series: [completed, ...(isOpenLoop ? [offered] : [])],
       },
       {
         y: { label: 'Latency (ms)', scale: 'logarithmic' },

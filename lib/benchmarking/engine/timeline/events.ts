@@ -8,6 +8,7 @@ import { InputError } from '../../../terminal/exit.ts';
 import { readText, type TextFormat } from '../../../terminal/input/text-input.ts';
 import { formatCount } from '../../../terminal/output.ts';
 import { benchDefaults, parseSeconds } from '../defaults.ts';
+import { parseRate, type RateChange } from './rate-events.ts';
 
 export interface TimelineEvent extends ParsedCommand {
   /** The scheduled time, in seconds after the warm-up. */
@@ -16,6 +17,8 @@ export interface TimelineEvent extends ParsedCommand {
   readonly command: string;
   /** The option or line that defines the event, for error messages. */
   readonly origin: string;
+  /** The change of the load, if the event is `rate`. Every other event is a REPL command. */
+  readonly rate?: RateChange;
 }
 
 interface TimelineArguments {
@@ -23,12 +26,12 @@ interface TimelineArguments {
   readonly timeline?: string;
 }
 
-/** The REPL commands that a timeline accepts. The others only read state or need a user. */
+/** The commands of a timeline. The REPL's other commands only read state or need a user. */
 const COMMAND_NAMES: readonly string[] = [
   ...['kill', 'restart', 'wipe', 'freeze', 'thaw', 'slow-disk'],
   ...['partition', 'isolate', 'link', 'heal', 'quorum'],
   ...['join', 'leave', 'replace', 'remove', 'weight', 'rack', 'plan', 'commit'],
-  ...['pause', 'resume', 'cancel', 'repair', 'backup'],
+  ...['pause', 'resume', 'cancel', 'repair', 'backup', 'rate'],
 ];
 
 const FORMAT: TextFormat = {
@@ -58,7 +61,10 @@ export async function readTimeline({
 
 /** Returns the default duration of a run, which leaves time to observe the last event's effect. */
 export function defaultDurationOf(events: readonly TimelineEvent[]): number {
-  return Math.ceil(events.at(-1)!.atSeconds) + benchDefaults.durationSeconds;
+  const last = events.findLast(({ rate }) => rate !== undefined);
+  const rampEndSeconds = last === undefined ? 0 : last.atSeconds + last.rate!.overSeconds;
+  const endSeconds = Math.max(rampEndSeconds, ...events.map(({ atSeconds }) => atSeconds));
+  return Math.ceil(endSeconds) + benchDefaults.durationSeconds;
 }
 
 async function readFile(file: string): Promise<TimelineEvent[]> {
@@ -89,6 +95,17 @@ function parseEvent(text: string, origin: string): TimelineEvent {
       ) ?? [];
     const atSeconds = parseTime(time);
     checkName(command.split(/\s/, 1)[0]!);
+    if (/^rate\b/.test(command)) {
+      const [name, ...words] = command.split(/\s+/);
+      return {
+        name: name!,
+        words,
+        atSeconds,
+        command: [name, ...words].join(' '),
+        origin,
+        rate: parseRate(command),
+      };
+    }
     const parsed = parseCommand(command);
     return { ...parsed, atSeconds, command: [parsed.name, ...parsed.words].join(' '), origin };
   } catch (error) {
@@ -118,10 +135,14 @@ export function eventError(origin: string, cause: unknown): InputError {
 }
 
 /** @throws {InputError} if an event is not before the end of the run */
-export function checkTimes(events: readonly TimelineEvent[], durationSeconds: number): void {
+export function checkTimes(
+  events: readonly TimelineEvent[],
+  durationSeconds: number,
+  advice = 'set a longer --duration',
+): void {
   const late = events.find(({ atSeconds }) => atSeconds >= durationSeconds);
   if (late === undefined) return;
   throw new InputError(
-    `${late.origin}: The event is at ${late.atSeconds} s, but the run ends at ${durationSeconds} s. Move the event, or set a longer --duration.`,
+    `${late.origin}: The event is at ${late.atSeconds} s, but the run ends at ${durationSeconds} s. Move the event, or ${advice}.`,
   );
 }

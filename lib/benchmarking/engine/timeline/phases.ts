@@ -1,6 +1,7 @@
 /**
  * Divides a run into the phases between its events, and measures each one. The end of a rebalancing
- * also starts a phase. An operation counts in the phase in which it completes.
+ * also starts a phase. An operation counts in the phase in which it was due, so a fault is charged with the
+ * requests that it delays. Only the throughput counts the operations that completed during a phase.
  */
 import type { Cluster } from '../../../index.ts';
 import { round } from '../../../terminal/output.ts';
@@ -16,10 +17,15 @@ import type { Sample } from '../run/task.ts';
 /** Events that start within this time share a phase. */
 const SAME_PHASE_SECONDS = 0.25;
 
+/** An operation that is due at the very time of an event belongs to that event's phase. */
+const ROUNDING_SECONDS = 1e-6;
+
 export interface TimelinePhase extends PhaseReport {
   /** The events that started the phase, `start`, or `rebalanced`. */
   readonly label: string;
   readonly atSeconds: number;
+  /** The mean rate at which operations were due, or `null` in a closed loop. */
+  readonly offeredPerSecond: number | null;
 }
 
 /** A period in which the ring was changing. Overlapping changes form one period. */
@@ -33,37 +39,54 @@ export interface Rebalancing {
 
 interface Boundary {
   readonly seconds: number;
-  readonly sample: Promise<ClusterSample>;
+  /** The counters of the cluster, or `null` for another store. */
+  readonly sample: Promise<ClusterSample> | null;
+}
+
+interface OpenPhase {
+  readonly labels: string[];
+  readonly start: Boundary;
+  readonly measurement: Measurement;
+  /** The number of operations of each type that have succeeded during the phase. */
+  readonly succeeded: Map<string, number>;
 }
 
 export class PhaseRecorder {
-  private readonly cluster: Cluster;
+  private readonly cluster: Cluster | undefined;
   private readonly nodeCapacity: number | null;
-  private readonly phases: Promise<TimelinePhase>[] = [];
+  private readonly phases: OpenPhase[] = [];
   private readonly rebalancings: Promise<Rebalancing>[] = [];
-  /** The current phase, or `null` after the run. */
-  private current: { labels: string[]; start: Boundary; measurement: Measurement } | null;
+  private hasEnded = false;
   private rebalancingStart: Boundary | null = null;
 
-  constructor(cluster: Cluster, nodeCapacity: number | null) {
+  constructor(cluster: Cluster | undefined, nodeCapacity: number | null) {
     this.cluster = cluster;
     this.nodeCapacity = nodeCapacity;
-    this.current = { labels: [], start: this.boundaryAt(0), measurement: new Measurement() };
+    this.open(this.boundaryAt(0));
   }
 
-  record(sample: Sample): void {
-    this.current?.measurement.record(sample);
+  record(sample: Sample, seconds: number): void {
+    const { phases } = this;
+    const dueSeconds = seconds - sample.latencyMs / 1000 + ROUNDING_SECONDS;
+    (phases.findLast(({ start }) => start.seconds <= dueSeconds) ?? phases[0]!).measurement.record(
+      sample,
+    );
+    const { succeeded } = phases.at(-1)!;
+    if (sample.errorCode === null)
+      succeeded.set(sample.kind, (succeeded.get(sample.kind) ?? 0) + 1);
   }
 
   /** Starts a phase, unless one has just started or the run has ended. */
   begin(label: string, seconds: number): Boundary {
     const start = this.boundaryAt(seconds);
-    if (this.current !== null && seconds - this.current.start.seconds >= SAME_PHASE_SECONDS) {
-      this.endPhase(start);
-      this.current = { labels: [], start, measurement: new Measurement() };
-    }
-    this.current?.labels.push(label);
+    if (this.hasEnded) return start;
+    if (seconds - this.phases.at(-1)!.start.seconds >= SAME_PHASE_SECONDS) this.open(start);
+    this.phases.at(-1)!.labels.push(label);
     return start;
+  }
+
+  private open(start: Boundary): void {
+    this.phases.push({ labels: [], start, measurement: new Measurement(), succeeded: new Map() });
   }
 
   /** Records that the event at `start` has started a ring change. */
@@ -73,15 +96,26 @@ export class PhaseRecorder {
 
   /** Checks whether a rebalancing has ended. */
   poll(seconds: number): void {
-    if (this.rebalancingStart === null || this.cluster.transition() !== null) return;
+    if (this.rebalancingStart === null || this.cluster!.transition() !== null) return;
     this.endRebalancing(this.begin('rebalanced', seconds), round(seconds, 1));
   }
 
-  /** Ends the last phase, and returns all phases. */
-  endRun(seconds: number): Promise<TimelinePhase[]> {
-    this.endPhase(this.boundaryAt(seconds));
-    this.current = null;
-    return Promise.all(this.phases);
+  /**
+   * Ends the last phase, and returns all phases.
+   * @param offeredOf Returns the mean rate at which operations were due between two times.
+   */
+  endRun(
+    seconds: number,
+    offeredOf: (start: number, end: number) => number | null,
+  ): Promise<TimelinePhase[]> {
+    this.hasEnded = true;
+    const ends = [...this.phases.slice(1).map(({ start }) => start), this.boundaryAt(seconds)];
+    return Promise.all(
+      this.phases.map(async (phase, index) => ({
+        ...(await this.reportOf(phase, ends[index]!)),
+        offeredPerSecond: offeredOf(phase.start.seconds, ends[index]!.seconds),
+      })),
+    );
   }
 
   /** Returns all periods of rebalancing, including one that has not ended. */
@@ -92,21 +126,26 @@ export class PhaseRecorder {
   }
 
   private boundaryAt(seconds: number): Boundary {
-    return { seconds, sample: sampleCluster(this.cluster) };
+    return { seconds, sample: this.cluster ? sampleCluster(this.cluster) : null };
   }
 
-  private endPhase(end: Boundary): void {
-    const { labels, start, measurement } = this.current!;
+  private async reportOf({ labels, start, measurement, succeeded }: OpenPhase, end: Boundary) {
     measurement.seconds = end.seconds - start.seconds;
-    const report = async (): Promise<TimelinePhase> => {
+    if (start.sample && end.sample)
       measurement.recordCluster(await start.sample, await end.sample, this.nodeCapacity);
-      return {
-        label: labels.join('; ') || 'start',
-        atSeconds: round(start.seconds, 1),
-        ...measurement.report(),
-      };
+    const report = measurement.report();
+    const rateOf = (count = 0): number => round(count / measurement.seconds || 0, 1);
+    const byOperation = Object.entries(report.byOperation).map(
+      ([kind, summary]) =>
+        [kind, { ...summary, opsPerSecond: rateOf(succeeded.get(kind)) }] as const,
+    );
+    return {
+      label: labels.join('; ') || 'start',
+      atSeconds: round(start.seconds, 1),
+      ...report,
+      opsPerSecond: rateOf([...succeeded.values()].reduce((sum, count) => sum + count, 0)),
+      byOperation: Object.fromEntries(byOperation),
     };
-    this.phases.push(report());
   }
 
   private endRebalancing(end: Boundary, finishedSeconds: number | null): void {
@@ -114,7 +153,7 @@ export class PhaseRecorder {
     this.rebalancingStart = null;
     const report = async (): Promise<Rebalancing> => {
       const load = new NodeLoad();
-      load.add((await start.sample).nodes, (await end.sample).nodes);
+      load.add((await start.sample!).nodes, (await end.sample!).nodes);
       return {
         startedSeconds: round(start.seconds, 1),
         finishedSeconds,

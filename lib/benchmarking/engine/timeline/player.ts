@@ -32,6 +32,11 @@ export interface PlayerHost {
   execute(event: TimelineEvent): Promise<void>;
 }
 
+/** Returns the report of an event that has not started yet. */
+export function reportOf({ atSeconds, command }: TimelineEvent): EventReport {
+  return { atSeconds, command, startedSeconds: null, finishedSeconds: null, error: null };
+}
+
 export class Player {
   readonly reports: readonly EventReport[];
   private readonly events: readonly TimelineEvent[];
@@ -39,13 +44,7 @@ export class Player {
 
   constructor(events: readonly TimelineEvent[]) {
     this.events = events;
-    this.reports = events.map(({ atSeconds, command }) => ({
-      atSeconds,
-      command,
-      startedSeconds: null,
-      finishedSeconds: null,
-      error: null,
-    }));
+    this.reports = events.map(reportOf);
   }
 
   /**

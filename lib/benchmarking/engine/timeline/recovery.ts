@@ -8,6 +8,7 @@ import { round } from '../../../terminal/output.ts';
 import { isRepaired, waitUntilRepaired } from '../../../terminal/repair.ts';
 import type { StoredRecord } from '../consistency/write-tracker.ts';
 import type { BenchPlan } from '../plan.ts';
+import type { BenchStore } from '../targets/store.ts';
 import type { ClusterState } from './cluster-state.ts';
 
 const CONVERGENCE_MS_MAX = 300_000;
@@ -85,5 +86,18 @@ export async function* readBack(
   const { n } = cluster.config.replication;
   for await (const [key, { siblings }] of bucket.entries({ r: n, local: false, signal })) {
     yield [String(key), siblings];
+  }
+}
+
+/** Yields the records of a store other than Ringlet, which may be unable to scan. */
+export async function* readEach(
+  store: BenchStore,
+  keys: Iterable<string>,
+  signal: AbortSignal,
+): AsyncGenerator<StoredRecord> {
+  for (const key of keys) {
+    signal.throwIfAborted();
+    const value = await store.read(key);
+    if (value !== undefined) yield [key, [value]];
   }
 }

@@ -3,7 +3,7 @@
 import { summaryHead, summaryRow } from '../../../terminal/latencies.ts';
 import { formatCount, formatMs, plural } from '../../../terminal/output.ts';
 import { type Markup, markup } from '../../charts/markup.ts';
-import type { BenchPlan } from '../plan.ts';
+import { type BenchPlan, commandsOf } from '../plan.ts';
 import { formatList, UNKNOWN } from '../report/descriptions.ts';
 import { formatStaleShare, nodeLoadTable } from '../report/observations.ts';
 import { type Condition, drawTables, drawTerms, type ReportTable } from '../report/page.ts';
@@ -16,7 +16,7 @@ import { missesOf, verdictOf } from '../slo/outcome.ts';
 import type { Step } from '../slo/step.ts';
 import { drawComparedTimelines, drawTimelineChart } from './chart.ts';
 import type { EventReport } from './player.ts';
-import { outcomesOf, SERIES_HEAD, seriesRow, type TimelineResults } from './results.ts';
+import { outcomesOf, seriesHead, seriesRow, type TimelineResults } from './results.ts';
 
 export interface TimelineSide {
   readonly label: string;
@@ -30,9 +30,16 @@ export interface TimelineSide {
 /** Returns the summary of each phase, and with a node capacity also the load of the nodes in it. */
 export function phaseTablesOf(plan: BenchPlan, { phases }: TimelineResults): ReportTable[] {
   const runs = phases.map((phase) => ({ ...phase, label: `${phase.atSeconds}s ${phase.label}` }));
-  const rows = runs.map((run) => [...summaryRow(run.label, run), formatStaleShare(run)]);
+  const withOffered = (cells: string[], offered: string) =>
+    plan.curve ? cells.toSpliced(2, 0, offered) : cells;
+  const rows = runs.map((run) =>
+    withOffered(
+      [...summaryRow(run.label, run), formatStaleShare(run)],
+      formatCount(run.offeredPerSecond ?? 0),
+    ),
+  );
   return [
-    [[...summaryHead('phase'), 'stale'], ...rows],
+    [withOffered([...summaryHead('phase'), 'stale'], 'offered'), ...rows],
     ...(plan.nodeCapacity === null ? [] : [nodeLoadTable(runs)]),
   ];
 }
@@ -43,7 +50,7 @@ function resultOf({ label, plan, run, results, step }: TimelineSide): SideResult
     'lost writes': (loss?.lostWrites ?? 0) > 0,
     'incomplete events': events.some((one) => one.error !== null || one.startedSeconds === null),
     'no convergence': convergence?.isConverged === false,
-    'incomplete checks': error !== null || convergence === null,
+    'incomplete checks': error !== null || (convergence === null && results.hasCluster),
   };
   return {
     label,
@@ -108,7 +115,7 @@ function drawSide(side: TimelineSide, suffix: string): Markup[] {
     markup`<details class="wide"><summary>Show the totals, the events and each second</summary>
 ${drawTables('Totals', [totalsOf(plan, run)])}
 ${drawTables('Events', [[['command', 'scheduled', 'started', 'took'], ...events.map(eventRow)]])}
-${drawTables(seriesTitle, [[SERIES_HEAD, ...series.map((point) => seriesRow(point, results))]])}
+${drawTables(seriesTitle, [[seriesHead(results.isLoadVarying), ...series.map((point) => seriesRow(point, results))]])}
 </details>`,
   ];
 }
@@ -118,6 +125,14 @@ function headlineOf(sides: readonly TimelineSide[]): string {
     sides.length > 1 ? ` ${preposition} ${formatList(some.map(({ label }) => label))}` : '';
   const failing = sides.filter(({ run }) => run.errors > 0);
   const errorCount = failing.reduce((sum, { run }) => sum + run.errors, 0);
+  const { plan } = sides[0]!;
+  if (
+    plan.curve !== null &&
+    plan.requests === null &&
+    commandsOf(plan).length === 0 &&
+    plan.objectives === null
+  )
+    return `${describeLoad(sides)}${errorCount === 0 ? '' : `; ${plural(errorCount, 'operation')} failed${subjectOf(failing)}`}`;
   const clauses = [
     describeLosses(sides),
     errorCount === 0
@@ -135,7 +150,20 @@ function headlineOf(sides: readonly TimelineSide[]): string {
       `the p99 latency peaked at ${formatMs(peakOf(slowest))} ms${subjectOf([slowest])}`,
     );
   }
-  return formatList(clauses);
+  const hasLoadResult = plan.curve !== null && sides.some(({ run }) => run.fellBehind !== null);
+  return `${formatList(clauses)}${hasLoadResult ? `; ${describeLoad(sides).replace(/^The/, 'the')}` : ''}`;
+}
+
+/** Names the rate at which each side fell behind, or else the highest one that it was offered. */
+function describeLoad(sides: readonly TimelineSide[]): string {
+  const texts = sides.map(({ label, run, results }) => {
+    const isStore = run.fellBehind === null || run.bottleneck === null;
+    const subject = sides.length > 1 ? label : isStore ? 'The store' : 'The run';
+    const peak = Math.max(...results.series.map(({ offeredPerSecond }) => offeredPerSecond!));
+    if (run.fellBehind === null) return `${subject} kept up with up to ${formatCount(peak)} ops/s`;
+    return `${subject} fell behind at ${formatCount(run.fellBehind.offeredPerSecond)} ops/s`;
+  });
+  return formatList(texts);
 }
 
 function describeLosses(sides: readonly TimelineSide[]): string {

@@ -11,6 +11,10 @@ import type { SeriesPoint } from './series.ts';
 export interface TimelineResults {
   /** The planned end of the load. Later points cover only the operations that were still in flight. */
   readonly durationSeconds: number;
+  /** True if `rate` events or recorded requests have changed the offered rate during the run. */
+  readonly isLoadVarying: boolean;
+  /** False for a store of `--against`, whose replicas the benchmark cannot compare. */
+  readonly hasCluster: boolean;
   readonly series: readonly SeriesPoint[];
   readonly events: readonly EventReport[];
   readonly phases: readonly TimelinePhase[];
@@ -25,12 +29,27 @@ export interface TimelineResults {
   readonly error: string | null;
 }
 
-export const SERIES_HEAD = ['time', 'ops/s', 'p50 ms', 'p99 ms', 'p99.9 ms', 'errors', 'events'];
+export function seriesHead(isLoadVarying: boolean): string[] {
+  return [
+    'time',
+    ...(isLoadVarying ? ['offered'] : []),
+    'ops/s',
+    'p50 ms',
+    'p99 ms',
+    'p99.9 ms',
+    'errors',
+    'events',
+  ];
+}
 
 /** Returns the cells of a point, including the events that started during it. */
 export function seriesRow(
   point: SeriesPoint,
-  { events, durationSeconds }: Pick<TimelineResults, 'events' | 'durationSeconds'>,
+  {
+    events,
+    durationSeconds,
+    isLoadVarying,
+  }: Pick<TimelineResults, 'events' | 'durationSeconds' | 'isLoadVarying'>,
 ): string[] {
   const { atSeconds, seconds, opsPerSecond, p50, p99, p999, errors } = point;
   const started = events.filter(
@@ -38,6 +57,7 @@ export function seriesRow(
   );
   return [
     `${atSeconds}s`,
+    ...(isLoadVarying ? [formatCount(point.offeredPerSecond!)] : []),
     formatCount(opsPerSecond),
     ...[p50, p99, p999].map((ms) => (ms === null ? '-' : formatMs(ms))),
     formatCount(errors),
@@ -69,6 +89,11 @@ export function problemsOf({ events, error }: TimelineResults, isInterrupted: bo
 /** Returns the name and the result of each step that follows the run. */
 export function outcomesOf(results: TimelineResults): [name: string, text: string][] {
   const { recovery, convergence, loss } = results;
+  const losses: [string, string] = [
+    'Lost writes',
+    loss === null ? 'not checked' : describeLoss(loss),
+  ];
+  if (!results.hasCluster) return [losses];
   return [
     ...results.rebalancing.map((one): [string, string] => [
       'Rebalancing',
@@ -76,7 +101,7 @@ export function outcomesOf(results: TimelineResults): [name: string, text: strin
     ]),
     ['Recovery', recovery.length > 0 ? `ran ${recovery.join('; ')}` : 'no faults remained'],
     ['Convergence', convergence === null ? 'not measured' : describeConvergence(convergence)],
-    ['Lost writes', loss === null ? 'not checked' : describeLoss(loss)],
+    losses,
   ];
 }
 
@@ -111,10 +136,16 @@ function describeLoss(loss: LossReport): string {
 }
 
 /** Returns true if every event succeeded, the replicas converged, and no write was lost. */
-export function hasPassed({ events, convergence, loss, error }: TimelineResults): boolean {
+export function hasPassed({
+  events,
+  convergence,
+  loss,
+  error,
+  hasCluster,
+}: TimelineResults): boolean {
   return (
     events.every((event) => event.startedSeconds !== null && event.error === null) &&
-    convergence?.isConverged === true &&
+    (convergence?.isConverged ?? !hasCluster) &&
     error === null &&
     (loss === null || loss.lostWrites === 0)
   );

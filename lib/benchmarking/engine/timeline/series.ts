@@ -29,6 +29,8 @@ export interface SeriesPoint {
   readonly operations: number;
   readonly errors: number;
   readonly staleReads: number;
+  /** The rate at which operations were due, or `null` in a closed loop. */
+  readonly offeredPerSecond: number | null;
   /** The rate of successful operations. */
   readonly opsPerSecond: number;
   readonly p50: number | null;
@@ -51,6 +53,8 @@ function intervalAt(atSeconds: number): Interval {
 
 export class Series {
   readonly points: SeriesPoint[] = [];
+  /** Returns the mean rate at which operations are due between two times. */
+  offeredOf: (startSeconds: number, endSeconds: number) => number | null = () => null;
   private readonly durationSeconds: number;
   private readonly onSecond: (point: SeriesPoint) => void;
   private readonly pointCountMax: number;
@@ -113,6 +117,7 @@ export class Series {
       histogram.count === 0 ? null : histogram.percentile(percent) / UNITS_PER_MS;
     const point: SeriesPoint = {
       ...ratesOf(atSeconds, seconds, histogram.count + errors, errors),
+      offeredPerSecond: this.offeredOf(atSeconds, atSeconds + seconds),
       staleReads,
       p50: percentile(50),
       p99: percentile(99),
@@ -144,6 +149,10 @@ function merge(a: SeriesPoint, b: SeriesPoint): SeriesPoint {
   const seconds = round(a.seconds + b.seconds, 3);
   return {
     ...ratesOf(a.atSeconds, seconds, a.operations + b.operations, a.errors + b.errors),
+    offeredPerSecond:
+      a.offeredPerSecond === null
+        ? null
+        : round((a.offeredPerSecond * a.seconds + b.offeredPerSecond! * b.seconds) / seconds, 1),
     staleReads: a.staleReads + b.staleReads,
     p50: higher(a.p50, b.p50),
     p99: higher(a.p99, b.p99),

@@ -7,7 +7,7 @@ import { jsonOfSides, metricsOf, type Results } from '../results.ts';
 import { PART_COUNT, type Session } from '../run/session.ts';
 import { failIfInvalid, prepareStep } from '../slo/step.ts';
 import { drawTimelines, outcomesOfSide, phaseTablesOf, type TimelineSide } from './report.ts';
-import { hasPassed, problemsOf, SERIES_HEAD } from './results.ts';
+import { hasPassed, problemsOf, seriesHead } from './results.ts';
 import { expectStoredRecords, Timeline } from './timeline.ts';
 
 /** The widths of the numeric columns. They are fixed, because rows are printed as they happen. */
@@ -54,16 +54,18 @@ export async function runTimelines(
 
 async function runSide(session: Session, metricSide: string, output: Output) {
   const { plan, signal } = session;
+  const widths =
+    plan.curve === null ? COLUMN_WIDTHS : COLUMN_WIDTHS.toSpliced(1, 0, COLUMN_WIDTHS[1]!);
   const printRow = (cells: readonly string[]): void => {
-    const padded = cells.map((cell, column) => cell.padStart(COLUMN_WIDTHS[column] ?? 0));
+    const padded = cells.map((cell, column) => cell.padStart(widths[column] ?? 0));
     output.say(padded.join('  ').trimEnd());
   };
   await expectStoredRecords(session);
   await session.prepare();
   await session.warmUp();
   const timeline = new Timeline(session, printRow);
-  const slo = plan.objectives && prepareStep(plan, plan.targetPerSecond!);
-  if (!signal.aborted) printRow(SERIES_HEAD);
+  const slo = plan.objectives && prepareStep(session, plan.targetPerSecond!);
+  if (!signal.aborted) printRow(seriesHead(plan.curve !== null));
   const measurement = signal.aborted
     ? null
     : await timeline.measure({ ...slo?.phase, partCount: PART_COUNT });
@@ -79,7 +81,7 @@ async function runSide(session: Session, metricSide: string, output: Output) {
   if (cpu !== null) output.say(`CPU time     ${cpu}`);
   for (const [name, text] of outcomesOfSide(plan, { results, step }))
     output.say(`${name.padEnd(12)} ${text}`);
-  const notices = noticesOf(run, plan.warmupSeconds, signal.aborted);
+  const notices = noticesOf(plan, run, signal.aborted);
   const metrics = measurement === null ? [] : metricsOf(metricSide, measurement);
   return { label: session.target.label, plan, run, results, step, notices, metrics };
 }

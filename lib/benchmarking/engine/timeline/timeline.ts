@@ -1,25 +1,23 @@
 /**
- * Measures one run during which REPL commands are executed at set times. It then removes the
+ * Measures one run during which REPL commands are executed and the rate changes at set times. It then removes the
  * remaining faults, and checks that the replicas converge and that no acknowledged write is lost.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { untilAborted } from '../../../core/base/until-aborted.ts';
 import { isRingletError, messageOf } from '../../../core/errors.ts';
-import type { Cluster } from '../../../index.ts';
-import { replTargetOf } from '../../../local-cluster/repl/cluster-target.ts';
-import type { ReplTarget } from '../../../local-cluster/repl/command.ts';
-import { placedNodesOf, topologyOf } from '../../../local-cluster/repl/node-selection.ts';
-import { createRepl, type Repl } from '../../../local-cluster/repl/repl.ts';
 import { InputError } from '../../../terminal/exit.ts';
+import { round } from '../../../terminal/output.ts';
+import { capacityOf, commandsOf } from '../plan.ts';
+import { LoadCurve } from '../run/load-curve.ts';
 import type { Measurement } from '../run/measurement.ts';
 import type { Phase } from '../run/phase.ts';
 import type { Session } from '../run/session.ts';
-import { storeOf } from '../targets/store.ts';
-import { ClusterState, isRingChange, selectedIdsOf } from './cluster-state.ts';
+import { StoreError } from '../targets/store.ts';
+import { Commands } from './commands.ts';
 import type { TimelineEvent } from './events.ts';
 import { PhaseRecorder, type TimelinePhase } from './phases.ts';
-import { Player } from './player.ts';
-import { measureConvergence, readBack, recoveryCommandsOf } from './recovery.ts';
+import { type EventReport, Player, reportOf } from './player.ts';
+import { measureConvergence, readBack, readEach } from './recovery.ts';
 import { seriesRow, type TimelineResults } from './results.ts';
 import { Series } from './series.ts';
 
@@ -30,6 +28,25 @@ const TICK_MS = 100;
 const SLEEP_SECONDS_MAX = 3600;
 
 type Aftermath = Pick<TimelineResults, 'recovery' | 'convergence' | 'loss' | 'error'>;
+
+/** A time at which the rate changes, and so a phase begins. The end of a ramp is no event, and has no report. */
+interface RateMark {
+  readonly atSeconds: number;
+  readonly label: string;
+  readonly report?: EventReport;
+}
+
+function rateMarksOf(events: readonly TimelineEvent[], durationSeconds: number): RateMark[] {
+  const changes = events.filter(({ rate }) => rate !== undefined);
+  return changes.flatMap((event, index) => {
+    const { atSeconds, command, rate } = event;
+    const end = { atSeconds: atSeconds + rate!.overSeconds, label: `rate ${rate!.perSecond}` };
+    const hasEnd =
+      end.atSeconds > atSeconds &&
+      end.atSeconds < (changes[index + 1]?.atSeconds ?? durationSeconds);
+    return [{ atSeconds, label: command, report: reportOf(event) }, ...(hasEnd ? [end] : [])];
+  });
+}
 
 /** Adds the records that `--no-load` found to the loss check. Call it before the first write. */
 export async function expectStoredRecords({ plan, target, ycsb, signal }: Session): Promise<void> {
@@ -42,10 +59,11 @@ export async function expectStoredRecords({ plan, target, ycsb, signal }: Sessio
 /** One run of the plan's timeline. Call `measure`, and then `finish`. */
 export class Timeline {
   private readonly session: Session;
-  private readonly cluster: Cluster;
-  private readonly target: ReplTarget;
-  private readonly repl: Repl;
-  private readonly state: ClusterState;
+  /** Another store has no commands, so its timeline only changes the rate. */
+  private readonly commands: Commands | undefined;
+  private readonly reports: readonly EventReport[];
+  /** The changes of the rate that are still to come, including the ends of ramps. */
+  private readonly rateChanges: RateMark[];
   private readonly player: Player;
   private readonly series: Series;
   private readonly recorder: PhaseRecorder;
@@ -59,44 +77,51 @@ export class Timeline {
     const durationSeconds = plan.workload.secondsMax!;
     this.session = session;
     this.durationSeconds = durationSeconds;
-    this.cluster = session.target.ringlet!;
-    this.target = replTargetOf(this.cluster, { kind: plan.api, name: plan.workload.table });
-    this.repl = createRepl(this.target);
-    this.state = new ClusterState(placedNodesOf(this.target));
-    this.player = new Player(plan.events!);
-    const events = this.player.reports;
+    const { ringlet } = session.target;
+    this.commands = ringlet && new Commands(session, ringlet);
+    this.player = new Player(commandsOf(plan));
+    this.rateChanges = rateMarksOf(plan.events!, durationSeconds);
+    const events = [
+      ...this.rateChanges.flatMap(({ report }) => report ?? []),
+      ...this.player.reports,
+    ];
+    this.reports = events.sort((a, b) => a.atSeconds - b.atSeconds);
     this.series = new Series(durationSeconds, (point) =>
-      onRow(seriesRow(point, { events, durationSeconds })),
+      onRow(seriesRow(point, { events, durationSeconds, isLoadVarying: plan.curve !== null })),
     );
-    this.recorder = new PhaseRecorder(this.cluster, plan.nodeCapacity);
+    this.recorder = new PhaseRecorder(ringlet, capacityOf(plan));
   }
 
   /** Runs the workload and the events together, and waits for all commands but `repair`. */
   async measure(changes: Partial<Phase> = {}): Promise<Measurement> {
-    const { session, series, recorder } = this;
+    const { session, series, recorder, durationSeconds } = this;
+    const { plan } = session;
+    const { targetPerSecond = plan.targetPerSecond } = changes;
+    const curve =
+      plan.curve ?? (targetPerSecond === null ? null : new LoadCurve([[0, targetPerSecond]]));
+    const offeredUntil = (seconds: number): number =>
+      curve!.countUntil(Math.min(seconds, durationSeconds));
+    series.offeredOf = (start, end) =>
+      curve && round((offeredUntil(end) - offeredUntil(start)) / (end - start) || 0, 1);
     const ended = new AbortController();
     let playing = Promise.resolve();
     let timer: NodeJS.Timeout | undefined;
     const running = session.measure({
       ...changes,
+      curve: plan.curve,
+      faultCount: this.player.reports.length,
       onBegin: () => {
         this.startMs = performance.now();
+        this.advance();
         playing = this.play(AbortSignal.any([session.signal, ended.signal]));
-        timer = setInterval(() => {
-          series.advance(this.nowSeconds());
-          recorder.poll(this.nowSeconds());
-        }, TICK_MS);
+        timer = setInterval(() => recorder.poll(this.advance()), TICK_MS);
       },
-      onFinished: (sample, inFlightCount) => {
+      onFinished: (sample) => {
         const { latencyMs, errorCode, result } = sample;
-        series.record(
-          this.nowSeconds(),
-          latencyMs,
-          errorCode !== null,
-          result?.staleMs !== undefined,
-        );
-        recorder.record(sample);
-        changes.onFinished?.(sample, inFlightCount);
+        const seconds = this.advance();
+        series.record(seconds, latencyMs, errorCode !== null, result?.staleMs !== undefined);
+        recorder.record(sample, seconds);
+        changes.onFinished?.(sample);
       },
     });
     const measurement = await running.finally(() => {
@@ -104,10 +129,25 @@ export class Timeline {
       ended.abort();
     });
     series.finish(measurement.seconds);
-    this.phases = await recorder.endRun(measurement.seconds);
+    this.phases = await recorder.endRun(
+      measurement.seconds,
+      (start, end) => curve && round(curve.meanRateOf(start, Math.min(end, durationSeconds)), 1),
+    );
     // Only an interrupt rejects here, and the partial results must still be reported.
     await untilAborted(playing, session.signal).catch(() => {});
     return measurement;
+  }
+
+  /** Records the changes of the rate and the seconds that have passed, and returns the time. */
+  private advance(): number {
+    const seconds = this.nowSeconds();
+    while (this.rateChanges.length > 0 && this.rateChanges[0]!.atSeconds <= seconds) {
+      const { atSeconds, label, report } = this.rateChanges.shift()!;
+      this.recorder.begin(label, atSeconds);
+      if (report) report.startedSeconds = report.finishedSeconds = atSeconds;
+    }
+    this.series.advance(seconds);
+    return seconds;
   }
 
   /** Restores the cluster, checks it, and returns the results. */
@@ -120,7 +160,9 @@ export class Timeline {
     return {
       durationSeconds,
       series: this.series.points,
-      events: this.player.reports,
+      isLoadVarying: session.plan.curve !== null,
+      hasCluster: this.commands !== undefined,
+      events: this.reports,
       phases,
       rebalancing,
       ...aftermath,
@@ -142,33 +184,26 @@ export class Timeline {
   }
 
   private async execute(event: TimelineEvent): Promise<void> {
-    const { cluster, repl, state, recorder } = this;
-    const ids = selectedIdsOf(event, topologyOf(this.target));
-    const start = recorder.begin(event.command, this.nowSeconds());
-    await repl.execute(event.command);
-    state.apply(event, ids);
-    if (event.name === 'commit' || (isRingChange(event) && !state.isPlanOpen))
-      recorder.onRingChange(start);
-    if (event.name !== 'quorum') return;
-    const { plan, ycsb } = this.session;
-    const quorums = { local: cluster.config.replication.local === true, ...repl.quorums };
-    ycsb!.store = storeOf(cluster, plan, plan.workload.table, quorums);
+    const start = this.recorder.begin(event.command, this.advance());
+    if (await this.commands!.execute(event)) this.recorder.onRingChange(start);
   }
 
   /** After an interrupt or an error of the cluster, this returns the results of the finished steps. */
   private async recoverAndCheck(): Promise<Aftermath> {
-    const { cluster, session } = this;
+    const { commands, session } = this;
     const { plan, ycsb, signal } = session;
     const recovery: string[] = [];
     let result: Aftermath = { recovery, convergence: null, loss: null, error: null };
     const startMs = performance.now();
     try {
+      if (commands === undefined) {
+        const { store, tracker } = ycsb!;
+        return { ...result, loss: await tracker.check(readEach(store, tracker.keys, signal)) };
+      }
+      const { cluster } = commands;
       // These commands also run after an interrupt, so that the cluster can close normally.
       await session.setCapacity(null);
-      for (const command of recoveryCommandsOf(cluster, this.state)) {
-        await this.repl.execute(command);
-        recovery.push(command);
-      }
+      await commands.removeFaults(recovery);
       signal.throwIfAborted();
       // This follows the recovery, because `repair` waits for a timeout on each unreachable replica.
       await untilAborted(this.player.drain(), signal);
@@ -176,10 +211,14 @@ export class Timeline {
       result = { ...result, convergence };
       // A write that is still in a hint is not lost, so an unconverged cluster cannot be judged.
       if (!convergence.isConverged || ycsb === null) return result;
-      return { ...result, loss: await ycsb.tracker.check(readBack(cluster, plan, signal)) };
+      return {
+        ...result,
+        loss: await ycsb.tracker.check(readBack(cluster, plan, signal), plan.isVersioned),
+      };
     } catch (error) {
       if (signal.aborted) return result;
-      if (!isRingletError(error) && !(error instanceof InputError)) throw error;
+      if (!isRingletError(error) && !(error instanceof InputError || error instanceof StoreError))
+        throw error;
       return { ...result, error: `The checks after the run failed: ${messageOf(error)}` };
     }
   }

@@ -15,14 +15,14 @@ import { createRepl, type Repl } from '../../../local-cluster/repl/repl.ts';
 import { parseSettings } from '../../../local-cluster/repl/settings.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { checkLocalPath } from '../../../terminal/local-paths.ts';
-import type { BenchPlan } from '../plan.ts';
+import { type BenchPlan, commandsOf } from '../plan.ts';
 import { actionOf, ClusterState, isRingChange, newIdsOf, selectedIdsOf } from './cluster-state.ts';
 import { eventError, type TimelineEvent } from './events.ts';
 
 /** @throws {InputError} if the plan's timeline cannot run on the cluster, or with the other options */
 export async function checkTimeline(plan: BenchPlan, cluster: Cluster): Promise<void> {
   const isSearch = plan.objectives !== null && plan.targetPerSecond === null;
-  for (const event of plan.events!) {
+  for (const event of commandsOf(plan)) {
     const { name, origin } = event;
     if (isSearch && (isRingChange(event) || name === 'backup')) {
       throw new InputError(
@@ -39,7 +39,7 @@ export async function checkTimeline(plan: BenchPlan, cluster: Cluster): Promise<
     }
   }
   const target = replTargetOf(cluster, { kind: plan.api, name: plan.workload.table });
-  await checkEvents(plan.events!, target, cluster.config.durability);
+  await checkEvents(commandsOf(plan), target, cluster.config.durability);
 }
 
 /** @throws {InputError} if an event names an unknown node, has invalid settings, or cannot succeed */

@@ -19,6 +19,7 @@ import {
   scrambledZipfian,
   sequential,
   uniform,
+  usableExponentOf,
   ZipfianGenerator,
 } from './generators.ts';
 import { RecordValues, recordName } from './records.ts';
@@ -35,7 +36,7 @@ export interface Operation {
   /** The index of the record, from which its key is derived. */
   readonly record: number;
   readonly key: string;
-  /** The value to write. It is empty for reads and scans. */
+  /** The value to write. It is empty for reads, scans and deletes. */
   readonly value: Uint8Array;
   /**
    * If present, the operation reads the record and writes the result of this function instead of
@@ -179,6 +180,7 @@ function createChooser(
   newest: () => number,
 ): NumberGenerator {
   const { insertStart: start, insertCount: count } = settings;
+  const theta = usableExponentOf(settings.zipfianConstant);
   switch (settings.requestDistribution) {
     case 'uniform':
       return uniform(random, start, count);
@@ -193,14 +195,16 @@ function createChooser(
         settings.hotspotOperationFraction,
       );
     case 'latest':
-      return latest(random, newest);
+      return latest(random, newest, theta);
     case 'zipfian': {
-      if (settings.proportions.INSERT === 0) return scrambledZipfian(random, start, count + 1);
-      if (!Number.isFinite(settings.operationCount)) return growingZipfian(random, start, newest);
+      if (settings.proportions.INSERT === 0)
+        return scrambledZipfian(random, start, count + 1, theta);
+      if (!Number.isFinite(settings.operationCount))
+        return growingZipfian(random, start, newest, theta);
       // As in YCSB, the range of record indexes is extended by twice the expected number of
       // inserts. One more is added because YCSB's range includes its upper bound.
       const added = Math.floor(settings.operationCount * settings.proportions.INSERT * 2);
-      return scrambledZipfian(random, start, count + added + 1);
+      return scrambledZipfian(random, start, count + added + 1, theta);
     }
     case 'exponential': {
       const range = settings.recordCount * settings.exponentialFraction;

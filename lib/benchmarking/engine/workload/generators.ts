@@ -37,6 +37,25 @@ export function zeta(theta: number, start: number, end: number): number {
   return sum;
 }
 
+/** The number of terms of the scrambled generator's sum that are added one by one. */
+const EXACT_TERM_COUNT = 100_000;
+
+/** Returns the normalizing sum of the scrambled generator. An integral approximates its small terms. */
+function scrambledZetaOf(theta: number): number {
+  if (theta === ZIPFIAN_CONSTANT) return SCRAMBLED_ZETA;
+  const integralAt = (count: number): number => (count + 0.5) ** (1 - theta) / (1 - theta);
+  return (
+    zeta(theta, 0, EXACT_TERM_COUNT) +
+    integralAt(SCRAMBLED_ITEM_COUNT) -
+    integralAt(EXACT_TERM_COUNT)
+  );
+}
+
+/** The formulas divide by 1 - theta, so an exponent of 1 is replaced with one that is just below. */
+export function usableExponentOf(theta: number): number {
+  return Math.abs(theta - 1) < 1e-6 ? 1 - 1e-6 : theta;
+}
+
 /**
  * Generates integers from 0 to `itemCount` - 1. The probability of i is proportional to 1 / (i +
  * 1)^theta.
@@ -60,7 +79,7 @@ export class ZipfianGenerator implements NumberGenerator {
     theta = ZIPFIAN_CONSTANT,
     zetaOfAll = zeta(theta, 0, itemCount),
   ) {
-    assert(itemCount >= 1 && theta > 0 && theta < 1, 'range of a zipfian generator');
+    assert(itemCount >= 1 && theta >= 0 && theta !== 1, 'range of a zipfian generator');
     this.random = random;
     this.theta = theta;
     this.alpha = 1 / (1 - theta);
@@ -98,14 +117,14 @@ export class ZipfianGenerator implements NumberGenerator {
  * Generates integers from `start` to `start + count - 1` with Zipfian popularity. A hash scatters
  * the popular ones over the range.
  */
-export function scrambledZipfian(random: Prng, start: number, count: number): NumberGenerator {
+export function scrambledZipfian(
+  random: Prng,
+  start: number,
+  count: number,
+  theta = ZIPFIAN_CONSTANT,
+): NumberGenerator {
   assert(count >= 1, 'range of a generator');
-  const zipfian = new ZipfianGenerator(
-    random,
-    SCRAMBLED_ITEM_COUNT,
-    ZIPFIAN_CONSTANT,
-    SCRAMBLED_ZETA,
-  );
+  const zipfian = new ZipfianGenerator(random, SCRAMBLED_ITEM_COUNT, theta, scrambledZetaOf(theta));
   return { next: () => start + fnvModulo(fnv64(zipfian.next()), count) };
 }
 
@@ -115,14 +134,19 @@ export function scrambledZipfian(random: Prng, start: number, count: number): Nu
  * The popular items change only when it doubles.
  * @param newest Returns the index of the newest item, which never decreases.
  */
-export function growingZipfian(random: Prng, start: number, newest: () => number): NumberGenerator {
+export function growingZipfian(
+  random: Prng,
+  start: number,
+  newest: () => number,
+  theta = ZIPFIAN_CONSTANT,
+): NumberGenerator {
   let count = 2 * (newest() - start + 1);
-  let zipfian = scrambledZipfian(random, start, count);
+  let zipfian = scrambledZipfian(random, start, count, theta);
   return {
     next() {
       while (newest() >= start + count) {
         count *= 2;
-        zipfian = scrambledZipfian(random, start, count);
+        zipfian = scrambledZipfian(random, start, count, theta);
       }
       return zipfian.next();
     },
@@ -133,8 +157,12 @@ export function growingZipfian(random: Prng, start: number, newest: () => number
  * Generates item indexes with Zipfian popularity by age, so the newest item is the most popular.
  * @param newest Returns the index of the newest item, which never decreases.
  */
-export function latest(random: Prng, newest: () => number): NumberGenerator {
-  const zipfian = new ZipfianGenerator(random, Math.max(1, newest() + 1));
+export function latest(
+  random: Prng,
+  newest: () => number,
+  theta = ZIPFIAN_CONSTANT,
+): NumberGenerator {
+  const zipfian = new ZipfianGenerator(random, Math.max(1, newest() + 1), theta);
   return {
     next() {
       const last = newest();

@@ -147,7 +147,7 @@ function createLengthGenerator(settings: WorkloadSettings, random: Prng): Number
   }
 }
 
-function printableBytes(length: number, random: Prng): Uint8Array {
+export function printableBytes(length: number, random: Prng): Uint8Array {
   const bytes = new Uint8Array(length);
   for (let index = 0; index < length; index++) bytes[index] = 0x20 + random.int(0x5f);
   return bytes;

@@ -9,11 +9,19 @@ import { checkOneOf, invalidOption, isInteger, isNumber, show } from '../../../c
 import { findJsonLoss } from '../../../core/base/json-loss.ts';
 import { nearestName, suggestion } from '../../../core/base/suggestion.ts';
 import { RingletError } from '../../../core/errors.ts';
+import { ZIPFIAN_CONSTANT } from './generators.ts';
 import { ignoredProperties } from './ignored-properties.ts';
 import type { Properties } from './properties.ts';
 
 /** The operation types, with the names that reports use. */
-export const operationKinds = ['READ', 'UPDATE', 'INSERT', 'SCAN', 'READ-MODIFY-WRITE'] as const;
+export const operationKinds = [
+  'READ',
+  'UPDATE',
+  'INSERT',
+  'SCAN',
+  'READ-MODIFY-WRITE',
+  'DELETE',
+] as const;
 export type OperationKind = (typeof operationKinds)[number];
 
 const requestDistributions = [
@@ -42,7 +50,9 @@ const usedNames = [
   'insertproportion',
   'scanproportion',
   'readmodifywriteproportion',
+  'deleteproportion',
   'requestdistribution',
+  'zipfianconstant',
   'hotspotdatafraction',
   'hotspotopnfraction',
   'exponential.percentile',
@@ -68,10 +78,12 @@ const usedNames = [
 type UsedName = (typeof usedNames)[number];
 
 /** A field cannot be larger than the default limit of a value. */
-const FIELD_BYTES_MAX = 8 * 2 ** 20;
+export const FIELD_BYTES_MAX = 8 * 2 ** 20;
 const RECORD_BYTES_MAX = 2 ** 30;
 const RECORD_COUNT_MAX = 2 ** 31;
 const SCAN_LENGTH_MAX = 1_000_000;
+/** With this exponent, one record already gets 96% of the requests. */
+const ZIPFIAN_CONSTANT_MAX = 5;
 const COUNT_MAX = Number.MAX_SAFE_INTEGER;
 
 /**
@@ -123,6 +135,8 @@ export function resolveWorkload(properties: Properties) {
     /** The fraction of each operation type in the run phase. The fractions add up to 1. */
     proportions: resolveProportions(read),
     requestDistribution: read.oneOf('requestdistribution', requestDistributions, 'uniform'),
+    /** The exponent of the `zipfian` and `latest` request distributions. */
+    zipfianConstant: read.number('zipfianconstant', ZIPFIAN_CONSTANT, 0, ZIPFIAN_CONSTANT_MAX),
     hotspotDataFraction: read.fraction('hotspotdatafraction', 0.2),
     hotspotOperationFraction: read.fraction('hotspotopnfraction', 0.8),
     /** The percentage of operations that access the newest `exponentialFraction` of the records. */
@@ -253,6 +267,7 @@ function resolveProportions(read: PropertyReader): Record<OperationKind, number>
     INSERT: read.number('insertproportion', 0, 0, COUNT_MAX),
     SCAN: read.number('scanproportion', 0, 0, COUNT_MAX),
     'READ-MODIFY-WRITE': read.number('readmodifywriteproportion', 0, 0, COUNT_MAX),
+    DELETE: read.number('deleteproportion', 0, 0, COUNT_MAX),
   };
   const sum = operationKinds.reduce((total, kind) => total + weights[kind], 0);
   if (sum === 0)

@@ -1,0 +1,73 @@
+/** Says whether a run has measured its store, or something that limited the load on it. */
+import { formatCount, formatMs, plural } from '../../../terminal/output.ts';
+import type { SideRun } from '../results.ts';
+import { type Bottleneck, NOTABLE_SHARE } from '../run/bottleneck.ts';
+import type { Session } from '../run/session.ts';
+import { simulationModel } from '../simulation/model.ts';
+import type { Notice } from './notices.ts';
+
+/** Returns the rest of a sentence about an open loop whose bottleneck was not the store. */
+export function describeBottleneck(bottleneck: Bottleneck, clients: number): string {
+  return {
+    clients: `the bottleneck was the limit of ${plural(clients, 'operation')} in flight, not the store. That limit comes from --clients, or without it from the size of the heap.`,
+    generator:
+      "the bottleneck was the load generator's thread, which also runs the workload's code and the store's client. The store itself may sustain more.",
+    window:
+      "the bottleneck was the window of Ringlet's client, because calls waited in its queue while the nodes had capacity to spare. An application can use several clients, or raise `limits.clientSentCountMax` and, for maps, `limits.clientRunningCountMax`.",
+  }[bottleneck];
+}
+
+export function loadNoticesOf(session: Session, run: SideRun, isComparison: boolean): Notice[] {
+  const { plan } = session;
+  const isOpenLoop = (plan.objectives ?? plan.targetPerSecond) !== null;
+  const notices = isOpenLoop ? openLoopNoticesOf(session, run) : closedLoopNoticesOf(session, run);
+  return notices.map(({ code, message }) => ({
+    code,
+    message: isComparison ? `${run.label}: ${message}` : message,
+  }));
+}
+
+function closedLoopNoticesOf(
+  { plan, clients }: Session,
+  { bottleneck, opsPerSecond }: SideRun,
+): Notice[] {
+  if (bottleneck === 'clients') {
+    const message = `The throughput was limited by the number of clients: each of the ${formatCount(clients)} waited about ${formatMs((1000 * clients) / opsPerSecond)} ms for an operation, and nothing that the benchmark can observe was saturated. Raise --clients, or offer a rate with --target.`;
+    return [{ code: 'clients-bound', message }];
+  }
+  if (bottleneck === null) return [];
+  const message = plan.isSimulated
+    ? `The throughput was limited by the modeled load generator, whose clients start at most ${formatCount(simulationModel.clientCapacity)} operations per second. Offer a higher rate with --target.`
+    : "The load generator's thread was saturated, so the server may be able to do more.";
+  return [{ code: 'generator-bound', message }];
+}
+
+function openLoopNoticesOf({ plan, inFlightCountMax }: Session, run: SideRun): Notice[] {
+  const { fellBehind, bottleneck, heldBack, notStarted, operations } = run;
+  const notices: Notice[] = [];
+  if (fellBehind !== null) {
+    const { atSeconds, offeredPerSecond, completedPerSecond } = fellBehind;
+    const time = plan.curve === null ? '' : ` after ${atSeconds} s,`;
+    const [offered, completed] = [
+      offeredPerSecond,
+      plan.curve ? completedPerSecond : run.opsPerSecond,
+    ].map(formatCount);
+    const message = `The ${bottleneck === null ? 'store' : 'run'} fell behind${time} at ${offered} ops/s, and completed ${completed} ops/s. Its backlog kept growing, so the latencies depend on the length of the run.`;
+    notices.push({ code: 'behind-schedule', message });
+  }
+  if (notStarted > 0) {
+    const message = `The run ended with ${plural(notStarted, 'operation')} due but not started. The latencies exclude these operations, so they are too low.`;
+    notices.push({ code: 'behind-schedule', message });
+  }
+  if (bottleneck !== null) {
+    const message = describeBottleneck(bottleneck, inFlightCountMax).replace('the', 'The');
+    notices.push({ code: `${bottleneck}-bound`, message });
+  } else if (heldBack > NOTABLE_SHARE * operations) {
+    const limit = plan.hasClientsFlag
+      ? `--clients ${inFlightCountMax}`
+      : `The memory for ${formatCount(inFlightCountMax)} operations in flight`;
+    const message = `${limit} delayed the start of ${plural(heldBack, 'operation')}. They could not time out while they waited, so an unlimited load might have had more errors.`;
+    notices.push({ code: 'held-back', message });
+  }
+  return notices;
+}

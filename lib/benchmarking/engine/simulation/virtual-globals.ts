@@ -1,0 +1,178 @@
+/**
+ * Makes the clocks, timers and random numbers of Node.js virtual, both the globals and the exports of its
+ * modules. The benchmark's engine and a workload module then run in virtual time without knowing it.
+ *
+ * Invariant: code that the real event loop has called, such as the progress bar, gets the real functions.
+ */
+import crypto from 'node:crypto';
+import { syncBuiltinESMExports } from 'node:module';
+import timers from 'node:timers';
+import timerPromises from 'node:timers/promises';
+import { promisify } from 'node:util';
+import type { Prng } from '../../../core/base/prng.ts';
+import { simulationModel } from './model.ts';
+import { type VirtualLoop, VirtualTimer } from './virtual-loop.ts';
+
+/** The virtual wall clock starts at 2026-01-01T00:00:00Z. */
+export const WALL_START_MS = 1_767_225_600_000;
+
+/** Node.js replaces any delay outside this range with its minimum. */
+const DELAY_MS = { min: 1, max: 2 ** 31 - 1 } as const;
+
+// biome-ignore lint/suspicious/noExplicitAny: the replaced functions have many signatures.
+type AnyFunction = (...args: any[]) => unknown;
+type Functions = Readonly<Record<string, AnyFunction>>;
+
+/** Returns a function that restores the originals. */
+export function replaceGlobals(
+  loop: VirtualLoop,
+  random: Prng,
+  isVirtual: () => boolean,
+): () => void {
+  const undos: (() => void)[] = [];
+  const set = (owner: object, name: string, value: unknown): void => {
+    const own = Object.getOwnPropertyDescriptor(owner, name);
+    undos.push(() =>
+      own ? Object.defineProperty(owner, name, own) : Reflect.deleteProperty(owner, name),
+    );
+    Object.defineProperty(owner, name, {
+      value,
+      writable: true,
+      configurable: true,
+      enumerable: own?.enumerable ?? false,
+    });
+  };
+  const replace = (owner: object, functions: Functions): void => {
+    for (const [name, virtual] of Object.entries(functions)) {
+      const real: AnyFunction = Reflect.get(owner, name);
+      const either: AnyFunction = (...args) =>
+        isVirtual() ? virtual(...args) : real.apply(owner, args);
+      set(owner, name, Object.assign(either, real));
+    }
+  };
+  const promises = timerPromisesOf(loop);
+  replace(timerPromises, promises);
+  replace(timerPromises.scheduler, {
+    wait: (delayMs, options) => promises.setTimeout!(delayMs, undefined, options),
+    yield: () => promises.setImmediate!(),
+  });
+  for (const owner of [globalThis, timers]) {
+    replace(owner, timersOf(loop));
+    for (const name of ['setTimeout', 'setImmediate'] as const)
+      Object.assign(owner[name], { [promisify.custom]: timerPromises[name] });
+    for (const name of ['clearTimeout', 'clearInterval', 'clearImmediate'] as const) {
+      const real: AnyFunction = owner[name];
+      set(owner, name, (timer: unknown) =>
+        timer instanceof VirtualTimer ? void timer.close() : real(timer),
+      );
+    }
+  }
+  replace(AbortSignal, { timeout: (delayMs) => timeoutSignalOf(loop, delayMs) });
+  replace(performance, { now: () => loop.nowMs });
+  const nanoseconds = (): bigint => BigInt(Math.round(1e6 * loop.nowMs));
+  replace(process.hrtime, { bigint: nanoseconds });
+  replace(process, {
+    uptime: () => loop.nowMs / 1000,
+    hrtime([seconds, nanos] = [0, 0]) {
+      const total = Number(nanoseconds()) - 1e9 * seconds - nanos;
+      return [Math.floor(total / 1e9), total % 1e9];
+    },
+  });
+  replace(Date, { now: () => Math.floor(WALL_START_MS + loop.nowMs) });
+  const construct = (real: DateConstructor, args: unknown[], target: AnyFunction): object =>
+    Reflect.construct(real, args.length === 0 ? [real.now()] : args, target);
+  set(
+    globalThis,
+    'Date',
+    new Proxy(Date, { construct, apply: (real) => new real(real.now()).toString() }),
+  );
+  replace(Math, { random: () => random.float() });
+  const { getRandomValues, randomUUID, ...others } = randomFunctionsOf(random);
+  replace(crypto, { randomUUID, ...others });
+  replace(globalThis.crypto, { getRandomValues, randomUUID });
+  syncBuiltinESMExports();
+  return () => {
+    for (const undo of undos.reverse()) undo();
+    syncBuiltinESMExports();
+  };
+}
+
+function delayMsOf(given: unknown): number {
+  const delayMs = Number(given);
+  return delayMs >= DELAY_MS.min && delayMs <= DELAY_MS.max ? delayMs : DELAY_MS.min;
+}
+
+export function timersOf(loop: VirtualLoop) {
+  const timerOf =
+    (repeats: boolean) =>
+    (callback: AnyFunction, delayMs?: number, ...args: unknown[]): VirtualTimer =>
+      new VirtualTimer(loop, () => callback(...args), delayMsOf(delayMs), repeats);
+  return {
+    setTimeout: timerOf(false),
+    setInterval: timerOf(true),
+    // An immediate takes time, so that a loop which polls with it lets the clock advance.
+    setImmediate: (callback: AnyFunction, ...args: unknown[]): VirtualTimer =>
+      new VirtualTimer(loop, () => callback(...args), simulationModel.linkMs),
+  };
+}
+
+function timerPromisesOf(loop: VirtualLoop): Functions {
+  type Options = { readonly signal?: AbortSignal };
+  const wait = (delayMs: number, value: unknown, { signal }: Options = {}): Promise<unknown> =>
+    new Promise((resolve, reject) => {
+      const abort = (): void => {
+        const error = new Error('The operation was aborted', { cause: signal!.reason });
+        reject(Object.assign(error, { name: 'AbortError', code: 'ABORT_ERR' }));
+      };
+      if (signal?.aborted) return abort();
+      signal?.addEventListener('abort', abort, { once: true });
+      loop.schedule(delayMs, () => {
+        signal?.removeEventListener('abort', abort);
+        resolve(value);
+      });
+    });
+  return {
+    setTimeout: (delayMs, value, options) => wait(delayMsOf(delayMs), value, options),
+    setImmediate: (value, options) => wait(simulationModel.linkMs, value, options),
+    async *setInterval(delayMs, value, options) {
+      for (let dueMs = loop.nowMs; ; ) {
+        dueMs += delayMsOf(delayMs);
+        yield await wait(Math.max(0, dueMs - loop.nowMs), value, options);
+      }
+    },
+  };
+}
+
+function timeoutSignalOf(loop: VirtualLoop, delayMs: number): AbortSignal {
+  const controller = new AbortController();
+  loop.schedule(delayMsOf(delayMs), () =>
+    controller.abort(new DOMException('The operation was aborted due to timeout', 'TimeoutError')),
+  );
+  return controller.signal;
+}
+
+export function randomFunctionsOf(random: Prng) {
+  const getRandomValues = <View extends ArrayBufferView>(view: View): View => {
+    const bytes = new Uint8Array(view.buffer, view.byteOffset, view.byteLength);
+    for (let index = 0; index < bytes.length; index++) bytes[index] = random.int(256);
+    return view;
+  };
+  /** These functions return their result, unless their last argument is a callback. */
+  const deliver = <T>(result: T, callback: unknown): T => {
+    if (typeof callback === 'function') process.nextTick(callback, null, result);
+    return result;
+  };
+  return {
+    getRandomValues,
+    randomBytes: (count: number, callback?: unknown): Buffer =>
+      deliver(getRandomValues(Buffer.alloc(count)), callback),
+    randomInt(...args: unknown[]): number {
+      const [max, min = 0] = args.filter((one) => typeof one === 'number').reverse();
+      return deliver(min + Math.floor(random.float() * (max! - min)), args.at(-1));
+    },
+    randomUUID: (): string =>
+      'xxxxxxxx-xxxx-4xxx-yxxx-xxxxxxxxxxxx'.replace(/[xy]/g, (digit) =>
+        (digit === 'x' ? random.int(16) : 8 + random.int(4)).toString(16),
+      ),
+  };
+}

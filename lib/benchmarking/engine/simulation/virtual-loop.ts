@@ -1,0 +1,135 @@
+/**
+ * An event loop with a virtual clock. It runs one task at a time, in the order of their due times, and the
+ * clock jumps to each of them. Node.js runs all microtasks between two real immediates, so every task gets
+ * one of those, and the promises that it settles are handled before the clock moves.
+ *
+ * Invariant: the order and the times of the tasks depend only on the tasks themselves, provided that no code
+ * schedules one from a real callback ({@link VirtualLoop.isInside} is false there).
+ */
+import { AsyncResource } from 'node:async_hooks';
+import { DelayQueue } from '../../../core/base/delay-queue.ts';
+import { Fingerprint } from '../../../sim/internal.ts';
+
+/** The real event loop runs between two batches of tasks, for example to handle Ctrl-C. */
+const BATCH_COUNT = 128;
+
+const { setImmediate } = globalThis;
+
+/** A scheduled callback, with the methods of a Node.js timer. It runs in the async context of its creation. */
+export class VirtualTimer extends AsyncResource {
+  /** The scheduled task that is still wanted, or `null` if there is none. */
+  task: (() => void) | null = null;
+  private readonly loop: VirtualLoop;
+  private readonly callback: () => void;
+  private readonly delayMs: number;
+  private readonly repeats: boolean;
+  private isReferenced = true;
+
+  constructor(loop: VirtualLoop, callback: () => void, delayMs: number, repeats = false) {
+    super('VirtualTimer');
+    this.loop = loop;
+    this.callback = callback;
+    this.delayMs = delayMs;
+    this.repeats = repeats;
+    this.refresh();
+  }
+
+  refresh(): this {
+    const task = (): void => {
+      if (this.task !== task) return;
+      if (this.repeats) this.refresh();
+      this.runInAsyncScope(this.callback);
+    };
+    this.task = task;
+    this.loop.schedule(this.delayMs, task);
+    return this;
+  }
+
+  close(): this {
+    this.task = null;
+    return this;
+  }
+
+  ref(): this {
+    this.isReferenced = true;
+    return this;
+  }
+
+  unref(): this {
+    this.isReferenced = false;
+    return this;
+  }
+
+  hasRef(): boolean {
+    return this.isReferenced;
+  }
+
+  [Symbol.dispose](): void {
+    this.close();
+  }
+}
+
+export class VirtualLoop {
+  nowMs = 0;
+  /** True while a task or one of its microtasks runs. */
+  isInside = false;
+  private readonly tasks = new DelayQueue<() => void>();
+  private readonly hash = new Fingerprint();
+  private holdCount = 0;
+  private isBatchPending = false;
+
+  /** A hash of the times of all tasks so far. */
+  get fingerprint(): string {
+    return this.hash.toString();
+  }
+
+  schedule(delayMs: number, task: () => void): void {
+    this.tasks.push(this.nowMs + delayMs, task);
+    this.wake();
+  }
+
+  readonly sleep = (durationMs: number): Promise<void> =>
+    durationMs > 0
+      ? new Promise((resolve) => this.schedule(durationMs, resolve))
+      : Promise.resolve();
+
+  /** Stops the clock until real I/O has finished, and then settles like it, in a task. */
+  async hold<T>(io: Promise<T>): Promise<T> {
+    this.holdCount += 1;
+    await io.catch(() => {});
+    this.holdCount -= 1;
+    await new Promise<void>((resolve) => this.schedule(0, resolve));
+    return io;
+  }
+
+  /** Discards the remaining tasks, and runs no more. */
+  stop(): void {
+    this.holdCount = Number.POSITIVE_INFINITY;
+    this.tasks.retain(() => false);
+  }
+
+  private get canRun(): boolean {
+    return this.holdCount === 0 && this.tasks.size > 0;
+  }
+
+  private wake(): void {
+    if (this.isBatchPending || !this.canRun) return;
+    this.isBatchPending = true;
+    for (let count = 0; count < BATCH_COUNT; count++) setImmediate(this.runTask);
+    setImmediate(this.endBatch);
+  }
+
+  private readonly runTask = (): void => {
+    if (!this.canRun) return;
+    this.isInside = true;
+    this.nowMs = this.tasks.dueMs;
+    this.hash.number(this.nowMs);
+    this.tasks.pop()();
+  };
+
+  private readonly endBatch = (): void => {
+    this.isInside = false;
+    this.isBatchPending = false;
+    this.wake();
+  };
+}

@@ -1,0 +1,215 @@
+/** The test of whether a rate is sustained, and the schedules of rates, on stores with a known capacity. */
+import test from 'ava';
+import type { BenchArguments } from '../../../lib/benchmarking/engine/arguments.ts';
+import { compareSessions } from '../../../lib/benchmarking/engine/comparison/comparison.ts';
+import { loadNoticesOf } from '../../../lib/benchmarking/engine/report/load-notices.ts';
+import { Backlog } from '../../../lib/benchmarking/engine/run/backlog.ts';
+import { LoadCurve } from '../../../lib/benchmarking/engine/run/load-curve.ts';
+import { parseSlo } from '../../../lib/benchmarking/engine/slo/objective.ts';
+import { runStep } from '../../../lib/benchmarking/engine/slo/step.ts';
+import type { BenchStore } from '../../../lib/benchmarking/engine/targets/store.ts';
+import { Timeline } from '../../../lib/benchmarking/engine/timeline/timeline.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { planOf, sessionOf, storeOf } from '../../helpers/load/bench-session.ts';
+import { delay, inVirtualTime, queueOf } from '../../helpers/load/virtual-bench.ts';
+
+type Options = Partial<BenchArguments>;
+
+const READS: Options = { properties: ['workloadc'], records: 10, warmup: 0, duration: 10 };
+
+/** Judges 10 seconds at `rate` operations per second, whose latency depends on their due time. */
+function isSustained(
+  latencyMsOf: (dueMs: number) => number,
+  { rate = 200, faultCount = 0 } = {},
+): boolean {
+  const backlog = new Backlog(new LoadCurve([[0, rate]]), 10_000);
+  for (let dueMs = 0; dueMs < 10_000; dueMs += 1000 / rate)
+    backlog.record('READ', dueMs, latencyMsOf(dueMs), true);
+  return backlog.judge(faultCount, null) === null;
+}
+
+test('only a latency that keeps rising is a backlog', (t) => {
+  t.true(
+    isSustained(() => 8000),
+    'a high latency',
+  );
+  t.true(
+    isSustained((ms) => (ms > 5000 && ms < 8000 ? 8000 - ms : 1)),
+    'a stall',
+  );
+  t.true(
+    isSustained((ms) => (ms > 9000 ? 12_000 - ms : 1)),
+    'a stall at the end',
+  );
+  t.true(
+    isSustained((ms) => (ms > 5200 ? 900 : 1)),
+    'a step',
+  );
+  t.true(
+    isSustained((ms) => (ms > 7200 ? 1800 : ms > 3400 ? 900 : 1), { faultCount: 2 }),
+    'two faults',
+  );
+  t.false(
+    isSustained((ms) => 0.02 * ms),
+    'an overload of 2%',
+  );
+  t.false(
+    isSustained((ms) => 8000 + 0.02 * ms),
+    'an overload on top of a high latency',
+  );
+  t.false(
+    isSustained((ms) => Math.max(1, 0.1 * (ms - 6000))),
+    'an overload that starts late',
+  );
+  t.false(
+    isSustained((ms) => Math.max(1, 10 * (ms - 9850))),
+    'a burst at the end',
+  );
+});
+
+test('random latencies are rarely mistaken for a backlog, even with few operations', (t) => {
+  for (const rate of [2, 10, 100]) {
+    const seeds = Array.from({ length: 200 }, (_, seed) => seed).filter((seed) => {
+      const random = new Prng(seed);
+      return !isSustained(() => (random.chance(0.5) ? 1 : 1000 * random.float()), { rate });
+    });
+    t.true(seeds.length <= 2, `seeds ${seeds} at ${rate} ops/s`);
+  }
+});
+
+function runOf(given: Options, store: BenchStore) {
+  return inVirtualTime(async () => {
+    const session = await sessionOf({ ...READS, ...given }, store);
+    const run = (await session.measure()).report();
+    const notices = loadNoticesOf(session, { ...run, label: 'test' }, false);
+    return {
+      ...run,
+      codes: notices.map(({ code }) => code),
+      text: notices.map(({ message }) => message).join(' '),
+    };
+  });
+}
+
+for (const target of [98, 103]) {
+  test.serial(
+    `--target, --compare and --slo agree about ${target} ops/s on a store that completes 100`,
+    async (t) => {
+      const open = (given: Options) =>
+        sessionOf({ ...READS, target, ...given }, storeOf(queueOf(10)));
+      const verdicts = await inVirtualTime(async () => [
+        (await (await open({})).measure()).fellBehind === null,
+        ...(await compareSessions([await open({}), await open({})])).map(
+          ({ fellBehind }) => fellBehind === null,
+        ),
+        (await runStep(await open({ slo: parseSlo('p99<1h'), arrivals: 'uniform' }), target))!
+          .passed,
+      ]);
+      t.deepEqual(verdicts, Array(4).fill(target < 100));
+    },
+  );
+}
+
+test.serial('fast reads do not hide a queue of writes', async (t) => {
+  const store = { ...storeOf(), update: queueOf(120) };
+  t.not((await runOf({ properties: ['workloadb'], target: 200 }, store)).fellBehind, null);
+});
+
+test.serial('an open loop has as many operations in flight as its rate needs', async (t) => {
+  const given = { target: 300, property: ['threadcount=4'] };
+  t.like(
+    await runOf(
+      given,
+      storeOf(() => delay(1000)),
+    ),
+    { opsPerSecond: 300, fellBehind: null, codes: [] },
+  );
+});
+
+test.serial(
+  'the report blames --clients if they are the limit, and otherwise the store',
+  async (t) => {
+    const open = async (store: BenchStore) => {
+      const session = await sessionOf({ ...READS, target: 200, clients: 50 }, store);
+      return (
+        await Object.assign(session, {
+          target: { ...session.target, isInProcess: false },
+        }).measure()
+      ).bottleneck;
+    };
+    t.is(await inVirtualTime(() => open(storeOf(() => delay(1000)))), 'clients');
+    t.is(await inVirtualTime(() => open(storeOf(queueOf(10)))), null);
+  },
+);
+
+test.serial(
+  'a notice says that --clients kept operations from timing out in a stall',
+  async (t) => {
+    const run = await runOf(
+      { target: 100, clients: 10 },
+      storeOf(() => delay(5000 - performance.now())),
+    );
+    t.like(run, { fellBehind: null, codes: ['held-back'] });
+    t.regex(run.text, /--clients 10 delayed the start of 4\d\d operations/);
+  },
+);
+
+test('a schedule has steps and ramps, and an event interrupts a ramp', async (t) => {
+  const at = ['2s rate 300', '4s rate 0', '5s rate 1000 over 10s', '10s rate 100 over 2s'];
+  const { curve, workload } = await planOf({ target: 100, at });
+  t.deepEqual(
+    [1, 3, 4.5, 7.5, 11, 30].map((seconds) => curve!.rateAt(seconds)),
+    [100, 300, 0, 250, 300, 100],
+  );
+  t.is(curve!.countUntil(12), 200 + 600 + 1250 + 600);
+  for (const seconds of [1, 3.5, 7, 11, 20])
+    t.true(Math.abs(curve!.msOf(curve!.countUntil(seconds)) - 1000 * seconds) < 1e-6);
+  t.is(workload.secondsMax, 22);
+});
+
+test('an invalid schedule is rejected with the event that is wrong', async (t) => {
+  const cases = [
+    ['1s rate 100', /"1s rate 100": The rate before this event is unknown/],
+    ['0s rate 0', /never above 0/],
+    ...['rate', 'rate -1', 'rate fast', 'rate 5 over', 'rate 5 over 3', 'rate 5 in 3s'].map(
+      (command) => [`0s ${command}`, /Expected a rate in operations per second/] as const,
+    ),
+  ] as const;
+  for (const [event, message] of cases) await t.throwsAsync(planOf({ at: [event] }), { message });
+});
+
+function timelineOf(given: Options, store: BenchStore) {
+  return inVirtualTime(async () => {
+    const timeline = new Timeline(await sessionOf({ ...READS, ...given }, store));
+    return { ...(await timeline.measure()).report(), ...(await timeline.finish()) };
+  });
+}
+
+for (const arrivals of ['uniform', 'poisson'] as const) {
+  test.serial(`one ramp finds the capacity of a store (${arrivals})`, async (t) => {
+    const run = await timelineOf(
+      { at: ['0s rate 250 over 20s'], duration: 20, arrivals },
+      storeOf(queueOf(10)),
+    );
+    t.is(run.operations, 2500);
+    t.true(Math.abs(run.fellBehind!.offeredPerSecond - 100) <= 6, JSON.stringify(run.fellBehind));
+    t.like(run.series[15], { offeredPerSecond: 193.8, opsPerSecond: 100 });
+  });
+}
+
+test.serial(
+  'a spike is reported although the store recovers, and is charged to its own phase',
+  async (t) => {
+    const run = await timelineOf(
+      { target: 50, at: ['2s rate 200', '4s rate 10'] },
+      storeOf(queueOf(10)),
+    );
+    t.like(run.fellBehind, { offeredPerSecond: 200 });
+    t.like(run.phases, [
+      { operations: 100 },
+      { operations: 400, offeredPerSecond: 200 },
+      { operations: 60 },
+    ]);
+    t.true(Math.abs(run.phases[1]!.opsPerSecond - 100) <= 1);
+    t.true(run.phases[0]!.max < 11 && run.phases[1]!.max > 1990);
+  },
+);
