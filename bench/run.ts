@@ -22,6 +22,7 @@ const rows: readonly (readonly [name: string, file: string, description: string]
     'bench/overload/main.ts',
     'measure transactions that arrive faster than they commit',
   ],
+  ['simulated', 'bench/simulated/main.ts', 'check the latency of maps in virtual time'],
   ['ablations', 'bench/ablations/main.ts', 'measure what each fast path of maps saves'],
   ['unique', 'bench/unique.ts', 'compare a unique index with a second map'],
   ['move', 'bench/move.ts', 'measure `ringlet move` while it is killed and resumed'],

@@ -2,26 +2,24 @@
  * `npm run bench -- overload`: measures the capacity for a kind of transaction with `ringlet bench`, and
  * then offers multiples of that rate. Each step has its own process and cluster.
  */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import fs from 'node:fs';
 import path from 'node:path';
-import { text } from 'node:stream/consumers';
 import { Command, Option } from 'commander';
 import type { PhaseReport } from '../../lib/benchmarking/engine/run/measurement.ts';
+import type { TimelineResults } from '../../lib/benchmarking/engine/timeline/results.ts';
 import { formatLatency } from '../../lib/terminal/latencies.ts';
 import { integer, JSON_DESCRIPTION } from '../../lib/terminal/options.ts';
 import { createOutput, formatCount } from '../../lib/terminal/output.ts';
 import { positive, runCommand } from '../harness/command.ts';
 import { buildPackage, OWN_CHECKOUT } from '../harness/package.ts';
+import { runProgram } from '../harness/run-program.ts';
 import { createRoot } from '../stages/comparison.ts';
-import type { Aftermath, StepSetup } from './workload.ts';
+import type { StepSetup } from './workload.ts';
 
 interface OverloadArguments {
   readonly workloads: readonly StepSetup['workload'][];
   readonly loads: readonly number[];
   readonly duration: number;
-  readonly clients: number;
   readonly capacityClients: number;
   readonly checkout?: string;
   readonly smoke?: boolean;
@@ -34,19 +32,18 @@ const SIDE_PHASE_SECONDS = 10;
 const RECOVERY_LOAD = 0.5;
 
 const HEAD = [
-  ...['load', 'ok/s', 'share', 'rejected', 'failed', 'unsent', 'p50 ms', 'p99 ms', 'peak MiB'],
+  ...['load', 'ok/s', 'share', 'rejected', 'failed', 'p50 ms', 'p99 ms', 'peak MiB'],
   ...['then p50', 'then p99', 'then err'],
 ];
 
 const help = `
-"ok/s" counts the successful operations, including the time that the queue needs
-to drain, and "share" compares them with the capacity. "rejected" counts
-RINGLET_OVERLOADED, and "failed" all other errors. Nothing is retried. "unsent"
-operations were due but never started, because all clients or their thread were
-busy. Latencies are those of successes, from the time when they were due.
+"ok/s" counts the operations that succeed while the load lasts, and "share"
+compares them with the capacity. "rejected" counts RINGLET_OVERLOADED, and
+"failed" all other errors. Nothing is retried. Latencies are those of successes,
+from the time when they were due.
 
-The "then" columns show the same cluster at half of its capacity, for up to
-${SIDE_PHASE_SECONDS} seconds after the queue has drained.`;
+The load then pauses for as long as it has lasted. The "then" columns show the
+same cluster afterward, at half of its capacity for up to ${SIDE_PHASE_SECONDS} seconds.`;
 
 /** Runs `ringlet bench` once. Without a load, it measures the capacity in a closed loop. */
 async function runStep(
@@ -55,40 +52,39 @@ async function runStep(
   { load, capacity }: { load: number | null; capacity: number },
   signal: AbortSignal,
 ) {
-  const { smoke, duration, clients, capacityClients, checkout = OWN_CHECKOUT } = given;
+  const { smoke, duration, capacityClients, checkout = OWN_CHECKOUT } = given;
   const seconds = Math.min(duration, SIDE_PHASE_SECONDS);
   const rateAt = (factor: number) => Math.max(1, Math.round(factor * capacity));
-  const step: StepSetup = {
-    workload,
-    warmUp: { seconds, clients: capacityClients, targetPerSecond: null },
-    recovery: { seconds: load ? seconds : 0, clients, targetPerSecond: rateAt(RECOVERY_LOAD) },
-    resultFile: path.join(createRoot('overload'), 'aftermath.json'),
-  };
-  const parameters = [
-    path.resolve(checkout, smoke ? 'lib/cli/main.ts' : 'dist/lib/cli/main.js'),
-    ...['bench', '--json', '--workload', path.join(import.meta.dirname, 'workload.ts')],
-    ...['--records', smoke ? 100 : 10_000, '--warmup', 0, '--duration', `${duration}s`],
-    ...(load ? ['--clients', clients, '--target', rateAt(load)] : ['--clients', capacityClients]),
+  const step: StepSetup = { workload, memoryFile: path.join(createRoot('overload'), 'memory') };
+  const events = [
+    `0s rate ${rateAt(load ?? 0)}`,
+    `${duration}s rate 0`,
+    `${2 * duration}s rate ${rateAt(RECOVERY_LOAD)}`,
   ];
-  const child = spawn(process.execPath, parameters.map(String), {
-    env: { ...process.env, OVERLOAD_STEP: JSON.stringify(step) },
-    signal,
-  });
-  const [json, log] = await Promise.all([
-    text(child.stdout),
-    text(child.stderr),
-    once(child, 'exit'),
-  ]);
+  const parameters = [
+    ...['bench', '--json', '--workload', path.join(import.meta.dirname, 'workload.ts')],
+    ...['--records', smoke ? 100 : 10_000, '--warmup', `${seconds}s`],
+    ...['--duration', `${load ? 2 * duration + seconds : duration}s`],
+    ...(load
+      ? ['--target', rateAt(RECOVERY_LOAD), ...events.flatMap((event) => ['--at', event])]
+      : ['--clients', capacityClients]),
+  ];
+  const main = path.resolve(checkout, smoke ? 'lib/cli/main.ts' : 'dist/lib/cli/main.js');
+  const env = { OVERLOAD_STEP: JSON.stringify(step) };
+  const { stdout, stderr } = await runProgram(main, parameters.map(String), { env, signal });
   // The exit status does not decide, because a run in which every operation fails is a result too.
-  if (!fs.existsSync(step.resultFile)) throw new Error(`\`ringlet bench\` failed:\n${log}`);
-  const run = JSON.parse(json) as PhaseReport;
-  const { errors, errorsByCode, notStarted, p50, p99 } = run;
-  const opsPerSecond = (run.operations - errors) / Math.max(duration, run.seconds);
+  if (!fs.existsSync(step.memoryFile) || stdout === '')
+    throw new Error(`\`ringlet bench\` failed:\n${stderr}`);
+  const run = JSON.parse(stdout) as PhaseReport & { timeline?: TimelineResults };
+  const phases: readonly PhaseReport[] = run.timeline?.phases ?? [run];
+  const { opsPerSecond, errors, errorsByCode, p50, p99 } = phases[0]!;
+  const last = phases.at(-1)!;
   const rejected = errorsByCode.RINGLET_OVERLOADED ?? 0;
   return {
     ...{ workload, load, opsPerSecond, share: load ? opsPerSecond / capacity : 1, p50, p99 },
-    ...{ seconds: run.seconds, rejected, failed: errors - rejected, errorsByCode, notStarted },
-    ...(JSON.parse(fs.readFileSync(step.resultFile, 'utf8')) as Aftermath),
+    ...{ rejected, failed: errors - rejected, errorsByCode, notStarted: run.notStarted },
+    peakMiB: Number(fs.readFileSync(step.memoryFile, 'utf8')),
+    recovery: { errors: last.errors, p50: last.p50, p99: last.p99 },
   };
 }
 
@@ -110,7 +106,7 @@ async function runOverload(given: OverloadArguments, signal: AbortSignal): Promi
         load ? `${load}×` : 'capacity',
         formatCount(row.opsPerSecond),
         `${Math.round(100 * row.share)}%`,
-        ...[row.rejected, row.failed, row.notStarted].map(formatCount),
+        ...[row.rejected, row.failed].map(formatCount),
         ...[row.p50, row.p99].map(formatLatency),
         formatCount(row.peakMiB),
         ...(load ? [formatLatency(p50), formatLatency(p99), formatCount(errors)] : []),
@@ -132,14 +128,13 @@ await runCommand((signal) =>
     )
     .option('--loads <list>', 'comma-separated multiples of the capacity', factors, [0.5, 2, 5])
     .option('--duration <seconds>', 'length of each step', positive(3600), 60)
-    .option('--clients <count>', 'maximum operations in flight', integer(1, 65_536), 65_536)
     .option('--capacity-clients <count>', 'concurrency of the capacity run', integer(1, 65_536), 64)
     .option('--checkout <dir>', 'measure another built checkout instead of this one')
     .addOption(
       new Option(
         '--smoke',
         'run briefly from the sources, only to check that the benchmark works',
-      ).implies({ duration: 0.2, loads: [2], capacityClients: 4 }),
+      ).implies({ duration: 0.3, loads: [2], capacityClients: 4 }),
     )
     .option('--json', JSON_DESCRIPTION)
     .addHelpText('after', help)
