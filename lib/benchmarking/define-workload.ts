@@ -69,7 +69,12 @@ export interface Workload<State> {
   readonly verify?: ((context: WorkloadContext<NoInfer<State>>) => unknown) | undefined;
   /** Releases what `setup` has acquired. It runs before the cluster closes, also after a failure. */
   readonly teardown?: ((context: WorkloadContext<NoInfer<State>>) => unknown) | undefined;
-  /** The time after which an unfinished operation ends the benchmark. @default 30000 */
+  /**
+   * The time after which an unfinished operation ends the benchmark. It counts from when all earlier
+   * operations have finished, so a long queue under overload is not mistaken for a hang.
+   *
+   * @default 30000
+   */
   readonly operationTimeoutMs?: number | undefined;
   /** The time limit for each of `setup`, `verify` and `teardown`. @default 120000 */
   readonly hookTimeoutMs?: number | undefined;

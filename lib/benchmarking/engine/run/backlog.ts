@@ -130,8 +130,9 @@ export class Backlog {
     );
     const completed = this.rateOf(this.succeeded, from, to);
     let slot = onset;
-    // Only a rising rate is traced back, because a constant one may have been sustained until a fault.
+    // Only a rising rate is followed, because a constant one may have been sustained until a fault.
     while (slot > 0 && rateAt(slot - 1) > completed && rateAt(slot - 1) < rateAt(slot)) slot -= 1;
+    while (slot + 1 < to && rateAt(slot) < completed && rateAt(slot + 1) > rateAt(slot)) slot += 1;
     return {
       atSeconds: round((slot * slotMs) / 1000, 1),
       offeredPerSecond: round(rateAt(slot), 1),
