@@ -35,29 +35,36 @@ export const benchmarkMutants: readonly Mutant[] = [
     test: { file: rates, title: 'fast reads do not hide' },
   },
   {
-    id: 'stall-is-backlog',
-    bug: 'a stall that the store recovers from counts as a rate that is not sustained',
+    id: 'step-is-backlog',
+    bug: 'a fault that lifts the latency to a new level counts as a rate that is not sustained',
     checkers: ['test'],
-    changes: [
-      {
-        file: `${run}/backlog.ts`,
-        replace: 'Math.min(...means.slice(index))',
-        by: 'means[index]!',
-      },
-    ],
-    test: { file: rates, title: 'random latencies are rarely mistaken' },
+    changes: [{ file: `${run}/backlog.ts`, replace: '.slice(ignoredCount)', by: '' }],
+    test: { file: rates, title: 'only a latency that keeps rising' },
   },
   {
-    id: 'store-blamed-for-clients',
-    bug: 'the report blames the store although --clients has limited the load',
+    id: 'held-back-silently',
+    bug: 'the report does not say that --clients has limited the load',
     checkers: ['test'],
     changes: [
       {
         file: `${run}/open-loop.ts`,
-        replace: 'if (this.isHeldBack) this.heldBackCount += 1;',
-        by: 'if (this.isHeldBack) this.isHeldBack = false;',
+        replace: 'this.heldBackCount += 1',
+        by: 'this.heldBackCount += 0',
       },
     ],
-    test: { file: rates, title: 'the report blames --clients' },
+    test: { file: rates, title: 'a notice says that --clients kept' },
+  },
+  {
+    id: 'phase-by-completion',
+    bug: 'an operation is charged to the phase in which it has finished',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/benchmarking/engine/timeline/phases.ts',
+        replace: ' - sample.latencyMs / 1000',
+        by: '',
+      },
+    ],
+    test: { file: rates, title: 'a spike is reported' },
   },
 ];
