@@ -136,8 +136,7 @@ export function describeCheck(check: BaselineCheck): {
   const { metrics, outcome } = check;
   const failed = metrics.filter(hasFailed);
   const headline = {
-    passed:
-      'The baseline check passed: it found no regression in speed, CPU time, errors or work done.',
+    passed: 'The baseline check passed: it found no regression in any figure that both runs have.',
     failed: `The baseline check failed for ${plural(failed.length, 'metric')}: ${firstLabelsOf(failed)}.`,
     inconclusive: `The baseline check is inconclusive: it found no clear regression, but the runs ${describeDoubts(metrics)}.`,
   }[outcome];

@@ -36,7 +36,7 @@ export async function runComparison(
     output.say(
       plan.requests === null
         ? `Throughput is the median of ${plural(roundCount, 'round')}, with the interquartile range in parentheses.`
-        : 'Each side has replayed the requests once.',
+        : 'Each side replays the requests once. A difference is clear only if most periods of the replay show it.',
     );
     output.say(
       'Percentiles cover all successful operations. Each side is compared with the first.',

@@ -32,6 +32,13 @@ export function describeComparison(plan: BenchPlan, settings: readonly SettingFi
   if (others.every(({ difference }) => difference === null)) {
     return { headline: 'There are too few measurements to compare the sides' };
   }
+  if (plan.requests !== null && settings.every(({ p99 }) => p99)) {
+    // A trace is uneven, so one burst can decide its percentiles although most periods are alike.
+    const tails = settings.map(({ p99, label }) => `${formatMs(p99!.median)} ms with ${label}`);
+    return {
+      headline: `The replay has a p99 latency of ${formatList(tails)}${describeFlaws(settings)}`,
+    };
+  }
   const measures = isClosedLoop ? 'throughput or latency' : 'the latency of any operation';
   return {
     headline: `The sides show no clear difference in ${measures}${describeFlaws(settings)}`,

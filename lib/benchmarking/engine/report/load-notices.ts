@@ -6,6 +6,9 @@ import type { Session } from '../run/session.ts';
 import { simulationModel } from '../simulation/model.ts';
 import type { Notice } from './notices.ts';
 
+/** On a ramp, the offered and the completed rate are about equal where the store falls behind. */
+const KNEE_SHARE_MIN = 0.95;
+
 /** Returns the rest of a sentence about an open loop whose bottleneck was not the store. */
 export function describeBottleneck(bottleneck: Bottleneck, clients: number): string {
   return {
@@ -52,7 +55,11 @@ function openLoopNoticesOf({ plan, inFlightCountMax }: Session, run: SideRun): N
       offeredPerSecond,
       plan.curve ? completedPerSecond : run.opsPerSecond,
     ].map(formatCount);
-    const message = `The ${bottleneck === null ? 'store' : 'run'} fell behind${time} at ${offered} ops/s, and completed ${completed} ops/s. Its backlog kept growing, so the latencies depend on the length of the run.`;
+    const isKnee = plan.curve !== null && completedPerSecond > KNEE_SHARE_MIN * offeredPerSecond;
+    const rest = isKnee
+      ? ', which is about the rate that it kept completing'
+      : `, and completed ${completed} ops/s`;
+    const message = `The ${bottleneck === null ? 'store' : 'run'} fell behind${time} at ${offered} ops/s${rest}. Its backlog kept growing, so the latencies depend on the length of the run.`;
     notices.push({ code: 'behind-schedule', message });
   }
   if (notStarted > 0) {

@@ -49,6 +49,9 @@ export interface RequestFile {
   read(): AsyncGenerator<readonly RecordedRequest[]>;
 }
 
+/** A trace gets a remark if it lasts longer than a day, with more than a minute between requests on average. */
+const SPARSE = { lengthMs: 86_400_000, gapMs: 60_000 } as const;
+
 interface Histogram {
   intervalMs: number;
   counts: number[];
@@ -142,7 +145,14 @@ export async function openRequestFile(
     loaded,
     largest,
     digest: hash.update(`${requestCount} ${lengthMs}`).digest('hex').slice(0, 16),
-    remarks: remarksOf(survey, rows),
+    remarks: [
+      ...remarksOf(survey, rows),
+      ...(lengthMs > Math.max(SPARSE.lengthMs, SPARSE.gapMs * requestCount)
+        ? [
+            `The requests span ${Math.round(lengthMs / 3_600_000).toLocaleString('en-US')} hours. If that is wrong, look for a mistyped time.`,
+          ]
+        : []),
+    ],
     read: readerOf(survey, {
       requestCount,
       lastMs,

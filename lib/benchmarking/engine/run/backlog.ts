@@ -15,7 +15,7 @@ import type { LoadCurve } from './load-curve.ts';
 export interface FellBehind {
   readonly atSeconds: number;
   readonly offeredPerSecond: number;
-  /** The rate of successful operations just after that time. */
+  /** The rate of successful operations after that time. */
   readonly completedPerSecond: number;
 }
 
@@ -123,16 +123,14 @@ export class Backlog {
       onset - this.slotOf(COMPLETION_MS.before),
       ...change.filter((slot) => slot <= onset),
     );
-    const to = Math.min(
-      SLOT_COUNT,
-      onset + 1 + this.slotOf(COMPLETION_MS.after),
-      ...change.filter((slot) => slot > onset),
-    );
-    const completed = this.rateOf(this.succeeded, from, to);
+    const end = Math.min(SLOT_COUNT, ...change.filter((slot) => slot > onset));
+    const soon = Math.min(end, onset + 1 + this.slotOf(COMPLETION_MS.after));
+    // A store that batches its work, or that was still warming up, completes more later.
+    const completed = Math.max(...[soon, end].map((to) => this.rateOf(this.succeeded, from, to)));
     let slot = onset;
     // Only a rising rate is followed, because a constant one may have been sustained until a fault.
     while (slot > 0 && rateAt(slot - 1) > completed && rateAt(slot - 1) < rateAt(slot)) slot -= 1;
-    while (slot + 1 < to && rateAt(slot) < completed && rateAt(slot + 1) > rateAt(slot)) slot += 1;
+    while (slot + 1 < end && rateAt(slot) < completed && rateAt(slot + 1) > rateAt(slot)) slot += 1;
     return {
       atSeconds: round((slot * slotMs) / 1000, 1),
       offeredPerSecond: round(rateAt(slot), 1),

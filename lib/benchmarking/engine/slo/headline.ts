@@ -43,7 +43,14 @@ function describeSearch(slo: string, all: readonly Outcome[], met: readonly Outc
   const fresh = ranked.find((one) => !isStale(one)) ?? best;
   const tie = leaders.length > 1 ? ', which are too close to rank' : '';
   const alternative = leaders.includes(fresh) ? '' : `, or ${rateOf(fresh)} (no stale reads)`;
-  return `The highest rate that meets ${slo} is ${formatList(leaders.map(rateOf))}${tie}${alternative}`;
+  return `The highest rate that meets ${slo} is ${formatList(leaders.map(rateOf))}${tie}${alternative}${isLimitedByErrors(best) ? ' (limited by errors, not by latency)' : ''}`;
+}
+
+function isLimitedByErrors({ steps, rate }: Outcome): boolean {
+  const [next] = steps
+    .filter((step) => !step.passed && step.targetPerSecond > rate!)
+    .sort((a, b) => a.targetPerSecond - b.targetPerSecond);
+  return next?.failures.join() === 'errors';
 }
 
 function isStale({ steps }: Outcome): boolean {

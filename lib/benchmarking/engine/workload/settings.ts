@@ -244,6 +244,9 @@ export function remarksOf(properties: Properties): string[] {
     if (isLoadOnly && ['target', 'maxexecutiontime'].includes(name) && Number(value) > 0) {
       return `${start} on the load phase.`;
     }
+    const isScrambled = properties.get('requestdistribution')?.trim() === 'zipfian';
+    if (name === 'zipfianconstant' && isScrambled && Number(value) < 0.9)
+      return `As in YCSB, ${name} applies to ten billion items that are hashed onto the records, so a value below 0.9 gives almost uniform keys. For a stronger skew, raise it or use requestdistribution=hotspot.`;
     const ignored = ignoredProperties.get(name);
     if (ignored === undefined || ignored.silentValues.includes(value.trim().toLowerCase()))
       return [];
