@@ -65,6 +65,7 @@ import {
   type ScanResult,
   type SequencedWrite,
 } from './request.ts';
+import type { RequestLog } from './request-log.ts';
 import type { RequestSender } from './request-sender.ts';
 import { type ClientLimits, ClientRequests } from './requests.ts';
 
@@ -171,6 +172,15 @@ export class Client {
   trace(tracer: ClientTracer | null): void {
     this.helper?.trace(tracer);
     this.sender.tracer = tracer;
+  }
+
+  get log(): RequestLog | null {
+    return this.sender.log;
+  }
+
+  /** Sets the log of all subsequent requests. `null` stops the recording. */
+  record(log: RequestLog | null): void {
+    this.sender.log = log;
   }
 
   get address(): ActorAddress {
@@ -314,6 +324,8 @@ export class Client {
     onDone: (result: GetResult) => void,
     onFailed: (error: RingletError) => void,
   ): void {
+    const { log } = this.sender;
+    if (log !== null) [settings, onDone, onFailed] = log.read(key, settings, onDone, onFailed);
     if (fanout === 'all' || !this.gets.start(partition, key, settings, onDone, onFailed))
       this.requests.open(new GetRequest(partition, key, fanout, settings, onDone, onFailed));
   }
@@ -361,6 +373,7 @@ export class Client {
       this.options.onEnded?.('get', 0, false, NOT_SENT, null);
       settings.meter?.addCacheHits(1);
       tracer?.onCachedRead({ operation: 'get', key: recordKey, rowCount: 1 });
+      this.sender.log?.addCached(recordKey, settings);
       this.gets.deliverCached(true, onDone);
     } else onDone(false);
   }
@@ -397,6 +410,7 @@ export class Client {
   reportCached(operation: 'get' | 'scan', rowCount: number, key: RecordKey): void {
     currentMeter()?.addCacheHits(Math.max(1, rowCount));
     this.sender.tracer?.onCachedRead({ operation, key, rowCount });
+    if (operation === 'get') this.sender.log?.addCached(key, {});
   }
 
   /** Counts a get that the caller has served from a page, because the latency of pages is not measured. */
@@ -431,6 +445,9 @@ export class Client {
     onDone: (result: ClientPutResult) => void,
     onFailed: (error: RingletError) => void,
   ): RequestId {
+    const { log } = this.sender;
+    if (log !== null)
+      [settings, onDone, onFailed] = log.write(key, write, settings, onDone, onFailed);
     return this.requests.open(new PutRequest(partition, key, write, settings, onDone, onFailed));
   }
 

@@ -14,7 +14,8 @@ import {
 } from '../core/protocol/messages.ts';
 import type { ClientTracer } from './client-link.ts';
 import { DirectWrites, type DirectWritesOptions } from './direct-writes.ts';
-import type { ClientRequest, PutRequest } from './request.ts';
+import type { ClientRequest, GetRequest, PutRequest } from './request.ts';
+import type { RequestLog } from './request-log.ts';
 
 /**
  * The fraction of a request's remaining timeout that the coordinator may use. The rest is reserved
@@ -28,6 +29,7 @@ type RequestSenderOptions = Omit<DirectWritesOptions, 'address' | 'onReply'>;
 export class RequestSender {
   readonly directWrites: DirectWrites;
   tracer: ClientTracer | null = null;
+  log: RequestLog | null = null;
   /** The client's address, to which nodes send their replies. */
   address: ActorAddress;
   private readonly options: RequestSenderOptions;
@@ -38,7 +40,10 @@ export class RequestSender {
     this.directWrites = new DirectWrites({
       ...options,
       address: () => this.address,
-      onReply: ({ requestId }, node, status) => this.tracer?.onDirectReply(requestId, node, status),
+      onReply: ({ requestId, settings }, node, status) => {
+        this.tracer?.onDirectReply(requestId, node, status);
+        if (this.log !== null) settings.logged?.replies.push([node, status]);
+      },
     });
   }
 
@@ -55,6 +60,7 @@ export class RequestSender {
     request.lastSentMs = nowMs;
     request.deadlineMs = deadlineMs;
     this.tracer?.onDirectWrite(request.requestId, request.key, owners);
+    if (this.log !== null && request.settings.logged) this.log.onSend(request, null, request);
     this.directWrites.start(request, request.made!.record, owners, nowMs);
     return true;
   }
@@ -79,7 +85,9 @@ export class RequestSender {
     request.ringEpoch = nodes.lists.ring.epoch;
     request.fitZone(nodes, coordinator);
     request.fitQuorums(nodes, nodes.health.downCount > 0 || request.isLowered);
-    const message = this.tracer === null ? request : this.tracer.onSend(coordinator, request);
+    let message = this.tracer === null ? request : this.tracer.onSend(coordinator, request);
+    if (this.log !== null && request.settings.logged)
+      message = this.log.onSend(request as GetRequest | PutRequest, coordinator, message);
     const isNamed = request.settings.coordinatorId !== undefined;
     const sent = isNamed ? routedTo(address, message) : message;
     if (!link.send(address, coordinator, sent)) return false;

@@ -39,6 +39,7 @@ import type { ClientOperation, Reply } from './client-link.ts';
 import type { LocatedRoute } from './location-router.ts';
 import type { NodeSelector } from './node-selector.ts';
 import { putError, readError } from './request-errors.ts';
+import type { LoggedRequest } from './request-log.ts';
 
 /** Returns true for operations that may have been applied even if no response arrived. */
 export function isWriting(operation: ClientOperation): boolean {
@@ -58,7 +59,7 @@ export type OpenSettings = RequestTiming &
   Partial<
     Pick<
       RequestSettings,
-      'replication' | 'coordinatorId' | 'location' | 'mayRelocate' | 'meter' | 'traces'
+      'replication' | 'coordinatorId' | 'location' | 'mayRelocate' | 'meter' | 'traces' | 'logged'
     >
   >;
 
@@ -290,6 +291,8 @@ export interface RequestSettings extends RequestTiming {
   readonly meter?: WorkMeter | undefined;
   /** The traces that record the request. @default the trace of the code that starts it */
   readonly traces?: readonly unknown[] | undefined;
+  /** The entry of this one request in the client's log. */
+  readonly logged?: LoggedRequest;
 }
 
 /** A unique index that a map object has declared. */

@@ -18,6 +18,7 @@ import { inspect } from '../core/base/console.ts';
 import { reportIfNotOptions } from '../core/base/ignored-arguments.ts';
 import type { Key } from '../core/base/key.ts';
 import { guardListener, type OnListenerError } from '../core/base/listener-guard.ts';
+import { preciseWallMsOf } from '../core/base/time.ts';
 import { trackCalls } from '../core/base/tracked-calls.ts';
 import { yieldBetweenCalls } from '../core/base/yielding-calls.ts';
 import type { ClusterConfig } from '../core/config/cluster-config.ts';
@@ -200,7 +201,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
       () => parts.host.membership.ring.members,
     );
     const { client, time, traceScope: scope, onListenerError } = parts.environment;
-    this.events = new ClusterEvents(onListenerError);
+    this.events = new ClusterEvents(() => preciseWallMsOf(time), onListenerError);
     this.network = new ClusterNetwork(this.names, parts.host, onListenerError, time);
     const nameOf = (node: ActorAddress) => this.names.idOf(node);
     const onUnderReplicated = underReplicationListener(this.events, nameOf);
@@ -550,12 +551,14 @@ export class RunningCluster<NodeStats> extends MapAccess {
    * listeners of `cluster.events`.
    */
   dispatch(reported: HostEvent): void {
-    if (reported.type === 'fault') {
-      this.events.log(faultEventOf(reported.fault, this.names));
-      return;
-    }
-    const { member, ...event } = reported;
-    this.events.publish({ ...event, node: this.names.idOf(member) });
+    const [event, atMs] =
+      reported.type === 'earlier' ? [reported.event, reported.atMs] : [reported];
+    if (event.type === 'earlier') return;
+    if (event.type === 'fault') return this.events.log(faultEventOf(event.fault, this.names), atMs);
+    const { member, ...rest } = event;
+    const named = { ...rest, node: this.names.idOf(member) };
+    if (atMs === undefined) this.events.publish(named);
+    else this.events.log(named, atMs);
   }
 
   /** For internal use. Adds a server's request faults to the event logs of all processes. */

@@ -116,6 +116,9 @@ type Listener = (event: ClusterEvent) => void;
  */
 export type LoggedEvent = ClusterEvent | FaultEvent;
 
+/** For internal use. An event with its Unix time in milliseconds. */
+export type TimedEvent = LoggedEvent & { readonly atMs: number };
+
 const eventTypes = [
   'up',
   'down',
@@ -125,7 +128,7 @@ const eventTypes = [
   'disks',
 ] as const satisfies readonly ClusterEvent['type'][];
 
-const RECENT_COUNT_MAX = 1000;
+export const RECENT_COUNT_MAX = 1000;
 
 /**
  * The maximum number of buckets that get a `copies` event, which warns of under-replicated keys. It
@@ -143,12 +146,14 @@ const REPORTED_BUCKET_COUNT_MAX = 1000;
 export class ClusterEvents {
   private readonly listeners = new Set<Listener>();
   private readonly latest: ClusterEvent[] = [];
-  private readonly subscribers = new Set<(event: LoggedEvent) => void>();
-  private readonly logged: LoggedEvent[] = [];
+  private readonly subscribers = new Set<(event: TimedEvent) => void>();
+  private readonly logged: TimedEvent[] = [];
+  private readonly wallMs: () => number;
   private readonly onListenerError: OnListenerError | undefined;
 
   /** For internal use. Applications use `cluster.events`. */
-  constructor(onListenerError?: OnListenerError) {
+  constructor(wallMs: () => number, onListenerError?: OnListenerError) {
+    this.wallMs = wallMs;
     this.onListenerError = onListenerError;
   }
 
@@ -200,8 +205,8 @@ export class ClusterEvents {
   }
 
   /** For internal use. Returns the recent events and faults, and subscribes to further ones. */
-  follow(listener: (event: LoggedEvent) => void): {
-    readonly earlier: readonly LoggedEvent[];
+  follow(listener: (event: TimedEvent) => void): {
+    readonly earlier: readonly TimedEvent[];
     readonly stop: () => void;
   } {
     const guarded = guardListener(listener, this.onListenerError);
@@ -210,8 +215,8 @@ export class ClusterEvents {
   }
 
   /** For internal use. Records an event, and passes it only to the listeners of {@link follow}. */
-  log(event: LoggedEvent): void {
-    emit(event, this.logged, this.subscribers);
+  log(event: LoggedEvent, atMs: number = this.wallMs()): void {
+    emit({ ...event, atMs }, this.logged, this.subscribers);
   }
 
   /** For internal use. Records an event and passes it to the listeners. */

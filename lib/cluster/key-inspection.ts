@@ -4,7 +4,7 @@
  */
 
 import { BucketFormat, type Located } from '../client/bucket/format.ts';
-import type { ActorAddress } from '../core/base/address.ts';
+import type { RecordKey } from '../core/base/address.ts';
 import { bytes } from '../core/base/codecs.ts';
 import type { ItemKey, Key } from '../core/base/key.ts';
 import {
@@ -13,7 +13,6 @@ import {
   replicationFactorOf,
   siblingsOf,
 } from '../core/clock/version-set.ts';
-import { nodeOfActor } from '../core/clock/version-vector.ts';
 import { isRingletError } from '../core/errors.ts';
 import { preferenceList } from '../core/ring/preference-lists.ts';
 import type { HostNode } from '../core/runtime/host.ts';
@@ -22,6 +21,7 @@ import { versionOf } from '../maps/api/format/item-version.ts';
 import { handleOf } from '../maps/api/public/cluster-map.ts';
 import { findItem, itemAt } from '../maps/contract/format/item.ts';
 import { hostOf, type RunningCluster } from './cluster.ts';
+import { describeVersion } from './history/request-text.ts';
 import { nodeNames } from './ring/ring-status.ts';
 
 /** A key, and the map or bucket that it belongs to. */
@@ -159,6 +159,11 @@ export async function storedValuesOf(
   );
 }
 
+/** @throws {RingletError} if the key or the name is invalid */
+export function recordKeyOf(cluster: RunningCluster<unknown>, wanted: InspectedKey): RecordKey {
+  return readerOf(cluster, wanted, 0).location.recordKey;
+}
+
 function readerOf(
   cluster: RunningCluster<unknown>,
   wanted: InspectedKey,
@@ -188,11 +193,8 @@ function readerOf(
         .join(),
     contentOf(record) {
       const set = decodeVersionSet(record);
-      const entries = set.vector.map(
-        ({ actor, counter }) => `${nameOf(nodeOfActor(actor) as ActorAddress)}:${counter}`,
-      );
       return {
-        version: entries.sort().join(','),
+        version: describeVersion(set.vector, nameOf),
         values: siblingsOf(set).map(({ value, expiresMs }) => (expiresMs > nowMs ? value : null)),
       };
     },

@@ -8,6 +8,7 @@
 
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { SharedMemory } from '../../lib/client/direct-reads.ts';
+import type { RequestLog } from '../../lib/client/request-log.ts';
 import {
   type ActorAddress,
   ADDRESS_MAX,
@@ -57,6 +58,7 @@ export class HostClients {
   private readonly endpoints = new Map<ActorAddress, ClientEndpoint>();
   private readonly remotes = new Map<ActorAddress, Remote>();
   private next = 0;
+  private log: RequestLog | null = null;
   /**
    * Serves the map operations of clients in other threads and processes. The cluster sets it right
    * after opening.
@@ -100,6 +102,7 @@ export class HostClients {
     const start = this.startOf((thread, address) => this.linkNear(thread, address));
     const endpoint = ClientEndpoint.attach(start, former);
     this.endpoints.set(start.address, endpoint);
+    endpoint.client.record(this.log);
     for (const notice of this.exclusionNotices()) endpoint.onNotice(notice);
     former?.arrive(start);
     return endpoint;
@@ -108,6 +111,12 @@ export class HostClients {
   /** Tells this thread's clients, which include the sequencer's, whether nodes have a capacity. */
   setMetered(isMetered: boolean): void {
     for (const { client } of this.endpoints.values()) client.setMetered(isMetered);
+  }
+
+  /** Sets the log of this thread's clients, including those that open later. */
+  record(log: RequestLog | null): void {
+    this.log = log;
+    for (const { client } of this.endpoints.values()) client.record(log);
   }
 
   /** Closes a client that runs in the host's own thread. */

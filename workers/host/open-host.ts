@@ -59,7 +59,10 @@ export { collectMetrics } from './metrics.ts';
  */
 export interface HostHandle
   extends ClusterHost<ThreadStats[]>,
-    Pick<ThreadHost, 'openClientPort' | 'backUp' | 'diskReport'> {}
+    Pick<
+      ThreadHost,
+      'openClientPort' | 'backUp' | 'diskReport' | 'recordRequests' | 'readRequests'
+    > {}
 
 /** The parts of a running cluster. Closing the host closes all of them. */
 export interface OpenedHost {

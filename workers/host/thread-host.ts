@@ -24,8 +24,9 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { HostReadCaches } from '../../lib/client/host-read-caches.ts';
 import type { NodeStatus } from '../../lib/client/node-health.ts';
+import type { PastRequest } from '../../lib/cluster/history/request-history.ts';
 import { CommitQueue } from '../../lib/cluster/ring/ring-commit.ts';
-import type { ActorAddress, PartitionId } from '../../lib/core/base/address.ts';
+import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { invalidOption, isNumber } from '../../lib/core/base/check.ts';
 import { sumMemoryUse } from '../../lib/core/base/memory-use.ts';
 import { type ClusterConfig, threadCountOf } from '../../lib/core/config/cluster-config.ts';
@@ -76,6 +77,7 @@ import { watchForForgottenClose } from './forgotten-close.ts';
 import { HostClients } from './host-clients.ts';
 import { HostCorruption } from './host-corruption.ts';
 import { HostDisks } from './host-disks.ts';
+import { HostHistory } from './host-history.ts';
 import { HostNetwork } from './host-network.ts';
 import { findFreeAddresses, HostRing, isKnownToMembers, type UsedAddresses } from './host-ring.ts';
 import { HostedNodes, HostPhase } from './host-state.ts';
@@ -120,6 +122,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   private readonly ring: HostRing;
   private readonly disks: HostDisks;
   private readonly corruption: HostCorruption;
+  readonly history: HostHistory;
   private readonly commits = new CommitQueue();
   /** Describes the backup from which the nodes have started, if there is one. */
   restored: RestoredBackup | null = null;
@@ -201,6 +204,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       faults: () => this.network.activeFaultCommands(),
       down: () => this.supervisor.downNodes,
     });
+    this.history = new HostHistory(this.clients, this.network);
     const redundancy = new DiskRedundancy(cluster.cover);
     const shared = { config, directory, phase, nodes, threads, redundancy, onEvent };
     this.migrations = options.migrations;
@@ -663,6 +667,16 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
 
   async networkCounters(): Promise<LinkCounters[]> {
     return (await this.callAll('networkCounters')).flat();
+  }
+
+  /** Records the requests of all clients, until the returned function is called. */
+  recordRequests(): Promise<() => Promise<void>> {
+    return this.history.start();
+  }
+
+  /** Resolves to the recorded requests of a key, or to `null` if nothing has ever been recorded. */
+  async readRequests(key: RecordKey): Promise<readonly PastRequest[] | null> {
+    return this.history.of(key);
   }
 
   readonly observeNetwork: ClusterHost<unknown>['observeNetwork'] = async (filter, listener) => {

@@ -77,6 +77,7 @@ const parameterSchemas = {
     either(oneOf(null), text),
   ),
   readHint: tuple(node, partition, text),
+  readRequests: tuple(text),
   ringReports: tuple(),
   lostStores: tuple(),
   pauseTransfers: tuple(flag),

@@ -75,6 +75,7 @@ export class ClientObservers {
       this.add(id, (host, listener) =>
         this.trace(id, host, new ForwardingRecorder(useCoordinators === true, listener)),
       ),
+    recordRequests: (id) => this.add(id, (host) => host.recordRequests()),
     unobserve: (id) => this.remove(id),
   };
 

@@ -5,11 +5,12 @@
  * encoding must not change.
  */
 
+import type { LoggedRequest } from '../../lib/client/request-log.ts';
 import type { Observation } from '../../lib/cluster/trace-spans.ts';
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import type { VerdictFilter } from '../../lib/core/network/observers.ts';
 import type { RingMember } from '../../lib/core/ring/ring.ts';
-import type { ClusterHost, HostEvent } from '../../lib/core/runtime/host.ts';
+import type { ClusterHost, EarlierEvent, HostEvent } from '../../lib/core/runtime/host.ts';
 import type { BackupResult } from '../backup/online/cluster-backup.ts';
 import type { DirectoryLayout } from '../directory/directory-layout.ts';
 import type { UsedAddresses } from '../host/host-ring.ts';
@@ -34,6 +35,8 @@ export interface HostView
   readonly up: readonly ActorAddress[];
   readonly usedAddresses: UsedAddresses;
   readonly layout: DirectoryLayout;
+  /** True while client processes must report their requests with `addRequests`. */
+  readonly isRecording: boolean;
 }
 
 export type HostNotification =
@@ -56,6 +59,8 @@ export type HostNotification =
     }
   | { readonly type: 'view'; readonly view: HostView }
   | { readonly type: 'event'; readonly event: HostEvent }
+  /** The latest events from before the client joined, for its event log. */
+  | { readonly type: 'earlier'; readonly events: readonly EarlierEvent[] }
   /** An event for one of the client's observers, with a time by the host's clock. */
   | { readonly type: 'observation'; readonly id: number; readonly observation: Observation }
   /** The progress of a backup that this client process requested. */
@@ -86,6 +91,8 @@ export interface ObserverMethods {
     readonly id: number;
     readonly useCoordinators: boolean;
   }): Promise<void>;
+  /** Makes the host record the requests of all clients. */
+  recordRequests(id: number): Promise<void>;
   unobserve(id: number): Promise<void>;
 }
 
@@ -111,6 +118,8 @@ export interface HostMethods extends CommitMethods, ObserverMethods {
     /** How long the client process has had the directory open. */
     readonly ageMs: number;
   }): Promise<void>;
+  /** Adds finished requests of this client to the host's history. */
+  addRequests(requests: readonly LoggedRequest[]): Promise<void>;
   call(request: {
     readonly method: ForwardedMethod;
     readonly parameters: readonly unknown[];

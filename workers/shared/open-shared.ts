@@ -649,7 +649,9 @@ class SharedDirectory implements ItemSource {
     // The connection must not keep an idle client process alive, because the nodes run elsewhere.
     client.unref();
     void client.closed.then(() => items.close());
+    endpoint.client.record(client.requestLog);
     client.onNotification = (notification) => {
+      if (notification.type === 'view') endpoint.client.record(client.requestLog);
       if (notification.type === 'event') this.onEvent(notification.event);
       if (notification.type === 'leaving') void this.leave(client, endpoint, items);
     };
@@ -658,7 +660,7 @@ class SharedDirectory implements ItemSource {
       endpoint,
       host: client,
       items,
-      openEvents: [],
+      openEvents: client.earlierEvents,
       ended: client.closed,
       yieldMs: () => client.replacementMs + client.successorRank * SUCCESSOR_DELAY_MS,
       close: async () => {

@@ -4,6 +4,7 @@
  * the host pushes.
  */
 import path from 'node:path';
+import { type LoggedRequest, RequestLog } from '../../lib/client/request-log.ts';
 import { CommitQueue } from '../../lib/cluster/ring/ring-commit.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { isBytes } from '../../lib/core/base/bytes.ts';
@@ -13,12 +14,15 @@ import type { NodeConfig } from '../../lib/core/config/node-options.ts';
 import { abortError, RingletError } from '../../lib/core/errors.ts';
 import type { MembershipState } from '../../lib/core/ring/membership.ts';
 import { encodeMembershipState } from '../../lib/core/ring/membership-codec.ts';
+import type { EarlierEvent } from '../../lib/core/runtime/host.ts';
 import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import { disksWith } from '../directory/directory-layout.ts';
 import { checkName } from '../directory/directory-names.ts';
 import { connectIn } from '../directory/socket-path.ts';
+import { LOG_OPTIONS } from '../host/host-history.ts';
 import { findFreeAddresses } from '../host/host-ring.ts';
 import type { HostHandle } from '../host/open-host.ts';
+import { hostTime } from '../system/host-time.ts';
 import { randomNumber } from '../system/random.ts';
 import { releaseName } from '../system/release.ts';
 import { type CallMessage, CallPort } from '../transport/call-port.ts';
@@ -82,12 +86,21 @@ export class ProcessClient implements CurrentHost {
   private up!: HostView['up'];
   private usedAddresses!: HostView['usedAddresses'];
   private layout!: HostView['layout'];
+  private isRecording = false;
+  earlierEvents: readonly EarlierEvent[] = [];
+  /** The requests that have finished in the current task, which share one call. */
+  private readonly finished: LoggedRequest[] = [];
+  private readonly log = new RequestLog(hostTime, LOG_OPTIONS, (request) => {
+    if (this.finished.push(request) > 1) return;
+    queueMicrotask(() => this.call('addRequests', this.finished.splice(0)).catch(() => {}));
+  });
   /** The host allows each connection one commit at a time. */
   private readonly commits = new CommitQueue();
   readonly observers = new RemoteObservers({
     readClock: () => this.call('readClock', null),
     observeNetwork: (request) => this.call('observeNetwork', request),
     traceSequencer: (request) => this.call('traceSequencer', request),
+    recordRequests: (id) => this.call('recordRequests', id),
     unobserve: (id) => this.call('unobserve', id),
   });
   /** The notices after `open`, which are buffered until {@link listen} is called. */
@@ -169,6 +182,7 @@ export class ProcessClient implements CurrentHost {
     });
     wire.open(NOTIFICATION_CHANNEL, 'values').on('message', (notification: HostNotification) => {
       if (notification.type === 'view') Object.assign(this, notification.view);
+      if (notification.type === 'earlier') this.earlierEvents = notification.events;
       if (notification.type === 'heirs') this.successorRank = notification.count;
       if (notification.type === 'leaving') this.replacementMs = notification.replacementMs;
       if (notification.type === 'observation') this.observers.receive(notification);
@@ -258,6 +272,7 @@ export class ProcessClient implements CurrentHost {
   readonly checkFiles = this.forward('checkFiles');
   readonly listRecords = this.forward('listRecords');
   readonly readHint = this.forward('readHint');
+  readonly readRequests = this.forward('readRequests');
   readonly ringReports = this.forward('ringReports');
   readonly lostStores = this.forward('lostStores');
   readonly pauseTransfers = this.forward('pauseTransfers');
@@ -336,6 +351,15 @@ export class ProcessClient implements CurrentHost {
   async learnRing(state: MembershipState): Promise<void> {
     // A failure must not fail the commit. The change is durable, and the nodes also report it.
     await this.call('learnRing', encodeMembershipState(state)).catch(() => {});
+  }
+
+  recordRequests(): Promise<() => Promise<void>> {
+    return this.observers.recordRequests();
+  }
+
+  /** The log for this process's client, or `null` while the host does not record requests. */
+  get requestLog(): RequestLog | null {
+    return this.isRecording ? this.log : null;
   }
 
   readonly observeNetwork: HostHandle['observeNetwork'] = (filter, listener) =>

@@ -5,14 +5,17 @@
  */
 import type { Cluster } from 'node:cluster';
 import type { Socket } from 'node:net';
+import { RECENT_COUNT_MAX } from '../../lib/cluster/events.ts';
+import { preciseWallMsOf } from '../../lib/core/base/time.ts';
 import { RingletError } from '../../lib/core/errors.ts';
-import type { HostEvent } from '../../lib/core/runtime/host.ts';
+import type { EarlierEvent, HostEvent } from '../../lib/core/runtime/host.ts';
 import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import { hostClosedError } from '../host/host-state.ts';
 import type { ThreadHost } from '../host/thread-host.ts';
 import { clearTimeout, type HostTimer, hostTime, setTimeout } from '../system/host-time.ts';
 import { isSameRelease, releaseName } from '../system/release.ts';
 import { type CallMessage, CallPort } from '../transport/call-port.ts';
+import { checkValid } from '../transport/formats.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import { nonNegative } from '../transport/schemas.ts';
 import { checkForwardedCall } from './call-validator.ts';
@@ -62,6 +65,7 @@ export class ProcessServer {
   private isClosed = false;
   private timer: HostTimer | null = null;
   private readonly wires = new Set<Wire>();
+  private readonly events: EarlierEvent[] = [];
   /** The notification channel of each client that has joined. */
   private readonly notificationLinks = new Map<Wire, MessageLink>();
   private readonly successors = new Successors<Wire>();
@@ -116,13 +120,20 @@ export class ProcessServer {
   /** Completes the pending handshakes and accepts future ones. Call this when the nodes are up. */
   start(host: ThreadHost, tracers: SequencerTracers): void {
     this.tracers = tracers;
-    this.unsubscribe = host.onRingNews(() => this.broadcast({ type: 'view', view: viewOf(host) }));
+    const sendViews = () => this.broadcast({ type: 'view', view: viewOf(host) });
+    this.unsubscribe = host.onRingNews(sendViews);
+    host.history.onChanged = sendViews;
     this.started.resolve(host);
   }
 
   onEvent(event: HostEvent, host: ThreadHost): void {
     if (event.type !== 'fault') this.broadcast({ type: 'view', view: viewOf(host) });
     this.broadcast({ type: 'event', event });
+    if (
+      this.events.push({ type: 'earlier', atMs: preciseWallMsOf(hostTime), event }) >
+      RECENT_COUNT_MAX
+    )
+      this.events.shift();
   }
 
   private broadcast(notification: HostNotification): void {
@@ -188,8 +199,15 @@ export class ProcessServer {
         this.notificationLinks.set(wire, notifications);
         if (mayHost) this.successors.add(wire, openedMs);
         this.rankSuccessors();
+        notify({ type: 'earlier', events: this.events });
         sendView();
         started.serveClient(new Relay(wire, items), observers.runInTrace);
+      },
+      addRequests: async (requests) => {
+        for (const request of requests) {
+          checkValid(typeof request.key === 'string', 'request');
+          host().history.add(request);
+        }
       },
       call: async ({ method, parameters }) => {
         checkForwardedCall(method, parameters, host());
@@ -287,5 +305,6 @@ function viewOf(host: ThreadHost): HostView {
     up,
     usedAddresses,
     layout,
+    isRecording: host.history.isRecording,
   };
 }

@@ -33,6 +33,15 @@ export class RemoteObservers {
     return this.add(id, listener as Listener, () => this.host.observeNetwork({ id, filter }));
   }
 
+  recordRequests(): Promise<Stop> {
+    const id = ++this.lastId;
+    return this.add(
+      id,
+      () => {},
+      () => this.host.recordRequests(id),
+    );
+  }
+
   /** Records what the host's sequencer does for the map requests in a recorder's scope. */
   async traceSequencer(recorder: TraceRecorder): Promise<Stop> {
     const id = ++this.lastId;

@@ -49,6 +49,7 @@ const readOnlyMethods: ReadonlySet<AsyncMethod> = new Set([
   'listRecords',
   'readRecord',
   'readHint',
+  'readRequests',
   'ringReports',
   'lostStores',
 ] as const);
@@ -122,6 +123,8 @@ export class SharedHost implements HostHandle {
   readonly networkCounters = this.withFailover('networkCounters');
   readonly networkFaults = this.withFailover('networkFaults');
   readonly observeNetwork = this.withFailover('observeNetwork');
+  readonly recordRequests = this.withFailover('recordRequests');
+  readonly readRequests = this.withFailover('readRequests');
   readonly stats = this.withFailover('stats');
   readonly diskReport = this.withFailover('diskReport');
   readonly checkFiles = this.withFailover('checkFiles');

@@ -74,7 +74,12 @@ export function decodeContextToken(
   }
 }
 
-function readToken(reader: ByteReader, keyHash: KeyHash): ContextToken {
+/** Returns the vector of a token that a request has just returned, whatever its key. */
+export function vectorOfToken(token: string): VersionVector {
+  return readToken(new ByteReader(decodeBase64Url(token)!), null).vector;
+}
+
+function readToken(reader: ByteReader, keyHash: KeyHash | null): ContextToken {
   if (reader.uint32() !== hashBytes(reader.bytes, CHECKSUM_SEED, CHECKSUM_SIZE)) {
     throw new MalformedError('wrong checksum');
   }
@@ -84,7 +89,7 @@ function readToken(reader: ByteReader, keyHash: KeyHash): ContextToken {
   const low = reader.uint32();
   const vector = readVector(reader);
   if (!reader.isAtEnd) throw new MalformedError('unexpected trailing bytes');
-  if (high !== keyHash.high || low !== keyHash.low) {
+  if (keyHash !== null && (high !== keyHash.high || low !== keyHash.low)) {
     throw new RingletError(
       'RINGLET_CONTEXT_MISMATCH',
       'The context belongs to another key, bucket or cluster',

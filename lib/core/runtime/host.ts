@@ -29,8 +29,16 @@ export type HostFault =
     }
   | { readonly type: 'request-faults'; readonly description: string };
 
+/** An event from before this process joined the cluster. It only goes to the event log. */
+export interface EarlierEvent {
+  readonly type: 'earlier';
+  readonly atMs: number;
+  readonly event: HostEvent;
+}
+
 /** An internal event, which the cluster publishes as a `ClusterEvent` or a `FaultEvent`. */
 export type HostEvent =
+  | EarlierEvent
   | { readonly type: 'fault'; readonly fault: HostFault }
   | {
       readonly type: 'up' | 'down';

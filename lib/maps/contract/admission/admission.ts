@@ -230,6 +230,7 @@ export class Admission implements WaitContext {
     const rejection =
       window.hasRoom && window.waiting.count === 0 ? null : this.refuse(window, call);
     if (rejection !== null) return rejection;
+    if (this.options.client.log) call.submittedMs = this.time.nowMs;
     this.time.lag?.retain(1, window === this.callbacks);
     if (locksInHost) this.order.lockWaiters.add(call, this.options.client.hasSlowLinks === true);
     const mayStart = this.order.add(call) && window.hasRoom;
@@ -270,6 +271,7 @@ export class Admission implements WaitContext {
     const { promise, resolve } = Promise.withResolvers<Result>();
     const reject = (outcome: Promise<never>): void => {
       resolve(outcome);
+      if (this.options.client.log) outcome.catch((error) => this.logFailure(call, error));
       this.end(window, call, 'failed', false);
     };
     beginWait(this, call, (own) => resolve(this.run(window, call, start, own)), reject);
@@ -305,10 +307,16 @@ export class Admission implements WaitContext {
           return this.run(window, call, start, settings, Number.POSITIVE_INFINITY);
         if (isDefault && isRingletError(error, 'RINGLET_TIMEOUT')) window.hasTimedOut = true;
         const hasRun = !isTransient(error) && settings.signal?.aborted !== true;
+        this.logFailure(call, error);
         this.end(window, call, isInDoubt ? 'in doubt' : 'failed', hasRun);
         throw error;
       },
     );
+  }
+
+  private logFailure(call: Call, error: unknown): void {
+    if (call.submittedMs >= 0)
+      this.options.client.log?.addFailedCall(call, this.time.nowMs - call.submittedMs, error);
   }
 
   private end(window: CallWindow, call: Call, outcome: Outcome, isProgress: boolean): void {

@@ -14,6 +14,7 @@
 import { rejected } from '../../../client/bucket/requests.ts';
 import type { RequestSettings } from '../../../client/request.ts';
 import { queueTimeoutError } from '../../../client/request-errors.ts';
+import type { RequestLog } from '../../../client/request-log.ts';
 import { assert } from '../../../core/base/assert.ts';
 import { runDetached } from '../../../core/base/async-context.ts';
 import { DelayQueue } from '../../../core/base/delay-queue.ts';
@@ -38,7 +39,7 @@ export interface WindowEnvironment {
   readonly limits: Limits;
   readonly time: HostTime;
   readonly requestTimeoutMs: number;
-  readonly client: { readonly hasSlowLinks?: boolean };
+  readonly client: { readonly hasSlowLinks?: boolean; readonly log?: RequestLog | null };
   readonly items: { readonly sharedHost?: SharedHost | undefined };
 }
 

@@ -57,6 +57,8 @@ export class Call implements Linked<Call> {
   rank = 0;
   /** The time of the call while it waits, and of its start afterward. */
   sinceMs = 0;
+  /** The time of the call if its client records requests, and otherwise -1. */
+  submittedMs = -1;
   /** Its share of the window, or 0 while it has no place there. */
   weight = 0;
   hasWaited = false;

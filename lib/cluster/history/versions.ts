@@ -1,0 +1,72 @@
+/** Compares the versions of one key's recorded requests, to find the writes that a read or a later write has missed. */
+import type { LoggedRequest } from '../../client/request-log.ts';
+import { counterOf, type VersionVector } from '../../core/clock/version-vector.ts';
+
+type Request = Pick<LoggedRequest, 'startMs' | 'endMs' | 'vector' | 'siblings'>;
+
+/** True if a vector includes a write whose dot is known. */
+export function includes(vector: VersionVector, { siblings }: Request): boolean {
+  const [dot] = siblings ?? [];
+  return dot !== undefined && dot.counter > 0 && counterOf(vector, dot.actor) >= dot.counter;
+}
+
+export function isAcknowledged({ type, error }: LoggedRequest): boolean {
+  return type === 'write' && error === null;
+}
+
+/** Returns the values that were neither deleted nor expired at a time. */
+export function liveSiblingsOf(
+  { siblings }: Request,
+  atMs: number,
+): NonNullable<Request['siblings']> {
+  return (siblings ?? []).filter(({ value, expiresMs }) => value !== null && expiresMs > atMs);
+}
+
+/**
+ * Returns the latest write that was acknowledged before a read started, and that the read's result does not
+ * reflect. Nodes eventually remove the traces of deleted and replaced values, so a vector alone cannot decide that.
+ */
+export function missedWriteOf<Write extends LoggedRequest>(
+  read: Request,
+  requests: readonly Write[],
+): Write | undefined {
+  if (read.siblings === null) return undefined;
+  const values = liveSiblingsOf(read, read.endMs);
+  const reflected: Write[] = [];
+  for (const write of requests.toReversed()) {
+    if (write.type === 'read' || write.error?.definite === true || write.siblings === null)
+      continue;
+    const isRemoval = liveSiblingsOf(write, read.endMs).length === 0;
+    const isReflected =
+      includes(read.vector, write) ||
+      (isRemoval && !values.some((one) => counterOf(write.vector, one.actor) >= one.counter)) ||
+      reflected.some((later) => includes(later.vector, write));
+    if (isReflected) reflected.push(write);
+    else if (isAcknowledged(write) && write.siblings[0]!.counter > 0 && write.endMs < read.startMs)
+      return write;
+  }
+  return undefined;
+}
+
+/** True if Ringlet guarantees that a read sees a write, because their strict quorums overlap. */
+export function mustSee({ quorum: r }: LoggedRequest, { quorum: w }: LoggedRequest): boolean {
+  const areStrict = [r, w].every((quorum) => quorum?.isStrict && !quorum.isLocal);
+  return areStrict && r!.n === w!.n && r!.size + w!.size > r!.n;
+}
+
+/**
+ * Returns the write to which last-writer-wins has lost an acknowledged one. A write that merely replaces an
+ * earlier value on the same replicas does not count, and neither does one whose writer had read that value.
+ */
+export function winnerOver<Write extends LoggedRequest>(
+  lost: Write,
+  requests: readonly Write[],
+): Write | undefined {
+  if (!isAcknowledged(lost) || !lost.lastWriterWins) return undefined;
+  const timeOf = ({ siblings }: Write): number => siblings![0]!.counter;
+  const later = requests.filter((one) => isAcknowledged(one) && timeOf(one) > timeOf(lost));
+  if (later.some(({ seen }) => includes(seen, lost))) return undefined;
+  const [next] = later.sort((a, b) => timeOf(a) - timeOf(b));
+  const isConcurrent = next && (next.startMs < lost.endMs || !includes(next.vector, lost));
+  return isConcurrent ? next : undefined;
+}
