@@ -158,9 +158,7 @@ async function addLines(
   };
   const faults = new FaultInjector(cluster, onEvent);
   const drain = () => replay.drain();
-  const chaos = given.chaos
-    ? new Chaos({ cluster, faults, lineCount, signal, drain, onEvent })
-    : null;
+  const chaos = given.chaos ? new Chaos({ cluster, lineCount, signal, drain, onEvent }) : null;
   const script = chaos === null ? faultScript(faults, given, lineCount) : [];
   const progress = showProgress('replay', lineCount, () => replay.doneCount);
   let takenCount = 0;
@@ -188,9 +186,9 @@ async function addLines(
     }
     await replay.drain();
     await steps;
-    await chaos?.end();
   } finally {
     progress.stop();
+    await chaos?.end();
     await faults.end();
   }
   const seconds = (performance.now() - startMs) / 1000;

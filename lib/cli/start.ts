@@ -6,6 +6,7 @@ import { fstatSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { listingQuorum } from '../core/config/replication.ts';
 import { messageOf } from '../core/errors.ts';
+import { recordRequests } from '../local-cluster/history/explain-key.ts';
 import { replTargetOf } from '../local-cluster/repl/cluster-target.ts';
 import type { CollectionRef } from '../local-cluster/repl/command.ts';
 import { runSession } from '../local-cluster/repl/session.ts';
@@ -72,6 +73,7 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
     const target = replTargetOf(cluster, collection);
     const isDefault = !isInteractive && given.bucket === undefined && given.data !== undefined;
     target.checkCommand = commandCheck(cluster, output, collection, isDefault);
+    await using _recording = await recordRequests(cluster);
     await using server = await openServers(given, cluster, output);
     await using _page = await openPage(given.page, cluster, output, server);
     const files = given.data === undefined ? 'temporary data directory' : 'data directory';

@@ -53,7 +53,7 @@ interface Phase {
 
 function phasesOf(nodeIds: readonly string[]): readonly Phase[] {
   const cut = minoritySplit(nodeIds);
-  const sides = cut?.type === 'groups' ? cut.groups.map((ids) => shortList(ids)) : null;
+  const sides = cut?.map((ids) => shortList(ids)) ?? null;
   const node = nodeIds[Math.floor(nodeIds.length / 2)]!;
   return [
     {
@@ -103,7 +103,7 @@ function phasesOf(nodeIds: readonly string[]): readonly Phase[] {
             ]),
       ],
       fraction: 0.25,
-      enter: (faults, forMs) => faults.kill(forMs, { node, damage: null }),
+      enter: (faults, forMs) => faults.kill(forMs, node),
     },
     {
       name: 'restarted',

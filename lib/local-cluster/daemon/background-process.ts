@@ -6,7 +6,7 @@
 
 import fs from 'node:fs';
 import { acceptStopRequests, isHostProcess, isServed } from '../../../workers/internal.ts';
-import { quote } from '../../core/errors.ts';
+import { asSentence, quote } from '../../core/errors.ts';
 import type { Cluster } from '../../index.ts';
 import {
   continueWithoutStdout,
@@ -19,8 +19,11 @@ import { remarkOnLastRun } from '../../terminal/last-run.ts';
 import { clusterLine, clusterOptionsOf } from '../../terminal/options.ts';
 import type { Output } from '../../terminal/output.ts';
 import { type Terminal, withCluster } from '../../terminal/with-cluster.ts';
+import { recordRequests } from '../history/explain-key.ts';
+import { FaultTimeline } from '../history/fault-timeline.ts';
 import { openPage } from '../servers/open-page.ts';
 import { openServers, serverOptionsOf } from '../servers/open-servers.ts';
+import { describeEvent } from '../web-ui/event-text.ts';
 import { watchDirectories } from './directory-watch.ts';
 import { alreadyRunningError, type BackgroundTask, type StartupMessage } from './messages.ts';
 
@@ -66,11 +69,8 @@ export async function runBackgroundProcess(
         await using page = await openPage(given.page, cluster, output, server);
         output.say(`${clusterLine(cluster.config)}; data directory ${cluster.dataDir}`);
         log(`Process ${process.pid} is ready.`);
-        for (const type of ['up', 'down'] as const) {
-          cluster.events.on(type, ({ node, reason }) =>
-            log(`Node ${node} is ${type} (${reason}).`),
-          );
-        }
+        logEvents(cluster, terminal.output);
+        await using _recording = await recordRequests(cluster);
         const addresses = {
           url: server?.url ?? null,
           redisUrl: server?.redisUrl ?? null,
@@ -88,6 +88,20 @@ export async function runBackgroundProcess(
   }
   log('The cluster has stopped.');
   return ExitStatus.Ok;
+}
+
+/** Logs each event with its time. A fault ends with its lines of a timeline, as in `[1.25s kill b]`. */
+function logEvents({ events }: Cluster, output: Output): void {
+  const timeline = new FaultTimeline();
+  events.follow((event) => {
+    const text =
+      event.type === 'up' || event.type === 'down'
+        ? `Node ${event.node} is ${event.type} (${event.reason}).`
+        : asSentence(describeEvent(event, []));
+    const lines = timeline.linesOf(event).map((line) => ` [${line}]`);
+    if (event.type !== 'store' || event.detail !== '')
+      output.say(`${new Date(event.atMs).toISOString()} ${text}${lines.join('')}`);
+  });
 }
 
 /** Resolves on `ringlet stop`, on a signal, or if the launching command exits during startup. */

@@ -1,6 +1,7 @@
 /** Adapts a running cluster to the interface that the REPL commands use. */
 import {
   hostOf,
+  type InspectedKey,
   inspectKey,
   isHandingOver,
   type KeyReport,
@@ -9,6 +10,7 @@ import {
 import { bytes } from '../../core/base/codecs.ts';
 import { clusterQuorums, listingQuorum } from '../../core/config/replication.ts';
 import type { Cluster } from '../../index.ts';
+import { explainKey } from '../history/explain-key.ts';
 import { bucketEntries } from './bucket-entries.ts';
 import type { ClientSettings, CollectionRef, ReplTarget } from './command.ts';
 import { itemOfName, mapEntries } from './map-entries.ts';
@@ -45,6 +47,8 @@ export function replTargetOf(
     buckets: (options) => cluster.buckets({ ...listing(), ...options }),
     maps: (options) => cluster.maps({ ...listing(), ...options }),
     replicas: (selected, key) => readReplicas(cluster, selected, key),
+    explain: (selected, key) => explainKey(cluster, inspectedKeyOf(selected, key)),
+    config: cluster.config,
     queuesAt: (from) => ({
       map: (name, options) => cluster.map(name, { ...options, location: from }),
       maps: () => cluster.maps({ location: from }),
@@ -67,17 +71,17 @@ export function replTargetOf(
   };
 }
 
+function inspectedKeyOf({ kind, name }: CollectionRef, key: string): InspectedKey {
+  return kind === 'map' ? { kind, name, key: itemOfName(key) } : { kind, name, key };
+}
+
 async function readReplicas(
   cluster: Cluster,
-  { kind, name }: CollectionRef,
+  selected: CollectionRef,
   key: string,
 ): Promise<KeyReport<string>> {
-  const report = await inspectKey(
-    cluster,
-    kind === 'map' ? { kind, name, key: itemOfName(key) } : { kind, name, key },
-    Date.now(),
-  );
-  const show = kind === 'map' ? shownValue : shownBytes;
+  const report = await inspectKey(cluster, inspectedKeyOf(selected, key), Date.now());
+  const show = selected.kind === 'map' ? shownValue : shownBytes;
   const holders = report.holders.map((holder) => ({
     ...holder,
     values: holder.values.map((value) => (value === null ? null : show(value))),

@@ -7,6 +7,7 @@ import type { Key } from '../../core/base/key.ts';
 import type { MemoryUse } from '../../core/base/memory-use.ts';
 import type { LatencyTable } from '../../core/config/zone-latency.ts';
 import type {
+  ClusterConfig,
   ClusterEvents,
   ClusterRing,
   LinkSettings,
@@ -22,6 +23,7 @@ import type {
 } from '../../index.ts';
 import type { QueueSource } from '../../jobs/find-queues.ts';
 import { InputError } from '../../terminal/exit.ts';
+import type { Explanation } from '../history/explanation.ts';
 
 /** A map or a bucket as the REPL accesses it, with strings as values. */
 export interface Entries {
@@ -122,6 +124,9 @@ export interface ReplTarget {
   maps(options?: ListOptions): Promise<readonly string[]>;
   /** Reads what each node stores for a key, without triggering read repair. */
   replicas(collection: CollectionRef, key: string): Promise<KeyReport<string>>;
+  explain(collection: CollectionRef, key: string): Promise<Explanation>;
+  /** The settings from which `chaos` draws its faults. */
+  readonly config: Pick<ClusterConfig, 'seed' | 'durability' | 'requestTimeoutMs'>;
   /** Returns the source of the maps in which the job commands look for queues. */
   queuesAt(location: string | null): QueueSource;
   readonly network: {

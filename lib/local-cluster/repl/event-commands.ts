@@ -1,10 +1,12 @@
 /** The REPL commands that print the event log: `events`, and `corrupt` for the repair that it causes. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LIST_LENGTH_MAX } from '../../core/base/short-list.ts';
-import type { LoggedEvent } from '../../sim/internal.ts';
+import type { LoggedEvent, TimedEvent } from '../../sim/internal.ts';
+import { clockTimeOf } from '../history/explanation.ts';
+import { FaultTimeline } from '../history/fault-timeline.ts';
 import { describeEvent, describeEvents } from '../web-ui/event-text.ts';
 import { listZones } from '../web-ui/topology.ts';
-import type { ReplCommand, ReplTarget } from './command.ts';
+import { type ReplCommand, type ReplTarget, usageError } from './command.ts';
 import { topologyOf } from './node-selection.ts';
 
 const SHOWN_COUNT_MAX = 50;
@@ -14,17 +16,40 @@ const REPAIR_WAIT_MS = 10_000;
 const POLL_MS = 20;
 
 export function eventsCommand(target: ReplTarget): ReplCommand {
+  const usage = '[timeline]';
   return {
-    about: 'show the latest entries of the event log',
-    async run() {
+    usage,
+    about:
+      'show the latest entries of the event log, or print its faults as a file for `ringlet bench --timeline`',
+    async run(format) {
       const { earlier, stop } = target.events.follow(() => {});
       stop();
+      if (format !== undefined) {
+        if (format !== 'timeline') throw usageError('events', usage);
+        const text = timelineOf(earlier);
+        return { text, result: text };
+      }
       const zones = target.nodeIds.length > LIST_LENGTH_MAX ? listZones(target.ring().members) : [];
-      const lines = describeEvents(earlier.filter(isShown), zones).slice(-SHOWN_COUNT_MAX);
+      const lines = describeEvents(
+        earlier.filter(isShown),
+        zones,
+        ({ atMs }) => `${clockTimeOf(atMs)}  `,
+      ).slice(-SHOWN_COUNT_MAX);
       const result = formatEvents(earlier).slice(-SHOWN_COUNT_MAX);
       return { text: lines.length > 0 ? lines : ['No events in this session.'], result };
     },
   };
+}
+
+/** Events that a timeline cannot repeat become comments, except for those of the cluster's start. */
+function timelineOf(events: readonly TimedEvent[]): string[] {
+  const timeline = new FaultTimeline();
+  const first = events.findIndex(({ type }) => type !== 'up' && type !== 'store');
+  const lines = events.slice(first).flatMap((event) => {
+    const own = timeline.linesOf(event);
+    return own.length > 0 || event.type === 'store' ? own : `# ${describeEvent(event, [])}`;
+  });
+  return first < 0 ? ['# No faults are recorded.'] : lines;
 }
 
 export function corruptCommand(target: ReplTarget): ReplCommand {

@@ -6,6 +6,7 @@ import { isRingletError, messageOf } from '../../core/errors.ts';
 import type { RingTransition } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { assertCommands } from './assert-commands.ts';
+import { chaosCommand } from './chaos-command.ts';
 import { clientCommands } from './client-commands.ts';
 import type {
   CommandOutput,
@@ -19,6 +20,7 @@ import { type Completion, completeLine } from './completion.ts';
 import { ConvergenceCheck } from './convergence.ts';
 import { entryCommands } from './entry-commands.ts';
 import { corruptCommand, eventsCommand } from './event-commands.ts';
+import { explainCommand } from './explain-command.ts';
 import { faultCommands, freezeCommands } from './fault-commands.ts';
 import { formatCommandHelp, formatHelp } from './help.ts';
 import { jobCommands } from './job-commands.ts';
@@ -135,6 +137,7 @@ export function createRepl(
       ...faultCommands(target),
       ...freezeCommands(target),
       corrupt: corruptCommand(target),
+      chaos: chaosCommand(target, screen, signal, (line) => repl.execute(line)),
     },
     'Add and remove nodes (ring changes)': planner.commands,
     'Monitor and control ring changes': changeCommands(target, screen, lastChange),
@@ -142,6 +145,7 @@ export function createRepl(
       status: statusCommand(target),
       events: eventsCommand(target),
       replicas: replicasCommand(target, selection),
+      explain: explainCommand(target, selection),
       ...viewCommands(target),
       trace,
     },

@@ -28,6 +28,8 @@ export interface ActivityEntry {
   readonly isCode: boolean;
   /** The descriptions of the events that an action has caused. */
   readonly effects?: readonly string[];
+  /** True if a fault began or ended, which the charts then mark. */
+  readonly isFault?: boolean;
 }
 
 /** An entry whose events are not formatted until a browser needs them. */
@@ -167,7 +169,17 @@ export class ActivityLog {
   }
 }
 
-function format({ code, events, zones, ...rest }: StoredEntry): ActivityEntry {
+const NO_FAULTS: readonly string[] = [
+  'store',
+  'copies',
+  'folder',
+  'disks',
+  'repaired',
+  'records-lost',
+];
+
+function format({ code, events, zones, ...stored }: StoredEntry): ActivityEntry {
+  const rest = { ...stored, isFault: events.some(({ type }) => !NO_FAULTS.includes(type)) };
   // An action on many nodes, such as a restart, alternates between types of events.
   const byType = [...Map.groupBy(events, ({ type }) => type).values()];
   const hasRun = byType.some((group) => group.length > LIST_LENGTH_MAX);

@@ -5,7 +5,8 @@
 
 import type { Clocks } from '../../core/base/time.ts';
 import { RingletError } from '../../core/errors.ts';
-import type { LoggedEvent } from '../../sim/internal.ts';
+import type { InspectedKey, LoggedEvent, NameOf } from '../../sim/internal.ts';
+import type { Explanation } from '../history/explanation.ts';
 import { type Action, type ActionTarget, isAction, isEffectOf, runAction } from './actions.ts';
 import {
   createFaultCalls,
@@ -18,6 +19,8 @@ import {
   type ItemTarget,
   type ServedStores,
 } from './items/item-calls.ts';
+import type { ItemRequest } from './items/item-view.ts';
+import { keyOfJson } from './items/value-text.ts';
 import type { JobCalls } from './jobs/job-view.ts';
 import {
   createRequestCalls,
@@ -29,6 +32,8 @@ import {
 export interface Calls extends ItemCalls, RequestCalls, FaultCalls, JobCalls {
   /** Applies an action to nodes, links or the ring. */
   act(action: Action): Promise<void>;
+  /** Explains the recent requests of a key in a map or a bucket. */
+  explain(request: ItemRequest): Promise<Explanation>;
   /** Starts or stops the sample load. The load pauses while no browser is connected. */
   load(isOn: boolean): Promise<void>;
 }
@@ -48,6 +53,8 @@ interface CallOptions {
   readonly load?: LoadSwitch;
   /** The job queue calls. Missing in the browser's simulator, because queues need Node.js. */
   readonly jobs?: JobCalls;
+  /** The request history of a real cluster, and the names of its nodes. */
+  readonly history?: { explain(key: InspectedKey): Promise<Explanation>; readonly nameOf: NameOf };
   /** The cluster's DynamoDB and Redis server, or `null` if it has none. */
   readonly server?: FaultInjectingServer | null;
 }
@@ -63,11 +70,11 @@ const noJobs: JobCalls = { listQueues: rejectJobs, readQueue: rejectJobs, change
 export function createCalls(
   cluster: CallTarget,
   time: Clocks,
-  { served, load, jobs = noJobs, server = null }: CallOptions = {},
+  { served, load, jobs = noJobs, server = null, history }: CallOptions = {},
 ): Calls {
   return {
     ...createItemCalls(cluster, time, served),
-    ...createRequestCalls(cluster),
+    ...createRequestCalls(cluster, history?.nameOf),
     ...createFaultCalls(server, time),
     ...jobs,
     async act(action) {
@@ -77,6 +84,16 @@ export function createCalls(
         );
       }
       await runAction(cluster, action);
+    },
+    async explain(request) {
+      if (history === undefined)
+        throw invalidInput(
+          'A simulated cluster does not record its requests. Use the web UI of `ringlet start --page`',
+        );
+      const { store, key } = Object(request) as Partial<ItemRequest>;
+      if (store?.kind !== 'map' && store?.kind !== 'bucket')
+        throw invalidInput('Only the keys of maps and buckets can be explained');
+      return history.explain({ ...store, key: keyOfJson(key) } as InspectedKey);
     },
     async load(isOn) {
       if (load === undefined) {

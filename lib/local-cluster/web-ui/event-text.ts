@@ -19,20 +19,28 @@ const linkChanges = {
 } as const;
 
 /** Describes events in order. A long run of the same event on different nodes becomes one line. */
-export function describeEvents(events: readonly LoggedEvent[], zones: readonly Zone[]): string[] {
-  const runs: LoggedEvent[][] = [];
+export function describeEvents<Event extends LoggedEvent>(
+  events: readonly Event[],
+  zones: readonly Zone[],
+  prefixOf: (event: Event) => string = () => '',
+): string[] {
+  const runs: Event[][] = [];
   for (const event of events) {
     const run = runs.at(-1);
     if (run !== undefined && isRepeatOf(run, event)) run.push(event);
     else runs.push([event]);
   }
   return runs.flatMap((run) => {
-    if (run.length <= LIST_LENGTH_MAX) return run.map((event) => describeEvent(event, zones));
+    if (run.length <= LIST_LENGTH_MAX)
+      return run.map((event) => prefixOf(event) + describeEvent(event, zones));
     const ids = run.flatMap((event) => ('node' in event ? event.node : []));
     const subject = `of ${ids.length} nodes (${nameNodes(ids, zones)})`;
-    return templateOf(run[0]!)!.replace(
-      /node \*/i,
-      (_, index) => `${index === 0 ? 'Each' : 'each'} ${subject}`,
+    return (
+      prefixOf(run[0]!) +
+      templateOf(run[0]!)!.replace(
+        /node \*/i,
+        (_, index) => `${index === 0 ? 'Each' : 'each'} ${subject}`,
+      )
     );
   });
 }

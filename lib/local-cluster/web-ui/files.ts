@@ -43,6 +43,7 @@ export const staticFiles: PageFiles = new Map([
   ['/', simulatorPage],
   ['/index.html', simulatorPage],
   ['/story.html', fileOf('text/html', 'story/story.html')],
+  ['/failure.html', fileOf('text/html', 'story/failure.html')],
   ['/simulator.js', scriptOf('simulator')],
   ['/style.css', fileOf('text/css', 'style.css')],
   ['/ring.css', fileOf('text/css', 'ring/ring.css')],

@@ -14,20 +14,20 @@
  * Invariants:
  *
  * 1. GET requests change nothing.
- * 2. The cluster is not polled while no browser is connected.
+ * 2. The cluster is not polled, and its requests are not recorded, while no browser is connected.
  */
 
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { hostOf, nodeNames } from '../../../workers/internal.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
 import { jsonLimitError } from '../../core/base/json-limits.ts';
 import { messageOf } from '../../core/errors.ts';
-import type { ThreadStats } from '../../index.ts';
-import type { QueueSource } from '../../jobs/find-queues.ts';
-import type { MapSource } from '../../testing/serve/redis/keyspace.ts';
+import type { Cluster } from '../../index.ts';
+import { explainKey, recordRequests } from '../history/explain-key.ts';
 import { ActivityLog } from './activity-log.ts';
-import { type CallName, type Calls, type CallTarget, createCalls, effectsOf } from './calls.ts';
-import { ClusterWatch, type WatchedCluster } from './cluster-watch.ts';
+import { type CallName, type Calls, createCalls, effectsOf } from './calls.ts';
+import { ClusterWatch } from './cluster-watch.ts';
 import type { FaultInjectingServer } from './faults/fault-calls.ts';
 import { pageFiles } from './files.ts';
 import { openServedStores } from './items/served-stores.ts';
@@ -51,9 +51,6 @@ const BODY_BYTES_MAX = 2 ** 24;
 const CALLS = '/calls/';
 const JSON_TYPE = /^application\/json *(?:;|$)/i;
 
-/** The subset of a cluster that the web UI uses. */
-type PageCluster = WatchedCluster<ThreadStats> & CallTarget & MapSource & QueueSource;
-
 interface PageServerOptions {
   /** The TCP port. The default of 0 selects a free port. */
   readonly port?: number;
@@ -62,7 +59,7 @@ interface PageServerOptions {
 }
 
 export class PageServer {
-  private readonly cluster: WatchedCluster<ThreadStats>;
+  private readonly cluster: Cluster;
   private readonly calls: Calls;
   private readonly load: LoadGenerator;
   private readonly local: LocalHttpServer;
@@ -79,7 +76,7 @@ export class PageServer {
    * @example const page = await PageServer.open(cluster);
    */
   static async open(
-    cluster: PageCluster,
+    cluster: Cluster,
     { port = 0, server = null }: PageServerOptions = {},
   ): Promise<PageServer> {
     const opened = Promise.withResolvers<PageServer>();
@@ -91,7 +88,7 @@ export class PageServer {
   }
 
   private constructor(
-    cluster: PageCluster,
+    cluster: Cluster,
     local: LocalHttpServer,
     server: FaultInjectingServer | null,
   ) {
@@ -104,6 +101,10 @@ export class PageServer {
       load,
       jobs,
       server,
+      history: {
+        explain: (key) => explainKey(cluster, key),
+        nameOf: (node) => nodeNames(hostOf(cluster))(node),
+      },
     });
     this.isServed = server !== null;
     this.local = local;
@@ -175,6 +176,7 @@ export class PageServer {
   private async sendViews(): Promise<void> {
     const watch = new ClusterWatch(this.cluster, this.activityLog, hostTime);
     const { isServed } = this;
+    const recording = await recordRequests(this.cluster);
     try {
       while (this.pages.size > 0) {
         const beganMs = hostTime.nowMs;
@@ -195,6 +197,8 @@ export class PageServer {
       // automatically.
       for (const page of this.pages) page.end();
     }
+    // This is not awaited, so that a browser that connects in the meantime starts a new loop.
+    void recording[Symbol.asyncDispose]();
   }
 }
 

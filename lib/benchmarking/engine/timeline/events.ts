@@ -2,6 +2,7 @@
 import { shorten } from '../../../core/base/check.ts';
 import { suggestion } from '../../../core/base/suggestion.ts';
 import { messageOf, quote } from '../../../core/errors.ts';
+import { CHAOS_SECONDS, type ChaosRequest, parseChaos } from '../../../local-cluster/repl/chaos.ts';
 import { type ParsedCommand, withoutComment } from '../../../local-cluster/repl/parse.ts';
 import { parseCommand } from '../../../local-cluster/repl/repl.ts';
 import { InputError } from '../../../terminal/exit.ts';
@@ -17,8 +18,12 @@ export interface TimelineEvent extends ParsedCommand {
   readonly command: string;
   /** The option or line that defines the event, for error messages. */
   readonly origin: string;
-  /** The change of the load, if the event is `rate`. Every other event is a REPL command. */
+  /** The change of the load, if the event is `rate`. */
   readonly rate?: RateChange;
+  /** The request of the event `chaos`. Every event without this or a rate is played as a REPL command. */
+  readonly chaos?: ChaosRequest;
+  /** True if `chaos` has drawn the event. */
+  readonly isDrawn?: boolean;
 }
 
 interface TimelineArguments {
@@ -31,7 +36,7 @@ const COMMAND_NAMES: readonly string[] = [
   ...['kill', 'restart', 'wipe', 'freeze', 'thaw', 'slow-disk'],
   ...['partition', 'isolate', 'link', 'heal', 'quorum'],
   ...['join', 'leave', 'replace', 'remove', 'weight', 'rack', 'plan', 'commit'],
-  ...['pause', 'resume', 'cancel', 'repair', 'backup', 'rate'],
+  ...['pause', 'resume', 'cancel', 'repair', 'backup', 'rate', 'chaos'],
 ];
 
 const FORMAT: TextFormat = {
@@ -63,7 +68,12 @@ export async function readTimeline({
 export function defaultDurationOf(events: readonly TimelineEvent[]): number {
   const last = events.findLast(({ rate }) => rate !== undefined);
   const rampEndSeconds = last === undefined ? 0 : last.atSeconds + last.rate!.overSeconds;
-  const endSeconds = Math.max(rampEndSeconds, ...events.map(({ atSeconds }) => atSeconds));
+  const endSeconds = Math.max(
+    rampEndSeconds,
+    ...events.map(
+      ({ atSeconds, chaos }) => atSeconds + (chaos ? (chaos.seconds ?? CHAOS_SECONDS) : 0),
+    ),
+  );
   return Math.ceil(endSeconds) + benchDefaults.durationSeconds;
 }
 
@@ -86,7 +96,7 @@ async function readFile(file: string): Promise<TimelineEvent[]> {
   return events;
 }
 
-function parseEvent(text: string, origin: string): TimelineEvent {
+export function parseEvent(text: string, origin: string): TimelineEvent {
   try {
     // The time may contain spaces, as in `1m 30 s`, and no command starts with a digit.
     const [, time = '', command = ''] =
@@ -107,7 +117,17 @@ function parseEvent(text: string, origin: string): TimelineEvent {
       };
     }
     const parsed = parseCommand(command);
-    return { ...parsed, atSeconds, command: [parsed.name, ...parsed.words].join(' '), origin };
+    const event = {
+      ...parsed,
+      atSeconds,
+      command: [parsed.name, ...parsed.words].join(' '),
+      origin,
+    };
+    if (parsed.name !== 'chaos') return event;
+    const chaos = parseChaos(parsed.words[0] ?? '');
+    if (chaos.kinds?.includes('corrupt'))
+      throw new InputError('A timeline cannot corrupt files. Use `wipe`.');
+    return { ...event, chaos };
   } catch (error) {
     throw eventError(origin, error);
   }

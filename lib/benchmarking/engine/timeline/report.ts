@@ -1,5 +1,6 @@
 /** The answer, the charts and the tables of a timeline. */
 
+import type { EventReport } from '../../../local-cluster/repl/player.ts';
 import { summaryHead, summaryRow } from '../../../terminal/latencies.ts';
 import { formatCount, formatMs, plural } from '../../../terminal/output.ts';
 import { type Markup, markup } from '../../charts/markup.ts';
@@ -15,7 +16,6 @@ import { describeSlo } from '../slo/objective.ts';
 import { missesOf, verdictOf } from '../slo/outcome.ts';
 import type { Step } from '../slo/step.ts';
 import { drawComparedTimelines, drawTimelineChart } from './chart.ts';
-import type { EventReport } from './player.ts';
 import { outcomesOf, seriesHead, seriesRow, type TimelineResults } from './results.ts';
 
 export interface TimelineSide {

@@ -5,6 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { untilAborted } from '../../../core/base/until-aborted.ts';
 import { isRingletError, messageOf } from '../../../core/errors.ts';
+import { type EventReport, Player, reportOf } from '../../../local-cluster/repl/player.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { round } from '../../../terminal/output.ts';
 import { capacityOf, commandsOf } from '../plan.ts';
@@ -16,7 +17,6 @@ import { StoreError } from '../targets/store.ts';
 import { Commands } from './commands.ts';
 import type { TimelineEvent } from './events.ts';
 import { PhaseRecorder, type TimelinePhase } from './phases.ts';
-import { type EventReport, Player, reportOf } from './player.ts';
 import { measureConvergence, readBack, readEach } from './recovery.ts';
 import { seriesRow, type TimelineResults } from './results.ts';
 import { Series } from './series.ts';
@@ -64,7 +64,7 @@ export class Timeline {
   private readonly reports: readonly EventReport[];
   /** The changes of the rate that are still to come, including the ends of ramps. */
   private readonly rateChanges: RateMark[];
-  private readonly player: Player;
+  private readonly player: Player<TimelineEvent>;
   private readonly series: Series;
   private readonly recorder: PhaseRecorder;
   private readonly durationSeconds: number;
@@ -112,6 +112,7 @@ export class Timeline {
       faultCount: this.player.reports.length,
       onBegin: () => {
         this.startMs = performance.now();
+        changes.onBegin?.();
         this.advance();
         playing = this.play(AbortSignal.any([session.signal, ended.signal]));
         timer = setInterval(() => recorder.poll(this.advance()), TICK_MS);

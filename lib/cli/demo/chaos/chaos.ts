@@ -1,28 +1,26 @@
 /**
- * The chaos test of `ringlet replay carts --chaos`. It injects the faults of a seeded plan
- * (`chaos-plan.ts`) into a cluster with real threads and files.
+ * The chaos test of `ringlet replay carts --chaos`. It plays rounds of random faults on a cluster with real
+ * threads and files until the input ends. The first round also wipes a node, and the second corrupts a file.
  *
- * Invariant: the faults are injected in the order of the plan while lines are being added. If a
- * step is due before the previous one has finished, the input waits, so that a short file does not
- * end before its faults.
+ * Invariants:
+ * 1. All replicas are repaired between these two rounds. With W of at least 2, no acknowledged write may be lost.
+ * 2. The input is slowed down so that it lasts for both of them.
  */
-import { locateNode, searchCluster } from '../../../../workers/internal.ts';
 import { hostTime } from '../../../../workers/system/host-time.ts';
-import { Prng } from '../../../core/base/prng.ts';
 import type { Cluster, ClusterConfig } from '../../../index.ts';
+import { type ChaosEvent, type ChaosKind, drawChaos } from '../../../local-cluster/repl/chaos.ts';
+import { replTargetOf } from '../../../local-cluster/repl/cluster-target.ts';
+import { topologyOf } from '../../../local-cluster/repl/node-selection.ts';
+import { Player } from '../../../local-cluster/repl/player.ts';
+import { createRepl } from '../../../local-cluster/repl/repl.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { isRepaired, waitUntilRepaired } from '../../../terminal/repair.ts';
-import { CHAOS_NODES_MIN, type ChaosAction, type ChaosStep, drawChaosPlan } from './chaos-plan.ts';
-import type { FaultInjector } from './fault-injector.ts';
-import { corruptFile, wipeFiles } from './file-faults.ts';
 
-/**
- * The minimum and maximum durations of injected faults. Faults start and end at positions in the
- * invoice file, so without these limits their duration would depend only on the write speed.
- */
-const STEP_MS_MIN = 300;
-const PARTITION_MS_MAX = 3000;
-const DOWN_MS_MAX = 15_000;
+/** With fewer nodes, a quorum of two is impossible while one node is down or isolated. */
+const CHAOS_NODES_MIN = 3;
+
+const ROUND_SECONDS = 5;
+const FILE_FAULTS: readonly ChaosKind[] = ['wipe', 'corrupt'];
 
 /** The time limit for repairing all replicas after faults. */
 export const REPAIR_MS_MAX = 300_000;
@@ -51,15 +49,10 @@ export interface ChaosCounts {
 
 interface ChaosOptions {
   readonly cluster: Cluster;
-  readonly faults: FaultInjector;
   readonly lineCount: number;
   readonly signal: AbortSignal;
   /** Resolves when no write of an invoice line is in flight. */
   readonly drain: () => Promise<void>;
-  /**
-   * Receives a description of each chaos event. Network partitions, kills and restarts are
-   * excluded, because `FaultInjector` reports them itself.
-   */
   readonly onEvent: (event: string) => void;
 }
 
@@ -98,121 +91,99 @@ export async function checkNoOtherData(
   }
 }
 
-/** Injects the planned faults of one run as the replay progresses through its lines. */
 export class Chaos {
   readonly counts: ChaosCounts = { kills: 0, cuts: 0, wipes: 0, damages: 0, setAside: 0 };
+  /** True unless the repair between the two faults of files has timed out. */
+  isComplete = true;
   private readonly options: ChaosOptions;
-  private readonly steps: ChaosStep[];
-  private readonly random: Prng;
-  /** Settles when the most recently started step of the fault schedule has finished. */
-  private inFlight = Promise.resolve();
-  /** True unless the last repair step timed out before all replicas were repaired. */
-  private isRepaired = true;
+  private readonly startMs = hostTime.nowMs;
+  private readonly playing: Promise<void>;
+  /** The input waits for this promise, because replicas cannot be compared while they change. */
+  private repairing: Promise<void> | null = null;
+  private hasInput = true;
 
   constructor(options: ChaosOptions) {
-    const { cluster, onEvent } = options;
-    const { seed } = cluster.config;
     this.options = options;
-    this.steps = drawChaosPlan(seed, cluster.nodeIds);
-    this.random = new Prng(seed).split('damage');
-    cluster.events.on('store', ({ node, status }) => {
+    options.cluster.events.on('store', ({ node, status }) => {
       if (status === 'recovered') return;
       if (status === 'quarantined') this.counts.setAside += 1;
-      onEvent(`node ${node}: its store is ${status}`);
+      options.onEvent(`node ${node}: its store is ${status}`);
     });
-  }
-
-  /** True if all planned steps have been started and the last repair succeeded. */
-  get isComplete(): boolean {
-    return this.steps.length === 0 && this.isRepaired;
+    this.playing = this.play();
+    // The error is thrown later, by `end`.
+    this.playing.catch(() => {});
   }
 
   /**
-   * Starts the faults that are due. Call this before each invoice line is written.
+   * Waits until the next invoice line may be written.
    * @param count The number of lines before this one.
    */
   async beforeLine(count: number): Promise<void> {
-    while (this.steps.length > 0 && count >= this.steps[0]!.fraction * this.options.lineCount) {
-      await this.inFlight;
-      const { action } = this.steps.shift()!;
-      this.inFlight = this.perform(action);
-      // This handler only prevents an unhandled rejection. The error is thrown later, when the next
-      // step of the schedule awaits the promise.
-      this.inFlight.catch(() => {});
-      if (action.type === 'repair') await this.inFlight;
+    const lengthMs = 1000 * ROUND_SECONDS * FILE_FAULTS.length;
+    const earlyMs = this.startMs + (lengthMs * count) / this.options.lineCount - hostTime.nowMs;
+    if (earlyMs >= 1) await hostTime.sleep(earlyMs);
+    await this.repairing;
+  }
+
+  /** Finishes the current round, which removes its faults. */
+  end(): Promise<void> {
+    this.hasInput = false;
+    return this.playing;
+  }
+
+  private async play(): Promise<void> {
+    const { cluster, signal } = this.options;
+    const target = replTargetOf(cluster, { kind: 'bucket', name: 'carts' });
+    const repl = createRepl(target, null, signal);
+    for (let round = 0; (this.hasInput || round < FILE_FAULTS.length) && !signal.aborted; round++) {
+      if (round === 1) this.repairing = this.repair();
+      await this.repairing;
+      const ofFiles = this.isComplete ? FILE_FAULTS.slice(round, round + 1) : [];
+      const kinds: ChaosKind[] = ['kill', 'partition', 'link', ...ofFiles];
+      const request = {
+        kinds,
+        seconds: ROUND_SECONDS,
+        seed: Math.abs(cluster.config.seed - round),
+      };
+      const player = new Player(
+        drawChaos(request, {
+          config: cluster.config,
+          topology: topologyOf(target),
+          isGentle: true,
+        }),
+      );
+      const startMs = hostTime.nowMs;
+      await player.play({
+        nowSeconds: () => (hostTime.nowMs - startMs) / 1000,
+        hasEnded: () => signal.aborted,
+        sleep: (seconds) => hostTime.sleep(1000 * seconds),
+        execute: (event) => repl.execute(event.command).then(() => this.report(event)),
+      });
+      const failed = player.reports.find(({ error }) => error !== null);
+      if (failed && !signal.aborted)
+        throw new Error(`The fault "${failed.command}" failed: ${failed.error}`);
     }
   }
 
-  /**
-   * Runs the remaining steps of the fault schedule. The caller must then call `FaultInjector.end`
-   * to clear any faults that are still active.
-   */
-  async end(): Promise<void> {
-    await this.beforeLine(Number.POSITIVE_INFINITY);
-    await this.inFlight;
-  }
-
-  private async perform(action: ChaosAction): Promise<void> {
-    const pauseMs = action.type === 'repair' ? 0 : STEP_MS_MIN;
-    await Promise.all([this.start(action), hostTime.sleep(pauseMs)]);
-  }
-
-  private start(action: ChaosAction): Promise<void> {
-    const { faults } = this.options;
-    switch (action.type) {
-      case 'cut':
-        this.counts.cuts += 1;
-        return faults.partition(PARTITION_MS_MAX, action.cut);
-      case 'heal':
-        return faults.heal();
-      case 'kill':
-        return this.kill(action.node);
-      case 'wipe':
-        return this.killAndDestroyFiles(action.node, 'wipes', () =>
-          wipeFiles(this.directoryOf(action.node), action.node),
-        );
-      case 'damage':
-        return this.killAndDestroyFiles(action.node, 'damages', () =>
-          corruptFile(this.directoryOf(action.node), action.node, this.random),
-        );
-      case 'restart':
-        return faults.restart();
-      case 'repair':
-        return this.repair();
-    }
-  }
-
-  private directoryOf(node: string): string {
-    return locateNode(searchCluster([this.options.cluster.dataDir])!, node).path;
-  }
-
-  /**
-   * Kills a node and deletes or corrupts its files. The step is skipped if the last repair failed,
-   * because the node might then hold the only replica of a write.
-   */
-  private async killAndDestroyFiles(
-    node: string,
-    counter: 'wipes' | 'damages',
-    damage: () => string,
-  ): Promise<void> {
-    if (!this.isRepaired) return;
-    await this.kill(node, damage);
-    this.counts[counter] += 1;
-  }
-
-  private async kill(node: string, damage: (() => string) | null = null): Promise<void> {
-    this.counts.kills += 1;
-    await this.options.faults.kill(DOWN_MS_MAX, { node, damage });
+  private report({ name, command }: ChaosEvent): void {
+    const { counts } = this;
+    const done = { kill: 'killed', wipe: 'wiped', corrupt: 'corrupted', restart: 'restarted' }[
+      name
+    ];
+    if (done === undefined) counts.cuts += Number(name !== 'heal');
+    else counts.kills += Number(name !== 'restart');
+    counts.wipes += Number(name === 'wipe');
+    counts.damages += Number(name === 'corrupt');
+    const cut = name === 'heal' ? 'links healed' : `links cut: ${command}`;
+    this.options.onEvent(done === undefined ? cut : `node ${command.split(' ')[1]} ${done}`);
   }
 
   private async repair(): Promise<void> {
-    const { cluster, faults, drain, signal, onEvent } = this.options;
+    const { cluster, drain, signal, onEvent } = this.options;
     await drain();
-    await faults.heal();
-    await faults.restart();
     const { report, seconds } = await waitUntilRepaired(cluster, REPAIR_MS_MAX, signal);
-    this.isRepaired = isRepaired(report);
-    const outcome = this.isRepaired ? 'all replicas repaired' : 'replicas still not repaired';
+    this.isComplete = isRepaired(report);
+    const outcome = this.isComplete ? 'all replicas repaired' : 'replicas still not repaired';
     onEvent(`${outcome} after ${seconds.toFixed(1)} s`);
   }
 }

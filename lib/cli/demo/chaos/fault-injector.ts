@@ -10,19 +10,13 @@ interface FaultTarget {
   readonly nodeIds: readonly string[];
   readonly network: {
     partition(groups: readonly (readonly string[])[]): unknown;
-    block(from: readonly string[], to: readonly string[]): unknown;
     heal(): unknown;
   };
   node(id: string): { kill(): Promise<unknown>; restart(): Promise<unknown> };
 }
 
-/**
- * A network partition. It blocks either all links between groups of nodes, or the links from some
- * nodes to others in one direction only.
- */
-export type NetworkPartition =
-  | { readonly type: 'groups'; readonly groups: readonly (readonly string[])[] }
-  | { readonly type: 'one-way'; readonly from: readonly string[]; readonly to: readonly string[] };
+/** The groups of nodes that a network partition separates. */
+type NetworkPartition = readonly (readonly string[])[];
 
 /**
  * Returns a partition that separates the first 40% of the nodes (two of five) from the others, or
@@ -31,25 +25,7 @@ export type NetworkPartition =
 export function minoritySplit(nodeIds: readonly string[]): NetworkPartition | null {
   if (nodeIds.length < 2) return null;
   const size = Math.max(1, Math.floor((nodeIds.length * 2) / 5));
-  return { type: 'groups', groups: [nodeIds.slice(0, size), nodeIds.slice(size)] };
-}
-
-/**
- * Formats a partition as `a b | c d e`, or as `a > b c` if only the links from node a are blocked.
- */
-function describePartition(cut: NetworkPartition): string {
-  return cut.type === 'groups'
-    ? cut.groups.map((group) => group.join(' ')).join(' | ')
-    : `${cut.from.join(' ')} > ${cut.to.join(' ')}`;
-}
-
-interface Kill {
-  readonly node: string;
-  /**
-   * A function that destroys the node's files while it is down and returns a description, or `null`
-   * to leave them intact.
-   */
-  readonly damage: (() => string) | null;
+  return [nodeIds.slice(0, size), nodeIds.slice(size)];
 }
 
 /**
@@ -83,9 +59,8 @@ export class FaultInjector {
     if (partition === null || this.isPartitioned) return;
     const { network } = this.target;
     this.isPartitioned = true;
-    if (partition.type === 'groups') await network.partition(partition.groups);
-    else await network.block(partition.from, partition.to);
-    this.onEvent(`links cut: ${describePartition(partition)}`);
+    await network.partition(partition);
+    this.onEvent(`links cut: ${partition.map((group) => group.join(' ')).join(' | ')}`);
     this.healTimer = this.after(healAfterMs, () => this.heal());
   }
 
@@ -99,15 +74,13 @@ export class FaultInjector {
 
   /**
    * Kills a node unless one is already down, and restarts it after at most `restartAfterMs`. By
-   * default, the node in the middle of the list is killed and keeps its files.
+   * default, the node in the middle of the list is killed.
    */
-  async kill(restartAfterMs: number, kill: Kill = middle(this.target.nodeIds)): Promise<void> {
+  async kill(restartAfterMs: number, node: string = middle(this.target.nodeIds)): Promise<void> {
     if (this.downNode !== null) return;
-    const { node, damage } = kill;
     this.downNode = node;
     await this.target.node(node).kill();
     this.onEvent(`node ${node} killed`);
-    if (damage !== null) this.onEvent(`node ${node}: ${damage()}`);
     this.restartTimer = this.after(restartAfterMs, () => this.restart());
   }
 
@@ -147,6 +120,6 @@ export class FaultInjector {
   }
 }
 
-function middle(nodeIds: readonly string[]): Kill {
-  return { node: nodeIds[Math.floor(nodeIds.length / 2)]!, damage: null };
+function middle(nodeIds: readonly string[]): string {
+  return nodeIds[Math.floor(nodeIds.length / 2)]!;
 }

@@ -1,5 +1,6 @@
-/** Line charts of the recent rate and latency of successful requests, and of the error rate. */
+/** Line charts of the recent rate and latency of successful requests, and of the error rate, with a mark at each fault. */
 import { roundStep } from '../../../core/base/round-steps.ts';
+import type { ActivityEntry } from '../activity-log.ts';
 import type { RequestRates } from '../view.ts';
 import { html, setAttribute, setText, svg } from './dom.ts';
 import { formatCount, formatMs } from './format.ts';
@@ -17,6 +18,8 @@ const [LATENCY_MS_MIN, LATENCY_MS_MAX] = [0.1, 10_000];
 
 interface Moment extends RequestRates {
   readonly atMs: number;
+  /** The faults that began or ended since the previous sample. */
+  readonly faults: readonly string[];
 }
 
 /** One line in a chart. */
@@ -87,12 +90,29 @@ export function createCharts(container: HTMLElement) {
   let moments: Moment[] = [];
   const charts = kinds.map(createChart);
   container.append(...charts.map(({ figure }) => figure));
+  /** The entries that are marked already, by their time, or `null` before the first log has arrived. */
+  let marked: Map<number, readonly ActivityEntry[]> | null = null;
+  const faults: string[] = [];
   return {
+    /** Marks the faults that are new in the event log at the next sample. */
+    mark(entries: readonly ActivityEntry[]): void {
+      const byTime = Map.groupBy(
+        entries.filter(({ isFault }) => isFault),
+        ({ atMs }) => atMs,
+      );
+      for (const [atMs, group] of marked === null ? [] : byTime)
+        faults.push(
+          ...group
+            .slice(marked!.get(atMs)?.length ?? 0)
+            .flatMap(({ effects, text }) => effects ?? text),
+        );
+      marked = byTime;
+    },
     add(rates: RequestRates | null): void {
       if (rates === null) return;
       const atMs = performance.now();
       moments = moments.filter((moment) => moment.atMs > atMs - PERIOD_MS_MAX);
-      moments.push({ ...rates, atMs });
+      moments.push({ ...rates, atMs, faults: faults.splice(0) });
       for (const { update } of charts) update(moments);
     },
   };
@@ -102,6 +122,8 @@ function createChart({ title, maxOf, marksOf, series, isAlarming }: ChartKind) {
   const lines = series.map((_, index) => svg('path', { class: `line line-${index}` }));
   const values = series.map(() => html('b'));
   const marks = html('div', { class: 'marks' });
+  const faultMarks = svg('g');
+  const shownMarks = new WeakMap<Moment, SVGElement>();
   const size = { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: 'none' };
   const figure = html(
     'figure',
@@ -118,7 +140,7 @@ function createChart({ title, maxOf, marksOf, series, isAlarming }: ChartKind) {
       'div',
       { class: 'plot', 'aria-hidden': 'true' },
       marks,
-      svg('svg', { ...size, class: 'curves' }, ...lines),
+      svg('svg', { ...size, class: 'curves' }, faultMarks, ...lines),
     ),
   );
   const start = html('span');
@@ -135,10 +157,23 @@ function createChart({ title, maxOf, marksOf, series, isAlarming }: ChartKind) {
       figure.classList.toggle('alarm', isAlarming?.(last) ?? false);
       if (max !== markedMax) marks.replaceChildren(...marksOf(max).map(createScaleMark));
       markedMax = max;
+      const xOf = (index: number): number => WIDTH * (1 - agesMs[index]! / (minutes * 60_000));
+      const current = moments.flatMap((moment, index) => {
+        if (moment.faults.length === 0) return [];
+        const mark =
+          shownMarks.get(moment) ??
+          faultMarks.appendChild(
+            svg('path', { class: 'fault-mark' }, svg('title', {}, moment.faults.join('\n'))),
+          );
+        shownMarks.set(moment, mark);
+        setAttribute(mark, 'd', `M${xOf(index).toFixed(1)} 0V${HEIGHT}`);
+        return mark;
+      });
+      while (faultMarks.childElementCount > current.length) faultMarks.firstChild!.remove();
       for (const [index, { heightOf, textOf }] of series.entries()) {
         setText(values[index]!, textOf(last));
         const points = moments.map((moment, momentIndex) => ({
-          x: WIDTH * (1 - agesMs[momentIndex]! / (minutes * 60_000)),
+          x: xOf(momentIndex),
           height: heightOf(moment, max),
         }));
         setAttribute(lines[index]!, 'd', linePath(points));

@@ -55,7 +55,13 @@ export function showCluster(source: ViewSource): void {
     {
       id: 'requests',
       title: 'Requests',
-      create: (container) => createRequestPanel(container, source, () => view?.nodes ?? []),
+      create: (container) =>
+        createRequestPanel(
+          container,
+          source,
+          () => view?.nodes ?? [],
+          () => view?.replication.n ?? 0,
+        ),
     },
     {
       id: 'keys',
@@ -120,6 +126,7 @@ export function showCluster(source: ViewSource): void {
     setText(byId('client-location'), describeClient(next));
     setText(byId('memory'), next.memory === undefined ? '' : `Memory: ${next.memory}`);
     if (next.journal !== null) showActivityLog(byId('journal'), next.journal);
+    if (next.journal !== null) charts.mark(next.journal);
     charts.add(next.requests);
     render();
   });

@@ -7,15 +7,25 @@
  */
 import { string } from '../../../core/base/codecs.ts';
 import { isRingletError, problemOf, RingletError } from '../../../core/errors.ts';
+import {
+  describeAddress,
+  describeVersion,
+  type NameOf,
+  vectorOfToken,
+} from '../../../sim/internal.ts';
 import type { Bucket, ReplicaView, SimulatedCluster, TraceSpan } from '../../../simulator.ts';
 import { quoted } from '../code-text.ts';
 import { REQUESTS_BUCKET } from '../own-buckets.ts';
 
 /**
  * A read or write by one of the panel's clients. `context` comes from that client's last request.
- * Without `coordinator`, any node may coordinate.
+ * Without `coordinator`, any node may coordinate. `quorum` replaces the cluster's R or W.
  */
-export type ClientRequest = { readonly key: string; readonly coordinator?: string } & (
+export type ClientRequest = {
+  readonly key: string;
+  readonly coordinator?: string;
+  readonly quorum?: number;
+} & (
   | { readonly type: 'read' }
   | { readonly type: 'write'; readonly value: string; readonly context?: string }
 );
@@ -32,6 +42,8 @@ export interface ClientResponse {
    * siblings that the client has not read.
    */
   readonly context: string | null;
+  /** The version vector in that context, such as `a:2,b:1`, or an empty string. */
+  readonly version: string;
 }
 
 export interface FollowedRequest {
@@ -45,6 +57,7 @@ export interface KeyReplica {
   readonly node: string;
   readonly state: ReplicaView<string>['state'];
   readonly values: readonly string[];
+  readonly version: string;
   /** True if another replica has a write that this replica has not seen. */
   readonly isBehind: boolean;
 }
@@ -78,8 +91,11 @@ const FOLLOW_MS = 120_000;
 export function codeOfRequest(request: ClientRequest): string {
   const bucket = `const bucket = cluster.bucket('${REQUESTS_BUCKET}', { codec: string });`;
   const key = quoted(request.key);
-  const { coordinator } = request;
-  const through = coordinator === undefined ? '' : `coordinator: ${quoted(coordinator)}`;
+  const { coordinator, quorum } = request;
+  const through = [
+    ...(coordinator === undefined ? [] : [`coordinator: ${quoted(coordinator)}`]),
+    ...(quorum === undefined ? [] : [`${request.type === 'read' ? 'r' : 'w'}: ${quorum}`]),
+  ].join(', ');
   const options = through && `, { ${through} }`;
   if (request.type === 'read') {
     return `${bucket}\nconst { siblings, context } = await bucket.get(${key}${options});`;
@@ -103,24 +119,36 @@ interface Recording {
   ended: Promise<void>;
 }
 
-export function createRequestCalls(cluster: RequestTarget): RequestCalls {
+export function createRequestCalls(
+  cluster: RequestTarget,
+  nameOf: NameOf = describeAddress,
+): RequestCalls {
+  const versionOf = (context: string | undefined): string =>
+    context === undefined ? '' : describeVersion(vectorOfToken(context), nameOf);
   let last: Recording | null = null;
 
   const bucket = cluster.bucket(REQUESTS_BUCKET, { codec: string });
   const execute = async (id: number, request: ClientRequest): Promise<ClientResponse> => {
     try {
-      const { coordinator } = request;
+      const { coordinator, quorum } = request;
       if (request.type === 'read') {
-        const { siblings, context } = await bucket.get(request.key, { coordinator });
-        return { id, error: null, siblings, context };
+        const { siblings, context } = await bucket.get(request.key, { coordinator, r: quorum });
+        return { id, error: null, siblings, context, version: versionOf(context) };
       }
       const { context } = await bucket.put(request.key, request.value, {
         context: request.context,
         coordinator,
+        w: quorum,
       });
-      return { id, error: null, siblings: [], context: context ?? null };
+      return {
+        id,
+        error: null,
+        siblings: [],
+        context: context ?? null,
+        version: versionOf(context),
+      };
     } catch (error) {
-      return { id, error: problemOf(error), siblings: [], context: null };
+      return { id, error: problemOf(error), siblings: [], context: null, version: '' };
     }
   };
 
@@ -133,6 +161,7 @@ export function createRequestCalls(cluster: RequestTarget): RequestCalls {
         node,
         state,
         values: siblings.flatMap(({ value }) => value ?? []),
+        version: describeVersion(vector, nameOf),
         isBehind: state !== 'down' && copies.some((other) => !hasSeen(vector, other.vector)),
       }));
     },

@@ -13,6 +13,7 @@ import { UNREADABLE_NOTE } from '../../items/item-view.ts';
 import { conflictMessages } from '../../items/store.ts';
 import type { ViewSource } from '../../view.ts';
 import { createButton, html, setText } from '../dom.ts';
+import { createExplanationView } from '../explanation-view.ts';
 
 const formatNames: Readonly<Record<ValueFormat, string>> = {
   json: 'JSON',
@@ -176,6 +177,8 @@ export function createItemEditor(
     const next = format.value as ValueFormat;
     show({ format: next, text: convertValue({ format: formatBefore, text: text.value }, next) });
   });
+  const canExplain = item !== null && (store.kind === 'map' || store.kind === 'bucket');
+  const explanation = createExplanationView(source, () => ({ store, key: item!.key }));
   const editor = html(
     'div',
     { class: 'editor' },
@@ -189,12 +192,13 @@ export function createItemEditor(
       ...[
         saveButton,
         ...(item === null ? [] : [removeButton]),
+        ...(canExplain ? [explanation.button] : []),
         createButton('Close', close),
         format,
         ...(store.kind === 'table' ? [] : [html('label', {}, 'TTL (seconds) ', ttl)]),
       ],
     ),
-    ...[problem, code],
+    ...[problem, code, explanation.view],
   );
   editor.addEventListener('input', showSaved);
   editor.addEventListener('keydown', (event) => {

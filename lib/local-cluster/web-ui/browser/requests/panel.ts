@@ -1,16 +1,21 @@
 /**
  * The Requests panel. Two clients read and write one key, each with its own causal context. The
- * panel shows the key's replicas and a sequence diagram of the last request.
+ * panel shows the key's replicas, the earlier requests, and a sequence diagram of one of them.
  */
+
+import { REQUESTS_BUCKET } from '../../own-buckets.ts';
 import {
   type ClientRequest,
   type ClientResponse,
   codeOfRequest,
+  type FollowedRequest,
   type KeyReplica,
 } from '../../requests/request-calls.ts';
 import type { NodeView, ViewSource } from '../../view.ts';
 import { html, setAttribute, setText } from '../dom.ts';
+import { createExplanationView } from '../explanation-view.ts';
 import { colorOf } from '../ring/node-mark.ts';
+import { createRequestList } from './request-list.ts';
 import { createSequencePicture } from './sequence-picture.ts';
 
 /** The poll interval for the replicas and for the trace of a request in flight. */
@@ -25,28 +30,38 @@ const FIRST_POLL_MS = 100;
  * Creates the Requests panel.
  *
  * @param nodes Returns the current state of the nodes.
+ * @param replicaCount Returns N.
  */
 export function createRequestPanel(
   container: HTMLElement,
   source: ViewSource,
   nodes: () => readonly NodeView[],
+  replicaCount: () => number,
 ): void {
   const key = html('input', { id: 'request-key', value: 'cart', autocomplete: 'off' });
   const code = html('code');
   const picture = createSequencePicture(nodes);
   const copies = createReplicaList(nodes);
+  const history = createRequestList(picture.draw);
+  const explanation = createExplanationView(source, () => ({
+    store: { kind: 'bucket', name: REQUESTS_BUCKET },
+    key: key.value,
+  }));
   const refreshReplicas = async (): Promise<void> => {
     const { value } = key;
     const found = value === '' ? [] : await source.call('copies', value);
     if (value === key.value) copies.update(found);
   };
 
-  const follow = async (id: number, client: string): Promise<void> => {
+  const follow = async (
+    id: number,
+    onSpans: (spans: FollowedRequest['spans']) => void,
+  ): Promise<void> => {
     for (let pauseMs = FIRST_POLL_MS; ; pauseMs = POLL_MS) {
       await new Promise((resolve) => setTimeout(resolve, pauseMs));
       const followed = await source.call('follow', id);
       if (followed === null) return;
-      picture.draw(followed.spans, client);
+      onSpans(followed.spans);
       if (followed.isOver) return;
     }
   };
@@ -58,7 +73,7 @@ export function createRequestPanel(
       preview: (request: ClientRequest) => setText(code, codeOfRequest(request)),
       async send(request: ClientRequest) {
         const response = await source.call('request', request);
-        follow(response.id, name).catch(ignoreConnectionError);
+        follow(response.id, history.add(name, request, response)).catch(ignoreConnectionError);
         return response;
       },
     });
@@ -68,15 +83,17 @@ export function createRequestPanel(
     for (const { forget } of boxes) forget();
   });
   container.append(
-    html('div', { class: 'key' }, html('label', {}, 'Key', key), copies.list),
+    html('div', { class: 'key' }, html('label', {}, 'Key', key), explanation.button, copies.list),
     html('div', { class: 'clients' }, ...boxes.map(({ box }) => box)),
     code,
+    explanation.view,
     picture.figure,
+    history.list,
   );
   // The replicas are polled because hinted handoff and anti-entropy change them in the background.
   const poll = async (): Promise<void> => {
     picture.update();
-    for (const { update } of boxes) update(nodes());
+    for (const { update } of boxes) update(nodes(), replicaCount());
     if (!container.hidden && !document.hidden) await refreshReplicas().catch(ignoreConnectionError);
     setTimeout(poll, POLL_MS);
   };
@@ -115,9 +132,10 @@ function createClientBox({ name, text, key, preview, send }: ClientBoxOptions) {
   let ids = '';
   const read = html('button', { type: 'button' }, 'Read');
   const write = html('button', {}, 'Write');
-  const form = html('form', {}, value, write);
+  const [r, w] = [createQuorumChoice('R', name), createQuorumChoice('W', name)];
+  const form = html('form', {}, value, w.select, write);
   const box = html('section', { class: 'client', 'aria-label': name }, html('h2', {}, name));
-  box.append(coordinator, read, known, form);
+  box.append(coordinator, r.select, read, known, form);
 
   const setBusy = (next: boolean): void => {
     isBusy = next;
@@ -145,12 +163,13 @@ function createClientBox({ name, text, key, preview, send }: ClientBoxOptions) {
     }
   };
   const through = () => (coordinator.value === '' ? {} : { coordinator: coordinator.value });
-  const reading = (): ClientRequest => ({ type: 'read', key: key(), ...through() });
+  const reading = (): ClientRequest => ({ type: 'read', key: key(), ...through(), ...r.chosen() });
   const writing = (): ClientRequest => ({
     type: 'write',
     key: key(),
     value: value.value,
     ...through(),
+    ...w.chosen(),
     ...(context === undefined ? {} : { context }),
   });
   read.addEventListener('click', () => ask(reading()));
@@ -167,8 +186,9 @@ function createClientBox({ name, text, key, preview, send }: ClientBoxOptions) {
   }
   return {
     box,
-    /** Updates the choice of coordinators to the current nodes. */
-    update(nodes: readonly NodeView[]): void {
+    /** Updates the choices of coordinators and quorums. */
+    update(nodes: readonly NodeView[], replicaCount: number): void {
+      for (const choice of [r, w]) choice.update(replicaCount);
       const next = nodes.map(({ id }) => id).join();
       if (next === ids) return;
       ids = next;
@@ -182,6 +202,22 @@ function createClientBox({ name, text, key, preview, send }: ClientBoxOptions) {
       context = undefined;
       cards = [];
       known.replaceChildren();
+    },
+  };
+}
+
+function createQuorumChoice(letter: 'R' | 'W', client: string) {
+  const select = html(
+    'select',
+    { 'aria-label': `${letter} for ${client}` },
+    html('option', { value: '' }, `default ${letter}`),
+  );
+  return {
+    select,
+    chosen: () => (select.value === '' ? {} : { quorum: Number(select.value) }),
+    update(replicaCount: number): void {
+      for (let size = select.length; size <= replicaCount; size++)
+        select.append(html('option', { value: size }, `${letter}=${size}`));
     },
   };
 }
@@ -222,7 +258,10 @@ function createReplicaList(nodes: () => readonly NodeView[]) {
   };
 }
 
-function createItem({ node, state, values, isBehind }: KeyReplica, index: number): HTMLElement {
+function createItem(
+  { node, state, values, version, isBehind }: KeyReplica,
+  index: number,
+): HTMLElement {
   const swatch = html('span', { class: `swatch ${colorOf(Math.max(0, index))}` }, node);
   const sign = html(
     'b',
@@ -232,5 +271,11 @@ function createItem({ node, state, values, isBehind }: KeyReplica, index: number
   const texts = values.map((text) => html('span', { class: 'text' }, text));
   const words = state === 'stored' ? texts : [state === 'missing' ? '–' : state];
   const held = html('span', { class: 'held', title: values.join('\n') }, ...words);
-  return html('li', { class: state }, swatch, held, ...(isBehind ? [sign] : []));
+  return html(
+    'li',
+    { class: state, 'data-version': version },
+    swatch,
+    held,
+    ...(isBehind ? [sign] : []),
+  );
 }

@@ -4,16 +4,23 @@
  * Invariant: commands run one at a time and in order, so `wipe b` finishes before `restart b` starts.
  * Only maintenance commands, which can take minutes, run in the background.
  */
-import { messageOf } from '../../../core/errors.ts';
-import { round } from '../../../terminal/output.ts';
-import type { TimelineEvent } from './events.ts';
+import { messageOf } from '../../core/errors.ts';
+import { round } from '../../terminal/output.ts';
+
+/** A REPL command with its time. */
+export interface TimedCommand {
+  readonly atSeconds: number;
+  readonly name: string;
+  /** The command with its arguments. */
+  readonly command: string;
+}
 
 const BACKGROUND_COMMANDS: readonly string[] = ['repair', 'backup'];
 
 /** An event that starts more than this long after its scheduled time is reported as late. */
 const LATE_SECONDS = 0.25;
 
-/** The outcome of an event. All times are in seconds after the warm-up. */
+/** The outcome of an event. All times are in seconds after the start of the timeline. */
 export interface EventReport {
   readonly atSeconds: number;
   readonly command: string;
@@ -24,25 +31,25 @@ export interface EventReport {
   error: string | null;
 }
 
-export interface PlayerHost {
+export interface PlayerHost<Event extends TimedCommand = TimedCommand> {
   nowSeconds(): number;
   /** Waits for at most the given time. It resolves early when the run ends. */
   sleep(seconds: number): Promise<void>;
   hasEnded(): boolean;
-  execute(event: TimelineEvent): Promise<void>;
+  execute(event: Event): Promise<void>;
 }
 
 /** Returns the report of an event that has not started yet. */
-export function reportOf({ atSeconds, command }: TimelineEvent): EventReport {
+export function reportOf({ atSeconds, command }: TimedCommand): EventReport {
   return { atSeconds, command, startedSeconds: null, finishedSeconds: null, error: null };
 }
 
-export class Player {
+export class Player<Event extends TimedCommand> {
   readonly reports: readonly EventReport[];
-  private readonly events: readonly TimelineEvent[];
+  private readonly events: readonly Event[];
   private readonly repairs: Promise<void>[] = [];
 
-  constructor(events: readonly TimelineEvent[]) {
+  constructor(events: readonly Event[]) {
     this.events = events;
     this.reports = events.map(reportOf);
   }
@@ -51,7 +58,7 @@ export class Player {
    * Runs the events until the run ends, and waits for those that have started, except for `repair`.
    * A backup must finish first, because restarting a node would discard it. It never rejects.
    */
-  async play(host: PlayerHost): Promise<void> {
+  async play(host: PlayerHost<Event>): Promise<void> {
     const started: Promise<void>[] = [];
     for (const [index, event] of this.events.entries()) {
       while (!host.hasEnded() && host.nowSeconds() < event.atSeconds) {
@@ -71,10 +78,10 @@ export class Player {
   }
 }
 
-async function runEvent(
-  event: TimelineEvent,
+async function runEvent<Event extends TimedCommand>(
+  event: Event,
   report: EventReport,
-  host: PlayerHost,
+  host: PlayerHost<Event>,
 ): Promise<void> {
   report.startedSeconds = round(host.nowSeconds(), 3);
   try {

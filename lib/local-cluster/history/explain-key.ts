@@ -1,0 +1,76 @@
+/** Builds the answer of `explain`, for the REPL and the web UI, from the history that a cluster's host keeps. */
+import {
+  conclusionsOf,
+  describePath,
+  describeResult,
+  describeSpans,
+  faultSpansOf,
+  faultsDuring,
+  type HostHandle,
+  hostOf,
+  type InspectedKey,
+  labelOf,
+  nodeNames,
+  recordKeyOf,
+} from '../../../workers/internal.ts';
+import type { Cluster } from '../../index.ts';
+import type { Explanation } from './explanation.ts';
+
+/** The latest conclusions and requests are shown, and the requests that those conclusions name. */
+const SHOWN = { conclusionCount: 5, requestCount: 8 } as const;
+
+const NOT_RECORDING =
+  'This cluster has not recorded any requests. It does so while `ringlet start` runs on it, or while a browser shows its web UI.';
+
+/** Records the requests of all clients of a cluster until the result is disposed of. */
+export async function recordRequests(cluster: Cluster): Promise<AsyncDisposable> {
+  // A command must also work if the host has no observer left, or has exited in the meantime.
+  const stop = await (hostOf(cluster) as HostHandle).recordRequests().catch(() => null);
+  return { [Symbol.asyncDispose]: async () => stop?.().catch(() => {}) };
+}
+
+/** @throws {RingletError} if the key or the name is invalid */
+export async function explainKey(cluster: Cluster, wanted: InspectedKey): Promise<Explanation> {
+  const host = hostOf(cluster) as HostHandle;
+  const requests = await host.readRequests(recordKeyOf(cluster, wanted));
+  if (requests === null || requests.length === 0) {
+    const note = requests
+      ? `No read or write of this key in the ${wanted.kind} ${JSON.stringify(wanted.name)} is recorded.`
+      : NOT_RECORDING;
+    return { requests: [], conclusions: [], notes: [note] };
+  }
+  const { earlier, stop } = cluster.events.follow(() => {});
+  stop();
+  const [faults, nameOf] = [faultSpansOf(earlier), nodeNames(host)];
+  const all = conclusionsOf({ requests, faults, nameOf });
+  const conclusions = all.slice(-SHOWN.conclusionCount);
+  const named = [
+    ...conclusions.flatMap((one) => one.requests),
+    ...requests.slice(-SHOWN.requestCount),
+  ];
+  const shown = requests.filter((request) => named.includes(request));
+  const [first, last] = [requests[0]!.number, requests.at(-1)!.number];
+  return {
+    requests: shown.map((request) => ({
+      label: labelOf(request),
+      atMs: Math.floor(request.startMs),
+      result: describeResult(request, nameOf),
+      path: describePath(request, nameOf),
+      faults: describeSpans(faultsDuring(faults, request.startMs, request.endMs)),
+    })),
+    conclusions: conclusions.map(({ kind, text }) => ({ kind, text })),
+    notes: [
+      ...(all.length === 0
+        ? ['The recorded requests show no stale read, sibling, lost write or failure.']
+        : []),
+      ...(all.length > conclusions.length
+        ? [`These are the last ${conclusions.length} of ${all.length} findings.`]
+        : []),
+      ...(first > 1
+        ? [
+            `Only requests ${first} to ${last} are still recorded, so nothing is known about earlier ones.`,
+          ]
+        : []),
+    ],
+  };
+}

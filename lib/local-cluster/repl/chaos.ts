@@ -1,0 +1,199 @@
+/**
+ * Draws random faults from a seed, as ordinary REPL commands with their times.
+ *
+ * Invariants:
+ * 1. Each fault is undone before the time is up. A node or the network has one fault of a kind at a time.
+ * 2. No default kind can lose an acknowledged write. The others strike once, while no other node is stopped.
+ */
+import { show } from '../../core/base/check.ts';
+import { Prng } from '../../core/base/prng.ts';
+import { suggestion } from '../../core/base/suggestion.ts';
+import { DISK_DELAY_MS_MAX } from '../../core/config/disk-delay.ts';
+import { parseDurationMs } from '../../terminal/duration.ts';
+import { InputError } from '../../terminal/exit.ts';
+import type { ReplTarget } from './command.ts';
+import type { Topology } from './node-selection.ts';
+import type { TimedCommand } from './player.ts';
+
+/** What a fault occupies while it lasts. `all` waits for the end of the other faults of nodes, and they for its end. */
+const scopes = {
+  kill: 'node',
+  freeze: 'node',
+  'slow-disk': 'node',
+  stall: 'all',
+  partition: 'network',
+  link: 'network',
+  wipe: 'all',
+  corrupt: 'all',
+} as const;
+
+export type ChaosKind = keyof typeof scopes;
+
+export interface ChaosRequest {
+  /** The kinds that the user has named, or `null` for the default ones. */
+  readonly kinds: readonly ChaosKind[] | null;
+  readonly seconds: number | null;
+  readonly seed: number | null;
+}
+
+export interface ChaosEvent extends TimedCommand {
+  /** For an event that undoes a fault, the event that began it. */
+  readonly undoes?: ChaosEvent;
+}
+
+export const CHAOS_SECONDS = 30;
+const SECONDS_MAX = 3600;
+
+/** The longest time between the starts of two faults, and the longest time that an ordinary fault lasts. */
+const GAP_MS_MAX = 2000;
+const FAULT_MS_MAX = 3000;
+
+/** A stall outlasts the request timeout by this much, so that the outcomes of writes are unknown. */
+const STALL_EXTRA_MS = 1000;
+const VICTIM_COUNT_MAX = 16;
+
+/** @throws {InputError} unless the text has the form `[KINDS] [for TIME] [seed NUMBER]` */
+export function parseChaos(text: string): ChaosRequest {
+  const [matched, list, time, seed] =
+    /^(?:(?!for |seed )(\S+) )?(?:for (.+?) )?(?:seed (\d{1,15}) )?$/.exec(
+      `${text.replace(/\s*,\s*/g, ',')} `.trimStart(),
+    ) ?? [];
+  const seconds = time === undefined ? null : parseDurationMs(time) / 1000;
+  if (matched === undefined || (seconds !== null && !(seconds > 0 && seconds <= SECONDS_MAX))) {
+    throw new InputError(
+      'Expected kinds of faults, a duration of at most 1h and a seed, each of which is optional, as in "chaos kill,partition for 20s seed 7".',
+    );
+  }
+  const names = Object.keys(scopes);
+  const unknown = list?.split(',').find((name) => !names.includes(name));
+  if (unknown !== undefined) {
+    const advice = suggestion(unknown, names) || `Use ${names.join(', ')}.`;
+    throw new InputError(`Chaos has no fault ${show(unknown)}. ${advice}`);
+  }
+  const kinds = list === undefined ? null : (list.split(',') as ChaosKind[]);
+  return { kinds, seconds, seed: seed === undefined ? null : Number(seed) };
+}
+
+interface ChaosTarget extends Pick<ReplTarget, 'config'> {
+  readonly topology: Topology;
+  /** The nodes that other commands or faults use, which get no faults of their own. @default none */
+  readonly reserved?: readonly string[];
+  /** True if other commands or faults use the network, which `heal` would reset. @default false */
+  readonly isNetworkReserved?: boolean;
+  /** True if at most one node has a fault at a time. @default false */
+  readonly isGentle?: boolean;
+}
+
+/**
+ * Returns the events in the order of their times, which count from 0.
+ * @throws {InputError} if the cluster cannot have a kind of fault that the request names
+ */
+export function drawChaos(request: ChaosRequest, target: ChaosTarget): ChaosEvent[] {
+  const { config, topology, reserved = [], isGentle = false } = target;
+  const random = new Prng(request.seed ?? config.seed).split('chaos');
+  const lengthMs = 1000 * (request.seconds ?? CHAOS_SECONDS);
+  const kinds = kindsOf(request, target);
+  const nodes = topology.nodeIds.filter((id) => !reserved.includes(id));
+  const freeMs = new Map<string, number>();
+  const events: ChaosEvent[] = [];
+  // The kinds are dealt like cards, so that even a short run has most of them, and those that strike once.
+  const deck: ChaosKind[] = kinds.filter(isLossy);
+  const gapMs = (): number => 10 + 10 * random.int(Math.min(GAP_MS_MAX, lengthMs / 4) / 10 + 1);
+  for (let atMs = gapMs(); atMs < 0.9 * lengthMs; atMs += gapMs()) {
+    if (deck.length === 0) deck.push(...random.shuffle(kinds.filter((kind) => !isLossy(kind))));
+    const kind = deck.pop();
+    if (kind === undefined) break;
+    const scope = scopes[kind];
+    const victims = drawVictims(
+      random,
+      scope === 'network' ? topology.nodeIds : nodes,
+      kind,
+      target,
+    );
+    const slots = scope === 'network' ? [''] : scope === 'all' || isGentle ? nodes : victims;
+    const startMs = Math.max(atMs, ...slots.map((slot) => freeMs.get(slot) ?? 0));
+    const stallMs = Math.min(DISK_DELAY_MS_MAX, config.requestTimeoutMs + STALL_EXTRA_MS);
+    const wantedMs = kind === 'stall' ? stallMs : 100 + 10 * random.int(FAULT_MS_MAX / 10);
+    const endMs = Math.min(startMs + wantedMs, Math.floor(0.95 * lengthMs));
+    if (endMs <= startMs || victims.length === 0) continue;
+    const [begin, undo] = commandsOf(kind, victims, random, stallMs, target);
+    const event = eventOf(startMs, begin);
+    events.push(event, { ...eventOf(endMs, undo), undoes: event });
+    for (const slot of slots) freeMs.set(slot, endMs + 10);
+    if (scope === 'all') atMs = startMs;
+  }
+  return events.sort((a, b) => a.atSeconds - b.atSeconds);
+}
+
+function isLossy(kind: ChaosKind): boolean {
+  return kind === 'wipe' || kind === 'corrupt';
+}
+
+function kindsOf(
+  { kinds }: ChaosRequest,
+  { config, topology, isNetworkReserved }: ChaosTarget,
+): ChaosKind[] {
+  const isInMemory = config.durability === 'memory';
+  const problemOf = (kind: ChaosKind): string | null =>
+    scopes[kind] === 'network' && (topology.nodeIds.length < 2 || isNetworkReserved)
+      ? 'at least two nodes, and a network without other faults'
+      : isInMemory && (kind === 'slow-disk' || kind === 'corrupt')
+        ? 'disks, which a cluster with durability "memory" does not have'
+        : null;
+  const impossible = kinds?.find((kind) => problemOf(kind) !== null);
+  if (impossible) throw new InputError(`The fault ${impossible} needs ${problemOf(impossible)}.`);
+  // A killed node loses the data that it keeps only in memory.
+  const isSafe = (kind: ChaosKind): boolean => !isLossy(kind) && !(isInMemory && kind === 'kill');
+  const all = Object.keys(scopes) as ChaosKind[];
+  return all.filter((kind) => kinds?.includes(kind) ?? (isSafe(kind) && !problemOf(kind)));
+}
+
+/** Returns one node, several, or a zone. A fault of the network leaves some nodes for the other side. */
+function drawVictims(
+  random: Prng,
+  nodes: readonly string[],
+  kind: ChaosKind,
+  { topology, isGentle }: ChaosTarget,
+): string[] {
+  const shuffled = random.shuffle(nodes);
+  if (kind === 'stall') return shuffled.slice(0, VICTIM_COUNT_MAX).sort();
+  if (isGentle || scopes[kind] === 'all' || random.chance(0.5)) return shuffled.slice(0, 1);
+  const zones = [...topology.zones.values()].filter((zone) =>
+    zone.every((id) => nodes.includes(id)),
+  );
+  if (zones.length > 1 && random.chance(0.5)) return [...random.pick(zones)];
+  return shuffled
+    .slice(0, 1 + random.int(Math.min(VICTIM_COUNT_MAX, Math.max(1, nodes.length - 1))))
+    .sort();
+}
+
+function commandsOf(
+  kind: ChaosKind,
+  victims: readonly string[],
+  random: Prng,
+  stallMs: number,
+  { config, topology }: ChaosTarget,
+): [begin: string, undo: string] {
+  const zone = [...topology.zones].find(([, ids]) => ids.length > 1 && `${ids}` === `${victims}`);
+  const list = zone?.[0] ?? victims.join(',');
+  const others = random.shuffle(topology.nodeIds.filter((id) => !victims.includes(id)));
+  const rest = others.slice(0, VICTIM_COUNT_MAX).sort().join(',');
+  // Only a write that waits for its fsync is stalled by a disk.
+  if (kind === 'freeze' || (kind === 'stall' && config.durability !== 'full'))
+    return [`freeze ${list}`, `thaw ${list}`];
+  if (kind === 'stall' || kind === 'slow-disk') {
+    const delayMs = kind === 'stall' ? stallMs : random.pick([20, 100, 500, 2000]);
+    return [`slow-disk ${list} ${delayMs}ms`, `slow-disk ${list} 0`];
+  }
+  if (kind === 'partition') {
+    const isThreeWay = others.length > 1 && random.chance(0.3);
+    return [isThreeWay ? `partition ${list}|${others[0]}` : `isolate ${list}`, 'heal'];
+  }
+  if (kind !== 'link') return [`${kind} ${list}`, `restart ${list}`];
+  const ends = random.chance(0.5) ? `${list} ${rest}` : `${rest} ${list}`;
+  return [`link ${ends} ${random.pick(['loss=1', 'loss=0.3', 'latencyMs=200'])}`, 'heal'];
+}
+
+function eventOf(atMs: number, command: string): ChaosEvent {
+  return { atSeconds: atMs / 1000, command, name: command.split(' ', 1)[0]! };
+}
