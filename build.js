@@ -62,6 +62,7 @@ await bundle(
     ...entryFiles,
     'lib/cli/main.js',
     'lib/cli/seed-runner/worker.js',
+    'lib/cli/seed-runner/workload-worker.js',
     'lib/testing/setup/test-thread.js',
   ],
   await chunkGroups(),

@@ -89,6 +89,7 @@ export { drawPlan } from './sim/plan/draw-plan.ts';
 export { type FaultKind, faultKinds, type Plan } from './sim/plan/plan.ts';
 export {
   describeFailure,
+  type ShrunkFailure,
   type SimulatedSession,
   type SimulateFailure,
   type SimulateOptions,

@@ -66,6 +66,7 @@ warm-up. An event is one of these commands of "ringlet start":
   ring         join, leave, replace, remove, weight, rack, plan, commit, pause,
                resume, cancel
   maintenance  repair, backup
+  random       chaos, as in "0s chaos" or "5s chaos kill,partition for 20s"
   requests     quorum, as in "10s quorum r=1 w=1" (only for buckets)
 The event "10s rate 2000" sets the rate in ops/s, and "20s rate 5000 over 30s"
 ramps it. Before the first of them, the rate is that of --target.

@@ -1,13 +1,13 @@
 /**
- * The options of `ringlet bench`. Every command loads this file, so it must not import the
+ * The options of `ringlet bench`, and those that `ringlet sim` has for a benchmark's module. Every command loads this file, so it must not import the
  * benchmark's implementation.
  */
-import { type Command, InvalidArgumentError, Option } from 'commander';
+import { Command, InvalidArgumentError, Option } from 'commander';
 import type { ComparedSetting, OptionName } from '../benchmarking/engine/arguments.ts';
-import { benchDefaults, parseSeconds } from '../benchmarking/engine/defaults.ts';
+import { benchDefaults, parseSeconds, simDefaults } from '../benchmarking/engine/defaults.ts';
 import { parseSlo } from '../benchmarking/engine/slo/objective.ts';
 import { durationSeconds } from '../terminal/duration.ts';
-import { addValue, integer } from '../terminal/options.ts';
+import { addClusterOptions, addValue, integer } from '../terminal/options.ts';
 import { parseComparison } from './bench-compare.ts';
 
 /** Returns a parser for percentages. The sign is required, because `0.1` could mean 0.1% or 10%. */
@@ -115,8 +115,8 @@ export function addBenchOptions(command: Command): Command {
     .addOption(
       runOption(
         '--arrivals <kind>',
-        'start the operations of --target or --slo at random times or evenly spaced; the default is poisson with --slo or --node-capacity, and otherwise uniform',
-      ).choices(['poisson', 'uniform']),
+        'start the operations of --target or --slo at random times, evenly spaced, or in bursts of --clients; the default is poisson with --slo or --node-capacity, and otherwise uniform',
+      ).choices(['poisson', 'uniform', 'bursts']),
     )
     .option('--no-cache', 'turn the read cache off, so that every read reaches the nodes')
     .addOption(
@@ -214,4 +214,42 @@ export function addBenchOptions(command: Command): Command {
       'also fail if the check of --baseline is inconclusive, or if a run with --save-baseline is too noisy or too short for a conclusive one',
     )
     .option('--out <file>', 'also write an HTML report with charts');
+}
+
+/** Adds the options of `ringlet sim --workload`. They have no default values, so that other modes can reject them. */
+export function addModuleSearchOptions(command: Command): void {
+  const { seconds, clients, target, records } = simDefaults;
+  command
+    .optionsGroup('Options for your own code:')
+    .option(
+      '--workload <file>',
+      'run this module of `ringlet bench` under random faults, and shrink its first failure',
+    )
+    .option('--out <file>', 'write the timeline of that failure to a file')
+    .option(
+      '--at <event>',
+      'an event as for `ringlet bench`; repeatable (default: "0s chaos")',
+      addValue,
+    )
+    .option('--timeline <file>', 'read such events from a file')
+    .option(
+      '--duration <time>',
+      `virtual length of each run (default: ${seconds}s, or until 10s after the last event)`,
+      durationSeconds('1ms', '1h'),
+    )
+    .option(
+      '--clients <count>',
+      `number of operations that start at the same instant (default: ${clients})`,
+      integer(1, 65_536),
+    )
+    .option('--target <rate>', `operations per second (default: ${target})`, integer(1, 1e6))
+    .option(
+      '--records <count>',
+      `number of records that the module loads (default: ${records})`,
+      integer(1, 2 ** 31),
+    );
+  const shared = ['nodes', 'replication', 'durability', 'zones', 'zoneLatency'];
+  for (const option of addClusterOptions(new Command()).options) {
+    if (shared.includes(option.attributeName())) command.addOption(option.default(undefined));
+  }
 }

@@ -528,14 +528,15 @@ export const DEFAULT_SEED_COUNT = 8;
 
 export function simHelp(reference: string): CommandHelp {
   return {
-    summary: 'Test Ringlet in a deterministic simulator with random faults',
+    summary: 'Test your code, or Ringlet itself, under simulated random faults',
     description:
-      "Run simulated clusters with random faults, and check that Ringlet's guarantees hold. A seed determines the plan of a run: its cluster, workload and faults. Without options, the command runs a short sweep of seeds. Use --seeds to search more runs for a failure, or --seed to reproduce and debug one run.",
+      "Run simulated clusters with random faults, and check that Ringlet's guarantees hold. A seed determines the plan of a run: its cluster, workload and faults. Without options, the command runs a short sweep of seeds. Use --seeds to search more runs for a failure, or --seed to reproduce and debug one run. With --workload, it runs your own module instead, shrinks the first failure, and tells its story.",
     details: `
 Examples:
   ringlet sim
   ringlet sim --seeds 100
   ringlet sim --seed 7 --trace get,crash
+  ringlet sim --workload app.mts --seeds 200 --out failure.timeline
 ${reference}`,
   };
 }

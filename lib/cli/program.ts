@@ -7,6 +7,7 @@
 import { type Command, CommanderError, Help, Option } from 'commander';
 import { applyHeapLimit } from '../../workers/system/heap-limit.ts';
 import { packageVersion } from '../../workers/system/version.ts';
+import { simDefaults } from '../benchmarking/engine/defaults.ts';
 import { experiments } from '../benchmarking/paper/experiments.ts';
 import { isRingletError, stacksOf } from '../core/errors.ts';
 import { durationMs, durationSeconds } from '../terminal/duration.ts';
@@ -43,7 +44,7 @@ import type { Terminal } from '../terminal/with-cluster.ts';
 import { addLocationOption, addZonesOption } from '../terminal/zones.ts';
 import { DYNAMO_PORT, PAGE_PORT, REDIS_PORT } from '../testing/serve/ports.ts';
 import { benchHelp } from './bench-help.ts';
-import { addBenchOptions } from './bench-options.ts';
+import { addBenchOptions, addModuleSearchOptions } from './bench-options.ts';
 import * as help from './help.ts';
 
 /**
@@ -496,7 +497,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
 
   program.commandsGroup('Verify Ringlet itself:');
 
-  addCommand(program, 'sim', help.simHelp(simHelp))
+  const sim = addCommand(program, 'sim', help.simHelp(simHelp))
     .option(
       '--off <kinds>',
       'disable these comma-separated faults, such as loss,crash; repeatable',
@@ -513,7 +514,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .optionsGroup('Options for many seeds:')
     .option(
       '--seeds <count>',
-      `run this many consecutive seeds (default: ${help.DEFAULT_SEED_COUNT})`,
+      `run this many consecutive seeds (default: ${help.DEFAULT_SEED_COUNT}, or ${simDefaults.seeds} with --workload)`,
       integer(1, SEED_MAX),
     )
     .option('--from <seed>', 'first seed (default: 0)', seed)
@@ -533,8 +534,9 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
       'stop before this step (as numbered by --trace), print the state of every node, and break into an attached debugger',
       integer(1, SEED_MAX),
     )
-    .option('--shrink', 'search for the smallest plan that fails in the same way')
+    .option('--shrink', 'search for the smallest run that fails in the same way')
     .action(run(async () => (await import('./sim.ts')).sim));
+  addModuleSearchOptions(sim);
 
   const replay = addCommand(program, 'replay', help.replayHelp).helpCommand(...HELP_COMMAND);
   const carts = addCommand(replay, 'carts', help.replayCartsHelp)

@@ -60,7 +60,7 @@ Main fields in the output of --seeds with --json:
 
 ${exitStatuses({
   0: 'every guarantee held',
-  1: 'a guarantee was violated, or a required code path was not reached',
+  1: 'a guarantee was violated, a required code path was not reached, or the\nmodule of --workload failed',
   130: 'interrupted (--seeds prints the results so far)',
 })}`;
 }

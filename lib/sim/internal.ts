@@ -8,7 +8,10 @@
 
 export { decodeHint } from '../../actors/replica/hint-table.ts';
 export type { ClientWrite, RequestSettings } from '../client/client.ts';
-export type { LoggedEvent } from '../cluster/events.ts';
+export type { LoggedEvent, TimedEvent } from '../cluster/events.ts';
+export { describeVersion, type NameOf } from '../cluster/history/request-text.ts';
+export type { InspectedKey } from '../cluster/key-inspection.ts';
+export { vectorOfToken } from '../core/clock/context-token.ts';
 export {
   decodeVersionSet,
   replicationFactorOf,
@@ -57,6 +60,14 @@ export {
   withLastWriterWins,
   withSiblings,
 } from './plan/plan-changes.ts';
+export {
+  type FailurePage,
+  formatSeconds,
+  formatStory,
+  STORY_LIMITS,
+  type Story,
+  sectionOf,
+} from './story.ts';
 export { runSeedTwice } from './swarm/determinism.ts';
 export { watchSeed } from './swarm/run-seed.ts';
 export { type RunPlan, type ShrinkProgress, shrinking } from './swarm/shrink.ts';

@@ -6,13 +6,14 @@ import type { PartitionId } from '../core/base/address.ts';
 import { Prng } from '../core/base/prng.ts';
 import type { LinkSettings } from '../core/network/rules.ts';
 import { FaultModel, type PartitionReplicas } from './faults/fault-model.ts';
+import type { FaultScopeOptions } from './faults/fault-scope.ts';
 import { linkSettingsOf } from './faults/link-faults.ts';
 import { Nemesis } from './faults/nemesis.ts';
 import type { FaultKind, Plan } from './plan/plan.ts';
 import type { FaultSource } from './recorded-world.ts';
 import type { World, WorldObserver } from './world/world.ts';
 
-interface RandomFaultsOptions {
+interface RandomFaultsOptions extends Pick<FaultScopeOptions, 'isSelected'> {
   /** The plan that sets the kinds and the rate of faults. */
   readonly plan: Plan;
   /** The link settings that apply in the absence of faults. */
@@ -54,7 +55,7 @@ export class RandomFaults implements FaultSource {
   }
 
   attach(world: World): void {
-    const { plan, onModelExceeded, onWrongOpen, log = () => {} } = this.options;
+    const { plan, onModelExceeded, onWrongOpen, isSelected, log = () => {} } = this.options;
     const model = new FaultModel({
       isWithinModel: plan.isWithinModel,
       partitions: partitionReplicasOf(world, plan),
@@ -62,7 +63,7 @@ export class RandomFaults implements FaultSource {
     });
     const random = new Prng(plan.seed).split('nemesis');
     this.world = world;
-    this.nemesis = new Nemesis({ world, plan, model, random, log, onWrongOpen });
+    this.nemesis = new Nemesis({ world, plan, model, random, log, onWrongOpen, isSelected });
     this.options.onWorld(world, model);
   }
 

@@ -82,6 +82,10 @@ export class RecordedClient {
     return this.client.zoneRoundTripMs;
   }
 
+  get log(): Client['log'] {
+    return this.client.log;
+  }
+
   get hasSlowLinks(): boolean {
     return this.client.hasSlowLinks;
   }

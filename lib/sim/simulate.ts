@@ -10,17 +10,13 @@
 import type { Bucket } from '../client/bucket/bucket.ts';
 import type { BucketOptions } from '../client/bucket/options.ts';
 import { runIsolated } from '../core/base/async-context.ts';
-import { checkBoolean, checkFunction, checkInteger, checkNumber } from '../core/base/check.ts';
-import { Prng } from '../core/base/prng.ts';
-import { resolveConfig } from '../core/config/resolve-config.ts';
+import { checkBoolean, checkFunction, checkInteger, invalidOption } from '../core/base/check.ts';
+import type { Prng } from '../core/base/prng.ts';
 import { isRingletError, messageOf } from '../core/errors.ts';
-import type { LinkSettings } from '../core/network/rules.ts';
-import { drawPlan } from './plan/draw-plan.ts';
-import type { FaultKind, Plan } from './plan/plan.ts';
-import { RandomFaults } from './random-faults.ts';
-import { RequestChecker } from './request-checker.ts';
-import { SimulatedCluster, type SimulatedClusterOptions } from './simulated-cluster.ts';
-import { schedulerOf } from './swarm/run-seed.ts';
+import type { FaultKind } from './plan/plan.ts';
+import { shrinkFailure } from './shrink-failure.ts';
+import type { SimulatedCluster, SimulatedClusterOptions } from './simulated-cluster.ts';
+import { SeedRun } from './simulated-run.ts';
 
 /** One simulated user in a workload. By default, each session has its own client. */
 export interface SimulatedSession {
@@ -67,6 +63,19 @@ export interface SimulateOptions<Result = void> extends Omit<SimulatedClusterOpt
    * @default 1 to 32, depending on the seed
    */
   readonly faultsPerSecond?: number | undefined;
+  /**
+   * Injects only these of a seed's faults, which are numbered from 1. Faults of single messages, such as loss,
+   * have no numbers. {@link ShrunkFailure.options} sets this option.
+   *
+   * @default all faults
+   */
+  readonly faultNumbers?: readonly number[] | undefined;
+  /**
+   * Whether to shrink the first failure, which runs the workload and the check up to 100 more times.
+   *
+   * @default true
+   */
+  readonly shrink?: boolean | undefined;
   /**
    * Whether to also check Ringlet's own guarantees, for example that no acknowledged write is lost
    * and that no overwritten value reappears.
@@ -136,6 +145,22 @@ export interface SimulateFailure {
    * check is not deterministic: it depends on something other than the seed.
    */
   readonly isReproducible: boolean;
+  /** The smallest run that fails in the same way. Only the first failure has it, and only if it is reproducible. */
+  readonly shrunk?: ShrunkFailure;
+}
+
+/** A failure with the fewest faults and sessions. */
+export interface ShrunkFailure {
+  /** The options that repeat it, together with your own. */
+  readonly options: {
+    readonly from: number;
+    readonly seeds: 1;
+    readonly sessions: number;
+    readonly faults: readonly FaultKind[];
+    readonly faultNumbers: readonly number[];
+  };
+  /** The lines of its story: the faults in order, the requests that failed, and the problem. */
+  readonly story: readonly string[];
 }
 
 /** The result of {@link simulate}: the failures, and totals over all seeds. */
@@ -157,13 +182,6 @@ export interface SimulateReport {
   readonly faults: Readonly<Partial<Record<FaultKind, number>>>;
 }
 
-/** The default link settings. They add a little latency, so that requests overlap. */
-const defaultLinks: Partial<LinkSettings> = Object.freeze({
-  latencyMs: 0.5,
-  jitterMs: 1,
-  jitterDistribution: 'exponential',
-});
-
 /**
  * The number of stack trace lines to print, which is enough to locate an error in the workload or
  * check.
@@ -171,8 +189,6 @@ const defaultLinks: Partial<LinkSettings> = Object.freeze({
 const STACK_LINE_COUNT = 4;
 
 const SEED_COUNT_MAX = 1_000_000_000;
-const SESSION_COUNT_MAX = 1024;
-const LIMIT_MS_MAX = 1e12;
 
 /**
  * Tests a workload under fault injection. For each seed, it runs the workload on a new simulated
@@ -204,7 +220,14 @@ const LIMIT_MS_MAX = 1e12;
 export async function simulate<Result = void>(
   options: SimulateOptions<Result>,
 ): Promise<SimulateReport> {
-  const { seeds, from = 0, stopAtFirst = true, onSeed } = options ?? {};
+  const {
+    seeds,
+    from = 0,
+    stopAtFirst = true,
+    shrink = true,
+    faultNumbers = [],
+    onSeed,
+  } = options ?? {};
   checkInteger('seeds', seeds, 1, SEED_COUNT_MAX);
   checkFunction('workload', options.workload);
   for (const name of ['check', 'onSeed', 'trace'] as const) {
@@ -212,13 +235,17 @@ export async function simulate<Result = void>(
   }
   checkInteger('from', from, 0, Number.MAX_SAFE_INTEGER - seeds);
   checkBoolean('stopAtFirst', stopAtFirst);
+  checkBoolean('shrink', shrink);
+  if (!Array.isArray(faultNumbers) || !faultNumbers.every(Number.isInteger))
+    throw invalidOption('faultNumbers', faultNumbers, 'an array of integers');
   const failures: SimulateFailure[] = [];
   const faults: Partial<Record<FaultKind, number>> = {};
   const report = { seeds: 0, failures, steps: 0, messages: 0, simulatedMs: 0, faults };
   for (let seed = from; seed < from + seeds; seed++) {
     const run = new SeedRun<Result>(options, seed);
     const found = await run.execute();
-    const failure = found === null ? null : await confirm(options, found);
+    const failure =
+      found === null ? null : await confirm(options, found, shrink && failures.length === 0);
     const { cluster, faultCounts } = run;
     report.seeds++;
     report.steps += cluster.step;
@@ -234,15 +261,18 @@ export async function simulate<Result = void>(
 
 /**
  * Reruns a failed seed without the trace and the observer, to determine whether the failure is
- * reproducible.
+ * reproducible, and to shrink it.
  */
 async function confirm<Result>(
   options: SimulateOptions<Result>,
   failure: SimulateFailure,
+  shrinks: boolean,
 ): Promise<SimulateFailure> {
   const { trace: _trace, observer: _observer, ...unseen } = options;
-  const again = await new SeedRun<Result>(unseen, failure.seed).execute();
-  return { ...failure, isReproducible: again?.fingerprint === failure.fingerprint };
+  const run = new SeedRun<Result>(unseen, failure.seed);
+  const isReproducible = (await run.execute())?.fingerprint === failure.fingerprint;
+  if (!isReproducible || !shrinks) return { ...failure, isReproducible };
+  return { ...failure, shrunk: await shrinkFailure(unseen, run, failure) };
 }
 
 /**
@@ -252,7 +282,7 @@ async function confirm<Result>(
  * @example for (const failure of report.failures) console.log(describeFailure(failure));
  */
 export function describeFailure(failure: SimulateFailure): string {
-  const { seed, phase, step, timeMs, error, story, fingerprint, isReproducible } = failure;
+  const { seed, phase, step, timeMs, error, story, fingerprint, isReproducible, shrunk } = failure;
   const lines = [
     `FAIL  ${phase}  seed=${seed}  step=${step}  time=${timeMs.toFixed(3)} ms`,
     ...linesOf(error).map((line) => `      ${line}`),
@@ -260,6 +290,10 @@ export function describeFailure(failure: SimulateFailure): string {
     `      fingerprint=${fingerprint}`,
     `      reproduce: simulate({ ...options, from: ${seed}, seeds: 1, trace: console.log })`,
   ];
+  if (shrunk !== undefined) {
+    const call = `simulate({ ...options, ...${JSON.stringify(shrunk.options)} })`;
+    lines.push(...[`shrunk: ${call}`, ...shrunk.story].map((line) => `      ${line}`));
+  }
   if (!isReproducible)
     lines.push(
       '      Not reproducible: a second run of this seed differed. Make the workload and the check depend only on the seed.',
@@ -273,176 +307,4 @@ export function describeFailure(failure: SimulateFailure): string {
 function linesOf(error: unknown): string[] {
   if (!(error instanceof Error) || isRingletError(error)) return [messageOf(error)];
   return (error.stack ?? messageOf(error)).split('\n').slice(0, STACK_LINE_COUNT);
-}
-
-/** The reason why a run failed. */
-interface Finding {
-  readonly phase: SimulateFailure['phase'];
-  readonly error: unknown;
-  readonly step?: number;
-  readonly timeMs?: number;
-  readonly story?: readonly string[];
-}
-
-/** Runs the user's workload and check for one seed. */
-class SeedRun<Result> {
-  readonly cluster: SimulatedCluster;
-  private readonly options: SimulateOptions<Result>;
-  private readonly seed: number;
-  private readonly limitMs: number;
-  private readonly sessions: readonly SimulatedSession[];
-  private readonly requestChecker: RequestChecker | null;
-  private faults: RandomFaults | null = null;
-  /**
-   * Describes the first time that a node opened another node's store or wrongly rejected its own.
-   */
-  private wrongOpen: string | null = null;
-
-  constructor(options: SimulateOptions<Result>, seed: number) {
-    const { sessions = 3, oracle = true, limitMs = 600_000 } = options;
-    checkInteger('sessions', sessions, 1, SESSION_COUNT_MAX);
-    this.limitMs = checkNumber('limitMs', limitMs, 1, LIMIT_MS_MAX);
-    this.options = options;
-    this.seed = seed;
-    this.requestChecker = checkBoolean('oracle', oracle) ? new RequestChecker() : null;
-    const plan = planOf(options, seed);
-    const { clients = sessions } = options;
-    this.cluster = SimulatedCluster.openWith(
-      { ...clusterOptionsOf(options, plan), clients },
-      { watch: this.requestChecker, createFaults: () => this.createFaults(plan) },
-    );
-    const random = new Prng(seed).split('workload');
-    this.sessions = Array.from({ length: sessions }, (_, index) => ({
-      ...this.cluster.client(index % clients),
-      index,
-      random: random.split(`session ${index}`),
-      sleep: (durationMs) => this.cluster.sleep(durationMs),
-    }));
-  }
-
-  /** The number of faults of each kind that were injected. */
-  get faultCounts(): ReadonlyMap<FaultKind, number> {
-    return this.faults?.counts ?? new Map();
-  }
-
-  /**
-   * Creates the fault source for a simulated cluster. The first call is for the run itself. Later
-   * calls are for copies that the workload makes with `fork()`, whose faults are neither counted
-   * nor checked.
-   */
-  private createFaults(plan: Plan): RandomFaults {
-    const { links = defaultLinks } = this.options;
-    const isFork = this.faults !== null;
-    const requestChecker = isFork ? null : this.requestChecker;
-    const faults = new RandomFaults({
-      plan,
-      links,
-      onWorld: (world, model) => requestChecker?.attach(world, model),
-      onModelExceeded: (partition) => requestChecker?.onModelExceeded(partition),
-      onWrongOpen: (message) => {
-        if (!isFork) this.wrongOpen ??= message;
-      },
-    });
-    this.faults ??= faults;
-    return faults;
-  }
-
-  async execute(): Promise<SimulateFailure | null> {
-    const finding = this.findingOf(await this.play());
-    if (finding === null) return null;
-    const { step: stepNow, nowMs, fingerprint } = this.cluster;
-    const { phase, error, step = stepNow, timeMs = nowMs, story = [] } = finding;
-    const { seed } = this;
-    return { seed, phase, step, timeMs, error, story, fingerprint, isReproducible: true };
-  }
-
-  private async play(): Promise<Finding | null> {
-    const { cluster, seed, sessions, limitMs } = this;
-    const { workload, check } = this.options;
-    const random = new Prng(seed).split('workload');
-    let phase: Finding['phase'] = 'workload';
-    try {
-      cluster.startFaults();
-      const result = await this.settle(() => workload(cluster, { seed, random, sessions }));
-      phase = 'rest';
-      cluster.healFaults();
-      await cluster.runUntilQuiet(limitMs);
-      await cluster.repair();
-      phase = 'check';
-      await this.settle(() => check?.(cluster, result));
-      await cluster.runUntilQuiet(limitMs);
-      this.requestChecker?.checkAtRest();
-      return null;
-    } catch (error) {
-      return { phase, error };
-    }
-  }
-
-  private settle<T>(act: () => Promise<T> | T): Promise<T> {
-    return this.cluster.settle(
-      runIsolated(async () => act()),
-      this.limitMs,
-    );
-  }
-
-  /**
-   * Chooses the failure to report. A bug in Ringlet takes precedence, because it may have caused
-   * the error in the workload or check.
-   */
-  private findingOf(finding: Finding | null): Finding | null {
-    const { requestChecker, wrongOpen } = this;
-    const [violation] = requestChecker?.violations ?? [];
-    if (violation !== undefined) {
-      const { checker, message, ...where } = violation;
-      return { phase: 'oracle', error: new Error(`${checker}: ${message}`), ...where };
-    }
-    const [failure] = this.cluster.failures;
-    if (failure !== undefined) return { phase: 'node', error: failure.error };
-    if (wrongOpen !== null) return { phase: 'oracle', error: new Error(wrongOpen) };
-    return finding;
-  }
-}
-
-/** Generates the plan of a seed, in which the user's cluster options override the random ones. */
-function planOf<Result>(options: SimulateOptions<Result>, seed: number): Plan {
-  const { nodes, replication, durability, syncMs, faults, faultsPerSecond } = options;
-  const config = resolveConfig(
-    {
-      ...(nodes !== undefined && { nodes }),
-      zones: options.zones,
-      ...(replication !== undefined && { replication }),
-      ...(durability !== undefined && { durability }),
-    },
-    { coreCount: 1, randomSeed: 0 },
-  );
-  return drawPlan(seed, {
-    ...config.replication,
-    nodes: config.nodes.length,
-    zones: typeof options.zones === 'object' ? options.zones.length : (options.zones ?? 0),
-    durability: config.durability === 'full' ? 'full' : 'normal',
-    resize: false,
-    isWithinModel: true,
-    ...(syncMs !== undefined && { syncMs }),
-    ...(faults !== undefined && { faults }),
-    ...(faultsPerSecond !== undefined && { faultsPerSecond }),
-  });
-}
-
-/** Returns the options for the simulated cluster, which exclude those that only `simulate` uses. */
-function clusterOptionsOf<Result>(
-  options: SimulateOptions<Result>,
-  plan: Plan,
-): SimulatedClusterOptions {
-  const {
-    seeds: _seeds,
-    from: _from,
-    stopAtFirst: _stopAtFirst,
-    onSeed: _onSeed,
-    ...run
-  } = options;
-  const { sessions: _sessions, oracle: _oracle, limitMs: _limitMs, ...rest } = run;
-  const { faults: _faults, faultsPerSecond: _faultsPerSecond, ...own } = rest;
-  const { workload: _workload, check: _check, ...cluster } = own;
-  const { seed, threads, syncMs } = plan;
-  return { threads, syncMs, scheduler: schedulerOf(plan), ...cluster, seed };
 }

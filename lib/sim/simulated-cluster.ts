@@ -159,7 +159,7 @@ export class SimulatedCluster extends MapAccess implements MapStore {
    * Emits the events of nodes and buckets. Listeners are called the next time the simulation
    * yields, before virtual time advances.
    */
-  readonly events = new ClusterEvents();
+  readonly events = new ClusterEvents(() => this.wallMs);
   /**
    * For internal use. The underlying simulation engine, for inspection only. Changes made directly
    * to it are not recorded, so the cluster can no longer be forked after one.

@@ -17,7 +17,7 @@ import { runComparison } from './comparison/comparison-run.ts';
 import { benchDefaults } from './defaults.ts';
 import { type BenchPlan, commandsOf, createPlan } from './plan.ts';
 import { checkReportFile } from './report/file.ts';
-import { publish } from './report/publish.ts';
+import { publish, type Setup } from './report/publish.ts';
 import { announce } from './report/summary.ts';
 import type { Results } from './results.ts';
 import { createSessions, type Session } from './run/session.ts';
@@ -25,20 +25,32 @@ import { simulation } from './simulation/current.ts';
 import { runOnce } from './single-run.ts';
 import { runSlo } from './slo/run-slo.ts';
 import { withTargets } from './targets/with-targets.ts';
+import { withDrawnEvents } from './timeline/chaos-events.ts';
 import { runTimelines } from './timeline/timeline-run.ts';
 import { checkTimeline } from './timeline/validation.ts';
 import { checkLoadedRecords } from './validity.ts';
 
-export async function runBenchmark(given: BenchArguments, terminal: Terminal): Promise<ExitStatus> {
-  if (!given.simulated) return run(given, terminal);
+/** Runs a benchmark whose targets are open, and whose records are not loaded yet. */
+export type Work = (setup: Setup, terminal: Terminal) => Promise<ExitStatus>;
+
+const measureAndPublish: Work = async (setup, terminal) =>
+  publish(setup, await runMode(setup.plan, setup.sessions, terminal.output), terminal);
+
+/** @param work Replaces the measurement and the report, for a caller that only needs the outcome of a run. */
+export async function runBenchmark(
+  given: BenchArguments,
+  terminal: Terminal,
+  work: Work = measureAndPublish,
+): Promise<ExitStatus> {
+  if (!given.simulated) return run(given, terminal, work);
   const { seed = benchDefaults.simulatedSeed } = given;
   const { Simulation } = await import('./simulation/simulation.ts');
   return new Simulation(seed).run(terminal.signal, (signal) =>
-    run({ ...given, seed }, { ...terminal, signal }),
+    run({ ...given, seed }, { ...terminal, signal }, work),
   );
 }
 
-async function run(options: BenchArguments, terminal: Terminal): Promise<ExitStatus> {
+async function run(options: BenchArguments, terminal: Terminal, work: Work): Promise<ExitStatus> {
   const { output, signal } = terminal;
   const baseline = options.baseline === undefined ? null : await readBaseline(options.baseline);
   const given = baseline === null ? options : inheritOptions(options, baseline);
@@ -51,17 +63,22 @@ async function run(options: BenchArguments, terminal: Terminal): Promise<ExitSta
     const settings = allSettingsOf(plan, given, targets);
     const environment = environmentOf(targets);
     if (baseline !== null) checkSameSettings(baseline, settings);
-    if (commandsOf(plan).length > 0)
-      for (const target of targets) await checkTimeline(target.plan!, target.ringlet!);
+    const hasOwnLength = (given.duration ?? given.requests) !== undefined;
+    for (const { plan: side, ringlet } of targets) {
+      if (side === undefined || ringlet === undefined) continue;
+      side.events = withDrawnEvents(side, ringlet, hasOwnLength);
+      if (commandsOf(side).length > 0) await checkTimeline(side, ringlet);
+    }
     announce(plan, config, targets, output);
     const sessions = createSessions(plan, targets, config.seed, signal);
     for (const session of sessions) await checkLoadedRecords(session);
     const closeAll = () => Promise.allSettled(sessions.map((session) => session.close()));
     let status: ExitStatus;
     try {
-      const results = await runMode(plan, sessions, output);
-      const setup = { plan, given, config, settings, environment, sessions, baseline };
-      status = await publish(setup, results, terminal);
+      status = await work(
+        { plan, given, config, settings, environment, sessions, baseline },
+        terminal,
+      );
     } catch (error) {
       await closeAll();
       throw error;

@@ -76,8 +76,8 @@ export interface BenchPlan {
   readonly curve: LoadCurve | null;
   /** The spacing of operations in an open loop. A closed loop ignores it. */
   readonly arrivals: Arrivals;
-  /** The timeline, or `null` without one. That of a replay may be empty. */
-  readonly events: readonly TimelineEvent[] | null;
+  /** The timeline, or `null` without one. That of a replay may be empty. Chaos adds to it once the cluster is open. */
+  events: readonly TimelineEvent[] | null;
   /** How often each operation runs with `--counts`, or `null` in a timed run. */
   readonly executions: number | null;
 
@@ -360,9 +360,9 @@ export function capacityOf({ nodeCapacity, isSimulated }: BenchPlan): number | n
   return nodeCapacity ?? (isSimulated ? simulationModel.nodeCapacity : null);
 }
 
-/** Returns the events that are REPL commands, which are all but those that set the rate. */
+/** Returns the events that are REPL commands, which are all but `rate` and `chaos`. */
 export function commandsOf({ events }: Pick<BenchPlan, 'events'>): TimelineEvent[] {
-  return (events ?? []).filter(({ rate }) => rate === undefined);
+  return (events ?? []).filter(({ rate, chaos }) => (rate ?? chaos) === undefined);
 }
 
 /** Returns the quorums that the plan's operations use. A map uses majorities, regardless of R and W. */

@@ -31,6 +31,11 @@ export interface FaultScopeOptions {
    * loss is accepted at once. @default false
    */
   readonly checksPeers?: boolean;
+  /**
+   * Decides whether the fault with a number is injected. Each fault then has its own random numbers, so that
+   * omitting one leaves the others as they were. @default all faults share one stream
+   */
+  readonly isSelected?: ((number: number) => boolean) | undefined;
 }
 
 /** The maximum duration of most faults. */
@@ -40,7 +45,7 @@ export class FaultScope {
   readonly world: World;
   readonly plan: Plan;
   readonly model: FaultModel;
-  readonly random: Prng;
+  random: Prng;
   readonly log: (line: string) => void;
   readonly onWrongOpen: (message: string) => void;
   /** The number of faults of each kind that were actually injected. */

@@ -16,6 +16,7 @@
 
 import type { ActorAddress } from '../../core/base/address.ts';
 import { unreachable } from '../../core/base/assert.ts';
+import type { Prng } from '../../core/base/prng.ts';
 import type { VerdictEvent } from '../../core/network/observers.ts';
 import type { FaultKind } from '../plan/plan.ts';
 import type { NodeEvent } from '../world/observers.ts';
@@ -50,7 +51,14 @@ export class Nemesis {
   /** The nodes that were killed permanently and must not be restarted. */
   private readonly dead = new Set<ActorAddress>();
 
+  private readonly isSelected: FaultScopeOptions['isSelected'];
+  /** The source of the times and the kinds of faults. */
+  private readonly schedule: Prng;
+  private faultCount = 0;
+
   constructor(options: FaultScopeOptions) {
+    this.isSelected = options.isSelected;
+    this.schedule = options.isSelected ? options.random.split('schedule') : options.random;
     this.scope = new FaultScope(options);
     this.kinds = options.plan.faults.filter(
       (kind): kind is EventKind => !isLinkKind(kind) && kind !== 'salvage',
@@ -131,8 +139,10 @@ export class Nemesis {
     const { scope, kinds } = this;
     const { faultsPerSecond } = scope.plan;
     if (kinds.length === 0 || faultsPerSecond === 0) return;
-    scope.schedule((scope.random.float() * 2_000) / faultsPerSecond, () => {
-      this.begin(scope.random.pick(kinds));
+    scope.schedule((this.schedule.float() * 2_000) / faultsPerSecond, () => {
+      const [kind, number] = [this.schedule.pick(kinds), ++this.faultCount];
+      if (this.isSelected?.(number) === true) scope.random = this.schedule.split(`fault ${number}`);
+      if (this.isSelected?.(number) !== false) this.begin(kind);
       this.planNext();
     });
   }

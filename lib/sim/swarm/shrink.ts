@@ -11,6 +11,7 @@
  * 1. The shrunk plan violates the same invariant as the original.
  * 2. The result depends only on the plan, the results of `run`, and the budget.
  */
+import { type Move as ShrinkMove, shrinkSteps } from '../../core/base/shrink.ts';
 import { defaultLimits } from '../../core/config/limits.ts';
 import { faultKinds, fitPlan, type Plan } from '../plan/plan.ts';
 import type { Violation } from './run-seed.ts';
@@ -39,36 +40,24 @@ export function* shrinking(
   run: RunPlan,
   budget: number,
 ): Generator<ShrinkProgress, void> {
-  let tried = 1;
-  let violation = run(plan);
-  yield { plan, violation, tried };
+  const violation = run(plan);
+  yield { plan, violation, tried: 1 };
   if (violation === null) return;
-  const { checker } = violation;
-  const known = new Set([JSON.stringify(plan)]);
-  let isSmaller = true;
-  while (isSmaller) {
-    isSmaller = false;
-    for (const move of moves) {
-      // A simplification that preserves the failure is repeated, because it may shrink the plan
-      // further.
-      for (let isGood = true; isGood; ) {
-        const candidate: Plan | null = move(plan, violation);
-        if (candidate === null || isKnown(candidate, known)) break;
-        if (tried === budget) return;
-        tried++;
-        const found = run(candidate);
-        isGood = found?.checker === checker;
-        if (isGood) [plan, violation, isSmaller] = [candidate, found!, true];
-        yield { plan, violation, tried };
-      }
-    }
+  const state = { best: plan, found: violation, tried: 1 };
+  const steps = shrinkSteps(state, moves.map(repeated), budget);
+  for (let step = steps.next(); !step.done; ) {
+    const found = run(step.value);
+    step = steps.next(found?.checker === violation.checker ? found : null);
+    yield { plan: state.best, violation: state.found, tried: state.tried };
   }
 }
 
-/** Adds the plan to `known`, and returns true if it was already there. */
-function isKnown(plan: Plan, known: Set<string>): boolean {
-  const count = known.size;
-  return known.add(JSON.stringify(plan)).size === count;
+/** A simplification that preserves the failure is repeated, because it may shrink the plan further. */
+function repeated(move: Move): ShrinkMove<Plan, Violation> {
+  return function* (state) {
+    for (let next = move(state.best, state.found); next !== null && (yield next); )
+      next = move(state.best, state.found);
+  };
 }
 
 /**

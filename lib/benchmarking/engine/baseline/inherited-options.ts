@@ -16,7 +16,9 @@ export function inheritOptions(given: BenchArguments, { settings }: Baseline): B
   const hasOnePlacement = settings.zones !== undefined && !varies(sides, 'zones', 'location');
   const location = hasOnePlacement ? (settings.location ?? NO_LOCATION) : null;
   return {
-    ...((arrivals === 'poisson' || arrivals === 'uniform') && { arrivals }),
+    ...((arrivals === 'poisson' || arrivals === 'uniform' || arrivals === 'bursts') && {
+      arrivals,
+    }),
     ...((location === ALL_ZONES || location === NO_LOCATION) && { location }),
     ...given,
   };

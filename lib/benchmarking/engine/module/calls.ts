@@ -25,6 +25,8 @@ import type { Work } from '../run/task.ts';
 
 /** The calls that one execution of an operation has completed. */
 export class Calls implements Work {
+  /** The name of the operation. */
+  name = '';
   reads = 0;
   writes = 0;
   items = 0;
@@ -167,6 +169,20 @@ const clusterCounters: Record<string, Counter> = {
 
 let isInstrumented = false;
 
+/** Sees each call of the API before it starts, and may return a function that then receives its promise. */
+export type CallObserver = (call: {
+  readonly calls: Calls | undefined;
+  readonly collection: Collection;
+  readonly method: string;
+  readonly args: readonly unknown[];
+}) => ((returned: unknown) => void) | null;
+
+let observer: CallObserver | null = null;
+
+export function observeCalls(next: CallObserver | null): void {
+  observer = next;
+}
+
 /** Instruments the API for the rest of the process. Calls outside {@link Calls.record} are unaffected. */
 export function instrumentApi(cluster: Cluster): void {
   if (isInstrumented) return;
@@ -196,8 +212,13 @@ function instrument(prototype: object, counters: Record<string, Counter>): void 
     const method: Method = Reflect.get(prototype, name);
     const value: Method = function (...args) {
       const calls = current.getStore();
-      if (calls === undefined) return method.apply(this, args);
-      const returned = current.run(undefined, () => method.apply(this, args));
+      const onStarted = observer?.({ calls, collection: this, method: name, args });
+      const returned =
+        calls === undefined
+          ? method.apply(this, args)
+          : current.run(undefined, () => method.apply(this, args));
+      onStarted?.(returned);
+      if (calls === undefined) return returned;
       const finish = (result: unknown): unknown => {
         count(calls, result as never, args[0] as never, this);
         return result;

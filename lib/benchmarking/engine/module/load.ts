@@ -15,13 +15,16 @@ export interface WorkloadModule {
   readonly name: string;
   /** The fraction of the operations that each name gets. The fractions add up to 1. */
   readonly shares: ReadonlyMap<string, number>;
+  readonly source: WorkloadSource;
   /** Sets the workload up on a cluster. Each call creates its own state. */
   start(cluster: Cluster, options: StartOptions): Promise<RunningWorkload>;
 }
 
+let current: Supervisor | null = null;
+
 /**
  * Imports and validates a workload module. This takes over the console and the uncaught errors of
- * the process, so only a command may call it.
+ * the process, so only a command may call it. It releases the module that it has loaded before.
  * @throws {InputError} if the module cannot be imported or is invalid
  */
 export async function loadWorkloadModule(
@@ -33,13 +36,16 @@ export async function loadWorkloadModule(
   requireExplicitExit();
   // The module's log goes to stderr, so that it does not corrupt the output of `--json`.
   Object.assign(console, new console.Console(process.stderr));
+  current?.close();
   const supervisor = new Supervisor(name, source);
+  current = supervisor;
   const importing = supervisor.call({ label: 'the import', limit: null }, () => source.import());
   const exported = await untilAborted(importing, signal);
   const definition = asInput(`Workload ${name}`, () => definitionOf(exported));
   supervisor.timeouts = definition.timeouts;
   return {
     name,
+    source,
     shares: new Map(definition.operations.map((operation) => [operation.name, operation.weight])),
     start: (cluster, options) => startWorkload(definition, supervisor, cluster, options),
   };

@@ -86,6 +86,7 @@ export async function startWorkload(
       trial: () => call(step, work, ringletErrorIn).catch(() => call(step, work)),
       next(own = context): Task {
         const [calls, isCounted] = [new Calls(), sampler.isNextCounted()];
+        calls.name = name;
         const start = () => complete(run(own), calls);
         const counted = () => detector.observe(isCounted ? calls.record(start) : start());
         return {

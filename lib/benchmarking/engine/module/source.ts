@@ -1,7 +1,7 @@
 /** Imports a workload module, and describes its errors with their position in the user's files. */
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
-import { type ResolveHookSync, registerHooks } from 'node:module';
+import { createRequire, type ModuleHooks, type ResolveHookSync, registerHooks } from 'node:module';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { inspect } from 'node:util';
@@ -13,7 +13,12 @@ const isCheckout = import.meta.url.endsWith('.ts');
 const libraryUrl = new URL('../../../', import.meta.url);
 const packageUrl = new URL(isCheckout ? '../' : '../../', libraryUrl);
 
+let loadCount = 0;
+
 export class WorkloadSource {
+  /** A search runs many seeds in one thread, and each gets new instances of the user's files. */
+  private readonly query = loadCount++ === 0 ? '' : `?load=${loadCount}`;
+  private hooks: ModuleHooks | null = null;
   private readonly url: string;
   /** The URLs of the module and of the files that it imports, except for packages. */
   private readonly userUrls = new Set<string>();
@@ -32,13 +37,19 @@ export class WorkloadSource {
   /** Resolves to the module's default export. */
   async import(): Promise<unknown> {
     // The hook stays registered, because the module may import other files later.
-    registerHooks({ resolve: this.resolve });
+    this.hooks = registerHooks({ resolve: this.resolve });
     const { default: exported } = await import(this.url).catch((error: unknown) => {
       if (error instanceof SyntaxError && this.positionOf(error) === '') this.locate(error);
       throw error;
     });
     // A module that was compiled to CommonJS wraps its default export.
     return exported?.__esModule === true ? exported.default : exported;
+  }
+
+  close(): void {
+    this.hooks?.deregister();
+    const { cache } = createRequire(this.url);
+    for (const url of this.userUrls) delete cache[fileURLToPath(url)];
   }
 
   /** Describes a thrown value on one line, as in ` at shop.ts:12: the message`. */
@@ -73,10 +84,11 @@ export class WorkloadSource {
       !url.includes('/node_modules/') &&
       !url.startsWith(libraryUrl.href);
     if (specifier !== this.url && !isUserImport) return resolved;
-    this.userUrls.add(url);
-    if (!isEsModule(url)) return resolved;
+    const own = { ...resolved, url: url.includes('?') ? url : url + this.query };
+    this.userUrls.add(own.url);
+    if (!isEsModule(url)) return own;
     if (url.endsWith('js')) this.scriptUrls.add(url);
-    return { ...resolved, format: url.endsWith('js') ? 'module' : 'module-typescript' };
+    return { ...own, format: url.endsWith('js') ? 'module' : 'module-typescript' };
   };
 
   /** Adds the position to a syntax error in an ES module, which Node.js prints but does not expose. */

@@ -6,6 +6,7 @@
  * times the oldest of them. The others may just be waiting behind it in the queue of an overloaded store.
  */
 
+import { isMainThread } from 'node:worker_threads';
 import { type Linked, RequestList } from '../../../../workers/internal.ts';
 import { asSentence, isRingletError } from '../../../core/errors.ts';
 import { InputError } from '../../../terminal/exit.ts';
@@ -33,6 +34,9 @@ interface Call extends Linked<Call> {
   tickCount: number;
 }
 
+/** A module has thrown an error or hung while its operations were running, so a fault may have provoked that. */
+export class OperationError extends InputError {}
+
 export class Supervisor {
   timeouts = defaultTimeouts;
   /** The first error that ends the benchmark. */
@@ -50,10 +54,19 @@ export class Supervisor {
     this.source = source;
     // This timer also keeps the process alive while it waits for a promise that never settles.
     this.timer = setRealInterval(() => this.tick(), TICK_MS);
-    startWatchdog((blockedMs) => this.checkBlocked(blockedMs));
-    process.on('unhandledRejection', (error) => this.onStray('an unawaited promise', error));
-    process.on('uncaughtException', (error) => this.onStray('a callback', error));
+    if (isMainThread) startWatchdog((blockedMs) => this.checkBlocked(blockedMs));
+    process.on('unhandledRejection', this.onRejection).on('uncaughtException', this.onException);
   }
+
+  close(): void {
+    clearInterval(this.timer);
+    process.off('unhandledRejection', this.onRejection).off('uncaughtException', this.onException);
+    this.source.close();
+  }
+
+  private readonly onRejection = (error: unknown): void =>
+    this.onStray('an unawaited promise', error);
+  private readonly onException = (error: unknown): void => this.onStray('a callback', error);
 
   /** Measures the time limits in the virtual time of a simulation, if there is one, and detects real I/O. */
   followSimulation(): void {
@@ -104,11 +117,14 @@ export class Supervisor {
 
   private failWith(label: string, error: unknown): InputError {
     // Later errors are ignored, so that they do not interrupt the teardown.
-    return this.failure ?? this.fail(`${label} failed${this.source.describe(error)}`);
+    return this.failure ?? this.fail(`${label} failed${this.source.describe(error)}`, label);
   }
 
-  private fail(problem: string): InputError {
-    this.failure ??= this.errorOf(problem);
+  /** @param label The part that has failed, unless the module is simply invalid. */
+  private fail(problem: string, label?: string): InputError {
+    const error = this.errorOf(problem);
+    const isInRun = label !== undefined && !['the import', 'setup()'].includes(label);
+    this.failure ??= isInRun ? new OperationError(error.message) : error;
     this.isFailureReported ||= this.calls.count > 0;
     for (const call of this.calls.all()) call.reject(this.failure);
     this.calls = new RequestList();
@@ -129,7 +145,7 @@ export class Supervisor {
     const problem = `${label} did not finish within ${limitMs} ms. ${adviceFor(limit)}`;
     if (simulation === null || limit === null) this.fail(problem);
     // Virtual time can pass faster than a file is read.
-    else void simulation.awaitRealIo().then(() => this.fail(`${problem} ${REAL_IO_ADVICE}`));
+    else void simulation.awaitRealIo().then(() => this.fail(`${problem} ${REAL_IO_ADVICE}`, label));
   }
 
   private checkBlocked(blockedMs: number): InputError | null {

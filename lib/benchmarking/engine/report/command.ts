@@ -85,7 +85,7 @@ function workloadFlags(given: BenchArguments): string[] {
   ];
 }
 
-function givenZoneFlags({ zones, zoneLatency }: BenchArguments): string[] {
+export function givenZoneFlags({ zones, zoneLatency }: BenchArguments): string[] {
   return [
     ...(zones === undefined ? [] : ['--zones', `${zones}`]),
     ...(zoneLatency === undefined
@@ -97,7 +97,7 @@ function givenZoneFlags({ zones, zoneLatency }: BenchArguments): string[] {
 /**
  * Quotes a word for a shell if necessary. It prefers double quotes, which work on every platform.
  */
-function quoteWord(word: string): string {
+export function quoteWord(word: string): string {
   if (/^[\w./:=,@%+-]+$/.test(word)) return word;
   return /^[\w./:=,@%+ <|-]+$/.test(word) ? `"${word}"` : `'${word.replaceAll("'", "'\\''")}'`;
 }

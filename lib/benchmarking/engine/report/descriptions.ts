@@ -121,8 +121,12 @@ function describeRate(plan: BenchPlan): string {
     const speed = requests.speed === 1 ? '' : `${requests.speed} times `;
     return ` at ${speed}the recorded speed, ${formatCount(targetPerSecond!)} ops/s on average`;
   }
-  const arrivals = anyOf(plan, (side) =>
-    side.arrivals === 'poisson' ? 'random (Poisson)' : 'evenly spaced',
+  const arrivals = anyOf(
+    plan,
+    (side) =>
+      ({ poisson: 'random (Poisson)', uniform: 'evenly spaced', bursts: 'simultaneous' })[
+        side.arrivals
+      ],
   );
   if (targetPerSecond === null) return ` with ${arrivals} arrivals`;
   const rate = anyOf(plan, (side) =>
@@ -223,7 +227,9 @@ export function describeTimeline(plan: BenchPlan): string | null {
 
 /** Returns the events in the syntax of `--at`. */
 export function eventTextsOf({ events }: BenchPlan): string[] | undefined {
-  return events?.map(({ atSeconds, command }) => `${atSeconds}s ${command}`);
+  return events
+    ?.filter(({ isDrawn }) => !isDrawn)
+    .map(({ atSeconds, command }) => `${atSeconds}s ${command}`);
 }
 
 /** Returns the settings of one side for `--json`. */

@@ -18,9 +18,14 @@ const REPORT_ADVICE = 'Pass --out the name of a new file in a writable directory
 /**
  * Checks that the report can be written. Call this before the benchmark, so that its results are
  * not lost.
+ * @param mark The text by which an earlier report is recognized.
  * @throws {InputError} if the path is not writable, or names a file that is not a report
  */
-export function checkReportFile(file: string): void {
+export function checkReportFile(
+  file: string,
+  mark: string = REPORT_MARK,
+  kind = 'a benchmark report',
+): void {
   asInput(
     `Cannot write the report to ${quote(file)}`,
     () => {
@@ -28,8 +33,8 @@ export function checkReportFile(file: string): void {
       const found = statSync(file, { throwIfNoEntry: false });
       accessSync(found === undefined ? dirname(file) : file, constants.W_OK);
       if (found?.isDirectory() === true) throw new Error('the path is a directory');
-      if (found?.isFile() === true && found.size > 0 && !readHead(file).includes(REPORT_MARK)) {
-        throw new Error('the file exists and is not a benchmark report');
+      if (found?.isFile() === true && found.size > 0 && !readHead(file).includes(mark)) {
+        throw new Error(`the file exists and is not ${kind}`);
       }
     },
     REPORT_ADVICE,

@@ -38,7 +38,7 @@ import { drawPage, drawTable, drawTables, type TableSection } from './page.ts';
 import { resultTableOf } from './side-result.ts';
 import { printSection } from './summary.ts';
 
-interface Setup {
+export interface Setup {
   readonly plan: BenchPlan;
   readonly given: BenchArguments;
   /** The configuration of the first side's cluster. */

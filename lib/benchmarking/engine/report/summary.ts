@@ -53,6 +53,9 @@ export function announce(
   else if (hasCapacity(plan)) output.say(`capacity  ${describeCapacity(plan)}`);
   if (!plan.isLoadOnly) output.say(`run       ${describeLength(plan)}`);
   if (plan.events?.length) output.say(`timeline  ${describeTimeline(plan)}`);
+  const drawn = plan.events?.filter(({ isDrawn }) => isDrawn) ?? [];
+  for (const [index, { atSeconds, command }] of drawn.entries())
+    output.say(`${index === 0 ? 'chaos' : '     '}     ${atSeconds}s ${command}`);
   const place = usesAllZones(plan, config) && !variesCluster(plan) ? ', in every zone' : '';
   output.say(`clients   ${describeClients(plan)}${place}`);
   output.say();

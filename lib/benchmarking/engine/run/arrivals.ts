@@ -1,14 +1,15 @@
 /**
  * The schedule of an open loop, which says when each operation is due.
  *
- * Invariant: both kinds of arrivals schedule the same number of operations in a phase, so the offered
+ * Invariant: all kinds of arrivals schedule the same number of operations in a phase, so the offered
  * rate is exactly the target rate.
  */
 import type { Prng } from '../../../core/base/prng.ts';
 import type { LoadCurve } from './load-curve.ts';
 
-/** Poisson arrivals are random, like those of independent users. Uniform ones are evenly spaced. */
-export type Arrivals = 'poisson' | 'uniform';
+/** Poisson arrivals are random, like those of independent users. Uniform ones are evenly spaced. In bursts, all
+ * clients start at the same instant, which provokes races. */
+export type Arrivals = 'poisson' | 'uniform' | 'bursts';
 
 /**
  * How long after the time limit an open loop still starts operations that were due before it. A
@@ -49,10 +50,13 @@ export class Schedule {
     this.catchUpMs = Math.max(CATCH_UP_MS, burstMs);
   }
 
-  /** Returns the time of an operation from the start of the phase. Call it for each index in order. */
-  next(index: number): number {
+  /**
+   * Returns the time of an operation from the start of the phase. Call it for each index in order.
+   * @param burstCount The number of evenly spaced operations that start together.
+   */
+  next(index: number, burstCount = 1): number {
     if (index >= this.count) return this.lengthMs;
-    const evenMs = this.curve.msOf(index);
+    const evenMs = this.curve.msOf(index - (index % burstCount));
     if (this.random === null) return evenMs;
     // Given their number, Poisson arrivals are independent and uniform over the count of the curve. This draws
     // the earliest of the remaining ones, so the schedule needs no memory.

@@ -51,7 +51,7 @@ export class OpenLoop implements Loop {
   }
 
   dueMs(index: number): number | Promise<number> {
-    const due = this.schedule?.next(index) ?? this.phase.recordedMs!();
+    const due = this.schedule?.next(index, this.phase.burstCount) ?? this.phase.recordedMs!();
     return typeof due === 'number' ? this.setDue(due) : due.then((dueMs) => this.setDue(dueMs));
   }
 

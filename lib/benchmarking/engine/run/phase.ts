@@ -40,6 +40,8 @@ export interface Phase {
   readonly faultCount?: number;
   /** The source of an open loop's Poisson arrivals. Without it, they are evenly spaced. */
   readonly arrivalRandom?: Prng | null;
+  /** The number of an open loop's operations that start at the same instant. @default 1 */
+  readonly burstCount?: number;
   /** The maximum number of operations, which may be infinite. */
   readonly count: number;
   readonly secondsMax: number | null;

@@ -155,6 +155,7 @@ export class Session {
       clients: targetPerSecond === null ? this.clients : this.inFlightCountMax,
       targetPerSecond,
       arrivalRandom,
+      burstCount: plan.arrivals === 'bursts' ? this.clients : 1,
       count,
       secondsMax,
       isRemote: !target.isInProcess,

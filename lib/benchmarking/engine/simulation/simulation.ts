@@ -15,7 +15,7 @@ import { simulationModel } from './model.ts';
 import { randomFunctionsOf, replaceGlobals, timersOf, WALL_START_MS } from './virtual-globals.ts';
 import { VirtualLoop, type VirtualTimer } from './virtual-loop.ts';
 
-const REAL_IO_MS = 1000;
+const REAL_IO_MS = 250;
 
 const setRealTimeout = setTimeout;
 

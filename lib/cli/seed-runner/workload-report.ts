@@ -1,0 +1,116 @@
+/** Reports the failure that `ringlet sim --workload` has found: its story, its timeline, and the ways to repeat it. */
+import type { BenchArguments } from '../../benchmarking/engine/arguments.ts';
+import { settingText } from '../../benchmarking/engine/comparison/compared-settings.ts';
+import { givenZoneFlags, quoteWord } from '../../benchmarking/engine/report/command.ts';
+import type { Problem, TrialOutcome } from '../../benchmarking/engine/trial/trial.ts';
+import type { Shrunk } from '../../core/base/shrink.ts';
+import { failureLink } from '../../local-cluster/web-ui/story-link.ts';
+import { formatStory } from '../../sim/internal.ts';
+import { type Output, plural, printable } from '../../terminal/output.ts';
+import { writeOutputFile } from '../../terminal/output-file.ts';
+import type { RunCase } from './timeline-moves.ts';
+import type { SearchOptions, Totals } from './workload-search.ts';
+
+interface Failure {
+  readonly seed: number;
+  readonly first: RunCase;
+  readonly shrunk: Shrunk<RunCase, TrialOutcome>;
+  /** A second run of the shrunk case, which has recorded its story. */
+  readonly told: TrialOutcome;
+  readonly totals: Totals;
+}
+
+const causes: Readonly<Record<Problem['kind'], string>> = {
+  verify: 'verify() found a problem',
+  error: 'the module threw an error or hung',
+  guarantee: 'Ringlet broke one of its guarantees, which is a bug in Ringlet',
+};
+
+const UNREPEATABLE =
+  'Warning: a second run of this case differed. The module depends on something other than the seed, such as a file or the state of a package.';
+
+function linesOf({ rates, faults }: RunCase): string[] {
+  const events = [...rates, ...faults].sort((a, b) => a.atSeconds - b.atSeconds);
+  return events.map(({ atSeconds, command }) => `${atSeconds}s ${command}`);
+}
+
+export function argumentsOf(
+  { timeline: _, ...given }: BenchArguments,
+  seed: number,
+  run: RunCase,
+): BenchArguments {
+  return { ...given, seed, at: linesOf(run), clients: run.clients, duration: run.seconds };
+}
+
+export function reportFailure(
+  { given, out }: SearchOptions,
+  { seed, first, shrunk, told, totals }: Failure,
+  output: Output,
+): void {
+  const { best, found, tried } = shrunk;
+  const { kind, message } = found.problem!;
+  const { workload, records, nodes, replication, durability } = given;
+  const events = linesOf(best);
+  const flags = [
+    ...[
+      '--workload',
+      workload,
+      '--seed',
+      seed,
+      '--records',
+      records,
+      '--clients',
+      best.clients,
+      '--duration',
+      `${best.seconds}s`,
+    ],
+    ...(nodes === undefined ? [] : ['--nodes', nodes]),
+    ...(replication === undefined ? [] : ['--replication', settingText({ replication })]),
+    ...(durability === 'full' ? [] : ['--durability', durability]),
+    ...givenZoneFlags(given),
+    ...(out === undefined ? events.flatMap((event) => ['--at', event]) : ['--timeline', out]),
+  ]
+    .map((word) => quoteWord(String(word)))
+    .join(' ');
+  const [command, benchCommand] = [
+    `npx ringlet sim ${flags}`,
+    `npx ringlet bench ${flags} --arrivals bursts --warmup 0`,
+  ];
+  const sizeOf = ({ faults, clients, seconds }: RunCase): string =>
+    `${plural(faults.length, 'event')}, ${plural(clients, 'client')} and ${seconds} s`;
+  const title = `Seed ${seed} failed: ${causes[kind]}.`;
+  const story = told.story ?? { sections: [], observations: [], problem: message };
+  const isReproducible = told.fingerprint === found.fingerprint && told.problem !== null;
+  const link = failureLink({ title, story, command });
+  // The link is long, so it comes first and leaves the screen to the story.
+  output.say(`The web UI shows the following story while \`npx ringlet page\` runs:\n  ${link}\n`);
+  output.say(
+    `${title} ${tried > 0 ? `The run was shrunk from ${sizeOf(first)} to` : 'The run had'} ${sizeOf(best)}.\n`,
+  );
+  for (const line of formatStory(story)) output.say(printable(line));
+  output.say(`\nRepeat it exactly:\n  ${command}\nPlay it on threads:\n  ${benchCommand}`);
+  if (!isReproducible) output.remark(UNREPEATABLE);
+  const run = {
+    clients: best.clients,
+    seconds: best.seconds,
+    events: linesOf({ ...best, rates: [] }),
+  };
+  const failure = {
+    seed,
+    kind,
+    message,
+    ...run,
+    tried,
+    story,
+    fingerprint: found.fingerprint,
+    isReproducible,
+  };
+  output.result({ ...totals, failure: { ...failure, command, benchCommand, link } });
+  if (out === undefined) return;
+  const comments = [title, command, benchCommand, message].map((line) => `# ${printable(line)}`);
+  writeOutputFile(
+    out,
+    `${[...comments, ...events].join('\n')}\n`,
+    'Choose another file with --out.',
+  );
+}
