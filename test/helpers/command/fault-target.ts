@@ -9,9 +9,6 @@ export function faultTarget(log: string[], nodeIds = ['a', 'b', 'c', 'd', 'e']) 
       partition: async (groups: readonly (readonly string[])[]) => {
         log.push(`cut ${groups.map((group) => group.join('')).join('|')}`);
       },
-      block: async (from: readonly string[], to: readonly string[]) => {
-        log.push(`block ${from.join('')}>${to.join('')}`);
-      },
       heal: note('heal'),
     },
     node: (id: string) => ({

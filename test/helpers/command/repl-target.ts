@@ -61,6 +61,8 @@ export function createTarget({
     collection: { kind: 'bucket', name: 'entries' },
     location: null,
     replication: defaultReplication(3),
+    config: { seed: 1, durability: 'full', requestTimeoutMs: 5000 },
+    explain: async () => ({ requests: [], conclusions: [], notes: [] }),
     entries,
     open({ kind, name }) {
       log.push(`open ${kind} ${name}`);

@@ -93,6 +93,7 @@ const ranks: readonly (readonly string[])[] = [
   ['lib/testing/listen.ts', 'lib/testing/table-import/'],
   ['lib/testing/try/'],
   ['lib/testing/setup/'],
+  ['lib/local-cluster/history/'],
   ['lib/local-cluster/web-ui/'],
   ['lib/local-cluster/web-ui/browser/', 'lib/local-cluster/servers/'],
   ['lib/local-cluster/daemon/', 'lib/local-cluster/repl/'],

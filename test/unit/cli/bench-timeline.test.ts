@@ -17,8 +17,8 @@ import {
   defaultDurationOf,
   readTimeline,
 } from '../../../lib/benchmarking/engine/timeline/events.ts';
-import { delayOf, Player } from '../../../lib/benchmarking/engine/timeline/player.ts';
 import { Series } from '../../../lib/benchmarking/engine/timeline/series.ts';
+import { delayOf, Player } from '../../../lib/local-cluster/repl/player.ts';
 import '../../helpers/runner/same-cases.ts';
 
 interface Write {

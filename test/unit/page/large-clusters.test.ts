@@ -6,7 +6,7 @@ import { findCutOff, LinkWatch } from '../../../lib/local-cluster/web-ui/link-wa
 import { assessNodes, sortByUrgency } from '../../../lib/local-cluster/web-ui/node-health.ts';
 import { partitionsByHealth } from '../../../lib/local-cluster/web-ui/partition-health.ts';
 import type { ClusterView } from '../../../lib/local-cluster/web-ui/view.ts';
-import type { LoggedEvent } from '../../../lib/sim/internal.ts';
+import type { TimedEvent } from '../../../lib/sim/internal.ts';
 
 const ids = Array.from({ length: 300 }, (_, index) => `n${index}`);
 const zone = { name: 'east', nodes: ids.slice(0, 100) };
@@ -71,7 +71,7 @@ test('web UI: the same event on many nodes is one entry of the event log', (t) =
     ...zone.nodes.map((node) => ({ type: 'pause', node })),
     ...['n1', 'n2'].map((node) => ({ type: 'resume', node })),
     ...zone.nodes.map(() => ({ type: 'wipe', node: 'n3' })),
-  ] as LoggedEvent[];
+  ] as TimedEvent[];
   const log = new ActivityLog(
     { follow: () => ({ earlier, stop() {} }) },
     { nowMs: 0, wallMs: 0 },

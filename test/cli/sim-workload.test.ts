@@ -1,0 +1,123 @@
+/** `ringlet sim --workload` finds five ordinary bugs, shrinks them, and names their lines. */
+import fs from 'node:fs';
+import path from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { runCommand } from '../helpers/command/command.ts';
+import { temporaryFolder } from '../helpers/store/store-fixture.ts';
+
+const bugOf = (name: string) => path.join(import.meta.dirname, '../data/bugs', `${name}.mts`);
+
+async function run(words: readonly string[], env = {}) {
+  const { status, stdout, stderr } = await runCommand([...words, '--json'], { env });
+  return { status, stderr, ...JSON.parse(stdout || '{}') };
+}
+
+const wordsOf = (command: string) =>
+  command
+    .match(/"[^"]*"|\S+/g)!
+    .slice(2)
+    .map((word) => word.replaceAll('"', ''));
+
+function fileOf(t: ExecutionContext, name: string, text: string): string {
+  const file = path.join(temporaryFolder(t), name);
+  fs.writeFileSync(file, text);
+  return file;
+}
+
+const bugs = {
+  retry: [
+    'verify',
+    /repeated accounts.update\(.*retry.mts:\d+ after an attempt whose outcome was unknown/,
+  ],
+  'get-and-set': ['verify', /read views .*set.mts:15 and overwrote it at .*set.mts:16/],
+  resolver: ['verify', /returned 2 siblings.*resolver/],
+  lease: ['error', /lease.mts:\d+ with a TTL, which expired/],
+  'stale-read': ['error', /missed the write of .*: R was 1, and node/],
+} as const;
+
+for (const [name, [kind, observation]] of Object.entries(bugs)) {
+  test.serial(`the bug "${name}" is found, shrunk and repeated, and its fix passes`, async (t) => {
+    const out = path.join(temporaryFolder(t), 'failure.timeline');
+    const { status, failure } = await run([
+      'sim',
+      '--workload',
+      bugOf(name),
+      '--seeds',
+      '50',
+      '--out',
+      out,
+    ]);
+    t.like({ status, failure }, { status: 1, failure: { kind, isReproducible: true } });
+    t.true(
+      failure.events.length <= 4 && failure.clients < 4 && failure.seconds < 10,
+      JSON.stringify(failure),
+    );
+    t.regex(failure.story.observations.join('\n'), observation);
+    const [again, benchmark] = await Promise.all([
+      run(wordsOf(failure.command)),
+      run([...wordsOf(failure.benchCommand), '--simulated']),
+    ]);
+    t.like(again.failure, { fingerprint: failure.fingerprint, story: failure.story, tried: 0 });
+    t.true(
+      `${benchmark.stderr} ${benchmark.violations}`.includes(failure.message),
+      'a benchmark is the same run',
+    );
+    t.like(await run(['sim', '--workload', bugOf(name), '--seeds', '4'], { FIXED: '1' }), {
+      status: 0,
+      seeds: 4,
+      failure: null,
+    });
+  });
+}
+
+test.serial('deletes, TTLs, clear and drop are not mistaken for lost writes', async (t) => {
+  const module = fileOf(
+    t,
+    'churn.mts',
+    `import { string } from 'ringlet';
+    const on = (act) => ({ run: ({ cluster, random }) => act(cluster, 'k' + random.int(6), random) });
+    export default { operations: {
+      set: on((cluster, key, random) => cluster.map('m').set(key, 1, { ttlMs: random.pick([50, 1e6]) })),
+      remove: on((cluster, key, random) => random.chance(0.8) ? cluster.map('m').delete(key) : cluster.map('m')[random.pick(['clear', 'drop'])]()),
+      put: on((cluster, key, random) => cluster.bucket('b', { codec: string, replication: { strict: true } }).set(key, 'v', { ttlMs: random.pick([50, 1e6]) })),
+      erase: on((cluster, key) => cluster.bucket('b', { replication: { strict: true } }).delete(key)),
+      last: on((cluster, key) => cluster.bucket('l', { codec: string, lastWriterWins: true }).put(key, 'v')),
+    } };`,
+  );
+  t.like(await run(['sim', '--workload', module, '--seeds', '4', '--zones', '3']), {
+    status: 0,
+    failure: null,
+  });
+});
+
+test.serial(
+  'invalid input is no failure of a seed, and --out replaces no other file',
+  async (t) => {
+    const module = (text: string) => ['--workload', fileOf(t, 'app.mts', text)];
+    const valid = 'export default { operations: { a: { run() {} } } };';
+    const cases: [string[], RegExp][] = [
+      [
+        module(
+          'export default { setup() { throw new Error("no"); }, operations: { a: { run() {} } } };',
+        ),
+        /setup\(\) failed at .*app.mts:1: no/,
+      ],
+      [
+        module(
+          'import fs from "node:fs/promises"; export default { operations: { a: { run: () => fs.stat(".") } } };',
+        ),
+        /real I\/O/,
+      ],
+      [[...module(valid), '--at', '1s kill z'], /no node "z"/],
+      [[...module(valid), '--at', '0s chaos', '--at', '1s chaos'], /has not ended yet/],
+      [[...module(valid), '--out', fileOf(t, 'own.txt', 'text')], /the file exists/],
+      [[...module(valid), '--set', 'nodes=3'], /built-in workload/],
+      [['--clients', '2'], /--clients can only be used with --workload/],
+    ];
+    for (const [words, message] of cases) {
+      const { status, stderr } = await run(['sim', '--seeds', '1', ...words]);
+      t.is(status, 2, stderr);
+      t.regex(stderr, message);
+    }
+  },
+);

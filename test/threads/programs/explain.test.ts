@@ -1,0 +1,176 @@
+/** `explain`, on real threads: what it concludes from recorded requests, and what it admits that it does not know. */
+import test, { type ExecutionContext } from 'ava';
+import { Cluster, type ClusterOptions, string } from '../../../lib/index.ts';
+import { explainKey, recordRequests } from '../../../lib/local-cluster/history/explain-key.ts';
+import { askUntil } from '../../helpers/runner/ask-until.ts';
+
+async function open(t: ExecutionContext, options: ClusterOptions = {}) {
+  const cluster = await Cluster.open({ nodes: 3, threads: 1, ...options });
+  t.teardown(() => cluster.close());
+  await recordRequests(cluster);
+  const explain = (key = 'k', kind: 'map' | 'bucket' = 'bucket') =>
+    explainKey(cluster, { kind, name: 'b', key });
+  const said = async (...args: Parameters<typeof explain>) => {
+    const { conclusions, notes } = await explain(...args);
+    return [...conclusions.map(({ text }) => text), ...notes].join('\n');
+  };
+  const at = (location?: string, own = {}) =>
+    cluster.bucket('b', { codec: string, location, ...own });
+  return { cluster, explain, said, at };
+}
+
+test.serial(
+  'a stale read is explained by its quorum and its fault, and a current one is not',
+  async (t) => {
+    const { cluster, said, at } = await open(t);
+    await at().put('k', 'old', { w: 3 });
+    await cluster.network.partition([['a']]);
+    await at('b').set('k', 'new');
+    await at('b').get('k', { r: 1 });
+    t.regex(await said(), /^The recorded requests show no stale read/);
+    t.is((await at('a').get('k', { r: 1 })).value, 'old');
+    t.regex(
+      await said(),
+      /^Read 5 missed write 3: R was 1, and node a was isolated\. The read used node a\./,
+    );
+    await at('b').delete('k');
+    await at('a').get('k', { r: 1 });
+    t.regex(await said(), /Read 8 missed write 7/, 'a missed delete');
+  },
+);
+
+test.serial(
+  'deleted and expired values are no stale reads, even after the nodes have removed them',
+  async (t) => {
+    const background = { collectMs: 10, antiEntropyMs: 20 };
+    const { cluster, said, at } = await open(t, { background });
+    await at().set('k', 'one');
+    await at().set('k', 'two', { ttlMs: 1 });
+    await at().set('gone', 'one');
+    await at().delete('gone');
+    for (const key of ['k', 'gone']) {
+      await askUntil(async () =>
+        (await cluster.replicas(at(), key)).every(({ state }) => state === 'missing'),
+      );
+      await at().get(key);
+      t.regex(await said(key), /^The recorded requests show no stale read/);
+    }
+  },
+);
+
+test.serial('siblings name their writes, and hints show their delivery', async (t) => {
+  const { cluster, explain, said, at } = await open(t, { nodes: 5 });
+  const [, owner] = cluster.preferenceList(at(), 'k');
+  await cluster.node(owner!).kill();
+  await at().put('k', 'book');
+  await at().put('k', 'pen', { w: 3 });
+  await at().put('k', 'both', { context: (await at().get('k')).context, w: 3 });
+  t.regex(
+    await said(),
+    new RegExp(
+      `^Read 3 returned 2 siblings.*write 1 and write 2 were concurrent.*node ${owner} was down\\. Write 4 replaced them with "both"`,
+    ),
+  );
+  await cluster.node(owner!).restart();
+  await askUntil(async () =>
+    (await explain()).requests.some(({ path }) => path.includes(`hint delivered to ${owner}`)),
+  );
+});
+
+test.serial(
+  'last-writer-wins loses a concurrent write, but a plain overwrite loses nothing',
+  async (t) => {
+    const { cluster, said, at } = await open(t);
+    const own = { lastWriterWins: true, replication: { r: 1, w: 1 } };
+    await at('a', own).put('k', 'one', { w: 3 });
+    await at('b', own).put('k', 'two', { w: 3 });
+    t.regex(await said(), /^The recorded requests show no/);
+    await cluster.node('a').skewClock(60_000);
+    await cluster.network.partition([['a']]);
+    await at('a', own).put('k', 'early');
+    await at('b', own).put('k', 'late');
+    t.regex(
+      await said(),
+      /^Write 4 was lost to last-writer-wins: write 3 had not seen it, .* although it had finished earlier\. At that time, node a was 60000 ms ahead/,
+    );
+  },
+);
+
+test.serial(
+  'a write with an unknown outcome stays unknown until a read returns its value',
+  async (t) => {
+    const { cluster, said, at } = await open(t);
+    await cluster.network.partition([['a'], ['b']]);
+    await t.throwsAsync(at().put('k', 'tea', { timeoutMs: 300 }));
+    t.regex(
+      await said(),
+      /^Write 1 failed while the network was split into a \| b \| c\..* It is unknown whether it was applied/,
+    );
+    await cluster.network.heal();
+    await askUntil(
+      async () =>
+        (
+          await at()
+            .get('k', { r: 3 })
+            .catch(() => null)
+        )?.siblings.includes('tea') === true,
+    );
+    t.regex(await said(), /Its outcome was unknown to the caller, but read \d+ returned its value/);
+  },
+);
+
+test.serial("a map's requests have versions, and a rejected one is explained", async (t) => {
+  const { cluster, explain, said } = await open(t);
+  const version = await cluster.map('b').set('k', { n: 1 });
+  await cluster.network.partition([['a']]);
+  await t.throwsAsync(cluster.map('b', { location: 'a' }).set('k', 2));
+  t.true(
+    (await explain('k', 'map')).requests.some(
+      ({ result }) => result === `{"n":1} (version ${version})`,
+    ),
+  );
+  t.regex(
+    await said('k', 'map'),
+    /^Write \d failed while node a was isolated\..* It was not applied\.$/,
+  );
+});
+
+test.serial(
+  'a map call that times out in a stall is explained, although its write is stored',
+  async (t) => {
+    const { cluster, said } = await open(t);
+    await cluster.map('b').set('k', 1);
+    await Promise.all(cluster.nodeIds.map((id) => cluster.node(id).slowDisk(1500)));
+    await t.throwsAsync(cluster.map('b').set('k', 2, { timeoutMs: 500 }));
+    t.regex(
+      await said('k', 'map'),
+      /failed while nodes a, b, c were slowed by 1500 ms per fsync\. .*(unknown whether|was stored)/,
+    );
+  },
+);
+
+test.serial(
+  'the history is bounded, says what it lacks, and is off unless a tool asks for it',
+  async (t) => {
+    await using plain = await Cluster.open({ nodes: 3, threads: 0, durability: 'memory' });
+    const wanted = { kind: 'bucket', name: 'b', key: 'k' } as const;
+    const bucket = plain.bucket('b', { codec: string });
+    await bucket.put('k', 'one');
+    t.regex((await explainKey(plain, wanted)).notes[0]!, /has not recorded any requests/);
+    {
+      await using _ = await recordRequests(plain);
+      for (let count = 0; count < 60; count++) await bucket.get('k');
+    }
+    await bucket.get('k');
+    t.regex(
+      (await explainKey(plain, wanted)).notes.join(),
+      /Only requests 11 to 60 are still recorded/,
+    );
+    await recordRequests(plain);
+    for (let name = 0; name < 21; name++) {
+      const other = plain.bucket(`other ${name}`);
+      await Promise.all(Array.from({ length: 500 }, (_, key) => other.get(`${key}`)));
+    }
+    t.regex((await explainKey(plain, wanted)).notes[0]!, /No read or write of this key/);
+  },
+);

@@ -1,0 +1,89 @@
+/** The faults that `chaos` draws, and the moves that shrink a timeline. */
+import test from 'ava';
+import {
+  ClusterState,
+  selectedIdsOf,
+} from '../../../lib/benchmarking/engine/timeline/cluster-state.ts';
+import { type RunCase, timelineMoves } from '../../../lib/cli/seed-runner/timeline-moves.ts';
+import { shrink } from '../../../lib/core/base/shrink.ts';
+import { drawChaos, parseChaos } from '../../../lib/local-cluster/repl/chaos.ts';
+import { Topology } from '../../../lib/local-cluster/repl/node-selection.ts';
+import { parseCommand } from '../../../lib/local-cluster/repl/repl.ts';
+
+const nodesOf = (count: number, zoneCount = 0) =>
+  Array.from({ length: count }, (_, index) => ({
+    id: `n${index}`,
+    rack: zoneCount ? `zone-${1 + (index % zoneCount)}` : null,
+    isLeaving: false,
+  }));
+
+function draw(text: string, seed: number, nodes = nodesOf(5), others = {}) {
+  const config = { seed, durability: 'full', requestTimeoutMs: 5000, ...others } as const;
+  return drawChaos(parseChaos(text), { config, topology: new Topology(nodes), ...others });
+}
+
+test('every drawn command is valid at its time, and no fault remains', (t) => {
+  for (let seed = 0; seed < 120; seed++) {
+    const nodes = [nodesOf(1), nodesOf(2), nodesOf(5), nodesOf(9, 3), nodesOf(60)][seed % 5]!;
+    const events = draw(seed % 3 ? 'for 20s' : 'kill,wipe,stall for 0.5s', seed, nodes);
+    const state = new ClusterState(nodes);
+    for (const { command, atSeconds, undoes } of events) {
+      const parsed = parseCommand(command);
+      const ids = selectedIdsOf(parsed, state.topology);
+      const isBusy = (id: string) =>
+        [state.down, state.frozen, state.slowDisks].some((set) => set.has(id));
+      t.true(
+        ids.every((id) => isBusy(id) === (undoes !== undefined)),
+        `seed ${seed}: ${command}`,
+      );
+      if (parsed.name === 'wipe') t.is(state.down.size, 0);
+      if (parsed.name === 'isolate') state.topology.selectIsolated(parsed.words[0]!);
+      t.true(atSeconds < (seed % 3 ? 20 : 0.5));
+      state.apply(parsed, ids);
+    }
+    t.true(events.length > 0);
+    t.deepEqual(
+      [state.down.size, state.frozen.size, state.slowDisks.size, state.hasNetworkFaults],
+      [0, 0, 0, false],
+    );
+  }
+});
+
+test('the default faults depend on the seed, include a stall, and cannot lose writes', (t) => {
+  t.deepEqual(draw('', 1), draw('seed 1', 2));
+  t.notDeepEqual(draw('', 1), draw('', 2));
+  const textOf = (others = {}) =>
+    [1, 2, 3]
+      .flatMap((seed) => draw('', seed, nodesOf(5), others))
+      .map(({ command }) => command)
+      .join('\n');
+  t.regex(textOf(), /^slow-disk n0,n1,n2,n3,n4 6000ms$/m);
+  t.notRegex(textOf(), /wipe|corrupt/);
+  t.notRegex(textOf({ durability: 'memory' }), /kill|slow-disk/);
+  t.notRegex(textOf({ reserved: ['n1'], isNetworkReserved: true }), /n1|heal/);
+});
+
+test('an invalid request names its problem', (t) => {
+  t.deepEqual(parseChaos('kill, link for 1m 30s seed 7'), {
+    kinds: ['kill', 'link'],
+    seconds: 90,
+    seed: 7,
+  });
+  t.throws(() => parseChaos('kil'), { message: /Did you mean `kill`/ });
+  for (const text of ['kill link', 'for 5', 'for 0s', 'for 2h', 'seed x', 'kill for'])
+    t.throws(() => parseChaos(text), { message: /Expected kinds/ }, text);
+  t.throws(() => draw('partition', 1, nodesOf(1)), { message: /at least two nodes/ });
+});
+
+test('a timeline shrinks to the fault, the clients and the time that its failure needs', async (t) => {
+  const best: RunCase = { rates: [], faults: draw('', 3), clients: 8, seconds: 30 };
+  const fails = ({ faults, clients, seconds }: RunCase) => {
+    const stall = faults.find(({ command }) => command.endsWith('6000ms'));
+    return clients >= 3 && stall !== undefined && seconds >= stall.atSeconds + 2;
+  };
+  const state = { best, found: true, tried: 0 };
+  await shrink<RunCase, boolean>(state, timelineMoves, 200, async (one) => fails(one) || null);
+  t.true(fails(state.best));
+  t.deepEqual([state.best.faults.length, state.best.clients], [1, 3]);
+  t.true(state.best.seconds <= 2.15, `${state.best.seconds} s`);
+});
