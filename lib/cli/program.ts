@@ -165,6 +165,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .addOption(new Option('--map <name>', 'map that commands read and write').conflicts('bucket'))
     .option('--bucket <name>', 'bucket that commands read and write')
     .option('--strict-mode', 'fail suspicious commands instead of warning')
+    .option('--no-history', 'do not record requests for `explain`, which slows a busy cluster down')
     .option(
       '--port [port]',
       `also serve the DynamoDB API on localhost; 0 picks a free port (default port: ${DYNAMO_PORT})`,

@@ -26,6 +26,7 @@ import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
 /** The options of `ringlet start`, as parsed by Commander. */
 export interface StartArguments extends ClusterArguments, ServerArguments {
   readonly background?: boolean;
+  readonly history?: boolean;
   readonly bucket?: string;
   readonly map?: string;
   /** The port of the web UI, or `true` for any free port. */
@@ -73,7 +74,7 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
     const target = replTargetOf(cluster, collection);
     const isDefault = !isInteractive && given.bucket === undefined && given.data !== undefined;
     target.checkCommand = commandCheck(cluster, output, collection, isDefault);
-    await using _recording = await recordRequests(cluster);
+    await using _recording = given.history === false ? null : await recordRequests(cluster);
     await using server = await openServers(given, cluster, output);
     await using _page = await openPage(given.page, cluster, output, server);
     const files = given.data === undefined ? 'temporary data directory' : 'data directory';

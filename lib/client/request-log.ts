@@ -74,7 +74,7 @@ export interface LoggedRequest {
 export interface RequestLogOptions {
   /** Whether nodes report their messages for the recorded requests, which they then do not batch. */
   readonly isTraced: boolean;
-  /** The number of requests of each map or bucket that are recorded in one second. */
+  /** The number of requests that are recorded in one second. One map or bucket gets only a part of them. */
   readonly perSecondMax: number;
 }
 
@@ -86,6 +86,9 @@ interface FailedCall {
 }
 
 export const VALUE_BYTES_MAX = 96;
+
+/** A load on one map or bucket leaves room for the requests of the others. */
+const NAME_SHARE_MAX = 1 / 2;
 
 /** Separates the events of one instant, as in virtual time. */
 const TICK_MS = 0.001;
@@ -102,6 +105,7 @@ export class RequestLog {
   private readonly onEnded: (request: LoggedRequest) => void;
   private readonly countsByName = new Map<string, number>();
   private second = 0;
+  private count = 0;
   private lastMs = 0;
 
   constructor(time: Clocks, options: RequestLogOptions, onEnded: (request: LoggedRequest) => void) {
@@ -179,10 +183,14 @@ export class RequestLog {
     const { kind, name } = splitRecordKey(key);
     if (kind !== 'bucket' && kind !== 'map') return null;
     const second = Math.floor(this.time.nowMs / 1000);
-    if (second !== this.second) this.countsByName.clear();
-    this.second = second;
+    if (second !== this.second) {
+      [this.second, this.count] = [second, 0];
+      this.countsByName.clear();
+    }
+    const { perSecondMax } = this.options;
     const count = this.countsByName.get(name) ?? 0;
-    if (count >= this.options.perSecondMax) return null;
+    if (this.count >= perSecondMax || count >= NAME_SHARE_MAX * perSecondMax) return null;
+    this.count += 1;
     this.countsByName.set(name, count + 1);
     return {
       ...{ key, type, startMs: this.now(), endMs: 0, location: location ?? null },

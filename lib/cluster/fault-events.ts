@@ -32,6 +32,8 @@ export type FaultEvent =
     }
   | { readonly type: 'remove-rule'; readonly id: string }
   | { readonly type: 'reset-default' | 'heal' }
+  /** Another process has become the host, so no injected fault remains. */
+  | { readonly type: 'failover' }
   | { readonly type: 'request-faults'; readonly description: string };
 
 export function faultEventOf(fault: HostFault, names: NodeNames): FaultEvent {

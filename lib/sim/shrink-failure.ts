@@ -24,11 +24,12 @@ const moves = [
     ({ faultNumbers }: Case) => faultNumbers,
     (from, faultNumbers) => ({ ...from, faultNumbers }),
   ),
-  lowering<Case>(
-    ({ sessions }) => sessions,
-    (from, sessions) => ({ ...from, sessions }),
-  ),
 ];
+
+const fewerSessions = lowering<Case>(
+  ({ sessions }) => sessions,
+  (from, sessions) => ({ ...from, sessions }),
+);
 
 /** @param run The finished run that has failed. */
 export async function shrinkFailure<Result>(
@@ -46,12 +47,17 @@ export async function shrinkFailure<Result>(
     faultNumbers: [...faultNumbers],
   };
   const state = { best, found: failure, tried: 0 };
-  await shrink<Case, SimulateFailure>(state, moves, RUNS_MAX, async (candidate) => {
-    const found = await new SeedRun({ ...options, ...candidate }, seed).execute();
-    return found?.phase === phase && isSameProblem(messageOf(found.error), messageOf(error))
-      ? found
-      : null;
-  });
+  await shrink<Case, SimulateFailure>(
+    state,
+    options.shrink === 'all' ? [...moves, fewerSessions] : moves,
+    RUNS_MAX,
+    async (candidate) => {
+      const found = await new SeedRun({ ...options, ...candidate }, seed).execute();
+      return found?.phase === phase && isSameProblem(messageOf(found.error), messageOf(error))
+        ? found
+        : null;
+    },
+  );
   return {
     options: state.best,
     story: await storyOf(new SeedRun({ ...options, ...state.best }, seed), state.found),

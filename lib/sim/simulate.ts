@@ -10,7 +10,13 @@
 import type { Bucket } from '../client/bucket/bucket.ts';
 import type { BucketOptions } from '../client/bucket/options.ts';
 import { runIsolated } from '../core/base/async-context.ts';
-import { checkBoolean, checkFunction, checkInteger, invalidOption } from '../core/base/check.ts';
+import {
+  checkBoolean,
+  checkFunction,
+  checkInteger,
+  checkOneOf,
+  invalidOption,
+} from '../core/base/check.ts';
 import type { Prng } from '../core/base/prng.ts';
 import { isRingletError, messageOf } from '../core/errors.ts';
 import type { FaultKind } from './plan/plan.ts';
@@ -71,11 +77,12 @@ export interface SimulateOptions<Result = void> extends Omit<SimulatedClusterOpt
    */
   readonly faultNumbers?: readonly number[] | undefined;
   /**
-   * Whether to shrink the first failure, which runs the workload and the check up to 100 more times.
+   * What to shrink after the first failure, which runs the workload and the check up to 100 more times. `all`
+   * also lowers the number of sessions, so the workload must work with any number.
    *
-   * @default true
+   * @default 'faults'
    */
-  readonly shrink?: boolean | undefined;
+  readonly shrink?: 'faults' | 'all' | 'none' | undefined;
   /**
    * Whether to also check Ringlet's own guarantees, for example that no acknowledged write is lost
    * and that no overwritten value reappears.
@@ -224,7 +231,7 @@ export async function simulate<Result = void>(
     seeds,
     from = 0,
     stopAtFirst = true,
-    shrink = true,
+    shrink = 'faults',
     faultNumbers = [],
     onSeed,
   } = options ?? {};
@@ -235,7 +242,7 @@ export async function simulate<Result = void>(
   }
   checkInteger('from', from, 0, Number.MAX_SAFE_INTEGER - seeds);
   checkBoolean('stopAtFirst', stopAtFirst);
-  checkBoolean('shrink', shrink);
+  checkOneOf('shrink', shrink, ['faults', 'all', 'none']);
   if (!Array.isArray(faultNumbers) || !faultNumbers.every(Number.isInteger))
     throw invalidOption('faultNumbers', faultNumbers, 'an array of integers');
   const failures: SimulateFailure[] = [];
@@ -245,7 +252,9 @@ export async function simulate<Result = void>(
     const run = new SeedRun<Result>(options, seed);
     const found = await run.execute();
     const failure =
-      found === null ? null : await confirm(options, found, shrink && failures.length === 0);
+      found === null
+        ? null
+        : await confirm(options, found, shrink !== 'none' && failures.length === 0);
     const { cluster, faultCounts } = run;
     report.seeds++;
     report.steps += cluster.step;

@@ -84,11 +84,12 @@ export const areas: Readonly<Record<string, Area>> = {
   },
   'REPL and web UI': {
     paths: 'lib/local-cluster/ test/helpers/browser/',
-    checks: 'unit/page/ unit/cli/ threads/programs/page cli/repl cli/ctl cli/start cli/background',
+    checks:
+      'unit/page/ unit/cli/ threads/programs/page cli/repl cli/ctl cli/start cli/background threads/programs/explain cli/fault-record',
   },
   'ringlet bench': {
     paths: 'lib/benchmarking/ lib/cli/bench lib/cli/paper test/helpers/load/',
-    checks: 'unit/bench/ unit/cli/ cli/bench cli/paper bench/timelines',
+    checks: 'unit/bench/ unit/cli/ cli/bench cli/sim-workload cli/paper bench/timelines',
   },
   commands: { paths: 'lib/cli/ lib/terminal/ test/helpers/command/', checks: 'unit/cli/ cli/' },
   benchmarks: { paths: 'bench/ test/bench/', checks: 'bench/' },

@@ -3,7 +3,9 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import { Cluster, string } from '../../lib/index.ts';
+import { explainKey, recordRequests } from '../../lib/local-cluster/history/explain-key.ts';
 import { runCommand } from '../helpers/command/command.ts';
+import { askUntil } from '../helpers/runner/ask-until.ts';
 import { temporaryFolder } from '../helpers/store/store-fixture.ts';
 
 test.serial(
@@ -62,3 +64,23 @@ test.serial('chaos prints its events, and a run of those events is the same run'
   t.true(drawn.status === 0 && events.length >= 6, drawn.stdout);
   t.is(fingerprintOf(await bench(...events)), fingerprintOf(drawn));
 });
+
+test.serial(
+  'after a failover, the recording continues and the faults of the old host have ended',
+  async (t) => {
+    const dataDir = path.join(temporaryFolder(t), 'data');
+    await runCommand(['start', '--data', dataDir, '--nodes', '3', '--background', '--no-history']);
+    await using cluster = await Cluster.open({ dataDir, shared: true });
+    const explain = () => explainKey(cluster, { kind: 'bucket', name: 'b', key: 'k' });
+    const { notes } = await explain();
+    await using _ = await recordRequests(cluster);
+    await cluster.node('b').kill();
+    await runCommand(['stop', '--data', dataDir]);
+    t.regex(notes[0]!, /has not recorded/);
+    await askUntil(async () => {
+      await cluster.bucket('b').get('k');
+      return (await explain()).requests.length > 0;
+    });
+    t.is((await explain()).requests.at(-1)!.faults, '');
+  },
+);

@@ -16,6 +16,7 @@ import { deleteMutants } from './gallery/deletes.ts';
 import { directReadMutants } from './gallery/direct-reads.ts';
 import { directWriteMutants } from './gallery/direct-writes.ts';
 import { diskMutants } from './gallery/disks.ts';
+import { explanationMutants } from './gallery/explanations.ts';
 import { fsyncMutants } from './gallery/fsyncs.ts';
 import { gapMutants } from './gallery/gaps.ts';
 import { gossipMutants } from './gallery/gossip.ts';
@@ -90,6 +91,7 @@ export const gallery: readonly Mutant[] = [
   ...indexExpiryMutants,
   ...passMutants,
   ...benchmarkMutants,
+  ...explanationMutants,
   ...bulkMutants,
   ...cacheMutants,
   ...rowCacheMutants,

@@ -27,7 +27,7 @@ const options: SimulateOptions<number> = {
 };
 
 test('the first failure is shrunk, and its options repeat it', async (t) => {
-  const [failure] = (await simulate(options)).failures;
+  const [failure] = (await simulate({ ...options, shrink: 'all' })).failures;
   const { options: own, story } = failure!.shrunk!;
   t.log(describeFailure(failure!));
   t.true(own.faultNumbers.length <= 4 && own.sessions < 4, JSON.stringify(own));
@@ -36,9 +36,20 @@ test('the first failure is shrunk, and its options repeat it', async (t) => {
     /^Faults\n.*Failed requests.*of map m\/n: .*failed with RINGLET_.*Problem\n {2}check: \d+ increments/s,
   );
   t.true(describeFailure(failure!).includes(story.at(-1)!));
-  const [again] = (await simulate({ ...options, ...own, shrink: false })).failures;
+  const [again] = (await simulate({ ...options, ...own, shrink: 'none' })).failures;
   t.true(story.at(-1)!.endsWith((again!.error as Error).message));
   t.is(again!.shrunk, undefined);
+});
+
+test('by default, a workload always gets the sessions that it has asked for', async (t) => {
+  const counts = new Set<number>();
+  const { failures } = await simulate({
+    seeds: 1,
+    workload: (_, { sessions }) => void counts.add(sessions.length),
+    check: () => Promise.reject(new Error('always')),
+  });
+  t.like(failures[0]!.shrunk!.options, { sessions: 3, faults: [] });
+  t.deepEqual([...counts], [3]);
 });
 
 test('invalid options of shrinking are rejected', async (t) => {

@@ -8,8 +8,8 @@ import type { HostClients } from './host-clients.ts';
 import type { HostNetwork } from './host-network.ts';
 
 /** The limits of a recording on threads. docs/local-clusters.md states them. */
-export const LOG_OPTIONS = { isTraced: true, perSecondMax: 1000 } as const;
-const LIMITS = { perKeyMax: 50, countMax: 10_000 } as const;
+export const LOG_OPTIONS = { isTraced: true, perSecondMax: 400 } as const;
+const LIMITS = { perKeyMax: 50, countMax: 5000 } as const;
 
 /** A request of another process is assumed to have taken this much longer at each end, because its clock differs. */
 const CLOCK_ERROR_MS = 1;

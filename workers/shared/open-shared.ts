@@ -362,6 +362,7 @@ class SharedDirectory implements ItemSource {
       if (next === null) return;
       backend = next;
       this.enter(backend);
+      this.onEvent({ type: 'fault', fault: { type: 'failover' } });
     }
   }
 

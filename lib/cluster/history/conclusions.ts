@@ -34,6 +34,9 @@ export interface KeyEvidence {
   readonly nameOf: NameOf;
 }
 
+/** Nodes keep the record of a delete for at least this long, unless their background work is much faster than usual. */
+const REMOVAL_MS_MIN = 1000;
+
 /** Returns the conclusions in the order of their subjects. Of several equal findings, the latest remains. */
 export function conclusionsOf(evidence: KeyEvidence): Conclusion[] {
   const all = evidence.requests.flatMap((request) =>
@@ -66,6 +69,12 @@ function staleRead(
   const active = faultsDuring(faults ?? [], write.startMs, read.endMs);
   const related = active.filter(({ nodes }) => nodes.some((node) => asked.includes(node)));
   const cause = describeSpans(related.length > 0 ? related : active);
+  // Nodes remove a deleted key after a while, and the history can lack that delete.
+  const mayBeDeleted = read.siblings!.length === 0 && read.startMs - write.endMs > REMOVAL_MS_MIN;
+  if (mayBeDeleted && (related.length === 0 || mustSee(read, write))) {
+    const text = `${subjectOf(read)} found no value, although ${labelOf(write)} had stored one. The cause is unknown. A delete may be missing from the history.`;
+    return { kind: 'stale-read', text, requests: [read, write] };
+  }
   const [reason, rule] =
     r === null
       ? ['it did not go through a coordinator', 'Its quorum was not recorded.']
@@ -87,7 +96,7 @@ function staleRead(
     asked.length === 0
       ? ''
       : ` The read used ${asked.length > 1 ? 'nodes' : 'node'} ${shortList([...new Set(asked)])}.`;
-  const text = `${subjectOf(read)} missed ${labelOf(write)}: ${reason}${cause && `, and ${cause}`}.${nodes} ${rule}${unknown}`;
+  const text = `${subjectOf(read)} missed ${labelOf(write)}: ${reason}${cause && `, and ${cause}`}.${nodes} ${rule}${unknown}${mayBeDeleted ? ' A delete that is missing from the history could also explain the result.' : ''}`;
   return { kind: 'stale-read', text, requests: [read, write] };
 }
 
@@ -106,10 +115,12 @@ function siblings(read: PastRequest, { requests, faults }: KeyEvidence): Conclus
     values.map((one) => describeValue(read, one)),
     ' and ',
   )}`;
+  const last = writes.at(-1);
+  const blind = last?.seen.length === 0 ? ` ${subjectOf(last)} had an empty context, or none.` : '';
   const cause =
     writes.length < values.length
       ? '. They were written concurrently, but not all of their writes are recorded as acknowledged.'
-      : `: ${shortList(writes.map(labelOf), ' and ')} were concurrent, because no writer had read another one's value.${atThatTime(faults, writes[0]!, writes.at(-1)!)}`;
+      : `: ${shortList(writes.map(labelOf), ' and ')} were concurrent, because none had a context that included another one.${blind}${atThatTime(faults, writes[0]!, writes.at(-1)!)}`;
   const next = requests.find(
     (write) =>
       isAcknowledged(write) &&
@@ -129,7 +140,18 @@ function lostToLaterWriter(
   lost: PastRequest,
   { requests, faults }: KeyEvidence,
 ): Conclusion | null {
-  const winner = winnerOver(lost, requests);
+  const winner = winnerOver(
+    lost,
+    requests,
+    ({ coordinator, startMs }) =>
+      coordinator !== lost.coordinator &&
+      (faults ?? []).some(
+        (one) =>
+          (one.noun !== 'node' || one.state === 'isolated') &&
+          one.startMs <= lost.endMs &&
+          one.endMs > startMs,
+      ),
+  );
   if (winner === undefined) return null;
   const isEarlier = winner.endMs < lost.startMs;
   const order = isEarlier ? ', although it had finished earlier' : '';

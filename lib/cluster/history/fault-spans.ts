@@ -17,7 +17,7 @@ export interface FaultSpan {
 
 type Fault = Omit<FaultSpan, 'startMs' | 'endMs'>;
 
-/** The faults that now hold a slot, such as the disk of one node. Only `heal` empties slots by a prefix. */
+/** The faults that now hold a slot, such as the disk of one node. */
 type Change = readonly [slot: string, faults: readonly Fault[]];
 
 const NETWORK = 'network ';
@@ -26,8 +26,9 @@ export function faultSpansOf(events: readonly TimedEvent[]): FaultSpan[] {
   const spans: FaultSpan[] = [];
   const active = new Map<string, FaultSpan[]>();
   for (const event of events) {
-    const healed = [...(event.type === 'heal' ? active.keys() : [])]
-      .filter((slot) => slot.startsWith(NETWORK))
+    const prefix = event.type === 'heal' ? NETWORK : event.type === 'failover' ? '' : null;
+    const healed = [...(prefix === null ? [] : active.keys())]
+      .filter((slot) => slot.startsWith(prefix!))
       .map((slot): Change => [slot, []]);
     for (const [slot, faults] of [...healed, ...changesOf(event)]) {
       for (const span of active.get(slot) ?? []) span.endMs = event.atMs;

@@ -55,18 +55,21 @@ export function mustSee({ quorum: r }: LoggedRequest, { quorum: w }: LoggedReque
 }
 
 /**
- * Returns the write to which last-writer-wins has lost an acknowledged one. A write that merely replaces an
- * earlier value on the same replicas does not count, and neither does one whose writer had read that value.
+ * Returns the write to which last-writer-wins has lost an acknowledged one. That write must not have seen it,
+ * and must be concurrent or based on an outdated read. A plain overwrite loses nothing.
+ * @param isAcrossFault Says whether a fault may have separated the coordinators of two writes.
  */
 export function winnerOver<Write extends LoggedRequest>(
   lost: Write,
   requests: readonly Write[],
+  isAcrossFault: (later: Write) => boolean,
 ): Write | undefined {
   if (!isAcknowledged(lost) || !lost.lastWriterWins) return undefined;
   const timeOf = ({ siblings }: Write): number => siblings![0]!.counter;
   const later = requests.filter((one) => isAcknowledged(one) && timeOf(one) > timeOf(lost));
   if (later.some(({ seen }) => includes(seen, lost))) return undefined;
   const [next] = later.sort((a, b) => timeOf(a) - timeOf(b));
-  const isConcurrent = next && (next.startMs < lost.endMs || !includes(next.vector, lost));
+  const isConcurrent =
+    next && (next.startMs < lost.endMs || next.seen.length > 0 || isAcrossFault(next));
   return isConcurrent ? next : undefined;
 }

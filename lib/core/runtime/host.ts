@@ -27,6 +27,8 @@ export type HostFault =
       readonly member: ActorAddress;
       readonly ms: number;
     }
+  /** Another process has become the host, so no injected fault remains. */
+  | { readonly type: 'failover' }
   | { readonly type: 'request-faults'; readonly description: string };
 
 /** An event from before this process joined the cluster. It only goes to the event log. */

@@ -70,7 +70,7 @@ export async function runBackgroundProcess(
         output.say(`${clusterLine(cluster.config)}; data directory ${cluster.dataDir}`);
         log(`Process ${process.pid} is ready.`);
         logEvents(cluster, terminal.output);
-        await using _recording = await recordRequests(cluster);
+        await using _recording = given.history === false ? null : await recordRequests(cluster);
         const addresses = {
           url: server?.url ?? null,
           redisUrl: server?.redisUrl ?? null,

@@ -9,6 +9,7 @@ export const ARGUMENTS_VARIABLE = 'RINGLET_BACKGROUND_ARGUMENTS';
 
 export interface BackgroundArguments extends ClusterArguments, ServerArguments {
   readonly page?: number | true;
+  readonly history?: boolean;
 }
 
 export interface BackgroundTask {

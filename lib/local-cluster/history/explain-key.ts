@@ -20,13 +20,23 @@ import type { Explanation } from './explanation.ts';
 const SHOWN = { conclusionCount: 5, requestCount: 8 } as const;
 
 const NOT_RECORDING =
-  'This cluster has not recorded any requests. It does so while `ringlet start` runs on it, or while a browser shows its web UI.';
+  'This cluster has not recorded any requests. It does so while `ringlet start` runs on it without --no-history, or while a browser shows its web UI.';
 
-/** Records the requests of all clients of a cluster until the result is disposed of. */
+/** Records the requests of all clients of a cluster until the result is disposed of, also after a failover. */
 export async function recordRequests(cluster: Cluster): Promise<AsyncDisposable> {
   // A command must also work if the host has no observer left, or has exited in the meantime.
-  const stop = await (hostOf(cluster) as HostHandle).recordRequests().catch(() => null);
-  return { [Symbol.asyncDispose]: async () => stop?.().catch(() => {}) };
+  const start = () => (hostOf(cluster) as HostHandle).recordRequests().catch(() => null);
+  let started = start();
+  const following = cluster.events.follow(({ type }) => {
+    if (type === 'failover') started = start();
+  });
+  await started;
+  return {
+    async [Symbol.asyncDispose]() {
+      following.stop();
+      await (await started)?.().catch(() => {});
+    },
+  };
 }
 
 /** @throws {RingletError} if the key or the name is invalid */

@@ -1,6 +1,6 @@
 /** The REPL's `chaos` command, which injects random faults for a while. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CHAOS_SECONDS, drawChaos, parseChaos } from './chaos.ts';
+import { CHAOS_SECONDS, drawChaos, inject, parseChaos } from './chaos.ts';
 import type { ReplCommand, ReplTarget, Screen } from './command.ts';
 import { topologyOf } from './node-selection.ts';
 import { Player } from './player.ts';
@@ -38,7 +38,7 @@ export function chaosCommand(
           nowSeconds: () => (performance.now() - startMs) / 1000,
           hasEnded: () => signal.aborted,
           sleep: (seconds) => sleep(1000 * seconds, undefined, { signal }).catch(() => {}),
-          execute: async ({ command }) => void (await execute(command)),
+          execute: (event) => inject(event, target, execute),
         })
         .finally(() => stop.abort());
       const played = () => player.reports.filter(({ startedSeconds }) => startedSeconds !== null);

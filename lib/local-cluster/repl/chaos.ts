@@ -125,6 +125,15 @@ export function drawChaos(request: ChaosRequest, target: ChaosTarget): ChaosEven
   return events.sort((a, b) => a.atSeconds - b.atSeconds);
 }
 
+/** Runs an event. The REPL's own `corrupt` would delay the later events until its repair has finished. */
+export async function inject(
+  { name, command }: ChaosEvent,
+  target: Pick<ReplTarget, 'node'>,
+  execute: (line: string) => Promise<unknown>,
+): Promise<void> {
+  await (name === 'corrupt' ? target.node(command.split(' ')[1]!).corrupt() : execute(command));
+}
+
 function isLossy(kind: ChaosKind): boolean {
   return kind === 'wipe' || kind === 'corrupt';
 }

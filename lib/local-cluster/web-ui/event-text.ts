@@ -109,6 +109,8 @@ export function describeEvent(event: LoggedEvent, zones: readonly Zone[]): strin
       return `Message rule “${event.id}” removed`;
     case 'heal':
       return 'Network healed';
+    case 'failover':
+      return 'The cluster has a new host process, which has none of the injected faults';
     case 'request-faults':
       return event.description === ''
         ? 'Request faults removed'

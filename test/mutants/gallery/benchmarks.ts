@@ -67,4 +67,17 @@ export const benchmarkMutants: readonly Mutant[] = [
     ],
     test: { file: rates, title: 'a spike is reported' },
   },
+  {
+    id: 'few-calls-between-zones',
+    bug: 'so few map calls run at once that distant zones cause a queue',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/maps/contract/admission/call-window.ts',
+        replace: 'SLOW_LINK_FACTOR = 4',
+        by: 'SLOW_LINK_FACTOR = 1 / 32',
+      },
+    ],
+    test: { file: 'test/bench/simulated.test.ts', title: 'distant-zones' },
+  },
 ];

@@ -1,5 +1,6 @@
 /** `explain`, on real threads: what it concludes from recorded requests, and what it admits that it does not know. */
 import test, { type ExecutionContext } from 'ava';
+import { RequestHistory } from '../../../lib/cluster/history/request-history.ts';
 import { Cluster, type ClusterOptions, string } from '../../../lib/index.ts';
 import { explainKey, recordRequests } from '../../../lib/local-cluster/history/explain-key.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
@@ -83,7 +84,7 @@ test.serial(
     const { cluster, said, at } = await open(t);
     const own = { lastWriterWins: true, replication: { r: 1, w: 1 } };
     await at('a', own).put('k', 'one', { w: 3 });
-    await at('b', own).put('k', 'two', { w: 3 });
+    await at('a', own).put('k', 'two', { w: 3 });
     t.regex(await said(), /^The recorded requests show no/);
     await cluster.node('a').skewClock(60_000);
     await cluster.network.partition([['a']]);
@@ -166,11 +167,36 @@ test.serial(
       (await explainKey(plain, wanted)).notes.join(),
       /Only requests 11 to 60 are still recorded/,
     );
-    await recordRequests(plain);
-    for (let name = 0; name < 21; name++) {
-      const other = plain.bucket(`other ${name}`);
-      await Promise.all(Array.from({ length: 500 }, (_, key) => other.get(`${key}`)));
-    }
-    t.regex((await explainKey(plain, wanted)).notes[0]!, /No read or write of this key/);
   },
 );
+
+test('the history forgets the keys that were used least recently', (t) => {
+  const history = new RequestHistory({ perKeyMax: 2, countMax: 10 });
+  for (const key of 'aaabcdefgabhi') history.add({ key, traceId: null } as never);
+  t.is([...history.byKey.keys()].join(''), 'fgabhi');
+});
+
+test.serial('a delete that the history lacks is not called a stale read', async (t) => {
+  await using cluster = await Cluster.open({
+    nodes: 3,
+    threads: 1,
+    background: { collectMs: 10, antiEntropyMs: 20 },
+  });
+  const bucket = cluster.bucket('b', { codec: string });
+  {
+    await using _ = await recordRequests(cluster);
+    await bucket.put('k', 'one');
+  }
+  await bucket.delete('k');
+  await askUntil(async () =>
+    (await cluster.replicas(bucket, 'k')).every(({ state }) => state === 'missing'),
+  );
+  await recordRequests(cluster);
+  // The nodes of this test remove a delete much sooner than usual.
+  await askUntil(async () => {
+    await bucket.get('k');
+    const { conclusions } = await explainKey(cluster, { kind: 'bucket', name: 'b', key: 'k' });
+    return /found no value, .* The cause is unknown/.test(conclusions.at(-1)?.text ?? '');
+  });
+  t.pass();
+});

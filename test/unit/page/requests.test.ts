@@ -90,7 +90,7 @@ test.serial('web UI: dropped messages and replicas that missed a write are flagg
 
   const [first, second, third] = await calls.copies(key);
   t.like(first, { state: 'stored', values: ['tea'], isBehind: false });
-  t.deepEqual(second, { node: owner!, state: 'missing', values: [], isBehind: true });
+  t.deepEqual(second, { node: owner!, state: 'missing', values: [], version: '', isBehind: true });
   t.like(third, { values: ['tea'], isBehind: false });
   cluster.node(owner!).crash();
   t.like((await calls.copies(key))[1], { state: 'down', isBehind: false });

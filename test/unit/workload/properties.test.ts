@@ -173,7 +173,7 @@ const refusals: [text: string, code: string, message: RegExp][] = [
     'RINGLET_OPTION_UNKNOWN',
     /`completely\.different`\. Use only properties/,
   ],
-  ['deleteproportion=1', 'RINGLET_OPTION_UNKNOWN', /Did you mean `updateproportion`/],
+  ['updateproportions=1', 'RINGLET_OPTION_UNKNOWN', /Did you mean `updateproportion`/],
   ['workload=site.ycsb.RestWorkload', 'RINGLET_OPTION_INVALID', /only CoreWorkload is supported/],
   ['recordcount=0x10', 'RINGLET_OPTION_INVALID', /recordcount: got "0x10"/],
   ['readproportion=0,5', 'RINGLET_OPTION_INVALID', /readproportion: got "0,5"/],

@@ -8,7 +8,12 @@
  */
 import { hostTime } from '../../../../workers/system/host-time.ts';
 import type { Cluster, ClusterConfig } from '../../../index.ts';
-import { type ChaosEvent, type ChaosKind, drawChaos } from '../../../local-cluster/repl/chaos.ts';
+import {
+  type ChaosEvent,
+  type ChaosKind,
+  drawChaos,
+  inject,
+} from '../../../local-cluster/repl/chaos.ts';
 import { replTargetOf } from '../../../local-cluster/repl/cluster-target.ts';
 import { topologyOf } from '../../../local-cluster/repl/node-selection.ts';
 import { Player } from '../../../local-cluster/repl/player.ts';
@@ -157,7 +162,7 @@ export class Chaos {
         nowSeconds: () => (hostTime.nowMs - startMs) / 1000,
         hasEnded: () => signal.aborted,
         sleep: (seconds) => hostTime.sleep(1000 * seconds),
-        execute: (event) => repl.execute(event.command).then(() => this.report(event)),
+        execute: (event) => inject(event, target, repl.execute).then(() => this.report(event)),
       });
       const failed = player.reports.find(({ error }) => error !== null);
       if (failed && !signal.aborted)
