@@ -121,3 +121,25 @@ test.serial(
     }
   },
 );
+
+test.serial('the story says that a callback with a side effect has run twice', async (t) => {
+  const module = fileOf(
+    t,
+    'mail.mts',
+    `export default { operations: { pay: { run({ cluster }) {
+      let isSent = false;
+      return cluster.transaction(async (tx) => {
+        const totals = tx.map(cluster.map('totals'));
+        await totals.set('all', ((await totals.get('all')) ?? 0) + 1);
+        if (isSent) throw new Error('a mail was sent twice');
+        isSent = true;
+      });
+    } } } };`,
+  );
+  const { failure } = await run(['sim', '--workload', module, '--seeds', '1', '--duration', '2s']);
+  t.true(failure.isReproducible);
+  t.regex(
+    failure.story.observations.at(-1),
+    /cluster.transaction\(…\) at .*mail.mts:\d, which ran its callback 2 times/,
+  );
+});

@@ -2,7 +2,7 @@
 import { type LoggedRequest, RequestLog } from '../../lib/client/request-log.ts';
 import { type PastRequest, RequestHistory } from '../../lib/cluster/history/request-history.ts';
 import type { RecordKey } from '../../lib/core/base/address.ts';
-import { preciseWallMsOf } from '../../lib/core/base/time.ts';
+import { wallOffsetMsOf } from '../../lib/core/base/time.ts';
 import { hostTime } from '../system/host-time.ts';
 import type { HostClients } from './host-clients.ts';
 import type { HostNetwork } from './host-network.ts';
@@ -43,7 +43,7 @@ export class HostHistory {
       this.observation = this.network.observe(filter, (event) =>
         history.addMessage({
           ...event,
-          timeMs: event.timeMs + preciseWallMsOf(hostTime) - hostTime.nowMs,
+          timeMs: event.timeMs + wallOffsetMsOf(hostTime),
         }),
       );
       this.clients.record(new RequestLog(hostTime, LOG_OPTIONS, (one) => history.add(one)));

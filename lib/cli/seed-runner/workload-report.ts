@@ -22,7 +22,7 @@ interface Failure {
 
 const causes: Readonly<Record<Problem['kind'], string>> = {
   verify: 'verify() found a problem',
-  error: 'the module threw an error or hung',
+  error: 'the module threw an error',
   guarantee: 'Ringlet broke one of its guarantees, which is a bug in Ringlet',
 };
 
@@ -78,7 +78,7 @@ export function reportFailure(
   ];
   const sizeOf = ({ faults, clients, seconds }: RunCase): string =>
     `${plural(faults.length, 'event')}, ${plural(clients, 'client')} and ${seconds} s`;
-  const title = `Seed ${seed} failed: ${causes[kind]}.`;
+  const title = `Seed ${seed} failed: ${/ did not finish within /.test(message) ? 'the module hung' : causes[kind]}.`;
   const story = told.story ?? { sections: [], observations: [], problem: message };
   const isReproducible = told.fingerprint === found.fingerprint && told.problem !== null;
   const link = failureLink({ title, story, command });

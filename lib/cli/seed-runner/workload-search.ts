@@ -69,6 +69,9 @@ export async function searchWorkload(
   const first: RunCase = { rates, faults, clients: given.clients!, seconds: outcome.seconds };
   const state = { best: first, found: outcome, tried: 0 };
   if (shrinks) {
+    output.say(
+      `Seed ${seed} failed, and is being shrunk. Ctrl-C reports the smallest run so far.\n`,
+    );
     using _progress = showProgress(
       'shrink',
       SHRINK_RUNS_MAX,
@@ -88,7 +91,11 @@ export async function searchWorkload(
           });
         return found && isSameFailure(found, outcome) ? found : null;
       },
-    );
+    ).catch((error: unknown) => {
+      if (signal.aborted)
+        reportFailure(options, { seed, first, shrunk: state, told: state.found, totals }, output);
+      throw error;
+    });
   }
   // The story comes from a new thread, as the run of the printed command will.
   await using fresh = openThreads(1, signal);

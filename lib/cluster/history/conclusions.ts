@@ -45,7 +45,7 @@ export function conclusionsOf(evidence: KeyEvidence): Conclusion[] {
     ),
   );
   const causesOf = ({ kind, requests }: Conclusion): string =>
-    `${kind} ${requests.slice(kind === 'stale-read' || kind === 'siblings' ? 1 : 0).map(({ number }) => number)}`;
+    `${kind} ${requests[0]!.caller} ${requests.slice(kind === 'stale-read' || kind === 'siblings' ? 1 : 0).map(({ number }) => number)}`;
   const latest = new Map(all.map((one) => [causesOf(one), one]));
   return all.filter((one) => latest.get(causesOf(one)) === one);
 }
@@ -156,7 +156,7 @@ function lostToLaterWriter(
   const isEarlier = winner.endMs < lost.startMs;
   const order = isEarlier ? ', although it had finished earlier' : '';
   const context = isEarlier ? atThatTime(faults, winner, lost) : atThatTime(faults, lost, winner);
-  const text = `${subjectOf(lost)} was lost to last-writer-wins: ${labelOf(winner)} had not seen it, and has the later timestamp${order}.${context}`;
+  const text = `${subjectOf(lost)} was lost to last-writer-wins: ${labelOf(winner)} had not seen it, and won by its timestamp${order}.${context}`;
   return { kind: 'last-writer-wins', text, requests: [lost, winner] };
 }
 

@@ -56,6 +56,7 @@ export function describeResult(request: PastRequest, nameOf: NameOf): string {
   });
   const text = shortList(values, ' and ');
   if (error === null) return text || (siblings === null ? '(value not recorded)' : '(no value)');
+  if (isOfMap(request) && !request.isCall) return `an internal attempt failed with ${error.code}`;
   const outcome = type === 'write' && !error.definite ? ', outcome unknown' : '';
   return `${request.isCall ? `the call of ${request.caller}()` : text} failed with ${error.code}${outcome}`.trimStart();
 }
@@ -86,7 +87,7 @@ export function describePath(request: PastRequest, nameOf: NameOf): string {
       forward: `forwarded to ${to}`,
     }[type as string];
     const isPlain = !hasFailed && status !== 'missing';
-    return `${step ?? `read from ${to}`}${isPlain ? '' : ` (${status})`}`;
+    return `${step ?? `read from ${to}`}${isPlain ? '' : ` (${status === 'no answer' ? 'no reply recorded' : status})`}`;
   });
   const kind = `${quorum?.isLocal ? 'local ' : ''}${type === 'read' ? 'R' : 'W'}`;
   return [

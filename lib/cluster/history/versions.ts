@@ -65,10 +65,11 @@ export function winnerOver<Write extends LoggedRequest>(
   isAcrossFault: (later: Write) => boolean,
 ): Write | undefined {
   if (!isAcknowledged(lost) || !lost.lastWriterWins) return undefined;
-  const timeOf = ({ siblings }: Write): number => siblings![0]!.counter;
-  const later = requests.filter((one) => isAcknowledged(one) && timeOf(one) > timeOf(lost));
+  const compare = ({ siblings: a }: Write, { siblings: b }: Write): number =>
+    a![0]!.counter - b![0]!.counter || a![0]!.actor - b![0]!.actor;
+  const later = requests.filter((one) => isAcknowledged(one) && compare(one, lost) > 0);
   if (later.some(({ seen }) => includes(seen, lost))) return undefined;
-  const [next] = later.sort((a, b) => timeOf(a) - timeOf(b));
+  const [next] = later.sort(compare);
   const isConcurrent =
     next && (next.startMs < lost.endMs || next.seen.length > 0 || isAcrossFault(next));
   return isConcurrent ? next : undefined;

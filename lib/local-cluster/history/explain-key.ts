@@ -17,7 +17,7 @@ import type { Cluster } from '../../index.ts';
 import type { Explanation } from './explanation.ts';
 
 /** The latest conclusions and requests are shown, and the requests that those conclusions name. */
-const SHOWN = { conclusionCount: 5, requestCount: 8 } as const;
+const SHOWN = { conclusionCount: 5, requestCount: 12 } as const;
 
 const NOT_RECORDING =
   'This cluster has not recorded any requests. It does so while `ringlet start` runs on it without --no-history, or while a browser shows its web UI.';
@@ -42,6 +42,8 @@ export async function recordRequests(cluster: Cluster): Promise<AsyncDisposable>
 /** @throws {RingletError} if the key or the name is invalid */
 export async function explainKey(cluster: Cluster, wanted: InspectedKey): Promise<Explanation> {
   const host = hostOf(cluster) as HostHandle;
+  // This round trip lets the threads report the messages of a request that has only just finished.
+  await host.networkCounters().catch(() => {});
   const requests = await host.readRequests(recordKeyOf(cluster, wanted));
   if (requests === null || requests.length === 0) {
     const note = requests
@@ -75,6 +77,9 @@ export async function explainKey(cluster: Cluster, wanted: InspectedKey): Promis
         : []),
       ...(all.length > conclusions.length
         ? [`These are the last ${conclusions.length} of ${all.length} findings.`]
+        : []),
+      ...(shown.length < requests.length
+        ? [`${shown.length} of the ${requests.length} recorded requests are shown.`]
         : []),
       ...(first > 1
         ? [

@@ -38,4 +38,14 @@ export const explanationMutants: readonly Mutant[] = [
     ['lib/benchmarking/engine/module/source.ts', 'loadCount++ === 0', 'true'],
     { file: 'test/cli/sim-workload.test.ts', title: 'get-and-set' },
   ),
+  tested(
+    'search-misses-weak-quorum',
+    "a strict read returns after R - 1 replies, which a module's search must report as Ringlet's bug",
+    [
+      'actors/request/reads/get-core.ts',
+      'switch (quorumOutcome(tally)) {',
+      "switch (tally.succeeded >= tally.needed - 1 ? 'met' : quorumOutcome(tally)) {",
+    ],
+    { file: 'test/cli/sim-workload.test.ts', title: 'not mistaken for lost writes' },
+  ),
 ];

@@ -1,6 +1,7 @@
 /** `explain`, on real threads: what it concludes from recorded requests, and what it admits that it does not know. */
 import test, { type ExecutionContext } from 'ava';
-import { RequestHistory } from '../../../lib/cluster/history/request-history.ts';
+import { conclusionsOf } from '../../../lib/cluster/history/conclusions.ts';
+import { type PastRequest, RequestHistory } from '../../../lib/cluster/history/request-history.ts';
 import { Cluster, type ClusterOptions, string } from '../../../lib/index.ts';
 import { explainKey, recordRequests } from '../../../lib/local-cluster/history/explain-key.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
@@ -176,27 +177,47 @@ test('the history forgets the keys that were used least recently', (t) => {
   t.is([...history.byKey.keys()].join(''), 'fgabhi');
 });
 
-test.serial('a delete that the history lacks is not called a stale read', async (t) => {
-  await using cluster = await Cluster.open({
-    nodes: 3,
-    threads: 1,
-    background: { collectMs: 10, antiEntropyMs: 20 },
-  });
-  const bucket = cluster.bucket('b', { codec: string });
-  {
-    await using _ = await recordRequests(cluster);
-    await bucket.put('k', 'one');
-  }
-  await bucket.delete('k');
-  await askUntil(async () =>
-    (await cluster.replicas(bucket, 'k')).every(({ state }) => state === 'missing'),
+function requestOf(number: number, atMs: number, fields: Partial<PastRequest>): PastRequest {
+  const quorum = { n: 3, size: 2, isStrict: false, isLocal: false };
+  const empty = {
+    messages: [],
+    replies: [],
+    vector: [],
+    seen: [],
+    siblings: [],
+    error: null,
+    coordinator: null,
+  };
+  return {
+    ...empty,
+    key: '\x01bk',
+    number,
+    startMs: atMs,
+    endMs: atMs + 5,
+    quorum,
+    ...fields,
+  } as PastRequest;
+}
+
+const writeOf = (actor: number) =>
+  ({
+    type: 'write',
+    lastWriterWins: true,
+    siblings: [{ actor, counter: 7, value: Uint8Array.of(49), expiresMs: Infinity }],
+  }) as never;
+const textOf = (...requests: PastRequest[]) =>
+  conclusionsOf({ requests, faults: [], nameOf: String })
+    .map(({ text }) => text)
+    .join();
+
+test('a value that is gone long after its write has an unknown cause, because the history can lack a delete', (t) => {
+  const text = textOf(requestOf(1, 0, writeOf(1)), requestOf(2, 20_000, { type: 'read' }));
+  t.regex(text, /^Read 2 found no value, although write 1 had stored one\. The cause is unknown/);
+});
+
+test('of two concurrent writes with the same timestamp, one is lost', (t) => {
+  t.regex(
+    textOf(requestOf(1, 0, writeOf(2)), requestOf(2, 1, writeOf(1))),
+    /^Write 2 was lost to last-writer-wins: write 1 /,
   );
-  await recordRequests(cluster);
-  // The nodes of this test remove a delete much sooner than usual.
-  await askUntil(async () => {
-    await bucket.get('k');
-    const { conclusions } = await explainKey(cluster, { kind: 'bucket', name: 'b', key: 'k' });
-    return /found no value, .* The cause is unknown/.test(conclusions.at(-1)?.text ?? '');
-  });
-  t.pass();
 });

@@ -174,7 +174,8 @@ export type CallObserver = (call: {
   readonly calls: Calls | undefined;
   readonly collection: Collection;
   readonly method: string;
-  readonly args: readonly unknown[];
+  /** The observer may replace an argument with an equivalent one. */
+  readonly args: unknown[];
 }) => ((returned: unknown) => void) | null;
 
 let observer: CallObserver | null = null;

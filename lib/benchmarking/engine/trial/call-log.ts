@@ -29,6 +29,8 @@ export interface ModuleCall {
   readonly startRank: number;
   endRank: number;
   result: string;
+  /** How often the call has run a function among its arguments. */
+  callbackCount: number;
   error: { readonly code: string; readonly isUnknown: boolean } | null;
 }
 
@@ -66,6 +68,7 @@ export class CallLog {
       operation: calls === undefined ? null : this.labels.get(calls)!,
       position,
       method,
+      callbackCount: 0,
       target: { kind: collection instanceof Bucket ? 'bucket' : 'map', name, key: args[0] },
       subject:
         typeof args[0] === 'function' || args.length === 0 ? name : `${name} ${shown(args[0])}`,
@@ -74,6 +77,15 @@ export class CallLog {
       ...{ startRank: this.rank++, endRank: Number.POSITIVE_INFINITY, result: '', error: null },
     };
     this.calls.push(call);
+    for (const [index, callback] of args.entries()) {
+      if (typeof callback !== 'function' || !['transaction', 'update'].includes(method)) continue;
+      args[index] = new Proxy(callback, {
+        apply(...given) {
+          call.callbackCount += 1;
+          return Reflect.apply(...given);
+        },
+      });
+    }
     const end = (outcome: Partial<ModuleCall>): void =>
       void Object.assign(call, outcome, { endMs: this.nowMs, endRank: this.rank++ });
     return (returned) => {

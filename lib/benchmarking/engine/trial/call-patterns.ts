@@ -1,6 +1,6 @@
 /**
  * Finds the patterns in a module's calls that most often explain a wrong result: a retry after an unknown
- * outcome, a write that is based on an outdated read, and an item that expires while its writer still works.
+ * outcome, a write that is based on an outdated read, a callback that runs again, and an item that expires while its writer still works.
  */
 import { formatSeconds } from '../../../sim/internal.ts';
 import type { ModuleCall } from './call-log.ts';
@@ -47,6 +47,7 @@ export function patternsOf(calls: readonly ModuleCall[], context: Context): Obse
     const others = all.filter((one) => one.operation !== call.operation && hasWritten(one));
     return (
       retry(call, own) ??
+      rerun(call) ??
       lostUpdate(call, previous, others) ??
       expiry(call, own, others, context) ??
       []
@@ -67,6 +68,12 @@ function retry(call: ModuleCall, own: readonly ModuleCall[]): Observation | null
   return { atMs: call.startMs, text, calls: [first, call] };
 }
 
+function rerun(call: ModuleCall): Observation | null {
+  if (call.callbackCount < 2) return null;
+  const text = `${call.operation} called ${call.text}${at(call)}, which ran its callback ${call.callbackCount} times. That happens after a conflict, so the callback must have no side effects.`;
+  return { atMs: call.startMs, text, calls: [call] };
+}
+
 function lostUpdate(
   call: ModuleCall,
   read: ModuleCall | undefined,
@@ -79,7 +86,11 @@ function lostUpdate(
     ({ startRank, endRank }) => endRank > read!.endRank && startRank < call.startRank,
   );
   if (other === undefined) return null;
-  const text = `${call.operation} read ${call.subject}${at(read!)} and overwrote it${at(call)}, but ${other.operation ?? 'background work'} wrote it in between. A transaction or update() would have seen that write.`;
+  const advice =
+    call.target.kind === 'map'
+      ? 'A transaction or update() would have seen that write.'
+      : 'A bucket cannot prevent that between processes, even with update(), so use a map.';
+  const text = `${call.operation} read ${call.subject}${at(read!)} and overwrote it${at(call)}, but ${other.operation ?? 'background work'} wrote it in between. ${advice}`;
   return { atMs: call.startMs, text, calls: [read!, other, call] };
 }
 

@@ -83,7 +83,7 @@ export function storyOf(evidence: Evidence, problem: string): Story {
       sectionOf('Faults', faults, STORY_LIMITS.faults),
       sectionOf('Failed calls', failed.map(rowOf), STORY_LIMITS.failures),
       sectionOf(
-        shown.length < calls.length ? `Notable calls, of ${calls.length}` : 'Calls',
+        shown.length < calls.length ? `Notable calls (${calls.length} were made)` : 'Calls',
         shown.map(rowOf),
         STORY_LIMITS.calls,
       ),
