@@ -80,14 +80,14 @@ export class RandomFaults implements FaultSource {
   }
 
   /**
-   * Retries pending membership changes until a member confirms them. Otherwise, a destroyed node
-   * could remain a member, and the others would keep waiting for it.
+   * Acts as the administrator until the injected membership changes have finished. Otherwise, a destroyed
+   * node could remain a member, and a record that is corrupt on all replicas would block a change forever.
    */
   private finishRing(): void {
     const { world, nemesis } = this;
-    if (world === null || nemesis?.ring.hasPendingChange !== true) return;
-    nemesis.ring.advance();
-    world.at(world.nowMs + RING_POLL_MS, () => this.finishRing());
+    if (world === null || !nemesis?.ring.changeCount || nemesis.ring.advance()) return;
+    // A change that waits for a node which the workload has stopped must not keep the cluster busy.
+    world.at(world.nowMs + RING_POLL_MS, () => this.finishRing(), nemesis.ring.hasPendingChange);
   }
 }
 

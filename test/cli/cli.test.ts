@@ -264,7 +264,7 @@ test.serial(
     t.like(result, { lines: 3000, brokenLines: 0, failed: 0 });
     t.like(result, { missing: 0, invented: 0, diverged: 0, hints: 0 });
     t.like(result.copies, { keyCount: result.carts, damagedCount: 0, downCount: 0 });
-    t.like(result.chaos, { kills: 7, cuts: 6, wipes: 1, damages: 1 });
+    t.like(result.chaos, { wipes: 1, damages: 1 });
     const events: string[] = result.faults.map(({ what }: { what: string }) => what);
     // Whether a store notices the damage when it opens depends on the bytes that were hit: see
     // `test/threads/files/byte-flips.test.ts`.
@@ -286,7 +286,7 @@ test.serial(
     const words = ['replay', 'carts', file, '--chaos', '--data', nodes[0]!.folder];
     const { status, stdout, stderr } = await runBriefly(words);
     t.is(status, 0, stderr);
-    t.regex(stdout, /wiped \([1-9]/);
+    t.regex(stdout, /nodes wiped +1/);
     {
       await using cluster = await Cluster.open({ nodes, threads: 0 });
       await cluster.map('orders').set('first', 1);

@@ -19,8 +19,8 @@ const COMPLETE_LINES = [
   ...['resume a 1', 'cancel a 1', 'ring watch', 'transfers', 'wait', 'status', 'replicas k'],
   ...['verify', 'repair', 'stats a', 'trace get k', 'sleep 1ms', 'converge 1s', 'help', 'quit'],
   ...['assert converged', 'assert siblings k 0', 'assert missing k', 'assert fails get k'],
-  ...['assert up a', 'assert down a', 'corrupt a', 'events', 'drop m'],
-  ...['count k', 'count-group g'],
+  ...['assert up a', 'assert down a', 'corrupt a', 'events timeline', 'drop m'],
+  ...['count k', 'count-group g', 'explain k', 'chaos kill for 1s'],
 ];
 
 test('every REPL command rejects an extra word, unless it ends with a value', async (t) => {
@@ -29,7 +29,7 @@ test('every REPL command rejects an extra word, unless it ends with a value', as
   const lines = [...COMPLETE_LINES, `backup '${path.join(quickFolder(t), 'backup')}'`];
   for (const line of lines) {
     for (const extra of ['extra', '--extra', 'extra=1']) {
-      const message = /extra|Usage|Separate|Invalid quorum/;
+      const message = /extra|Usage|Separate|Invalid quorum|Expected kinds/;
       await rejects(`${line} ${extra}`, message);
       await rejects(lineOfArguments([...line.split(' '), extra]), message);
     }

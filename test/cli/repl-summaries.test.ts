@@ -31,7 +31,7 @@ test('the REPL summarizes a large cluster, except with `all` and in JSON results
   const { text, result } = await repl.execute('kill zone-2');
   t.deepEqual(text, ['b, e, h, k, n, q, t, w and 13 more killed']);
   t.is(String(result).split(', ').length, 21);
-  t.regex((await run('events')).at(-1)!, /^Each of 21 nodes .* is down/);
+  t.regex((await run('events')).at(-1)!, /^\S+ +Each of 21 nodes .* is down/);
   const { owners } = cluster.ring();
   const failedCount = owners.filter((ids) => ids.includes('a') || ids.includes('d')).length;
   t.deepEqual((await run('kill a', 'freeze d', 'status')).slice(0, 8), [

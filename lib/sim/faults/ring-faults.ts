@@ -44,7 +44,7 @@ export class RingFaults {
   private readonly joined = new Map<ActorAddress, ChangeRequest>();
   private readonly removed = new Map<ActorAddress, ChangeRequest>();
   private readonly leaving = new Set<ActorAddress>();
-  private changeCount = 0;
+  changeCount = 0;
 
   constructor(scope: FaultScope) {
     this.scope = scope;

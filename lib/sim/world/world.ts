@@ -458,12 +458,13 @@ export class World {
   }
 
   /**
-   * Schedules `action` to run at the virtual time `timeMs`. The world is not idle until it has run.
+   * Schedules `action` to run at the virtual time `timeMs`. If it is awaited, the world is not
+   * idle until it has run.
    */
-  at(timeMs: number, action: () => void): void {
-    this.awaitedCount++;
+  at(timeMs: number, action: () => void, isAwaited = true): void {
+    this.awaitedCount += Number(isAwaited);
     this.schedule(timeMs, () => {
-      this.awaitedCount--;
+      this.awaitedCount -= Number(isAwaited);
       action();
     });
   }

@@ -371,6 +371,7 @@ const standaloneCases: Cases<null> = {
 const withoutCaller = {
   'Ringlet provides the function': ['RunningJob.progress'],
   'it is for internal use': [
+    'ClusterEvents.constructor',
     'Entry.constructor',
     'World.at',
     'World.observeNetwork',
