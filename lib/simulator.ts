@@ -87,16 +87,14 @@ export type { IndexDefinition, IndexOptions } from './maps/contract/format/map-i
 export type { IndexedValue } from './maps/contract/format/ordered-value.ts';
 export { drawPlan } from './sim/plan/draw-plan.ts';
 export { type FaultKind, faultKinds, type Plan } from './sim/plan/plan.ts';
-export {
-  describeFailure,
-  type ShrunkFailure,
-  type SimulatedSession,
-  type SimulateFailure,
-  type SimulateOptions,
-  type SimulateReport,
-  type SimulateScope,
-  simulate,
-} from './sim/simulate.ts';
+export { describeFailure, type SimulateReport, simulate } from './sim/simulate.ts';
+export type {
+  ShrunkFailure,
+  SimulatedSession,
+  SimulateFailure,
+  SimulateOptions,
+  SimulateScope,
+} from './sim/simulate-options.ts';
 export {
   type SimulatedClient,
   SimulatedCluster,

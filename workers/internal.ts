@@ -4,31 +4,9 @@
  * Nothing here is a stable API.
  */
 
-export { contentOf, type LoggedRequest, RequestLog } from '../lib/client/request-log.ts';
-export { hostOf } from '../lib/cluster/cluster.ts';
-export {
-  describeFailedIndex,
-  type FailedIndexReport,
-  failedIndexesIn,
-  readFailedIndexes,
-} from '../lib/cluster/failed-indexes.ts';
-export { conclusionsOf } from '../lib/cluster/history/conclusions.ts';
-export { describeSpans, faultSpansOf, faultsDuring } from '../lib/cluster/history/fault-spans.ts';
-export { type PastRequest, RequestHistory } from '../lib/cluster/history/request-history.ts';
-export { describePath, describeResult, labelOf } from '../lib/cluster/history/request-text.ts';
-export { isAcknowledged, missedWriteOf, mustSee } from '../lib/cluster/history/versions.ts';
-export { beginsFullExport, isBlank, problemOfLine } from '../lib/cluster/import-line.ts';
-export {
-  type InspectedKey,
-  inspectKey,
-  type KeyHolder,
-  type KeyReport,
-  recordKeyOf,
-  storedValuesOf,
-} from '../lib/cluster/key-inspection.ts';
-export { kindOfExportedLine } from '../lib/cluster/metadata-line.ts';
-export { parseRecord } from '../lib/cluster/record-line.ts';
-export { isHandingOver, nodeNames } from '../lib/cluster/ring/ring-status.ts';
+export type { LoggedRequest } from '../lib/client/logged-request.ts';
+export { contentOf, RequestLog } from '../lib/client/request-log.ts';
+export * from '../lib/cluster/internal.ts';
 export { mergeRecords } from '../lib/core/clock/version-set.ts';
 export { resolveCommand } from '../lib/core/network/resolve-command.ts';
 export { type Linked, RequestList } from '../lib/core/runtime/request-list.ts';

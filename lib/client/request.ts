@@ -37,9 +37,9 @@ import type { Linked, RequestList } from '../core/runtime/request-list.ts';
 import { prefersFirstReplicas } from '../core/scan/compare-counts.ts';
 import type { ClientOperation, Reply } from './client-link.ts';
 import type { LocatedRoute } from './location-router.ts';
+import type { LoggedRequest } from './logged-request.ts';
 import type { NodeSelector } from './node-selector.ts';
 import { putError, readError } from './request-errors.ts';
-import type { LoggedRequest } from './request-log.ts';
 
 /** Returns true for operations that may have been applied even if no response arrived. */
 export function isWriting(operation: ClientOperation): boolean {

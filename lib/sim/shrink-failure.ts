@@ -7,7 +7,7 @@ import { isSameProblem, lowering, removing, shrink } from '../core/base/shrink.t
 import { messageOf } from '../core/errors.ts';
 import { describeKey } from '../core/protocol/describe.ts';
 import { isLinkKind } from './faults/link-faults.ts';
-import type { ShrunkFailure, SimulateFailure, SimulateOptions } from './simulate.ts';
+import type { ShrunkFailure, SimulateFailure, SimulateOptions } from './simulate-options.ts';
 import { SeedRun } from './simulated-run.ts';
 import { formatSeconds, formatStory, STORY_LIMITS, sectionOf } from './story.ts';
 

@@ -8,7 +8,7 @@ import { drawPlan } from './plan/draw-plan.ts';
 import type { FaultKind, Plan } from './plan/plan.ts';
 import { RandomFaults } from './random-faults.ts';
 import { RequestChecker } from './request-checker.ts';
-import type { SimulatedSession, SimulateFailure, SimulateOptions } from './simulate.ts';
+import type { SimulatedSession, SimulateFailure, SimulateOptions } from './simulate-options.ts';
 import { SimulatedCluster, type SimulatedClusterOptions } from './simulated-cluster.ts';
 import type { StoryRow } from './story.ts';
 import { schedulerOf } from './swarm/run-seed.ts';

@@ -6,7 +6,8 @@
 import test from 'ava';
 import { string } from '../../lib/core/base/codecs.ts';
 import { isRingletError } from '../../lib/core/errors.ts';
-import { type SimulatedSession, simulate } from '../../lib/sim/simulate.ts';
+import { simulate } from '../../lib/sim/simulate.ts';
+import type { SimulatedSession } from '../../lib/sim/simulate-options.ts';
 import type { SimulatedCluster } from '../../lib/sim/simulated-cluster.ts';
 
 const SEED_COUNT = 10;

@@ -4,7 +4,8 @@
  */
 import test from 'ava';
 import { json } from '../../lib/core/base/json.ts';
-import { type SimulatedSession, simulate } from '../../lib/sim/simulate.ts';
+import { simulate } from '../../lib/sim/simulate.ts';
+import type { SimulatedSession } from '../../lib/sim/simulate-options.ts';
 
 /** Virtual milliseconds. */
 interface Interval {

@@ -5,14 +5,13 @@ import test from 'ava';
 import { string } from '../../lib/core/base/codecs.ts';
 import { isRingletError } from '../../lib/core/errors.ts';
 import { faultKinds } from '../../lib/sim/plan/plan.ts';
-import {
-  describeFailure,
-  type SimulatedSession,
-  type SimulateFailure,
-  type SimulateOptions,
-  type SimulateScope,
-  simulate,
-} from '../../lib/sim/simulate.ts';
+import { describeFailure, simulate } from '../../lib/sim/simulate.ts';
+import type {
+  SimulatedSession,
+  SimulateFailure,
+  SimulateOptions,
+  SimulateScope,
+} from '../../lib/sim/simulate-options.ts';
 import type { SimulatedCluster } from '../../lib/sim/simulated-cluster.ts';
 
 type Phase = SimulateFailure['phase'];

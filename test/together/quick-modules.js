@@ -28,9 +28,12 @@ registerHooks({
 });
 
 if (!isMainThread && process.env.SOURCE_CHANGES === undefined) {
+  // A thread that hosts a cluster, as in a simulation, must share its modules with the nodes.
+  let hasHost = false;
   registerHooks({
     load(url, context, nextLoad) {
-      if (url !== threadUrl) return nextLoad(url, context);
+      hasHost ||= url.endsWith('/workers/host/thread-host.ts');
+      if (url !== threadUrl || hasHost) return nextLoad(url, context);
       return { source: fs.readFileSync(bundle, 'utf8'), format: 'module', shortCircuit: true };
     },
   });

@@ -1,5 +1,7 @@
 /** Records the requests of a host's clients while a tool needs them. It allocates nothing until then. */
-import { type LoggedRequest, RequestLog } from '../../lib/client/request-log.ts';
+
+import type { LoggedRequest } from '../../lib/client/logged-request.ts';
+import { RequestLog } from '../../lib/client/request-log.ts';
 import { type PastRequest, RequestHistory } from '../../lib/cluster/history/request-history.ts';
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import { wallOffsetMsOf } from '../../lib/core/base/time.ts';

@@ -5,7 +5,7 @@
  * encoding must not change.
  */
 
-import type { LoggedRequest } from '../../lib/client/request-log.ts';
+import type { LoggedRequest } from '../../lib/client/logged-request.ts';
 import type { Observation } from '../../lib/cluster/trace-spans.ts';
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import type { VerdictFilter } from '../../lib/core/network/observers.ts';

@@ -4,11 +4,13 @@
  * the host pushes.
  */
 import path from 'node:path';
-import { type LoggedRequest, RequestLog } from '../../lib/client/request-log.ts';
+import type { LoggedRequest } from '../../lib/client/logged-request.ts';
+import { RequestLog } from '../../lib/client/request-log.ts';
 import { CommitQueue } from '../../lib/cluster/ring/ring-commit.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { isBytes } from '../../lib/core/base/bytes.ts';
 import { readOptions } from '../../lib/core/base/check.ts';
+import { queueMicrotask } from '../../lib/core/base/time.ts';
 import { defaultLimits } from '../../lib/core/config/limits.ts';
 import type { NodeConfig } from '../../lib/core/config/node-options.ts';
 import { abortError, RingletError } from '../../lib/core/errors.ts';

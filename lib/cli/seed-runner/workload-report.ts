@@ -9,7 +9,24 @@ import { formatStory } from '../../sim/internal.ts';
 import { type Output, plural, printable } from '../../terminal/output.ts';
 import { writeOutputFile } from '../../terminal/output-file.ts';
 import type { RunCase } from './timeline-moves.ts';
-import type { SearchOptions, Totals } from './workload-search.ts';
+
+export interface SearchOptions {
+  /** The options of each run, except for its seed. */
+  readonly given: BenchArguments;
+  readonly seeds: number;
+  readonly from: number;
+  readonly jobs: number;
+  readonly shrinks: boolean;
+  /** The file to which the timeline of a failure is written. */
+  readonly out: string | undefined;
+}
+
+export interface Totals {
+  seeds: number;
+  operations: number;
+  errors: number;
+  events: number;
+}
 
 interface Failure {
   readonly seed: number;

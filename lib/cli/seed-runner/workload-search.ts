@@ -17,19 +17,9 @@ import { showProgress } from '../../terminal/progress.ts';
 import type { Terminal } from '../../terminal/with-cluster.ts';
 import { RunTimeouts } from './run-timeouts.ts';
 import { type RunCase, timelineMoves } from './timeline-moves.ts';
+import type { SearchOptions, Totals } from './workload-report.ts';
 import { argumentsOf, reportFailure } from './workload-report.ts';
 import type { TrialTask } from './workload-worker.ts';
-
-export interface SearchOptions {
-  /** The options of each run, except for its seed. */
-  readonly given: BenchArguments;
-  readonly seeds: number;
-  readonly from: number;
-  readonly jobs: number;
-  readonly shrinks: boolean;
-  /** The file to which the timeline of a failure is written. */
-  readonly out: string | undefined;
-}
 
 const SHRINK_RUNS_MAX = 200;
 
@@ -105,13 +95,6 @@ export async function searchWorkload(
   });
   reportFailure(options, { seed, first, shrunk: state, told, totals }, output);
   return ExitStatus.Failed;
-}
-
-export interface Totals {
-  seeds: number;
-  operations: number;
-  errors: number;
-  events: number;
 }
 
 async function findFailure({ given, seeds, from, jobs }: SearchOptions, run: Run) {

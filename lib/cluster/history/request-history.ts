@@ -4,7 +4,7 @@
  * Invariant: the number of requests is bounded for each key and in total. The keys that were used least
  * recently are forgotten first.
  */
-import type { LoggedRequest } from '../../client/request-log.ts';
+import type { LoggedRequest } from '../../client/logged-request.ts';
 import type { RecordKey } from '../../core/base/address.ts';
 import type { VerdictEvent } from '../../core/network/observers.ts';
 

@@ -1,5 +1,5 @@
 /** Compares the versions of one key's recorded requests, to find the writes that a read or a later write has missed. */
-import type { LoggedRequest } from '../../client/request-log.ts';
+import type { LoggedRequest } from '../../client/logged-request.ts';
 import { counterOf, type VersionVector } from '../../core/clock/version-vector.ts';
 
 type Request = Pick<LoggedRequest, 'startMs' | 'endMs' | 'vector' | 'siblings'>;

@@ -1,4 +1,6 @@
 /** Builds the answer of `explain`, for the REPL and the web UI, from the history that a cluster's host keeps. */
+
+import type { HostHandle } from '../../../workers/internal.ts';
 import {
   conclusionsOf,
   describePath,
@@ -6,13 +8,12 @@ import {
   describeSpans,
   faultSpansOf,
   faultsDuring,
-  type HostHandle,
   hostOf,
   type InspectedKey,
   labelOf,
   nodeNames,
   recordKeyOf,
-} from '../../../workers/internal.ts';
+} from '../../cluster/internal.ts';
 import type { Cluster } from '../../index.ts';
 import type { Explanation } from './explanation.ts';
 

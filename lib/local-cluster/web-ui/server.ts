@@ -19,8 +19,8 @@
 
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { hostOf, nodeNames } from '../../../workers/internal.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
+import { hostOf, nodeNames } from '../../cluster/internal.ts';
 import { jsonLimitError } from '../../core/base/json-limits.ts';
 import { messageOf } from '../../core/errors.ts';
 import type { Cluster } from '../../index.ts';

@@ -4,7 +4,8 @@ import test from 'ava';
 import type { Trace } from '../../../lib/cluster/trace.ts';
 import type { TraceOptions } from '../../../lib/cluster/tracing.ts';
 import { string } from '../../../lib/core/base/codecs.ts';
-import { describeFailure, type SimulatedSession, simulate } from '../../../lib/sim/simulate.ts';
+import { describeFailure, simulate } from '../../../lib/sim/simulate.ts';
+import type { SimulatedSession } from '../../../lib/sim/simulate-options.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 import { ScriptedProbe } from '../../helpers/cluster/scripted-probe.ts';
 

@@ -7,7 +7,7 @@ import { Prng } from '../../../core/base/prng.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { formatCount } from '../../../terminal/output.ts';
 import { LoadCurve, type RatePoint } from '../run/load-curve.ts';
-import type { Phase } from '../run/phase.ts';
+import type { Phase } from '../run/phase-load.ts';
 import type { OperationSource } from '../run/ycsb-tasks.ts';
 import { simulation } from '../simulation/current.ts';
 import type { Operation } from '../workload/core-workload.ts';

@@ -6,11 +6,8 @@ import { activeShareOf, BUSY_SHARE_MIN } from '../probes/node-load.ts';
 import { simulation } from '../simulation/current.ts';
 import { simulationModel } from '../simulation/model.ts';
 import type { Target } from '../targets/target.ts';
-import type { ClusterSample, Measurement } from './measurement.ts';
-import type { Phase } from './phase.ts';
-
-/** `clients` is the limit on operations in flight, whether `--clients` or the memory has set it. */
-export type Bottleneck = 'clients' | 'generator' | 'window';
+import type { Bottleneck, ClusterSample, Measurement } from './measurement.ts';
+import type { Phase } from './phase-load.ts';
 
 /** A modeled node below this utilization limits nothing. */
 const UTILIZATION_MIN = 0.7;

@@ -19,8 +19,10 @@ import {
 } from '../probes/node-load.ts';
 import { readCountsOf } from '../probes/read-cache.ts';
 import type { FellBehind } from './backlog.ts';
-import type { Bottleneck } from './bottleneck.ts';
 import type { Sample } from './task.ts';
+
+/** `clients` is the limit on operations in flight, whether `--clients` or the memory has set it. */
+export type Bottleneck = 'clients' | 'generator' | 'window';
 
 /** How a target served its operations. A member is `null` if it does not apply to the run. */
 export interface Observations {

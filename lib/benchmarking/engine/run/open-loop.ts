@@ -5,7 +5,7 @@ import { Backlog } from './backlog.ts';
 import { LoadCurve } from './load-curve.ts';
 import type { Loop } from './loop.ts';
 import type { Measurement } from './measurement.ts';
-import type { Phase } from './phase.ts';
+import type { Phase } from './phase-load.ts';
 import type { Sample } from './task.ts';
 
 /** An operation that starts later than this has waited for something. */

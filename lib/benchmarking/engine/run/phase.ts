@@ -1,20 +1,18 @@
 /** Runs one phase of a benchmark, such as the load, the warm-up or a round, and measures it. */
 import { addAbortListener } from 'node:events';
-import type { Prng } from '../../../core/base/prng.ts';
 import { runOperations } from '../../../core/base/runner.ts';
-import type { Timing } from '../../../core/base/time.ts';
 import { isRingletError } from '../../../core/errors.ts';
 import { untilInterrupted } from '../../../terminal/with-cluster.ts';
 import { simulation } from '../simulation/current.ts';
 import { StoreError } from '../targets/store.ts';
 import { ClosedLoop } from './closed-loop.ts';
-import type { LoadCurve } from './load-curve.ts';
 import type { Loop } from './loop.ts';
 import { Measurement } from './measurement.ts';
 import { OpenLoop } from './open-loop.ts';
 import { busyCpuMicros, pacingOf } from './pacing.ts';
+import type { Phase } from './phase-load.ts';
 import { type PhaseCounts, showPhaseProgress } from './phase-progress.ts';
-import type { Sample, Task, TaskResult } from './task.ts';
+import type { Task, TaskResult } from './task.ts';
 
 /**
  * The time for which a closed-loop client waits after an error. Without it, operations that fail
@@ -24,37 +22,6 @@ const ERROR_DELAY_MS = 10;
 
 /** How long an interrupted phase waits for the operations in flight. */
 const DRAIN_MS = 1000;
-
-/** The load of a phase, and its length. */
-export interface Phase {
-  readonly label: string;
-  /** The maximum number of operations in flight. */
-  readonly clients: number;
-  /** The rate of an open loop, or `null` for a closed loop. */
-  readonly targetPerSecond: number | null;
-  /** The rate over time, if it is not `targetPerSecond` throughout. */
-  readonly curve?: LoadCurve | null;
-  /** Returns the due time of the next recorded request, which is infinite after the last one. */
-  recordedMs?(): number | Promise<number>;
-  /** The number of faults that are injected during the phase. @default 0 */
-  readonly faultCount?: number;
-  /** The source of an open loop's Poisson arrivals. Without it, they are evenly spaced. */
-  readonly arrivalRandom?: Prng | null;
-  /** The number of an open loop's operations that start at the same instant. @default 1 */
-  readonly burstCount?: number;
-  /** The maximum number of operations, which may be infinite. */
-  readonly count: number;
-  readonly secondsMax: number | null;
-  /** The number of equal periods that the measurement reports as its `parts`. @default 1 */
-  readonly partCount?: number;
-  /** True if the target runs in another process, whose CPU time is not visible here. */
-  readonly isRemote?: boolean;
-  /** The clock that paces an open loop. @default a clock that polls */
-  readonly clock?: Timing;
-  /** Called just before the first operation. */
-  onBegin?(): void;
-  onFinished?(sample: Sample): void;
-}
 
 interface Started {
   readonly task: Task;

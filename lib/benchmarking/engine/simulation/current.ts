@@ -1,10 +1,21 @@
 /** The simulation that this process is running. It is separate, so that other runs do not load the simulator. */
-import type { Simulation } from './simulation.ts';
+import type { Timing } from '../../../core/base/time.ts';
+
+/** See `simulation.ts`. */
+interface RunningSimulation {
+  readonly clock: Timing;
+  readonly fingerprint: string;
+  readonly isOutside: boolean;
+  onRealIo: () => void;
+  begin(): Promise<void>;
+  hold<T>(io: Promise<T>): Promise<T>;
+  awaitRealIo(): Promise<void>;
+}
 
 /** The simulation of `--simulated`, or `null` in real time. */
-export let simulation: Simulation | null = null;
+export let simulation: RunningSimulation | null = null;
 
-export function setSimulation(current: Simulation | null): void {
+export function setSimulation(current: RunningSimulation | null): void {
   simulation = current;
 }
 

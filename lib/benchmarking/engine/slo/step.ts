@@ -12,7 +12,7 @@ import {
   observationsIn,
   type PhaseReport,
 } from '../run/measurement.ts';
-import type { Phase } from '../run/phase.ts';
+import type { Phase } from '../run/phase-load.ts';
 import { PART_COUNT, type Session } from '../run/session.ts';
 import { failuresOf } from '../timeline/results.ts';
 import { Timeline } from '../timeline/timeline.ts';

@@ -11,7 +11,7 @@ import { round } from '../../../terminal/output.ts';
 import { capacityOf, commandsOf } from '../plan.ts';
 import { LoadCurve } from '../run/load-curve.ts';
 import type { Measurement } from '../run/measurement.ts';
-import type { Phase } from '../run/phase.ts';
+import type { Phase } from '../run/phase-load.ts';
 import type { Session } from '../run/session.ts';
 import { StoreError } from '../targets/store.ts';
 import { Commands } from './commands.ts';
