@@ -50,6 +50,8 @@ test.serial(
     await at().set('k', 'two', { ttlMs: 1 });
     await at().set('gone', 'one');
     await at().delete('gone');
+    // The nodes keep an expired value for a minute, to allow for clock skew.
+    for (const node of ['a', 'b', 'c']) await cluster.node(node).skewClock(120_000);
     for (const key of ['k', 'gone']) {
       await askUntil(async () =>
         (await cluster.replicas(at(), key)).every(({ state }) => state === 'missing'),
