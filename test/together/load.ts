@@ -20,7 +20,6 @@ type Chain = ((...given: unknown[]) => void) & { readonly [modifier: string]: Ch
 
 const { selections, isIsolated } = JSON.parse(process.env.RINGLET_BATCH!) as Batch;
 delete process.env.RINGLET_BATCH;
-if (!isIsolated) await import('./reused-threads.ts');
 
 const url = new URL('./noted-ava.ts', import.meta.url).href;
 registerHooks({

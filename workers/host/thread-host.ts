@@ -761,12 +761,12 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
 
   /**
    * The number of message ports that keep the process alive. Each thread has a control port, a
-   * notice port, and one port for each local client.
+   * notice port, the port of its worker, and one port for each local client.
    */
   get portCount(): number {
     // An inline thread has both ends of the control channel in this thread, and needs no client
     // ports.
-    const portCount = this.options.config.threads === 0 ? 3 : 2 + this.clients.localCount;
+    const portCount = this.options.config.threads === 0 ? 3 : 3 + this.clients.localCount;
     return this.threads.running.length * portCount;
   }
 

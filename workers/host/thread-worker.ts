@@ -1,7 +1,8 @@
 /**
  * The Node.js workers that run a cluster's threads. Starting a worker is the slowest part of
  * opening a cluster, so `Cluster.open` starts them first. They load their code while the main
- * thread loads its own and reads the data directory, and then they wait for their tasks.
+ * thread loads its own and reads the data directory, and then they wait for their tasks. A worker
+ * outlives its cluster briefly, so that the next one can use it (`idle-workers.ts`).
  *
  * This module is loaded with the package, so it has few imports.
  */
@@ -18,6 +19,7 @@ import { threadOptions } from '../system/node-options.ts';
 import { releaseName } from '../system/release.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import type { ThreadTask, VerifierTask } from '../transport/thread-messages.ts';
+import { keepWorker, takeWorker } from './idle-workers.ts';
 
 const MEBIBYTE = 1024 * 1024;
 /**
@@ -52,12 +54,13 @@ export interface ThreadRunner {
    * host's thread.
    */
   readonly linkClient?: (client: ActorAddress) => MessageLink;
-  /** Terminates the thread, whatever it is doing. Resolves when it has fully exited. */
+  /** Terminates the thread, unless it has already stopped. Resolves when it holds no more files. */
   end(reason: Error): Promise<void>;
 }
 
 export class ThreadWorker implements ThreadRunner {
-  private readonly worker: Worker;
+  /** It is `null` once the worker has become idle or is being terminated. */
+  private worker: Worker | null;
   readonly ended: Promise<void>;
   private readonly exited: Promise<void>;
   private readonly fail: (reason: unknown) => void;
@@ -72,34 +75,55 @@ export class ThreadWorker implements ThreadRunner {
     // which inline scripts need. A worker started with `eval` skips the modules that `--import`
     // names.
     const start = entry === undefined ? checkedStartScript() : `import ${JSON.stringify(entry)}`;
-    const worker = new Worker(new URL(`data:text/javascript,${encodeURIComponent(start)}`), {
-      ...(needsCustomLoader() ? {} : threadOptions()),
+    const options = {
+      ...(needsCustomLoader() ? { env: { ...process.env } } : threadOptions()),
       resourceLimits: {
         maxOldGenerationSizeMb: limits.threadHeapBytesMax / MEBIBYTE,
         maxYoungGenerationSizeMb: youngGenerationMib(limits.memoryBytesMax, threads),
       },
-    });
+    };
+    const kind = JSON.stringify([start, options]);
+    const worker =
+      takeWorker(kind) ??
+      new Worker(new URL(`data:text/javascript,${encodeURIComponent(start)}`), options);
     this.worker = worker;
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     this.ended = promise;
     this.fail = reject;
     // This prevents an unhandled rejection if the worker fails before anything awaits `ended`.
     promise.catch(() => {});
-    this.exited = new Promise((resolve) => worker.once('exit', () => resolve()));
-    worker.on('error', reject);
-    worker.once('exit', (code) =>
-      code === 0 ? resolve() : reject(new Error(`the exit code was ${code}`)),
-    );
+    const exit = Promise.withResolvers<void>();
+    this.exited = exit.promise;
+    const onExit = (code: number): void => {
+      exit.resolve();
+      if (code === 0) resolve();
+      else reject(new Error(`the exit code was ${code}`));
+    };
+    const onMessage = (message: unknown): void => {
+      if (message !== 'idle' || this.worker === null) return;
+      worker.off('error', reject).off('exit', onExit).off('message', onMessage);
+      this.worker = null;
+      keepWorker(worker, kind);
+      onExit(0);
+    };
+    worker.on('error', reject).on('exit', onExit).on('message', onMessage);
   }
 
   begin(task: ThreadTask | VerifierTask): void {
     const ports = 'isVerifier' in task ? [task.controlPort] : [task.controlPort, task.noticePort];
-    this.worker.postMessage(task, ports);
+    this.worker?.postMessage(task, ports);
+  }
+
+  /** Leaves the worker to the next cluster instead of giving it a task. Resolves when it has loaded its code. */
+  release(): Promise<void> {
+    this.worker?.postMessage(null);
+    return this.exited;
   }
 
   end(reason: Error): Promise<void> {
     this.fail(reason);
-    void this.worker.terminate();
+    void this.worker?.terminate();
+    this.worker = null;
     return this.exited;
   }
 }

@@ -94,6 +94,12 @@ class IoThreads {
     this.dispatch();
   }
 
+  /** Restores the initial limit. Returns `false` if some threads are still running. */
+  reset(): boolean {
+    this.countMax = THREAD_COUNT_MIN;
+    return this.threads.length === 0;
+  }
+
   /** Runs the synchronous variant of a function of `node:fs`. */
   call<T = void>(name: CallName, args: readonly unknown[], state?: CallState): Promise<T> {
     return new Promise((resolve, reject) => {

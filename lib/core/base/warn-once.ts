@@ -16,3 +16,7 @@ export function warnOnce(code: string, message: string): void {
   emitted.add(message);
   runDetached(() => (globalThis as NodeGlobals).process?.emitWarning?.(message, { code }));
 }
+
+export function forgetWarnings(): void {
+  emitted.clear();
+}

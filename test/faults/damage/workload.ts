@@ -1,5 +1,4 @@
 /** A process that runs one round after another, and logs their timelines and counts. */
-import '../../together/reused-threads.ts';
 import { messageOf } from '../../../lib/core/errors.ts';
 import { record, serveCommands, workloadContext } from '../supervisor/workload.ts';
 import { Round } from './round.ts';

@@ -55,6 +55,10 @@ import { MigrationStateFile, removeMigrationFiles, stampOf } from './migration-s
  */
 const neededBytesByPath = new Map<string, number>();
 
+export function forgetFailedMigrations(): void {
+  neededBytesByPath.clear();
+}
+
 /**
  * Migrates a store in short steps, unless it is missing or has the current format. Ending the
  * generator early suspends the migration. When the progress reaches `totalBytes`, the new file is
