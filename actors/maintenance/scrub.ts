@@ -225,6 +225,8 @@ export class Scrub {
     this.dueMs = context.nowMs + scrubDelayMs;
     cursor.checkedMs ??= context.wallMs;
     if (cursor.isUrgent) cursor.save();
+    // Missing trees do not wait for the delay, because maps are slower until the replicas have been compared.
+    this.builder.buildMissing();
     // An application may always exit before the delay ends. Once a pass is overdue, each start
     // therefore reads one batch immediately.
     const isOverdue = Math.abs(context.wallMs - cursor.checkedMs) > background.scrubPeriodMs;
@@ -239,7 +241,6 @@ export class Scrub {
     const { trees, partitionCount } = this.options;
     const { cursor, phase } = this;
     if (phase.type === 'starting') {
-      this.builder.buildMissing();
       const isSmall =
         trees.completeCount === partitionCount && this.storeBytes <= SMALL_STORE_BYTES;
       if (isSmall && !context.probe.buggify('scrub: resume in a small store')) cursor.rewind();

@@ -40,6 +40,8 @@ export class TreeBuilder {
   constructor(options: TreeBuilderOptions) {
     this.options = options;
     this.walk = new RecordWalk(options.store, 'outlines');
+    // The shutdown snapshot may have resumed a scan, which includes the untracked partitions.
+    if (options.trees.isScanning) this.partitions = allPartitions(options.partitionCount);
   }
 
   get isIdle(): boolean {

@@ -80,6 +80,13 @@ interface TreeScan {
   strayCount: number;
 }
 
+/** An unfinished scan of the untracked partitions, which the next start continues. */
+export interface SavedScan {
+  readonly position: RecordKey;
+  /** The trees so far of each partition that the scan knows. They are `null` if the scan does not build them. */
+  readonly partitions: readonly (readonly [PartitionId, PartitionTrees | null])[];
+}
+
 /** The trees of every untracked partition. They are never changed. */
 const emptyTrees = new PartitionTrees();
 
@@ -373,6 +380,33 @@ export class RangeTrees {
     this.scanPosition = null;
     this.scanExclusions = includesUntracked ? new Set(this.trackedPartitions()) : null;
     for (const partition of partitions) this.joinScan(partition);
+  }
+
+  /** Returns the running scan if it builds the trees of the untracked partitions. */
+  saveScan(): SavedScan | null {
+    const { scanExclusions, scanPosition: position } = this;
+    if (scanExclusions === null || position === null || this.areUntrackedEmpty) return null;
+    const partitions = Array.from(scanExclusions, (partition) => {
+      const trees = this.scans.get(partition)?.trees;
+      return [partition, trees?.hasUntrackedKeys === false ? trees : null] as const;
+    });
+    return { position, partitions };
+  }
+
+  /** Continues a scan. Call this after {@link restore}, and before any record changes. */
+  resumeScan({ position, partitions }: SavedScan): void {
+    this.beginScan([], true);
+    this.scanPosition = position;
+    for (const [partition, trees] of partitions) {
+      if (this.partitions.has(partition)) continue;
+      this.scanExclusions!.add(partition);
+      if (trees === null) this.invalid.add(partition);
+      else {
+        const { corruptCount } = trees;
+        this.scans.set(partition, { trees, staleKeys: null, corruptCount, strayCount: 0 });
+        this.factorMax = Math.max(this.factorMax, ...trees.factors);
+      }
+    }
   }
 
   /** Abandons the running scan, if there is one. */

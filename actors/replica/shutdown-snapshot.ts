@@ -6,7 +6,8 @@
  * The snapshot is stored in the node's metadata. A chunk describes {@link CHUNK_PARTITION_COUNT}
  * partitions, and is rewritten only if it has changed. The header consists of a stamp, which
  * identifies the state of the store, and the digest of each chunk. A chunk of empty partitions is
- * recognized by its digest, so a node neither writes nor reads it.
+ * recognized by its digest, so a node neither writes nor reads it. The unfinished scans follow
+ * the digests (`saved-scans.ts`).
  *
  * Invariants:
  * 1. A snapshot is used only if the commit that wrote its header is the store's last one, and the
@@ -14,7 +15,7 @@
  * 2. A chunk is used only if it matches its digest. The partitions of any other chunk are scanned.
  */
 import { allPartitions, type PartitionId, type RecordKey } from '../../lib/core/base/address.ts';
-import { ByteReader, ByteWriter, equalBytes } from '../../lib/core/base/bytes.ts';
+import { ByteReader, ByteWriter, equalBytes, NO_BYTES } from '../../lib/core/base/bytes.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import { digestBytes } from '../../lib/core/store/digest.ts';
 import {
@@ -24,15 +25,19 @@ import {
 } from '../../lib/core/store/partition-store.ts';
 import { PartitionTrees } from './partition-trees.ts';
 import type { RangeTrees } from './range-trees.ts';
+import { decodeScans, encodeScans } from './saved-scans.ts';
 import type { TombstoneSearch } from './tombstone-search.ts';
 
 interface ShutdownSnapshotOptions {
   readonly store: PartitionStore;
   readonly trees: Pick<
     RangeTrees,
-    'treesOf' | 'restore' | 'trackedPartitions' | 'areUntrackedEmpty'
+    'treesOf' | 'restore' | 'trackedPartitions' | 'areUntrackedEmpty' | 'saveScan' | 'resumeScan'
   >;
-  readonly search: Pick<TombstoneSearch, 'firstExpiryOf' | 'restore' | 'led'>;
+  readonly search: Pick<
+    TombstoneSearch,
+    'firstExpiryOf' | 'restore' | 'led' | 'saveScan' | 'resumeScan'
+  >;
   readonly partitionCount: number;
   readonly limits: Pick<Limits, 'spentCountMax'>;
 }
@@ -78,6 +83,7 @@ export class ShutdownSnapshot {
   private readonly options: ShutdownSnapshotOptions;
   /** The digests of the chunks that were restored. */
   private readonly restored = new Map<RecordKey, Uint8Array>();
+  private restoredScans: Uint8Array = NO_BYTES;
 
   constructor(options: ShutdownSnapshotOptions) {
     this.options = options;
@@ -90,7 +96,7 @@ export class ShutdownSnapshot {
 
   /** Restores the snapshot if it is current. Call this before the node's first turn. */
   restore(): void {
-    const { store, trees, partitionCount } = this.options;
+    const { store, trees, search, partitionCount } = this.options;
     const header = store.notes.get(NODE, HEADER);
     if (!this.isCurrent(header)) {
       // A new store needs no scan, so even a very short first run can save its trees.
@@ -103,6 +109,10 @@ export class ShutdownSnapshot {
       if (!this.restoreChunk(chunk, reader.blob())) isComplete = false;
     }
     trees.areUntrackedEmpty = isComplete;
+    this.restoredScans = header.slice(header.length - reader.remaining);
+    const scans = decodeScans(reader, (partition, key) => store.get(partition, key) === CORRUPT);
+    if (scans.trees !== null && !isComplete) trees.resumeScan(scans.trees);
+    if (scans.search !== null) search.resumeScan(scans.search);
   }
 
   /** @returns `false` if any of the chunk's partitions needs a scan */
@@ -118,6 +128,7 @@ export class ShutdownSnapshot {
   save(): void {
     const { store, trees, search } = this.options;
     const used = new Set([...trees.trackedPartitions(), ...search.led].map(chunkIndexOf));
+    const scans = encodeScans({ trees: trees.saveScan(), search: search.saveScan() });
     const entries = snapshotEntries(
       this.stampAt(store.commitNumber + 1),
       (partition) => ({
@@ -125,9 +136,12 @@ export class ShutdownSnapshot {
         expiryMs: search.firstExpiryOf(partition),
       }),
       (index) => trees.areUntrackedEmpty && !used.has(index),
+      scans,
     );
     for (const { key, record } of entries) {
-      if (!this.isStored(key, record) && !store.notes.put(NODE, key, record)) return;
+      const isStored =
+        this.isStored(key, record) && (key !== HEADER || equalBytes(scans, this.restoredScans));
+      if (!isStored && !store.notes.put(NODE, key, record)) return;
     }
   }
 
@@ -209,6 +223,7 @@ export function* snapshotEntries(
   stamp: Stamp,
   stateOf: (partition: PartitionId) => PartitionState,
   isChunkEmpty: (index: number) => boolean = () => false,
+  scans: Uint8Array = NO_BYTES,
 ): Generator<{ readonly key: RecordKey; readonly record: Uint8Array }> {
   const header = new ByteWriter();
   header.raw(encodeStamp(stamp));
@@ -220,6 +235,7 @@ export function* snapshotEntries(
     header.blob(digest);
     if (record !== null && !equalBytes(digest, emptyDigest)) yield { key, record };
   }
+  header.raw(scans);
   yield { key: HEADER, record: header.peek() };
 }
 

@@ -15,10 +15,16 @@
  * In a large cluster, the keys that do not fill a round are left until a random time. Further deletes
  * still cause scans, so a partition keeps less than one round of them.
  *
- * Every partition is scanned once after a crash. A clean shutdown saves which ones need no scan.
+ * Every partition is scanned once after a crash. A clean shutdown saves which ones need no scan, and
+ * the progress of the running one.
  */
 
-import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import {
+  type ActorAddress,
+  END_KEY,
+  type PartitionId,
+  type RecordKey,
+} from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
 import { backoffMs } from '../../lib/core/base/backoff.ts';
 import {
@@ -90,6 +96,19 @@ interface PartitionScan {
   hasRemainder: boolean;
 }
 
+/** An unfinished scan, which the next start continues. */
+export interface SavedSearch {
+  /** The key through which the scan has read, or {@link END_KEY} if only GC rounds remain. */
+  readonly after: RecordKey;
+  readonly partitions: readonly {
+    readonly partition: PartitionId;
+    readonly keys: readonly RecordKey[];
+    readonly firstExpiryMs: number;
+    /** True if the partition needs another scan after this one. */
+    readonly isCandidate: boolean;
+  }[];
+}
+
 /** The number of records that one scan step reads. */
 const SLICE_COUNT = 256;
 /**
@@ -135,6 +154,8 @@ export class TombstoneSearch {
   private heldLength = 0;
   /** The partition whose keys are ready for a GC round, or are in one. */
   private ready: PartitionScan | null = null;
+  /** The keys of that round. */
+  private takenKeys: readonly RecordKey[] = [];
   /** The time of the collector's last tick. */
   private tickedMs = 0;
   /** The difference between the wall clock and the monotonic clock in that tick. */
@@ -181,6 +202,35 @@ export class TombstoneSearch {
   /** Adopts a saved result of {@link firstExpiryOf}, instead of scanning the partition. */
   restore(partition: PartitionId, firstExpiryMs: number): void {
     if (this.candidates.delete(partition)) this.trackExpiry(partition, firstExpiryMs);
+  }
+
+  /** Returns the running scan, including the keys of a GC round that may not finish. */
+  saveScan(): SavedSearch | null {
+    const after = this.position === null ? END_KEY : this.position.after;
+    if (this.scans.size === 0 || after === null) return null;
+    const partitions = Array.from(this.scans.values(), (scan) => {
+      const { partition, hasRemainder } = scan;
+      return {
+        partition,
+        keys: scan === this.ready ? this.takenKeys : scan.keys,
+        firstExpiryMs: this.expiring.get(partition)?.firstMs ?? NO_EXPIRY,
+        isCandidate: hasRemainder || this.candidates.has(partition),
+      };
+    });
+    return { after, partitions };
+  }
+
+  /** Continues a scan. Call this before any record changes. */
+  resumeScan({ after, partitions }: SavedSearch): void {
+    for (const { partition, keys, firstExpiryMs, isCandidate } of partitions) {
+      if (!this.led.has(partition)) continue;
+      if (!isCandidate) this.candidates.delete(partition);
+      this.trackExpiry(partition, firstExpiryMs);
+      const keysLength = keys.reduce((sum, { length }) => sum + length, 0);
+      this.scans.set(partition, { ...newScan(partition), keys: [...keys], keysLength });
+      this.heldLength += keysLength;
+    }
+    this.position = after === END_KEY ? null : { partitions: [...this.scans.keys()], after };
   }
 
   /**
@@ -244,6 +294,9 @@ export class TombstoneSearch {
     this.ready = null;
     if (this.scans.size === 0) this.beginScan(context);
     if (this.scans.size === 0) return false;
+    // Only a scan that was resumed can already have a full batch.
+    for (const scan of this.scans.values()) if (this.isFull(scan)) this.ready ??= scan;
+    if (this.ready !== null) return true;
     this.scanSlice(context);
     if (this.position !== null) return true;
     for (const scan of this.scans.values()) {
@@ -277,6 +330,7 @@ export class TombstoneSearch {
     const { ready: scan } = this;
     if (scan === null) return null;
     const { partition, keys } = scan;
+    this.takenKeys = keys;
     this.heldLength -= scan.keysLength;
     scan.keys = [];
     scan.keysLength = 0;
@@ -324,17 +378,8 @@ export class TombstoneSearch {
       this.candidates.delete(partition);
       const expiring = this.expiring.get(partition);
       if (expiring !== undefined) this.expiring.set(partition, { ...expiring, firstMs: NO_EXPIRY });
-      this.scans.set(partition, {
-        partition,
-        failureCount,
-        skipsEntries: context.nowMs < (this.entriesDeferred.get(partition) ?? 0),
-        readCount: 0,
-        foundCount: 0,
-        keys: [],
-        keysLength: 0,
-        recordBytes: 0,
-        hasRemainder: false,
-      });
+      const skipsEntries = context.nowMs < (this.entriesDeferred.get(partition) ?? 0);
+      this.scans.set(partition, { ...newScan(partition), failureCount, skipsEntries });
     }
     this.position = { partitions: [...this.scans.keys()], after: null };
     this.heldLength = 0;
@@ -417,6 +462,11 @@ export class TombstoneSearch {
     const rescanMs = Math.max(RESCAN_MS_MIN, Math.min(RESCAN_MS_MAX, factor * expiring.rescanMs));
     this.expiring.set(partition, { ...expiring, readyMs: nowMs + rescanMs, rescanMs });
   }
+}
+
+function newScan(partition: PartitionId): PartitionScan {
+  const counts = { failureCount: 0, readCount: 0, foundCount: 0, keysLength: 0, recordBytes: 0 };
+  return { partition, ...counts, keys: [], skipsEntries: false, hasRemainder: false };
 }
 
 /**

@@ -23,8 +23,7 @@ import type { DiskSteps } from '../wal/disk-steps.ts';
 import type { FsyncScheduler } from '../wal/fsync-scheduler.ts';
 
 /**
- * The delay before a node starts to build missing Merkle trees and to scrub, both of which would
- * slow the first requests.
+ * The delay before a node starts to scrub, which would slow the first requests.
  */
 const SCRUB_DELAY_MS = 1000;
 /**

@@ -2,8 +2,9 @@
 import test from 'ava';
 import { Scrub } from '../../../actors/maintenance/scrub.ts';
 import { ScrubCursor } from '../../../actors/maintenance/scrub-cursor.ts';
+import { decodeScans, encodeScans } from '../../../actors/replica/saved-scans.ts';
 import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
-import { ByteWriter } from '../../../lib/core/base/bytes.ts';
+import { ByteReader, ByteWriter } from '../../../lib/core/base/bytes.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 import { keyOf, recordOf } from '../../helpers/protocol/copies.ts';
 import { ReplicaMachine } from '../../helpers/protocol/replica-fixture.ts';
@@ -240,4 +241,69 @@ test('a node tracks only the partitions in which it has records, also after a re
     t.deepEqual(trees.trackedPartitions(), held);
     t.is(trees.completeCount, 256);
   }
+});
+
+/** Opens one node whose scans need many turns. */
+async function openSlowScans(): Promise<VirtualFixture> {
+  const limits = { maintainCountMax: 4, collectCountMax: 8 };
+  const fixture = new VirtualFixture({ seed: 1, nodes: 1, partitions: PARTITION_COUNT, limits });
+  await fixture.settle(Promise.all(manyKeys.map((key) => fixture.bucket.put(key, 'v'))));
+  await fixture.cluster.run(1000);
+  return fixture;
+}
+
+const manyKeys = Array.from({ length: 3000 }, (_, index) => `k${index}`);
+
+test('a series of short processes builds the Merkle trees after a crash, despite writes in between', async (t) => {
+  const fixture = await openSlowScans();
+  let node = reopen(fixture, 'crash');
+  let runCount = 0;
+  for (; runCount < 200 && node.trees.completeCount < PARTITION_COUNT; runCount++) {
+    await fixture.settle(fixture.bucket.set(`k${(runCount * 997) % 4000}`, 'changed'));
+    await fixture.cluster.run(1);
+    node = reopen(fixture);
+  }
+  t.true(runCount > 3 && runCount < 200, `It took ${runCount} processes.`);
+  const { size } = node.trees;
+  await fixture.settle(fixture.cluster.repair());
+  t.like(node.counters, { scrubBuiltCount: 0, scrubMismatchCount: 0, scrubPassCount: 1 });
+  t.deepEqual(node.trees.size, size);
+});
+
+test('a series of short processes collects all tombstones, and a later one does not search again', async (t) => {
+  const fixture = await openSlowScans();
+  const deleted = manyKeys.filter((_, index) => index % 30 === 0);
+  await fixture.settle(Promise.all(deleted.map((key) => fixture.bucket.delete(key))));
+  let runCount = 0;
+  const isLeft = (key: string) => fixture.recordAt(NODE, key) !== null;
+  for (; runCount < 60 && deleted.some(isLeft); runCount++) {
+    const node = reopen(fixture);
+    const hasWorked = () => node.background.works.collection.grantedCount >= 5;
+    fixture.world.runUntil(fixture.world.nowMs + 5000, hasWorked);
+  }
+  t.true(runCount > 3 && runCount < 60, `It took ${runCount} processes.`);
+  await fixture.cluster.run(20_000);
+  const node = reopen(fixture);
+  await fixture.cluster.run(20_000);
+  t.is(node.background.works.collection.grantedCount, 0);
+  t.is(node.trees.size.count, manyKeys.length - deleted.length);
+});
+
+/** The archive of format 1, with one scan of each kind. Never regenerate it. */
+const SCANS_FORMAT_1 = '0100026b3502010100000000020000026b3701030000000000408f400102026b31026b32';
+
+test('saved scans of format 1 are resumed, and those of an unknown format start again', (t) => {
+  const decode = (hex: string) => decodeScans(new ByteReader(Buffer.from(hex, 'hex')), () => false);
+  const scans = decode(SCANS_FORMAT_1);
+  t.like(scans.trees, {
+    position: 'k5',
+    partitions: [
+      [1, { count: 0 }],
+      [2, null],
+    ],
+  });
+  const partitions = [{ partition: 3, firstExpiryMs: 1000, isCandidate: true, keys: ['k1', 'k2'] }];
+  t.deepEqual(scans.search, { after: 'k7', partitions });
+  t.is(Buffer.from(encodeScans(scans)).toString('hex'), SCANS_FORMAT_1);
+  t.deepEqual(decode(`63${SCANS_FORMAT_1.slice(2)}`), { trees: null, search: null });
 });
