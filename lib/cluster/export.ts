@@ -30,7 +30,7 @@ import { checkAborted, quote, RingletError } from '../core/errors.ts';
 import { findItem, itemAt } from '../maps/contract/format/item.ts';
 import { listIndexes, type WantedIndex } from '../maps/contract/format/map-index.ts';
 import { decodeDefinitions } from '../maps/contract/format/stored-definitions.ts';
-import { scanItemByItem, scanItems } from '../maps/contract/reads/item-scan.ts';
+import { scanItems, scanUnsettled } from '../maps/contract/reads/item-scan.ts';
 import type { OwnItems } from '../maps/contract/store/item-access.ts';
 import { formatBeginLine, formatEndLine } from './metadata-line.ts';
 import {
@@ -208,7 +208,7 @@ async function chooseItemScanner(
   if (await hasAny(environment, allKeys.transactions, settings)) {
     await environment.items.ready(settings);
     if ((await environment.items.unappliedWrites(settings)).length > 0)
-      return (...request) => flatten(scanItemByItem(...request));
+      return (...request) => flatten(scanUnsettled(...request));
   }
   return isWhole ? scanItems : scanRecords;
 }

@@ -1,6 +1,6 @@
 /**
  * Makes the records that maps derive from their items consistent after a data loss: the secondary
- * indexes, and the reservation of sequence numbers. Both steps are idempotent.
+ * indexes, and the reservation of sequence numbers. Both steps can be repeated.
  */
 import { keyAfterPrefix } from '../client/bucket/scan.ts';
 import {
@@ -89,7 +89,8 @@ export class MapMetadata {
 
   /**
    * Raises the reservation above every stored sequence number. Those can be ahead of the clock, so
-   * new writes would otherwise get lower versions than earlier ones.
+   * new writes would otherwise get lower versions than earlier ones. The new number also voids the state that
+   * the last clean shutdown has saved, such as its counts.
    */
   restoreReservation(): void {
     let highest = 0;
@@ -99,7 +100,8 @@ export class MapMetadata {
       }
     }
     const { value, sequenceNumber } = this.read(SEQUENCE_KEY);
-    if (highest > sequenceNumber) this.write(SEQUENCE_KEY, highest + 1, value);
+    highest = Math.max(highest, sequenceNumber);
+    if (highest > 0) this.write(SEQUENCE_KEY, highest + 1, value);
     for (const store of this.stores.values()) store.commit();
   }
 

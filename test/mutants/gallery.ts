@@ -38,6 +38,7 @@ import { passMutants } from './gallery/passes.ts';
 import { pipelineMutants } from './gallery/pipeline.ts';
 import { quorumMutants } from './gallery/quorums.ts';
 import { requestMutants } from './gallery/requests.ts';
+import { restartMutants } from './gallery/restarts.ts';
 import { ringMutants } from './gallery/ring.ts';
 import { rowCacheMutants } from './gallery/row-cache.ts';
 import { storeMutants } from './gallery/stores.ts';
@@ -92,6 +93,7 @@ export const gallery: readonly Mutant[] = [
   ...passMutants,
   ...benchmarkMutants,
   ...explanationMutants,
+  ...restartMutants,
   ...bulkMutants,
   ...cacheMutants,
   ...rowCacheMutants,

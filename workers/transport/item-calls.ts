@@ -11,7 +11,7 @@ import { binaryString, flag, optional, varint } from '../../lib/core/protocol/fi
 import type { FieldType } from '../../lib/core/protocol/layout.ts';
 import type { ItemLocation, LocatedWrite } from '../../lib/maps/contract/format/item.ts';
 import type { Indexer } from '../../lib/maps/contract/format/value-indexer.ts';
-import type { IndexAccess } from '../../lib/maps/contract/store/index-access.ts';
+import type { FillLease, IndexAccess } from '../../lib/maps/contract/store/index-access.ts';
 import type {
   FollowedCommits,
   IsolationAccess,
@@ -51,7 +51,7 @@ export interface StoreCalls {
     | 'knownIndexes'
     | 'watch'
   >;
-  readonly indexes: IndexAccess;
+  readonly indexes: Required<IndexAccess>;
   readonly isolation: IsolationAccess;
 }
 
@@ -210,6 +210,7 @@ function declare(partitionCount: number): {
     struct({ name: text, fields: listOf(text, 1), codec: text, unique: oneOf(true, undefined) }),
   );
   const fill = struct({ ids, replacedIds: ids, unknownCount: integer() });
+  const lease = fields<FillLease>({ id: varint, completedCount: varint });
   const failure = struct({
     key: text,
     otherKey: text,
@@ -247,6 +248,12 @@ function declare(partitionCount: number): {
       drop: [[map, plain(packed(either(text, oneOf(null)))), settings], packed(), asMap],
       rebuild: [[map, id, settings], nothing, asMap],
       forget: [[map, id, settings], nothing, asMap],
+      leaseFill: [[map, plain(lease), settings], lease, asMap],
+      releaseFill: [
+        [map, id, settings],
+        nothing,
+        { ...asMap, isBoundToHost: true, isOneWay: true },
+      ],
       beginFill: [[map, settings], packed(), asMap],
       fill: [[location, indexer, settings, unsent()], list(varint), asMap],
       endFill: [[map, plain(packed(fill)), plain(packed(duplicates)), settings], nothing, asMap],

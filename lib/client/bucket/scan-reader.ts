@@ -71,6 +71,7 @@ interface Cursor extends KeyRange {
 
 interface ScanRange extends Pick<PageRequest, 'from' | 'to' | 'order'> {
   readonly limit: number;
+  readonly expectedCount?: number;
   readonly keysOnly: boolean;
 }
 
@@ -98,7 +99,7 @@ export class ScanReader {
   constructor(
     { client, time }: { readonly client: PageClient; readonly time: Pick<HostTime, 'nowMs'> },
     home: PartitionId | null,
-    { from, to, order, limit, keysOnly }: ScanRange,
+    { from, to, order, limit, expectedCount = limit, keysOnly }: ScanRange,
     settings: RequestSettings,
   ) {
     this.client = client;
@@ -109,7 +110,9 @@ export class ScanReader {
     this.rest = { from, to };
     this.position = order === 'ascending' ? from : to;
     this.partitionCount = home === null ? client.ring.partitionCount : 1;
-    this.keyCount = Number.isFinite(limit) ? Math.min(limit, KEY_COUNT_MAX) : FIRST_KEY_COUNT;
+    this.keyCount = Number.isFinite(expectedCount)
+      ? Math.min(expectedCount, KEY_COUNT_MAX)
+      : FIRST_KEY_COUNT;
     this.content = keysOnly ? 'keys' : 'values';
   }
 

@@ -85,6 +85,8 @@ export interface Scan extends ScanTime {
   readonly to: RecordKey;
   readonly order: KeyOrder;
   readonly limit: number;
+  /** The number of keys after which the caller will probably stop. @default the limit */
+  readonly expectedCount?: number;
   /** True if replicas should omit the values from the records that they return. */
   readonly keysOnly: boolean;
   /**

@@ -48,6 +48,7 @@ import { WriteTracker } from './tracking/write-tracker.ts';
 import { UniqueClaims } from './unique/unique-claims.ts';
 import { ValueHolders } from './unique/value-holders.ts';
 import type { ScanRecords } from './unique/value-search.ts';
+import { ExpiringItems } from './watch/expiring-items.ts';
 
 export interface SequencerEnvironment {
   /**
@@ -168,6 +169,7 @@ export interface SequencerParts {
   readonly orderedReads: OrderedReads;
   readonly rows: RowCache;
   readonly counts: CountCache;
+  readonly expiring: ExpiringItems;
   readonly cached: CachedReads | undefined;
   readonly inDoubtWrites: InDoubtWrites;
   readonly lockedReads: LockedReads;
@@ -361,7 +363,11 @@ export function createSequencerParts(
       unfinished.has(recordKey) ||
       inDoubtWrites.mayBeIn(partition),
   });
+  const expiring = new ExpiringItems();
+  tracker.add(expiring);
   const recovery = new Recovery({
+    counts,
+    expiring,
     hadEqualReplicas: environment.restored?.hasEqualReplicas === true,
     time,
     limits,
@@ -404,6 +410,7 @@ export function createSequencerParts(
     orderedReads,
     rows,
     counts,
+    expiring,
     cached,
     inDoubtWrites,
     lockedReads,

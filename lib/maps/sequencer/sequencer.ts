@@ -88,6 +88,7 @@ import type { WriteHistory } from './tracking/write-history.ts';
 import type { WriteTracker } from './tracking/write-tracker.ts';
 import { confirmScanned, WrittenKeys } from './tracking/written-keys.ts';
 import type { ValueHolders } from './unique/value-holders.ts';
+import type { ExpiringItems } from './watch/expiring-items.ts';
 
 const BACKGROUND_TIMEOUT_MS = 5000;
 
@@ -96,6 +97,8 @@ const BACKGROUND_TIMEOUT_MS = 5000;
  * longer.
  */
 const CLOSE_TIMEOUT_MS = 500;
+/** The time for which a shutdown continues the comparison of replicas after a crash. */
+const COMPARISON_MS_MAX = 250;
 
 /** With this many unfinished changes, new writes are rejected with RINGLET_OVERLOADED. */
 const UNFINISHED_COUNT_MAX = 10_000;
@@ -557,12 +560,8 @@ export class Sequencer {
     return this.parts.recovery.isDone;
   }
 
-  /**
-   * True if no earlier process has written items, so that this process's change feed has published
-   * every item.
-   */
-  get hasWrittenAll(): boolean {
-    return this.parts.recovery.isDone && this.parts.sequenceNumbers.isFirst;
+  get expiring(): ExpiringItems {
+    return this.parts.expiring;
   }
 
   /**
@@ -591,7 +590,7 @@ export class Sequencer {
     const { rows, inDoubtWrites, appliedIntents, queue, pipeline, interrupter } = this.parts;
     const isClean =
       !this.isClosed &&
-      this.isSettled &&
+      this.isRecovered &&
       this.unfinished.size === 0 &&
       queue.isIdle &&
       pipeline.changes.size === 0;
@@ -618,16 +617,24 @@ export class Sequencer {
     );
   }
 
-  /** Records a clean shutdown, and lets the replicas that no write waited for catch up. */
+  /**
+   * Records a clean shutdown, and lets the replicas that no write waited for catch up. It does nothing
+   * if the writes of an earlier process are still in doubt.
+   */
   *recordCleanShutdown(): Steps<void> {
     const { client, time } = this.environment;
+    yield* this.parts.inDoubtWrites.finish(COMPARISON_MS_MAX);
+    if (!this.isSettled) return;
     const settings = this.backgroundSettings(CLOSE_TIMEOUT_MS + 2 * (client.zoneRoundTripMs ?? 0));
     yield* this.indexes.recordEarlyCollections(settings);
     // Obsolete index entries are removed in the background, and their index is not exact until then.
     const { tracker } = this.indexes;
     const lastMs = time.nowMs + CLOSE_TIMEOUT_MS / 4;
     while (tracker.hasWritesInFlight && time.nowMs < lastMs) yield* sleep(time, 2);
-    yield* this.parts.sequenceNumbers.close(settings, tracker.save());
+    yield* this.parts.sequenceNumbers.close(
+      settings,
+      tracker.save(this.parts.recovery.saveHints()),
+    );
     if (client.drainWrites === undefined) return;
     const drained = new Promise<void>((resolve) => client.drainWrites!(resolve));
     yield* awaited(Promise.race([drained, time.sleep(settings.endMs - time.nowMs, true)]));

@@ -15,7 +15,7 @@ export class BackfillReporter {
   readonly firstItem: PromiseWithResolvers<void> = Promise.withResolvers();
   private readonly host: Pick<HostTime, 'warn'>;
   private readonly listeners = new Map<BackfillListener, BackfillListener>();
-  private completedCount = 0;
+  completedCount = 0;
 
   constructor(host: Pick<HostTime, 'warn'>) {
     this.host = host;
@@ -40,6 +40,15 @@ export class BackfillReporter {
 
   onItem(): void {
     if (++this.completedCount % REPORT_COUNT === 0) this.report(false);
+  }
+
+  /** Reports the progress of another client, which builds the indexes. */
+  follow(completedCount: number): void {
+    if (completedCount > 0) this.firstItem.resolve();
+    const reportedCount = completedCount - (completedCount % REPORT_COUNT);
+    if (reportedCount === this.completedCount) return;
+    this.completedCount = reportedCount;
+    this.report(false);
   }
 
   report(isDone: boolean): void {

@@ -46,6 +46,7 @@ import { declareQueue } from '../../contract/store/queue-maps.ts';
 import type { MapFormat } from '../format/map-format.ts';
 import type { MapReads } from '../reads/map-reads.ts';
 import { type BulkTarget, backfillIndexes, purgeIndex } from './backfill.ts';
+import { withBackfillLease } from './backfill-lease.ts';
 import { type BackfillListener, BackfillReporter } from './backfill-reporter.ts';
 import { entriesOfItem, type ScannedMap } from './index-scan.ts';
 import { rememberIndexes } from './remembered-indexes.ts';
@@ -287,9 +288,9 @@ export class MapIndexes {
     if (this.onProgress !== null) reporter.add(this.onProgress);
     const filling =
       running?.filling ??
-      backfillIndexes(this.bulkTarget(settings), map.indexer, reporter).finally(() =>
-        others.delete(map.name),
-      );
+      withBackfillLease(environment, map.name, settings, reporter, () =>
+        backfillIndexes(this.bulkTarget(settings), map.indexer, reporter),
+      ).finally(() => others.delete(map.name));
     others.set(map.name, { filling, reporter });
     return filling;
   }

@@ -2,9 +2,9 @@
  * Scans the items of a cluster's maps.
  *
  * After a crash, an in-doubt write may exist on a single node (`in-doubt-writes.ts`). While that is
- * possible, a scan fetches the keys from all replica nodes and then reads each item through the
- * sequencer. If a replica node is down, a majority is enough, because it has every acknowledged
- * write.
+ * possible, a scan reads all replica nodes. A record on which they agree is not in doubt, and the scan reads
+ * each other item through the sequencer. If a replica node is down, a majority is enough to list the
+ * keys, because it has every acknowledged write.
  *
  * On a full disk, the sequencer cannot resolve an in-doubt write, so a scan returns what a majority has.
  */
@@ -17,7 +17,7 @@ import {
   skipLost,
 } from '../../../client/bucket/scan.ts';
 import type { Client, RequestSettings } from '../../../client/client.ts';
-import { type Batches, flatten, regroup } from '../../../core/base/batches.ts';
+import { type Batches, flatten } from '../../../core/base/batches.ts';
 import { ALL_REPLICAS } from '../../../core/base/quorum-size.ts';
 import { isTransient } from '../../../core/base/transient.ts';
 import type { Limits } from '../../../core/config/limits.ts';
@@ -46,24 +46,30 @@ export async function* scanItemBatches(
 ): Batches<ScannedRecord> {
   if (await environment.items.ready(settings)) {
     yield* scanRecordBatches(environment, scan, settings);
-  } else yield* scanItemByItem(environment, scan, settings);
+  } else yield* scanUnsettled(environment, scan, settings);
 }
 
-/** Works like {@link scanItemBatches}, but does not rely on the records of the listed pages. */
-export async function* scanItemByItem(
+/** Works like {@link scanItemBatches}, but also resolves in-doubt writes and adds unapplied ones. */
+export async function* scanUnsettled(
   environment: ItemScanEnvironment,
   scan: Scan,
   settings: RequestSettings,
 ): Batches<ScannedRecord> {
   if (scan.limit === 0) return;
   const unapplied = new UnappliedWrites(await environment.items.unappliedWrites(settings));
+  const agreed = new WeakSet<FoundRecord>();
   const client = {
     ring: environment.client.ring,
     get: environment.client.get.bind(environment.client),
     scan: scanAllReplicas(environment.client),
-    startRange: listAllReplicas(environment.client),
+    startRange: listAllReplicas(environment.client, agreed),
   };
-  const all = { ...scan, limit: Number.POSITIVE_INFINITY, keysOnly: true, listener: undefined };
+  const all = {
+    ...scan,
+    limit: Number.POSITIVE_INFINITY,
+    expectedCount: scan.limit,
+    listener: undefined,
+  };
   const readOne = (found: FoundRecord) =>
     readItem(environment, unapplied, found, scan, settings).catch((error: unknown) =>
       skipLost(error, found.key, scan.onLost),
@@ -71,13 +77,21 @@ export async function* scanItemByItem(
   const keys = scanRecordBatches({ ...environment, client }, all, settings);
   const live = new LiveRecords(scan, environment.time, settings.signal, readOne);
   const window = new ReadWindow(environment.limits);
-  for await (const part of regroup(unapplied.addKeys(keys, scan), window)) {
-    const fetchedMs = environment.time.wallMs;
-    const records = await Promise.all(part.map(readOne));
-    for (const record of records) window.onValue(record);
-    const page = records.flatMap((record, at) => (record ? { ...part[at]!, record } : []));
-    yield* live.of(page, fetchedMs);
-    if (live.isAtLimit) return;
+  // A page can be fetched long before its batch, and a record that has expired since must be read again.
+  const fetchedMs = environment.time.wallMs;
+  for await (const batch of unapplied.addKeys(keys, scan)) {
+    for (const rest = [...batch]; rest.length > 0; ) {
+      let readCount = 0;
+      const end = rest.findIndex((found) => !agreed.has(found) && ++readCount > window.countMax);
+      const part = rest.splice(0, end < 0 ? rest.length : end);
+      const records = await Promise.all(
+        part.map((found) => (agreed.has(found) ? found.record : readOne(found))),
+      );
+      for (const record of records) window.onValue(record);
+      const page = records.flatMap((record, at) => (record ? { ...part[at]!, record } : []));
+      yield* live.of(page, fetchedMs);
+      if (live.isAtLimit) return;
+    }
   }
 }
 
@@ -127,18 +141,29 @@ function ignoreFullDisk(error: unknown): null {
   return null;
 }
 
-/** Reads a direct page that leaves out the partitions in which not all replica nodes respond. */
-function listAllReplicas(client: ItemScanEnvironment['client']): Client['startRange'] {
+/**
+ * Reads a direct page that leaves out the partitions in which not all replica nodes respond.
+ * @param agreed Receives the page's complete records, which are the same on all replicas.
+ */
+function listAllReplicas(
+  client: ItemScanEnvironment['client'],
+  agreed: WeakSet<FoundRecord>,
+): Client['startRange'] {
   return (wanted, settings, onDone, onFailed) => {
     if (client.startRange === undefined) return onDone(null);
     const replication = { ...settings.replication, r: ALL_REPLICAS };
-    client.startRange(wanted, { ...settings, replication }, onDone, onFailed);
+    const onPage: typeof onDone = (page) => {
+      for (const found of page?.found ?? []) if (found.record !== null) agreed.add(found);
+      onDone(page);
+    };
+    client.startRange(wanted, { ...settings, replication }, onPage, onFailed);
   };
 }
 
-/** Asks all replica nodes for a page, or only a quorum if some of them do not respond. */
+/** Asks all replica nodes for a page of keys, or only a quorum if some of them do not respond. */
 function scanAllReplicas(client: ItemScanEnvironment['client']): Client['scan'] {
-  return async (wanted, settings) => {
+  return async (given, settings) => {
+    const wanted = { ...given, content: 'keys' } as const;
     const { replication, timeoutMs } = settings;
     const all = { ...replication, r: ALL_REPLICAS };
     const half = { ...settings, replication: all, timeoutMs: timeoutMs / 2 };

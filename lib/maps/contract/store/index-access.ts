@@ -34,6 +34,12 @@ export interface IndexAccess {
   /** Removes the definition of a dropped index after all of its entries have been deleted. */
   forget(map: string, id: number, settings: RequestSettings): Promise<void>;
   /**
+   * Takes or renews the lease on a map's backfill. If another client holds it, the result has the ID 0 and
+   * that client's progress. A store without this method lets every client build.
+   */
+  leaseFill?(map: string, own: FillLease, settings: RequestSettings): Promise<FillLease>;
+  releaseFill?(map: string, id: number, settings: RequestSettings): Promise<void>;
+  /**
    * Starts a backfill. Call it before scanning the items that may be missing entries.
    *
    * @returns The state to pass to {@link endFill}, or `null` if all indexes of the map are
@@ -94,6 +100,16 @@ export interface IndexAccess {
    * If two calls return the same version, no entry has changed between them.
    */
   exactVersion(selection: EntrySelection, settings: RequestSettings): Promise<string | null>;
+}
+
+/** A lease on a backfill expires unless it is renewed within this time. */
+export const FILL_LEASE_MS = 2000;
+
+export interface FillLease {
+  /** It is 0 if the client has no lease. */
+  readonly id: number;
+  /** The number of items that the builder has indexed in its current pass. */
+  readonly completedCount: number;
 }
 
 /** A backfill in progress, with the IDs of the indexes that it builds. */

@@ -7,6 +7,7 @@ import { checkAborted, indefinite } from '../../../core/errors.ts';
 import type { MapIndex, WantedIndex } from '../../contract/format/map-index.ts';
 import type { IndexAccess } from '../../contract/store/index-access.ts';
 import type { EntryCounter } from '../counts/entry-counter.ts';
+import type { BackfillLeases } from '../index/backfill-leases.ts';
 import type { Sequencer } from '../sequencer.ts';
 
 /**
@@ -18,6 +19,7 @@ export function openIndexes(
   sequencer: Sequencer,
   counter: EntryCounter,
   promised: <Result>(steps: Steps<Result>) => Promise<Result>,
+  leases: BackfillLeases,
 ): IndexAccess {
   const { indexes, itemIndexes, holders } = sequencer;
   return {
@@ -52,6 +54,11 @@ export function openIndexes(
       ),
     forget: (map, id, settings) =>
       promised(indexes.forget(map, id, sequencer.withDeadline('map', settings))),
+    leaseFill: async (map, own) => {
+      if (sequencer.isClosed) throw closedError('map');
+      return leases.take(map, own);
+    },
+    releaseFill: async (map, id) => leases.release(map, id),
     beginFill: (map, settings) =>
       promised(
         (function* () {

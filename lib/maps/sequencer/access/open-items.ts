@@ -17,6 +17,7 @@ import { bulkWindowOf, type ItemWriter, writeMany } from '../../contract/store/m
 import type { MapEnvironment } from '../../contract/store/map-environment.ts';
 import { hostServices } from '../../contract/store/services.ts';
 import { EntryCounter } from '../counts/entry-counter.ts';
+import { BackfillLeases } from '../index/backfill-leases.ts';
 import { hasOlderItems } from '../index/older-items.ts';
 import { Sequencer } from '../sequencer.ts';
 import type { SequencerEnvironment } from '../sequencer-parts.ts';
@@ -99,7 +100,7 @@ export function openItems(given: AccessEnvironment): OwnItems {
     knownIndexes: (key) => sequencer.indexes.of(key)?.indexes,
     ready: (settings) => promised(sequencer.readyToRead(settings)),
     unappliedWrites: async () => sequencer.unappliedWrites(),
-    indexes: openIndexes(sequencer, counter, promised),
+    indexes: openIndexes(sequencer, counter, promised, new BackfillLeases(time)),
     watch: (...request) => watches.open(...request),
     // Ephemeral items are deleted when their owner exits. A caller in this thread exits together
     // with the sequencer, so its items need no tracking.

@@ -4,6 +4,7 @@
  * A read of cached rows is synchronous and fails at any pending key, so it sees one state. Otherwise, the rows come
  * from the nodes and fill the cache, and the result has the commits that overlap them. A read that is large,
  * or that the caches may not serve, is left to its caller, so that it neither blocks this thread nor hides a fault.
+ * After a crash, short listings run here too, although they bypass the cache.
  */
 
 import { rangeAfter } from '../../../client/bucket/page.ts';
@@ -226,11 +227,23 @@ export class ShortReads {
   private indexOf(
     { map, index }: ListRequest,
     settings: RequestSettings,
+    mayBeInDoubt = false,
   ): MapIndex | null | undefined {
-    const indexes = this.indexesOf(map, settings);
+    const indexes =
+      this.indexesOf(map, settings) ?? (mayBeInDoubt ? this.indexesInDoubtOf(map, settings) : null);
     return indexes !== null && index === 0
       ? null
       : indexes?.find(({ id, isWhole }) => id === index && isWhole);
+  }
+
+  /** Works like {@link indexesOf} if only the comparison of replicas after a crash keeps the caches off. */
+  private indexesInDoubtOf(map: string, settings: RequestSettings): readonly MapIndex[] | null {
+    const { isClosed, isRecovered, isSettled, isDiskFull, cached, indexes } =
+      this.options.sequencer;
+    const isComparing = isRecovered && !isSettled && !isClosed && !isDiskFull;
+    return isComparing && cached?.acceptsOnceSettled(settings) && indexes.isCurrent(map, NONE)
+      ? indexes.indexesOf(map)
+      : null;
   }
 
   /** An entry stands for its item only in a range that has no stale entries. */
@@ -261,7 +274,8 @@ export class ShortReads {
     asOfMs: number | undefined,
     settings: RequestSettings,
   ): Promise<ListResult> {
-    const index = this.indexOf(request, settings);
+    const indexOf = () => this.indexOf(request, settings, session === 0);
+    const index = indexOf();
     if (index === undefined) return null;
     const { items } = this.options.environmentOf();
     const isolation = items.isolation!;
@@ -281,7 +295,7 @@ export class ShortReads {
         asOfMs === undefined
           ? await isolation.commitsOf(readerId, ranges, index === null, settings)
           : { states: NONE, wallMs: asOfMs };
-      if (commits === null || this.indexOf(request, settings) === undefined) return null;
+      if (commits === null || indexOf() === undefined) return null;
       return { ...found, ...commits };
     } catch (error) {
       // The caller's own scan yields the rows before the one that cannot be read.

@@ -77,6 +77,12 @@ export class CachedReads {
     return client.mayRecallRange(partition, settings);
   }
 
+  /** True if {@link accepts} would accept a read of all partitions if no write were in doubt. */
+  acceptsOnceSettled(settings: RequestSettings): boolean {
+    const { rows, client } = this.options;
+    return rows.isEnabled && client.mayRecallRange(null, settings);
+  }
+
   /** Counts a request that needed no message. Returns a promise if other work must run first. */
   onHit(kind: 'get' | 'scan', rowCount: number, key: RecordKey): Promise<void> | null {
     return this.options.client.countRecalled(kind, rowCount, key);

@@ -43,6 +43,9 @@ export interface CachedCount extends KeyRange, Tally {
   waiters?: (() => void)[];
 }
 
+/** A count of items that a clean shutdown passes to the next process. */
+export interface SavedCount extends KeyRange, Omit<Tally, 'validUntilMs'> {}
+
 interface CountCacheOptions {
   readonly tracker: WriteTracker;
   readonly time: { readonly wallMs: number };
@@ -55,6 +58,7 @@ interface CountCacheOptions {
 const COUNT_BYTES = 320;
 /** A write checks all counts that have its prefix, so their number is limited. */
 const PREFIX_COUNT_MAX = 32;
+const SAVED_COUNT_MAX = 64;
 
 export class CountCache implements WriteObserver {
   readonly from = MAP_START as RecordKey;
@@ -126,6 +130,24 @@ export class CountCache implements WriteObserver {
       cached.isMeasuring = false;
     }
     for (const resume of cached.waiters?.splice(0) ?? []) resume();
+  }
+
+  /** Returns the largest counts of items that do not expire. No write may be pending or start afterward. */
+  save(): SavedCount[] {
+    this.options.tracker.checkLosses();
+    return [...this.counts]
+      .filter((one) => one.basis === null && !one.isMeasuring && one.validUntilMs === NO_EXPIRY)
+      .sort((one, other) => one.count - other.count)
+      .slice(-SAVED_COUNT_MAX)
+      .map(({ from, to, count, validFromMs }) => ({ from, to, count, validFromMs }));
+  }
+
+  /** Adopts the result of the previous process's {@link save}. Call this before the first write. */
+  load(saved: readonly SavedCount[]): void {
+    for (const one of saved) {
+      const cached = this.begin(one, null, one.validFromMs);
+      if (cached !== null) this.end(cached, { ...one, validUntilMs: NO_EXPIRY });
+    }
   }
 
   /** Waits briefly if the nodes are counting a range, so that a burst of counts shares one result. */

@@ -70,6 +70,8 @@ interface SavedRanges {
     ranges: readonly EntryRange[],
     isMultiValued: boolean,
   ][];
+  /** Further state that is valid under the same conditions (`shutdown-hints.ts`). It has its own format. */
+  readonly hints?: unknown;
 }
 
 interface EntryTrackerOptions {
@@ -256,7 +258,7 @@ export class EntryTracker implements WriteObserver {
   // ----------------------------------------------------------------------------- Clean shutdown
 
   /** Encodes the time, and the exact ranges that have no pending entries. No write may start afterward. */
-  save(): Uint8Array {
+  save(hints?: unknown): Uint8Array {
     const indexes: SavedRanges['indexes'] = [];
     let leftLength = SAVED_LENGTH_MAX;
     for (const map of this.maps.keys()) {
@@ -276,8 +278,9 @@ export class EntryTracker implements WriteObserver {
     this.observeClock();
     const { validFromMs } = this;
     const ringEpoch = this.options.client.ring.epoch;
-    const saved: SavedRanges = { format: FORMAT, ringEpoch, validFromMs, indexes };
-    const isNeeded = this.maps.size > 0 || (this.options.client.collectedExpiryMs ?? 0) > 0;
+    const saved: SavedRanges = { format: FORMAT, ringEpoch, validFromMs, indexes, hints };
+    const isNeeded =
+      hints !== undefined || this.maps.size > 0 || (this.options.client.collectedExpiryMs ?? 0) > 0;
     return isNeeded ? bytesOfText(JSON.stringify(saved)) : NO_BYTES;
   }
 
@@ -286,8 +289,8 @@ export class EntryTracker implements WriteObserver {
     return (decodeSaved(bytes)?.validFromMs ?? 0) - SET_BACK_MS_MIN > this.options.time.wallMs;
   }
 
-  /** Adopts the result of the previous process's {@link save}. */
-  load(bytes: Uint8Array, indexesOf: (map: string) => readonly MapIndex[]): void {
+  /** Adopts the result of the previous process's {@link save}, and returns its hints if they are valid. */
+  load(bytes: Uint8Array, indexesOf: (map: string) => readonly MapIndex[]): unknown {
     if (bytes.length === 0 || this.checkLosses()) return;
     const saved = decodeSaved(bytes);
     if (saved?.format !== FORMAT || saved.ringEpoch !== this.options.client.ring.epoch) return;
@@ -299,6 +302,7 @@ export class EntryTracker implements WriteObserver {
       const isComplete = indexesOf(map).some((index) => index.id === id && index.isWhole);
       if (isComplete) this.maps.get(map)?.ranges.set(id, ranges);
     }
+    return saved.hints;
   }
 }
 

@@ -172,7 +172,7 @@ export class LinearizableReads {
     const timed = withDeadline(settings);
     if (this.mustWait(location) || inDoubtWrites.mayBeIn(partition)) {
       client.readCounts?.add(false);
-      continueWith(this.readUnsettled(location, timed), caller);
+      continueWith(this.readUnsettled(location, timed, settings.isBatched), caller);
       return;
     }
     const fill = isAdmitted ? rows.beginFill(location) : null;
@@ -205,7 +205,11 @@ export class LinearizableReads {
   }
 
   /** Reads an item during recovery, or one that may have an unfinished or in-doubt write. */
-  private *readUnsettled(location: ItemLocation, called: TimedSettings): Steps<Item> {
+  private *readUnsettled(
+    location: ItemLocation,
+    called: TimedSettings,
+    isBatched = false,
+  ): Steps<Item> {
     const { recovery, unfinished, inDoubtWrites } = this.options;
     const timed = recovery.isDone ? called : yield* recovery.prepareReads(called);
     if (recovery.unrecovered !== null) {
@@ -218,14 +222,20 @@ export class LinearizableReads {
     if (unfinished.has(location.recordKey) || !inDoubtWrites.mayBeIn(location.partition))
       return yield* this.readAfterRecovery(location, timed);
     const own = { ...timed };
-    return yield* this.inDoubtReads.run(1, own, () => this.readAfterRecovery(location, own));
+    return yield* this.inDoubtReads.run(1, own, () =>
+      this.readAfterRecovery(location, own, isBatched),
+    );
   }
 
-  private *readAfterRecovery(location: ItemLocation, timed: TimedSettings): Steps<Item> {
+  private *readAfterRecovery(
+    location: ItemLocation,
+    timed: TimedSettings,
+    isBatched = false,
+  ): Steps<Item> {
     const { unfinished, inDoubtWrites, requests } = this.options;
     if (unfinished.has(location.recordKey)) return yield* this.readLocked(location, timed);
     const found = inDoubtWrites.mayBeIn(location.partition)
-      ? yield* inDoubtWrites.readAllReplicas(location, timed)
+      ? yield* inDoubtWrites.readAllReplicas(location, { ...timed, isBatched })
       : yield* requests.read(location, timed);
     if (found?.isOnMajority === true && !this.mayBePending(location, found))
       return itemAt(found, this.options.time.wallMs);

@@ -13,7 +13,8 @@
  *   that the node brings back later.
  * - In the background, anti-entropy compares the replicas of each partition, using the Merkle trees
  *   that nodes build at startup. Once they are equal, the partition is cleared and returns to
- *   normal majority reads.
+ *   normal majority reads. A shutdown waits briefly for that, and the nodes save unfinished trees,
+ *   so a series of short processes finishes the comparison too.
  *
  * Invariant: in a cleared partition, no replica holds a write that a majority lacks, unless this
  * process made that write.
@@ -31,7 +32,7 @@ import {
 } from '../../../core/base/address.ts';
 import { type Backoff, backoffMs } from '../../../core/base/backoff.ts';
 import { FailureStreak } from '../../../core/base/failure-streak.ts';
-import { run, runInBackground, type Steps, sleep, wait } from '../../../core/base/steps.ts';
+import { run, runInBackground, type Steps, sleep, Task, wait } from '../../../core/base/steps.ts';
 import type { StepTime } from '../../../core/base/time.ts';
 import { isTransient } from '../../../core/base/transient.ts';
 import { REQUEST_TIMEOUT_MS_MAX } from '../../../core/config/durations.ts';
@@ -60,8 +61,11 @@ interface InDoubtWritesOptions {
 /** The first timeout of a read of all replicas. By then, its coordinator has reported a silent peer. */
 const FIRST_ATTEMPT_MS = 750;
 
-/** The backoff between background passes over the unresolved partitions. */
+/** The backoff between background passes over the unresolved partitions. Each delay is used several times. */
 const BACKOFF: Backoff = { firstMs: 100, maxMs: 10_000 };
+const PASSES_PER_DELAY = 4;
+/** The delay between two passes during a shutdown. */
+const CLOSING_RETRY_MS = 20;
 /** The timeout of a comparison, for each of its partitions. */
 const COMPARISON_TIMEOUT_MS = 30_000;
 
@@ -89,6 +93,8 @@ export class InDoubtWrites {
   /** An upper bound on the sequence numbers that earlier processes gave to their writes. */
   private earlierMax = 0;
   private isClosed = false;
+  /** The time until which a shutdown lets comparisons start. */
+  private closingEndMs = 0;
 
   constructor(options: InDoubtWritesOptions) {
     this.options = options;
@@ -116,6 +122,19 @@ export class InDoubtWrites {
   /** Stops comparing the replicas of partitions in the background. */
   close(): void {
     this.isClosed = true;
+  }
+
+  /** Tries to clear the remaining partitions after {@link close}. It gives up if a replica node is unhealthy. */
+  *finish(timeoutMs: number): Steps<void> {
+    const { client, replication, time } = this.options;
+    const { partitions } = this;
+    const isHealthy = (id: PartitionId) => client.replicaHealthOf(id, replication.n) === 'healthy';
+    this.closingEndMs = time.nowMs + timeoutMs;
+    while (this.mayExist && time.nowMs < this.closingEndMs && [...partitions].every(isHealthy)) {
+      const pass = new Task(this.compare(partitions, (equal) => partitions.delete(equal)));
+      yield* pass.waitAtMost(time, this.closingEndMs - time.nowMs);
+      if (this.mayExist) yield* sleep(time, CLOSING_RETRY_MS);
+    }
   }
 
   /**
@@ -199,7 +218,11 @@ export class InDoubtWrites {
       failures.add(
         new RingletError('RINGLET_UNAVAILABLE', problem, { cause, advice: adviceOf(cause) }),
       );
-      yield* sleep(this.options.time, backoffMs(BACKOFF, retryCount), true);
+      yield* sleep(
+        this.options.time,
+        backoffMs(BACKOFF, Math.floor(retryCount / PASSES_PER_DELAY)),
+        true,
+      );
     }
   }
 
@@ -216,7 +239,7 @@ export class InDoubtWrites {
     const queue = new RepairQueue(partitions, (partition) => owners[partition] as ActorAddress);
     let cause: RingletError | null = null;
     for (const group of queue.groups) {
-      if (this.isClosed) break;
+      if (this.isClosed && this.options.time.nowMs >= this.closingEndMs) break;
       const result = yield* this.repair(group);
       const outcomes = result instanceof RingletError ? [] : result.outcomes;
       let failed: PartitionId | null = null;

@@ -34,8 +34,9 @@ import type { SequenceNumbers } from '../requests/sequence-numbers.ts';
 import type { TimedSettings } from '../requests/timed-settings.ts';
 import { UnrecoveredItems } from './full-disk-reads.ts';
 import type { InDoubtWrites } from './in-doubt-writes.ts';
+import { type HintedParts, loadHints, saveHints } from './shutdown-hints.ts';
 
-interface RecoveryOptions {
+interface RecoveryOptions extends HintedParts {
   readonly time: StepTime;
   readonly limits: MemoryLimit;
   readonly requests: ItemRequests;
@@ -70,6 +71,8 @@ export class Recovery {
     null;
   /** True if a replay may have restored stale index entries, so that no saved range is exact. */
   private hasReplayedEntries = false;
+  /** True if a replay may have changed items, which no hint reflects. */
+  private hasReplayed = false;
 
   constructor(options: RecoveryOptions) {
     this.options = options;
@@ -149,6 +152,14 @@ export class Recovery {
     return items.map(({ ticket }) => ticket);
   }
 
+  /** Returns the hints for the next process, unless this one has followed a crash or seen a loss. */
+  saveHints(): unknown {
+    const { sequenceNumbers, indexes } = this.options;
+    return sequenceNumbers.isClean && !indexes.tracker.checkLosses()
+      ? saveHints(this.options)
+      : undefined;
+  }
+
   private begin(settings: TimedSettings): void {
     const end = (error: unknown) => {
       const waiting = this.waiting!;
@@ -202,8 +213,11 @@ export class Recovery {
     indexes.keepOnly(left.indexed);
     for (const location of left.intents) yield* this.replayIntent(location, own);
     yield* sequenceNumbers.markEarlierResolved(own);
-    if (!this.hasReplayedEntries)
-      indexes.tracker.load(sequenceNumbers.shutdownState, (map) => indexes.indexesOf(map));
+    const hints = this.hasReplayedEntries
+      ? undefined
+      : indexes.tracker.load(sequenceNumbers.shutdownState, (map) => indexes.indexesOf(map));
+    if (!this.hasReplayed) loadHints(this.options, hints);
+    if (sequenceNumbers.isFirst) this.options.expiring.load({ maps: [], rangesWithout: [] });
     if (this.options.hadEqualReplicas) return;
     // The shutdown may have interrupted the removal of an item that is now live again on a minority.
     const isSetBack = indexes.tracker.isClockSetBack(sequenceNumbers.shutdownState);
@@ -225,6 +239,7 @@ export class Recovery {
     if (intent === null) return;
     if (intent.sequenceNumber > sequenceNumbers.resolvedUpTo) {
       const { sequenceNumber } = intent;
+      this.hasReplayed = true;
       this.hasReplayedEntries ||= intent.entries.length > 0;
       if (this.replay?.sequenceNumber !== sequenceNumber)
         this.replay = { sequenceNumber, transaction: new Transaction(requests, intent) };

@@ -4,18 +4,13 @@
  * as a change.
  *
  * Expiry times come from a keys-only scan. Watches of the same range share that scan, and it is
- * skipped for ranges that are known to have no expiring items.
+ * skipped for ranges that are known to have no expiring items (`expiring-items.ts`).
  */
 
-import {
-  allKeys,
-  type Scan,
-  type ScanEnvironment,
-  scanRecords,
-} from '../../../client/bucket/scan.ts';
+import { type Scan, type ScanEnvironment, scanRecords } from '../../../client/bucket/scan.ts';
 import type { RequestSettings } from '../../../client/client.ts';
 import { closedError } from '../../../client/request-errors.ts';
-import { type PartitionId, type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
+import type { RecordKey } from '../../../core/base/address.ts';
 import { FailureStreak } from '../../../core/base/failure-streak.ts';
 import { run } from '../../../core/base/steps.ts';
 import type { HostTime } from '../../../core/base/time.ts';
@@ -37,7 +32,7 @@ import type {
 import { ExpiryQueue } from '../../contract/store/expiry-queue.ts';
 import type { ItemAccess } from '../../contract/store/item-access.ts';
 import type { Sequencer } from '../sequencer.ts';
-import type { Commit } from '../tracking/write-tracker.ts';
+import { covers, type WatchedRange } from './expiring-items.ts';
 import { ItemWatch } from './item-watch.ts';
 
 interface WatchesEnvironment {
@@ -48,17 +43,7 @@ interface WatchesEnvironment {
   readonly time: HostTime;
 }
 
-/**
- * The keys from `from` (inclusive) to `to` (exclusive), in one partition or, if that is `null`, in
- * all.
- */
-interface Range {
-  readonly from: RecordKey;
-  readonly to: RecordKey;
-  readonly partition: PartitionId | null;
-}
-
-interface OpenWatch extends ChangeListener, Range {
+interface OpenWatch extends ChangeListener, WatchedRange {
   readonly request: WatchRequest;
   readonly settings: RequestSettings;
   readonly watch: ItemWatch;
@@ -71,14 +56,6 @@ interface OpenWatch extends ChangeListener, Range {
    */
   areExpiriesLoaded: Promise<boolean> | null;
 }
-
-/** The maximum number of ranges that are cached as having no expiring items. */
-const RANGE_COUNT_MAX = 64;
-/**
- * The maximum number of maps that are remembered as having expiring values. Beyond this limit,
- * every map is assumed to have such values.
- */
-const EXPIRING_COUNT_MAX = 1024;
 
 /**
  * The delay before a failed scan for expiry times, or a failed delete of an expired item, is
@@ -98,18 +75,6 @@ export class ItemWatches {
   private readonly all = new Set<OpenWatch>();
   private readonly expiries: ExpiryQueue;
   private readonly expiryFailures: FailureStreak;
-  /**
-   * The key ranges in which no item expires. When a key is written with an expiry time, every range
-   * that contains the key is removed from this list. The same applies to `beingRead`, the ranges
-   * that are being scanned.
-   */
-  private rangesWithoutExpiry: readonly Range[] = [];
-  private beingRead: readonly Range[] = [];
-  /**
-   * The names of the maps to which this process has written expiring values, or `null` if there are
-   * too many.
-   */
-  private expiring: Set<string> | null = new Set();
 
   constructor(environment: WatchesEnvironment, sequencer: Sequencer, items: ItemWatches['items']) {
     this.environment = environment;
@@ -126,21 +91,6 @@ export class ItemWatches {
         for (const open of this.all) open.areExpiriesLoaded = this.loadExpiries(open);
       },
     });
-    const { from, to } = allKeys.maps;
-    sequencer.tracker.add({ from, to, onCommit: (commit) => this.noteExpiringWrites(commit) });
-  }
-
-  private noteExpiringWrites({ changes }: Commit): void {
-    for (const { location, write } of changes) {
-      if (write.value === null || write.expiresMs === NO_EXPIRY) continue;
-      const key = location.recordKey;
-      this.expiring?.add(splitRecordKey(key).name);
-      if (this.expiring !== null && this.expiring.size > EXPIRING_COUNT_MAX) this.expiring = null;
-      if (this.rangesWithoutExpiry.length === 0 && this.beingRead.length === 0) continue;
-      const isElsewhere = (range: Range) => !isInRange(range, key);
-      this.rangesWithoutExpiry = this.rangesWithoutExpiry.filter(isElsewhere);
-      this.beingRead = this.beingRead.filter(isElsewhere);
-    }
   }
 
   get count(): number {
@@ -317,7 +267,7 @@ export class ItemWatches {
    * @returns `false` if the watch closed first.
    */
   private async loadExpiries(open: OpenWatch): Promise<boolean> {
-    if (this.rangesWithoutExpiry.some((range) => covers(range, open))) return true;
+    if (this.sequencer.expiring.hasNoneIn(open)) return true;
     // Another watch that covers this range may already have loaded the expiry times, and keeps them
     // current. This watch waits only for loads that have already started. A load that starts later
     // may be waiting for this one, which would deadlock.
@@ -333,14 +283,13 @@ export class ItemWatches {
     const { time } = this.environment;
     const failures = new FailureStreak(time, 'Reading the expiry times of watched items');
     const environment = { ...this.environment, time: { nowMs: 0, wallMs: sinceMs } };
-    const { name } = splitRecordKey(open.from);
+    const { expiring } = this.sequencer;
     while (!queue.hasEnded) {
-      const range: Range = { from: open.from, to: open.to, partition: open.partition };
-      this.beingRead = [...this.beingRead, range];
+      const endScan = expiring.beginScan(open);
       let hasNoExpiry = true;
       try {
         await this.items.ready(settings);
-        if (this.sequencer.hasWrittenAll && this.expiring?.has(name) === false) return true;
+        if (expiring.hasNoneIn(open)) return true;
         const scan = scanOf(open, true);
         for await (const { key, partition, record } of scanRecords(environment, scan, settings)) {
           if (queue.hasEnded) return false;
@@ -349,9 +298,7 @@ export class ItemWatches {
           hasNoExpiry = false;
           this.expiries.schedule({ partition, recordKey: key }, expiresMs);
         }
-        if (hasNoExpiry && this.beingRead.includes(range)) {
-          this.rangesWithoutExpiry = [...this.rangesWithoutExpiry, range].slice(-RANGE_COUNT_MAX);
-        }
+        endScan(hasNoExpiry);
         return true;
       } catch (error) {
         failures.add(error);
@@ -359,7 +306,7 @@ export class ItemWatches {
         // now anyway.
         await time.sleep(RETRY_DELAY_MS, true);
       } finally {
-        this.beingRead = this.beingRead.filter((other) => other !== range);
+        endScan(false);
       }
     }
     return false;
@@ -376,11 +323,6 @@ export class ItemWatches {
     };
     if (this.all.size > 0) run(this.sequencer.expire(location), onDone, onFailed);
   }
-}
-
-function covers(range: Range, { from, to, partition }: Range): boolean {
-  const hasPartition = range.partition === null || range.partition === partition;
-  return hasPartition && range.from <= from && range.to >= to;
 }
 
 function scanOf({ from, to, partition: home }: OpenWatch, keysOnly: boolean): Scan {

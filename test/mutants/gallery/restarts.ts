@@ -1,0 +1,81 @@
+/** Mutants of what one process leaves to the next, and of the work that processes share. */
+import { detectedIn, type Mutant } from '../mutant.ts';
+
+const simulated = detectedIn('sim/restarts');
+const hints = detectedIn('threads/files/shutdown-hints');
+const scans = detectedIn('unit/maintenance/restart');
+
+export const restartMutants: readonly Mutant[] = [
+  hints(
+    'recovery-keeps-counts',
+    'a saved count survives the loss of its items',
+    'loss of nodes abc',
+    ['lib/recovery/map-metadata.ts', 'if (highest > 0)', 'if (highest > sequenceNumber)'],
+  ),
+  simulated(
+    'hints-forget-expiring-map',
+    'the saved maps omit those of earlier processes',
+    'written before a close',
+    [
+      'lib/maps/sequencer/watch/expiring-items.ts',
+      'this.maps = new Set(maps);',
+      'this.maps = new Set();',
+    ],
+  ),
+  simulated(
+    'hints-trust-crashed-process',
+    'the maps of a crashed process count as known',
+    'written before a crash',
+    [
+      'lib/maps/sequencer/watch/expiring-items.ts',
+      'private knowsEarlier = false;',
+      'private knowsEarlier = true;',
+    ],
+  ),
+  simulated(
+    'close-ends-doubt',
+    'a close is clean although writes are in doubt',
+    'does not record a clean',
+    [
+      'lib/maps/sequencer/sequencer.ts',
+      'if (!this.isSettled) return;\n    const settings',
+      'const settings',
+    ],
+  ),
+  detectedIn('sim/map-in-doubt-writes')(
+    'scan-trusts-majority',
+    'a listing after a crash ignores a write on one replica',
+    'values: an in-doubt',
+    [
+      'lib/maps/contract/reads/item-scan.ts',
+      '(agreed.has(found) ? found.record : readOne(found))',
+      'found.record',
+    ],
+  ),
+  scans(
+    'resumed-scan-skips-records',
+    'a resumed scan loses the trees that it had built',
+    'builds the Merkle trees after',
+    [
+      'actors/replica/range-trees.ts',
+      'this.scans.set(partition, { trees, staleKeys: null, corruptCount',
+      'this.scans.set(partition, { trees: new PartitionTrees(), staleKeys: null, corruptCount',
+    ],
+  ),
+  scans(
+    'resumed-search-drops-keys',
+    'a resumed search forgets the tombstones that it had found',
+    'collects all tombstones',
+    ['actors/replica/tombstone-search.ts', 'keys: [...keys], keysLength', 'keysLength'],
+  ),
+  detectedIn('threads/shared/deployments')(
+    'every-process-builds',
+    'each process builds a new index',
+    'build it once',
+    [
+      'lib/maps/sequencer/index/backfill-leases.ts',
+      'held !== undefined && held.id !== own.id && nowMs < held.endMs',
+      'held !== undefined && false',
+    ],
+  ),
+];

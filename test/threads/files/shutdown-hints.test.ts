@@ -1,0 +1,101 @@
+/** A clean close passes its counts to the next open, unless data may have changed. */
+import fs from 'node:fs';
+import path from 'node:path';
+import type { ExecutionContext } from 'ava';
+import { countWork, emptyWorkCounts } from '../../../lib/core/base/work-counts.ts';
+import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
+import { runCommand } from '../../helpers/command/command.ts';
+import { listOf } from '../../helpers/runner/list-of.ts';
+import test from '../../helpers/runner/serial.ts';
+import { SharedProcess } from '../../helpers/shared/shared-process.ts';
+import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
+
+const ITEM_COUNT = 300;
+
+/** Creates a directory whose last process has counted the items of the map "m". */
+async function prepare(t: ExecutionContext, own: ClusterOptions = {}) {
+  const options = { dataDir: path.join(temporaryFolder(t), 'data'), nodes: 3, threads: 1, ...own };
+  await using cluster = await Cluster.open(options);
+  const map = cluster.map<number>('m');
+  await map.setMany(Array.from({ length: ITEM_COUNT }, (_, at) => [`k${at}`, at] as const));
+  t.is(await map.count(), ITEM_COUNT);
+  return options;
+}
+
+/** Returns the count of "m", and whether it came from the cache. */
+async function count(cluster: Cluster) {
+  const map = cluster.map<number>('m');
+  await map.get('k0');
+  const work = emptyWorkCounts();
+  const count = await countWork(work, () => map.count());
+  return { count, isCached: work.roundTrips === 0 };
+}
+
+async function reopen(options: ClusterOptions) {
+  await using cluster = await Cluster.open(options);
+  return await count(cluster);
+}
+
+/** Checks that the count agrees with a listing, after some of the items were lost. */
+async function checkLoss(t: ExecutionContext, options: ClusterOptions) {
+  await using cluster = await Cluster.open(options);
+  const found = await count(cluster);
+  const keys = await listOf(cluster.map('m').keys());
+  t.true(keys.length < ITEM_COUNT);
+  t.is(found.count, keys.length);
+}
+
+test('a count survives clean restarts, and follows the writes in between', async (t) => {
+  const options = await prepare(t);
+  t.deepEqual(await reopen(options), { count: ITEM_COUNT, isCached: true });
+  {
+    await using cluster = await Cluster.open(options);
+    await cluster.map('m').set('new', 1);
+    await cluster.map('m').set('k1', 1);
+    await cluster.map('m').delete('k2');
+    await cluster.map('m').delete('k3');
+  }
+  t.like(await reopen(options), { count: ITEM_COUNT - 1 });
+  t.deepEqual(await reopen(options), { count: ITEM_COUNT - 1, isCached: true });
+});
+
+test('a crash voids the saved counts', async (t) => {
+  const options = await prepare(t);
+  const child = await SharedProcess.start(t, options);
+  await child.call((cluster) => cluster.map('m').set('new', 1));
+  await child.kill();
+  t.deepEqual(await reopen(options), { count: ITEM_COUNT + 1, isCached: false });
+});
+
+test('a restore voids the saved counts', async (t) => {
+  const options = await prepare(t);
+  const backup = path.join(temporaryFolder(t), 'backup');
+  {
+    await using cluster = await Cluster.open(options);
+    await cluster.backup(backup);
+  }
+  const dataDir = path.join(temporaryFolder(t), 'restored');
+  await Cluster.restore(backup, dataDir);
+  t.deepEqual(await reopen({ ...options, dataDir }), { count: ITEM_COUNT, isCached: false });
+});
+
+// Each set of three nodes loses other partitions, and some keep the record that holds the hints.
+for (const lost of ['abc', 'bcd', 'cde', 'ace']) {
+  test(`a recovery from the loss of nodes ${lost} voids the saved counts [slow]`, async (t) => {
+    const options = await prepare(t, { nodes: 5 });
+    for (const node of lost) fs.rmSync(path.join(options.dataDir, `${node}.db`));
+    t.like(await runCommand(['recover', options.dataDir, '--yes']), { status: 0 });
+    await checkLoss(t, options);
+  });
+
+  test(`a process that uses no map voids the saved counts by wiping nodes ${lost} [slow]`, async (t) => {
+    const options = await prepare(t, { nodes: 5 });
+    {
+      await using cluster = await Cluster.open(options);
+      for (const node of lost) await cluster.node(node).wipe();
+      for (const node of lost) await cluster.node(node).restart();
+      await cluster.repair();
+    }
+    await checkLoss(t, options);
+  });
+}
