@@ -49,14 +49,9 @@ export type HostNotification =
    * The host is shutting down. It still responds to the requests in flight, after which the client
    * disconnects.
    */
-  | {
-      readonly type: 'leaving';
-      /**
-       * How long the client processes wait for a new process to replace the host. After this time,
-       * one of the clients takes over.
-       */
-      readonly replacementMs: number;
-    }
+  | { readonly type: 'leaving' }
+  /** The host is about to shut down, and this client is its successor. It responds with `prepared`. */
+  | { readonly type: 'prepare' }
   | { readonly type: 'view'; readonly view: HostView }
   | { readonly type: 'event'; readonly event: HostEvent }
   /** The latest events from before the client joined, for its event log. */
@@ -118,6 +113,8 @@ export interface HostMethods extends CommitMethods, ObserverMethods {
     /** How long the client process has had the directory open. */
     readonly ageMs: number;
   }): Promise<void>;
+  /** Reports that this client has started the threads with which it will take over. */
+  prepared(request: null): Promise<void>;
   /** Adds finished requests of this client to the host's history. */
   addRequests(requests: readonly LoggedRequest[]): Promise<void>;
   call(request: {

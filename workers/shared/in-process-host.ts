@@ -250,9 +250,10 @@ export class InProcessHost {
   }
 
   private async close(options?: HostCloseOptions): Promise<void> {
+    const hasSuccessor = (await this.server?.prepareSuccessor()) === true;
     this.items.keepEphemeral();
-    await this.server?.drain(this.started.config.requestTimeoutMs);
+    await this.server?.drain();
     await this.items.close();
-    await this.host.close(options);
+    await this.host.close(hasSuccessor ? { ...options, flush: options?.flush ?? false } : options);
   }
 }

@@ -6,10 +6,11 @@
  * Failover works as follows:
  *
  * 1. A client detects that the host has exited when its socket closes. A host that shuts down
- *    gracefully announces that first, and responds to the requests in flight.
+ *    gracefully first lets its successor start its threads. It then announces the shutdown, lets
+ *    short snapshots finish, and responds to the requests in flight.
  * 2. Each client waits for a delay that depends on its rank (`successors.ts`), while it tries to
- *    connect to a new host. The delay leaves time for a replacement of the host to start, and a
- *    waiting request shortens it. The client then tries to take the lock itself, unless it has
+ *    connect to a new host. The first in rank does not wait, and a waiting request shortens the
+ *    delay of the others. The client then tries to take the lock itself, unless it has
  *    `host: false` or runs as another user.
  * 3. The lock decides the election. The winner opens the stores with normal crash recovery and
  *    starts listening, and the others reconnect to it.
@@ -58,6 +59,7 @@ import { realPathOf } from '../directory/real-paths.ts';
 import { findSocket, findSocketUser, isServed } from '../directory/socket-path.ts';
 import { hostClosedError } from '../host/host-state.ts';
 import { environmentOf, type OpenedHost, shapeOptionsOf } from '../host/open-host.ts';
+import { startWorkers } from '../host/thread-worker.ts';
 import { clearTimeout, hostTime, setTimeout } from '../system/host-time.ts';
 import type { ClientEndpoint } from '../transport/client-endpoint.ts';
 import { preloadServices } from '../transport/load-service.ts';
@@ -654,6 +656,7 @@ class SharedDirectory implements ItemSource {
     client.onNotification = (notification) => {
       if (notification.type === 'view') endpoint.client.record(client.requestLog);
       if (notification.type === 'event') this.onEvent(notification.event);
+      if (notification.type === 'prepare') void this.prepare(client);
       if (notification.type === 'leaving') void this.leave(client, endpoint, items);
     };
     return {
@@ -663,7 +666,7 @@ class SharedDirectory implements ItemSource {
       items,
       openEvents: client.earlierEvents,
       ended: client.closed,
-      yieldMs: () => client.replacementMs + client.successorRank * SUCCESSOR_DELAY_MS,
+      yieldMs: () => client.successorRank * SUCCESSOR_DELAY_MS,
       close: async () => {
         endpoint.close();
         client.close();
@@ -671,19 +674,30 @@ class SharedDirectory implements ItemSource {
     };
   }
 
+  /** Starts the threads that this process will need as the host. If that fails, the failover reports it. */
+  private async prepare(client: ProcessClient): Promise<void> {
+    try {
+      await Promise.all(startWorkers(this.options).map((worker) => worker.release()));
+    } catch {}
+    client.reportPrepared();
+  }
+
   /**
-   * Disconnects from a host that is shutting down, once the requests already sent have responses.
-   * Unsent requests wait for the next host.
+   * Disconnects from a host that is shutting down, once short snapshots have finished and the requests
+   * already sent have responses. Unsent requests wait for the next host.
    */
   private async leave(
     client: ProcessClient,
     endpoint: ClientEndpoint,
     items: RemoteItems,
   ): Promise<void> {
-    this.backend = null;
-    this.outage = { problem: 'the host process is shutting down', advice: AWAIT_FAILOVER };
-    endpoint.client.prepareToLeave();
-    while (items.inFlightCount > 0 || endpoint.client.sentCount > 0)
+    const isConnected = () => this.latest?.host === client && this.backend !== null;
+    await this.sharedItems.snapshots.finish(isConnected, () => {
+      this.backend = null;
+      this.outage = { problem: 'the host process is shutting down', advice: AWAIT_FAILOVER };
+      endpoint.client.prepareToLeave();
+    });
+    while (this.backend === null && (items.inFlightCount > 0 || endpoint.client.sentCount > 0))
       await hostTime.sleep(DRAIN_POLL_MS);
     client.close();
   }

@@ -110,16 +110,7 @@ export class ProcessClient implements CurrentHost {
   private takeNotice: ((notice: HostMessage) => void) | null = null;
   /** The number of processes that precede this one in the failover order. */
   successorRank = 0;
-  /**
-   * How long all client processes wait for the exiting host's replacement process before one of
-   * them takes over.
-   */
-  replacementMs = 0;
   onNotification: (notification: HostNotification) => void = () => {};
-  /**
-   * The progress callback of the running backup. One suffices, because a cluster runs one backup at
-   * a time.
-   */
   /** The progress listeners of the backups in flight, by the ID of their call. */
   private readonly backupListeners = new Map<number, (progress: BackupProgress) => void>();
   private backupCount = 0;
@@ -186,7 +177,6 @@ export class ProcessClient implements CurrentHost {
       if (notification.type === 'view') Object.assign(this, notification.view);
       if (notification.type === 'earlier') this.earlierEvents = notification.events;
       if (notification.type === 'heirs') this.successorRank = notification.count;
-      if (notification.type === 'leaving') this.replacementMs = notification.replacementMs;
       if (notification.type === 'observation') this.observers.receive(notification);
       if (notification.type === 'backup')
         this.backupListeners.get(notification.id)?.(notification.progress);
@@ -230,6 +220,11 @@ export class ProcessClient implements CurrentHost {
           );
     };
     return this.calls.call(method, request, { timeoutMs, signal, errorOf });
+  }
+
+  /** Lets a host that is about to shut down continue. */
+  reportPrepared(): void {
+    this.call('prepared', null).catch(() => {});
   }
 
   /** Asks the host process to exit. */

@@ -3,7 +3,6 @@
  * that clients can find it, and completes their handshakes once the nodes are up. It also tells
  * each client its rank in the failover order, and drains their requests on shutdown.
  */
-import type { Cluster } from 'node:cluster';
 import type { Socket } from 'node:net';
 import { RECENT_COUNT_MAX } from '../../lib/cluster/events.ts';
 import { preciseWallMsOf } from '../../lib/core/base/time.ts';
@@ -47,16 +46,13 @@ const JOIN_BYTES_MAX = 4096;
  * suspended client exceeds it.
  */
 const DRAIN_MS_MAX = 1000;
-const DRAIN_POLL_MS = 5;
+const DRAIN_POLL_MS = 2;
+
+/** The longest time for which the host keeps serving while its successor starts its threads. */
+const PREPARE_MS_MAX = 1000;
 
 /** The interval at which the server checks that its sockets still exist. */
 const CHECK_MS = 500;
-
-/**
- * The time at which this process first opened a shared directory, which is when this module is
- * loaded.
- */
-const OPENED_MS = hostTime.nowMs;
 
 export class ProcessServer {
   private readonly paths: () => readonly string[];
@@ -70,6 +66,8 @@ export class ProcessServer {
   private readonly notificationLinks = new Map<Wire, MessageLink>();
   private readonly successors = new Successors<Wire>();
   private isLeaving = false;
+  /** The successor that has not yet responded to `prepare`. */
+  private preparing: Wire | undefined;
   private readonly observerBudget: ObserverBudget = { usedCount: 0 };
   /** It is set by the time that a client can join. */
   private tracers!: SequencerTracers;
@@ -203,6 +201,9 @@ export class ProcessServer {
         sendView();
         started.serveClient(new Relay(wire, items), observers.runInTrace);
       },
+      prepared: async () => {
+        if (this.preparing === wire) this.preparing = undefined;
+      },
       addRequests: async (requests) => {
         for (const request of requests) {
           checkValid(typeof request.key === 'string', 'request');
@@ -241,25 +242,35 @@ export class ProcessServer {
   }
 
   /**
-   * Announces the shutdown, and waits until the clients have received their pending responses and
-   * disconnected, or until a timeout. A client that joins now waits until {@link close}.
+   * Keeps serving requests until the successor has started its threads, or until a timeout. A client
+   * that joins from now on waits until {@link close}.
+   *
+   * @returns `true` if a client process is ready to take over
    */
-  async drain(requestTimeoutMs: number): Promise<void> {
+  async prepareSuccessor(): Promise<boolean> {
     this.isLeaving = true;
     this.started = Promise.withResolvers();
     this.started.promise.catch(() => {});
-    const { nowMs } = hostTime;
-    // Only a host that is a `node:cluster` worker expects a new process to replace it after it
-    // exits. PM2 also runs a server's processes as such workers.
-    const { isWorker } = process.getBuiltinModule('node:cluster') as unknown as Cluster;
-    const own = { nowMs, openedMs: OPENED_MS, requestTimeoutMs };
-    this.broadcast({
-      type: 'leaving',
-      replacementMs: isWorker ? this.successors.replacementMs(own) : 0,
-    });
-    const endMs = nowMs + DRAIN_MS_MAX;
-    while (this.notificationLinks.size > 0 && hostTime.nowMs < endMs)
-      await hostTime.sleep(DRAIN_POLL_MS);
+    const [successor] = this.successors.ranked();
+    if (successor === undefined) return false;
+    this.preparing = successor;
+    this.notificationLinks
+      .get(successor)!
+      .postMessage({ type: 'prepare' } satisfies HostNotification);
+    await waitWhile(
+      () => this.preparing !== undefined && this.wires.has(successor),
+      PREPARE_MS_MAX,
+    );
+    return this.preparing === undefined;
+  }
+
+  /**
+   * Announces the shutdown, and waits until the clients have received their pending responses and
+   * disconnected, or until a timeout.
+   */
+  drain(): Promise<void> {
+    this.broadcast({ type: 'leaving' });
+    return waitWhile(() => this.notificationLinks.size > 0, DRAIN_MS_MAX);
   }
 
   /**
@@ -279,6 +290,11 @@ export class ProcessServer {
     for (const listener of this.listeners.values()) listener.close();
     for (const wire of this.wires) wire.close();
   }
+}
+
+async function waitWhile(isWaiting: () => boolean, timeoutMs: number): Promise<void> {
+  const endMs = hostTime.nowMs + timeoutMs;
+  while (isWaiting() && hostTime.nowMs < endMs) await hostTime.sleep(DRAIN_POLL_MS);
 }
 
 /**

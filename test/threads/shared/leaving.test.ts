@@ -50,7 +50,7 @@ test("disconnected client processes leak no connections and do not delay the hos
   }
   await askUntil(countWires, (count) => count < wireCount + 5);
   // No timer runs out before the next round of the event loop, however busy the machine is.
-  const closed = server.drain(WAIT_MS_MAX).then(() => 'closed');
+  const closed = server.drain().then(() => 'closed');
   t.is(await Promise.race([closed, setImmediate('waiting')]), 'closed');
 });
 
@@ -72,7 +72,8 @@ test('a client process disconnects when the host drains, even after failed and a
   await t.throwsAsync(aborted);
   for (const node of ['a', 'b']) await cluster.node(node).kill();
   t.like(await readMany(), Array(3).fill({ status: 'rejected' }));
-  await server.drain(WAIT_MS_MAX);
+  await server.prepareSuccessor();
+  await server.drain();
   await askUntil(() => server.clientCount === 0);
   // The client is already reconnecting, but gets no response while the host shuts down.
   await t.throwsAsync(items.get('a', { timeoutMs: 100 }), { code: 'RINGLET_UNAVAILABLE' });

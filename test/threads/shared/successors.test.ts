@@ -12,7 +12,6 @@ import { promisify } from 'node:util';
 import { Cluster } from '../../../lib/index.ts';
 import { findSocket } from '../../../workers/directory/socket-path.ts';
 import { ProcessClient } from '../../../workers/shared/process-client.ts';
-import { Successors } from '../../../workers/shared/successors.ts';
 import { askUntil, Seen, WAIT_MS_MAX, within } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
 import { SharedProcess, sharedOptions } from '../../helpers/shared/shared-process.ts';
@@ -20,11 +19,12 @@ import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 const serverFile = fileURLToPath(new URL('../../helpers/shared/shared-server.ts', import.meta.url));
 
-for (const order of ['stop first', 'start first']) {
-  test(`failover: a rolling restart of all server processes changes the host only once (${order})`, async (t) => {
+// No request waits for a replacement that has not started, so an old process is the host in between.
+for (const [order, count] of Object.entries({ 'stop first': 2, 'start first': 1 })) {
+  test(`failover: a rolling restart of all server processes changes the host ${count === 1 ? 'once' : 'twice'} (${order})`, async (t) => {
     const given = ['--no-warnings', serverFile, path.join(temporaryFolder(t), 'data'), order];
     const { stdout } = await promisify(execFile)(process.execPath, given, { timeout: WAIT_MS_MAX });
-    t.is(stdout, '1\n');
+    t.is(stdout, `${count}\n`);
   });
 }
 
@@ -41,7 +41,7 @@ test('failover: candidates are ranked by process age, and keep their ranks while
   young.onNotification = ({ type }) => type === 'leaving' && young.close();
   await cluster.close();
   await old.closed;
-  t.like(old, { successorRank: 1, replacementMs: 0 });
+  t.is(old.successorRank, 1);
 });
 
 test("failover: a candidate's wait for newer processes starts only after the host has shut down", async (t) => {
@@ -78,18 +78,6 @@ test('failover: a candidate stops waiting for newer processes when its requests 
         ),
     );
   t.true(await askUntil(get));
-});
-
-test('failover: candidates wait for a replacement process only if one is needed and can start in time', (t) => {
-  const successors = new Successors<string>();
-  const host = { nowMs: 600_000, openedMs: 300, requestTimeoutMs: 5000 };
-  successors.add('as old', 400);
-  successors.add('of the last restart', 100_000);
-  t.is(successors.replacementMs(host), 1600);
-  t.is(successors.replacementMs({ ...host, openedMs: 2000 }), 2500);
-  t.is(successors.replacementMs({ ...host, openedMs: 3000 }), 0);
-  successors.add('new', 590_000);
-  t.is(successors.replacementMs(host), 0);
 });
 
 test('a script that became the host by failover exits when its own work is done, despite client requests', async (t) => {
