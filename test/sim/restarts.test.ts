@@ -8,7 +8,7 @@ const ITEM_COUNT = 200;
 const items = Array.from({ length: ITEM_COUNT }, (_, at) => [`k${1000 + at}`, at] as const);
 
 async function open() {
-  const fixture = new VirtualFixture({ seed: 1, nodes: 3, partitions: 8, links: { latencyMs: 1 } });
+  const fixture = new VirtualFixture({ seed: 1, nodes: 3, partitions: 8 });
   const { cluster } = fixture;
   const first = replaceSequencer(cluster);
   await cluster.settle(cluster.map('m').setMany(items));

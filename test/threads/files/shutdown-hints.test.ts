@@ -19,7 +19,7 @@ async function prepare(t: ExecutionContext, own: ClusterOptions = {}) {
   const map = cluster.map<number>('m');
   await map.setMany(Array.from({ length: ITEM_COUNT }, (_, at) => [`k${at}`, at] as const));
   t.is(await map.count(), ITEM_COUNT);
-  return options;
+  return options as typeof options & { dataDir: string };
 }
 
 /** Returns the count of "m", and whether it came from the cache. */
