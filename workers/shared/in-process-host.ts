@@ -63,6 +63,8 @@ export class InProcessHost {
    */
   readonly lost: Promise<void>;
   private readonly directory: string;
+  /** The option as the application has given it. By default, a host that has a successor does not flush. */
+  private flushOnClose: boolean | undefined;
   private readonly users: Opening['users'];
   /** The server for client processes, or `null` if its socket could not be created. */
   private readonly server: ProcessServer | null;
@@ -150,6 +152,7 @@ export class InProcessHost {
       const endpoint = await started.host.openClient();
       endpoint.isInBackground = true;
       const own = new InProcessHost(directory, opened, users, started, server, endpoint);
+      own.flushOnClose = options.flushOnClose;
       started.listeners.add((event) => server?.onEvent(event, started.host));
       server?.start(started.host, own.tracers);
       return own;
@@ -254,6 +257,7 @@ export class InProcessHost {
     this.items.keepEphemeral();
     await this.server?.drain();
     await this.items.close();
-    await this.host.close(hasSuccessor ? { ...options, flush: options?.flush ?? false } : options);
+    const flush = options?.flush ?? (hasSuccessor ? (this.flushOnClose ?? false) : undefined);
+    await this.host.close({ ...options, flush });
   }
 }

@@ -320,6 +320,8 @@ class SharedDirectory implements ItemSource {
    */
   private urgentMs = Number.POSITIVE_INFINITY;
   private idleMs = IDLE_MS;
+  /** True from the time when this process has prepared to take over until there is a new host. */
+  private isSuccessor = false;
   /** Aborted on close, to cancel the wait for a host that is slow to start or shut down. */
   private readonly closing = new AbortController();
 
@@ -393,6 +395,7 @@ class SharedDirectory implements ItemSource {
   private enter(backend: Backend): void {
     this.backend = backend;
     this.latest = backend;
+    this.isSuccessor = false;
     this.urgentMs = Number.POSITIVE_INFINITY;
     backend.host.onRingNews(this.notifyRingListeners);
     this.notifyRingListeners();
@@ -679,6 +682,8 @@ class SharedDirectory implements ItemSource {
     try {
       await Promise.all(startWorkers(this.options).map((worker) => worker.release()));
     } catch {}
+    if (this.isClosed || this.backend?.host !== client) return;
+    this.isSuccessor = true;
     client.reportPrepared();
   }
 
@@ -798,6 +803,9 @@ class SharedDirectory implements ItemSource {
   }
 
   async close(options?: HostCloseOptions): Promise<void> {
+    // The last host has left its write buffers to this process, which must flush them or pass them on.
+    if (this.isSuccessor && !this.isClosed && options?.flush !== false)
+      await this.wait(HOST_MS_MAX, {});
     if (this.isClosed) return;
     this.isClosed = true;
     this.closing.abort();

@@ -11,16 +11,29 @@ import { firstTask } from './first-task.ts';
 export { releaseName } from '../system/release.ts';
 
 assertNodeVersion();
-const { runTask } = await import('./start-task.ts');
+// This module has no top-level `await`, because V8 can abort the process if a thread is terminated as one completes.
+const loading = import('./start-task.ts');
 const port = parentPort!;
 
 /** A `null` task only asks the thread to report that it is ready. */
 async function run(task: ThreadTask | VerifierTask | null): Promise<void> {
+  const { runTask } = await loading;
   // The thread exits explicitly, because a preloaded module may keep a timer or port open.
   if (task !== null && !(await runTask(task))) process.exit();
   // The host either sends the task of another cluster, or ends the thread (`idle-workers.ts`).
-  port.once('message', run).postMessage('idle');
+  port.once('message', onTask).postMessage('idle');
 }
 
-// An error of the task must end the thread, and the host's check of the release must not wait for it.
-void run(await firstTask);
+function onTask(task: ThreadTask | VerifierTask | null): void {
+  run(task).catch(fail);
+}
+
+/** Ends the thread with an error, however the process treats unhandled rejections. */
+function fail(error: unknown): void {
+  process.nextTick(() => {
+    throw error;
+  });
+}
+
+loading.catch(fail);
+void firstTask.then(onTask);

@@ -51,6 +51,8 @@ export class ItemServer implements Connection {
   readonly sessions: ClientSessions;
   private readonly watches = new Map<number, ChangeSource>();
   private readonly ephemeralItems = new Map<string, ItemLocation>();
+  /** The functions that release the client's last lease on the backfill of each map. */
+  private readonly leaseReleases = new Map<string, () => void>();
   private stampFile: StampWriter | null = null;
   private cache: CacheTracker | null = null;
   private isClosed = false;
@@ -131,6 +133,7 @@ export class ItemServer implements Connection {
     this.sessions.close();
     for (const watch of this.watches.values()) watch.close();
     for (const location of this.ephemeralItems.values()) this.items.deleteEphemeral(location);
+    for (const release of this.leaseReleases.values()) release();
   }
 
   /** Returns the function that serves a call. It rejects a late request, and reports whether writes are in doubt. */
@@ -219,7 +222,15 @@ export class ItemServer implements Connection {
             signal: this.connection.signal,
           }),
       },
-      indexes: {},
+      indexes: {
+        leaseFill: async (map, own, settings) => {
+          const lease = await items.indexes.leaseFill!(map, own, settings);
+          const release = () => void items.indexes.releaseFill!(map, lease.id, settings);
+          if (this.isClosed) release();
+          else if (lease.id !== 0) this.leaseReleases.set(map, release);
+          return lease;
+        },
+      },
       isolation: {
         ...sessions.methods,
         readMany: async (locations, settings) => {

@@ -1,8 +1,14 @@
 /** What the processes of a shared directory do during a deployment: they replace the host, and declare new indexes. */
+import fs from 'node:fs';
 import path from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { Cluster } from '../../../lib/index.ts';
-import { WAIT_MS_MAX } from '../../helpers/runner/ask-until.ts';
+import { handleOf } from '../../../lib/maps/api/public/cluster-map.ts';
+import { BackfillLeases } from '../../../lib/maps/sequencer/index/backfill-leases.ts';
+import { ProcessClient } from '../../../workers/shared/process-client.ts';
+import { askUntil, WAIT_MS_MAX } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
+import { connectToItems } from '../../helpers/shared/item-connection.ts';
 import { SharedProcess, sharedOptions } from '../../helpers/shared/shared-process.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
@@ -54,4 +60,42 @@ test('another process finishes an index whose builder has exited [slow]', async 
   const waiting = declare(cluster, 0);
   await builder.kill();
   t.like(await waiting, { count: ITEM_COUNT });
+});
+
+test('the lease on a backfill ends when its client disconnects', async (t) => {
+  await using cluster = await Cluster.open({ nodes: 1, threads: 0, durability: 'memory' });
+  const { items: own, settingsOf } = handleOf(cluster.map('m'), 'a');
+  const leases = new BackfillLeases({ nowMs: 0, wallMs: 0 });
+  const none = { id: 0, completedCount: 0 };
+  const { items, port } = connectToItems({
+    indexes: {
+      ...own.indexes,
+      leaseFill: async (map, lease) => leases.take(map, lease),
+      releaseFill: async (map, id) => leases.release(map, id),
+    },
+  });
+  await items.indexes.leaseFill!('m', none, settingsOf({}));
+  t.is(leases.take('m', none).id, 0);
+  port.close();
+  t.truthy(await askUntil(() => leases.take('m', none).id));
+});
+
+test('the write buffers are flushed if the successor closes before it has taken over', async (t) => {
+  const dataDir = path.join(temporaryFolder(t), 'data');
+  const host = await SharedProcess.start(t, { dataDir });
+  const successor = await Cluster.open({ ...sharedOptions, dataDir });
+  await successor.map('m').set('k', 1);
+  const { reportPrepared } = ProcessClient.prototype;
+  t.teardown(() => Object.assign(ProcessClient.prototype, { reportPrepared }));
+  let closed: Promise<void> | undefined;
+  ProcessClient.prototype.reportPrepared = function () {
+    reportPrepared.call(this);
+    closed = setImmediate().then(() => successor.close());
+  };
+  await host.call((cluster) => cluster.close());
+  await (closed ?? successor.close());
+  for (const file of fs.readdirSync(dataDir))
+    if (/-log[01]$/.test(file)) fs.rmSync(path.join(dataDir, file));
+  await using next = await Cluster.open({ ...sharedOptions, dataDir });
+  t.is(await next.map('m').get('k'), 1);
 });
