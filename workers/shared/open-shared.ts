@@ -6,7 +6,7 @@
  * Failover works as follows:
  *
  * 1. A client detects that the host has exited when its socket closes. A host that shuts down
- *    gracefully first lets its successor start its threads. It then announces the shutdown, lets
+ *    gracefully first lets its successor prepare (`rehearsal.ts`). It then announces the shutdown, lets
  *    short snapshots finish, and responds to the requests in flight.
  * 2. Each client waits for a delay that depends on its rank (`successors.ts`), while it tries to
  *    connect to a new host. The first in rank does not wait, and a waiting request shortens the
@@ -59,7 +59,6 @@ import { realPathOf } from '../directory/real-paths.ts';
 import { findSocket, findSocketUser, isServed } from '../directory/socket-path.ts';
 import { hostClosedError } from '../host/host-state.ts';
 import { environmentOf, type OpenedHost, shapeOptionsOf } from '../host/open-host.ts';
-import { startWorkers } from '../host/thread-worker.ts';
 import { clearTimeout, hostTime, setTimeout } from '../system/host-time.ts';
 import type { ClientEndpoint } from '../transport/client-endpoint.ts';
 import { preloadServices } from '../transport/load-service.ts';
@@ -67,6 +66,7 @@ import { attachClient } from '../transport/remote-client.ts';
 import type { RemoteItems } from '../transport/remote-items.ts';
 import { InProcessHost } from './in-process-host.ts';
 import { ProcessClient } from './process-client.ts';
+import { rehearse } from './rehearsal.ts';
 import { traceScope } from './sequencer-tracers.ts';
 import { type CurrentHost, SharedHost } from './shared-host.ts';
 import { type ItemSource, SharedItems } from './shared-items.ts';
@@ -679,9 +679,7 @@ class SharedDirectory implements ItemSource {
 
   /** Starts the threads that this process will need as the host. If that fails, the failover reports it. */
   private async prepare(client: ProcessClient): Promise<void> {
-    try {
-      await Promise.all(startWorkers(this.options).map((worker) => worker.release()));
-    } catch {}
+    await rehearse(this.options).catch(() => {});
     if (this.isClosed || this.backend?.host !== client) return;
     this.isSuccessor = true;
     client.reportPrepared();

@@ -64,3 +64,12 @@ test('a thread is not reused with another environment or other limits', async (t
     print(workers.length);`);
   t.is(found, 3);
 });
+
+test('a process that has prepared for a failover opens its cluster on the same thread', async (t) => {
+  const { href } = new URL('../../../workers/shared/rehearsal.ts', import.meta.url);
+  const found = await run(`
+    await (await import('${href}')).rehearse(options);
+    await using cluster = await Cluster.open(options);
+    print({ maps: await cluster.maps(), workerCount: workers.length });`);
+  t.deepEqual(found, { maps: [], workerCount: 1 });
+});
