@@ -73,8 +73,8 @@ export const transactionMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'lib/maps/sequencer/recovery/recovery.ts',
-        replace: '!this.hasReplayedEntries',
-        by: 'true',
+        replace: 'hints = this.hasReplayedEntries',
+        by: 'hints = false',
       },
     ],
     test: { file, title: 'after a clean shutdown' },
