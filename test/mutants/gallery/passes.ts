@@ -122,6 +122,12 @@ export const passMutants: readonly Mutant[] = [
         replace: 'this.scans.has(partition)',
         by: 'this.ready?.partition === partition',
       },
+      // An earlier release ignores the saved scan, which would otherwise hide the bug.
+      {
+        file: 'actors/replica/tombstone-search.ts',
+        replace: 'this.scans.size === 0 || after === null',
+        by: 'true',
+      },
     ],
     test: { file: 'test/unit/maintenance/restart.test.ts', title: 'that a shutdown interrupts' },
   },

@@ -205,7 +205,7 @@ test('the scrub reports a corrupt record long before its pass ends', async (t) =
   t.like(node.counters, { scrubCorruptCount: 1, scrubPassCount: 0 });
 });
 
-test('a tombstone search that a shutdown interrupts is repeated for all its partitions', async (t) => {
+test('a tombstone search that a shutdown interrupts is continued in all its partitions', async (t) => {
   const fixture = await openFilled();
   const { world } = fixture;
   await fixture.settle(Promise.all(keys.map((key) => fixture.bucket.delete(key))));
