@@ -41,6 +41,7 @@ import { SequenceNumbers } from './requests/sequence-numbers.ts';
 import { SharedWork } from './requests/shared-work.ts';
 import type { TimedSettings } from './requests/timed-settings.ts';
 import { ChangeFeed } from './tracking/change-feed.ts';
+import { ExpiringItems } from './tracking/expiring-items.ts';
 import { ExpiryHolds } from './tracking/expiry-holds.ts';
 import { OutageTracker } from './tracking/outage-tracker.ts';
 import { HISTORY_FRACTION, WriteHistory } from './tracking/write-history.ts';
@@ -48,7 +49,6 @@ import { WriteTracker } from './tracking/write-tracker.ts';
 import { UniqueClaims } from './unique/unique-claims.ts';
 import { ValueHolders } from './unique/value-holders.ts';
 import type { ScanRecords } from './unique/value-search.ts';
-import { ExpiringItems } from './watch/expiring-items.ts';
 
 export interface SequencerEnvironment {
   /**

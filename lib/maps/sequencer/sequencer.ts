@@ -83,12 +83,12 @@ import {
   type SequencerParts,
 } from './sequencer-parts.ts';
 import type { ChangeFeed } from './tracking/change-feed.ts';
+import type { ExpiringItems } from './tracking/expiring-items.ts';
 import type { ExpiryHolds } from './tracking/expiry-holds.ts';
 import type { WriteHistory } from './tracking/write-history.ts';
 import type { WriteTracker } from './tracking/write-tracker.ts';
 import { confirmScanned, WrittenKeys } from './tracking/written-keys.ts';
 import type { ValueHolders } from './unique/value-holders.ts';
-import type { ExpiringItems } from './watch/expiring-items.ts';
 
 const BACKGROUND_TIMEOUT_MS = 5000;
 

@@ -69,7 +69,7 @@ const ranks: readonly (readonly string[])[] = [
   ['workers/transport/'],
   ['workers/wal/'],
   ['workers/store/'],
-  ['workers/backup/stores/'],
+  ['workers/backup/stores/', 'workers/host/idle-workers.ts'],
   [
     'workers/directory/',
 

@@ -17,7 +17,7 @@ export const restartMutants: readonly Mutant[] = [
     'the saved maps omit those of earlier processes',
     'written before a close',
     [
-      'lib/maps/sequencer/watch/expiring-items.ts',
+      'lib/maps/sequencer/tracking/expiring-items.ts',
       'this.maps = new Set(maps);',
       'this.maps = new Set();',
     ],
@@ -27,7 +27,7 @@ export const restartMutants: readonly Mutant[] = [
     'the maps of a crashed process count as known',
     'written before a crash',
     [
-      'lib/maps/sequencer/watch/expiring-items.ts',
+      'lib/maps/sequencer/tracking/expiring-items.ts',
       'private knowsEarlier = false;',
       'private knowsEarlier = true;',
     ],

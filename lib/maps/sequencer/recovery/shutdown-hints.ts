@@ -5,7 +5,7 @@
  * Invariant: a hint only saves a scan. A process that has none, or does not know their format, scans instead.
  */
 import type { CountCache, SavedCount } from '../cache/count-cache.ts';
-import type { ExpiringItems, SavedExpiring } from '../watch/expiring-items.ts';
+import type { ExpiringItems, SavedExpiring } from '../tracking/expiring-items.ts';
 
 interface SavedHints {
   readonly format: number;

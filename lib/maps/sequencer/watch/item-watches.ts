@@ -32,7 +32,7 @@ import type {
 import { ExpiryQueue } from '../../contract/store/expiry-queue.ts';
 import type { ItemAccess } from '../../contract/store/item-access.ts';
 import type { Sequencer } from '../sequencer.ts';
-import { covers, type WatchedRange } from './expiring-items.ts';
+import { covers, type WatchedRange } from '../tracking/expiring-items.ts';
 import { ItemWatch } from './item-watch.ts';
 
 interface WatchesEnvironment {

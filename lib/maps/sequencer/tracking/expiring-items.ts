@@ -8,7 +8,7 @@ import { allKeys } from '../../../client/bucket/scan.ts';
 import { type PartitionId, type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { isInRange, type KeyRange } from '../../contract/format/key-ranges.ts';
-import type { Commit, WriteObserver } from '../tracking/write-tracker.ts';
+import type { Commit, WriteObserver } from './write-tracker.ts';
 
 /** A key range in one partition or, if that is `null`, in all. */
 export interface WatchedRange extends KeyRange {
