@@ -32,7 +32,7 @@ const bugs = {
   'get-and-set': ['verify', /read views .*set.mts:15 and overwrote it at .*set.mts:16/],
   resolver: ['verify', /returned 2 siblings.*resolver/],
   lease: ['error', /lease.mts:\d+ with a TTL, which expired/],
-  'stale-read': ['error', /missed the write of .*: R was 1, and node/],
+  'stale-read': ['error', /missed the write of .*: R was 1, and (node|the network)/],
 } as const;
 
 for (const [name, [kind, observation]] of Object.entries(bugs)) {

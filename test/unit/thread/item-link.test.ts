@@ -113,6 +113,8 @@ const calls: Record<string, readonly [unknown[], unknown?]> = {
   'indexes.drop': [['m', null, _], []],
   'indexes.rebuild': [['m', 1, _]],
   'indexes.forget': [['m', 1, _]],
+  'indexes.leaseFill': [['m', { id: 0, completedCount: 0 }, _], { id: 7, completedCount: 1000 }],
+  'indexes.releaseFill': [['m', 7, _]],
   'indexes.beginFill': [['m', _], fill],
   'indexes.fill': [[a, 0, _, _], [1]],
   'indexes.endFill': [['m', fill, [], _]],

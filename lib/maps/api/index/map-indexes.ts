@@ -213,7 +213,7 @@ export class MapIndexes {
   private async awaitEmptyBackfill(): Promise<void> {
     const { items, time } = this.environment;
     // In other stores, such as DynamoDB, even an empty backfill can take long.
-    if (items.host === null) return;
+    if (items.indexes.leaseFill === undefined) return;
     const { filling, reporter } = backfills.get(items.indexes)!.get(this.map.name)!;
     const ends = [filling.catch(() => {}), reporter.firstItem.promise];
     await runDetached(() => Promise.race([...ends, time.sleep(HEAD_START_MS, true)]));
