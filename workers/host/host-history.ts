@@ -2,7 +2,7 @@
 
 import type { LoggedRequest } from '../../lib/client/logged-request.ts';
 import { RequestLog } from '../../lib/client/request-log.ts';
-import { type PastRequest, RequestHistory } from '../../lib/cluster/history/request-history.ts';
+import type { PastRequest, RequestHistory } from '../../lib/cluster/history/request-history.ts';
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import { wallOffsetMsOf } from '../../lib/core/base/time.ts';
 import { hostTime } from '../system/host-time.ts';
@@ -38,8 +38,10 @@ export class HostHistory {
 
   /** Records until every caller has used the returned function. The history remains after that. */
   async start(): Promise<Stop> {
+    // An embedded cluster keeps no history, and does not load its code.
+    const loaded = await import('../../lib/cluster/history/request-history.ts');
     if (this.userCount++ === 0) {
-      this.history ??= new RequestHistory(LIMITS);
+      this.history ??= new loaded.RequestHistory(LIMITS);
       const { history } = this;
       const filter = { sources: null, targets: null, kinds: null, isTraced: true };
       this.observation = this.network.observe(filter, (event) =>

@@ -4,7 +4,7 @@
  */
 import { writeSync } from 'node:fs';
 import { registerHooks } from 'node:module';
-import { isMainThread } from 'node:worker_threads';
+import { isMainThread, parentPort } from 'node:worker_threads';
 
 process.env.RINGLET_NODE_OPTIONS = `--import=${import.meta.url}`;
 
@@ -16,11 +16,21 @@ registerHooks({
   },
 });
 
-process.on('exit', () => {
+function report() {
   const files = [...loaded].filter((url) => url.includes('/ringlet/dist/')).length;
   const costly = ['node:child_process', 'node:net', 'node:http'];
   if (!isMainThread) costly.push('node:crypto');
   const found = costly.filter((name) => loaded.has(name));
   const size = files <= (isMainThread ? 30 : 5) ? 'few files' : `${files} files`;
   writeSync(1, `${isMainThread ? 'program' : 'thread'}: ${[size, ...found].join(', ')}\n`);
-});
+}
+
+process.on('exit', report);
+// A thread outlives its cluster, and gets no `exit` event when it is terminated.
+if (!isMainThread) {
+  const postMessage = parentPort.postMessage.bind(parentPort);
+  parentPort.postMessage = (message) => {
+    if (message === 'idle') report();
+    postMessage(message);
+  };
+}
