@@ -1,4 +1,4 @@
-/** What one process leaves to the next: hints after a clean close, and the comparison of replicas after a crash. */
+/** Tests the hints that a clean close saves, and the comparison of replicas that a close finishes after a crash. */
 import test from 'ava';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
 import { VirtualFixture } from '../helpers/cluster/virtual-fixture.ts';

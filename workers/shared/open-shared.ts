@@ -694,7 +694,7 @@ class SharedDirectory implements ItemSource {
     endpoint: ClientEndpoint,
     items: RemoteItems,
   ): Promise<void> {
-    const isConnected = () => this.latest?.host === client && this.backend !== null;
+    const isConnected = () => this.backend?.host === client;
     await this.sharedItems.snapshots.finish(isConnected, () => {
       this.backend = null;
       this.outage = { problem: 'the host process is shutting down', advice: AWAIT_FAILOVER };

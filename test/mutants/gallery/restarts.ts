@@ -1,4 +1,4 @@
-/** Mutants of what one process leaves to the next, and of the work that processes share. */
+/** Mutants of the shutdown hints, the resumed scans, the reads after a crash, and the lease on a backfill. */
 import { detectedIn, type Mutant } from '../mutant.ts';
 
 const simulated = detectedIn('sim/restarts');

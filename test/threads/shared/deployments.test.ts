@@ -1,4 +1,4 @@
-/** What the processes of a shared directory do during a deployment: they replace the host, and declare new indexes. */
+/** Tests that the processes of a shared directory build a new index once, and that the last one to close flushes. */
 import fs from 'node:fs';
 import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';

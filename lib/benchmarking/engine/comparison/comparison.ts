@@ -10,8 +10,7 @@
  */
 import { showProgress } from '../../../terminal/progress.ts';
 import { arrivalsOf, type BenchPlan, hasCapacity } from '../plan.ts';
-import type { Bottleneck } from '../run/measurement.ts';
-import { Measurement, type PhaseReport } from '../run/measurement.ts';
+import { type Bottleneck, Measurement, type PhaseReport } from '../run/measurement.ts';
 import { failureOf, type Session } from '../run/session.ts';
 import { varies } from './compared-settings.ts';
 

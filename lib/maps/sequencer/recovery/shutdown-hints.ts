@@ -1,5 +1,5 @@
 /**
- * What a clean shutdown passes to the next process: the cached counts, and which items expire. The hints are stored
+ * Saves the cached counts and the maps with expiring items at a clean shutdown, for the next process. These hints are stored
  * with the exact ranges of indexes, and are void whenever those are (`entry-tracker.ts`).
  *
  * Invariant: a hint only saves a scan. A process that has none, or does not know their format, scans instead.
