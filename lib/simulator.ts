@@ -41,6 +41,7 @@ export type { Codec } from './core/base/codec.ts';
 export { bytes, string } from './core/base/codecs.ts';
 export { json } from './core/base/json.ts';
 export type { Key } from './core/base/key.ts';
+export type { IndexedValue } from './core/base/ordered-value.ts';
 export { Prng } from './core/base/prng.ts';
 export type { LogicalWork, PhysicalWork, WorkCounts } from './core/base/work-counts.ts';
 export type { Background } from './core/config/background.ts';
@@ -84,7 +85,6 @@ export type {
 } from './maps/api/transactions/views.ts';
 export type { ItemChange, ItemChanges } from './maps/api/watch/changes.ts';
 export type { IndexDefinition, IndexOptions } from './maps/contract/format/map-index.ts';
-export type { IndexedValue } from './maps/contract/format/ordered-value.ts';
 export { drawPlan } from './sim/plan/draw-plan.ts';
 export { type FaultKind, faultKinds, type Plan } from './sim/plan/plan.ts';
 export { describeFailure, type SimulateReport, simulate } from './sim/simulate.ts';

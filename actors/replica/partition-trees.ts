@@ -6,7 +6,7 @@
  */
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import type { ByteReader, ByteWriter } from '../../lib/core/base/bytes.ts';
-import { publicNames } from '../../lib/core/base/key.ts';
+import { publicNames } from '../../lib/core/base/item-key.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
 import { HashTree, hasLeaf, LEAF_COUNT, leafOf } from '../../lib/core/store/hash-tree.ts';
 import {

@@ -22,7 +22,8 @@ import {
   conflictingOptions,
   readOptions,
 } from '../core/base/check.ts';
-import { type ItemKey, type Key, publicNames } from '../core/base/key.ts';
+import { publicNames } from '../core/base/item-key.ts';
+import type { ItemKey, Key } from '../core/base/key.ts';
 import type { StepTiming } from '../core/base/time.ts';
 import { isTransient } from '../core/base/transient.ts';
 import type { ClusterConfig } from '../core/config/cluster-config.ts';

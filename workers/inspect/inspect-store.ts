@@ -15,7 +15,7 @@ import {
   splitRecordKey,
 } from '../../lib/core/base/address.ts';
 import { MalformedError } from '../../lib/core/base/bytes.ts';
-import { describeNames } from '../../lib/core/base/key.ts';
+import { describeNames } from '../../lib/core/base/item-key.ts';
 import { decodeVersionSet, expiryOf, siblingCount } from '../../lib/core/clock/version-set.ts';
 import { gapOfEntry, isAmnesiaEntry } from '../../lib/core/store/gaps.ts';
 import {

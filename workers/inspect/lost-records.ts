@@ -15,8 +15,9 @@ import {
   SEQUENCE_KEY,
   splitRecordKey,
 } from '../../lib/core/base/address.ts';
+import { publicItemKey } from '../../lib/core/base/item-key.ts';
 import { formatItemKey } from '../../lib/core/base/json-form.ts';
-import { publicItemKey, publicKey } from '../../lib/core/base/key.ts';
+import { publicKey } from '../../lib/core/base/key.ts';
 import { partitionOf } from '../../lib/core/ring/ring.ts';
 import { isSingleKey } from '../../lib/core/store/gaps.ts';
 import { unconfirmedOf } from '../../lib/core/store/unconfirmed.ts';

@@ -16,7 +16,7 @@ import {
 } from '../base/address.ts';
 import { unreachable } from '../base/assert.ts';
 import { MalformedError } from '../base/bytes.ts';
-import { describeNames } from '../base/key.ts';
+import { describeNames } from '../base/item-key.ts';
 import { type DottedSibling, decodeVersionSet, NO_EXPIRY } from '../clock/version-set.ts';
 import {
   type ActorId,

@@ -3,8 +3,8 @@
  * durable, so the checker (I34) compares an attempt whose outcome is discarded with the prefixes of this order.
  */
 import { splitRecordKey } from '../../core/base/address.ts';
+import { publicItemKey } from '../../core/base/item-key.ts';
 import { json } from '../../core/base/json.ts';
-import { publicItemKey } from '../../core/base/key.ts';
 import type { StagedChange } from '../../maps/sequencer/tracking/write-tracker.ts';
 import type { WrittenValue } from '../checkers/range-history.ts';
 import type { StagedWrites } from '../checkers/serial-model.ts';

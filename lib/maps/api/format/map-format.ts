@@ -22,13 +22,8 @@ import {
 } from '../../../core/base/address.ts';
 import { bytesOfBinaryString } from '../../../core/base/bytes.ts';
 import { invalidOption, show } from '../../../core/base/check.ts';
-import {
-  binaryKey,
-  GROUP_SEPARATOR,
-  type ItemKey,
-  type Key,
-  publicItemKey,
-} from '../../../core/base/key.ts';
+import { publicItemKey } from '../../../core/base/item-key.ts';
+import { binaryKey, GROUP_SEPARATOR, type ItemKey, type Key } from '../../../core/base/key.ts';
 import type { Limits } from '../../../core/config/limits.ts';
 import { RingletError } from '../../../core/errors.ts';
 import { partitionOfItem } from '../../../core/ring/item-locations.ts';

@@ -14,10 +14,10 @@ import { indexPrefix, keyAfter, type RecordKey } from '../../../core/base/addres
 import { type Backoff, backoffMs } from '../../../core/base/backoff.ts';
 import { show } from '../../../core/base/check.ts';
 import { GROUP_SEPARATOR } from '../../../core/base/key.ts';
+import { describeType, FIRST_NON_NULL, typeRangeOf } from '../../../core/base/ordered-value.ts';
 import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
 import type { HostTime } from '../../../core/base/time.ts';
 import type { MapIndex } from '../../contract/format/map-index.ts';
-import { describeType, FIRST_NON_NULL, typeRangeOf } from '../../contract/format/ordered-value.ts';
 import type { Conditions } from './entry-ranges.ts';
 
 /** The number of checks before the backoff starts. An index is often empty only at first. */

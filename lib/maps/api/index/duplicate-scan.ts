@@ -8,8 +8,8 @@
  */
 import { mapPrefix, type RecordKey, recordKey } from '../../../core/base/address.ts';
 import type { Batches } from '../../../core/base/batches.ts';
+import { publicItemKey } from '../../../core/base/item-key.ts';
 import { formatItemKey } from '../../../core/base/json-form.ts';
-import { publicItemKey } from '../../../core/base/key.ts';
 import { splitEntry } from '../../contract/format/entry-keys.ts';
 import type { IndexFailure, MapIndex } from '../../contract/format/map-index.ts';
 import { describeFields, mustBeUnique } from '../../contract/format/unique-values.ts';

@@ -14,12 +14,12 @@ import { indexPrefix, type PartitionId, type RecordKey } from '../../../core/bas
 import { isBytes } from '../../../core/base/bytes.ts';
 import { conflictingOptions, invalidOption, show } from '../../../core/base/check.ts';
 import { GROUP_SEPARATOR } from '../../../core/base/key.ts';
+import { typeRangeOf } from '../../../core/base/ordered-value.ts';
 import { RingletError } from '../../../core/errors.ts';
 import type { Ring } from '../../../core/ring/ring.ts';
 import { encoded, encodedStart, entryPartition } from '../../contract/format/entry-keys.ts';
 import type { EntryRange, SelectedEntries } from '../../contract/format/key-ranges.ts';
 import type { MapIndex } from '../../contract/format/map-index.ts';
-import { typeRangeOf } from '../../contract/format/ordered-value.ts';
 import type { IndexFilter } from '../options/options.ts';
 
 interface Bound {

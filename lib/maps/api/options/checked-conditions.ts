@@ -5,7 +5,7 @@
  * No member accepts every value, not even for `mixedTypes`. The compiler would choose that member to explain
  * a wrong value, instead of naming the expected type.
  */
-import type { IndexedValue } from '../../contract/format/ordered-value.ts';
+import type { IndexedValue } from '../../../core/base/ordered-value.ts';
 import type { FieldType } from './checked-indexes.ts';
 import type { IndexConditions } from './options.ts';
 

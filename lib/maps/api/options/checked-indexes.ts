@@ -2,8 +2,9 @@
  * The types with which `map.withIndexes()` checks field paths at compile time. They follow the given
  * path instead of listing all paths of a value, so recursive types need no depth limit.
  */
+
+import type { IndexedValue } from '../../../core/base/ordered-value.ts';
 import type { IndexDefinition } from '../../contract/format/map-index.ts';
-import type { IndexedValue } from '../../contract/format/ordered-value.ts';
 
 /**
  * Index definitions whose field paths are checked against the value type `T`. An invalid path is

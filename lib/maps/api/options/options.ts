@@ -7,9 +7,9 @@ import { type PageOptions, pageOptionNames } from '../../../client/bucket/page.t
 import type { ScanOptions } from '../../../client/bucket/scan.ts';
 import type { Codec } from '../../../core/base/codec.ts';
 import type { ItemKey, Key } from '../../../core/base/key.ts';
+import type { IndexedValue } from '../../../core/base/ordered-value.ts';
 import type { UpdateProgress } from '../../../core/errors.ts';
 import type { IndexOptions } from '../../contract/format/map-index.ts';
-import type { IndexedValue } from '../../contract/format/ordered-value.ts';
 import type { CopyChoice } from '../../contract/store/item-reads.ts';
 import { type ExpiryOptions, expiryOptionNames } from './expiry.ts';
 import type { KeyType } from './key-type.ts';

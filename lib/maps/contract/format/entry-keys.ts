@@ -20,12 +20,12 @@ import {
 import { show } from '../../../core/base/check.ts';
 import type { Codec } from '../../../core/base/codec.ts';
 import { GROUP_SEPARATOR } from '../../../core/base/key.ts';
+import { escapeZeros, ORDERED_BYTES_MAX, orderedValue } from '../../../core/base/ordered-value.ts';
 import type { HostTime } from '../../../core/base/time.ts';
 import { isRingletError, problemOf, RingletError, typeName } from '../../../core/errors.ts';
 import { partitionOf, type Ring } from '../../../core/ring/ring.ts';
 import type { ItemLocation } from './item.ts';
 import type { MapIndex } from './map-index.ts';
-import { ORDERED_BYTES_MAX, orderedValue } from './ordered-value.ts';
 
 /** The maximum number of entries for one item in one index. A write with more is rejected. */
 const ENTRY_COUNT_MAX = 5000;
@@ -150,19 +150,7 @@ export function encodedStart(value: unknown, what: () => string, bytesMax: numbe
         'Use a string, a number other than NaN, a boolean, a bigint, a valid Date, a Uint8Array or null.',
     });
   }
-  return ordered.includes('\0') ? escapeZeros(ordered) : ordered;
-}
-
-/** Puts 255 after each 0 byte. Most numbers have several, for which a loop is faster than `replaceAll`. */
-function escapeZeros(ordered: string): string {
-  if (ordered.length > ORDERED_BYTES_MAX) return ordered.replaceAll('\0', '\0\xff');
-  const codes: number[] = [];
-  for (let index = 0; index < ordered.length; index++) {
-    const code = ordered.charCodeAt(index);
-    codes.push(code);
-    if (code === 0) codes.push(255);
-  }
-  return String.fromCharCode.apply(null, codes);
+  return escapeZeros(ordered);
 }
 
 /**

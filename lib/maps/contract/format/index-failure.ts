@@ -9,8 +9,9 @@
  */
 import { type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import { show } from '../../../core/base/check.ts';
+import { publicItemKey } from '../../../core/base/item-key.ts';
 import { formatItemKey } from '../../../core/base/json-form.ts';
-import { publicItemKey, publicKey } from '../../../core/base/key.ts';
+import { publicKey } from '../../../core/base/key.ts';
 import { adviceOf, isRingletError, problemOf, RingletError } from '../../../core/errors.ts';
 import { isInternalIndex } from './internal-indexes.ts';
 import type { FailedIndex, IndexFailure, MapIndex } from './map-index.ts';

@@ -4,11 +4,12 @@
  */
 import { indexPrefix, type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import { show } from '../../../core/base/check.ts';
+import { publicItemKey } from '../../../core/base/item-key.ts';
 import { formatItemKey } from '../../../core/base/json-form.ts';
-import { GROUP_SEPARATOR, publicItemKey, publicKey } from '../../../core/base/key.ts';
+import { GROUP_SEPARATOR, publicKey } from '../../../core/base/key.ts';
+import { FIRST_NON_NULL } from '../../../core/base/ordered-value.ts';
 import { RingletError } from '../../../core/errors.ts';
 import type { MapIndex } from './map-index.ts';
-import { FIRST_NON_NULL } from './ordered-value.ts';
 
 /** A value of a unique index that a write gives to an item. */
 export interface Claim {

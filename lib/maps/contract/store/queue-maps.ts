@@ -13,8 +13,9 @@
 import { keyAfterPrefix } from '../../../client/bucket/scan.ts';
 import { mapPrefix, type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import { show } from '../../../core/base/check.ts';
+import { publicItemKey } from '../../../core/base/item-key.ts';
 import { formatItemKey, textOf } from '../../../core/base/json-form.ts';
-import { publicItemKey, publicKey } from '../../../core/base/key.ts';
+import { publicKey } from '../../../core/base/key.ts';
 import { type CallPolicy, reportSuspicious } from '../../../core/base/suspicious-call.ts';
 import { isRingletError, RingletError } from '../../../core/errors.ts';
 import { isQueueIndex, QUEUE_INDEX } from '../format/internal-indexes.ts';

@@ -12,9 +12,9 @@
  * | string | 7, then its UTF-8 bytes |
  * | bytes | 8, then the bytes themselves |
  */
-import { binaryStringOf, isBytes } from '../../../core/base/bytes.ts';
-import { isDate, timeOf } from '../../../core/base/dates.ts';
-import { binaryKey } from '../../../core/base/key.ts';
+import { binaryStringOf, isBytes } from './bytes.ts';
+import { isDate, timeOf } from './dates.ts';
+import { binaryKey } from './key.ts';
 
 /**
  * A field value that a secondary index can store and query. Values of different types sort in the
@@ -75,6 +75,27 @@ const TYPE_NAMES = [
 /** Names the type of an encoded value for a message. */
 export function describeType(ordered: string): string {
   return TYPE_NAMES[ordered.charCodeAt(0) - 1]!;
+}
+
+/**
+ * Puts 255 after each 0 byte, so that a separator can follow without changing the order. Most numbers have
+ * several such bytes, for which a loop is faster than `replaceAll`.
+ */
+export function escapeZeros(binary: string): string {
+  if (!binary.includes('\0')) return binary;
+  if (binary.length > ORDERED_BYTES_MAX) return binary.replaceAll('\0', '\0\xff');
+  const codes: number[] = [];
+  for (let index = 0; index < binary.length; index++) {
+    const code = binary.charCodeAt(index);
+    codes.push(code);
+    if (code === 0) codes.push(255);
+  }
+  return String.fromCharCode.apply(null, codes);
+}
+
+/** Reverses {@link escapeZeros}. */
+export function unescapeZeros(escaped: string): string {
+  return escaped.includes('\0') ? escaped.replaceAll('\0\xff', '\0') : escaped;
 }
 
 function numberBytes(value: number): string {
