@@ -84,7 +84,7 @@ export type {
   TransactionMap,
 } from './maps/api/transactions/views.ts';
 export type { ItemChange, ItemChanges } from './maps/api/watch/changes.ts';
-export type { IndexDefinition, IndexOptions } from './maps/contract/format/map-index.ts';
+export type { IndexDefinition, IndexOptions } from './maps/contract/format/index-options.ts';
 export { drawPlan } from './sim/plan/draw-plan.ts';
 export { type FaultKind, faultKinds, type Plan } from './sim/plan/plan.ts';
 export { describeFailure, type SimulateReport, simulate } from './sim/simulate.ts';

@@ -6,7 +6,7 @@
  * wait for each other, as in a swap, are written in one transaction.
  */
 import type { RecordKey } from '../core/base/address.ts';
-import type { ItemKey } from '../core/base/key.ts';
+import type { MapKey } from '../core/base/key.ts';
 import type { Limits } from '../core/config/limits.ts';
 import { isRingletError, type RingletError } from '../core/errors.ts';
 import { ITEM_COUNT_MAX } from '../maps/contract/format/transaction-limits.ts';
@@ -23,7 +23,7 @@ interface LineWriter {
   write(lines: readonly DeferredLine[]): Promise<void>;
   /** Reports a line that cannot be written. It may throw to stop the import. */
   reject(line: DeferredLine, error: RingletError): void;
-  locate(map: string, key: ItemKey): RecordKey;
+  locate(map: string, key: MapKey): RecordKey;
 }
 
 /** The deferred lines can use this fraction of the memory budget. */

@@ -38,7 +38,7 @@ export function encodingCheckOf(
   { timeoutMs, signal }: Pick<RequestSettings, 'timeoutMs' | 'signal'>,
   isRequired: boolean,
 ): EncodingCheck {
-  const map = new ClusterMap(name, { codec: bytes }, environment);
+  const map = new ClusterMap(name, { codec: bytes, keyType: 'any' }, environment);
   const options = { copy: 'any', timeoutMs, signal: signal ?? undefined } as const;
   const sample = async (limit: number): Promise<Encoding | null> => {
     try {

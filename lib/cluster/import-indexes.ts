@@ -50,7 +50,7 @@ export async function buildIndex(
   const { map, index } = imported;
   if (index.codec !== JSON_CODEC) return null;
   const query = { index: index.name, limit: 1, signal: signal ?? undefined };
-  return problemOfIndex(imported, new ClusterMap(map, {}, environment).page(query));
+  return problemOfIndex(imported, new ClusterMap(map, { keyType: 'any' }, environment).page(query));
 }
 
 /** Returns true for the error of a value that an index cannot accept. */

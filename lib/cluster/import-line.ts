@@ -80,7 +80,7 @@ function checkRecord(record: LineRecord, taker: LineLimits): ImportedWrite {
 }
 
 function locationOf({ kind, name, key }: LineRecord, taker: LineLimits): ItemLocation {
-  if (kind === 'map') return new MapFormat(name, taker).locate(key);
+  if (kind === 'map') return new MapFormat(name, taker, 'any').locate(key);
   return new BucketFormat(name, taker).locate(key as Key);
 }
 

@@ -266,7 +266,7 @@ class Importer {
         if (this.onBadLine === undefined) throw this.withDeferred(withLine(error, line), line);
         this.reject(line, lineError(error));
       },
-      locate: (map, key) => new MapFormat(map, environment).locate(key).recordKey,
+      locate: (map, key) => new MapFormat(map, environment, 'any').locate(key).recordKey,
     });
   }
 

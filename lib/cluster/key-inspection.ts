@@ -6,7 +6,7 @@
 import { BucketFormat, type Located } from '../client/bucket/format.ts';
 import type { RecordKey } from '../core/base/address.ts';
 import { bytes } from '../core/base/codecs.ts';
-import type { ItemKey, Key } from '../core/base/key.ts';
+import type { Key, MapKey } from '../core/base/key.ts';
 import {
   decodeVersionSet,
   mergeRecords,
@@ -27,7 +27,7 @@ import { nodeNames } from './ring/ring-status.ts';
 /** A key, and the map or bucket that it belongs to. */
 export type InspectedKey =
   | { readonly kind: 'bucket'; readonly name: string; readonly key: Key }
-  | { readonly kind: 'map'; readonly name: string; readonly key: ItemKey };
+  | { readonly kind: 'map'; readonly name: string; readonly key: MapKey };
 
 /** One node's replica of a key, or its hint for that key. */
 export interface KeyHolder<Value> {
@@ -170,7 +170,7 @@ function readerOf(
   nowMs: number,
 ): RecordReader {
   if (wanted.kind === 'map') {
-    const map = cluster.map(wanted.name, { codec: bytes });
+    const map = cluster.map(wanted.name, { codec: bytes, keyType: 'any' });
     const { location, decode } = handleOf(map, wanted.key);
     return {
       location,

@@ -13,14 +13,14 @@ import {
   checkIndexes,
   type IndexOptions,
   optionsOfIndexes,
-  type WantedIndex,
-} from '../maps/contract/format/map-index.ts';
+} from '../maps/contract/format/index-options.ts';
+import { indexLevelOf, type WantedIndex } from '../maps/contract/format/map-index.ts';
 
 /**
- * The newest version of the format. Raise it if an earlier release would misread a full export. An export
- * without a unique index has version 1.
+ * The newest version of the format. Raise it if an earlier release would misread a full export. The version
+ * of an export is 1 plus its `IndexLevel`.
  */
-const EXPORT_FORMAT = 2;
+const EXPORT_FORMAT = 3;
 
 export const JSON_CODEC: string = json().name;
 
@@ -43,7 +43,7 @@ export interface IndexMembers {
 
 /** @param indexes The indexes of all exported maps. */
 export function formatBeginLine(indexes: readonly WantedIndex[]): string {
-  return `{"export":"begin","format":${indexes.some(({ unique }) => unique) ? EXPORT_FORMAT : 1}}`;
+  return `{"export":"begin","format":${1 + indexLevelOf({ indexes })}}`;
 }
 
 const END_LINE_START = '{"export":"end",';

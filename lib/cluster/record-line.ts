@@ -1,7 +1,7 @@
 /**
  * The JSON Lines format of `cluster.export` and `cluster.import`:
  * `{"bucket":"carts","key":"cart:42","json":{"items":["book"]}}`. A map item has `map` instead of
- * `bucket`, and a grouped key is a two-element array.
+ * `bucket`, and a key with several parts is an array.
  *
  * Invariants:
  * 1. Keys and values round-trip byte for byte, whichever codec wrote them.
@@ -24,7 +24,7 @@ import {
 import { checkJsonLimits, findExceededLimit, STORED_DEPTH_MAX } from '../core/base/json-limits.ts';
 import { findJsonLoss } from '../core/base/json-loss.ts';
 import { parsePlainJson } from '../core/base/json-marks.ts';
-import type { ItemKey } from '../core/base/key.ts';
+import type { MapKey } from '../core/base/key.ts';
 import { NO_EXPIRY, siblingsOf, type VersionSet } from '../core/clock/version-set.ts';
 import { adviceOf, messageOf, problemOf, RingletError, typeName } from '../core/errors.ts';
 import { EXPIRES_MS_MIN } from '../maps/api/options/expiry.ts';
@@ -43,8 +43,8 @@ export interface LineRecord {
   readonly kind: 'bucket' | 'map';
   /** The name of the bucket or the map. */
   readonly name: string;
-  /** The key. Only map items can have a grouped key. */
-  readonly key: ItemKey;
+  /** The key. Only map items can have a number or several parts. */
+  readonly key: MapKey;
   /** The replication factor of the key, or `null` if it is the cluster's. */
   readonly n: number | null;
   readonly lastWriterWins: boolean;

@@ -23,11 +23,12 @@ import {
   readOptions,
 } from '../core/base/check.ts';
 import { publicNames } from '../core/base/item-key.ts';
-import type { ItemKey, Key } from '../core/base/key.ts';
+import type { Key } from '../core/base/key.ts';
 import type { StepTiming } from '../core/base/time.ts';
 import { isTransient } from '../core/base/transient.ts';
 import type { ClusterConfig } from '../core/config/cluster-config.ts';
 import { checkTimeout, REQUEST_TIMEOUT_MS_MAX } from '../core/config/durations.ts';
+import type { ReportedKey } from '../core/errors.ts';
 import { checkAborted } from '../core/errors.ts';
 import type { GapStatus } from '../core/runtime/host.ts';
 import { isSingleKey } from '../core/store/gaps.ts';
@@ -104,7 +105,7 @@ export interface DamagedItem {
   /** The name of the map. */
   readonly map: string;
   /** The item's key, as the application wrote it. */
-  readonly key: ItemKey;
+  readonly key: ReportedKey;
 }
 
 /** The result of `cluster.repair`. */

@@ -26,7 +26,7 @@ interface CodeEntry {
 export const errorCodes = {
   // Keys and values
 
-  /** A key is neither a string nor a `Uint8Array`, or does not match the map's `keyType`. */
+  /** A key does not match the map's `keyType`. Without that option, it must be a string, a `Uint8Array`, or a pair of these. */
   RINGLET_KEY_TYPE: {
     definite: true,
     advice: 'Pass a string or a `Uint8Array`. Convert a numeric ID with `String(id)`.',

@@ -12,6 +12,10 @@ import { errorCodes } from './error-codes.ts';
 /** The `code` of a {@link RingletError}, such as `'RINGLET_TIMEOUT'`. */
 export type ErrorCode = keyof typeof errorCodes;
 
+/** The key of a map item in an error or a report. Its type depends on the `keyType` of its map. */
+// biome-ignore lint/suspicious/noExplicitAny: the key must be assignable to the key type of its map.
+export type ReportedKey = any;
+
 /** The options of the {@link RingletError} constructor. */
 interface RingletErrorOptions {
   /** @default true if the code's entry in {@link errorCodes} has `definite: true`, otherwise false */
@@ -70,11 +74,11 @@ export class RingletError extends Error {
   /** The progress that `map.updateMany()` had made when it failed. */
   declare readonly progress?: UpdateProgress;
   /** The key of the item on which `map.updateMany()` failed, if the error concerns one item. */
-  declare readonly key?: string | Uint8Array | readonly [string | Uint8Array, string | Uint8Array];
+  declare readonly key?: ReportedKey;
   /** The name of the unique index, if the code is RINGLET_UNIQUE_VIOLATION. */
   declare readonly index?: string;
   /** The key of the item that already has the value, if the code is RINGLET_UNIQUE_VIOLATION. */
-  declare readonly conflictingKey?: NonNullable<RingletError['key']>;
+  declare readonly conflictingKey?: ReportedKey;
 
   /** @param message What failed and why. A final period is added if it is missing. */
   constructor(code: ErrorCode, message: string, options: RingletErrorOptions = {}) {

@@ -46,7 +46,9 @@ export async function isQueue(source: JobSource, name: string): Promise<boolean>
   const hasOrderIndex = indexes.includes(ORDER_INDEX);
   if (!hasOrderIndex && !indexes.includes(LEGACY_INDEX)) return false;
   let isEmpty = true;
-  for await (const value of source.map(name, { codec: bytes }).values({ limit: SAMPLE_COUNT })) {
+  for await (const value of source
+    .map(name, { codec: bytes, keyType: 'any' })
+    .values({ limit: SAMPLE_COUNT })) {
     if (parseJob(value) !== null) return true;
     isEmpty = false;
   }

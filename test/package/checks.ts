@@ -34,6 +34,7 @@ export const typeCheck: PackageCheck = {
       'module.mts',
       'commonjs.cts',
       'index-types.mts',
+      'key-types.mts',
       'condition-types.mts',
       'wrapper-types.mts',
     ];

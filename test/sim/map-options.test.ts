@@ -204,6 +204,7 @@ const ofList: Record<keyof typeof listOptionNames, Effect> = {
   limit: lists([1, 2], { limit: 2 }),
   offset: lists([3, 4], { offset: 2 }),
   reverse: lists([4, 3, 2, 1], { reverse: true }),
+  filter: lists([2, 4], { filter: (value) => value % 2 === 0 }),
 };
 
 /** Clears a range, and returns whether exactly the expected items remain. */

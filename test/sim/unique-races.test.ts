@@ -4,7 +4,7 @@ import test from 'ava';
 import { isIndexKey } from '../../lib/core/base/address.ts';
 import { RingletError } from '../../lib/index.ts';
 import { handleOf } from '../../lib/maps/api/public/cluster-map.ts';
-import { checkIndexes } from '../../lib/maps/contract/format/map-index.ts';
+import { checkIndexes } from '../../lib/maps/contract/format/index-options.ts';
 import { atEachMoment, endOf, openSmallCluster, outage } from '../helpers/cluster/interruptions.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
 import { settingsOf } from '../helpers/cluster/request-settings.ts';

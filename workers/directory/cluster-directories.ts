@@ -14,6 +14,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { NodeConfig } from '../../lib/core/config/node-options.ts';
 import { adviceOf, problemOf, RingletError } from '../../lib/core/errors.ts';
 import type { DirectoryProblem, FolderReport } from '../../lib/core/runtime/host.ts';
+import type { IndexLevel } from '../../lib/maps/contract/format/map-index.ts';
 import { hostTime } from '../system/host-time.ts';
 import {
   CLUSTER_FORMAT_VERSION,
@@ -23,7 +24,6 @@ import {
   findCluster,
   findSpare,
   isReadable,
-  UNIQUE_FORMAT_VERSION,
   writeSpare,
 } from './cluster-file.ts';
 import { ClusterFileWriter } from './cluster-file-writer.ts';
@@ -82,8 +82,8 @@ export class ClusterDirectories implements DirectoryContext {
   private directories: readonly NodeDirectory[];
   /** The writer for {@link home}, while that is the only directory. */
   private readonly writer: ClusterFileWriter;
-  /** True once the format for unique indexes is durable. */
-  private hasUniqueFormat: boolean;
+  /** The format of `cluster.json` that is known to be durable. */
+  private savedFormat: number;
 
   constructor(
     { cluster, home, folders, diverged, isMissing }: HeldCluster,
@@ -94,7 +94,7 @@ export class ClusterDirectories implements DirectoryContext {
     this.onLost = resolve;
     this.cluster = cluster;
     this.writer = new ClusterFileWriter(isMissing ? null : home.path, cluster.revision);
-    this.hasUniqueFormat = cluster.format >= UNIQUE_FORMAT_VERSION;
+    this.savedFormat = cluster.format;
     this.lockOptions = { sharing };
     this.home = home;
     this.diverged = new Set(diverged);
@@ -229,9 +229,10 @@ export class ClusterDirectories implements DirectoryContext {
    *
    * @throws {RingletError} RINGLET_DATADIR, RINGLET_DISK_FULL; the next call retries the write
    */
-  async requireUniqueFormat(): Promise<void> {
-    if (this.hasUniqueFormat) return;
-    const changed = this.changeInBackground({ format: UNIQUE_FORMAT_VERSION });
+  async requireFormat(level: IndexLevel): Promise<void> {
+    const format = Math.max(this.cluster.format, CLUSTER_FORMAT_VERSION + level);
+    if (this.savedFormat >= CLUSTER_FORMAT_VERSION + level) return;
+    const changed = this.changeInBackground({ format });
     const { revision } = this.cluster;
     await changed;
     await (this.areSeveral ? this.saved() : this.writer.syncSpare());
@@ -239,7 +240,7 @@ export class ClusterDirectories implements DirectoryContext {
     const required = usable.length > 0 ? usable : this.directories;
     const failed = required.find(({ savedRevision }) => savedRevision < revision);
     if (failed !== undefined) throw unsavedError(failed);
-    this.hasUniqueFormat = true;
+    this.savedFormat = Math.max(this.savedFormat, format);
   }
 
   /**

@@ -36,14 +36,18 @@ import { CLUSTER_FILE, MARKS_DIRECTORY } from './directory-names.ts';
 import { checkFinished } from './restore-marker.ts';
 import { listWithoutSystemEntries } from './system-entries.ts';
 
-/** The version in which `cluster.json` is written, unless the cluster has had a unique index. */
+/**
+ * The version in which `cluster.json` is written. The highest `IndexLevel` that the cluster has ever had is
+ * added to it, which changes no other field. Earlier releases then refuse the cluster instead of writing wrong
+ * index entries.
+ */
 export const CLUSTER_FORMAT_VERSION = 5;
 
-/**
- * The version of a cluster that has had a unique index, and the newest one that this release can read.
- * Its fields are those of version 5. Earlier releases refuse it, because they would ignore the constraint.
- */
+/** The version of a cluster that has had a unique index. */
 export const UNIQUE_FORMAT_VERSION = 6;
+
+/** The version after a folded or partial index, and the newest one that this release can read. */
+export const CLUSTER_FORMAT_VERSION_MAX = 7;
 
 /**
  * The settings that are fixed when a cluster is created. They determine which nodes store each
@@ -370,8 +374,8 @@ export function isReadable(file: string): boolean {
 function readCluster(file: string): ClusterFile {
   const cluster = parseCluster(readText(file));
   if (cluster === null) throw corruptError(file);
-  if (cluster.format > UNIQUE_FORMAT_VERSION) {
-    const problem = `the file has format version ${cluster.format}, but this release of Ringlet supports only versions up to ${UNIQUE_FORMAT_VERSION}`;
+  if (cluster.format > CLUSTER_FORMAT_VERSION_MAX) {
+    const problem = `the file has format version ${cluster.format}, but this release of Ringlet supports only versions up to ${CLUSTER_FORMAT_VERSION_MAX}`;
     const advice = 'Upgrade to the release of Ringlet that wrote the file, or a later one.';
     throw directoryError('RINGLET_FORMAT_NEWER', file, problem, advice);
   }
@@ -430,7 +434,7 @@ function parseCluster(text: string): ClusterFile | null {
   const { checksum: _, ...cluster } = parsed as Partial<ClusterFile> & { checksum?: unknown };
   if (!isCount(cluster.format) || cluster.format < 1) return null;
   // A newer format is believed without its checksum, unless one flipped bit explains its number.
-  const isNewer = cluster.format > UNIQUE_FORMAT_VERSION && !mayBeFlipped(cluster.format);
+  const isNewer = cluster.format > CLUSTER_FORMAT_VERSION_MAX && !mayBeFlipped(cluster.format);
   if (!isNewer && failsChecksum(text)) return null;
   const isReadable =
     typeof cluster.clusterId === 'string' &&
@@ -443,15 +447,19 @@ function parseCluster(text: string): ClusterFile | null {
         cluster.members.every(({ address }) => isCount(address)) &&
         isCount(cluster.nextAddress))) &&
     (cluster.format < 3 || isHistory(cluster));
-  return isReadable || cluster.format > UNIQUE_FORMAT_VERSION ? (cluster as ClusterFile) : null;
+  return isReadable || cluster.format > CLUSTER_FORMAT_VERSION_MAX
+    ? (cluster as ClusterFile)
+    : null;
 }
 
 /** True if a format differs in one bit from a format that this release writes. */
 function mayBeFlipped(format: number): boolean {
-  return [CLUSTER_FORMAT_VERSION, UNIQUE_FORMAT_VERSION].some((written) => {
-    const flipped = format ^ written;
-    return (flipped & (flipped - 1)) === 0;
-  });
+  return [CLUSTER_FORMAT_VERSION, UNIQUE_FORMAT_VERSION, CLUSTER_FORMAT_VERSION_MAX].some(
+    (written) => {
+      const flipped = format ^ written;
+      return (flipped & (flipped - 1)) === 0;
+    },
+  );
 }
 
 function areNodes(nodes: unknown): nodes is NodeConfig[] {

@@ -26,6 +26,7 @@ import { initialMembership } from '../../lib/core/ring/membership.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import { membersAfter } from '../../lib/core/ring/ring-change.ts';
 import type { ClusterHost, HostEvent } from '../../lib/core/runtime/host.ts';
+import type { IndexLevel } from '../../lib/maps/contract/format/map-index.ts';
 import type { OwnItems } from '../../lib/maps/contract/store/item-access.ts';
 import { foundingRing } from '../directory/cluster-file.ts';
 import {
@@ -117,7 +118,7 @@ export async function openHost(
     const environment = {
       ...environmentOf(config, ring, client),
       restored: host.restored,
-      requireUniqueFormat: () => host.requireUniqueFormat(),
+      requireFormat: (level: IndexLevel) => host.requireFormat(level),
     };
     return {
       config,

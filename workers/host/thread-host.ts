@@ -51,6 +51,7 @@ import type {
   RestoredBackup,
 } from '../../lib/core/runtime/host.ts';
 import { CORRUPT } from '../../lib/core/store/partition-store.ts';
+import type { IndexLevel } from '../../lib/maps/contract/format/map-index.ts';
 import {
   type BackupHost,
   type BackupResult,
@@ -246,9 +247,9 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
    *
    * @throws {RingletError} RINGLET_CLOSED, RINGLET_DATADIR, RINGLET_DISK_FULL
    */
-  async requireUniqueFormat(): Promise<void> {
+  async requireFormat(level: IndexLevel): Promise<void> {
     this.phase.checkNotClosed();
-    await this.options.directory.directories.requireUniqueFormat();
+    await this.options.directory.directories.requireFormat(level);
     this.phase.checkNotClosed();
   }
 

@@ -188,7 +188,7 @@ export class InProcessHost {
       ...environmentOf(config, ring, client),
       traceScope,
       restored: host.restored,
-      requireUniqueFormat: () => host.requireUniqueFormat(),
+      requireFormat: (level) => host.requireFormat(level),
       ...cacheSettingsOf(config),
       openEvents: started.openEvents,
     });

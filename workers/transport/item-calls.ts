@@ -206,8 +206,17 @@ function declare(partitionCount: number): {
     }),
   );
   const ids = listOf(integer());
+  const isCondition = (value: unknown): boolean =>
+    Array.isArray(value) && text(value[0]) && (typeof value[1] !== 'object' || value[1] === null);
   const wanted = listOf(
-    struct({ name: text, fields: listOf(text, 1), codec: text, unique: oneOf(true, undefined) }),
+    struct({
+      name: text,
+      fields: listOf(text, 1),
+      folded: either(oneOf(undefined), listOf(integer(), 1)),
+      where: either(oneOf(undefined), listOf(isCondition, 1)),
+      codec: text,
+      unique: oneOf(true, undefined),
+    }),
   );
   const fill = struct({ ids, replacedIds: ids, unknownCount: integer() });
   const lease = fields<FillLease>({ id: varint, completedCount: varint });

@@ -41,6 +41,8 @@ export interface Page<Item> {
  */
 export interface Listing<Found> {
   readonly scope: CursorScope;
+  /** True if the listing is empty and its scope is unknown, so that it accepts any cursor. */
+  readonly ignoresCursor?: boolean;
   /**
    * Yields the items in sort order.
    *
@@ -59,11 +61,11 @@ const LIMIT_MAX = 100_000;
 
 /** @throws {RingletError} RINGLET_CURSOR_INVALID, RINGLET_OPTION_INVALID, and the listing's errors */
 export async function readPage<Found>(
-  { scope, list, positionOf }: Listing<Found>,
+  { scope, ignoresCursor, list, positionOf }: Listing<Found>,
   { cursor = null, limit = LIMIT_DEFAULT }: PageOptions,
 ): Promise<Page<Found>> {
   checkInteger('limit', limit, 1, LIMIT_MAX);
-  const after = cursor === null ? null : decodeCursor(scope, cursor);
+  const after = cursor === null || ignoresCursor ? null : decodeCursor(scope, cursor);
   const items: Found[] = [];
   // One extra item tells whether another page follows, so that the last page is never empty.
   for await (const batch of list(after, limit + 1)) {

@@ -11,7 +11,8 @@ import {
   rejectExpiryWrapper,
   valueTooLarge,
 } from '../../core/base/codec.ts';
-import type { ItemKey } from '../../core/base/key.ts';
+import { PART_COUNT_MAX, partsOfKey } from '../../core/base/item-key.ts';
+import type { MapKey } from '../../core/base/key.ts';
 import { copyPadded } from '../../core/base/padded-bytes.ts';
 import type { CallPolicy } from '../../core/base/suspicious-call.ts';
 import { isRingletError, RingletError, typeName, withCaller } from '../../core/errors.ts';
@@ -90,7 +91,7 @@ export class ValueFormat<T> {
    * @param key The value's key, for the error message.
    * @throws {RingletError} RINGLET_VALUE_UNREADABLE
    */
-  decode(value: Uint8Array, key: ItemKey): T {
+  decode(value: Uint8Array, key: MapKey): T {
     try {
       return decodeShared(this.codec, value);
     } catch (cause) {
@@ -114,6 +115,10 @@ function rejectWrapper(value: unknown): void {
 }
 
 /** Formats a key for an error message. */
-export function showKey(key: ItemKey): string {
-  return Array.isArray(key) ? `[${key.map(show).join(', ')}]` : show(key);
+export function showKey(key: MapKey): string {
+  const shown = partsOfKey(key)
+    .slice(0, PART_COUNT_MAX + 1)
+    .map(show)
+    .join(', ');
+  return Array.isArray(key) ? `[${shown}]` : shown;
 }

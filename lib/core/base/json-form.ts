@@ -8,7 +8,7 @@ import { binaryStringOf, bytesOfBinaryString, isBytes } from './bytes.ts';
 import { readOptions } from './check.ts';
 import { findExceededLimit, type JsonLimits } from './json-limits.ts';
 import { applyTypes, splitTypes } from './json-types.ts';
-import type { ItemKey, Key } from './key.ts';
+import type { Key, KeyPart, MapKey, TupleKey } from './key.ts';
 
 /** The JSON representation of a value's bytes. It has exactly one of `json`, `text` and `base64`. */
 export interface ContentMembers {
@@ -24,9 +24,9 @@ export interface ContentMembers {
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** Formats a key as JSON: a string, `{"base64":"…"}`, or a `[group, key]` array. */
-export function formatItemKey(key: ItemKey): string {
-  if (typeof key === 'string') return JSON.stringify(key);
+/** Formats a key as JSON: a string, a number, `{"base64":"…"}`, or an array of these. */
+export function formatItemKey(key: MapKey): string {
+  if (typeof key !== 'object') return JSON.stringify(key);
   return isBytes(key) ? `{${formatBase64(key)}}` : `[${key.map(formatItemKey).join()}]`;
 }
 
@@ -64,9 +64,10 @@ export function isPlainJson(text: string, limits?: JsonLimits): boolean {
 }
 
 /** Converts parsed JSON to a key. This is the inverse of {@link formatItemKey}. */
-export function parseItemKey(key: unknown): ItemKey {
-  const isPair = Array.isArray(key) && key.length === 2;
-  return isPair ? [parseKey(key[0]), parseKey(key[1])] : parseKey(key);
+export function parseItemKey(key: unknown): MapKey {
+  const parsePart = (part: unknown): KeyPart => (typeof part === 'number' ? part : parseKey(part));
+  if (!Array.isArray(key) || key.length < 2) return parsePart(key);
+  return key.map(parsePart) as unknown as TupleKey;
 }
 
 export function parseKey(key: unknown): Key {

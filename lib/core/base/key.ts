@@ -16,11 +16,23 @@ export type Key = string | Uint8Array;
  */
 export type GroupedKey = readonly [group: Key, key: Key];
 
-/** The key of a map item: either a single key or a `[group, key]` pair. */
+/** The key of an item in a map without a `keyType`: either a single key or a `[group, key]` pair. */
 export type ItemKey = Key | GroupedKey;
+
+/** One part of a map's key. A number needs the option `keyType`. */
+export type KeyPart = Key | number;
+
+/** A key of two to eight parts, of which the first is the group. It needs the option `keyType`. */
+export type TupleKey = readonly [group: KeyPart, second: KeyPart, ...others: KeyPart[]];
+
+/** The key of an item in any map. */
+export type MapKey = ItemKey | number | TupleKey;
 
 /** The separator between the group and the key in a stored map key. */
 export const GROUP_SEPARATOR = '\0\x01';
+
+const NUMBER_ADVICE =
+  "In a map, pass the option `keyType`. In a bucket, convert the number with `String(id).padStart(16, '0')`, which keeps the order of non-negative integers.";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
@@ -38,7 +50,7 @@ export function binaryKey(key: unknown, bytesMax: number): string {
     throw new RingletError(
       'RINGLET_KEY_TYPE',
       `Invalid key: got ${typeName(key)}, expected a string or a Uint8Array`,
-      { advice: typeof key === 'number' ? 'Convert a numeric ID with `String(id)`.' : undefined },
+      { advice: typeof key === 'number' ? NUMBER_ADVICE : undefined },
     );
   }
   if (key.length === 0) {
@@ -50,7 +62,11 @@ export function binaryKey(key: unknown, bytesMax: number): string {
   // before it is encoded.
   if (key.length > bytesMax) throw tooLarge(key.length, isText ? 'characters' : 'bytes', bytesMax);
   if (isText && isAscii(key)) return key;
-  const binary = binaryStringOf(isText ? encodeText(key) : key);
+  return checkKeySize(binaryStringOf(isText ? encodeText(key) : key), bytesMax);
+}
+
+/** @throws {RingletError} RINGLET_KEY_TOO_LARGE */
+export function checkKeySize(binary: string, bytesMax: number): string {
   if (binary.length > bytesMax) throw tooLarge(binary.length, 'bytes', bytesMax);
   return binary;
 }

@@ -1,5 +1,5 @@
 /**
- * An order-preserving encoding of indexed values as binary strings. Values of different types sort
+ * An order-preserving encoding of indexed values and key parts as binary strings. Values of different types sort
  * in the order of this table.
  *
  * | value | bytes |
@@ -12,9 +12,9 @@
  * | string | 7, then its UTF-8 bytes |
  * | bytes | 8, then the bytes themselves |
  */
-import { binaryStringOf, isBytes } from './bytes.ts';
+import { binaryStringOf, bytesOfBinaryString, isBytes, writeBinaryString } from './bytes.ts';
 import { isDate, timeOf } from './dates.ts';
-import { binaryKey } from './key.ts';
+import { binaryKey, type KeyPart, publicKey } from './key.ts';
 
 /**
  * A field value that a secondary index can store and query. Values of different types sort in the
@@ -50,6 +50,26 @@ export function orderedValue(value: unknown, bytesMax: number): string | null {
   if (!isDate(value)) return null;
   const timeMs = timeOf(value);
   return Number.isNaN(timeMs) ? null : `\x06${numberBytes(timeMs)}`;
+}
+
+/**
+ * Reverses {@link orderedValue} for the types that a key can have. Returns `null` unless the input is the
+ * encoding of a finite number, a string or bytes.
+ */
+export function keyPartOf(ordered: string): KeyPart | null {
+  const content = ordered.slice(1);
+  if (ordered[0] === '\x08') return bytesOfBinaryString(content);
+  if (ordered[0] === '\x07') {
+    const text = publicKey(content);
+    return typeof text === 'string' ? text : null;
+  }
+  if (ordered[0] !== '\x04' || content.length !== viewBytes.length) return null;
+  writeBinaryString(viewBytes, 0, content);
+  const high = view.getInt32(0);
+  view.setUint32(0, high < 0 ? high ^ 0x8000_0000 : ~high);
+  if (high >= 0) view.setUint32(4, ~view.getUint32(4));
+  const value = view.getFloat64(0);
+  return Number.isFinite(value) && !Object.is(value, -0) ? value : null;
 }
 
 /** Returns the first byte of the least value of an encoded value's type, and that of the next type. */

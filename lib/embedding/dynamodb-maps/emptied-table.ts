@@ -18,6 +18,7 @@ import { MapFormat } from '../../maps/api/format/map-format.ts';
 import {
   asIncomplete,
   type DeclaredIndexes,
+  describeEntries,
   isSameDefinition,
   type MapIndex,
   withIndexes,
@@ -41,8 +42,8 @@ export function mergeRecords<Declared extends DeclaredIndexes>(
   found: Declared,
   cached: DeclaredIndexes,
 ): Declared {
-  const definitionOf = ({ id, name, fields, unique }: MapIndex) =>
-    JSON.stringify([id, name, fields, unique]);
+  const definitionOf = (index: MapIndex) =>
+    JSON.stringify([index.id, index.name, describeEntries(index), index.unique]);
   const known = new Set(cached.indexes.map(definitionOf));
   const shared = found.indexes.filter((index) => known.has(definitionOf(index)));
   const lost = cached.indexes.filter((index) =>

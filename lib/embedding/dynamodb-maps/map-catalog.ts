@@ -17,7 +17,12 @@ import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { asDefinite } from '../../core/errors.ts';
 import { isQueueIndex } from '../../maps/contract/format/internal-indexes.ts';
 import type { ItemLocation } from '../../maps/contract/format/item.ts';
-import { type DeclaredIndexes, hasUniqueIndex } from '../../maps/contract/format/map-index.ts';
+import {
+  type DeclaredIndexes,
+  hasUniqueIndex,
+  IndexLevel,
+  indexLevelOf,
+} from '../../maps/contract/format/map-index.ts';
 import { IndexRemovals, isInForce } from '../../maps/contract/store/constraints.ts';
 import type { ItemScan } from '../../maps/contract/store/item-reads.ts';
 import { withoutQueueSuffix } from '../../maps/contract/store/queue-maps.ts';
@@ -26,6 +31,7 @@ import { uniqueUnsupportedError } from './table-errors.ts';
 import {
   ARCHIVE_FORMAT_VERSION,
   INDEX_STATE_FORMAT_VERSION,
+  PARTIAL_FORMAT_VERSION,
   type TableRecord,
   UNIQUE_FORMAT_VERSION,
 } from './table-format.ts';
@@ -89,8 +95,8 @@ const KNOWN_COUNT_MAX = 10_000;
  */
 const GUARDED_PREFIX = 'Format 2: ';
 
-/** The prefix if the map has a unique index. It likewise locks out processes of formats 1 to 3. */
-const UNIQUE_PREFIX = 'Format 4: ';
+/** The prefix for each `IndexLevel`. It likewise locks out the processes of earlier formats. */
+const INDEX_PREFIXES = ['', 'Format 4: ', 'Format 5: '];
 
 /** The largest difference between the clocks of two processes that the table accepts. */
 const CLOCK_SKEW_MS = 120_000;
@@ -267,6 +273,8 @@ export class MapCatalog {
         if (!records.hasTransactions) throw uniqueUnsupportedError();
         await this.raiseFormat(UNIQUE_FORMAT_VERSION, call);
       }
+      if (indexLevelOf(map) === IndexLevel.foldedOrPartial)
+        await this.raiseFormat(PARTIAL_FORMAT_VERSION, call);
       const value = encode(map);
       const record = records.next(before, { value, expiresMs: NO_EXPIRY });
       before = await records.put({ location, before, record }, call);
@@ -280,11 +288,11 @@ export class MapCatalog {
 
 function encode(map: MapRecord): Uint8Array {
   const guarded = map.archivesFromMs === undefined ? '' : GUARDED_PREFIX;
-  return encoder.encode((hasUniqueIndex(map) ? UNIQUE_PREFIX : guarded) + JSON.stringify(map));
+  return encoder.encode((INDEX_PREFIXES[indexLevelOf(map)] || guarded) + JSON.stringify(map));
 }
 
 function decode(value: Uint8Array): MapRecord {
   const text = decoder.decode(value);
-  const prefix = [GUARDED_PREFIX, UNIQUE_PREFIX].find((one) => text.startsWith(one)) ?? '';
+  const prefix = [...INDEX_PREFIXES, GUARDED_PREFIX].findLast((one) => text.startsWith(one))!;
   return JSON.parse(text.slice(prefix.length));
 }

@@ -388,7 +388,8 @@ export class TableStore extends MapAccess implements MapStore {
     }
     const names: string[] = [];
     await inParallel([...all], MAP_COUNT_MAX, async (name) => {
-      for await (const _ of this.map(name).keys({ ...given, limit: 1 })) names.push(name);
+      for await (const _ of this.map(name, { keyType: 'any' }).keys({ ...given, limit: 1 }))
+        names.push(name);
     });
     return names.sort();
   }

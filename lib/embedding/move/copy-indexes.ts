@@ -1,11 +1,13 @@
 /** Creates the secondary indexes of a source map on the target map. */
 
 import { isRingletError, problemOf } from '../../core/errors.ts';
-import { type ClusterMap, json, type MapStore } from '../../index.ts';
+import { type ClusterMap, json, type MapKey, type MapStore } from '../../index.ts';
 import {
+  declarationOf,
   declareIndexes,
   definedMapsOf,
   indexesOf,
+  isSameDefinition,
   type MapIndex,
   type WantedIndex,
 } from '../../maps/api/internal.ts';
@@ -50,17 +52,17 @@ export async function copyIndexes(
   const all = await indexesOf(stores.from.map(map));
   const wanted = all.filter(({ unique, isWhole }) => areItemsCopied || isWhole || !unique);
   if (wanted.length === 0) return { missingSettings: [], missingConstraints: [] };
-  const target = stores.to.map(map);
+  const target = stores.to.map(map, { keyType: 'any' });
   const present = await indexesOf(target);
   const added: WantedIndex[] = [];
   const problems = new Map<string, string>();
   for (const index of wanted) {
-    const { name, fields, codec, unique } = index;
+    const { name, codec, unique } = index;
     const other = present.find((one) => one.name === name || one.codec !== codec);
     const problem = obstacleOf(index, other);
     if (problem !== null) problems.set(name, problem);
     else if (other === undefined || (unique && !other.unique))
-      added.push({ name, fields, codec, ...(unique && { unique }), isImported: true });
+      added.push({ ...declarationOf(index), isImported: true });
   }
   try {
     if (added.length > 0) await declareIndexes(target, added);
@@ -89,11 +91,11 @@ export async function copyIndexes(
  * @param other An index of the target that has the same name or another codec.
  */
 function obstacleOf(index: MapIndex, other: MapIndex | undefined): string | null {
-  const { fields, codec, unique, failure } = index;
+  const { codec, unique, failure } = index;
   // On the empty target, a failed index would reject the items that made it fail.
   if (failure !== undefined && !unique) return 'has failed: query it in the source to see why';
   if (other !== undefined) {
-    if (other.codec !== codec || JSON.stringify(other.fields) !== JSON.stringify(fields))
+    if (!isSameDefinition(other, index))
       return `conflicts with the target's index ${other.name}: remove that index from the target with \`removeIndex()\``;
     if (other.unique || !unique) return null;
   }
@@ -105,7 +107,7 @@ function obstacleOf(index: MapIndex, other: MapIndex | undefined): string | null
 }
 
 /** Waits until a unique index is complete or has failed. Until then, each write has to scan the map. */
-async function awaitBackfill(map: ClusterMap<unknown>, index: string): Promise<void> {
+async function awaitBackfill(map: ClusterMap<unknown, MapKey>, index: string): Promise<void> {
   try {
     for await (const _ of map.keys({ index, limit: 1 }));
   } catch (error) {

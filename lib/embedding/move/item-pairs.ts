@@ -4,17 +4,17 @@
  */
 
 import { equalBytes } from '../../core/base/bytes.ts';
-import type { ItemKey } from '../../core/base/key.ts';
+import type { MapKey } from '../../core/base/key.ts';
 import type { ClusterMap, ListedItem } from '../../index.ts';
 import { keyTextsOf } from '../../maps/api/internal.ts';
 import type { Sides } from './comparison.ts';
 
-export type ByteMap = ClusterMap<Uint8Array>;
-export type ByteItem = ListedItem<Uint8Array>;
+export type ByteMap = ClusterMap<Uint8Array, MapKey>;
+export type ByteItem = ListedItem<Uint8Array, MapKey>;
 
 /** A key's item in the source and in the target. A side is `null` if it has no such item. */
 export interface ItemPair extends Sides<ByteItem | null> {
-  readonly key: ItemKey;
+  readonly key: MapKey;
   /** The key as a string that sorts in scan order (see `keyTextsOf`). */
   readonly text: string;
 }

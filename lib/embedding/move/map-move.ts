@@ -14,7 +14,7 @@
  */
 
 import { formatItemKey } from '../../core/base/json-form.ts';
-import type { ItemKey } from '../../core/base/key.ts';
+import type { MapKey } from '../../core/base/key.ts';
 import { inBatches, inParallel } from '../../core/base/parallel.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import { type ErrorCode, isRingletError, problemOf, violationOf } from '../../core/errors.ts';
@@ -76,7 +76,7 @@ export interface MapMoveContext {
 }
 
 export interface MapDifference {
-  readonly key: ItemKey;
+  readonly key: MapKey;
   readonly problem: Difference['problem'];
   /** The reason why the target rejected the item, or `null` if it did not. */
   readonly refusal: string | null;
@@ -110,14 +110,14 @@ export class MapMove {
   private writtenCount = 0;
   private deletedCount = 0;
   private readonly context: MapMoveContext;
-  private readonly textOf: (key: ItemKey) => string;
-  private watch: ItemChanges<Uint8Array> | null = null;
+  private readonly textOf: (key: MapKey) => string;
+  private watch: ItemChanges<Uint8Array, MapKey> | null = null;
   /**
    * True if the source map has been watched without a gap since the last full scan. In that case,
    * {@link changed} has every key that still needs to be copied.
    */
   private isListed = false;
-  private changed = new Map<string, ItemKey>();
+  private changed = new Map<string, MapKey>();
   private readonly rejected = new Map<string, string>();
 
   constructor(name: string, context: MapMoveContext) {
@@ -133,7 +133,8 @@ export class MapMove {
 
   private get maps(): Sides<ByteMap> {
     const { from, to } = this.context.stores();
-    return { from: from.map(this.name, { codec: bytes }), to: to.map(this.name, { codec: bytes }) };
+    const options = { codec: bytes, keyType: 'any' } as const;
+    return { from: from.map(this.name, options), to: to.map(this.name, options) };
   }
 
   /**
@@ -189,7 +190,7 @@ export class MapMove {
     }
   }
 
-  private async trackChanges(watch: ItemChanges<Uint8Array>): Promise<void> {
+  private async trackChanges(watch: ItemChanges<Uint8Array, MapKey>): Promise<void> {
     try {
       for await (const { key } of watch) {
         if (this.changed.set(this.textOf(key), key).size > CHANGED_COUNT_MAX) break;
@@ -366,7 +367,7 @@ async function readPair(
   return { key, text, from, to };
 }
 
-async function readItem(map: ByteMap, key: ItemKey): Promise<ByteItem | null> {
+async function readItem(map: ByteMap, key: MapKey): Promise<ByteItem | null> {
   try {
     const { value, version, expiresMs = null } = await map.entry(key);
     return value === undefined ? null : { key, value, version, expiresMs };

@@ -93,7 +93,7 @@ function parametersOf(usage: string): string[] {
  */
 function keyOf({ text, quoted }: Word, hasJsonKeys: boolean): string {
   if (!hasJsonKeys || !quoted?.startsWith('"') || !/^[[{"]/.test(text)) return text;
-  return text.startsWith('["') && /\s/.test(quoted) ? text : JSON.stringify(text);
+  return /^\[(?:"|-?\d[\d.e+-]*,)/.test(text) && /\s/.test(quoted) ? text : JSON.stringify(text);
 }
 
 function readJobSelection(reader: WordReader): string[] {

@@ -13,7 +13,7 @@ import type { Cluster } from '../../index.ts';
 import { explainKey } from '../history/explain-key.ts';
 import { bucketEntries } from './bucket-entries.ts';
 import type { ClientSettings, CollectionRef, ReplTarget } from './command.ts';
-import { itemOfName, mapEntries } from './map-entries.ts';
+import { keyInMap, mapEntries } from './map-entries.ts';
 import { shownBytes, shownValue } from './map-values.ts';
 
 /**
@@ -32,7 +32,9 @@ export function replTargetOf(
   const open = ({ kind, name }: CollectionRef, settings: ClientSettings) =>
     kind === 'bucket'
       ? bucketEntries(cluster, name, settings)
-      : mapEntries(cluster.map(name, { codec: bytes, location: settings.location }));
+      : mapEntries(
+          cluster.map(name, { codec: bytes, keyType: 'any', location: settings.location }),
+        );
   return {
     collection,
     zoneLatencyMs: cluster.config.zoneLatencyMs,
@@ -47,7 +49,8 @@ export function replTargetOf(
     buckets: (options) => cluster.buckets({ ...listing(), ...options }),
     maps: (options) => cluster.maps({ ...listing(), ...options }),
     replicas: (selected, key) => readReplicas(cluster, selected, key),
-    explain: (selected, key) => explainKey(cluster, inspectedKeyOf(selected, key)),
+    explain: async (selected, key) =>
+      explainKey(cluster, await inspectedKeyOf(cluster, selected, key)),
     config: cluster.config,
     queuesAt: (from) => ({
       map: (name, options) => cluster.map(name, { ...options, location: from }),
@@ -71,8 +74,14 @@ export function replTargetOf(
   };
 }
 
-function inspectedKeyOf({ kind, name }: CollectionRef, key: string): InspectedKey {
-  return kind === 'map' ? { kind, name, key: itemOfName(key) } : { kind, name, key };
+async function inspectedKeyOf(
+  cluster: Cluster,
+  { kind, name }: CollectionRef,
+  key: string,
+): Promise<InspectedKey> {
+  if (kind === 'bucket') return { kind, name, key };
+  const map = cluster.map(name, { codec: bytes, keyType: 'any', location: null });
+  return { kind, name, key: await keyInMap(map, key) };
 }
 
 async function readReplicas(
@@ -80,7 +89,11 @@ async function readReplicas(
   selected: CollectionRef,
   key: string,
 ): Promise<KeyReport<string>> {
-  const report = await inspectKey(cluster, inspectedKeyOf(selected, key), Date.now());
+  const report = await inspectKey(
+    cluster,
+    await inspectedKeyOf(cluster, selected, key),
+    Date.now(),
+  );
   const show = selected.kind === 'map' ? shownValue : shownBytes;
   const holders = report.holders.map((holder) => ({
     ...holder,

@@ -4,7 +4,7 @@ import { indexConditionsOf } from '../../core/base/index-input.ts';
 import { isJson } from '../../core/base/json-editing.ts';
 import { formatItemKey, parseItemKey } from '../../core/base/json-form.ts';
 import { checkJsonLimits } from '../../core/base/json-limits.ts';
-import type { ItemKey } from '../../core/base/key.ts';
+import type { MapKey } from '../../core/base/key.ts';
 import { type Encoding, inferEncoding, SAMPLE_COUNT } from '../../core/base/value-encoding.ts';
 import { isRingletError, quote } from '../../core/errors.ts';
 import type { ClusterMap, IndexQuery } from '../../index.ts';
@@ -18,9 +18,9 @@ const RESAMPLE_TIMEOUT_MS = 1000;
 
 /**
  * Wraps a map for the REPL.
- * @param map A map that was opened with the `bytes` codec.
+ * @param map A map that was opened with the `bytes` codec and `keyType: 'any'`.
  */
-export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
+export function mapEntries(map: ClusterMap<Uint8Array, MapKey>): Entries {
   let sample: Promise<Encoding | null> | null = null;
   let timeoutMs: number | undefined;
   const detectEncoding = (): Promise<Encoding | null> => {
@@ -28,7 +28,7 @@ export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
     return sample;
   };
   /** If the map cannot be sampled, this write assumes JSON, and the next one samples it again. */
-  const write = async (key: ItemKey, text: string, options?: Parameters<typeof map.set>[2]) => {
+  const write = async (key: MapKey, text: string, options?: Parameters<typeof map.set>[2]) => {
     const encoding = await detectEncoding();
     if (encoding === null) {
       sample = null;
@@ -58,18 +58,18 @@ export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
     normalize: (text) => shownValue(Buffer.from(storedTextOf(text, false))),
     prepareWrites: detectEncoding,
     async get(name) {
-      const { value, version } = await map.entry(itemOfName(name));
+      const { value, version } = await map.entry(await keyInMap(map, name));
       return { siblings: value === undefined ? [] : [shownValue(value)], context: version };
     },
     async set(name, text) {
-      return write(itemOfName(name), text);
+      return write(await keyInMap(map, name), text);
     },
     /**
      * Writes with compare-and-set. A map has no siblings, so the write is rejected if it would
      * replace a value that this session has not read. The item keeps its expiry.
      */
     async put(name, text, { context }) {
-      const key = itemOfName(name);
+      const key = await keyInMap(map, name);
       const { value: present, version, expiresMs } = await map.entry(key);
       if (context === undefined && present !== undefined) {
         throw new InputError(
@@ -79,7 +79,7 @@ export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
       return write(key, text, { ifVersion: context ?? version, expiresMs });
     },
     async delete(name) {
-      await map.delete(itemOfName(name));
+      await map.delete(await keyInMap(map, name));
     },
     async *keys(options) {
       for await (const key of map.keys(options)) yield nameOfItem(key);
@@ -115,7 +115,7 @@ export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
 
 /** Returns the encoding of a map, which is JSON if it is empty, or `null` if the items cannot be read. */
 async function sampleEncoding(
-  map: ClusterMap<Uint8Array>,
+  map: ClusterMap<Uint8Array, MapKey>,
   timeoutMs: number | undefined,
 ): Promise<Encoding | null> {
   try {
@@ -128,16 +128,31 @@ async function sampleEncoding(
 
 /**
  * Formats a key as one word: either its plain text, or JSON as in an export, such as
- * `["ann","order:7"]` for a key in a group.
+ * `7` for a number and `["ann",7]` for a key in a group.
  */
-export function nameOfItem(key: ItemKey): string {
+export function nameOfItem(key: MapKey): string {
   if (typeof key === 'string' && !/^[[{"]|\s/.test(key)) return key;
   const escaped = (space: string) => `\\u${space.charCodeAt(0).toString(16).padStart(4, '0')}`;
   return formatItemKey(key).replace(/\s/g, escaped);
 }
 
+/** Works like {@link itemOfName}, but a word such as `7` is a number if the map has a number as a key. */
+export async function keyInMap<T>(map: ClusterMap<T, MapKey>, name: string): Promise<MapKey> {
+  const number = Number(name);
+  if (!Number.isFinite(number) || String(number) !== name) return itemOfName(name);
+  const numbers = { gte: Number.NEGATIVE_INFINITY, lte: Number.POSITIVE_INFINITY };
+  try {
+    const first = await map.first({ ...numbers, copy: 'any', timeoutMs: RESAMPLE_TIMEOUT_MS });
+    return typeof first?.key === 'number' ? number : name;
+  } catch (error) {
+    // The scan needs every partition, whereas the command may need only one.
+    if (!isRingletError(error)) throw error;
+    return name;
+  }
+}
+
 /** Parses a key in the format of {@link nameOfItem}. */
-export function itemOfName(name: string): ItemKey {
+export function itemOfName(name: string): MapKey {
   if (!/^[[{"]/.test(name)) return name;
   try {
     checkJsonLimits('The key', name);

@@ -154,7 +154,7 @@ async function findInMap(cluster: Cluster, command: string, word: string): Promi
     return values.length > 0 ? `the key ${show(word)}` : null;
   }
   if (command !== 'keys' && command !== 'count') return null;
-  const map = cluster.map(DEFAULT_NAME, { location: null });
+  const map = cluster.map(DEFAULT_NAME, { keyType: 'any', location: null });
   const keys = map.keys({ prefix: word, limit: 1, copy: 'any', timeoutMs: LIST_TIMEOUT_MS });
   for await (const _ of keys) return 'matching keys';
   return null;

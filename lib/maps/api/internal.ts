@@ -15,7 +15,7 @@ import {
 } from '../../core/base/address.ts';
 import { flatten } from '../../core/base/batches.ts';
 import { noOptions } from '../../core/base/check.ts';
-import { type ItemKey, publicKey } from '../../core/base/key.ts';
+import { type ItemKey, type MapKey, publicKey } from '../../core/base/key.ts';
 import type { TrackedCalls } from '../../core/base/tracked-calls.ts';
 import { runUncounted } from '../../core/base/work-counts.ts';
 import type { MapIndex, WantedIndex } from '../contract/format/map-index.ts';
@@ -44,6 +44,7 @@ export {
 } from '../../client/bucket/page.ts';
 export type { RequestSettings } from '../../client/client.ts';
 export { QUEUE_INDEX, TABLE_ITEM_CODEC } from '../contract/format/internal-indexes.ts';
+export { declarationOf, isSameDefinition } from '../contract/format/map-index.ts';
 export { rescanUntilSettled } from '../contract/reads/rescan-until-settled.ts';
 export {
   DEAD_SUFFIX,
@@ -54,6 +55,7 @@ export {
   withoutQueueSuffix,
 } from '../contract/store/queue-maps.ts';
 export { withExpiry } from './options/expiry.ts';
+export { type KeyType, keyTypeOf, typeOfPart } from './options/key-type.ts';
 export type { WatchOptions } from './options/options.ts';
 export type { ItemOf } from './transactions/transact.ts';
 export {
@@ -75,7 +77,7 @@ export type Environment = Pick<
 /**
  * Returns the clocks, random numbers and limits of a map's store. Time is virtual in the simulator.
  */
-export function environmentOf<T>(map: ClusterMap<T>): Environment {
+export function environmentOf<T>(map: ClusterMap<T, MapKey>): Environment {
   return environmentOfMap(map);
 }
 
@@ -234,7 +236,7 @@ export function listenTo<T>(
       } catch {
         // The write of an undecodable value must not fail because the map has a listener.
       }
-      const change = { key: format.keyOf(recordKey), value };
+      const change = { key: format.keyOf(recordKey) as ItemKey, value };
       runUncounted(() => runOutsideTransaction(() => onChange(change)));
     },
   };
@@ -278,7 +280,7 @@ export function queueWatcherOf<T>(map: ClusterMap<T>): Pick<ClusterMap<T>, 'watc
  * Returns a function that encodes a key of any length as a unique string. Scans of all stores
  * follow the order of these strings.
  */
-export function keyTextsOf<T>(map: ClusterMap<T>): (key: ItemKey) => string {
+export function keyTextsOf<T>(map: ClusterMap<T, MapKey>): (key: MapKey) => string {
   const format = formatOf(map);
   return (key) => format.locate(key).recordKey;
 }
@@ -288,7 +290,7 @@ export function keyTextsOf<T>(map: ClusterMap<T>): (key: ItemKey) => string {
  *
  * @throws {RingletError} The same errors as `map.indexNames()`.
  */
-export function indexesOf<T>(map: ClusterMap<T>): Promise<readonly MapIndex[]> {
+export function indexesOf<T>(map: ClusterMap<T, MapKey>): Promise<readonly MapIndex[]> {
   const { items, settingsOf } = handleOf(map, 'k');
   return items.indexes.define(formatOf(map).name, [], settingsOf(noOptions));
 }
@@ -316,7 +318,7 @@ export function ensureIndexes<T>(map: ClusterMap<T>): Promise<void> | null {
 
 /** Declares indexes, and starts their backfill in case the map already has items. */
 export function declareIndexes<T>(
-  map: ClusterMap<T>,
+  map: ClusterMap<T, MapKey>,
   wanted: readonly WantedIndex[],
 ): Promise<void> {
   const { indexes, reads } = partsOf(map);
@@ -332,14 +334,15 @@ export function skippingLostItems<T>(
   onLost: (key: ItemKey) => void,
 ): ClusterMap<T> {
   const format = formatOf(map);
-  const onLostItem = (key: RecordKey) => onLost(format.keyOf(key));
+  const onLostItem = (key: RecordKey) => onLost(format.keyOf(key) as ItemKey);
   const environment = { ...(environmentOfMap(map) as MapEnvironment), onLostItem };
   return new ClusterMap<T>(map.name, noOptions, environment);
 }
 
-function formatOf<T>(map: ClusterMap<T>): MapFormat {
+function formatOf<T>(map: ClusterMap<T, MapKey>): MapFormat {
   const { ring } = environmentOfMap(map);
-  return new MapFormat(map.name, { ring, limits: { keyBytesMax: Number.POSITIVE_INFINITY } });
+  const limits = { keyBytesMax: Number.POSITIVE_INFINITY };
+  return new MapFormat(map.name, { ring, limits }, 'any');
 }
 
 export {
@@ -349,6 +352,6 @@ export {
 } from '../../client/bucket/nested-writes.ts';
 
 /** Replaces the advice for a condition of the wrong type, for users who cannot pass query options. */
-export function setTypeAdvice<T>(map: ClusterMap<T>, advice: string): void {
+export function setTypeAdvice<T>(map: ClusterMap<T, MapKey>, advice: string): void {
   partsOf(map).queries.typeAdvice = advice;
 }

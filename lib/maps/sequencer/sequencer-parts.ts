@@ -13,6 +13,7 @@ import { partitionOf, type Ring } from '../../core/ring/ring.ts';
 import type { Probe } from '../../core/runtime/actor.ts';
 import type { HostEvent, RestoredBackup } from '../../core/runtime/host.ts';
 import type { FoundItem, ItemLocation } from '../contract/format/item.ts';
+import type { IndexLevel } from '../contract/format/map-index.ts';
 import { indexerOf } from '../contract/format/value-indexer.ts';
 import type { Decide } from '../contract/store/item-change.ts';
 import { reportSharedName } from '../contract/store/queue-maps.ts';
@@ -112,8 +113,8 @@ export interface SequencerEnvironment {
   ) => Promise<boolean>;
   /** Scans the nodes. Only unique indexes need it. */
   readonly scanRecords?: ScanRecords;
-  /** Makes earlier releases refuse the cluster's files, because they would ignore a unique index. */
-  readonly requireUniqueFormat?: (() => Promise<void>) | undefined;
+  /** Makes earlier releases refuse the cluster's files, because they would ignore a newer kind of index. */
+  readonly requireFormat?: ((level: IndexLevel) => Promise<void>) | undefined;
   /** Lets the simulator count the writes that store several changes. */
   readonly onSharedCommit?: (itemCount: number) => void;
   readonly onStaged?: PipelineOptions['onStaged'];
@@ -265,7 +266,7 @@ export function createSequencerParts(
   });
   const indexes = new IndexDefinitions({
     tracker: entryTracker,
-    requireUniqueFormat: environment.requireUniqueFormat,
+    requireFormat: environment.requireFormat,
     hasOlderItems: async (map, sequenceNumber, timed) =>
       environment.hasOlderItems?.(map, sequenceNumber, requests.remaining(timed)) ?? true,
     collectedExpiryMs: () => client.collectedExpiryMs ?? 0,

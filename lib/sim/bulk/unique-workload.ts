@@ -3,6 +3,9 @@
  * kinds of writes, and most of their map objects do not declare the index. It is declared at the start, or
  * later on items that may have duplicates. Items expire, the process's clock is set back, and the process
  * can crash with calls in flight. A {@link UniqueHistory} checks the results.
+ *
+ * In half of the runs, the index is folded and partial. The values are then spelled in several ways, and some
+ * items are outside the index.
  */
 
 import { json } from '../../core/base/json.ts';
@@ -14,7 +17,7 @@ import { withExpiry } from '../../maps/api/options/expiry.ts';
 import { type ClusterMap, partsOf } from '../../maps/api/public/cluster-map.ts';
 import { runTransaction } from '../../maps/api/transactions/run-in-view.ts';
 import { transact } from '../../maps/api/transactions/transact.ts';
-import { checkIndexes } from '../../maps/contract/format/map-index.ts';
+import { checkIndexes, type IndexOptions } from '../../maps/contract/format/index-options.ts';
 import { UniqueHistory, type UniqueState, type UniqueWrite } from '../checkers/unique-history.ts';
 import { BulkProcess, type Outcome } from './bulk-process.ts';
 import type { Workload, WorkloadOptions } from './workload.ts';
@@ -24,6 +27,9 @@ type Field = number | readonly number[] | null | undefined;
 interface UniqueValue {
   readonly id: number;
   readonly name?: Field;
+  /** The same values as strings. */
+  readonly handle?: string | readonly string[] | null;
+  readonly isArchived?: true | null;
 }
 
 /** Records a write of the current call, and returns its value. */
@@ -60,12 +66,20 @@ const WRITE_COUNT_MAX = 24;
 const SET_BACK_MS = 20_000;
 const SET_BACK_RATE = 0.25;
 const PAUSE_MS_MAX = 20;
-const INDEXES = { byName: { fields: 'name', unique: true } };
+const PLAIN_INDEXES: IndexOptions = { byName: { fields: 'name', unique: true } };
+const PARTIAL_INDEXES: IndexOptions = {
+  byName: { fields: { path: 'handle', fold: 'case' }, unique: true, where: { isArchived: null } },
+};
+/** These strings are equal in a folded index. */
+const SPELLINGS = ['\u00e9\u00df', '\u00c9SS', 'e\u0301ss'];
+/** One in this many writes leaves its item outside a partial index. */
+const ARCHIVED_PERIOD = 7;
 
 export class UniqueWorkload implements Workload {
   private readonly options: WorkloadOptions;
   private readonly history = new UniqueHistory();
   private readonly clock: HostTime;
+  private readonly indexes: IndexOptions;
   private setBackMs = 0;
   private process: BulkProcess;
   private roundsUntilDeclaration: number;
@@ -76,6 +90,7 @@ export class UniqueWorkload implements Workload {
     this.options = options;
     this.clock = Object.create(time, { wallMs: { get: () => time.wallMs - this.setBackMs } });
     this.roundsUntilDeclaration = random.chance(LATE_RATE) ? 1 + random.int(2) : 0;
+    this.indexes = random.chance(0.5) ? PARTIAL_INDEXES : PLAIN_INDEXES;
     this.process = this.startProcess();
   }
 
@@ -221,6 +236,15 @@ export class UniqueWorkload implements Workload {
     return random.chance(0.15) ? [draw(), draw()] : draw();
   }
 
+  private valueWith(id: number, name: Field): UniqueValue {
+    if (name === undefined) return { id };
+    if (this.indexes === PLAIN_INDEXES || name === null) return { id, name };
+    const spell = (one: number, at = 0) => SPELLINGS[(id + at) % SPELLINGS.length]! + one;
+    const handle = typeof name === 'number' ? spell(name) : name.map(spell);
+    const phase = id % ARCHIVED_PERIOD;
+    return { id, name, handle, ...(phase < 2 && { isArchived: phase === 0 || null }) };
+  }
+
   /** Runs and records a write call. If its callback drafts an item again, the earlier draft has failed. */
   private async call(kind: string, start: (draft: Draft) => Promise<unknown>): Promise<boolean> {
     const { history, options, clock } = this;
@@ -230,6 +254,7 @@ export class UniqueWorkload implements Workload {
     const ttls = new Map<UniqueWrite, number>();
     const draft: Draft = (key, name, ttlMs) => {
       const id = history.writes.length + 1;
+      const value = this.valueWith(id, name);
       const replaced = drafts.get(key);
       if (replaced !== undefined) replaced.status = 'failed';
       const ended = Number.POSITIVE_INFINITY;
@@ -238,7 +263,7 @@ export class UniqueWorkload implements Workload {
       const write: UniqueWrite = {
         id,
         key,
-        values: valuesOf(name),
+        values: valuesOf(value),
         mayLeaveNothing,
         ...times,
         status: 'unfinished',
@@ -246,7 +271,7 @@ export class UniqueWorkload implements Workload {
       history.writes.push(write);
       drafts.set(key, write);
       if (ttlMs !== undefined) ttls.set(write, ttlMs);
-      return name === undefined ? { id } : { id, name };
+      return value;
     };
     const { status, result, error } = await this.outcomeOf(kind, began, start(draft));
     const ended = history.tick();
@@ -272,7 +297,7 @@ export class UniqueWorkload implements Workload {
   private async declare(): Promise<boolean> {
     const { history, options } = this;
     const { format, reads } = partsOf(this.map(false));
-    const wanted = checkIndexes(INDEXES, json().name);
+    const wanted = checkIndexes(this.indexes, json().name);
     const declaring: Promise<unknown> = options.random.chance(0.5)
       ? this.process.items.indexes.define(format.name, wanted, reads.store.settings)
       : ensureIndexes(this.map(true))!;
@@ -287,8 +312,7 @@ export class UniqueWorkload implements Workload {
     if (result === undefined) return null;
     const state = new Map<string, Pick<UniqueWrite, 'id' | 'values'>>();
     for (const [at, value] of result.entries())
-      if (value !== undefined)
-        state.set(ALL_KEYS[at]!, { id: value.id, values: valuesOf(value.name) });
+      if (value !== undefined) state.set(ALL_KEYS[at]!, { id: value.id, values: valuesOf(value) });
     this.history.reads.push({ began, state });
     return state;
   }
@@ -320,7 +344,7 @@ export class UniqueWorkload implements Workload {
   // ------------------------------------------------------------------------- Recording and crashes
 
   private map(isDeclaring: boolean): ClusterMap<UniqueValue> {
-    return this.process.map<UniqueValue>(isDeclaring ? { indexes: INDEXES } : {});
+    return this.process.map<UniqueValue>(isDeclaring ? { indexes: this.indexes } : {});
   }
 
   private async outcomeOf<Result>(
@@ -351,6 +375,6 @@ export class UniqueWorkload implements Workload {
   }
 }
 
-function valuesOf(name: Field): number[] {
-  return [...new Set([name ?? []].flat())];
+function valuesOf({ name, isArchived }: UniqueValue): number[] {
+  return isArchived ? [] : [...new Set([name ?? []].flat())];
 }

@@ -68,7 +68,7 @@ export function testKeyTypes(test: Suite): void {
       t.like(error, { progress: { updated: 0 } });
       t.is(await map.clear(), 1);
     }
-    for (const keyType of ['buffer', null, ['bytes'], ['string', 'number']])
+    for (const keyType of ['buffer', null, ['bytes'], ['string', 'any'], Array(9).fill('number')])
       t.throws(() => one.map(name, { keyType: keyType as never }), invalid);
   });
 

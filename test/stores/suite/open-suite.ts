@@ -8,6 +8,7 @@ import { testBulkUpdates } from './bulk-updates.ts';
 import { testConstraints } from './constraints.ts';
 import { testEventLoop } from './event-loop.ts';
 import { testExpiry } from './expiry.ts';
+import { testFilters } from './filters.ts';
 import type { Declare, Fixture, Stores } from './fixture.ts';
 import { testIndexChanges } from './index-changes.ts';
 import { testIndexes } from './indexes.ts';
@@ -18,9 +19,12 @@ import { testJobs } from './jobs.ts';
 import { testKeyTypes } from './key-types.ts';
 import { testLists } from './lists.ts';
 import { testManyItems } from './many-items.ts';
+import { testOrderedKeys } from './ordered-keys.ts';
 import { testPages } from './pages.ts';
+import { testPartialIndexes } from './partial-indexes.ts';
 import { testQueryModel } from './query-model.ts';
 import { testQueueNames } from './queue-names.ts';
+import { testSqliteModel } from './sqlite-model.ts';
 import { testStrictMode } from './strict-mode.ts';
 import { testTransactions } from './transactions.ts';
 import { testTypedIndexes } from './typed-indexes.ts';
@@ -39,13 +43,17 @@ const topics = [
   testExpiry,
   testLists,
   testKeyTypes,
+  testOrderedKeys,
   testTypedIndexes,
   testManyItems,
   testBulkUpdates,
   testIndexes,
   testIndexChanges,
+  testPartialIndexes,
   testPages,
   testQueryModel,
+  testSqliteModel,
+  testFilters,
   testTransactions,
   testIsolation,
   testStrictMode,

@@ -2,11 +2,11 @@
  * Tests `map.watch`. To show that nothing else was reported, a test makes a final change and
  * expects that change next.
  */
-import { type ItemChanges, type ItemKey, string } from '../../../lib/index.ts';
+import { type ItemChanges, type ItemKey, type MapKey, string } from '../../../lib/index.ts';
 import { within } from '../../helpers/runner/ask-until.ts';
 import { HOUR_MS, invalid, itemsOf, keyAt, numbered, type Suite, upTo } from './fixture.ts';
 
-export async function nextOf<T>(changes: ItemChanges<T>) {
+export async function nextOf<T, K extends MapKey>(changes: ItemChanges<T, K>) {
   const { value } = await within(changes.next(), () => 'the last change');
   if (value === undefined) throw new Error('the watch has ended');
   return value;

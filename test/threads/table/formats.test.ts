@@ -36,6 +36,7 @@ for (let format = 1; format <= FORMAT_VERSION; format++) {
     const teas = store.map<{ cups: number }>('tées');
     const keys = ['assam', ['green', 'sencha'], 'oolong', Uint8Array.of(255, 0)] as const;
     t.deepEqual(await store.maps(), [
+      ...(format >= 5 ? ['lines'] : []),
       ...(format >= 4 ? ['people'] : []),
       ...(format >= 2 ? ['q'] : []),
       'tées',
@@ -98,4 +99,21 @@ test('a table of format 4 enforces its complete and its failed unique index', as
   t.like(await t.throwsAsync(people.set('eve', { city: 'Oslo' })), { code, conflictingKey: 'bob' });
   await people.set('eve', { email: 'freed' });
   t.is(await people.count({ index: 'city' }), 1);
+});
+
+test('a folded or partial index raises a table to format 5, whose archive has one', async (t) => {
+  await using store = await storeOn(server, 'partial');
+  await store.map('ids', { keyType: 'number' }).set(1, 1);
+  t.is(await formatOf('partial'), 3);
+  await store.map('m', { indexes: { a: { fields: 'a', where: { b: 1 } } } }).set('k', {});
+  t.is(await formatOf('partial'), 5);
+  t.regex(await catalogRecordOf(client, 'partial', 'm'), /^Format 5: \{/);
+
+  await using archive = await openArchive('folded', 5);
+  const lines = archive.map('lines', { keyType: ['string', 'number'] });
+  await lines.set(['ann', 10], { sku: 'STRASSE' });
+  t.deepEqual(await listOf(lines.keys({ index: 'sku', equals: 'strasse' })), [
+    ['ann', 2],
+    ['ann', 10],
+  ]);
 });

@@ -6,6 +6,7 @@ import { isRingletError } from '../../../lib/core/errors.ts';
 import {
   asCopy,
   CLUSTER_FORMAT_VERSION,
+  CLUSTER_FORMAT_VERSION_MAX,
   type ClusterFile,
   findCluster,
   textOfCluster,
@@ -22,7 +23,7 @@ function archived(format: number): string {
   );
 }
 
-for (let format = 2; format <= UNIQUE_FORMAT_VERSION; format++) {
+for (let format = 2; format <= CLUSTER_FORMAT_VERSION_MAX; format++) {
   test(`cluster.json of format ${format} is read, and its nodes count as started`, (t) => {
     const folder = temporaryFolder(t);
     fs.writeFileSync(path.join(folder, 'cluster.json'), archived(format));
@@ -73,7 +74,7 @@ function archivedFile(folder: string, format: number): { file: string; cluster: 
   return { file, cluster: findCluster(folder)! };
 }
 
-for (const format of [CLUSTER_FORMAT_VERSION, UNIQUE_FORMAT_VERSION]) {
+for (const format of [CLUSTER_FORMAT_VERSION, UNIQUE_FORMAT_VERSION, CLUSTER_FORMAT_VERSION_MAX]) {
   test(`a flipped bit in cluster.json of format ${format} never changes its meaning`, (t) => {
     const folder = quickFolder(t);
     const { file, cluster } = archivedFile(folder, format);

@@ -89,7 +89,7 @@ test('REPL: find accepts dates and Buffers as get prints them', async (t) => {
 
 test('web UI: types survive a change of format and an edit', async (t) => {
   const { cluster, map, raw } = open();
-  const store = openMapStore(raw);
+  const store = openMapStore(() => raw);
   await cluster.settle(map.set('k', value));
   const { values, version } = (await cluster.settle(store.read('k')))!;
   const text = convertValue(values[0]!, 'json');
@@ -114,7 +114,7 @@ test('web UI: the pages of an index value list both dates and strings', async (t
     map.setMany(keys.map((key, index) => [key, { at: index <= PAGE_COUNT ? at : ISO }] as const)),
   );
   const list = (after: unknown) =>
-    cluster.settle(openMapStore(raw).list([], after as never, { name: 'at', value: ISO }));
+    cluster.settle(openMapStore(() => raw).list([], after as never, { name: 'at', value: ISO }));
   const pages = [await list(null)];
   while (pages.at(-1)!.next !== null && pages.length < 5)
     pages.push(await list(pages.at(-1)!.next));

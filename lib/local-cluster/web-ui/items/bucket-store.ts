@@ -127,6 +127,7 @@ async function* sampleOf(bucket: Bucket<Uint8Array>): AsyncGenerator<Uint8Array>
  */
 function bucketKey(json: ItemKeyJson): Key {
   const key = keyOfJson(json);
+  if (typeof key === 'number') throw invalidInput('Invalid key: got number, expected a string');
   if (Array.isArray(key)) {
     throw invalidInput(
       'Buckets do not support key groups',

@@ -46,9 +46,11 @@ await bucket.${write}, { ifContext: context${ttl} });`;
 
 function codeOfMap({ store, key, value, isNew, ttlMs }: ItemChange): string {
   const name = quoted(store.name);
-  if (value === null) return `await cluster.map(${name}).delete(${keyCode(key)});`;
+  const keyType = keyTypeCode(key);
+  if (value === null)
+    return `await cluster.map(${name}${keyType && `, { ${keyType} }`}).delete(${keyCode(key)});`;
   const [codec, literal] = codecFor(value);
-  const map = `cluster.map(${name}, { codec: ${codec} })`;
+  const map = `cluster.map(${name}, { codec: ${codec}${keyType && `, ${keyType}`} })`;
   const ttl = ttlMs === null ? '' : `, ttlMs: ${ttlMs}`;
   if (isNew)
     return `await ${map}.add(${keyCode(key)}, ${literal}${ttl && `, {${ttl.slice(1)} }`});`;
@@ -131,7 +133,15 @@ function binaryOf(base64: string): string {
   }
 }
 
+/** Returns the option that a key needs, or the empty string if it needs none. */
+function keyTypeCode(key: ItemKeyJson): string {
+  const types = [key].flat().map((part) => (typeof part === 'object' ? 'bytes' : typeof part));
+  if (types.length <= 2 && !types.includes('number')) return '';
+  return `keyType: ${keyCode(Array.isArray(key) ? types : types[0])}`;
+}
+
 function keyCode(key: ItemKeyJson): string {
+  if (typeof key === 'number') return String(key);
   if (typeof key === 'string') return quoted(key);
   if (Array.isArray(key)) return `[${key.map(keyCode).join(', ')}]`;
   return bytesCode(String(Object(key).base64));

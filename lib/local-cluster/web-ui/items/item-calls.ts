@@ -104,7 +104,7 @@ export function createItemCalls(cluster: ItemTarget, time: Clocks, served = none
       case 'bucket':
         return openBucketStore((options) => cluster.bucket(name, options), environment, copy);
       case 'map':
-        return openMapStore(cluster.map(name, { codec: bytes }), copy);
+        return openMapStore((keyType) => cluster.map(name, { codec: bytes, keyType }), copy);
       case 'table':
       case 'redis':
         return served.open({ kind, name }, copy);

@@ -1,8 +1,10 @@
-/** The Keys panel's adapter for a map, with both plain and grouped keys. */
-import { isBytes } from '../../../core/base/bytes.ts';
+/** The Keys panel's adapter for a map, whatever the type of its keys. */
+import { bytesOfText } from '../../../core/base/bytes.ts';
 import { indexConditionsOf } from '../../../core/base/index-input.ts';
-import type { GroupedKey, ItemKey } from '../../../core/base/key.ts';
+import { isPlainKey, partsOfKey } from '../../../core/base/item-key.ts';
+import type { MapKey } from '../../../core/base/key.ts';
 import { SAMPLE_COUNT } from '../../../core/base/value-encoding.ts';
+import { type KeyType, keyTypeOf, typeOfPart } from '../../../maps/api/internal.ts';
 import type { ClusterMap, ListedItem } from '../../../simulator.ts';
 import { checkEncoding } from './encoding-check.ts';
 import type { ItemSummary, WantedByIndex } from './item-view.ts';
@@ -11,24 +13,43 @@ import { bytesOfValue, keyOfJson, readOnlyReasonOf, summarize, valueTextOf } fro
 
 const KEY_NAMES = ['Key or group', 'Key in group'];
 
-/** Creates the adapter for a map, which must be opened with the `bytes` codec. */
-export function openMapStore(map: ClusterMap<Uint8Array>, copy?: ReadMode): Store {
+/**
+ * Creates the adapter for a map.
+ *
+ * @param open Opens the map with the `bytes` codec.
+ */
+export function openMapStore(
+  open: (keyType: KeyType) => ClusterMap<Uint8Array, MapKey>,
+  copy?: ReadMode,
+): Store {
+  const map = open('any');
+
   /**
    * Lists the keys and groups that start with the first filter. If both filters are set, lists the
-   * keys in that group that start with the second.
+   * keys in that group that start with the second. A number must match as a whole.
    */
-  function list([start = '', second = '']: readonly string[], after: ItemKey | null) {
-    const limit = PAGE_COUNT + 1;
-    if (start === '' || second === '') {
-      return map.items({ prefix: start, gt: after ?? undefined, limit, copy });
+  async function* list([start = '', second = '']: readonly string[], after: MapKey | null) {
+    const options = { gt: after ?? undefined, limit: PAGE_COUNT + 1, copy };
+    const isInGroup = start !== '' && second !== '';
+    const first = start === '' ? undefined : await map.first({ copy: 'any' }).catch(() => {});
+    if (first === undefined || isPlainKey(first.key)) {
+      const range = isInGroup ? { group: start, prefix: second } : { prefix: start };
+      return yield* map.items({ ...range, ...options });
     }
-    const gt = after !== null && isGrouped(after) ? after[1] : undefined;
-    return map.items({ group: start, prefix: second, gt, limit, copy });
+    const types = partsOfKey(first.key).map(typeOfPart);
+    const parts = (isInGroup ? [start, second] : [start]).map((text, at) =>
+      types[at] === 'number' ? Number(text) : types[at] === 'bytes' ? bytesOfText(text) : text,
+    );
+    if (parts.length > types.length || parts.some(Number.isNaN)) return;
+    const last = parts.at(-1)!;
+    const prefix = typeof last === 'number' ? [last] : last;
+    const range = isInGroup ? { group: parts[0], prefix } : { prefix };
+    yield* open(keyTypeOf(first.key)).items({ ...range, ...options });
   }
 
   const sample = () => map.values({ limit: SAMPLE_COUNT, copy: 'any' });
 
-  const summaryOf = ({ key, value, expiresMs }: ListedItem<Uint8Array>) =>
+  const summaryOf = ({ key, value, expiresMs }: ListedItem<Uint8Array, MapKey>) =>
     summarize(key, value, expiresMs);
 
   /**
@@ -97,8 +118,4 @@ export function openMapStore(map: ClusterMap<Uint8Array>, copy?: ReadMode): Stor
       };
     },
   };
-}
-
-function isGrouped(key: ItemKey): key is GroupedKey {
-  return typeof key !== 'string' && !isBytes(key);
 }

@@ -107,6 +107,7 @@ function keyOf(bytes: Uint8Array): Key {
  */
 function bytesOfKey(json: ItemKeyJson): Buffer {
   const key = keyOfJson(json);
+  if (typeof key === 'number') throw invalidInput('Invalid key: got number, expected a string');
   if (Array.isArray(key)) {
     throw invalidInput(
       'A Redis key or hash field value cannot be an array',

@@ -27,7 +27,7 @@ export function openServedStores(cluster: MapSource): ServedStores {
    * True if a map holds Redis data. The name is not enough, because an application may use it too.
    */
   async function isRedis(name: string, copy: ReadMode): Promise<boolean> {
-    const map = cluster.map<Uint8Array>(name, { codec: bytes });
+    const map = cluster.map<Uint8Array>(name, { codec: bytes, keyType: 'any' });
     // The first byte of a value identifies Redis data, because Ringlet's Redis encoding starts with
     // a lower byte than any text value does.
     for await (const value of map.values({ limit: 1, copy })) return value[0]! <= FIRST_BYTE_MAX;

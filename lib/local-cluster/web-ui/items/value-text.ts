@@ -5,6 +5,7 @@
  */
 
 import { binaryStringOf, isBytes } from '../../../core/base/bytes.ts';
+import { partsOfKey } from '../../../core/base/item-key.ts';
 import { withoutTypeTags, withTypesOf } from '../../../core/base/json-editing.ts';
 import {
   formatItemKey,
@@ -16,7 +17,7 @@ import {
 import { type JsonLimits, jsonLimitError } from '../../../core/base/json-limits.ts';
 import { findJsonLoss } from '../../../core/base/json-loss.ts';
 import { MARK, parsePlainJson } from '../../../core/base/json-marks.ts';
-import type { ItemKey, Key } from '../../../core/base/key.ts';
+import type { MapKey } from '../../../core/base/key.ts';
 import { messageOf } from '../../../core/errors.ts';
 import type { ItemKeyJson, ItemSummary, ValueText } from './item-view.ts';
 import { invalidInput } from './store.ts';
@@ -29,7 +30,7 @@ export const INDENTED_LIMITS: JsonLimits = { depthMax: 100, bytesMax: 4 * SHOWN_
 const PREVIEW_LENGTH = 200;
 
 /** Returns the summary of an item for the list, with a key label and a value preview. */
-export function summarize(key: ItemKey, value: Uint8Array, expiresMs: number | null): ItemSummary {
+export function summarize(key: MapKey, value: Uint8Array, expiresMs: number | null): ItemSummary {
   return {
     key: jsonOfKey(key),
     label: labelOf(key),
@@ -40,7 +41,7 @@ export function summarize(key: ItemKey, value: Uint8Array, expiresMs: number | n
 }
 
 /** Returns the JSON form of a key, which {@link keyOfJson} parses. */
-export function jsonOfKey(key: ItemKey): ItemKeyJson {
+export function jsonOfKey(key: MapKey): ItemKeyJson {
   return JSON.parse(formatItemKey(key));
 }
 
@@ -49,7 +50,7 @@ export function jsonOfKey(key: ItemKey): ItemKeyJson {
  *
  * @throws {RingletError} RINGLET_OPTION_INVALID
  */
-export function keyOfJson(key: ItemKeyJson): ItemKey {
+export function keyOfJson(key: ItemKeyJson): MapKey {
   try {
     return parseItemKey(key);
   } catch (error) {
@@ -57,9 +58,8 @@ export function keyOfJson(key: ItemKeyJson): ItemKey {
   }
 }
 
-export function labelOf(key: ItemKey): string[] {
-  const parts = typeof key === 'string' || isBytes(key) ? [key] : key;
-  return parts.map((part: Key) => (typeof part === 'string' ? part : hexOf(part)));
+export function labelOf(key: MapKey): string[] {
+  return partsOfKey(key).map((part) => (isBytes(part) ? hexOf(part) : String(part)));
 }
 
 function hexOf(bytes: Uint8Array): string {

@@ -10,7 +10,7 @@
 import type { RequestSettings } from '../../../client/client.ts';
 import { bindContext } from '../../../core/base/async-context.ts';
 import { checkFunction, invalidOption, readOptions, show } from '../../../core/base/check.ts';
-import type { ItemKey } from '../../../core/base/key.ts';
+import type { MapKey } from '../../../core/base/key.ts';
 import { withIndex } from '../../../core/base/lists.ts';
 import {
   isAsyncSource,
@@ -29,7 +29,7 @@ import type { ExpiryOptions, ValueWithExpiry } from '../options/expiry.ts';
 import { type SetManyOptions, setManyOptionNames } from '../options/options.ts';
 import { stoppedError, withCompletedCount } from './stopped-error.ts';
 
-type Entry<T> = readonly [ItemKey, T | ValueWithExpiry<T>];
+type Entry<T> = readonly [MapKey, T | ValueWithExpiry<T>];
 
 /** Validates and encodes an entry. */
 type Planner<T> = (entry: Entry<T>, index: number, location?: ItemLocation) => PlannedWrite;

@@ -18,7 +18,7 @@ import type { RecordKey } from '../../../core/base/address.ts';
 import { bindContext } from '../../../core/base/async-context.ts';
 import { checkFunction, noOptions, show } from '../../../core/base/check.ts';
 import { hasCustomDecode } from '../../../core/base/codec.ts';
-import type { ItemKey } from '../../../core/base/key.ts';
+import type { MapKey } from '../../../core/base/key.ts';
 import { startInWindow } from '../../../core/base/sliding-window.ts';
 import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
 import { countCall } from '../../../core/base/work-counts.ts';
@@ -53,7 +53,7 @@ import { stoppedError } from './stopped-error.ts';
 import { UpdateCursor } from './update-cursor.ts';
 import { QuerySource, rangeSourceOf, type UpdateSource } from './update-sources.ts';
 
-type Change<T, K extends ItemKey> = (
+type Change<T, K extends MapKey> = (
   value: T,
   item: UpdateManyItem<K>,
 ) => T | ValueWithExpiry<T> | undefined;
@@ -67,7 +67,7 @@ const BATCH_TIMEOUT_FRACTION = 0.25;
 /** Without strict mode, only this many items are checked for modifications, to save CPU time. */
 const CHECKED_COUNT_MAX = 100;
 
-export class BulkUpdate<T, K extends ItemKey> {
+export class BulkUpdate<T, K extends MapKey> {
   private readonly target: MapParts<T>;
   /** The map's indexer, bound to the async context of the call. */
   private readonly indexer: LocalIndexer;
@@ -79,7 +79,7 @@ export class BulkUpdate<T, K extends ItemKey> {
   private readonly source: UpdateSource;
   private readonly cursor: UpdateCursor;
   private readonly counts = { updated: 0, deleted: 0, skipped: 0 };
-  private firstFailure: { readonly key: ItemKey; readonly error: unknown } | null = null;
+  private firstFailure: { readonly key: MapKey; readonly error: unknown } | null = null;
   private isInDoubt = false;
   private written: ScanTracker | undefined;
 

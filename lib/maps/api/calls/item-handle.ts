@@ -2,7 +2,7 @@
 
 import type { RequestSettings } from '../../../client/client.ts';
 import type { Codec } from '../../../core/base/codec.ts';
-import type { ItemKey } from '../../../core/base/key.ts';
+import type { MapKey } from '../../../core/base/key.ts';
 import type { Item, ItemLocation } from '../../contract/format/item.ts';
 import type { LocalIndexer } from '../../contract/format/value-indexer.ts';
 import type { ItemAccess } from '../../contract/store/item-access.ts';
@@ -30,7 +30,7 @@ export interface ItemHandle<T> {
 }
 
 /** @throws {RingletError} if the key is invalid. */
-export function createHandle<T>(map: MapParts<T>, key: ItemKey): ItemHandle<T> {
+export function createHandle<T>(map: MapParts<T>, key: MapKey): ItemHandle<T> {
   const { values } = map;
   const location = map.format.locate(key);
   let indexer: LocalIndexer | undefined;

@@ -9,7 +9,7 @@ import { reportIfUndefined } from '../../../client/bucket/undefined-options.ts';
 import type { RequestSettings } from '../../../client/client.ts';
 import { bindContext } from '../../../core/base/async-context.ts';
 import { checkBoolean, checkFunction, readOptions } from '../../../core/base/check.ts';
-import type { ItemKey } from '../../../core/base/key.ts';
+import type { MapKey } from '../../../core/base/key.ts';
 import { countCall } from '../../../core/base/work-counts.ts';
 import { isRingletError } from '../../../core/errors.ts';
 import type { Item, ItemLocation } from '../../contract/format/item.ts';
@@ -40,7 +40,7 @@ import type { MapParts } from './map-parts.ts';
 
 export async function setItem<T>(
   map: MapParts<T>,
-  key: ItemKey,
+  key: MapKey,
   value: T | ValueWithExpiry<T>,
   options: StoreOptions,
 ): Promise<string> {
@@ -74,7 +74,7 @@ export async function setItem<T>(
 
 export async function addItem<T>(
   map: MapParts<T>,
-  key: ItemKey,
+  key: MapKey,
   value: T | ValueWithExpiry<T>,
   options: ChangeOptions,
 ): Promise<boolean> {
@@ -92,7 +92,7 @@ export async function addItem<T>(
 
 export async function updateItem<T>(
   map: MapParts<T>,
-  key: ItemKey,
+  key: MapKey,
   change: (value: T | undefined, ...entry: ItemEntry<T>[]) => T | ValueWithExpiry<T>,
   options: ItemUpdateOptions | EntryUpdateOptions,
 ): Promise<T> {
@@ -145,7 +145,7 @@ function changeItem<T>(
 
 export async function deleteItem<T>(
   map: MapParts<T>,
-  key: ItemKey,
+  key: MapKey,
   options: RemoveOptions,
 ): Promise<boolean> {
   countCall();

@@ -7,7 +7,7 @@ import { type Page, readPage } from '../../../client/bucket/page.ts';
 import { reportIfUnrestricted } from '../../../client/bucket/undefined-options.ts';
 import type { Batches } from '../../../core/base/batches.ts';
 import { checkInteger, noOptions, readOptions } from '../../../core/base/check.ts';
-import type { ItemKey } from '../../../core/base/key.ts';
+import type { MapKey } from '../../../core/base/key.ts';
 import { countCall, currentMeter } from '../../../core/base/work-counts.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { isRingletError, RingletError, withCaller } from '../../../core/errors.ts';
@@ -35,23 +35,21 @@ import { recordsOf } from '../reads/map-reads.ts';
 import type { MapParts } from './map-parts.ts';
 
 /** Builds the result that a listing yields for an item. */
-type ItemView<T, K, Listed> = (key: K, value: T, item: Item) => Listed;
+export type ItemView<T, K, Listed> = (key: K, value: T, item: Item) => Listed;
 
 /**
  * Runs a scan or an index query, and yields `view`'s result for each item.
  *
  * @param call The name of the public method, for warnings.
  */
-export async function* listItems<T, K extends ItemKey, Listed>(
+export async function* listItems<T, K extends MapKey, Listed>(
   map: MapParts<T>,
   call: string,
   options: ItemListOptions | IndexQuery,
   view: ItemView<T, K, Listed>,
 ): AsyncGenerator<Listed, void, void> {
   if (!isQuery(options)) reportIfUnrestricted(map.environment.time, map.name, call, options);
-  const batches = isQuery(options)
-    ? queried(map, options, (query, limit) => query.items(limit))
-    : map.reads.scan(options, scanItems, recordsOf);
+  const batches = listRecords(map, options);
   for await (const batch of countedListing(map.environment, options, 'items', batches)) {
     for (const found of batch) {
       map.environment.time.onProgress?.();
@@ -60,7 +58,16 @@ export async function* listItems<T, K extends ItemKey, Listed>(
   }
 }
 
-export async function* listKeys<T, K extends ItemKey>(
+export function listRecords<T>(
+  map: MapParts<T>,
+  options: ItemListOptions | IndexQuery,
+): Batches<ListedRecord> {
+  return isQuery(options)
+    ? queried(map, options, (query, limit) => query.items(limit))
+    : map.reads.scan(options, scanItems, recordsOf);
+}
+
+export async function* listKeys<T, K extends MapKey>(
   map: MapParts<T>,
   options: ItemListOptions | IndexQuery,
 ): AsyncGenerator<K, void, void> {
@@ -90,7 +97,7 @@ export async function* listKeys<T, K extends ItemKey>(
   }
 }
 
-export async function firstItem<T, K extends ItemKey>(
+export async function firstItem<T, K extends MapKey>(
   map: MapParts<T>,
   options: ItemListOptions | IndexQuery,
 ): Promise<ListedItem<T, K> | undefined> {
@@ -108,14 +115,19 @@ export async function firstItem<T, K extends ItemKey>(
 
 function firstQueried<T>(map: MapParts<T>, options: IndexQuery): Promise<ListedRecord | undefined> {
   const { given, limit } = readQuery(options);
-  if (Array.isArray(given.equals) && given.equals.length === 0) {
+  checkLookup(given);
+  return runQuery(map, given, (query) => query.first(Math.min(limit, 1)));
+}
+
+/** Validates the conditions of `first()`. */
+export function checkLookup({ equals }: IndexQuery): void {
+  if (Array.isArray(equals) && equals.length === 0) {
     const problem = 'first(): `equals` is an empty array, which matches every item';
     throw new RingletError('RINGLET_OPTION_INVALID', problem, {
       advice:
         'Pass the values of the leading fields, or omit `equals` to get the first item in the index.',
     });
   }
-  return runQuery(map, given, (query) => query.first(Math.min(limit, 1)));
 }
 
 async function firstScanned<T>(
@@ -128,7 +140,7 @@ async function firstScanned<T>(
   return checkLimit(limit) === 0 ? undefined : await listing.first();
 }
 
-export async function listPage<T, K extends ItemKey>(
+export async function listPage<T, K extends MapKey>(
   map: MapParts<T>,
   options: MapPageOptions,
 ): Promise<Page<ListedItem<T, K>>> {
@@ -175,7 +187,7 @@ async function recordPage<T>(
 ): Promise<Page<ListedRecord>> {
   if (isQuery(options)) {
     const given = readOptions('page option', options, queryPageOptionNames);
-    return runQuery(map, given, (query) => query.page(given));
+    return runQuery(map, given, (query) => readPage(query.listing('page'), given));
   }
   const { cursor, limit, ...scan } = readSelection('page option', options, listPageOptionNames);
   reportIfUnrestricted(map.environment.time, map.name, 'map.page()', options);
@@ -202,7 +214,7 @@ async function* queried<T, Found>(
   }
 }
 
-function runQuery<T, Result>(
+export function runQuery<T, Result>(
   { queries, reads }: MapParts<T>,
   given: Omit<IndexQuery, 'limit'>,
   run: (query: PreparedQuery) => Promise<Result>,
@@ -223,7 +235,7 @@ function runQuery<T, Result>(
 }
 
 /** Decodes the key and the value of an existing item, and passes them to `view`. */
-function decodeListed<T, K extends ItemKey, Listed>(
+export function decodeListed<T, K extends MapKey, Listed>(
   map: MapParts<T>,
   found: ListedRecord,
   view: ItemView<T, K, Listed>,
@@ -234,7 +246,7 @@ function decodeListed<T, K extends ItemKey, Listed>(
 }
 
 /** The view that `map.items()` and `map.page()` return. */
-export function listedItem<T, K extends ItemKey>(
+export function listedItem<T, K extends MapKey>(
   key: K,
   value: T,
   { ticket, expiresMs }: Item,
@@ -248,7 +260,7 @@ function readQuery(options: IndexQuery): { readonly given: IndexQuery; readonly 
   return { given, limit: checkLimit(given.limit) };
 }
 
-function checkLimit(limit = Number.POSITIVE_INFINITY): number {
+export function checkLimit(limit = Number.POSITIVE_INFINITY): number {
   if (limit === Number.POSITIVE_INFINITY) return limit;
   return checkInteger('limit', limit, 0, Number.MAX_SAFE_INTEGER);
 }

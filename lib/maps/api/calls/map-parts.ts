@@ -17,8 +17,8 @@ import {
   checkIndexes,
   type IndexOptions,
   optionsOfIndexes,
-  type WantedIndex,
-} from '../../contract/format/map-index.ts';
+} from '../../contract/format/index-options.ts';
+import type { WantedIndex } from '../../contract/format/map-index.ts';
 import { rejectQuorums } from '../../contract/format/quorum.ts';
 import { hasFields } from '../../contract/format/value-indexer.ts';
 import { withConstraints } from '../../contract/store/constraints.ts';

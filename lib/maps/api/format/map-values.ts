@@ -11,7 +11,7 @@ import type { RecordKey } from '../../../core/base/address.ts';
 import { bindContext } from '../../../core/base/async-context.ts';
 import { noOptions } from '../../../core/base/check.ts';
 import type { Codec } from '../../../core/base/codec.ts';
-import type { ItemKey } from '../../../core/base/key.ts';
+import type { MapKey } from '../../../core/base/key.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { checkTtl } from '../../../core/config/durations.ts';
 import type { Item } from '../../contract/format/item.ts';
@@ -56,14 +56,14 @@ export class MapValues<T> {
    *
    * @throws {RingletError} RINGLET_VALUE_UNREADABLE
    */
-  decode(key: ItemKey, value: Uint8Array): T;
-  decode(key: ItemKey, value: Uint8Array | null): T | undefined;
-  decode(key: ItemKey, value: Uint8Array | null): T | undefined {
+  decode(key: MapKey, value: Uint8Array): T;
+  decode(key: MapKey, value: Uint8Array | null): T | undefined;
+  decode(key: MapKey, value: Uint8Array | null): T | undefined {
     return value === null ? undefined : this.format.decode(value, key);
   }
 
   /** Returns an item's decoded value, version and expiry time. */
-  entryOf(key: ItemKey, item: Item): ItemEntry<T> {
+  entryOf(key: MapKey, item: Item): ItemEntry<T> {
     const { value, ticket, expiresMs } = item;
     // A missing item always has version 0, even if it was deleted or has expired.
     if (value === null) return { value: undefined, version: versionOf(0), expiresMs: undefined };

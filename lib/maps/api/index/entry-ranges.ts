@@ -17,7 +17,12 @@ import { GROUP_SEPARATOR } from '../../../core/base/key.ts';
 import { typeRangeOf } from '../../../core/base/ordered-value.ts';
 import { RingletError } from '../../../core/errors.ts';
 import type { Ring } from '../../../core/ring/ring.ts';
-import { encoded, encodedStart, entryPartition } from '../../contract/format/entry-keys.ts';
+import {
+  encoded,
+  encodedStart,
+  entryPartition,
+  foldEncoded,
+} from '../../contract/format/entry-keys.ts';
 import type { EntryRange, SelectedEntries } from '../../contract/format/key-ranges.ts';
 import type { MapIndex } from '../../contract/format/map-index.ts';
 import type { IndexFilter } from '../options/options.ts';
@@ -108,6 +113,24 @@ function encodeAlternatives(anyOf: unknown, bytesMax: number): string[][] {
     distinct.set(values.join(''), values);
   }
   return [...distinct.values()];
+}
+
+/** Returns the conditions as an index compares them, with the case of its folded fields folded. */
+export function conditionsFor({ folded }: MapIndex, conditions: Conditions): Conditions {
+  if (folded === undefined) return conditions;
+  const { alternatives, isAnyOf, bounds, prefix } = conditions;
+  const equalCount = equalCountOf(conditions);
+  const fold = (values: readonly string[], first: number) =>
+    values.map((value, at) => (folded.includes(first + at) ? foldEncoded(value) : value));
+  const distinct = new Map(
+    alternatives.map((values) => fold(values, 0)).map((values) => [values.join(''), values]),
+  );
+  return {
+    alternatives: [...distinct.values()],
+    isAnyOf,
+    bounds: bounds.map((bound) => ({ ...bound, values: fold(bound.values, equalCount) })),
+    prefix: prefix === null ? null : fold([prefix], equalCount)[0]!,
+  };
 }
 
 /** Returns the number of leading fields that `equals` or `anyOf` covers. */

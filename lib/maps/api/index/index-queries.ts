@@ -27,6 +27,7 @@ import {
 } from './condition-types.ts';
 import {
   type Conditions,
+  conditionsFor,
   encodeConditions,
   equalCountOf,
   hasNullBound,
@@ -171,7 +172,8 @@ export class IndexQueries {
     index: MapIndex,
     confirm: QueryPlan['confirm'] = null,
   ): PreparedQuery | Promise<PreparedQuery> {
-    const { conditions, order, offset, reader, admission, settings } = query;
+    const { order, offset, reader, admission, settings } = query;
+    const conditions = conditionsFor(index, query.conditions);
     const selected = selectEntries(this.map, index, conditions);
     const isChecked = query.checksTypes && !isInternalIndex(index);
     const check = isChecked ? () => this.checkTypes(index, conditions, settings) : null;

@@ -25,6 +25,7 @@ import { isQueueIndex } from '../../contract/format/internal-indexes.ts';
 import type { ItemLocation } from '../../contract/format/item.ts';
 import { mapRangeOf } from '../../contract/format/key-ranges.ts';
 import {
+  describeEntries,
   type IndexFailure,
   isSameDefinition,
   type MapIndex,
@@ -390,9 +391,9 @@ export class MapIndexes {
 
   private reportRedefined(known: WantedIndex, index: MapIndex, isDeclared: boolean): void {
     const [was, is] = [known, index].map(
-      ({ fields, codec }) =>
-        JSON.stringify(fields) +
-        (known.codec === index.codec ? '' : ` of the codec ${show(codec)}`),
+      (one) =>
+        describeEntries(one) +
+        (known.codec === index.codec ? '' : ` of the codec ${show(one.codec)}`),
     );
     const problem = `The index ${show(index.name)} of the map ${show(this.mapName)} was redefined from the fields ${was} to ${is}`;
     if (isDeclared) {

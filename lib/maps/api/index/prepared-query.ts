@@ -3,7 +3,7 @@
  * thread. Otherwise, the query scans the index, and `one-state.ts` applies the commits that overlap the scan.
  */
 
-import { type Page, type PageOptions, rangeAfter, readPage } from '../../../client/bucket/page.ts';
+import { type Listing, rangeAfter } from '../../../client/bucket/page.ts';
 import type { RequestSettings } from '../../../client/client.ts';
 import {
   indexPrefix,
@@ -26,7 +26,7 @@ import {
   mapRangeOf,
   type SelectedEntries,
 } from '../../contract/format/key-ranges.ts';
-import type { MapIndex } from '../../contract/format/map-index.ts';
+import { describeEntries, type MapIndex } from '../../contract/format/map-index.ts';
 import { EntryMerge, type EntryStore } from '../../contract/reads/entry-merge.ts';
 import { readWindowOf } from '../../contract/reads/read-window.ts';
 import { listSlice, type Slice, skippedRowsOf } from '../../contract/reads/slices.ts';
@@ -166,15 +166,13 @@ export class PreparedQuery {
     );
   }
 
-  page({ cursor, limit }: PageOptions): Promise<Page<IndexedRecord>> {
-    const listing = {
+  listing(use: ListingUse): Listing<IndexedRecord> {
+    return {
       scope: this.scope,
-      list: (after: string | null, count: number) =>
-        this.list(this.sliceOf(after, count), 'items', 'page'),
-      positionOf: (found: IndexedRecord) => this.positionOf(found),
+      ignoresCursor: this.plan.selected.length === 0,
+      list: (after, count) => this.list(this.sliceOf(after, count), 'items', use),
+      positionOf: (found) => this.positionOf(found),
     };
-    // Without alternatives, the scope is unknown, and nothing follows any cursor.
-    return readPage(listing, { cursor: this.plan.selected.length > 0 ? cursor : null, limit });
   }
 
   /** Returns the number of items that {@link items} would yield. */
@@ -258,7 +256,7 @@ export class PreparedQuery {
     const { index, conditions, order } = this.plan;
     // The cursor's scope omits the index ID, so that a cursor survives a rebuild of the index or a
     // migration. It also omits the alternatives of `anyOf`, which may change between pages.
-    const definition = JSON.stringify([index.name, index.fields]);
+    const definition = `[${JSON.stringify(index.name)},${describeEntries(index)}]`;
     const equal = conditions.isAnyOf
       ? `any of ${equalCountOf(conditions)}`
       : conditions.alternatives[0]!.join('');

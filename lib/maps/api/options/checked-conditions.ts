@@ -28,11 +28,13 @@ type NameOf<Key> = `${Extract<Key, string | number>}`;
 
 type PathsOf<Definition> = Definition extends { readonly fields: infer Paths }
   ? PathsOf<Paths>
-  : Definition extends string
+  : Definition extends string | { readonly path: string }
     ? [Definition]
     : Definition;
 
-type ValuesAt<T, Paths> = { [At in keyof Paths]: ValueAt<T, Paths[At]> };
+type PathOf<Field> = Field extends { readonly path: infer Path } ? Path : Field;
+
+type ValuesAt<T, Paths> = { [At in keyof Paths]: ValueAt<T, PathOf<Paths[At]>> };
 
 /** The values that an index can have for a field path. */
 type ValueAt<T, Path> = unknown extends T

@@ -4,28 +4,56 @@
  */
 
 import type { IndexedValue } from '../../../core/base/ordered-value.ts';
-import type { IndexDefinition } from '../../contract/format/map-index.ts';
+import type { FieldDefinition, IndexDefinition } from '../../contract/format/index-options.ts';
+import type { RequiredValue } from '../../contract/format/map-index.ts';
 
 /**
  * Index definitions whose field paths are checked against the value type `T`. An invalid path is
  * replaced by its alternatives, which the compiler then lists in its error.
  */
 export type CheckedIndexes<T, Indexes> = {
-  readonly [Name in keyof Indexes]: Indexes[Name] extends string
-    ? CheckedPath<T, Indexes[Name]>
-    : Indexes[Name] extends readonly unknown[]
-      ? CheckedIndexes<T, Indexes[Name]>
-      : CheckedDefinition<T, Indexes[Name]>;
+  readonly [Name in keyof Indexes]: Indexes[Name] extends string | readonly unknown[]
+    ? CheckedFields<T, Indexes[Name]>
+    : CheckedDefinition<T, Indexes[Name]>;
 };
 
 /** A definition with options, in which an unknown option is an error. */
 type CheckedDefinition<T, Definition> = {
   readonly [Option in keyof Definition]: Option extends 'fields'
-    ? CheckedIndexes<T, Definition>[Option]
-    : Option extends keyof IndexDefinition
-      ? Definition[Option]
-      : never;
+    ? CheckedFields<T, Definition[Option]>
+    : Option extends 'where'
+      ? CheckedWhere<T, Definition[Option]>
+      : Option extends keyof IndexDefinition
+        ? Definition[Option]
+        : never;
 };
+
+type CheckedFields<T, Fields> = [Fields] extends [string]
+  ? CheckedPath<T, Fields>
+  : Fields extends readonly unknown[]
+    ? { readonly [At in keyof Fields]: CheckedFields<T, Fields[At]> }
+    : {
+        readonly [Option in keyof Fields]: Option extends 'path'
+          ? CheckedFields<T, Fields[Option]>
+          : Option extends keyof FieldDefinition
+            ? Fields[Option]
+            : never;
+      };
+
+type CheckedWhere<T, Where> = { readonly [Path in keyof Where]: RequiredValueAt<T, Path> };
+
+/** The values that `where` accepts for a path. There are none if the path is invalid. */
+type RequiredValueAt<T, Path> = unknown extends T
+  ? RequiredValue
+  : Path extends `${infer Name}.${infer Rest}`
+    ? RequiredValueAt<FieldType<T, Name>, Rest>
+    : [FieldType<T, Path>] extends [never]
+      ? never
+      :
+          | (unknown extends FieldType<T, Path>
+              ? RequiredValue
+              : Extract<FieldType<T, Path>, RequiredValue>)
+          | null;
 
 /**
  * The given field path if it is valid for the value type `T`, and otherwise its alternatives. `Prefix` is

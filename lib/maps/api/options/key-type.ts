@@ -1,50 +1,96 @@
 /**
- * The `keyType` option of a map. Keys are stored as bytes, which do not say whether they were
- * written as a string, so only the map object can know their type.
+ * The `keyType` option of a map. It is not stored. A stored key tells its numbers and its parts apart, but not
+ * whether a plain key was written as a string or as bytes.
  *
- * Invariant: a map object with a `keyType` neither accepts nor returns a key of another type.
+ * Invariant: a map object neither accepts nor returns a key of another type than its own. Without the option,
+ * that is a plain key.
  */
 
 import { showKey } from '../../../client/bucket/value-format.ts';
 import { isBytes } from '../../../core/base/bytes.ts';
 import { invalidOption } from '../../../core/base/check.ts';
-import type { ItemKey, Key } from '../../../core/base/key.ts';
+import { isPlainKey, PART_COUNT_MAX, partsOfKey } from '../../../core/base/item-key.ts';
+import type { MapKey } from '../../../core/base/key.ts';
 import { RingletError, typeName } from '../../../core/errors.ts';
 
-/** The type of a map's keys: one type for single keys, or a pair of types for `[group, key]` keys. */
-export type KeyType =
-  | 'string'
-  | 'bytes'
-  | readonly [group: 'string' | 'bytes', key: 'string' | 'bytes'];
+/** The type of a key with one part, or of one part of a tuple. */
+export type KeyPartType = 'string' | 'number' | 'bytes';
 
+/**
+ * The type of a map's keys: one type for single keys, two to eight types for tuples whose first part is
+ * the group, or `'any'`.
+ */
+export type KeyType =
+  | KeyPartType
+  | readonly [group: KeyPartType, second: KeyPartType, ...others: KeyPartType[]]
+  | 'any';
+
+const PART_TYPES: readonly unknown[] = ['string', 'number', 'bytes'];
 const encoder = new TextEncoder();
 
+/** Returns the `keyType` that a key has. */
+export function keyTypeOf(key: MapKey): KeyType {
+  return (Array.isArray(key) ? key.map(typeOfPart) : typeOfPart(key)) as KeyType;
+}
+
+export function typeOfPart(part: unknown): string {
+  return isBytes(part) ? 'bytes' : typeof part;
+}
+
+/** Formats the option as an application would write it. */
+function showKeyType(keyType: KeyType): string {
+  return `keyType: ${JSON.stringify(keyType).replaceAll('"', "'").replaceAll(',', ', ')}`;
+}
+
 export class TypedKeys {
-  /** The type of each part of a key. */
-  private readonly types: readonly unknown[];
+  /** The type of each part of a key, or `null` if the keys can have several types. */
+  readonly types: readonly KeyPartType[] | null;
+  /** True if all keys are plain. */
+  readonly arePlain: boolean;
   /** The option as error messages quote it. */
-  private readonly option: string;
+  readonly option: string;
 
   /** @throws {RingletError} RINGLET_OPTION_INVALID */
-  constructor(keyType: KeyType) {
-    this.types = Array.isArray(keyType) && keyType.length === 2 ? [...keyType] : [keyType];
-    if (!this.types.every((type) => type === 'string' || type === 'bytes'))
-      throw invalidOption('keyType', keyType, "'string', 'bytes', or a [group, key] pair of these");
-    this.option = `\`keyType: ${JSON.stringify(keyType)}\``;
+  constructor(keyType: KeyType | undefined) {
+    const isTuple = Array.isArray(keyType) && keyType.length >= 2;
+    const types = (isTuple ? [...keyType] : [keyType]) as KeyPartType[];
+    const isValid =
+      types.length <= PART_COUNT_MAX && types.every((one) => PART_TYPES.includes(one));
+    if (!isValid && keyType !== undefined && keyType !== 'any') {
+      const expected = `'string', 'number', 'bytes', an array of 2 to ${PART_COUNT_MAX} of these, or 'any'`;
+      throw invalidOption('keyType', keyType, expected);
+    }
+    this.types = isValid ? types : null;
+    this.arePlain = keyType !== 'any' && types.length <= 2 && !types.includes('number');
+    this.option = keyType === undefined ? 'no `keyType`' : `\`${showKeyType(keyType)}\``;
   }
 
   /** @throws {RingletError} RINGLET_KEY_TYPE if the application's key has another type. */
-  check(key: ItemKey): void {
-    if (this.matches(key)) return;
-    const got = Array.isArray(key) ? `[${key.map(typeName).join(', ')}]` : typeName(key);
-    throw new RingletError(
-      'RINGLET_KEY_TYPE',
-      `Invalid key: got ${got}, but the map has ${this.option}`,
-      {
-        advice:
-          'Convert the key, or change `keyType`. For [group, key] keys, it must be a pair of types.',
-      },
-    );
+  check(key: MapKey): void {
+    if (!this.matches(key)) throw this.mismatchOf(key);
+    const wrong = this.arePlain ? undefined : partsOfKey(key).find(isNotFinite);
+    if (wrong !== undefined)
+      throw new RingletError(
+        'RINGLET_KEY_TYPE',
+        `Invalid key: got ${wrong}, expected a finite number`,
+      );
+  }
+
+  mismatchOf(key: MapKey): RingletError {
+    const parts = partsOfKey(key);
+    const names = parts.slice(0, PART_COUNT_MAX + 1).map(typeName);
+    const got = Array.isArray(key) ? `[${names.join(', ')}]` : names[0];
+    const hasType =
+      parts.length <= PART_COUNT_MAX &&
+      parts.length > (Array.isArray(key) ? 1 : 0) &&
+      parts.every((part) => PART_TYPES.includes(typeOfPart(part)));
+    const other = hasType ? `, or open the map with \`${showKeyType(keyTypeOf(key))}\`` : '';
+    const advice =
+      this.types === null && hasType
+        ? `Open the map with \`${showKeyType(keyTypeOf(key))}\`, which sorts such keys in order.`
+        : `Convert the key${other}.`;
+    const problem = `Invalid key: got ${got}, but the map has ${this.option}`;
+    return new RingletError('RINGLET_KEY_TYPE', problem, { advice });
   }
 
   /**
@@ -52,27 +98,33 @@ export class TypedKeys {
    *
    * @throws {RingletError} RINGLET_KEY_TYPE if that is impossible.
    */
-  convert(key: ItemKey): ItemKey {
-    const partAt = (part: Key, index: number): Key =>
-      this.types[index] === 'bytes' && typeof part === 'string' ? encoder.encode(part) : part;
-    const typed: ItemKey = Array.isArray(key)
-      ? [partAt(key[0], 0), partAt(key[1], 1)]
-      : partAt(key as Key, 0);
-    if (this.matches(typed)) return typed;
-    throw new RingletError(
-      'RINGLET_KEY_TYPE',
-      `The stored key ${showKey(key)} does not match ${this.option}`,
-      {
-        advice: 'Open the map without `keyType` to read or delete that item.',
-      },
+  convert(key: MapKey): MapKey {
+    if (this.matches(key)) return key;
+    // The later parts of a key that is not plain have stored types.
+    const parts = partsOfKey(key).map((part, at) =>
+      this.types?.[at] === 'bytes' && typeof part === 'string' && (at === 0 || isPlainKey(key))
+        ? encoder.encode(part)
+        : part,
     );
+    const typed = (Array.isArray(key) ? parts : parts[0]) as MapKey;
+    if (this.matches(typed)) return typed;
+    const problem = `The stored key ${showKey(key)} does not match ${this.types ? '' : 'a map with '}${this.option}`;
+    throw new RingletError('RINGLET_KEY_TYPE', problem, {
+      advice: `Open the map with \`${showKeyType(keyTypeOf(key))}\`. If it has keys of several types, use \`keyType: 'any'\`.`,
+    });
   }
 
-  private matches(key: ItemKey): boolean {
-    const parts: readonly unknown[] = Array.isArray(key) ? key : [key];
-    if (parts.length !== this.types.length) return false;
-    return parts.every((part, index) =>
-      this.types[index] === 'bytes' ? isBytes(part) : typeof part === 'string',
-    );
+  matches(key: MapKey): boolean {
+    const { types } = this;
+    if (types === null) return !this.arePlain || isPlainKey(key);
+    if (!Array.isArray(key)) return types.length === 1 && typeOfPart(key) === types[0];
+    const isTuple = types.length > 1 && key.length === types.length;
+    return isTuple && types.every((type, at) => typeOfPart(key[at]) === type);
   }
+}
+
+export const PLAIN_KEYS: TypedKeys = new TypedKeys(undefined);
+
+function isNotFinite(part: unknown): boolean {
+  return typeof part === 'number' && !Number.isFinite(part);
 }

@@ -6,10 +6,10 @@
 import { type PageOptions, pageOptionNames } from '../../../client/bucket/page.ts';
 import type { ScanOptions } from '../../../client/bucket/scan.ts';
 import type { Codec } from '../../../core/base/codec.ts';
-import type { ItemKey, Key } from '../../../core/base/key.ts';
+import type { ItemKey, Key, MapKey } from '../../../core/base/key.ts';
 import type { IndexedValue } from '../../../core/base/ordered-value.ts';
 import type { UpdateProgress } from '../../../core/errors.ts';
-import type { IndexOptions } from '../../contract/format/map-index.ts';
+import type { IndexOptions } from '../../contract/format/index-options.ts';
 import type { CopyChoice } from '../../contract/store/item-reads.ts';
 import { type ExpiryOptions, expiryOptionNames } from './expiry.ts';
 import type { KeyType } from './key-type.ts';
@@ -19,11 +19,13 @@ export interface MapOptions<T> {
   /** The codec that serializes the map's values. @default json() */
   readonly codec?: Codec<T> | undefined;
   /**
-   * The type of the keys that this map object accepts and returns: `'string'`, `'bytes'`, or a pair
-   * of these for `[group, key]` keys. A key of another type fails with RINGLET_KEY_TYPE. The option
-   * is not stored with the map.
+   * The type of the keys that this map object accepts and returns: `'string'`, `'number'`, `'bytes'`, or an
+   * array of two to eight of these for [tuples](maps.md#keys), whose first part is the group. Using or listing a
+   * key of another type fails with RINGLET_KEY_TYPE. The option is not stored with the map.
    *
-   * @default keys of any type, which are returned as strings if they are valid UTF-8
+   * `'any'` is for tools and for maps with keys of several types. Its bounds must be entire keys.
+   *
+   * @default strings, bytes and pairs of these, which are returned as strings if they are valid UTF-8
    */
   readonly keyType?: KeyType | undefined;
   /**
@@ -339,6 +341,24 @@ export type WithIndexName<Options, Name extends string, Conditions = never> =
     })
   | (Conditions & (Options extends IndexFilter ? Omit<Options, keyof IndexConditions> : never));
 
+/** The option of the listings, `map.first()`, `map.page()` and `map.count()` that tests each item. */
+export interface FilterOptions<T, K extends MapKey = ItemKey> {
+  /**
+   * A synchronous callback that returns whether to include an item. `limit` and `offset` count only the
+   * items that it accepts. It receives each item that the other options select, so narrow those first.
+   * If it throws, the call fails with its error.
+   *
+   * @default all items
+   */
+  readonly filter?: ItemPredicate<T, K> | undefined;
+}
+
+// The type of a method keeps a map assignable to one with a wider key type.
+/** The callback of the option `filter`. */
+export type ItemPredicate<T, K extends MapKey = ItemKey> = {
+  test(value: T, item: ListedItem<T, K>): unknown;
+}['test'];
+
 /** The options of `map.withIndexes()`. */
 export interface WithIndexesOptions<IsChecked extends boolean = boolean> {
   /**
@@ -394,16 +414,16 @@ export interface IndexUpdateOptions
     Pick<UpdateManyOptions, 'cursor' | 'onProgress'> {}
 
 /** The item whose value the callback of `map.updateMany()` receives. */
-export interface UpdateManyItem<K extends ItemKey = ItemKey>
+export interface UpdateManyItem<K extends MapKey = ItemKey>
   extends Omit<ListedItem<unknown, K>, 'value'> {
   /** Marks the item for deletion. The callback's return value is then ignored. */
   delete(): undefined;
 }
 
-/** The options of `map.watch()`. */
-export interface WatchOptions {
+/** The options of `map.watch()`. Its bounds select keys as in a scan. */
+export interface WatchOptions extends Pick<ItemListOptions, 'gt' | 'gte' | 'lt' | 'lte'> {
   /**
-   * Watches only the item with this key. It cannot be combined with `group` or `prefix`.
+   * Watches only the item with this key. It cannot be combined with `group`, `prefix` or a bound.
    *
    * @default all items
    */
@@ -458,8 +478,8 @@ export interface ItemEntry<T> {
 }
 
 /** An item with its metadata, as yielded by `map.items()`. */
-export interface ListedItem<T, K extends ItemKey = ItemKey> {
-  /** The item's key, or a `[group, key]` pair if it is in a group. */
+export interface ListedItem<T, K extends MapKey = ItemKey> {
+  /** The item's key, which is an array if it is in a group. */
   readonly key: K;
   /** The item's value. */
   readonly value: T;
@@ -496,6 +516,7 @@ export const queryOptionNames = {
   offset: true,
   reverse: true,
   copy: true,
+  filter: true,
 } as const;
 export const itemOptionNames = { timeoutMs: true, signal: true, coordinator: true } as const;
 export const readOptionNames = { ...itemOptionNames, copy: true } as const;
@@ -517,6 +538,10 @@ export const watchOptionNames = {
   key: true,
   group: true,
   prefix: true,
+  gt: true,
+  gte: true,
+  lt: true,
+  lte: true,
   initial: true,
   latestOnly: true,
   signal: true,
@@ -541,8 +566,9 @@ export const indexUpdateOptionNames = {
   cursor: true,
   onProgress: true,
 } as const;
+export const countOptionNames = { ...clearOptionNames, filter: true } as const;
 export const listOptionNames = {
-  ...clearOptionNames,
+  ...countOptionNames,
   copy: true,
   limit: true,
   offset: true,

@@ -10,6 +10,8 @@ const MISPLACED: Readonly<Record<string, string>> = {
   equals: needsIndex('equals'),
   anyOf: needsIndex('anyOf'),
   mixedTypes: needsIndex('mixedTypes'),
+  filter:
+    'Only the calls that read items accept `filter`. In `updateMany()`, return `undefined` to skip an item, or call `item.delete()`.',
   offset: 'This call cannot skip items, so omit `offset`.',
 };
 

@@ -9,21 +9,28 @@
  */
 
 import { guardWrites } from '../../../client/bucket/nested-writes.ts';
-import type { Page } from '../../../client/bucket/page.ts';
+import type { Page, PageOptions } from '../../../client/bucket/page.ts';
 import { checkBoolean, noOptions, readOptions } from '../../../core/base/check.ts';
 import { inspect } from '../../../core/base/console.ts';
-import type { GroupedKey, ItemKey } from '../../../core/base/key.ts';
+import type { GroupedKey, ItemKey, MapKey } from '../../../core/base/key.ts';
 import { checkEach } from '../../../core/base/lists.ts';
 import type { HostTime } from '../../../core/base/time.ts';
 import { trackCalls } from '../../../core/base/tracked-calls.ts';
 import { countCall, runUncounted } from '../../../core/base/work-counts.ts';
 import { yieldBetweenCalls } from '../../../core/base/yielding-calls.ts';
 import { renameGet, type UpdateProgress } from '../../../core/errors.ts';
-import type { IndexOptions } from '../../contract/format/map-index.ts';
+import type { IndexOptions } from '../../contract/format/index-options.ts';
 import type { MapServices, StoreEnvironment } from '../../contract/store/map-environment.ts';
 import { clear, drop } from '../bulk/clear.ts';
 import { setMany } from '../bulk/set-many.ts';
 import { BulkUpdate } from '../bulk/update-many.ts';
+import {
+  countMatches,
+  firstMatch,
+  hasFilter,
+  listMatches,
+  pageOfMatches,
+} from '../calls/filtered-listings.ts';
 import { createHandle, type ItemHandle } from '../calls/item-handle.ts';
 import { addItem, deleteItem, setItem, updateItem } from '../calls/item-writes.ts';
 import {
@@ -38,10 +45,12 @@ import { MapParts } from '../calls/map-parts.ts';
 import type { CheckedConditions } from '../options/checked-conditions.ts';
 import type { CheckedIndexes } from '../options/checked-indexes.ts';
 import type { ValueWithExpiry } from '../options/expiry.ts';
+import type { ForPlainKeys, KeyOptions, Selection, WatchedKey } from '../options/key-options.ts';
 import type {
   ChangeOptions,
   ClearOptions,
   EntryUpdateOptions,
+  FilterOptions,
   GroupOptions,
   IndexConditions,
   IndexFilter,
@@ -63,19 +72,18 @@ import type {
   WatchOptions,
   WithGroup,
   WithIndexesOptions,
-  WithIndexName,
 } from '../options/options.ts';
 import type { ItemChanges } from '../watch/changes.ts';
 import { watchMap } from '../watch/watch-map.ts';
 
 /** Gives transactions and `internal.ts` access to the private parts of a map. */
-export let partsOf: <T>(map: ClusterMap<T>) => MapParts<T>;
+export let partsOf: <T>(map: ClusterMap<T, MapKey>) => MapParts<T>;
 
-export function environmentOfMap<T>(map: ClusterMap<T>): MapServices {
+export function environmentOfMap<T>(map: ClusterMap<T, MapKey>): MapServices {
   return partsOf(map).environment;
 }
 
-export function handleOf<T>(map: ClusterMap<T>, key: ItemKey): ItemHandle<T> {
+export function handleOf<T>(map: ClusterMap<T, MapKey>, key: MapKey): ItemHandle<T> {
   return createHandle(partsOf(map), key);
 }
 
@@ -97,7 +105,7 @@ export function handleOf<T>(map: ClusterMap<T>, key: ItemKey): ItemHandle<T> {
  */
 export class ClusterMap<
   T,
-  K extends ItemKey = ItemKey,
+  K extends MapKey = ItemKey,
   I extends string = string,
   Q extends IndexConditions = never,
 > {
@@ -373,7 +381,13 @@ export class ClusterMap<
    */
   async updateMany(
     change: (value: T, item: UpdateManyItem<K>) => T | ValueWithExpiry<T> | undefined,
-    options: WithGroup<WithIndexName<UpdateManyOptions | IndexUpdateOptions, I, Q>> = noOptions,
+    options: Selection<
+      UpdateManyOptions,
+      WithGroup<IndexUpdateOptions>,
+      K,
+      I,
+      Q
+    > = noOptions as never,
   ): Promise<UpdateProgress> {
     return await new BulkUpdate(this.parts, change, options as UpdateManyOptions).run();
   }
@@ -406,8 +420,9 @@ export class ClusterMap<
   entries(
     // The second member matches nothing. The compiler infers a nested call such as `anyOf: ids.map(…)` only
     // against the first overload, so this one must also show the tuples that a query expects.
-    options: GroupOptions | (Q & { readonly group: never }),
-  ): AsyncGenerator<[Extract<K, GroupedKey>, T], void, void>;
+    options: (ForPlainKeys<GroupOptions, K> | (Q & { readonly group: never })) &
+      FilterOptions<T, K>,
+  ): AsyncGenerator<[Extract<K, GroupedKey> | Exclude<K, ItemKey | number>, T], void, void>;
   /**
    * Scans the map in key order, or a secondary index in its order, and yields `[key, value]` pairs.
    * A scan without `group` queries all nodes. To paginate, use {@link page}.
@@ -422,11 +437,16 @@ export class ClusterMap<
    * @throws {RingletError} The iterator throws the same errors as {@link get}.
    */
   entries(
-    options?: WithIndexName<ItemListOptions | IndexQuery, I, Q>,
+    options?: Selection<ItemListOptions, IndexQuery, K, I, Q> & FilterOptions<T, K>,
   ): AsyncGenerator<[K, T], void, void>;
-  entries(options: ItemListOptions | IndexQuery = noOptions): AsyncGenerator<[K, T], void, void> {
+  entries(options: object = noOptions): AsyncGenerator<[K, T], void, void> {
     countCall();
-    return listItems(this.parts, 'map.entries()', options, (key: K, value) => [key, value]);
+    return (hasFilter(options) ? listMatches : listItems)(
+      this.parts,
+      'map.entries()',
+      options,
+      (key: K, value) => [key, value],
+    );
   }
 
   /**
@@ -439,10 +459,16 @@ export class ClusterMap<
    * }
    */
   items(
-    options: WithIndexName<ItemListOptions | IndexQuery, I, Q> = noOptions,
+    options: Selection<ItemListOptions, IndexQuery, K, I, Q> &
+      FilterOptions<T, K> = noOptions as never,
   ): AsyncGenerator<ListedItem<T, K>, void, void> {
     countCall();
-    return listItems(this.parts, 'map.items()', options, listedItem<T, K>);
+    return (hasFilter(options) ? listMatches : listItems)(
+      this.parts,
+      'map.items()',
+      options as ItemListOptions,
+      listedItem<T, K>,
+    );
   }
 
   /**
@@ -455,9 +481,10 @@ export class ClusterMap<
    * @example const user = await users.first({ index: 'byEmail', equals: 'ann@example.com' });
    */
   first(
-    options: WithIndexName<ItemListOptions | IndexQuery, I, Q> = noOptions,
+    options: Selection<ItemListOptions, IndexQuery, K, I, Q> &
+      FilterOptions<T, K> = noOptions as never,
   ): Promise<ListedItem<T, K> | undefined> {
-    return firstItem(this.parts, options);
+    return (hasFilter(options) ? firstMatch : firstItem)(this.parts, options as ItemListOptions);
   }
 
   /**
@@ -474,13 +501,19 @@ export class ClusterMap<
    * index, `group`, `equals` or the direction. `offset` applies only to the first page, which has no
    * cursor. A page holds all of its items in memory.
    *
+   * With `filter`, a page examines at most 1,000 items, or ten times its `limit` if that is more. It can then be
+   * short or empty although more matches follow, so continue until `cursor` is `null`.
+   *
    * @throws {RingletError} The same errors as {@link get}, and RINGLET_CURSOR_INVALID.
    * @example
    * const first = await orders.page({ index: 'byStatus', equals: 'open', limit: 20 });
    * const second = await orders.page({ index: 'byStatus', equals: 'open', cursor: first.cursor });
    */
-  page(options: WithIndexName<MapPageOptions, I, Q> = noOptions): Promise<Page<ListedItem<T, K>>> {
-    return listPage(this.parts, options);
+  page(
+    options: Selection<ItemListOptions & PageOptions, IndexQuery & PageOptions, K, I, Q> &
+      FilterOptions<T, K> = noOptions as never,
+  ): Promise<Page<ListedItem<T, K>>> {
+    return (hasFilter(options) ? pageOfMatches : listPage)(this.parts, options as MapPageOptions);
   }
 
   /**
@@ -490,8 +523,9 @@ export class ClusterMap<
    * @example for await (const [, id] of orders.keys({ group: 'ann' })) console.log(id);
    */
   keys(
-    options: GroupOptions | (Q & { readonly group: never }),
-  ): AsyncGenerator<Extract<K, GroupedKey>, void, void>;
+    options: (ForPlainKeys<GroupOptions, K> | (Q & { readonly group: never })) &
+      FilterOptions<T, K>,
+  ): AsyncGenerator<Extract<K, GroupedKey> | Exclude<K, ItemKey | number>, void, void>;
   /**
    * Scans the map like {@link entries}, and yields only the keys. Nodes do not read the values,
    * unless you pass `copy` or an index entry may be stale.
@@ -499,9 +533,12 @@ export class ClusterMap<
    * @throws {RingletError} The same errors as {@link entries}.
    * @example for await (const key of users.keys({ prefix: 'a' })) console.log(key);
    */
-  keys(options?: WithIndexName<ItemListOptions | IndexQuery, I, Q>): AsyncGenerator<K, void, void>;
-  keys(options: ItemListOptions | IndexQuery = noOptions): AsyncGenerator<K, void, void> {
+  keys(
+    options?: Selection<ItemListOptions, IndexQuery, K, I, Q> & FilterOptions<T, K>,
+  ): AsyncGenerator<K, void, void>;
+  keys(options: object = noOptions): AsyncGenerator<K, void, void> {
     countCall();
+    if (hasFilter(options)) return listMatches(this.parts, 'map.keys()', options, (key: K) => key);
     return listKeys(this.parts, options);
   }
 
@@ -512,10 +549,16 @@ export class ClusterMap<
    * @example for await (const order of orders.values({ group: 'ann' })) console.log(order);
    */
   values(
-    options: WithIndexName<ItemListOptions | IndexQuery, I, Q> = noOptions,
+    options: Selection<ItemListOptions, IndexQuery, K, I, Q> &
+      FilterOptions<T, K> = noOptions as never,
   ): AsyncGenerator<T, void, void> {
     countCall();
-    return listItems(this.parts, 'map.values()', options, (_, value) => value);
+    return (hasFilter(options) ? listMatches : listItems)(
+      this.parts,
+      'map.values()',
+      options as ItemListOptions,
+      (_, value) => value,
+    );
   }
 
   /**
@@ -524,6 +567,8 @@ export class ClusterMap<
    * range reads all of its keys, and later counts reuse subtotals that the nodes keep up to date. An
    * index query normally counts its entries in the same way, without reading the items. On an array
    * field, it counts an item as often as {@link entries} yields it.
+   *
+   * With `filter`, a count reads and decodes all items that the other options select.
    *
    * The first count of an index range also reads the items after a crash, a restore, a membership
    * change, a possible data loss or a write without the index's codec. To verify an entire index
@@ -538,8 +583,11 @@ export class ClusterMap<
    * @throws {RingletError} The same errors as {@link entries}.
    * @example const waiting = await jobs.count({ group: 'open' });
    */
-  count(options: WithIndexName<ClearOptions | IndexQuery, I, Q> = noOptions): Promise<number> {
-    return countItems(this.parts, options);
+  count(
+    options: Selection<ClearOptions, IndexQuery, K, I, Q> &
+      FilterOptions<T, K> = noOptions as never,
+  ): Promise<number> {
+    return (hasFilter(options) ? countMatches : countItems)(this.parts, options as ClearOptions);
   }
 
   /**
@@ -590,7 +638,7 @@ export class ClusterMap<
    * @example await orders.clear({ group: 'ann' });
    */
   async clear(
-    options: WithGroup<WithIndexName<ClearOptions | IndexFilter, I, Q>> = noOptions,
+    options: Selection<ClearOptions, WithGroup<IndexFilter>, K, I, Q> = noOptions as never,
   ): Promise<number> {
     return await clear(this.parts, options as ClearOptions);
   }
@@ -631,9 +679,11 @@ export class ClusterMap<
    *   console.log(key, before, value);
    * }
    */
-  watch(options: WatchOptions = noOptions): ItemChanges<T, K> {
+  watch(
+    options: KeyOptions<WatchOptions, K> | WatchedKey<WatchOptions, K> = noOptions as never,
+  ): ItemChanges<T, K> {
     countCall();
-    return runUncounted(() => watchMap(this.parts, options));
+    return runUncounted(() => watchMap(this.parts, options as WatchOptions));
   }
 
   /** Returns the summary that `console.log()` prints for the map. */

@@ -19,8 +19,15 @@ interface ListingOptions {
   readonly copy?: unknown;
 }
 
-/** The content of a listing: `items`, only their `keys`, or the `matches` of a call that returns none. */
-type Content = 'items' | 'keys' | 'matches';
+/**
+ * The content of a listing: `items`, only their `keys`, the keys of the `matches` of a call that returns none,
+ * or the items that are `examined` by a filter.
+ */
+type Content = 'items' | 'keys' | 'matches' | 'examined';
+
+function hasValues(content: Content): boolean {
+  return content === 'items' || content === 'examined';
+}
 
 /** A longer listing reads about this many rows ahead of its consumer. */
 const READ_AHEAD_COUNT = 128;
@@ -31,7 +38,7 @@ function startCountOf({ anyOf, offset = 0, cursor }: ListingOptions): number {
 }
 
 function examine(meter: WorkMeter, row: Row, options: ListingOptions, content: Content): void {
-  if (content !== 'items') meter.addRows(1);
+  if (!hasValues(content)) meter.addRows(1);
   else meter.addRows(options.index === undefined ? 1 : 2, 0, row.item?.value?.length ?? 0);
 }
 
@@ -66,7 +73,7 @@ export function countedListing<Found extends Row>(
   if (meter === undefined) return batches;
   // Only a read can tell whether the item of an uncertain key exists.
   const exists = (row: Row & { readonly isKnownToExist?: boolean }) =>
-    content === 'items' ? row.item!.value !== null : row.isKnownToExist !== false;
+    hasValues(content) ? row.item!.value !== null : row.isKnownToExist !== false;
   let reachedCount = 0;
   let isWhole = false;
   function* counted(batch: Iterable<Found>, meter: WorkMeter): Iterable<Found> {
@@ -77,7 +84,7 @@ export function countedListing<Found extends Row>(
       if (exists(row)) {
         reachedCount++;
         if (!isWhole) examine(meter, row, options, content);
-        if (content !== 'matches') meter.addRows(0, 1);
+        if (content === 'items' || content === 'keys') meter.addRows(0, 1);
       }
       yield row;
     }
@@ -101,7 +108,7 @@ export function countedListing<Found extends Row>(
       if (isAbandoned && !isWhole) {
         const { limit = READ_AHEAD_COUNT, index } = options;
         const aheadCount = isShort(items, options) ? limit : Math.min(limit, READ_AHEAD_COUNT);
-        const rowCount = content === 'items' && index !== undefined ? 2 : 1;
+        const rowCount = hasValues(content) && index !== undefined ? 2 : 1;
         meter.addRows(rowCount * Math.max(0, aheadCount - reachedCount));
       }
     }
@@ -120,7 +127,7 @@ function isShort({ isolation }: MapServices['items'], options: ListingOptions): 
  */
 export function countedDecide(
   meter: WorkMeter | undefined,
-  content: Exclude<Content, 'matches'>,
+  content: 'items' | 'keys',
   decide: Decide,
 ): Decide {
   if (meter === undefined) return decide;

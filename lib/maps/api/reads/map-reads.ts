@@ -3,7 +3,7 @@
 import { recordRead, withEnclosing } from '../../../client/bucket/nested-writes.ts';
 import { checkCoordinator } from '../../../client/bucket/options.ts';
 import { type Listing, rangeAfter } from '../../../client/bucket/page.ts';
-import { readScanOptions, type Scan } from '../../../client/bucket/scan.ts';
+import type { Scan } from '../../../client/bucket/scan.ts';
 import type { RequestSettings } from '../../../client/client.ts';
 import type { Batches } from '../../../core/base/batches.ts';
 import {
@@ -12,7 +12,7 @@ import {
   noOptions,
   readOptions,
 } from '../../../core/base/check.ts';
-import { GROUP_SEPARATOR, type ItemKey, type Key } from '../../../core/base/key.ts';
+import { GROUP_SEPARATOR, type KeyPart, type MapKey } from '../../../core/base/key.ts';
 import { currentMeter, type WorkMeter, withMeter } from '../../../core/base/work-counts.ts';
 import { checkTimeout } from '../../../core/config/durations.ts';
 import { resolveLocation } from '../../../core/config/location.ts';
@@ -37,10 +37,11 @@ import type {
   ListedRecord,
 } from '../../contract/store/item-reads.ts';
 import type { MapServices, StoreEnvironment } from '../../contract/store/map-environment.ts';
-import type { Bounds, MapFormat } from '../format/map-format.ts';
+import { type Bounds, scanOf } from '../format/key-bounds.ts';
+import type { MapFormat } from '../format/map-format.ts';
 import {
   type ClearOptions,
-  clearOptionNames,
+  countOptionNames,
   type ItemListOptions,
   type ItemOptions,
   listOptionNames,
@@ -50,7 +51,7 @@ import {
 import { readSelection } from '../options/selection-options.ts';
 import { countedRangeOf } from './item-count.ts';
 import { NodeReads } from './node-reads.ts';
-import { listInOneState, untilAborted } from './one-state.ts';
+import { type ListingUse, listInOneState, untilAborted } from './one-state.ts';
 import { readInOrder } from './ordered-reads.ts';
 import { mayExpireInLoop, whileLive } from './pinned-listing.ts';
 import {
@@ -183,7 +184,7 @@ export class MapReads {
 
   /** Validates the options of a count and runs it. */
   async count(options: ClearOptions): Promise<number> {
-    const given = readSelection('count option', options, clearOptionNames);
+    const given = readSelection('count option', options, countOptionNames);
     const { group, timeoutMs, signal, ...bounds } = given;
     const settings = this.settingsOf({ timeoutMs, signal });
     const scan = this.withHome(this.rangeOf(group, bounds));
@@ -203,6 +204,7 @@ export class MapReads {
   /** Prepares a scan for pagination. A listing with a limit sees one state. */
   listing(
     options: Omit<ItemListOptions, 'limit'>,
+    use: ListingUse = 'page',
   ): Listing<ListedRecord> & { first(): Promise<ListedRecord | undefined> } {
     const { group, timeoutMs, signal, copy, offset, ...bounds } = options;
     const skippedCount = checkOffset(offset);
@@ -220,13 +222,13 @@ export class MapReads {
       listExisting(reader, rest, scanItems),
     );
     const listSteps = (slice: Slice): Batches<ListedRecord> =>
-      reader.mayBeStale || slice.limit === Number.POSITIVE_INFINITY
+      reader.mayBeStale || (use === 'page' && slice.limit === Number.POSITIVE_INFINITY)
         ? listSlice(source, slice)
-        : listInOneState(this.environment, source, slice, settings, 'page');
+        : listInOneState(this.environment, source, slice, settings, use);
     const list = (after: string | null, limit: number): Batches<ListedRecord> => {
       const slice = { after, offset: after === null ? skippedCount : 0, limit };
       return this.admitted(scan, start, slice, settings, () =>
-        isShort(reader, slice)
+        use === 'page' && isShort(reader, slice)
           ? listShort(reader, scan, start, slice, listSteps)
           : listSteps(slice),
       );
@@ -257,20 +259,10 @@ export class MapReads {
     return this.store.readerOf(copy === undefined ? copy : checkCopy(copy), settings);
   }
 
-  /**
-   * Returns the key range of a scan and the partition that contains it, which is `null` if the
-   * range spans all partitions.
-   */
-  rangeOf(group: Key | undefined, bounds: Bounds): Scan & ItemRange {
+  /** Validates the bounds of a scan. See {@link scanOf}. */
+  rangeOf(group: KeyPart | undefined, bounds: Bounds): Scan & ItemRange {
     recordRead(this);
-    const { start, partition } = this.format.rangeOf(group);
-    const { keyBytesMax } = this.environment.limits;
-    const { scan } =
-      group === undefined
-        ? // Escaping can make stored keys longer than the limit for the application's keys.
-          readScanOptions(start, this.format.boundsOf(bounds), Number.POSITIVE_INFINITY)
-        : readScanOptions(start, this.format.boundsIn(group, bounds), keyBytesMax);
-    return { ...scan, partition };
+    return scanOf(this.format, group, bounds);
   }
 
   /**
@@ -278,7 +270,7 @@ export class MapReads {
    *
    * @param what Names the options in error messages. See {@link readOptions}.
    */
-  read(what: string, key: ItemKey, options: ReadOptions): Promise<Item> {
+  read(what: string, key: MapKey, options: ReadOptions): Promise<Item> {
     const given = readOptions(what, options, readOptionNames);
     const settings = this.settingsOf(given);
     const location = this.format.locate(key);
@@ -293,7 +285,7 @@ export class MapReads {
   }
 
   /** Returns whether an item exists. */
-  async has(key: ItemKey, options: ReadOptions, meter?: WorkMeter): Promise<boolean> {
+  async has(key: MapKey, options: ReadOptions, meter?: WorkMeter): Promise<boolean> {
     try {
       const { value } = await this.read('has option', key, options);
       meter?.addRows(1, value === null ? 0 : 1);

@@ -48,8 +48,11 @@ const EXTRA_COUNT_MIN = 8;
 
 type Environment = Pick<MapServices, 'items' | 'time' | 'limits' | 'ring' | 'pageCountMax'>;
 
-/** The kind of call that reads a listing. A page buffers all rows, and the others read in steps above a size limit. */
-export type ListingUse = 'page' | 'iterator' | 'count';
+/**
+ * The kind of call that reads a listing. A page buffers all rows. A filter may stop at any row, so it always
+ * reads in steps. The others do so above a size limit.
+ */
+export type ListingUse = 'page' | 'iterator' | 'count' | 'filter';
 
 /** Yields the rows of a slice as of one state. */
 export function listInOneState<Found extends Row>(
@@ -69,8 +72,8 @@ export function listInOneState<Found extends Row>(
       ? Number.POSITIVE_INFINITY
       : LISTED_FRACTION_MAX * environment.limits.memoryBytesMax;
   const list = (own: Slice) =>
-    isStreamed
-      ? new PinnedListing(environment, source, own, settings, true).batches()
+    isStreamed || use === 'filter'
+      ? new PinnedListing(environment, source, own, settings, isStreamed).batches()
       : new OneStateListing(environment, source, own, settings, bytesMax).batches();
   if (offset <= SKIPPED_COUNT_MAX) return list(slice);
   return afterSkipping(source, slice.after, offset - SKIPPED_COUNT_MAX, (after) =>

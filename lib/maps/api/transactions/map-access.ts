@@ -4,9 +4,10 @@
  */
 
 import { startWrite } from '../../../client/bucket/nested-writes.ts';
-import type { ItemKey } from '../../../core/base/key.ts';
+import type { ItemKey, MapKey, TupleKey } from '../../../core/base/key.ts';
 import { withYield } from '../../../core/base/yielding-calls.ts';
 import type { StoreEnvironment } from '../../contract/store/map-environment.ts';
+import type { KeyPartType } from '../options/key-type.ts';
 import type {
   EntryTransactionOptions,
   ItemOptions,
@@ -21,14 +22,16 @@ import {
   type SnapshotOptions,
 } from './run-in-view.ts';
 import {
+  type AnyItemOf,
   type ChangeEntries,
   type ChangeItems,
-  type ItemOf,
   shedTransaction,
   transact,
   type ValuesOf,
 } from './transact.ts';
 import type { Snapshot, Transaction } from './views.ts';
+
+type LongKeyType = readonly [KeyPartType, KeyPartType, KeyPartType, ...KeyPartType[]];
 
 /**
  * The interface shared by everything that provides maps: a cluster, a client in another thread, a
@@ -38,13 +41,13 @@ import type { Snapshot, Transaction } from './views.ts';
  */
 export interface MapStore extends Pick<MapAccess, 'map'> {
   /** Atomically updates several map items with a callback that also receives their entries. */
-  transaction<const Items extends readonly ItemOf[]>(
+  transaction<const Items extends readonly AnyItemOf[]>(
     items: Items,
     change: ChangeEntries<Items>,
     options: EntryTransactionOptions,
   ): Promise<ValuesOf<Items>>;
   /** Reads several map items as a consistent snapshot and updates them atomically. */
-  transaction<const Items extends readonly ItemOf[]>(
+  transaction<const Items extends readonly AnyItemOf[]>(
     items: Items,
     change?: ChangeItems<Items>,
     options?: TransactionOptions,
@@ -62,6 +65,7 @@ export abstract class MapAccess {
 
   // All overloads have the type parameter `K`, so that an application's own function with a single
   // signature, such as a wrapper of `map`, is assignable to them.
+  // A call that passes `T` infers no other type argument, so each common `keyType` has its own overload.
   // Options of type `any` select the first overload, which must therefore allow every key.
   /** Opens a map with options, but without a `keyType`. */
   map<T = unknown, K = unknown>(
@@ -98,6 +102,89 @@ export abstract class MapAccess {
     name: string,
     options: MapOptions<T> & { readonly keyType: readonly ['bytes', 'bytes'] },
   ): ClusterMap<T, K & readonly [group: Uint8Array, key: Uint8Array]>;
+  /** Opens a map whose keys are numbers. */
+  map<T = unknown, K = unknown>(
+    name: string,
+    options: MapOptions<T> & { readonly keyType: 'number' },
+  ): ClusterMap<T, K & number>;
+  /** Opens a map whose keys are `[string, number]` tuples. */
+  map<T = unknown, K = unknown>(
+    name: string,
+    options: MapOptions<T> & { readonly keyType: readonly ['string', 'number'] },
+  ): ClusterMap<T, K & readonly [string, number]>;
+  /** Opens a map whose keys are `[number, string]` tuples. */
+  map<T = unknown, K = unknown>(
+    name: string,
+    options: MapOptions<T> & { readonly keyType: readonly ['number', 'string'] },
+  ): ClusterMap<T, K & readonly [number, string]>;
+  /** Opens a map whose keys are `[number, number]` tuples. */
+  map<T = unknown, K = unknown>(
+    name: string,
+    options: MapOptions<T> & { readonly keyType: readonly ['number', 'number'] },
+  ): ClusterMap<T, K & readonly [number, number]>;
+  /** Opens a map whose keys are `[number, Uint8Array]` tuples. */
+  map<T = unknown, K = unknown>(
+    name: string,
+    options: MapOptions<T> & { readonly keyType: readonly ['number', 'bytes'] },
+  ): ClusterMap<T, K & readonly [number, Uint8Array]>;
+  /** Opens a map whose keys are `[Uint8Array, number]` tuples. */
+  map<T = unknown, K = unknown>(
+    name: string,
+    options: MapOptions<T> & { readonly keyType: readonly ['bytes', 'number'] },
+  ): ClusterMap<T, K & readonly [Uint8Array, number]>;
+  /** Opens a map whose keys are `[string, string, string]` tuples. */
+  map<T = unknown, K = unknown>(
+    name: string,
+    options: MapOptions<T> & { readonly keyType: readonly ['string', 'string', 'string'] },
+  ): ClusterMap<T, K & readonly [string, string, string]>;
+  /** Opens a map whose keys are `[string, string, number]` tuples. */
+  map<T = unknown, K = unknown>(
+    name: string,
+    options: MapOptions<T> & { readonly keyType: readonly ['string', 'string', 'number'] },
+  ): ClusterMap<T, K & readonly [string, string, number]>;
+  /** Opens a map whose keys are `[string, number, string]` tuples. */
+  map<T = unknown, K = unknown>(
+    name: string,
+    options: MapOptions<T> & { readonly keyType: readonly ['string', 'number', 'string'] },
+  ): ClusterMap<T, K & readonly [string, number, string]>;
+  /** Opens a map whose keys are `[string, number, number]` tuples. */
+  map<T = unknown, K = unknown>(
+    name: string,
+    options: MapOptions<T> & { readonly keyType: readonly ['string', 'number', 'number'] },
+  ): ClusterMap<T, K & readonly [string, number, number]>;
+  /** Opens a map whose keys are `[number, string, string]` tuples. */
+  map<T = unknown, K = unknown>(
+    name: string,
+    options: MapOptions<T> & { readonly keyType: readonly ['number', 'string', 'string'] },
+  ): ClusterMap<T, K & readonly [number, string, string]>;
+  /** Opens a map whose keys are `[number, string, number]` tuples. */
+  map<T = unknown, K = unknown>(
+    name: string,
+    options: MapOptions<T> & { readonly keyType: readonly ['number', 'string', 'number'] },
+  ): ClusterMap<T, K & readonly [number, string, number]>;
+  /** Opens a map whose keys are `[number, number, string]` tuples. */
+  map<T = unknown, K = unknown>(
+    name: string,
+    options: MapOptions<T> & { readonly keyType: readonly ['number', 'number', 'string'] },
+  ): ClusterMap<T, K & readonly [number, number, string]>;
+  /** Opens a map whose keys are `[number, number, number]` tuples. */
+  map<T = unknown, K = unknown>(
+    name: string,
+    options: MapOptions<T> & { readonly keyType: readonly ['number', 'number', 'number'] },
+  ): ClusterMap<T, K & readonly [number, number, number]>;
+  /**
+   * Opens a map whose keys are other tuples. To have TypeScript check their parts, pass the key type as
+   * `K`, as in `map<Line, [string, number, number, number]>()`.
+   */
+  map<T = unknown, K = unknown>(
+    name: string,
+    options: MapOptions<T> & { readonly keyType: LongKeyType },
+  ): ClusterMap<T, NoInfer<K> & TupleKey>;
+  /** Opens a map whose keys are of any type. */
+  map<T = unknown, K = unknown>(
+    name: string,
+    options: MapOptions<T> & { readonly keyType: 'any' },
+  ): ClusterMap<T, K & MapKey>;
   /**
    * Opens a map, a collection of items with atomic, linearizable reads and writes. A map does not
    * need to be created first.
@@ -112,8 +199,8 @@ export abstract class MapAccess {
     name: string,
     options?: MapOptions<T>,
   ): ClusterMap<T, NoInfer<K> & ItemKey>;
-  map<T>(name: string, options: MapOptions<T> = {}): ClusterMap<T> {
-    return new ClusterMap<T>(name, options, this.mapEnvironment);
+  map<T>(name: string, options: MapOptions<T> = {}): ClusterMap<T, MapKey> {
+    return new ClusterMap<T, MapKey>(name, options, this.mapEnvironment);
   }
 
   /**
@@ -147,7 +234,7 @@ export abstract class MapAccess {
 
   // Items of type `any` must select this overload instead of the next one.
   /** Reads several map items as a consistent snapshot and updates them atomically, with the default options. */
-  transaction<const Items extends readonly ItemOf[]>(
+  transaction<const Items extends readonly AnyItemOf[]>(
     items: Items,
     change: ChangeItems<Items>,
   ): Promise<ValuesOf<Items>>;
@@ -191,7 +278,7 @@ export abstract class MapAccess {
    * Atomically updates several map items with a callback that also receives their versions and
    * expiry times, as `map.entry()` returns them. This overload needs `withEntries: true`.
    */
-  transaction<const Items extends readonly ItemOf[]>(
+  transaction<const Items extends readonly AnyItemOf[]>(
     items: Items,
     change: ChangeEntries<Items>,
     options: EntryTransactionOptions,
@@ -227,12 +314,12 @@ export abstract class MapAccess {
    *   ([ann = 0, bob = 0]) => [ann - 10, bob + 10],
    * );
    */
-  transaction<const Items extends readonly ItemOf[]>(
+  transaction<const Items extends readonly AnyItemOf[]>(
     items: Items,
     change?: ChangeItems<Items>,
     options?: TransactionOptions,
   ): Promise<ValuesOf<Items>>;
-  transaction<const Items extends readonly ItemOf[]>(
+  transaction<const Items extends readonly AnyItemOf[]>(
     items: Items | ((tx: Transaction) => unknown),
     second?: ChangeEntries<Items> | InteractiveTransactionOptions,
     options?: TransactionOptions | EntryTransactionOptions,

@@ -16,7 +16,7 @@ import {
   shorten,
   show,
 } from '../../../core/base/check.ts';
-import type { ItemKey } from '../../../core/base/key.ts';
+import type { ItemKey, MapKey } from '../../../core/base/key.ts';
 import { checkEach, withIndex } from '../../../core/base/lists.ts';
 import type { CallPolicy } from '../../../core/base/suspicious-call.ts';
 import { countCall } from '../../../core/base/work-counts.ts';
@@ -51,16 +51,24 @@ import { type Run, SlicedRuns } from './sliced-runs.ts';
 
 /** A `[map, key]` pair that identifies one item of a transaction. */
 // biome-ignore lint/suspicious/noExplicitAny: maps of all types are items of one transaction.
-export type ItemOf<T = any> = readonly [map: ClusterMap<T>, key: ItemKey];
+export type ItemOf<T = any, K extends MapKey = ItemKey> = readonly [map: ClusterMap<T, K>, key: K];
+
+/** An item of a transaction whose key can also be a number or a tuple. */
+// biome-ignore lint/suspicious/noExplicitAny: maps of all types are items of one transaction.
+export type AnyItemOf<T = any> = ItemOf<T, MapKey>;
 
 /** The values of a transaction's items, in the same order, with `undefined` for missing items. */
-export type ValuesOf<Items extends readonly ItemOf[]> = {
-  -readonly [Index in keyof Items]: Items[Index] extends ItemOf<infer T> ? T | undefined : never;
+export type ValuesOf<Items extends readonly AnyItemOf[]> = {
+  -readonly [Index in keyof Items]: Items[Index] extends ItemOf<infer T, MapKey>
+    ? T | undefined
+    : never;
 };
 
 /** The entries of a transaction's items, in the same order, as `map.entry()` returns them. */
-export type EntriesOf<Items extends readonly ItemOf[]> = {
-  -readonly [Index in keyof Items]: Items[Index] extends ItemOf<infer T> ? ItemEntry<T> : never;
+export type EntriesOf<Items extends readonly AnyItemOf[]> = {
+  -readonly [Index in keyof Items]: Items[Index] extends ItemOf<infer T, MapKey>
+    ? ItemEntry<T>
+    : never;
 };
 
 /**
@@ -73,8 +81,8 @@ type Fixed<T> = { readonly [Name in keyof T]: Fixed<T[Name]> };
  * The new values that a transaction's callback returns, one for each item in the same order.
  * `undefined` deletes an item, and `withExpiry()` sets its expiry.
  */
-export type ChangedValuesOf<Items extends readonly ItemOf[]> = {
-  -readonly [Index in keyof Items]: Items[Index] extends ItemOf<infer T>
+export type ChangedValuesOf<Items extends readonly AnyItemOf[]> = {
+  -readonly [Index in keyof Items]: Items[Index] extends ItemOf<infer T, MapKey>
     ? T | Fixed<T> | undefined | ValueWithExpiry<T>
     : never;
 };
@@ -82,7 +90,7 @@ export type ChangedValuesOf<Items extends readonly ItemOf[]> = {
 /**
  * A transaction's callback, which receives the items' current values and returns their new values.
  */
-export type ChangeItems<Items extends readonly ItemOf[]> = (
+export type ChangeItems<Items extends readonly AnyItemOf[]> = (
   values: ValuesOf<Items>,
 ) => ChangedValuesOf<Items>;
 
@@ -90,12 +98,12 @@ export type ChangeItems<Items extends readonly ItemOf[]> = (
  * The callback of a transaction with `withEntries: true`. It receives the items' current values and
  * entries, and returns their new values.
  */
-export type ChangeEntries<Items extends readonly ItemOf[]> = (
+export type ChangeEntries<Items extends readonly AnyItemOf[]> = (
   values: ValuesOf<Items>,
   entries: EntriesOf<Items>,
 ) => ChangedValuesOf<Items>;
 
-export async function transact<Items extends readonly ItemOf[]>(
+export async function transact<Items extends readonly AnyItemOf[]>(
   access: ItemAccess,
   items: Items,
   change: ChangeEntries<Items> | undefined,
@@ -197,7 +205,7 @@ export async function transact<Items extends readonly ItemOf[]>(
 /** Rejects a transaction during an overload before it is prepared, which would take time from the admitted ones. */
 export function shedTransaction(
   { admission }: ItemAccess,
-  items: readonly ItemOf[],
+  items: readonly AnyItemOf[],
 ): Promise<never> | undefined {
   const map: unknown = items?.[0]?.[0];
   return map instanceof ClusterMap

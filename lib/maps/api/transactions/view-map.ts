@@ -5,7 +5,7 @@
 
 import { recordRead } from '../../../client/bucket/nested-writes.ts';
 import { noOptions } from '../../../core/base/check.ts';
-import type { ItemKey } from '../../../core/base/key.ts';
+import type { MapKey } from '../../../core/base/key.ts';
 import { clear } from '../bulk/clear.ts';
 import { setMany } from '../bulk/set-many.ts';
 import { BulkUpdate } from '../bulk/update-many.ts';
@@ -58,19 +58,19 @@ export class ViewMap<T> {
     this.origin = origin;
   }
 
-  set(key: ItemKey, value: T, options = noOptions): Promise<unknown> {
+  set(key: MapKey, value: T, options = noOptions): Promise<unknown> {
     return this.state.runWrite(() => setItem(this.parts, key, value, options));
   }
 
-  setMany(entries: Iterable<readonly [ItemKey, T]>, options = noOptions): Promise<unknown> {
+  setMany(entries: Iterable<readonly [MapKey, T]>, options = noOptions): Promise<unknown> {
     return this.state.runWrite(() => setMany(this.parts, entries, options), true);
   }
 
-  add(key: ItemKey, value: T, options = noOptions): Promise<unknown> {
+  add(key: MapKey, value: T, options = noOptions): Promise<unknown> {
     return this.state.runWrite(() => addItem(this.parts, key, value, options));
   }
 
-  update(key: ItemKey, change: (value: T | undefined) => T, options = noOptions): Promise<unknown> {
+  update(key: MapKey, change: (value: T | undefined) => T, options = noOptions): Promise<unknown> {
     return this.state.runWrite(() => updateItem(this.parts, key, change, options));
   }
 
@@ -78,7 +78,7 @@ export class ViewMap<T> {
     return this.runRangeWrite(() => new BulkUpdate(this.parts, change, options).run());
   }
 
-  delete(key: ItemKey, options = noOptions): Promise<unknown> {
+  delete(key: MapKey, options = noOptions): Promise<unknown> {
     return this.state.runWrite(() => deleteItem(this.parts, key, options));
   }
 

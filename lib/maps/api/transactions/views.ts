@@ -1,7 +1,7 @@
 /** The objects that the callbacks of `snapshot()` and `transaction()` receive. */
 
 import { invalidOption, show } from '../../../core/base/check.ts';
-import type { ItemKey } from '../../../core/base/key.ts';
+import type { ItemKey, MapKey } from '../../../core/base/key.ts';
 import { RingletError } from '../../../core/errors.ts';
 import type { StoreEnvironment } from '../../contract/store/map-environment.ts';
 import type { MapParts } from '../calls/map-parts.ts';
@@ -15,7 +15,7 @@ import type { ViewState } from './view-state.ts';
 /** A map as of a snapshot. It has the read methods of {@link ClusterMap}, without the option `copy`. */
 export type SnapshotMap<
   T,
-  K extends ItemKey = ItemKey,
+  K extends MapKey = ItemKey,
   I extends string = string,
   Q extends IndexConditions = never,
 > = Pick<
@@ -42,7 +42,7 @@ export type SnapshotMap<
  */
 export type TransactionMap<
   T,
-  K extends ItemKey = ItemKey,
+  K extends MapKey = ItemKey,
   I extends string = string,
   Q extends IndexConditions = never,
 > = SnapshotMap<T, K, I, Q> &
@@ -54,7 +54,7 @@ export type TransactionMap<
 /** All maps as of one moment. It can be used only until the callback of `snapshot()` has ended. */
 export interface Snapshot {
   /** Returns a read-only view of a map, with the map's codec, key type and indexes. */
-  map<T, K extends ItemKey, I extends string, Q extends IndexConditions>(
+  map<T, K extends MapKey, I extends string, Q extends IndexConditions>(
     map: ClusterMap<T, K, I, Q>,
   ): SnapshotMap<T, K, I, Q>;
 }
@@ -62,7 +62,7 @@ export interface Snapshot {
 /** One attempt of a transaction. It can be used only until its callback and the calls that it has started have ended. */
 export interface Transaction {
   /** Returns a map whose reads and writes are part of the transaction. */
-  map<T, K extends ItemKey, I extends string, Q extends IndexConditions>(
+  map<T, K extends MapKey, I extends string, Q extends IndexConditions>(
     map: ClusterMap<T, K, I, Q>,
   ): TransactionMap<T, K, I, Q>;
 }
@@ -74,7 +74,7 @@ export function viewOf(state: ViewState, store: StoreEnvironment): Transaction {
   const items = viewItemsOf(state, store.items);
   const views = new Map<object, unknown>();
   const view: Transaction = {
-    map<T, K extends ItemKey, I extends string, Q extends IndexConditions>(
+    map<T, K extends MapKey, I extends string, Q extends IndexConditions>(
       map: ClusterMap<T, K, I, Q>,
     ) {
       state.checkActive();
@@ -111,7 +111,7 @@ export function writeInTransaction<Result>(
 }
 
 /** @throws {RingletError} RINGLET_OPTION_INVALID */
-function checkedPartsOf<T, K extends ItemKey>(
+function checkedPartsOf<T, K extends MapKey>(
   map: ClusterMap<T, K>,
   state: ViewState,
   store: StoreEnvironment,

@@ -1,6 +1,6 @@
 /** The async iterator that `map.watch()` returns, and its public types. */
 import { addAbortListener, removeAbortListener } from '../../../core/base/abort-listeners.ts';
-import type { ItemKey } from '../../../core/base/key.ts';
+import type { ItemKey, MapKey } from '../../../core/base/key.ts';
 import type { HostTime } from '../../../core/base/time.ts';
 import { withYield } from '../../../core/base/yielding-calls.ts';
 import { checkAborted } from '../../../core/errors.ts';
@@ -11,7 +11,7 @@ import type { ItemEntry } from '../options/options.ts';
  * A change to a map item, as yielded by `map.watch()`. `value`, `version` and `expiresMs` describe
  * the item after the change, so `value` is `undefined` if it was deleted or has expired.
  */
-export interface ItemChange<T, K extends ItemKey = ItemKey> extends ItemEntry<T> {
+export interface ItemChange<T, K extends MapKey = ItemKey> extends ItemEntry<T> {
   /** The key of the item that changed. */
   readonly key: K;
   /**
@@ -29,7 +29,7 @@ export interface ItemChange<T, K extends ItemKey = ItemKey> extends ItemEntry<T>
  * An async iterator of a map's changes, as returned by `map.watch()`. It ends when the cluster
  * closes, when you exit the loop over it, or when you call `return()`.
  */
-export interface ItemChanges<T, K extends ItemKey = ItemKey>
+export interface ItemChanges<T, K extends MapKey = ItemKey>
   extends AsyncIteratorObject<ItemChange<T, K>, void, void> {
   /**
    * Resolves once the watch is sure to report all later writes of all clients. Await it before you
@@ -55,7 +55,7 @@ const END: IteratorReturnResult<void> = Object.freeze({ done: true, value: undef
  * @param signal Aborts the iteration with RINGLET_ABORTED.
  * @param decode Decodes each change at the time that the application reads it.
  */
-export function readChanges<T, K extends ItemKey>(
+export function readChanges<T, K extends MapKey>(
   source: ChangeSource,
   time: HostTime,
   signal: AbortSignal | null,

@@ -20,10 +20,17 @@ import {
 import { show } from '../../../core/base/check.ts';
 import type { Codec } from '../../../core/base/codec.ts';
 import { GROUP_SEPARATOR } from '../../../core/base/key.ts';
-import { escapeZeros, ORDERED_BYTES_MAX, orderedValue } from '../../../core/base/ordered-value.ts';
+import {
+  escapeZeros,
+  keyPartOf,
+  ORDERED_BYTES_MAX,
+  orderedValue,
+  unescapeZeros,
+} from '../../../core/base/ordered-value.ts';
 import type { HostTime } from '../../../core/base/time.ts';
 import { isRingletError, problemOf, RingletError, typeName } from '../../../core/errors.ts';
 import { partitionOf, type Ring } from '../../../core/ring/ring.ts';
+import { foldCase } from './case-folding.ts';
 import type { ItemLocation } from './item.ts';
 import type { MapIndex } from './map-index.ts';
 
@@ -46,29 +53,33 @@ const THROUGH_ARRAY = Symbol('through an array');
 
 /**
  * Returns the encoded values under which an item appears in an index. There are none if an indexed
- * field is missing, and several if a field is an array.
+ * field is missing or a partial index excludes the item, and several if a field is an array.
  *
  * @throws {RingletError} RINGLET_VALUE_TYPE, RINGLET_KEY_TOO_LARGE
  */
 export function entriesOf<T>(
-  { name, fields }: MapIndex,
+  { name, fields, folded, where }: MapIndex,
   value: T,
   bytesMax: number,
   fieldAt: NonNullable<Codec<T>['fieldAt']> = ownFieldAt,
   host?: Pick<HostTime, 'warn'>,
   isTable = false,
 ): readonly EntryValues[] {
-  let found: string[] = [''];
-  for (const path of fields) {
-    const field = fieldAt(value, path);
-    if (field === undefined) return [];
-    if (field === THROUGH_ARRAY) {
-      host?.warn?.(
-        'RINGLET_INDEX_ARRAY_PATH',
-        `The index ${show(name)} omits items, because its path ${show(path)} leads through an array. Store the values to index in an array field of their own, and declare an index on that field.`,
-      );
-      return [];
+  if (where !== undefined) {
+    for (const [path, required] of where) {
+      const field = fieldAt(value, path);
+      if (field === THROUGH_ARRAY) warnOfArrayPath(name, path, host);
+      if ((field ?? null) !== required) return [];
     }
+  }
+  let found: string[] = [''];
+  for (let position = 0; position < fields.length; position++) {
+    const path = fields[position]!;
+    let field = fieldAt(value, path);
+    if (field === THROUGH_ARRAY) warnOfArrayPath(name, path, host);
+    if (field === undefined || field === THROUGH_ARRAY) return [];
+    if (folded?.includes(position))
+      field = Array.isArray(field) ? field.map(withFoldedCase) : withFoldedCase(field);
     const what = () => `field ${show(path)} for index ${show(name)}`;
     if (!Array.isArray(field)) {
       const part = encoded(field, what, bytesMax);
@@ -90,6 +101,25 @@ export function entriesOf<T>(
       throw tooManyEntries(`${bytes} bytes of entries`, name, ENTRIES_BYTES_MAX);
   }
   return found;
+}
+
+function withFoldedCase(value: unknown): unknown {
+  return typeof value === 'string' ? foldCase(value) : value;
+}
+
+/** Folds the case of an encoded value, with or without its terminator, if it is a string. */
+export function foldEncoded(encoded: string): string {
+  const end = encoded.endsWith(GROUP_SEPARATOR) ? GROUP_SEPARATOR : '';
+  const value = keyPartOf(unescapeZeros(encoded.slice(0, encoded.length - end.length)));
+  if (typeof value !== 'string') return encoded;
+  return escapeZeros(orderedValue(foldCase(value), Number.POSITIVE_INFINITY)!) + end;
+}
+
+function warnOfArrayPath(index: string, path: string, host?: Pick<HostTime, 'warn'>): void {
+  host?.warn?.(
+    'RINGLET_INDEX_ARRAY_PATH',
+    `The index ${show(index)} omits items, because its path ${show(path)} leads through an array. Store the values to index in an array field of their own, and declare an index on that field.`,
+  );
 }
 
 function tooManyEntries(amount: string, index: string, limit: number | string): RingletError {

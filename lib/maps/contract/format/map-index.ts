@@ -1,6 +1,6 @@
 /**
- * The definitions of a map's secondary indexes: their stored form, the validation of the `indexes`
- * option, and pure functions that add, drop, complete and fail indexes.
+ * The definitions of a map's secondary indexes: their stored form, and pure functions that add,
+ * drop, complete and fail indexes.
  *
  * A failed index is stored among the dropped ones, so that writers, including those of earlier
  * releases, ignore it. It is rebuilt under a new ID, which no earlier backfill can complete.
@@ -8,9 +8,8 @@
  * A unique index that has failed stays in place instead, because writers still need its entries to reject
  * further duplicates. It keeps its ID, and another backfill checks it again.
  */
-import { checkBoolean, invalidOption, readOptions, show } from '../../../core/base/check.ts';
+import { show } from '../../../core/base/check.ts';
 import { type ErrorCode, RingletError } from '../../../core/errors.ts';
-import { FIELD_COUNT_MAX } from '../../../core/ring/item-locations.ts';
 import { isInternalIndex } from './internal-indexes.ts';
 
 /** The definition of an index. It is stored as JSON, so the property names must not change. */
@@ -23,6 +22,10 @@ export interface MapIndex {
   readonly id: number;
   /** The paths of the indexed fields in the value, such as `owner.id`. */
   readonly fields: readonly string[];
+  /** The positions of the fields whose case is folded, if there are any. */
+  readonly folded?: readonly number[];
+  /** In a partial index, the paths and values that an item must have, sorted by path. */
+  readonly where?: readonly (readonly [path: string, value: RequiredValue])[];
   /** The name of the codec with which the index was declared. */
   readonly codec: string;
   /** True if the index is complete. It is false until existing items have been backfilled. */
@@ -43,6 +46,9 @@ export interface MapIndex {
   readonly isImported?: boolean;
 }
 
+/** A value in the `where` option of a partial index. */
+export type RequiredValue = string | number | boolean | null;
+
 /** The item that made an index fail. It is part of the stored definition. */
 export interface IndexFailure {
   /** The item's key as it is encoded in record keys. */
@@ -58,7 +64,7 @@ export type FailedIndex = MapIndex & { readonly failure: IndexFailure };
 /** The failure of a unique index in which a backfill has found a duplicate. */
 export type Duplicate = Pick<FailedIndex, 'id' | 'failure'>;
 
-const INDEX_COUNT_MAX = 32;
+export const INDEX_COUNT_MAX = 32;
 /** The largest index ID. An ID takes two bytes in an entry's key (see `indexPrefix`). */
 const ID_MAX = 0xffff;
 
@@ -66,39 +72,48 @@ export function nextId(id: number): number {
   return (id % ID_MAX) + 1;
 }
 
-/**
- * The secondary index definitions of a map. Each property maps an index name to a field path such
- * as `'owner.id'`, to an array of up to 8 paths for a compound index, or to an {@link IndexDefinition}.
- * A map can have up to 32 indexes.
- *
- * An array field has one entry for each element. An item can have 5,000 entries in an index, or 100
- * on a DynamoDB table. If it has more than 100, their values can total up to 1 MiB. Indexed strings
- * and bytes have the size limit of keys. A path can select an array position, as in
- * `'lines.0.sku'`.
- */
-export type IndexOptions = Readonly<Record<string, string | readonly string[] | IndexDefinition>>;
+/** An index as an application declares it, before it has an ID. */
+export type WantedIndex = Pick<
+  MapIndex,
+  'name' | 'fields' | 'folded' | 'where' | 'codec' | 'unique' | 'isImported'
+>;
 
-/** The definition of one secondary index with its options. */
-export interface IndexDefinition {
-  /** A field path, or an array of up to 8 paths for a compound index. */
-  readonly fields: string | readonly string[];
-  /**
-   * Rejects any write that would give two items the same values in these fields, with
-   * RINGLET_UNIQUE_VIOLATION. Values never conflict if one of the fields is missing or `null`. The
-   * constraint is stored with the map, and binds all writers until you call `removeIndex()`.
-   *
-   * If existing duplicates have failed the index, it still rejects new ones. A map object that declares
-   * it without `unique` can still query it, and thus list the duplicates, which are adjacent.
-   *
-   * @default false
-   */
-  readonly unique?: boolean | undefined;
+/** Returns the declaration of an index, without its state. */
+export function declarationOf({
+  name,
+  fields,
+  folded,
+  where,
+  codec,
+  unique,
+}: WantedIndex): WantedIndex {
+  return {
+    name,
+    fields,
+    codec,
+    ...(folded && { folded }),
+    ...(where && { where }),
+    ...(unique && { unique }),
+  };
 }
 
-/** An index as an application declares it, before it has an ID. */
-export type WantedIndex = Pick<MapIndex, 'name' | 'fields' | 'codec' | 'unique' | 'isImported'>;
+/** Returns the fields of an index as an application declares them. */
+export function fieldsOf({
+  fields,
+  folded,
+}: WantedIndex): (string | { path: string; fold: 'case' })[] {
+  return fields.map((path, at) => (folded?.includes(at) ? { path, fold: 'case' } : path));
+}
+
+/** Describes the parts of a definition that determine its entries, apart from the codec. */
+export function describeEntries(index: WantedIndex): string {
+  const where = index.where && ` where ${JSON.stringify(Object.fromEntries(index.where))}`;
+  return JSON.stringify(fieldsOf(index)) + (where ?? '');
+}
 
 export function isSameDefinition(one: WantedIndex, other: WantedIndex): boolean {
+  if (one.folded || one.where || other.folded || other.where)
+    return one.codec === other.codec && describeEntries(one) === describeEntries(other);
   return (
     one.codec === other.codec &&
     one.fields.length === other.fields.length &&
@@ -107,48 +122,23 @@ export function isSameDefinition(one: WantedIndex, other: WantedIndex): boolean 
 }
 
 /**
- * Validates the `indexes` option of a map.
- *
- * @throws {RingletError} RINGLET_OPTION_INVALID
+ * The newest kind of index in some definitions. Each level raises the format of a cluster, a table or an export
+ * by one, because earlier releases would ignore what it adds.
  */
-export function checkIndexes(indexes: IndexOptions, codec: string): readonly WantedIndex[] {
-  const isObject = typeof indexes === 'object' && indexes !== null && !Array.isArray(indexes);
-  const given = isObject ? Object.entries(indexes) : [];
-  if (!isObject || given.length > INDEX_COUNT_MAX) {
-    throw invalidOption('indexes', indexes, `an object with at most ${INDEX_COUNT_MAX} indexes`);
-  }
-  return given.map(([name, definition]) => checkIndex(name, definition, codec));
-}
+export const IndexLevel = { plain: 0, unique: 1, foldedOrPartial: 2 } as const;
+export type IndexLevel = (typeof IndexLevel)[keyof typeof IndexLevel];
 
-function checkIndex(name: string, given: IndexOptions[string], codec: string): WantedIndex {
-  const hasOptions = typeof given === 'object' && given !== null && !Array.isArray(given);
-  const { fields: paths, unique = false } = hasOptions
-    ? readOptions('index option', given as IndexDefinition, { fields: true, unique: true })
-    : { fields: given };
-  const fields = (Array.isArray(paths) ? [...paths] : [paths]) as string[];
-  const isPath = (path: unknown) => typeof path === 'string' && /^[^.]+(\.[^.]+)*$/.test(path);
-  if (
-    name === '' ||
-    fields.length < 1 ||
-    fields.length > FIELD_COUNT_MAX ||
-    !fields.every(isPath)
-  ) {
-    const expected = `a field path such as 'owner.id', or an array of 1 to ${FIELD_COUNT_MAX} field paths`;
-    throw invalidOption(`indexes.${name}${hasOptions ? '.fields' : ''}`, paths, expected);
-  }
-  return {
-    name,
-    fields,
-    codec,
-    ...(checkBoolean(`indexes.${name}.unique`, unique) && { unique: true }),
-  };
-}
-
-/** Reverses {@link checkIndexes}. */
-export function optionsOfIndexes(indexes: readonly WantedIndex[]): IndexOptions {
-  return Object.fromEntries(
-    indexes.map(({ name, fields, unique }) => [name, unique ? { fields, unique } : fields]),
-  );
+export function indexLevelOf({
+  indexes,
+  dropped = [],
+}: {
+  readonly indexes: readonly WantedIndex[];
+  readonly dropped?: readonly WantedIndex[];
+}): IndexLevel {
+  // A failed index is among the dropped ones, and is rebuilt from its definition.
+  if ([...indexes, ...dropped].some(({ folded, where }) => folded || where))
+    return IndexLevel.foldedOrPartial;
+  return indexes.some(({ unique }) => unique) ? IndexLevel.unique : IndexLevel.plain;
 }
 
 /** The index definitions of a map, in their stored form. */
@@ -214,9 +204,10 @@ function withNewIndexes<Declared extends DeclaredIndexes>(
   wanted: readonly WantedIndex[],
 ): Declared {
   const listed = listIndexes(present);
-  const added = wanted.filter(({ name, fields, codec, unique }) => {
+  const added = wanted.filter((declared) => {
+    const { name, codec, unique } = declared;
     const same = listed.find((index) => index.name === name);
-    const [has, wants] = [same?.fields, fields].map((paths) => JSON.stringify(paths));
+    const [has, wants] = [same && describeEntries(same), describeEntries(declared)];
     if (same?.failure !== undefined)
       return has !== wants || same.codec !== codec || (unique && !same.unique);
     if (same === undefined || has === wants) return same === undefined;
@@ -353,12 +344,10 @@ export function withRebuiltIndex<Declared extends DeclaredIndexes>(
 ): Declared {
   const old = listIndexes(present).find((index) => index.id === id);
   if (old === undefined || (old.failure === undefined && !old.isImported)) return present;
-  const { name, fields, codec, unique, isImported } = old;
+  const { name, unique, isImported } = old;
   if (unique && !isImported)
     return withRecheck(present, (index) => (index === old ? withoutFailure(index) : index));
-  return withIndexes(withoutIndex(present, name), [
-    { name, fields, codec, ...(unique && { unique }) },
-  ]);
+  return withIndexes(withoutIndex(present, name), [declarationOf(old)]);
 }
 
 /** Returns the definitions after a backfill of these indexes has ended. */

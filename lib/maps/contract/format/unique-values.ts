@@ -65,6 +65,8 @@ export function violationError({ item, index }: Claim, holder: RecordKey): Ringl
   });
 }
 
-export function describeFields({ fields }: MapIndex): string {
-  return fields.map(show).join(' and ');
+export function describeFields({ fields, folded }: MapIndex): string {
+  const describe = (path: string, at: number) =>
+    show(path) + (folded?.includes(at) ? ' (ignoring case)' : '');
+  return fields.map(describe).join(' and ');
 }

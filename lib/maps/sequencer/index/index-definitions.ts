@@ -24,9 +24,10 @@ import {
   type DeclaredIndexes,
   type Duplicate,
   type FailedIndex,
-  hasUniqueIndex,
+  type IndexLevel,
   indexesExcept,
   indexesNamed,
+  indexLevelOf,
   listIndexes,
   type MapIndex,
   nextId,
@@ -72,8 +73,8 @@ interface IndexDefinitionsOptions extends CollectionSource {
     sequenceNumber: number,
     settings: TimedSettings,
   ) => Promise<boolean>;
-  /** Makes earlier releases refuse the cluster's files. It is called before a unique index is stored. */
-  readonly requireUniqueFormat: (() => Promise<void>) | undefined;
+  /** Makes earlier releases refuse the cluster's files. It is called before a newer kind of index is stored. */
+  readonly requireFormat: ((level: IndexLevel) => Promise<void>) | undefined;
   /** Acquires the lock of a key. The caller must {@link unlock} it. */
   readonly lock: (key: RecordKey, settings: TimedSettings) => Steps<void>;
   readonly unlock: (key: RecordKey) => void;
@@ -176,7 +177,8 @@ export class IndexDefinitions {
     const map = this.maps.get(location.recordKey.slice(INDEXED_PREFIX.length));
     // The format is behind if `cluster.json` was replaced by an older copy. Earlier releases cannot parse
     // the definitions either, so recovery neither waits for this nor fails because of it.
-    if (map && hasUniqueIndex(map)) this.options.requireUniqueFormat?.().catch(() => {});
+    if (map && indexLevelOf(map) > 0)
+      this.options.requireFormat?.(indexLevelOf(map)).catch(() => {});
   }
 
   /**
@@ -271,8 +273,9 @@ export class IndexDefinitions {
     };
     const next = withIndexes(present, wanted);
     if (next === present) return;
-    const { requireUniqueFormat } = this.options;
-    if (hasUniqueIndex(next) && requireUniqueFormat) yield* awaited(requireUniqueFormat());
+    const { requireFormat } = this.options;
+    const level = indexLevelOf(next);
+    if (level > 0 && requireFormat) yield* awaited(requireFormat(level));
     const sequenceNumber = yield* this.save(next, settings);
     for (const index of indexesExcept(next.indexes, present.indexes))
       this.declarations.set(index, sequenceNumber);

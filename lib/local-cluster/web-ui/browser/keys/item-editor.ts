@@ -34,6 +34,7 @@ const formats: Readonly<Record<StoreKind, readonly ValueFormat[]>> = {
 const ROW_COUNT_MAX = 16;
 /** The approximate number of characters that fit in a row of the text area. */
 const LINE_LENGTH = 80;
+const OPTIONAL_GROUP = 'Group (optional)';
 
 interface EditorOptions {
   readonly store: StoreName;
@@ -43,6 +44,8 @@ interface EditorOptions {
   readonly keyNames: readonly string[];
   /** The initial format of a new item's value. */
   readonly format?: ValueFormat;
+  /** An existing key, whose numbers and number of parts a new key must share. */
+  readonly likeKey?: unknown;
   readonly close: () => void;
   readonly onSaved: () => void;
   /**
@@ -60,7 +63,8 @@ export function createItemEditor(
   { store, item, keyNames, close, onSaved, onRemoved, readAgain, ...given }: EditorOptions,
 ): HTMLElement {
   const values = item?.values ?? [emptyValue(store.kind, keyNames, given.format)];
-  const keyInputs = item === null && store.kind !== 'table' ? createKeyInputs(store.kind) : [];
+  const keyInputs =
+    item === null && store.kind !== 'table' ? createKeyInputs(store.kind, given.likeKey) : [];
   const text = html('textarea', {
     'aria-label': 'Value',
     placeholder: 'Value',
@@ -88,7 +92,9 @@ export function createItemEditor(
 
   const keyNow = (): unknown => {
     if (item !== null) return item.key;
-    const parts = keyInputs.map((input) => input.value).filter((part) => part !== '');
+    const parts = keyInputs
+      .filter(({ value }) => value !== '')
+      .map((input) => (input.type === 'number' ? input.valueAsNumber : input.value));
     return parts.length > 1 ? parts : (parts[0] ?? null);
   };
   const ttlNow = () => (ttl.value === '' ? null : Number(ttl.value) * 1000);
@@ -132,8 +138,8 @@ export function createItemEditor(
   };
   const save = (isConfirmed = false): void => {
     if (lock !== null) return;
-    const keyInput = keyInputs.at(-1);
-    if (keyInput?.value === '') {
+    const keyInput = keyInputs.find(({ required, value }) => required && value === '');
+    if (keyInput !== undefined) {
       problem.replaceChildren('Enter a key.');
       keyInput.focus();
       return;
@@ -229,9 +235,18 @@ function createSiblings(
   return html('div', { class: 'buttons' }, ...buttons, note);
 }
 
-function createKeyInputs(kind: StoreKind): HTMLInputElement[] {
-  const names = kind === 'map' ? ['Group (optional)', 'Key'] : ['Key'];
-  return names.map((name) => html('input', { placeholder: name, 'aria-label': name }));
+function createKeyInputs(kind: StoreKind, likeKey: unknown): HTMLInputElement[] {
+  const create = (name: string, isNumber = false) => {
+    const input = html('input', { placeholder: name, 'aria-label': name });
+    const type = isNumber ? { type: 'number', step: 'any' } : {};
+    return Object.assign(input, { required: name !== OPTIONAL_GROUP }, type);
+  };
+  const areNumbers = [likeKey].flat().map((part) => typeof part === 'number');
+  if (kind !== 'map') return [create('Key')];
+  if (areNumbers.length <= 2 && !areNumbers.includes(true))
+    return [create(OPTIONAL_GROUP), create('Key')];
+  if (areNumbers.length === 1) return [create('Key', true)];
+  return areNumbers.map((isNumber, at) => create(at === 0 ? 'Group' : `Part ${at + 1}`, isNumber));
 }
 
 function emptyValue(

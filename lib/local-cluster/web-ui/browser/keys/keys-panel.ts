@@ -187,6 +187,7 @@ export function createKeysPanel(
       item: null,
       keyNames,
       format,
+      likeKey: like?.key,
       close,
       onSaved,
     });

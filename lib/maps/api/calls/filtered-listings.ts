@@ -1,0 +1,146 @@
+/**
+ * Implements the listings of a map that have a `filter`. The store lists the items without `limit` and
+ * `offset`, which {@link ItemFilter} applies to the matches.
+ *
+ * `first()`, `page()` and `count()` see one state, however many items they examine.
+ */
+
+import type { Listing, Page, PageOptions } from '../../../client/bucket/page.ts';
+import { reportIfUnrestricted } from '../../../client/bucket/undefined-options.ts';
+import type { MapKey } from '../../../core/base/key.ts';
+import { countCall, currentMeter } from '../../../core/base/work-counts.ts';
+import { withCaller } from '../../../core/errors.ts';
+import type { ListedRecord } from '../../contract/store/item-reads.ts';
+import {
+  countOptionNames,
+  type FilterOptions,
+  type IndexQuery,
+  type ItemListOptions,
+  type ListedItem,
+  listOptionNames,
+  listPageOptionNames,
+  queryOptionNames,
+  queryPageOptionNames,
+} from '../options/options.ts';
+import { readSelection } from '../options/selection-options.ts';
+import { countedListing } from '../reads/counted-reads.ts';
+import { ItemFilter } from './item-filter.ts';
+import {
+  checkLimit,
+  checkLookup,
+  decodeListed,
+  type ItemView,
+  isQuery,
+  listedItem,
+  listRecords,
+  runQuery,
+} from './listings.ts';
+import type { MapParts } from './map-parts.ts';
+
+type Selected = ItemListOptions | IndexQuery;
+
+export function hasFilter(options: object): boolean {
+  const filter = (options as FilterOptions<unknown> | null)?.filter;
+  return filter !== undefined && Object.hasOwn(options, 'filter');
+}
+
+export async function* listMatches<T, K extends MapKey, Listed>(
+  map: MapParts<T>,
+  call: string,
+  options: object,
+  view: ItemView<T, K, Listed>,
+): AsyncGenerator<Listed, void, void> {
+  const { filter, selected, limit } = prepare<T, K>(map, call, options, listOptionNames);
+  if (checkLimit(limit) === 0) return;
+  const meter = currentMeter();
+  const batches = countedListing(map.environment, selected, 'examined', listRecords(map, selected));
+  for await (const { found, item } of filter.matches(batches, checkLimit(limit))) {
+    meter?.addRows(0, 1);
+    yield view(item.key, item.value, found.item);
+  }
+}
+
+export async function firstMatch<T, K extends MapKey>(
+  map: MapParts<T>,
+  options: object,
+): Promise<ListedItem<T, K> | undefined> {
+  const meter = countCall();
+  const { filter, selected, limit } = prepare<T, K>(map, 'map.first()', options, listOptionNames);
+  if (isQuery(selected)) checkLookup(selected);
+  if (checkLimit(limit) === 0) return undefined;
+  return await withListing(map, selected, async ({ list }) => {
+    for await (const { item } of filter.matches(list(null, Number.POSITIVE_INFINITY), 1)) {
+      meter?.addRows(0, 1);
+      return item;
+    }
+    return undefined;
+  });
+}
+
+export async function pageOfMatches<T, K extends MapKey>(
+  map: MapParts<T>,
+  options: object,
+): Promise<Page<ListedItem<T, K>>> {
+  const meter = countCall();
+  const names = [listPageOptionNames, queryPageOptionNames] as const;
+  const { filter, selected, cursor, limit } = prepare<T, K>(map, 'map.page()', options, ...names);
+  const page = await withListing(map, selected, (listing) =>
+    filter.page(listing, { cursor, limit }),
+  );
+  meter?.addRows(0, page.items.length);
+  return page;
+}
+
+export async function countMatches<T>(map: MapParts<T>, options: object): Promise<number> {
+  const meter = countCall();
+  const { filter, selected, limit } = prepare(map, 'map.count()', options, countOptionNames);
+  if (checkLimit(limit) === 0) return 0;
+  return await withListing(map, selected, async ({ list }) => {
+    let total = 0;
+    for await (const _ of filter.matches(list(null, Number.POSITIVE_INFINITY), checkLimit(limit)))
+      total++;
+    meter?.addRows(0, Math.min(total, 1));
+    return total;
+  });
+}
+
+/** Validates the options of a call, and separates those that select the items to examine. */
+function prepare<T, K extends MapKey>(
+  map: MapParts<T>,
+  call: string,
+  options: object,
+  scanNames: object,
+  queryNames: object = queryOptionNames,
+): PageOptions & { readonly filter: ItemFilter<T, K>; readonly selected: Selected } {
+  const { time } = map.environment;
+  const given = isQuery(options)
+    ? readSelection<object>('query option', options, queryNames)
+    : readSelection('scan option', options, scanNames);
+  if (!isQuery(options)) reportIfUnrestricted(time, map.name, call, options);
+  const { filter, offset, limit, cursor, ...selected } = given as Selected &
+    PageOptions &
+    FilterOptions<T, K>;
+  const decode = (found: ListedRecord) => decodeListed(map, found, listedItem<T, K>);
+  return { filter: new ItemFilter(filter!, offset, decode, time), selected, limit, cursor };
+}
+
+/** Calls `read` with a listing that sees one state, and is read in steps. */
+async function withListing<T, Result>(
+  map: MapParts<T>,
+  selected: Selected,
+  read: (listing: Listing<ListedRecord>) => Promise<Result>,
+): Promise<Result> {
+  const readCounted = (listing: Listing<ListedRecord>) =>
+    read({
+      ...listing,
+      list: (after, limit) =>
+        countedListing(map.environment, selected, 'examined', listing.list(after, limit)),
+    });
+  try {
+    return await (isQuery(selected)
+      ? runQuery(map, selected, (query) => readCounted(query.listing('filter')))
+      : readCounted(map.reads.listing(selected, 'filter')));
+  } catch (error) {
+    throw withCaller(error);
+  }
+}
