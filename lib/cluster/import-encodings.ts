@@ -1,5 +1,5 @@
 /**
- * Checks that the values of an import have the encoding of the maps into which they are written.
+ * Checks that the keys and values of an import have the type and encoding of the maps into which they are written.
  *
  * Invariant: a map is sampled before the import writes to it, so an empty map accepts any values.
  */
@@ -7,6 +7,7 @@
 import type { RequestSettings } from '../client/client.ts';
 import { show } from '../core/base/check.ts';
 import { bytes } from '../core/base/codecs.ts';
+import type { MapKey } from '../core/base/key.ts';
 import { reportSuspicious } from '../core/base/suspicious-call.ts';
 import {
   type Encoding,
@@ -18,7 +19,10 @@ import { runUncounted } from '../core/base/work-counts.ts';
 import { isRingletError, RingletError } from '../core/errors.ts';
 import { ClusterMap } from '../maps/api/public/cluster-map.ts';
 import type { MapEnvironment } from '../maps/contract/store/map-environment.ts';
+import { type KeyCheck, keyCheckOf } from './import-key-types.ts';
 
+const KEY_ADVICE =
+  "Correct the key. If the map has `keyType: 'any'`, pass `checkEncoding: false`, or --no-check-encoding to `ringlet import`.";
 const ADVICE =
   "Correct the value. If the map's codec can read it, pass `checkEncoding: false`, or --no-check-encoding to `ringlet import`.";
 
@@ -28,8 +32,8 @@ const CONFIRMATION_COUNT = 10_000;
 /** Reports a mismatch, unless the replaced value has one too. `old` is `null` for a new item. */
 export type MismatchReport = (old: Uint8Array | null) => void;
 
-/** Resolves to `undefined` if a value has the encoding of its map. */
-export type EncodingCheck = (value: Uint8Array) => Promise<MismatchReport | undefined>;
+/** Resolves to `undefined` if an item suits its map. */
+export type EncodingCheck = (key: MapKey, value: Uint8Array) => Promise<MismatchReport | undefined>;
 
 /** @param isRequired True if a certain mismatch is an error outside strict mode too. */
 export function encodingCheckOf(
@@ -49,10 +53,21 @@ export function encodingCheckOf(
       return null;
     }
   };
+  const reportKey = (detail: string): void => {
+    const problem = `The readers of the map ${show(name)} may be unable to list an imported key`;
+    if (isRequired)
+      throw new RingletError('RINGLET_VALUE_TYPE', `${problem}. ${detail}`, { advice: KEY_ADVICE });
+    const warning = `${problem}, because the existing keys have another type`;
+    reportSuspicious(environment.time, 'RINGLET_ENCODING_MISMATCH', warning, KEY_ADVICE);
+  };
   let first: Promise<Encoding | null> | undefined;
   let confirmed: Promise<Encoding | null> | undefined;
-  return async (value) => {
+  let keyCheck: Promise<KeyCheck> | undefined;
+  return async (key, value) => {
     first ??= sample(SAMPLE_COUNT);
+    keyCheck ??= keyCheckOf(map, options);
+    const keyProblem = (await keyCheck)(key);
+    if (keyProblem !== null) return (old) => old === null && reportKey(keyProblem);
     if (findMismatch(await first, value) === null) return undefined;
     confirmed ??= sample(CONFIRMATION_COUNT);
     const expected = (await confirmed) ?? (await first);

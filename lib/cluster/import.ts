@@ -78,7 +78,8 @@ export interface ImportOptions {
   readonly timeoutMs?: number | undefined;
   /**
    * Whether to compare each value with the encoding of its map's existing items. With `true`, a line is
-   * invalid if those are JSON documents or use the `structured` codec, and its value does not.
+   * invalid if those are JSON documents or use the `structured` codec, and its value does not. It is also
+   * invalid if its key has another type than theirs, such as a number among strings.
    *
    * @default a mismatch emits a warning, or is an invalid line in strict mode
    */
@@ -310,7 +311,8 @@ class Importer {
     // This line would have overwritten the deferred line of its key.
     if (this.deferred.remove(write.location.recordKey)) this.counts.writtenCount++;
     try {
-      const reportMismatch = live[0] && (await this.encodingCheckFor(write)?.(live[0].bytes));
+      const reportMismatch =
+        live[0] && (await this.encodingCheckFor(write)?.(write.key, live[0].bytes));
       await this.withRetries(write.replication, (settings) =>
         write.kind === 'map'
           ? this.replaceItems([write], settings, onWrite, reportMismatch)

@@ -18,13 +18,20 @@ export async function checkKeys(cluster: Cluster): Promise<unknown[]> {
     keyType: ['number', 'string', 'number', 'string'],
   });
   const id: number | undefined = (await ids.first({ gt: 5 }))?.key;
-  const line: readonly [string, number, number] = (await lines.page({ group: 'ann', prefix: [7] })).items[0]!.key;
+  const line: readonly [string, number, number] = (await lines.page({ group: 'ann', prefix: [7] }))
+    .items[0]!.key;
   for await (const [[, order]] of lines.entries({ group: 'ann', gt: line })) order.toFixed();
   for await (const key of long.keys({ group: 1, prefix: ['a', 2] })) key[3].trim();
   for await (const { key } of lines.watch({ key: line })) key[1].toFixed();
   await lines.clear({ prefix: ['ann', 7], lte: 'b' });
   await ids.updateMany((user, { key }) => (key > 1 ? user : undefined), { lt: 5 });
-  await cluster.transaction([[ids, 1], [lines, line]], ([user]) => [user, user]);
+  await cluster.transaction(
+    [
+      [ids, 1],
+      [lines, line],
+    ],
+    ([user]) => [user, user],
+  );
   await cluster.transaction((tx) => tx.map(lines).count({ group: 'ann', gte: 7 }));
   const wide: ClusterMap<User, MapKey> = lines;
   // @ts-expect-error The key is a number.
@@ -45,10 +52,15 @@ export async function checkKeys(cluster: Cluster): Promise<unknown[]> {
   ids.watch({ gt: 'a' });
   // @ts-expect-error A number needs `keyType`.
   await cluster.map('plain').count({ gt: 1 });
+  // @ts-expect-error A number needs `keyType`.
+  await cluster.transaction([[cluster.map('plain'), 1]]);
   return [id, wide];
 }
 
-export async function checkGenericCode<T, K extends ItemKey>(map: ClusterMap<T, K>, options: ItemListOptions): Promise<Extract<K, GroupedKey>[]> {
+export async function checkGenericCode<T, K extends ItemKey>(
+  map: ClusterMap<T, K>,
+  options: ItemListOptions,
+): Promise<Extract<K, GroupedKey>[]> {
   await map.page({ ...options, prefix: 'a' });
   await map.clear({ group: 'a' });
   map.watch({ prefix: 'a' });
@@ -61,13 +73,23 @@ export async function checkIndexes(cluster: Cluster): Promise<void> {
   const map = cluster.map<User>('users', { keyType: 'number' });
   const users = map.withIndexes(
     {
-      byHandle: { fields: { path: 'handle', fold: 'case' }, unique: true, where: { deletedAt: null } },
+      byHandle: {
+        fields: { path: 'handle', fold: 'case' },
+        unique: true,
+        where: { deletedAt: null },
+      },
       byRole: ['role', { path: 'handle', fold: 'case' }],
     },
     { checkConditions: true },
   );
-  await users.page({ index: 'byRole', equals: ['admin', 'Ann'], filter: (user, { key }) => user.tags.length > key });
-  await cluster.snapshot((view) => view.map(users).count({ filter: ({ role }) => role === 'admin' }));
+  await users.page({
+    index: 'byRole',
+    equals: ['admin', 'Ann'],
+    filter: (user, { key }) => user.tags.length > key,
+  });
+  await cluster.snapshot((view) =>
+    view.map(users).count({ filter: ({ role }) => role === 'admin' }),
+  );
   // @ts-expect-error The handle is a string.
   await users.count({ index: 'byHandle', equals: 1 });
   // @ts-expect-error The value has no such field.

@@ -95,3 +95,17 @@ test('they survive a backup and a migration, which raise the formats [slow]', as
   t.is(await lines.count({ prefix: ['ann', 7] }), 2);
   t.deepEqual(await listOf(lines.keys({ index: 'bySku', equals: 'INK' })), [['ann', 7, 2]]);
 });
+
+test('an import rejects a key of another type than the existing keys', async (t) => {
+  const { cluster } = await openReplCluster(t, { nodes: 1 });
+  await cluster.map('m').set('1', 'one');
+  const lines = ['2', 3, ['a', 4]].map((key) => JSON.stringify({ map: 'm', key, value: '2' }));
+  const rejected: number[] = [];
+  await cluster.import(lines, {
+    checkEncoding: true,
+    onBadLine: (_, line) => rejected.push(line),
+  });
+  t.deepEqual(rejected.sort(), [2, 3]);
+  t.deepEqual(await listOf(cluster.map('m').keys()), ['1', '2']);
+  t.like(await cluster.import(lines, { checkEncoding: false }), { writtenCount: 2 });
+});

@@ -1,5 +1,5 @@
 /** The types with which the compiler checks `group`, `prefix` and the range bounds against a map's key type. */
-import type { ItemKey, Key, KeyPart } from '../../../core/base/key.ts';
+import type { GroupedKey, ItemKey, Key, KeyPart } from '../../../core/base/key.ts';
 import type { WithIndexName } from './options.ts';
 
 /**
@@ -17,9 +17,12 @@ export type KeyOptions<Options, K> =
 
 // Unlike a conditional type, an indexed access lets generic code with `K extends ItemKey` pass the options.
 /** The given options if `K` includes strings, bytes or pairs of these. */
-export type ForPlainKeys<Options, K> = { plain: Options; other: never }[K extends ItemKey
-  ? 'plain'
-  : 'other'];
+export type ForPlainKeys<Options, K> = { plain: Options; other: never }[KindOfKey<K>];
+
+/** The keys that a scan of one group yields. */
+export type KeyInGroup<K> = { plain: Extract<K, GroupedKey>; other: K }[KindOfKey<K>];
+
+type KindOfKey<K> = K extends ItemKey ? 'plain' : 'other';
 
 // `K` appears only before `extends`, because a map would otherwise be invariant in it.
 type RangeOfKeys<K> = [K] extends [number]

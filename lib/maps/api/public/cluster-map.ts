@@ -12,7 +12,7 @@ import { guardWrites } from '../../../client/bucket/nested-writes.ts';
 import type { Page, PageOptions } from '../../../client/bucket/page.ts';
 import { checkBoolean, noOptions, readOptions } from '../../../core/base/check.ts';
 import { inspect } from '../../../core/base/console.ts';
-import type { GroupedKey, ItemKey, MapKey } from '../../../core/base/key.ts';
+import type { ItemKey, MapKey } from '../../../core/base/key.ts';
 import { checkEach } from '../../../core/base/lists.ts';
 import type { HostTime } from '../../../core/base/time.ts';
 import { trackCalls } from '../../../core/base/tracked-calls.ts';
@@ -45,7 +45,13 @@ import { MapParts } from '../calls/map-parts.ts';
 import type { CheckedConditions } from '../options/checked-conditions.ts';
 import type { CheckedIndexes } from '../options/checked-indexes.ts';
 import type { ValueWithExpiry } from '../options/expiry.ts';
-import type { ForPlainKeys, KeyOptions, Selection, WatchedKey } from '../options/key-options.ts';
+import type {
+  ForPlainKeys,
+  KeyInGroup,
+  KeyOptions,
+  Selection,
+  WatchedKey,
+} from '../options/key-options.ts';
 import type {
   ChangeOptions,
   ClearOptions,
@@ -422,7 +428,7 @@ export class ClusterMap<
     // against the first overload, so this one must also show the tuples that a query expects.
     options: (ForPlainKeys<GroupOptions, K> | (Q & { readonly group: never })) &
       FilterOptions<T, K>,
-  ): AsyncGenerator<[Extract<K, GroupedKey> | Exclude<K, ItemKey | number>, T], void, void>;
+  ): AsyncGenerator<[KeyInGroup<K>, T], void, void>;
   /**
    * Scans the map in key order, or a secondary index in its order, and yields `[key, value]` pairs.
    * A scan without `group` queries all nodes. To paginate, use {@link page}.
@@ -525,7 +531,7 @@ export class ClusterMap<
   keys(
     options: (ForPlainKeys<GroupOptions, K> | (Q & { readonly group: never })) &
       FilterOptions<T, K>,
-  ): AsyncGenerator<Extract<K, GroupedKey> | Exclude<K, ItemKey | number>, void, void>;
+  ): AsyncGenerator<KeyInGroup<K>, void, void>;
   /**
    * Scans the map like {@link entries}, and yields only the keys. Nodes do not read the values,
    * unless you pass `copy` or an index entry may be stale.

@@ -179,7 +179,7 @@ export abstract class MapAccess {
   map<T = unknown, K = unknown>(
     name: string,
     options: MapOptions<T> & { readonly keyType: LongKeyType },
-  ): ClusterMap<T, NoInfer<K> & TupleKey>;
+  ): ClusterMap<T, [K] extends [TupleKey] ? K : TupleKey>;
   /** Opens a map whose keys are of any type. */
   map<T = unknown, K = unknown>(
     name: string,

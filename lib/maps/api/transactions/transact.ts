@@ -16,7 +16,7 @@ import {
   shorten,
   show,
 } from '../../../core/base/check.ts';
-import type { ItemKey, MapKey } from '../../../core/base/key.ts';
+import type { ItemKey, MapKey, TupleKey } from '../../../core/base/key.ts';
 import { checkEach, withIndex } from '../../../core/base/lists.ts';
 import type { CallPolicy } from '../../../core/base/suspicious-call.ts';
 import { countCall } from '../../../core/base/work-counts.ts';
@@ -54,8 +54,15 @@ import { type Run, SlicedRuns } from './sliced-runs.ts';
 export type ItemOf<T = any, K extends MapKey = ItemKey> = readonly [map: ClusterMap<T, K>, key: K];
 
 /** An item of a transaction whose key can also be a number or a tuple. */
-// biome-ignore lint/suspicious/noExplicitAny: maps of all types are items of one transaction.
-export type AnyItemOf<T = any> = ItemOf<T, MapKey>;
+export type AnyItemOf =
+  | ItemOf
+  // biome-ignore lint/suspicious/noExplicitAny: applications wrap `transaction()` in functions that expect `ItemOf`.
+  | (readonly [map: any, key: any] &
+      (
+        | ItemOf<unknown, number>
+        | ItemOf<unknown, TupleKey>
+        | readonly [map: { readonly get: (key: MapKey) => unknown }, key: MapKey]
+      ));
 
 /** The values of a transaction's items, in the same order, with `undefined` for missing items. */
 export type ValuesOf<Items extends readonly AnyItemOf[]> = {
