@@ -99,7 +99,7 @@ test('they survive a backup and a migration, which raise the formats [slow]', as
 test('an import rejects a key of another type than the existing keys', async (t) => {
   const { cluster } = await openReplCluster(t, { nodes: 1 });
   await cluster.map('m').set('1', 'one');
-  const lines = ['2', 3, ['a', 4]].map((key) => JSON.stringify({ map: 'm', key, value: '2' }));
+  const lines = ['2', 3, ['a', 4]].map((key) => JSON.stringify({ map: 'm', key, json: 'new' }));
   const rejected: number[] = [];
   await cluster.import(lines, {
     checkEncoding: true,
