@@ -7,7 +7,21 @@ import { hangsOnReads } from './disk-probes.ts';
 
 /** True if two paths refer to the same directory, which need not exist yet. */
 export function isSameDirectory(one: string, other: string): boolean {
-  return realPathOf(one) === realPathOf(other);
+  const [first, second] = [realPathOf(one), realPathOf(other)];
+  if (first === second) return true;
+  // macOS and Windows usually ignore case in names, and macOS also ignores their Unicode form.
+  const fold = (name: string): string => name.normalize().toLowerCase();
+  return fold(first) === fold(second) && hasSameInode(first, second);
+}
+
+function hasSameInode(one: string, other: string): boolean {
+  if (hangsOnReads(one) || hangsOnReads(other)) return false;
+  try {
+    const [first, second] = [one, other].map((name) => fs.statSync(name, { bigint: true }));
+    return first!.dev === second!.dev && first!.ino === second!.ino;
+  } catch {
+    return false;
+  }
 }
 
 /** Returns the real path that a directory has, or would have if it were created. */

@@ -140,14 +140,14 @@ export class SimulatedDisk {
     options: OpenDiskOptions,
   ): { file: DiskFile; report: OpenReport; incarnation: number } {
     const mark = files.mark.stored;
-    const name = `the store of node ${this.options.nodeId}`;
+    const name = `of node ${this.options.nodeId}`;
     const { isUnsure = false } = options;
     const note = isUnsure && this.store !== null ? HAS_STARTED : null;
     if (files.file === null || files.file.isDamaged) {
       const report: OpenReport =
         files.file === null
           ? classifyMissingStore(mark, false, note)
-          : { status: 'quarantined', detail: `${name} was damaged` };
+          : { status: 'quarantined', detail: `the store ${name} was damaged` };
       checkLossIsRecoverable(report, mark ?? note, options.hasPeers, name);
       files.file = null;
       const file = this.create(files, options);

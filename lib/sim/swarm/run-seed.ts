@@ -288,8 +288,10 @@ class Run {
       if (this.isOver || (round === plan.rounds && !hasRecovery)) break;
       invariants.checkAtRest();
       if (!this.isOver) maps.check(true);
-      if (!this.isOver && model.needsRecovery && mapSessionsOf(plan) > 0)
-        finishRecovery(shared, maps);
+      if (this.isOver || !model.needsRecovery || mapSessionsOf(plan) === 0) continue;
+      finishRecovery(shared, maps);
+      // The restarted nodes distrust their partitions until anti-entropy has compared them.
+      if (!this.isOver) invariants.checkAtRest();
     }
     if (this.isOver) return;
     if (hasRecovery) {

@@ -19,14 +19,11 @@ const FILE_BYTES_MAX = 1024 * 1024;
 
 const PORT_MAX = 65_535;
 
-/**
- * For each kind of configuration file: its name, a word that it must contain, and a pattern that
- * captures its ports.
- */
-const kinds: readonly (readonly [name: RegExp, word: RegExp, port: RegExp])[] = [
-  [/^jest-dyna\w+-config\.\w+$/, /port/, /\bport['"]?\s*:\s*(\d+)/g],
-  [/^(?:docker-)?compose[\w.-]*\.ya?ml$/, /dynamodb-local/, /\b(\d+):8000\b/g],
-  [/^\.env/, /dynamo/i, /^\w*dynamo\w*\s*=.*:(\d+)/gim],
+/** For each kind of configuration file, its name and a function that finds its ports. */
+const kinds: readonly (readonly [name: RegExp, findPorts: (text: string) => string[]])[] = [
+  [/^jest-dyna\w+-config\.\w+$/, (text) => capture(text, /\bport['"]?\s*:\s*(\d+)/g)],
+  [/^(?:docker-)?compose[\w.-]*\.ya?ml$/, findComposePorts],
+  [/^\.env/, (text) => capture(text, /^\s*(?:export\s+)?\w*dynamo\w*\s*=.*:(\d+)/gim)],
 ];
 
 const VARIABLE =
@@ -48,15 +45,28 @@ export function readSettings(root: string): ProjectSettings {
     const kind = kinds.find(([pattern]) => pattern.test(name));
     if (kind === undefined) continue;
     const text = readText(path.join(root, name));
-    const [, word, port] = kind;
-    if (word.test(text)) for (const [, found] of text.matchAll(port)) ports.add(Number(found));
-    if (name.startsWith('.env'))
-      for (const [, found] of text.matchAll(VARIABLE)) variables.add(found!);
+    const [, findPorts] = kind;
+    for (const port of findPorts(text)) ports.add(Number(port));
+    if (name.startsWith('.env')) for (const found of capture(text, VARIABLE)) variables.add(found);
   }
   return {
     ports: [...ports].filter((port) => port > 0 && port <= PORT_MAX),
     variables: [...variables],
   };
+}
+
+/** Returns the host ports that are mapped to DynamoDB Local, which listens on 8000 or on its `-port`. */
+function findComposePorts(text: string): string[] {
+  if (!text.includes('dynamodb-local')) return [];
+  // The command can be a string, a JSON array or a YAML list. `--port` belongs to other programs.
+  const own = capture(text, /(?<![\w-])-port[\s'",-]+(\d+)/g);
+  const containerCount = text.match(/image:.*dynamodb-local/g)?.length ?? 0;
+  const ports = own.length > 0 && own.length >= containerCount ? own : ['8000', ...own];
+  return capture(text, new RegExp(`\\b(\\d+):(?:${ports.join('|')})\\b`, 'g'));
+}
+
+function capture(text: string, pattern: RegExp): string[] {
+  return Array.from(text.matchAll(pattern), ([, found]) => found!);
 }
 
 function listFiles(root: string): string[] {

@@ -64,6 +64,7 @@ function openLoop() {
       writes.push(Buffer.from(bytes));
       socket.emit('data', writes.at(-1));
     },
+    writableLength: 0,
     destroy: () => {},
   });
   const wire = new Wire(socket as unknown as Socket);
@@ -112,4 +113,26 @@ test('a peer may fall behind during a burst, but not without limit', (t) => {
   t.false(socket.destroyed);
   send(8);
   t.true(socket.destroyed);
+});
+
+test('a slow peer receives a burst in bounded writes, and a peer that stops is disconnected', async (t) => {
+  const writes: number[] = [];
+  let finishWrite = () => {};
+  const socket = new Duplex({
+    read() {},
+    writev(chunks, callback) {
+      writes.push(chunks.reduce((sum, { chunk }) => sum + chunk.length, 0));
+      finishWrite = callback;
+    },
+  });
+  const wire = new Wire(socket as never);
+  Object.assign(wire, { waitingBytesMax: 4_000_000, stalledMs: 1 });
+  const channel = wire.open(1, 'bytes');
+  for (let count = 0; count < 4; count++) channel.postMessage(new Uint8Array(6_000_000));
+  while (writes.length < 10) finishWrite();
+  t.true(Math.max(...writes) <= 2 * 1024 * 1024);
+  t.false(socket.destroyed);
+  const keepAlive = setInterval(() => {}, 1000);
+  await wire.closed;
+  clearInterval(keepAlive);
 });
