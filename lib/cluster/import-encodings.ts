@@ -17,9 +17,10 @@ import {
 } from '../core/base/value-encoding.ts';
 import { runUncounted } from '../core/base/work-counts.ts';
 import { isRingletError, RingletError } from '../core/errors.ts';
+import { findKeyMismatch, sampleKey } from '../maps/api/calls/key-sample.ts';
 import { ClusterMap } from '../maps/api/public/cluster-map.ts';
 import type { MapEnvironment } from '../maps/contract/store/map-environment.ts';
-import { type KeyCheck, keyCheckOf } from './import-key-types.ts';
+import { lineError } from './record-line.ts';
 
 const KEY_ADVICE =
   "Correct the key. If the map has `keyType: 'any'`, pass `checkEncoding: false`, or --no-check-encoding to `ringlet import`.";
@@ -53,21 +54,10 @@ export function encodingCheckOf(
       return null;
     }
   };
-  const reportKey = (detail: string): void => {
-    const problem = `The readers of the map ${show(name)} may be unable to list an imported key`;
-    if (isRequired)
-      throw new RingletError('RINGLET_VALUE_TYPE', `${problem}. ${detail}`, { advice: KEY_ADVICE });
-    const warning = `${problem}, because the existing keys have another type`;
-    reportSuspicious(environment.time, 'RINGLET_ENCODING_MISMATCH', warning, KEY_ADVICE);
-  };
   let first: Promise<Encoding | null> | undefined;
   let confirmed: Promise<Encoding | null> | undefined;
-  let keyCheck: Promise<KeyCheck> | undefined;
-  return async (key, value) => {
+  const checkValue = async (value: Uint8Array): Promise<MismatchReport | undefined> => {
     first ??= sample(SAMPLE_COUNT);
-    keyCheck ??= keyCheckOf(map, options);
-    const keyProblem = (await keyCheck)(key);
-    if (keyProblem !== null) return (old) => old === null && reportKey(keyProblem);
     if (findMismatch(await first, value) === null) return undefined;
     confirmed ??= sample(CONFIRMATION_COUNT);
     const expected = (await confirmed) ?? (await first);
@@ -85,6 +75,24 @@ export function encodingCheckOf(
       // A binary value can be valid UTF-8 by chance, so even strict mode accepts it.
       if (expected === 'binary') time.warn?.('RINGLET_ENCODING_MISMATCH', `${warning}. ${ADVICE}`);
       else reportSuspicious(time, 'RINGLET_ENCODING_MISMATCH', warning, ADVICE);
+    };
+  };
+  let existingKey: ReturnType<typeof sampleKey> | undefined;
+  let firstKey: MapKey | undefined;
+  return async (key, value) => {
+    firstKey ??= key;
+    existingKey ??= sampleKey(map, options);
+    const [existing, reportValue] = await Promise.all([existingKey, checkValue(value)]);
+    const problem = findKeyMismatch(existing === undefined ? firstKey : existing, key);
+    if (problem === null) return reportValue;
+    return (old) => {
+      reportValue?.(old);
+      if (old !== null) return;
+      if (existing !== undefined)
+        throw lineError(new RingletError('RINGLET_KEY_TYPE', problem, { advice: KEY_ADVICE }));
+      // The export of a map with `keyType: 'any'` must be importable, even in strict mode.
+      const warning = `The imported keys of the map ${show(name)} have several types, so only \`keyType: 'any'\` can list it.`;
+      environment.time.warn?.('RINGLET_ENCODING_MISMATCH', warning);
     };
   };
 }

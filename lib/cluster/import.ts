@@ -78,8 +78,8 @@ export interface ImportOptions {
   readonly timeoutMs?: number | undefined;
   /**
    * Whether to compare each value with the encoding of its map's existing items. With `true`, a line is
-   * invalid if those are JSON documents or use the `structured` codec, and its value does not. It is also
-   * invalid if its key has another type than theirs, such as a number among strings.
+   * invalid if those are JSON documents or use the `structured` codec, and its value does not. Unless the option
+   * is `false`, a line is also invalid if its key has another type than theirs, such as a number among strings.
    *
    * @default a mismatch emits a warning, or is an invalid line in strict mode
    */
@@ -325,6 +325,8 @@ class Importer {
       const isConflict = isRingletError(cause, 'RINGLET_UNIQUE_VIOLATION') && cause.definite;
       if (isConflict && this.deferred.add({ write, line })) return;
       const error = withImportAdvice(cause);
+      if (this.onBadLine !== undefined && isRingletError(error, 'RINGLET_LINE_INVALID'))
+        return this.reject(line, error);
       const isRejected = isRingletError(error, 'RINGLET_SUSPICIOUS_CALL') || isRejectedValue(error);
       if (this.onBadLine !== undefined && isRejected && error.definite)
         return this.reject(line, lineError(error));

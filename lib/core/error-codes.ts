@@ -29,7 +29,8 @@ export const errorCodes = {
   /** A key does not match the map's `keyType`. Without that option, it must be a string, a `Uint8Array`, or a pair of these. */
   RINGLET_KEY_TYPE: {
     definite: true,
-    advice: 'Pass a string or a `Uint8Array`. Convert a numeric ID with `String(id)`.',
+    advice:
+      "Pass a key of the map's type. For numeric IDs, open the map with `keyType: 'number'`. A bucket needs `String(id)`.",
   },
   /** A key is empty, often because a variable was not set. */
   RINGLET_KEY_EMPTY: { definite: true, advice: 'Pass a key of at least one byte.' },

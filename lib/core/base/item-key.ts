@@ -36,7 +36,7 @@ import { escapeZeros, keyPartOf, orderedValue, unescapeZeros } from './ordered-v
 export const PART_COUNT_MAX = 8;
 
 /** No UTF-8 string contains these bytes, and they are too many to start a binary key by chance. */
-const MARKER = '\xff\xf5\xc0\xfb\xc1';
+export const MARKER = '\xff\xf5\xc0\xfb\xc1';
 
 export function partsOfKey(key: MapKey): readonly KeyPart[] {
   return Array.isArray(key) ? key : [key as KeyPart];

@@ -65,16 +65,18 @@ export function isPlainJson(text: string, limits?: JsonLimits): boolean {
 
 /** Converts parsed JSON to a key. This is the inverse of {@link formatItemKey}. */
 export function parseItemKey(key: unknown): MapKey {
-  const parsePart = (part: unknown): KeyPart => (typeof part === 'number' ? part : parseKey(part));
+  const expected = 'a string, a number, {"base64": "…"}, or an array of 2 to 8 of these';
+  const parsePart = (part: unknown): KeyPart =>
+    typeof part === 'number' ? part : parseKey(part, expected);
   if (!Array.isArray(key) || key.length < 2) return parsePart(key);
   return key.map(parsePart) as unknown as TupleKey;
 }
 
-export function parseKey(key: unknown): Key {
+export function parseKey(key: unknown, expected: string = 'a string or {"base64": "…"}'): Key {
   if (typeof key === 'string') return key;
   if (key === undefined) throw new Error('The field `key` is missing');
   if (typeName(key) !== 'Object') {
-    throw new Error(`Invalid key: got ${typeName(key)}, expected a string or {"base64": "…"}`);
+    throw new Error(`Invalid key: got ${typeName(key)}, expected ${expected}`);
   }
   const given = key as { base64?: string };
   const { base64 } = readOptions<{ base64?: string }>('key field', given, { base64: true });

@@ -18,7 +18,8 @@
  * Format 2 added archived tombstones, `g`, and the prefix of a queue's map records
  * (`map-catalog.ts`). Format 3 added `failure` and `isImported` to index definitions. Format 4 added unique
  * indexes, with their claim records (`claim-records.ts`) and another prefix of map records. Format 5 added
- * folded and partial indexes, again with a prefix. A table of an earlier format is valid as it is, and its format is raised just before the first write that needs it.
+ * folded and partial indexes, again with a prefix. A table of an earlier format is valid as it is, and
+ * its format is raised just before the first write that needs it.
  *
  * Any change to this format, or to the hash that assigns partitions, must raise
  * {@link FORMAT_VERSION}.

@@ -4,11 +4,17 @@ import { indexConditionsOf } from '../../core/base/index-input.ts';
 import { isJson } from '../../core/base/json-editing.ts';
 import { formatItemKey, parseItemKey } from '../../core/base/json-form.ts';
 import { checkJsonLimits } from '../../core/base/json-limits.ts';
-import type { MapKey } from '../../core/base/key.ts';
+import type { KeyPart, MapKey } from '../../core/base/key.ts';
+import { reportSuspicious } from '../../core/base/suspicious-call.ts';
 import { type Encoding, inferEncoding, SAMPLE_COUNT } from '../../core/base/value-encoding.ts';
 import { isRingletError, quote } from '../../core/errors.ts';
 import type { ClusterMap, IndexQuery } from '../../index.ts';
-import { environmentOf, setTypeAdvice } from '../../maps/api/internal.ts';
+import {
+  environmentOf,
+  findKeyMismatch,
+  sampleKey,
+  setTypeAdvice,
+} from '../../maps/api/internal.ts';
 import { InputError } from '../../terminal/exit.ts';
 import type { Entries } from './command.ts';
 import { checkReadable, keepTypes, shownValue, storedTextOf } from './map-values.ts';
@@ -16,12 +22,15 @@ import { checkReadable, keepTypes, shownValue, storedTextOf } from './map-values
 /** The timeout of a sample after one has failed. It is short, because it delays each write in an outage. */
 const RESAMPLE_TIMEOUT_MS = 1000;
 
+const NUMBER = /^-?\d+(\.\d+)?(e[+-]?\d+)?$/i;
+
 /**
  * Wraps a map for the REPL.
  * @param map A map that was opened with the `bytes` codec and `keyType: 'any'`.
  */
 export function mapEntries(map: ClusterMap<Uint8Array, MapKey>): Entries {
   let sample: Promise<Encoding | null> | null = null;
+  let existingKey: ReturnType<typeof sampleKey> | undefined;
   let timeoutMs: number | undefined;
   const detectEncoding = (): Promise<Encoding | null> => {
     sample ??= sampleEncoding(map, timeoutMs);
@@ -36,6 +45,12 @@ export function mapEntries(map: ClusterMap<Uint8Array, MapKey>): Entries {
     }
     const isPlain = encoding !== null && encoding !== 'json' && encoding !== 'literal';
     const { time } = environmentOf(map);
+    if (encoding !== null) existingKey ??= sampleKey(map, { timeoutMs: RESAMPLE_TIMEOUT_MS });
+    const problem = findKeyMismatch(await existingKey, key);
+    if (problem !== null) {
+      const advice = "Delete the key, unless the application opens the map with `keyType: 'any'`.";
+      reportSuspicious(time, 'RINGLET_ENCODING_MISMATCH', problem, advice);
+    }
     const read = async () => [await map.get(key)];
     const stored = await keepTypes(storedTextOf(text, isPlain), read, time);
     checkReadable(encoding ?? 'json', stored, time);
@@ -82,7 +97,8 @@ export function mapEntries(map: ClusterMap<Uint8Array, MapKey>): Entries {
       await map.delete(await keyInMap(map, name));
     },
     async *keys(options) {
-      for await (const key of map.keys(options)) yield nameOfItem(key);
+      for await (const key of map.keys({ ...options, ...prefixOf(options?.prefix) }))
+        yield nameOfItem(key);
     },
     async *find(index, value, limit) {
       for (const query of queriesOf(index, value))
@@ -100,13 +116,19 @@ export function mapEntries(map: ClusterMap<Uint8Array, MapKey>): Entries {
       return count;
     },
     indexNames: () => map.indexNames(),
-    count: (range) => map.count(range),
+    async count(range) {
+      if ('prefix' in range) return map.count(prefixOf(range.prefix));
+      const count = await map.count(range);
+      return count === 0 && NUMBER.test(range.group)
+        ? map.count({ group: Number(range.group) })
+        : count;
+    },
     async drop() {
       const indexes = (await map.indexNames()).length;
       return { items: await map.drop(), indexes };
     },
     async *watch(prefix) {
-      for await (const { key, value } of map.watch({ prefix, latestOnly: true })) {
+      for await (const { key, value } of map.watch({ ...prefixOf(prefix), latestOnly: true })) {
         yield { key: nameOfItem(key), value: value === undefined ? null : shownValue(value) };
       }
     },
@@ -139,7 +161,7 @@ export function nameOfItem(key: MapKey): string {
 /** Works like {@link itemOfName}, but a word such as `7` is a number if the map has a number as a key. */
 export async function keyInMap<T>(map: ClusterMap<T, MapKey>, name: string): Promise<MapKey> {
   const number = Number(name);
-  if (!Number.isFinite(number) || String(number) !== name) return itemOfName(name);
+  if (!NUMBER.test(name) || !Number.isFinite(number)) return itemOfName(name);
   const numbers = { gte: Number.NEGATIVE_INFINITY, lte: Number.POSITIVE_INFINITY };
   try {
     const first = await map.first({ ...numbers, copy: 'any', timeoutMs: RESAMPLE_TIMEOUT_MS });
@@ -149,6 +171,12 @@ export async function keyInMap<T>(map: ClusterMap<T, MapKey>, name: string): Pro
     if (!isRingletError(error)) throw error;
     return name;
   }
+}
+
+/** Returns the option for a prefix. A JSON array has the leading parts of tuples. */
+function prefixOf(text: unknown): { readonly prefix?: string | readonly KeyPart[] } {
+  if (typeof text !== 'string') return {};
+  return { prefix: text.startsWith('[') && isJson(text) ? JSON.parse(text) : text };
 }
 
 /** Parses a key in the format of {@link nameOfItem}. */

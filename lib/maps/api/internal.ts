@@ -54,6 +54,7 @@ export {
   parseRecord,
   withoutQueueSuffix,
 } from '../contract/store/queue-maps.ts';
+export { findKeyMismatch, sampleKey } from './calls/key-sample.ts';
 export { withExpiry } from './options/expiry.ts';
 export { type KeyType, keyTypeOf, typeOfPart } from './options/key-type.ts';
 export type { WatchOptions } from './options/options.ts';

@@ -50,6 +50,8 @@ export async function checkKeys(cluster: Cluster): Promise<unknown[]> {
   await long.count({ group: 'a' });
   // @ts-expect-error The bound is a number.
   ids.watch({ gt: 'a' });
+  // @ts-expect-error The key is a number.
+  ids.watch({ key: '1' });
   // @ts-expect-error A number needs `keyType`.
   await cluster.map('plain').count({ gt: 1 });
   // @ts-expect-error A number needs `keyType`.
@@ -63,6 +65,7 @@ export async function checkGenericCode<T, K extends ItemKey>(
 ): Promise<Extract<K, GroupedKey>[]> {
   await map.page({ ...options, prefix: 'a' });
   await map.clear({ group: 'a' });
+  await map.count({ group: 'a' });
   map.watch({ prefix: 'a' });
   const keys: Extract<K, GroupedKey>[] = [];
   for await (const key of map.keys({ group: 'a' })) keys.push(key);

@@ -158,7 +158,7 @@ export function testIndexChanges(test: Suite): void {
       await other.map(name, { indexes: { i: fields } }).count({ index: 'i' });
     };
     await redefine(['b', 'a']);
-    const message = /"i" .* was redefined from the fields \["a","b"\] to \["b","a"\]/;
+    const message = /"i" .* was redefined from \["a","b"\] to \["b","a"\]/;
     const redefined = { code: 'RINGLET_OPTION_INVALID', message };
     await t.throwsAsync(found(map, { index: 'i' }), redefined);
     await t.throwsAsync(map.page({ index: 'i' }), redefined);

@@ -259,7 +259,7 @@ export function testIndexes(test: Suite): void {
     const ofGroup = map.count({ index: 'a', group: 'g' } as IndexQuery);
     await t.throwsAsync(ofGroup, { code: 'RINGLET_OPTION_UNKNOWN' });
     const rival = other.map<unknown>(name, { indexes: { a: 'b' } });
-    const refused = { ...invalid, message: /already exists with the fields \["a\.b"\]/ };
+    const refused = { ...invalid, message: /already exists on \["a\.b"\]/ };
     await t.throwsAsync(rival.count({ index: 'a' }), refused);
     await t.throwsAsync(rival.set('k', 1), refused);
   });

@@ -24,6 +24,21 @@ export function testOrderedKeys(test: Suite): void {
     t.is(await map.clear({ gte: 0, lt: 10 }), 2);
   });
 
+  test('a clear deletes nothing if its bounds do not suit the keys', async (t, { one, name }) => {
+    const [plain, numbers] = [one.map(name), one.map(name, { keyType: 'number' })];
+    await plain.set(['a', '1'], 1);
+    await t.throwsAsync(numbers.count({ lt: 100 }), wrongType);
+    await t.throwsAsync(numbers.clear({ lt: 100 }), wrongType);
+    await t.throwsAsync(plain.clear({ group: 'a', lt: ['a', undefined as never] }), wrongType);
+    await numbers.set(7, 1);
+    await t.throwsAsync(plain.clear({ gte: 'z' }), wrongType);
+    const any = one.map(name, { keyType: 'any' });
+    await any.setMany(['apple', 'pear'].map((fruit) => [[7, fruit], 1] as const));
+    t.is(await any.clear({ group: 7, gt: 'b' }), 1);
+    t.deepEqual(await listOf(any.keys({ prefix: [7] })), [[7, 'apple']]);
+    t.is(await plain.clear(), 3);
+  });
+
   test('a tuple can have eight parts of any type', async (t, { one, name }) => {
     const keyType = [
       'number',

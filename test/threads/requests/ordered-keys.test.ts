@@ -23,7 +23,10 @@ test('the REPL shows and accepts numbers and tuples', async (t) => {
   await cluster.map('m').clear();
   const numbers = cluster.map('m', { keyType: 'number' });
   await numbers.set(10, 'ten');
-  await run('set 2 two', 'set ["ann",7,2] pen');
+  await run('set 2.0 two');
+  await cluster.map('m', tuples).set(['ann', 7, 2], 'ink');
+  await run('set ["ann",7,2] pen');
+  t.deepEqual(await run('keys ["ann",7]'), ['["ann",7,2]']);
   t.is(await numbers.get(2), 'two');
   t.is(await cluster.map('m', tuples).get(['ann', 7, 2]), 'pen');
   t.deepEqual(await run('keys'), ['["ann",7,2]', '2', '10']);
@@ -101,10 +104,8 @@ test('an import rejects a key of another type than the existing keys', async (t)
   await cluster.map('m').set('1', 'one');
   const lines = ['2', 3, ['a', 4]].map((key) => JSON.stringify({ map: 'm', key, json: 'new' }));
   const rejected: number[] = [];
-  await cluster.import(lines, {
-    checkEncoding: true,
-    onBadLine: (_, line) => rejected.push(line),
-  });
+  await t.throwsAsync(cluster.import(lines), { code: 'RINGLET_LINE_INVALID' });
+  await cluster.import(lines, { onBadLine: (_, line) => rejected.push(line) });
   t.deepEqual(rejected.sort(), [2, 3]);
   t.deepEqual(await listOf(cluster.map('m').keys()), ['1', '2']);
   t.like(await cluster.import(lines, { checkEncoding: false }), { writtenCount: 2 });

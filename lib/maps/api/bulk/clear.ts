@@ -20,6 +20,7 @@ import { bulkWindowOf } from '../../contract/store/many-writes.ts';
 import { removeItem } from '../calls/item-writes.ts';
 import { isQuery } from '../calls/listings.ts';
 import type { MapParts } from '../calls/map-parts.ts';
+import { hasBounds } from '../format/key-bounds.ts';
 import {
   type ClearOptions,
   clearOptionNames,
@@ -112,7 +113,18 @@ function deleteRange<T>(
     'matches',
     reads.scan(given, scanKeys),
   );
-  return deleteKeys(target, keys, filter, settings);
+  return deleteKeys(target, hasBounds(given) ? comparable(target, keys) : keys, filter, settings);
+}
+
+/** Fails before a key of another type is deleted, because the bounds have selected it by chance. */
+async function* comparable<T, Row extends { readonly key: RecordKey }>(
+  { format }: MapParts<T>,
+  batches: Batches<Row>,
+): Batches<Row> {
+  for await (const batch of batches) {
+    for (const { key } of batch) format.checkComparable(key);
+    yield batch;
+  }
 }
 
 async function deleteKeys<T>(

@@ -94,6 +94,7 @@ export async function pageOfMatches<T, K extends MapKey>(
 export async function countMatches<T>(map: MapParts<T>, options: object): Promise<number> {
   const meter = countCall();
   const { filter, selected, limit } = prepare(map, 'map.count()', options, countOptionNames);
+  // Only an index query accepts `limit`.
   if (checkLimit(limit) === 0) return 0;
   return await withListing(map, selected, async ({ list }) => {
     let total = 0;

@@ -21,7 +21,7 @@ import { checkOffset } from '../../contract/reads/slices.ts';
 import type { ListedRecord } from '../../contract/store/item-reads.ts';
 import type { ItemPredicate, ListedItem } from '../options/options.ts';
 
-/** A page examines this many items, or this multiple of its limit if that is more. */
+/** A page examines this many items, or this multiple of its limit and offset together if that is more. */
 const EXAMINED_COUNT_MIN = 1000;
 const EXAMINED_FACTOR = 10;
 
@@ -72,11 +72,12 @@ export class ItemFilter<T, K extends MapKey> {
   ): Promise<Page<ListedItem<T, K>>> {
     const resumed = typeof cursor === 'string' ? /^([\w-]+)\.(\d{1,16})$/.exec(cursor) : null;
     if (cursor !== null) this.offset = Number(resumed?.[2] ?? 0);
+    const { offset } = this;
     let stop: ListedRecord | undefined;
     const test = (found: ListedRecord) => this.test(found);
     async function* listMatches(after: string | null, count: number): Batches<Match<T, K>> {
       // The count includes one item of the next page.
-      let leftCount = Math.max(EXAMINED_COUNT_MIN, EXAMINED_FACTOR * (count - 1));
+      let leftCount = Math.max(EXAMINED_COUNT_MIN, EXAMINED_FACTOR * (offset + count - 1));
       let last: ListedRecord | undefined;
       for await (const batch of list(after, leftCount + 1)) {
         for (const found of batch) {

@@ -35,6 +35,10 @@ export type Bounds = { readonly [Name in RangeName]?: MapKey | undefined } & {
   readonly reverse?: boolean | undefined;
 };
 
+export function hasBounds(bounds: Bounds): boolean {
+  return RANGE_NAMES.some((name) => bounds[name] !== undefined);
+}
+
 /**
  * Returns the key range of a scan and the partition that contains it, which is `null` if the
  * range spans all partitions.
@@ -68,10 +72,13 @@ export function scanOf(
 
 function checkGroup({ keys }: MapFormat, group: KeyPart): void {
   const { types, arePlain, option } = keys;
-  if (arePlain && typeof group === 'number') throw keys.mismatchOf(group);
-  if (arePlain || types === null || (types.length > 1 && typeOfPart(group) === types[0])) return;
+  if (arePlain ? typeof group !== 'number' : types === null) return;
+  if (types !== null && types.length > 1 && typeOfPart(group) === types[0]) return;
   const problem = `Invalid group: got ${show(group)}, but the map has ${option}`;
-  const advice = types.length > 1 ? 'Pass the first part of the keys.' : 'Omit `group`.';
+  const advice =
+    types?.length === 1
+      ? 'Omit `group`.'
+      : "Pass the first part of the keys. A number needs a `keyType` such as `['number', 'string']`.";
   throw new RingletError('RINGLET_KEY_TYPE', problem, { advice });
 }
 
@@ -87,17 +94,22 @@ function spanOf(
   const isPrefix = name === 'prefix';
   const isArray = Array.isArray(given);
   if (given === undefined || (given === '' && (isPrefix || group === undefined))) return null;
-  if (types === null ? isPrefix || isPlainKey(given) : arePlain && !isArray) return null;
-  if (arePlain && !isPrefix && isPlainKey(given)) return null;
+  if (types === null && (isArray ? !isPrefix && isPlainKey(given) : isPlainIn(group, given)))
+    return null;
+  if (arePlain && (!isArray || (!isPrefix && isPlainKey(given)))) return null;
 
   const own = partsOfKey(given);
   const isEntire = types === null ? isArray : own.length === types.length;
   const parts = group === undefined || isEntire ? own : [group, ...own];
-  if (own.length === 0) throw invalidOption(name, given, 'at least one part of a key');
-  if (types !== null && parts.findIndex((part, at) => typeOfPart(part) !== types[at]) >= 0) {
+  const isWrong = (part: KeyPart, at: number): boolean =>
+    Number.isNaN(part) || (types !== null && typeOfPart(part) !== types[at]);
+  if (own.length === 0 || parts.findIndex(isWrong) >= 0) {
     const after = parts === own ? '' : ' after the group';
     const problem = `Invalid ${name}: got ${showKey(given)}${after}, but the map has ${keys.option}`;
-    const advice = 'Pass the leading parts of a key, each with the type of its position.';
+    const advice =
+      types?.length === 1
+        ? 'Pass a number.'
+        : 'Pass the leading parts of a key, each with the type of its position.';
     throw new RingletError('RINGLET_KEY_TYPE', problem, { advice });
   }
   if (isPrefix && typeof given === 'number')
@@ -112,13 +124,17 @@ function spanOf(
     throw outsideOf(group, name, given);
 
   if (isPrefix && !isArray) return withPrefix(start + storedLaterParts(own, keyBytesMax));
-  if (parts.length === (types ?? parts).length) {
+  if (types === null ? !isPrefix : parts.length === types.length) {
     const key = (parts.length > 1 ? parts : parts[0]) as MapKey;
     const from = (format.prefix + storedItemKey(key, keyBytesMax)) as RecordKey;
     return { from, to: keyAfter(from) };
   }
   if (parts.length === 1) return withPrefix(start);
   return withPrefix(start + storedLaterParts(parts.slice(1), keyBytesMax) + GROUP_SEPARATOR);
+}
+
+function isPlainIn(group: KeyPart | undefined, part: MapKey): boolean {
+  return typeof group !== 'number' && typeof part !== 'number';
 }
 
 function withPrefix(start: string): KeyRange {
@@ -139,8 +155,10 @@ function plainScanOf(
       const advice = 'Pass a string or bytes, or open the map with the `keyType` of its keys.';
       throw new RingletError('RINGLET_KEY_TYPE', problem, { advice });
     }
-    if (group === undefined) return bytesOfBinaryString(storedItemKey(bound, keyBytesMax));
-    if (!Array.isArray(bound)) return bound as Key;
+    if (group !== undefined && !Array.isArray(bound)) return bound as Key;
+    // This also validates both parts of a pair.
+    const stored = storedItemKey(bound, keyBytesMax);
+    if (!Array.isArray(bound) || group === undefined) return bytesOfBinaryString(stored);
     if (storedFirstPart(bound[0], keyBytesMax) === storedFirstPart(group, keyBytesMax))
       return bound[1];
     throw outsideOf(group, name, bound);

@@ -10,6 +10,7 @@ import {
 import { isBytes } from '../../../core/base/bytes.ts';
 import {
   isPlainKey,
+  MARKER,
   partsOfKey,
   publicItemKey,
   storedFirstPart,
@@ -92,6 +93,16 @@ export class MapFormat {
   /** Returns the partition of a record key. */
   partitionOf(key: RecordKey): PartitionId {
     return partitionOfItem(this.environment.ring, this.prefix, key);
+  }
+
+  /**
+   * Checks a stored key that bounds have selected. Plain keys of all types are comparable with each other.
+   *
+   * @throws {RingletError} RINGLET_KEY_TYPE if the bounds say nothing about a key of its type.
+   */
+  checkComparable(recordKey: RecordKey): void {
+    if (this.keys.arePlain && !recordKey.includes(MARKER)) return;
+    this.keyOf(recordKey);
   }
 
   /** @throws {RingletError} RINGLET_KEY_TYPE if the key does not match the map's `keyType`. */

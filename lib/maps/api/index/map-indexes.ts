@@ -395,7 +395,7 @@ export class MapIndexes {
         describeEntries(one) +
         (known.codec === index.codec ? '' : ` of the codec ${show(one.codec)}`),
     );
-    const problem = `The index ${show(index.name)} of the map ${show(this.mapName)} was redefined from the fields ${was} to ${is}`;
+    const problem = `The index ${show(index.name)} of the map ${show(this.mapName)} was redefined from ${was} to ${is}`;
     if (isDeclared) {
       const advice =
         'Open the map again with the new definition. To change an index while older code is running, give the new index another name.';

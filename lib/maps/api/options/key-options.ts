@@ -8,12 +8,14 @@ import type { WithIndexName } from './options.ts';
  */
 export type Selection<Scan, Query, K, I extends string, Q> =
   | WithIndexName<KeyOptions<Scan, K>, I>
-  | WithIndexName<Query, I, Q>;
+  | WithIndexName<Query, I, Q>
+  // This member matches nothing. It lets the check for excess properties accept `group` in generic code.
+  | (Scan & { readonly group: never });
 
 /** The given options, with the group, the prefix and the bounds that suit the key type `K`. */
 export type KeyOptions<Options, K> =
   | ForPlainKeys<Options, K>
-  | (Omit<Options, 'group' | keyof KeyBounds<never, never>> & RangeOfKeys<K>);
+  | (Omit<Options, 'key' | 'group' | keyof KeyBounds<never, never>> & RangeOfKeys<K>);
 
 // Unlike a conditional type, an indexed access lets generic code with `K extends ItemKey` pass the options.
 /** The given options if `K` includes strings, bytes or pairs of these. */
@@ -59,4 +61,6 @@ type KeyBounds<Bound, Prefix> = {
 };
 
 /** The options of `map.watch()` for one item whose key is a number or a tuple. */
-export type WatchedKey<Options, K> = Omit<Options, 'key'> & { readonly key: Exclude<K, ItemKey> };
+export type WatchedKey<Options, K> = [K] extends [ItemKey]
+  ? never
+  : Omit<Options, 'key'> & { readonly key: Exclude<K, ItemKey> };

@@ -58,7 +58,9 @@ export class TypedKeys {
       types.length <= PART_COUNT_MAX && types.every((one) => PART_TYPES.includes(one));
     if (!isValid && keyType !== undefined && keyType !== 'any') {
       const expected = `'string', 'number', 'bytes', an array of 2 to ${PART_COUNT_MAX} of these, or 'any'`;
-      throw invalidOption('keyType', keyType, expected);
+      const wrong = isTuple ? types.find((one) => !PART_TYPES.includes(one)) : undefined;
+      if (wrong === undefined) throw invalidOption('keyType', keyType, expected);
+      throw invalidOption('part of keyType', wrong, "'string', 'number' or 'bytes'");
     }
     this.types = isValid ? types : null;
     this.arePlain = keyType !== 'any' && types.length <= 2 && !types.includes('number');
@@ -87,8 +89,10 @@ export class TypedKeys {
     const other = hasType ? `, or open the map with \`${showKeyType(keyTypeOf(key))}\`` : '';
     const advice =
       this.types === null && hasType
-        ? `Open the map with \`${showKeyType(keyTypeOf(key))}\`, which sorts such keys in order.`
-        : `Convert the key${other}.`;
+        ? `Open a new map with \`${showKeyType(keyTypeOf(key))}\`, which sorts such keys in order. If the map already has strings as keys, convert the key to a string.`
+        : this.types === null
+          ? 'Pass a string, a `Uint8Array`, or a `[group, key]` pair of these.'
+          : `Convert the key${other}.`;
     const problem = `Invalid key: got ${got}, but the map has ${this.option}`;
     return new RingletError('RINGLET_KEY_TYPE', problem, { advice });
   }
@@ -110,7 +114,7 @@ export class TypedKeys {
     if (this.matches(typed)) return typed;
     const problem = `The stored key ${showKey(key)} does not match ${this.types ? '' : 'a map with '}${this.option}`;
     throw new RingletError('RINGLET_KEY_TYPE', problem, {
-      advice: `Open the map with \`${showKeyType(keyTypeOf(key))}\`. If it has keys of several types, use \`keyType: 'any'\`.`,
+      advice: `If all keys are like this one, open the map with \`${showKeyType(keyTypeOf(key))}\`. Otherwise, a writer has used another \`keyType\`: open the map with \`keyType: 'any'\` to copy or delete its keys.`,
     });
   }
 

@@ -13,7 +13,12 @@ import {
   readOptions,
 } from '../../../core/base/check.ts';
 import { GROUP_SEPARATOR, type KeyPart, type MapKey } from '../../../core/base/key.ts';
-import { currentMeter, type WorkMeter, withMeter } from '../../../core/base/work-counts.ts';
+import {
+  currentMeter,
+  runUncounted,
+  type WorkMeter,
+  withMeter,
+} from '../../../core/base/work-counts.ts';
 import { checkTimeout } from '../../../core/config/durations.ts';
 import { resolveLocation } from '../../../core/config/location.ts';
 import { RingletError, renameGet, withCaller } from '../../../core/errors.ts';
@@ -37,7 +42,7 @@ import type {
   ListedRecord,
 } from '../../contract/store/item-reads.ts';
 import type { MapServices, StoreEnvironment } from '../../contract/store/map-environment.ts';
-import { type Bounds, scanOf } from '../format/key-bounds.ts';
+import { type Bounds, hasBounds, scanOf } from '../format/key-bounds.ts';
 import type { MapFormat } from '../format/map-format.ts';
 import {
   type ClearOptions,
@@ -67,6 +72,7 @@ export class MapReads {
   readonly environment: MapServices;
   readonly store: ItemReads;
   readonly format: MapFormat;
+  private hasCheckedKey = false;
 
   constructor(environment: StoreEnvironment, format: MapFormat, location?: string | null) {
     this.environment = environment;
@@ -192,10 +198,17 @@ export class MapReads {
     const isCached = () => items.host?.hasCount(countedRangeOf(scan), settings) === true;
     const count = () => this.store.count(scan, settings);
     try {
-      return await (items.admission?.query(
+      const total = await (items.admission?.query(
         { caller: 'count', map: this.format.name, settings, isCached },
         count,
       ) ?? count());
+      // A count reads no keys, so the first one with bounds checks that the `keyType` is right.
+      if (!this.hasCheckedKey && !this.format.keys.arePlain && total > 0 && hasBounds(bounds)) {
+        const found = await runUncounted(() => this.listing(given).first());
+        if (found !== undefined) this.format.checkComparable(found.key);
+        this.hasCheckedKey = true;
+      }
+      return total;
     } catch (error) {
       throw withCaller(error);
     }

@@ -88,7 +88,7 @@ function checkIndex(name: string, given: IndexOptions[string], codec: string): W
   const { fields: listed, unique = false, where } = definition;
   const all = (Array.isArray(listed) ? [...listed] : [listed]).map(
     (field): FieldDefinition =>
-      isObject(field)
+      isObject(field) && 'path' in field
         ? readOptions('field option', field as FieldDefinition, { path: true, fold: true })
         : { path: field },
   );

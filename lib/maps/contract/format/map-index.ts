@@ -211,7 +211,7 @@ function withNewIndexes<Declared extends DeclaredIndexes>(
     if (same?.failure !== undefined)
       return has !== wants || same.codec !== codec || (unique && !same.unique);
     if (same === undefined || has === wants) return same === undefined;
-    const problem = `The index ${show(name)} already exists with the fields ${has}, but the map was opened with ${wants}`;
+    const problem = `The index ${show(name)} already exists on ${has}, but the map was opened with ${wants}`;
     throw new RingletError('RINGLET_OPTION_INVALID', problem, {
       advice: 'Give the new index another name, or remove the old one with removeIndex() first.',
     });
