@@ -28,6 +28,7 @@ import { isolationMutants } from './gallery/isolation.ts';
 import { isolationEdgeMutants } from './gallery/isolation-edges.ts';
 import { isolationRuleMutants } from './gallery/isolation-rules.ts';
 import { jobMutants } from './gallery/jobs.ts';
+import { keyMutants } from './gallery/keys.ts';
 import { listingMutants } from './gallery/listings.ts';
 import { locationMutants } from './gallery/locations.ts';
 import { lossMutants } from './gallery/losses.ts';
@@ -90,6 +91,7 @@ export const gallery: readonly Mutant[] = [
   ...indexCountMutants,
   ...indexQueryMutants,
   ...indexExpiryMutants,
+  ...keyMutants,
   ...passMutants,
   ...benchmarkMutants,
   ...explanationMutants,

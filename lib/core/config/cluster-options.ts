@@ -110,8 +110,7 @@ export interface ClusterOptions {
   readonly durability?: Durability | undefined;
   /**
    * The default [request timeout](errors.md#timeouts) in milliseconds, greater than 0 and at most one
-   * hour. If no node responds, a queued map call fails after twice as long, and another queued request
-   * after three times as long.
+   * hour. It starts when a call leaves the [queue](errors.md#backpressure).
    *
    * @default 5000
    */

@@ -48,7 +48,8 @@ export function entryCommands(
   return {
     set: {
       usage: 'KEY VALUE',
-      about: 'write a value, replacing whatever the key has',
+      about:
+        'write a value, replacing whatever the key has; to store a Date in a new field, write its final Z as \\u005a',
       async run(key, value) {
         const { context } = await selection.entries.set(key!, value!);
         selection.remember(key!, context);

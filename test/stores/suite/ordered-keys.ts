@@ -91,12 +91,12 @@ export function testOrderedKeys(test: Suite): void {
     const map = one.map(name, tuples);
     await map.set(['ann', 7, 2], 1);
     for (const range of [
-      { prefix: [] },
       { group: 'ann', prefix: 7 },
       { group: 'ann', lt: ['bob', 1, 1] },
     ])
       await t.throwsAsync(map.clear(range as never), invalid);
     const ranges = [
+      { prefix: [] },
       { prefix: [7] },
       { group: 7 },
       { group: 'ann', gt: '7' },

@@ -6,7 +6,7 @@
 import type { RequestSettings } from '../../../client/client.ts';
 import type { RecordKey } from '../../../core/base/address.ts';
 import { bindContext } from '../../../core/base/async-context.ts';
-import { type Batches, flatten } from '../../../core/base/batches.ts';
+import { type Batches, flatten, mapBatches } from '../../../core/base/batches.ts';
 import { noOptions } from '../../../core/base/check.ts';
 import { runInWindow } from '../../../core/base/sliding-window.ts';
 import { countCall } from '../../../core/base/work-counts.ts';
@@ -113,18 +113,12 @@ function deleteRange<T>(
     'matches',
     reads.scan(given, scanKeys),
   );
-  return deleteKeys(target, hasBounds(given) ? comparable(target, keys) : keys, filter, settings);
-}
-
-/** Fails before a key of another type is deleted, because the bounds have selected it by chance. */
-async function* comparable<T, Row extends { readonly key: RecordKey }>(
-  { format }: MapParts<T>,
-  batches: Batches<Row>,
-): Batches<Row> {
-  for await (const batch of batches) {
-    for (const { key } of batch) format.checkComparable(key);
-    yield batch;
-  }
+  // Bounds select a key of another type only by chance, so it must not be deleted.
+  const check = (row: { readonly key: RecordKey }) => {
+    target.format.checkComparable(row.key);
+    return row;
+  };
+  return deleteKeys(target, hasBounds(given) ? mapBatches(keys, check) : keys, filter, settings);
 }
 
 async function deleteKeys<T>(
