@@ -6,7 +6,7 @@
 import fs from 'node:fs';
 import { codeBlocks, documents } from '../helpers/docs/markdown.ts';
 import { projectFolder, readText } from '../helpers/project/project-files.ts';
-import type { Mutant } from '../mutants/mutant.ts';
+import type { Mutant, NamedTest } from '../mutants/mutant.ts';
 import type { Check, MutantCheck, TestCheck } from './check.ts';
 import { commandChecks } from './commands.ts';
 import { smokeTests, tierOfFile } from './test-tiers.ts';
@@ -62,6 +62,12 @@ function mutantCheck({ id, changes, test, scenario }: Mutant, definition: string
   return { kind: 'mutant', name: `mutant:${id}`, tier: 'rotating', id, inputs };
 }
 
+function isSlow({ file, title }: NamedTest): boolean {
+  return `${title}\n${readText(file)}`
+    .split('\n')
+    .some((line) => line.includes(title) && line.includes(SLOW));
+}
+
 /**
  * Divides a file into checks: `NAME:smoke`, `NAME:slow`, one for each page that it runs, and `NAME`
  * with all other tests.
@@ -69,15 +75,14 @@ function mutantCheck({ id, changes, test, scenario }: Mutant, definition: string
  */
 export function testChecks(file: string, mutants: readonly Mutant[]): TestCheck[] {
   const name = nameOfPath(file);
-  const tier = tierOfFile(name);
+  const detected = mutants.filter(({ test }) => test?.file === file);
+  const tier = tierOfFile(name, detected.filter(({ test }) => !isSlow(test!)).length);
   if (tier === null) {
     throw new Error(`${file} belongs to no tier. Add its directory to test/checks/test-tiers.ts.`);
   }
   const source = readText(file);
   // A test that detects a mutant is known to cover the mutated source files.
-  const covered = mutants
-    .filter(({ test }) => test?.file === file)
-    .flatMap(({ changes }) => changes);
+  const covered = detected.flatMap(({ changes }) => changes);
   const runsPages = name === 'cli/documents';
   const whole: TestCheck = {
     kind: 'tests',
@@ -102,7 +107,7 @@ export function testChecks(file: string, mutants: readonly Mutant[]): TestCheck[
   if (smokeTitles.length > 0) addPart('smoke', smokeTitles, { tier: 'quick' });
   for (const page of runsPages ? documents : []) {
     if (codeBlocks(readText(page)).length === 0) continue;
-    addPart(page, [` in ${page} run`], { inputs: [file, page] });
+    addPart(page, [` in ${page} run`], { inputs: [file, page], page });
   }
   return [{ ...whole, tests: { file, exceptTitles } }, ...parts];
 }

@@ -30,6 +30,8 @@ export interface TestCheck extends Common {
   readonly tests: Omit<TestSelection, 'name'>;
   /** True if the file cannot share its process with other files. */
   readonly isIsolated: boolean;
+  /** The page whose examples the check runs. It does not depend on the other pages. */
+  readonly page?: string;
 }
 
 export interface MutantCheck extends Common {
@@ -45,6 +47,10 @@ export interface CommandCheck extends Common {
   readonly needs?: readonly string[];
   /** True if the command needs all cores, so that no other job may run beside it. */
   readonly isExclusive?: boolean;
+  /** True if the command can read every file of the checkout. */
+  readonly readsAll?: boolean;
+  /** True if a larger check of the release tier does the same work, so that a release omits this one. */
+  readonly isSample?: boolean;
 }
 
 export type Check = TestCheck | MutantCheck | CommandCheck;

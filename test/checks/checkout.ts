@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { Fingerprints } from './fingerprints.ts';
 
 const ROUND_FILE = '.ci/round.json';
 
@@ -64,11 +65,19 @@ export class Checkout {
     }
   }
 
+  /** Returns the fingerprints of the checks for a tree that {@link treeHash} has returned. */
+  fingerprintsOf(tree: string): Fingerprints {
+    const entries = this.git(['ls-tree', '-r', '-z', tree])!.split('\0').slice(0, -1);
+    const blobs = entries.map((entry) => entry.split('\t').reverse() as [string, string]);
+    return new Fingerprints(this.directory, new Map(blobs));
+  }
+
   private git(args: readonly string[], env: Record<string, string> = {}): string | null {
     const { status, stdout } = spawnSync('git', args, {
       cwd: this.directory,
       env: { ...process.env, ...env },
       encoding: 'utf8',
+      maxBuffer: Number.POSITIVE_INFINITY,
     });
     return status === 0 ? stdout : null;
   }

@@ -25,12 +25,16 @@ export const sweepShards = Array.from(
   (_, index) => `simulator:full-${String(index).padStart(2, '0')}`,
 );
 
-type Extras = Pick<CommandCheck, 'lock' | 'needs' | 'env' | 'isExclusive'>;
+type Extras = Pick<
+  CommandCheck,
+  'lock' | 'needs' | 'env' | 'isExclusive' | 'readsAll' | 'isSample'
+>;
 
 /** Returns the commands of a round. Each round uses different seeds. */
 export function commandChecks(round: number): CommandCheck[] {
   const seed = 10_000 + round * 100;
   const packed = { needs: [PACK] };
+  const sample = { isSample: true };
   const mounts = { lock: 'mounts' } as const;
   const suite = (tier: Tier, name: string, options: string, extras: Extras = {}) =>
     verify(tier, name, `--seed ${seed} ${options}`, { env: quickModulesEnv(), ...extras });
@@ -38,8 +42,8 @@ export function commandChecks(round: number): CommandCheck[] {
     ...command(tier, name, '', { ...packed, ...extras }),
     argv: ['.ci/released', process.env.RINGLET_RELEASED ?? '', part],
   });
-  const sweep = (tier: Tier, name: string, from: number, options: string) =>
-    verify(tier, name, `--jobs 1 --from ${from} ${options}`);
+  const sweep = (tier: Tier, name: string, from: number, options: string, extras: Extras = {}) =>
+    verify(tier, name, `--jobs 1 --from ${from} ${options}`, extras);
   return [
     command(
       'quick',
@@ -57,21 +61,24 @@ export function commandChecks(round: number): CommandCheck[] {
       'node node_modules/@biomejs/biome/bin/biome check --diagnostic-level=error',
     ),
 
-    command('ci', QUICK_TIER, 'npm test -- --no-uncommitted', { isExclusive: true }),
+    command('ci', QUICK_TIER, 'npm test -- --no-uncommitted', {
+      isExclusive: true,
+      readsAll: true,
+    }),
     command('ci', 'tour', 'npm start'),
-    command('ci', PACK, 'npm pack'),
-    released('ci', 'released:data', 'data'),
-    released('ci', 'released:programs', 'programs'),
-    sweep('ci', 'simulator:short', seed, '--seeds 10'),
+    command('ci', PACK, 'npm pack', { readsAll: true }),
+    released('ci', 'released:data', 'data', sample),
+    released('ci', 'released:programs', 'programs', sample),
+    sweep('ci', 'simulator:short', seed, '--seeds 10', sample),
     suite('ci', 'kills', '--rounds 5'),
     suite('ci', 'damage:short', '--rounds 6'),
 
-    sweep('rotating', 'simulator:more-1', seed + 10, '--seeds 15'),
-    sweep('rotating', 'simulator:more-2', seed + 25, '--seeds 15'),
+    sweep('rotating', 'simulator:more-1', seed + 10, '--seeds 15', sample),
+    sweep('rotating', 'simulator:more-2', seed + 25, '--seeds 15', sample),
     sweep('rotating', 'simulator:disks', seed, '--seeds 10 --set disks=2'),
     verify('rotating', 'bulk-sweep', `--from ${seed + 40} --seeds 20`),
     verify('rotating', 'job-sweep', `--from ${seed} --seeds 30`),
-    verify('rotating', 'package:tarball', '--no-git', packed),
+    verify('rotating', 'package:tarball', '--no-git', { ...packed, ...sample }),
     verify('rotating', 'redis'),
     verify('rotating', 'try-table'),
     suite('rotating', 'backups', '--rounds 10'),
@@ -97,7 +104,7 @@ export function commandChecks(round: number): CommandCheck[] {
     }),
     // The installation from git and the check under Wine see only committed files.
     {
-      ...command('release', 'committed', ''),
+      ...command('release', 'committed', '', { readsAll: true }),
       argv: ['sh', '-c', '! git status --porcelain | grep .'],
     },
     verify('release', 'package:versions', '--node 22,24,26', { needs: [PACK, 'committed'] }),

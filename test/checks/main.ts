@@ -8,6 +8,7 @@ import { ExitStatus, listenForInterrupts } from '../../lib/terminal/exit.ts';
 import { projectFolder } from '../helpers/project/project-files.ts';
 import { bundleThread } from '../together/thread-bundle.ts';
 import { listChecks } from './catalog.ts';
+import type { Check } from './check.ts';
 import { Checkout } from './checkout.ts';
 import { durations, mergeDurations, saveDurations } from './durations.ts';
 import { planJobs } from './jobs.ts';
@@ -34,7 +35,7 @@ Tiers:
                 test files with uncommitted changes
   .ci/run       also the other fast tests, earlier releases, short fault suites,
                 the checks of what has changed, and a rotating share of the rest
-  .ci/release   every check that has not yet passed on this tree
+  .ci/release   every check that has not yet passed with its current inputs
 
 A job is one process, which runs a command or a batch of tests or mutants.
 
@@ -118,7 +119,12 @@ async function main(): Promise<number> {
     return ExitStatus.Ok;
   }
   const checks = await listChecks(checkout.round.number);
-  const state = { checks, checkout, results: new Results(directory), tree: currentTree() };
+  const state = {
+    checks,
+    checkout,
+    results: new Results(directory),
+    fingerprints: fingerprintsOf(checks),
+  };
   if (options.saveDurations) return updateDurations(state);
   const plan = planRun(options, state);
   printPlan(plan, options.list === true);
@@ -140,13 +146,16 @@ async function main(): Promise<number> {
 }
 
 /** Only a release reuses results, so the other tiers do not hash the checkout. */
-function currentTree(): string | null {
-  return options.tier === 'release' ? checkout.treeHash() : null;
+function fingerprintsOf(checks: readonly Check[]): Map<string, string> {
+  const tree = options.tier === 'release' ? checkout.treeHash() : null;
+  if (tree === null) return new Map();
+  const fingerprints = checkout.fingerprintsOf(tree);
+  return new Map(checks.map((check) => [check.name, fingerprints.of(check)]));
 }
 
 async function run(
   plan: Plan,
-  { checks, results, tree }: State,
+  { checks, results, fingerprints }: State,
   signal: AbortSignal,
 ): Promise<Outcome[]> {
   const included = new Set(Object.values(plan.included).flat());
@@ -161,23 +170,27 @@ async function run(
   bundleThread();
   if (options.tier !== 'release') {
     results.add(
-      [...included].map(({ name }) => ({ name, status: 'unfinished', tree, cpuSeconds: 0 })),
+      [...included].map(({ name }) => ({
+        name,
+        status: 'unfinished',
+        fingerprint: null,
+        cpuSeconds: 0,
+      })),
     );
   }
   printTableHead(directory);
   const outcomes: Outcome[] = [];
-  let testedTree = tree;
   await runJobs(jobs, { concurrency: options.jobs, directory, signal }, (outcome) => {
     const { job, status, cpuSecondsByCheck } = outcome;
-    if (testedTree !== null && currentTree() !== testedTree) {
-      console.log('The files changed during the run, so the remaining checks must run again.');
-      testedTree = null;
-    }
+    const current = fingerprintsOf(checks.filter(({ name }) => job.checks.includes(name)));
+    const isUnchanged = (name: string) => current.get(name) === fingerprints.get(name);
+    if (!job.checks.every(isUnchanged))
+      console.log(`The inputs of ${job.name} changed during the run, so it must run again.`);
     results.add(
       job.checks.map((name) => ({
         name,
         status,
-        tree: testedTree,
+        fingerprint: isUnchanged(name) ? (current.get(name) ?? null) : null,
         cpuSeconds: cpuSecondsByCheck.get(name) ?? 0,
       })),
     );
@@ -189,7 +202,10 @@ async function run(
 
 function isSuccess(outcomes: readonly Outcome[], state: State): boolean {
   if (options.tier !== 'release') return outcomes.every(({ status }) => status !== 'failed');
-  const isComplete = printReleaseRecord(state);
+  const isComplete = printReleaseRecord(
+    { ...state, fingerprints: fingerprintsOf(state.checks) },
+    checkout.treeHash(),
+  );
   const isPartial = options.only !== undefined || options.failed === true;
   return isPartial ? outcomes.every(({ status }) => status === 'passed') : isComplete;
 }

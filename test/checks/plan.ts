@@ -28,17 +28,24 @@ export interface State {
   readonly checks: readonly Check[];
   readonly checkout: Pick<Checkout, 'round' | 'changesSince'>;
   readonly results: Results;
-  readonly tree: string | null;
+  /** The fingerprint of each check by its name. It is empty outside a release, and without git. */
+  readonly fingerprints: ReadonlyMap<string, string>;
+}
+
+export function hasPassed({ name }: Check, { results, fingerprints }: State): boolean {
+  return results.hasPassed(name, fingerprints.get(name));
 }
 
 /** Returns the checks that a release needs. One of them runs all checks of the quick tier. */
 export function releaseChecks(checks: readonly Check[]): Check[] {
-  return checks.filter(({ tier }) => tier !== 'quick');
+  return checks.filter(
+    (check) => check.tier !== 'quick' && !(check.kind === 'command' && check.isSample),
+  );
 }
 
 /** @throws {Error} if a name in `only` matches no check */
 export function planRun(options: PlanOptions, state: State): Plan {
-  const { checks, results, tree } = state;
+  const { checks } = state;
   const plan =
     options.only || options.failed
       ? { included: { Requested: requested(options, state) }, omitted: {} }
@@ -48,7 +55,7 @@ export function planRun(options: PlanOptions, state: State): Plan {
   // The package is always packed again, because another build may have replaced its files.
   const dependencies = checks
     .filter((check) => needs.includes(check.name) && !included.has(check))
-    .filter(({ name }) => name === PACK || !results.hasPassed(name, tree));
+    .filter((check) => check.name === PACK || !hasPassed(check, state));
   return { ...plan, included: { ...plan.included, 'Needed by other checks': dependencies } };
 }
 
@@ -73,7 +80,7 @@ function findChecks(wanted: string, checks: readonly Check[]): Check[] {
 }
 
 function planTier({ tier, uncommitted }: PlanOptions, state: State): Plan {
-  const { checks, checkout, results, tree } = state;
+  const { checks, checkout } = state;
   const inTier = (wanted: Tier) => checks.filter((check) => check.tier === wanted);
   switch (tier) {
     case 'quick': {
@@ -110,9 +117,9 @@ function planTier({ tier, uncommitted }: PlanOptions, state: State): Plan {
     }
     case 'release': {
       const all = releaseChecks(checks);
-      const remaining = all.filter(({ name }) => !results.hasPassed(name, tree));
+      const remaining = all.filter((check) => !hasPassed(check, state));
       return {
-        basis: `${all.length - remaining.length} of ${all.length} checks have already passed on this tree.`,
+        basis: `${all.length - remaining.length} of ${all.length} checks have already passed with their current inputs.`,
         included: { Remaining: remaining },
         omitted: {},
       };

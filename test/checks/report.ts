@@ -4,7 +4,7 @@ import { plural } from '../../lib/terminal/output.ts';
 import type { Check } from './check.ts';
 import { QUICK_TIER } from './commands.ts';
 import { secondsOf, totalSecondsOf } from './durations.ts';
-import { type Groups, type Plan, releaseChecks, type State } from './plan.ts';
+import { type Groups, hasPassed, type Plan, releaseChecks, type State } from './plan.ts';
 import { readLines } from './results.ts';
 import type { Outcome } from './run-job.ts';
 
@@ -114,11 +114,12 @@ function passedTestCount({ logFile }: Outcome): number {
   return Number(counts.at(-1)?.replaceAll(',', '') ?? 0);
 }
 
-/** Prints the state of the release record, and returns true if every check has passed on this tree. */
-export function printReleaseRecord({ checks, results, tree }: State): boolean {
-  const open = releaseChecks(checks).filter(({ name }) => !results.hasPassed(name, tree));
+/** Prints the state of the release record, and returns true if every check has passed with its current inputs. */
+export function printReleaseRecord(state: State, tree: string | null): boolean {
+  const { checks, results } = state;
+  const open = releaseChecks(checks).filter((check) => !hasPassed(check, state));
   const labels = {
-    passed: 'Passed only on another tree',
+    passed: 'Passed only with other inputs',
     failed: 'Failed',
     skipped: 'Skipped',
     unfinished: 'Not run',

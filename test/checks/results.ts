@@ -1,7 +1,7 @@
 /**
  * The results of a tier's checks, in an append-only file that lets a run resume or repeat its failures.
  *
- * Invariant: a check counts as passed only for the exact tree on which it last ran.
+ * Invariant: a check counts as passed only while it has the fingerprint with which it last ran.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -15,8 +15,8 @@ export type Status = 'passed' | 'failed' | 'skipped' | 'unfinished';
 export interface Result {
   readonly name: string;
   readonly status: Status;
-  /** The hash of the checkout's tree, or `null` if it is unknown or has changed during the run. */
-  readonly tree: string | null;
+  /** The hash of the check's inputs, or `null` if it is unknown or has changed during the run. */
+  readonly fingerprint: string | null;
   readonly cpuSeconds: number;
 }
 
@@ -45,9 +45,11 @@ export class Results {
     return this.latest.get(name)?.status;
   }
 
-  hasPassed(name: string, tree: string | null): boolean {
+  hasPassed(name: string, fingerprint: string | undefined): boolean {
     const result = this.latest.get(name);
-    return result?.status === 'passed' && tree !== null && result.tree === tree;
+    return (
+      result?.status === 'passed' && fingerprint !== undefined && result.fingerprint === fingerprint
+    );
   }
 }
 

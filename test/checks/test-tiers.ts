@@ -5,11 +5,14 @@
 import { startsWithAny, type Tier, words } from './check.ts';
 import { durations } from './durations.ts';
 
-/** Every `.ci/run` runs these files, and `npm test` runs those that are new or take little CPU time. */
+/** Every `.ci/run` runs these files, and `npm test` runs those that are new or worth their CPU time. */
 const fastDirectories = words(
   'contract/ mutants/ package/ paper/ property/ scenario/ sim/ stores/ unit/ tidy',
 );
+
+/** `npm test` gives a file in `fastDirectories` this much CPU time, and any file more for each mutant that it detects. */
 const QUICK_SECONDS_MAX = 0.4;
+const SECONDS_PER_MUTANT = 0.7;
 
 /** The exceptions in `fastDirectories`, which rotate. */
 export const slowFiles = words(`
@@ -90,11 +93,17 @@ export const smokeTests: readonly (readonly [name: string, ...titles: string[]])
   ['cli/move', 'an item that the target rejects'],
 ];
 
-/** Returns the tier of a file's tests that are not marked as slow, or `null` if no rule covers it. */
-export function tierOfFile(name: string): Tier | null {
+/**
+ * Returns the tier of a file's tests that are not marked as slow, or `null` if no rule covers it.
+ *
+ * @param mutantCount The number of mutants that these tests detect.
+ */
+export function tierOfFile(name: string, mutantCount: number): Tier | null {
   if (smokeTests.some((row) => row.length === 1 && row[0] === name)) return 'quick';
+  const earnedSeconds = mutantCount * SECONDS_PER_MUTANT;
+  if ((durations[name] ?? Number.POSITIVE_INFINITY) < earnedSeconds) return 'quick';
   if (featureFiles.includes(name)) return 'ci';
   if (slowFiles.includes(name) || startsWithAny(name, slowDirectories)) return 'rotating';
   if (!startsWithAny(name, fastDirectories)) return null;
-  return (durations[name] ?? 0) <= QUICK_SECONDS_MAX ? 'quick' : 'ci';
+  return (durations[name] ?? 0) <= QUICK_SECONDS_MAX + earnedSeconds ? 'quick' : 'ci';
 }

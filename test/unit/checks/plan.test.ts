@@ -29,17 +29,20 @@ function openRepository(t: ExecutionContext) {
   write('old');
   commit();
   const checkout = new Checkout(directory);
+  const checks = commandChecks(1);
+  const readFingerprints = () => {
+    const fingerprints = checkout.fingerprintsOf(checkout.treeHash()!);
+    return new Map(checks.map((check) => [check.name, fingerprints.of(check)]));
+  };
   const record = (status: Status, ...names: string[]) => {
-    const tree = checkout.treeHash();
-    new Results(resultsDirectory).add(names.map((name) => ({ name, status, tree, cpuSeconds: 1 })));
+    const current = readFingerprints();
+    new Results(resultsDirectory).add(
+      names.map((name) => ({ name, status, fingerprint: current.get(name)!, cpuSeconds: 1 })),
+    );
   };
   const plan = (options: PlanOptions) => {
-    const state = {
-      checks: commandChecks(1),
-      checkout,
-      results: new Results(resultsDirectory),
-      tree: checkout.treeHash(),
-    };
+    const results = new Results(resultsDirectory);
+    const state = { checks, checkout, results, fingerprints: readFingerprints() };
     return Object.values(planRun(options, state).included)
       .flat()
       .map(({ name }) => name);
@@ -69,7 +72,7 @@ test('a round determines the seeds', (t) => {
   t.notDeepEqual(killsOf(1), killsOf(2));
 });
 
-test('a release resumes on the same tree, even after a torn write, and starts over on another', (t) => {
+test('a release resumes, even after a torn write, and starts over if the source changes', (t) => {
   const { resultsDirectory, write, record, plan } = openRepository(t);
   const all = plan({ tier: 'release' });
   record('passed', 'tour', 'pack', 'redis');
@@ -85,8 +88,34 @@ test('a release resumes on the same tree, even after a torn write, and starts ov
     all.filter((name) => !remaining.includes(name)),
     ['tour', 'kills'],
   );
-  write('fix');
+  write('lib/fix.ts');
   t.deepEqual(plan({ tier: 'release' }), all);
+});
+
+test('a result stays valid until a file that its check can read changes', (t) => {
+  const { write, record, plan } = openRepository(t);
+  write('test/faults/main.ts', "import '../helpers/near.ts';\n// See docs/page.md.");
+  write('test/helpers/near.ts', "spawn(path.join(projectFolder, 'test/helpers/far.ts'));");
+  write('test/helpers/far.ts');
+  const names = ['npm-test', 'kills', sweepShards[0]!];
+  const repeatedAfter = (file: string, text = 'changed') => {
+    record('passed', ...names);
+    write(file, text);
+    const remaining = plan({ tier: 'release' });
+    return names.filter((name) => remaining.includes(name)).length;
+  };
+  const files = [
+    'docs/page.md',
+    'test/unit/other.test.ts',
+    'test/helpers/far.ts',
+    'test/data/a.db',
+  ];
+  t.deepEqual(
+    [...files, 'actors/node.ts', 'package.json'].map((file) => repeatedAfter(file)),
+    [1, 1, 2, 2, 3, 3],
+  );
+  repeatedAfter('test/helpers/far.ts', "fs.globSync('docs/*', { cwd: projectFolder });");
+  t.is(repeatedAfter('docs/page.md', 'changed again'), 2);
 });
 
 test('--failed repeats the failures after a fix, with the checks that they need', (t) => {
