@@ -42,6 +42,7 @@ import { requestMutants } from './gallery/requests.ts';
 import { restartMutants } from './gallery/restarts.ts';
 import { ringMutants } from './gallery/ring.ts';
 import { rowCacheMutants } from './gallery/row-cache.ts';
+import { slipMutants } from './gallery/slips.ts';
 import { storeMutants } from './gallery/stores.ts';
 import { tableMutants } from './gallery/tables.ts';
 import { transactionMutants } from './gallery/transactions.ts';
@@ -109,4 +110,5 @@ export const gallery: readonly Mutant[] = [
   ...watchMutants,
   ...jobMutants,
   ...tableMutants,
+  ...slipMutants,
 ].map(withoutAssertions);

@@ -256,3 +256,23 @@ test('a loop and the wait for unawaited calls take no virtual time', async (t) =
   });
   t.true(cluster.nowMs - startMs < 100);
 });
+
+test('a query conflicts with an item that was added while its index was removed', async (t) => {
+  const { cluster, rows, numbers, run } = openRows();
+  const plain = cluster.map<{ value: number }>('rows');
+  const query = { index: 'value', equals: 7 } as const;
+  const addItem = onceOutside(async () => {
+    await plain.removeIndex('value');
+    await plain.set('a', { value: 7 });
+    await plain.withIndexes({ value: 'value' }).count(query);
+  });
+  await run(async () => {
+    await rows.count(query);
+    await cluster.transaction(async (tx) => {
+      const count = await tx.map(rows).count(query);
+      await addItem();
+      await tx.map(numbers).set('count', count);
+    });
+    t.is(await numbers.get('count'), 1);
+  });
+});

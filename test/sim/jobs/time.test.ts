@@ -105,6 +105,16 @@ test('a recurring job runs again after its last attempt has failed, and accepts 
   t.like(await jobs.get('a'), { state: 'delayed', attempts: 0, problem: undefined });
 });
 
+test('a schedule that changes only its time zone gets a new due time', async (t) => {
+  const jobs = new SimulatedJobs<string>();
+  const dueMsIn = async (timeZone: string) => {
+    await jobs.settle(jobs.queue.repeat('a', 'task', { cron: '0 12 * * *', timeZone }));
+    return (await jobs.get('a'))!.dueMs!;
+  };
+  t.is(new Date(await dueMsIn('UTC')).getUTCHours(), 12);
+  t.is(new Date(await dueMsIn('Asia/Tokyo')).getUTCHours(), 3);
+});
+
 test('a cron schedule continues after a clock that was far ahead is corrected', async (t) => {
   const jobs = new SimulatedJobs<string>();
   await jobs.settle(jobs.queue.repeat('a', 'task', { cron: '* * * * *', timeZone: 'UTC' }));

@@ -59,6 +59,16 @@ test('a count survives clean restarts, and follows the writes in between', async
   t.deepEqual(await reopen(options), { count: ITEM_COUNT - 1, isCached: true });
 });
 
+test('a count that includes an expiring item is not saved', async (t) => {
+  const options = await prepare(t);
+  {
+    await using cluster = await Cluster.open(options);
+    await cluster.map('m').set('lease', 1, { ttlMs: 3_600_000 });
+    t.is(await cluster.map('m').count(), ITEM_COUNT + 1);
+  }
+  t.deepEqual(await reopen(options), { count: ITEM_COUNT + 1, isCached: false });
+});
+
 test('a crash voids the saved counts', async (t) => {
   const options = await prepare(t);
   const child = await SharedProcess.start(t, options);

@@ -60,6 +60,14 @@ test('a slow backup does not delete one that started later and finished first', 
   t.deepEqual((await deleteOldBackups(backups[1]!, 1)).removed, []);
 });
 
+test('retention spares the latest backup that has a node which the newest one lacks', async (t) => {
+  const target = quickFolder(t);
+  const text = '{"clusterId":"own","members":[{"id":"a"}]}';
+  const backups = [0, 1000, 2000].map((timeMs) => addBackup(target, timeMs, text));
+  for (const backup of backups.slice(0, 2)) fs.writeFileSync(path.join(backup, 'a.db'), '');
+  t.deepEqual((await deleteOldBackups(backups[2]!, 1)).removed, [timedName(0)]);
+});
+
 test('a backup behind a symbolic link is not deleted', async (t) => {
   const target = quickFolder(t);
   const moved = addBackup(quickFolder(t), 0, OWN);

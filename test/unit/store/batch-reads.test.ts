@@ -6,6 +6,7 @@ import {
   type PartitionStore,
   type StoreScan,
 } from '../../../lib/core/store/partition-store.ts';
+import { LayeredReader } from '../../../workers/store/layered-reader.ts';
 import { createFile } from '../../helpers/store/filled-store.ts';
 import {
   bytesOf,
@@ -93,4 +94,13 @@ test('a corrupt row or value is reported under its own key, and does not affect 
     locations.map(({ key }, index) => (index === 2 || index === 5 ? 'CORRUPT' : key.repeat(100))),
   );
   t.is(store.getOutlines(locations)[5]?.record, CORRUPT, 'the store remembers the corrupt value');
+});
+
+test('a batched read prefers the newest write buffer', (t) => {
+  const { key } = locations[0]!;
+  const buffers = ['new', 'old'].map((text) => ({
+    getOutline: () => ({ key, record: bytesOf(text) }),
+  }));
+  const reader = new LayeredReader(buffers as never, createBareTables(t).reader.tables);
+  t.is(textOf(reader.getOutlines([locations[0]!])[0]!.record as Uint8Array), 'new');
 });
