@@ -31,8 +31,8 @@ const CI_MINUTES_MAX = 80;
 
 const help = `
 Tiers:
-  npm test      types, lint, the fastest tests, a test of each feature, and the
-                test files with uncommitted changes
+  npm test      types, lint, the tests that are fast or detect many mutants, a
+                test of each feature, and the test files with uncommitted changes
   .ci/run       also the other fast tests, earlier releases, short fault suites,
                 the checks of what has changed, and a rotating share of the rest
   .ci/release   every check that has not yet passed with its current inputs

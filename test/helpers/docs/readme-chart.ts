@@ -1,0 +1,19 @@
+/**
+ * Runs the README's simulated benchmark, and draws its chart: `npx node test/helpers/docs/readme-chart.ts`.
+ */
+import { execSync } from 'node:child_process';
+import fs from 'node:fs';
+import path from 'node:path';
+import { drawChart } from '../../../lib/benchmarking/charts/line-chart.ts';
+import { timelineChartOf } from '../../../lib/benchmarking/engine/timeline/chart.ts';
+import { projectFolder, readText } from '../project/project-files.ts';
+
+const [, flags] = /^npx ringlet (bench --simulated[^`]+) --out /m.exec(readText('README.md'))!;
+const command = `"${process.execPath}" lib/cli/main.ts ${flags!.replaceAll('\\\n', '')} --json`;
+const { timeline } = JSON.parse(execSync(command, { cwd: projectFolder, encoding: 'utf8' }));
+// The last interval also has the time in which the remaining operations finish.
+const series = timeline.series.slice(0, -1);
+const chart = drawChart(
+  timelineChartOf({ ...timeline, series }, 'A map in three zones, in virtual time'),
+);
+fs.writeFileSync(path.join(projectFolder, 'docs/pictures/simulated.svg'), chart);
