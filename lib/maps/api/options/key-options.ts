@@ -10,7 +10,7 @@ export type Selection<Scan, Query, K, I extends string, Q> =
   | WithIndexName<KeyOptions<Scan, K>, I>
   | WithIndexName<Query, I, Q>
   // This member matches nothing. It lets the check for excess properties accept `group` in generic code.
-  | (Scan & { readonly group: never });
+  | WithIndexName<Scan & { readonly group: never }, I>;
 
 /** The given options, with the group, the prefix and the bounds that suit the key type `K`. */
 export type KeyOptions<Options, K> =
