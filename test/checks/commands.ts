@@ -79,7 +79,7 @@ export function commandChecks(round: number): CommandCheck[] {
     verify('rotating', 'bulk-sweep', `--from ${seed + 40} --seeds 20`),
     verify('rotating', 'job-sweep', `--from ${seed} --seeds 30`),
     verify('rotating', 'package:tarball', '--no-git', { ...packed, ...sample }),
-    verify('rotating', 'redis'),
+    verify('rotating', 'redis', '', { readsAll: true }),
     verify('rotating', 'try-table'),
     suite('rotating', 'backups', '--rounds 10'),
     suite('rotating', 'blog-kills', '--rounds 3'),

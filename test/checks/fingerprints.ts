@@ -89,7 +89,7 @@ export class Fingerprints {
       if (file.startsWith('test/mutants/gallery/')) return [];
       const end = `/${name.replace(/^[./]+/, '')}`;
       const candidates = this.byBaseName.get(path.posix.basename(name)) ?? [];
-      return candidates.filter((other) => `/${other}`.endsWith(end));
+      return candidates.filter((other) => `/${other}`.endsWith(end) || end.endsWith(`/${other}`));
     });
     return { named: named.filter((other) => this.isNamed(other)), isListing: LISTING.test(code) };
   }

@@ -97,7 +97,7 @@ export function mapEntries(map: ClusterMap<Uint8Array, MapKey>): Entries {
       await map.delete(await keyInMap(map, name));
     },
     async *keys(options) {
-      for await (const key of map.keys({ ...options, ...prefixOf(options?.prefix) }))
+      for await (const key of map.keys({ ...options, ...(await prefixOf(map, options?.prefix)) }))
         yield nameOfItem(key);
     },
     async *find(index, value, limit) {
@@ -117,7 +117,7 @@ export function mapEntries(map: ClusterMap<Uint8Array, MapKey>): Entries {
     },
     indexNames: () => map.indexNames(),
     async count(range) {
-      if ('prefix' in range) return map.count(prefixOf(range.prefix));
+      if ('prefix' in range) return map.count(await prefixOf(map, range.prefix));
       const count = await map.count(range);
       return count === 0 && NUMBER.test(range.group)
         ? map.count({ group: Number(range.group) })
@@ -128,7 +128,9 @@ export function mapEntries(map: ClusterMap<Uint8Array, MapKey>): Entries {
       return { items: await map.drop(), indexes };
     },
     async *watch(prefix) {
-      for await (const { key, value } of map.watch({ ...prefixOf(prefix), latestOnly: true })) {
+      // The watch must start before the next command, so only an array can wait for a lookup.
+      const range = prefix?.startsWith('[') ? await prefixOf(map, prefix) : { prefix };
+      for await (const { key, value } of map.watch({ ...range, latestOnly: true })) {
         yield { key: nameOfItem(key), value: value === undefined ? null : shownValue(value) };
       }
     },
@@ -173,10 +175,17 @@ export async function keyInMap<T>(map: ClusterMap<T, MapKey>, name: string): Pro
   }
 }
 
-/** Returns the option for a prefix. A JSON array has the leading parts of tuples. */
-function prefixOf(text: unknown): { readonly prefix?: string | readonly KeyPart[] } {
+/** Returns the option for a prefix. A JSON array has the leading parts of tuples, unless a string key starts with it. */
+async function prefixOf(
+  map: ClusterMap<Uint8Array, MapKey>,
+  text: unknown,
+): Promise<{ readonly prefix?: string | readonly KeyPart[] }> {
   if (typeof text !== 'string') return {};
-  return { prefix: text.startsWith('[') && isJson(text) ? JSON.parse(text) : text };
+  const parts: unknown[] = text.startsWith('[') && isJson(text) ? JSON.parse(text) : [];
+  const isPart = (part: unknown) =>
+    typeof part === 'number' || (typeof part === 'string' && part !== '');
+  const isTuple = isPart(parts[0]) && (await map.first({ prefix: text })) === undefined;
+  return { prefix: isTuple ? (parts as KeyPart[]) : text };
 }
 
 /** Parses a key in the format of {@link nameOfItem}. */

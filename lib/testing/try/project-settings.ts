@@ -57,12 +57,22 @@ export function readSettings(root: string): ProjectSettings {
 
 /** Returns the host ports that are mapped to DynamoDB Local, which listens on 8000 or on its `-port`. */
 function findComposePorts(text: string): string[] {
+  const lines = text.split('\n').filter((line) => !/^\s*(#|$)/.test(line));
+  const indents = lines.map((line) => line.search(/\S/));
   if (!text.includes('dynamodb-local')) return [];
-  // The command can be a string, a JSON array or a YAML list. `--port` belongs to other programs.
-  const own = capture(text, /(?<![\w-])-port[\s'",-]+(\d+)/g);
-  const containerCount = text.match(/image:.*dynamodb-local/g)?.length ?? 0;
-  const ports = own.length > 0 && own.length >= containerCount ? own : ['8000', ...own];
-  return capture(text, new RegExp(`\\b(\\d+):(?:${ports.join('|')})\\b`, 'g'));
+  const usual = capture(text, /\b(\d+):8000\b/g);
+  const images = lines.flatMap((line, at) => (/^\s*image:.*dynamodb-local/.test(line) ? at : []));
+  if (images.length === 0) return usual;
+  return images.flatMap((at) => {
+    // The settings of a service are the lines around its image that have at least the same indentation.
+    const start = indents.findLastIndex((indent, other) => other < at && indent < indents[at]!) + 1;
+    const end = indents.findIndex((indent, other) => other > at && indent < indents[at]!);
+    const service = lines.slice(start, end < 0 ? undefined : end).join('\n');
+    // The command can be a string, a JSON array or a YAML list.
+    const [own] = capture(service, /(?<![\w-])-port[\s'",-]+(\d+)/g);
+    if (own === undefined) return usual;
+    return capture(service, new RegExp(`\\b(\\d+):${own}\\b`, 'g'));
+  });
 }
 
 function capture(text: string, pattern: RegExp): string[] {

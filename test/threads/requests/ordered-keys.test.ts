@@ -20,6 +20,8 @@ test('the REPL shows and accepts numbers and tuples', async (t) => {
   const { cluster, run } = await openReplCluster(t, { nodes: 1 }, { kind: 'map', name: 'm' });
   await run('set 7 text');
   t.is(await cluster.map('m').get('7'), 'text');
+  await cluster.map('m').set('[2024]-report', 1);
+  t.deepEqual(await run('count [2024]'), ['1']);
   await cluster.map('m').clear();
   const numbers = cluster.map('m', { keyType: 'number' });
   await numbers.set(10, 'ten');

@@ -95,7 +95,7 @@ test('a release resumes, even after a torn write, and starts over if the source 
 test('a result stays valid until a file that its check can read changes', (t) => {
   const { write, record, plan } = openRepository(t);
   write('test/faults/main.ts', "import '../helpers/near.ts';\n// See docs/page.md.");
-  write('test/helpers/near.ts', "spawn(path.join(projectFolder, 'test/helpers/far.ts'));");
+  write('test/helpers/near.ts', "exec('node $project/test/helpers/far.ts');");
   write('test/helpers/far.ts');
   const names = ['npm-test', 'kills', sweepShards[0]!];
   const repeatedAfter = (file: string, text = 'changed') => {

@@ -9,7 +9,7 @@ const files: Readonly<Record<string, string>> = {
   'jest-dynamodb-config.js': "module.exports = { tables: [], port: 8124, options: ['-inMemory'] };",
   'jest-dynalite-config.json': '{ "tables": [], "port": 8125 }',
   'docker-compose.yml':
-    'services:\r\n  db:\r\n    image: amazon/dynamodb-local\r\n    ports:\r\n      - "8042:8000"\r\n',
+    'services:\r\n  db:\r\n    image: amazon/dynamodb-local\r\n    ports:\r\n      - "8042:8000"\r\n  app:\r\n    command: app -port 9000\r\n    ports: ["9000:9000"]\r\n',
   'compose.test.yaml': 'services:\n  web:\n    ports: ["3000:8000"]\n',
   'compose.yml':
     'services:\n  db:\n    image: amazon/dynamodb-local\n    command: ["-jar", "DynamoDBLocal.jar", "-port", "4567"]\n    ports: ["8043:4567"]\n  web:\n    command: serve --port 8000\n    ports: ["3003:8000"]\n',

@@ -136,3 +136,9 @@ test('a slow peer receives a burst in bounded writes, and a peer that stops is d
   await wire.closed;
   clearInterval(keepAlive);
 });
+
+test('a socket with a large high-water mark receives all slices', (t) => {
+  const socket = new Duplex({ highWaterMark: 16_000_000, read() {}, write() {} });
+  new Wire(socket as never).open(1, 'bytes').postMessage(new Uint8Array(8_000_000));
+  t.true(socket.writableLength > 8_000_000);
+});

@@ -101,8 +101,10 @@ export class MapFormat {
    * @throws {RingletError} RINGLET_KEY_TYPE if the bounds say nothing about a key of its type.
    */
   checkComparable(recordKey: RecordKey): void {
-    if (this.keys.arePlain && !recordKey.includes(MARKER)) return;
-    this.keyOf(recordKey);
+    const { keys } = this;
+    if (keys.arePlain && !recordKey.includes(MARKER)) return;
+    const key = publicItemKey(splitRecordKey(recordKey).key);
+    if (!keys.arePlain || !isPlainKey(key)) keys.convert(key);
   }
 
   /** @throws {RingletError} RINGLET_KEY_TYPE if the key does not match the map's `keyType`. */
