@@ -91,7 +91,7 @@ const folderRows: readonly FolderRow[] = [
   {
     title: 'a newer format',
     code: 'RINGLET_FORMAT_NEWER',
-    message: /cluster\.json": the file has format version 99, .* up to 6/,
+    message: /cluster\.json": the file has format version 99, .* up to 7/,
     spoil: (folder) => {
       const file = path.join(folder, 'cluster.json');
       const text = fs.readFileSync(file, 'utf8');
