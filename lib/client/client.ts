@@ -42,6 +42,7 @@ import { type CountRequest, type DirectCount, DirectCounts } from './direct-coun
 import { DirectGets } from './direct-gets.ts';
 import { type RangeRequest, readRange } from './direct-ranges.ts';
 import type { DirectReads } from './direct-reads.ts';
+import { LostKeys } from './lost-keys.ts';
 import type { NodeStatus } from './node-health.ts';
 import { NodeSelector } from './node-selector.ts';
 import { ReadCounts } from './read-counts.ts';
@@ -110,6 +111,7 @@ interface ClientOptions {
 export class Client {
   /** Buckets and maps add to these counts, because one of their reads can take several requests. */
   readonly readCounts: ReadCounts = new ReadCounts();
+  readonly lostKeys: LostKeys = new LostKeys();
   private readonly options: ClientOptions;
   private readonly nodes: NodeSelector;
   private readonly shortcuts: ReadShortcuts;

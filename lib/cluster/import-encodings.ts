@@ -17,8 +17,8 @@ import {
 } from '../core/base/value-encoding.ts';
 import { runUncounted } from '../core/base/work-counts.ts';
 import { isRingletError, RingletError } from '../core/errors.ts';
-import { findKeyMismatch, sampleKey } from '../maps/api/calls/key-sample.ts';
 import { ClusterMap } from '../maps/api/public/cluster-map.ts';
+import { findKeyMismatch, sampleKey } from '../maps/api/public/key-sample.ts';
 import type { MapEnvironment } from '../maps/contract/store/map-environment.ts';
 import { lineError } from './record-line.ts';
 

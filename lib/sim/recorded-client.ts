@@ -114,6 +114,10 @@ export class RecordedClient {
     return this.client.readCounts;
   }
 
+  get lostKeys(): Client['lostKeys'] {
+    return this.client.lostKeys;
+  }
+
   get isObserved(): boolean {
     return this.client.isObserved || this.options.isObserved?.() === true;
   }

@@ -10,11 +10,13 @@ import {
 } from '../../lib/core/base/address.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
 import { JobQueue } from '../../lib/jobs/job-queue.ts';
+import { partsOf } from '../../lib/maps/api/public/cluster-map.ts';
 import type { UnreadableRange } from '../../lib/sim/disk/salvage.ts';
 import { hasSeparateValue } from '../../lib/sim/disk/separate-values.ts';
 import { json, SimulatedCluster } from '../../lib/simulator.ts';
 import { settingsOf } from '../helpers/cluster/request-settings.ts';
 import { listOf } from '../helpers/runner/list-of.ts';
+import { rotRecord } from '../helpers/store/rot-record.ts';
 
 const CORRUPT_ERROR = { code: 'RINGLET_RECORD_CORRUPT' };
 const [A, B, C] = [0, 1, 2] as [ActorAddress, ActorAddress, ActorAddress];
@@ -427,4 +429,26 @@ test('a watch reports the delete of a lost item without a previous value', async
   await cluster.settle(map.delete(['g', 'k2']));
   const { value } = await cluster.settle(changes.next());
   t.like(value, { key: ['g', 'k2'], before: undefined, value: undefined });
+});
+
+test('a delete ends the errors of a key whose only replica is corrupt, whichever nodes it reads', async (t) => {
+  const { cluster, world, locate } = openEmpty();
+  const map = cluster.map<string>('m');
+  await cluster.settle(map.set('other', 'old'));
+  await cluster.run(2000);
+  for (const node of [B, C]) world.crash(node);
+  const { record } = locate('other');
+  const { partition, recordKey } = partsOf(map).format.locate('lone');
+  world.store(A).put(partition, recordKey, record as Uint8Array);
+  world.store(A).commit();
+  t.true(rotRecord(world.disk(A), partition, recordKey));
+  for (const node of [B, C]) world.restart(node);
+  const viaA = { coordinator: cluster.nodeIds[0]! };
+  await cluster.run(2000);
+  await t.throwsAsync(cluster.settle(map.get('lone', viaA)), CORRUPT_ERROR);
+  world.crash(A);
+  await cluster.settle(map.delete('lone'));
+  world.restart(A);
+  await cluster.run(HEAL_MS);
+  t.is(await cluster.settle(map.get('lone', viaA)), undefined);
 });

@@ -121,7 +121,7 @@ export function skipLost(error: unknown, key: RecordKey, onLost: Scan['onLost'])
 }
 
 export interface ScanEnvironment {
-  readonly client: Pick<Client, 'get'> & PageClient;
+  readonly client: Pick<Client, 'get'> & Partial<Pick<Client, 'lostKeys'>> & PageClient;
   readonly ring: Ring;
   readonly time: Pick<HostTime, 'nowMs' | 'wallMs'>;
 }
@@ -277,8 +277,13 @@ export async function readListedRecord(
   const settings = given.replication.strict
     ? given
     : { ...given, replication: { ...given.replication, strict: true } };
-  const { record } = await client.get(partition, key, 'quorum', settings);
-  return record === null || hasNoValue(key, record, 0) ? null : record;
+  try {
+    const { record } = await client.get(partition, key, 'quorum', settings);
+    return record === null || hasNoValue(key, record, 0) ? null : record;
+  } catch (error) {
+    client.lostKeys?.onReadFailed(key, error);
+    throw error;
+  }
 }
 
 /** Returns the request that counts a slice of a map's items, without those expired at `wallMs`. */

@@ -30,10 +30,13 @@ const NUMBER = /^-?\d+(\.\d+)?(e[+-]?\d+)?$/i;
  */
 export function mapEntries(map: ClusterMap<Uint8Array, MapKey>): Entries {
   let sample: Promise<Encoding | null> | null = null;
-  let existingKey: ReturnType<typeof sampleKey> | undefined;
+  let existingKey: MapKey | null | undefined;
   let timeoutMs: number | undefined;
   const detectEncoding = (): Promise<Encoding | null> => {
-    sample ??= sampleEncoding(map, timeoutMs);
+    sample ??= sampleEncoding(map, timeoutMs).then(async (encoding) => {
+      if (encoding !== null) existingKey = await sampleKey(map, { timeoutMs: RESAMPLE_TIMEOUT_MS });
+      return encoding;
+    });
     return sample;
   };
   /** If the map cannot be sampled, this write assumes JSON, and the next one samples it again. */
@@ -45,8 +48,7 @@ export function mapEntries(map: ClusterMap<Uint8Array, MapKey>): Entries {
     }
     const isPlain = encoding !== null && encoding !== 'json' && encoding !== 'literal';
     const { time } = environmentOf(map);
-    if (encoding !== null) existingKey ??= sampleKey(map, { timeoutMs: RESAMPLE_TIMEOUT_MS });
-    const problem = findKeyMismatch(await existingKey, key);
+    const problem = findKeyMismatch(existingKey, key);
     if (problem !== null) {
       const advice = "Delete the key, unless the application opens the map with `keyType: 'any'`.";
       reportSuspicious(time, 'RINGLET_ENCODING_MISMATCH', problem, advice);

@@ -54,10 +54,10 @@ export {
   parseRecord,
   withoutQueueSuffix,
 } from '../contract/store/queue-maps.ts';
-export { findKeyMismatch, sampleKey } from './calls/key-sample.ts';
 export { withExpiry } from './options/expiry.ts';
 export { type KeyType, keyTypeOf, typeOfPart } from './options/key-type.ts';
 export type { WatchOptions } from './options/options.ts';
+export { findKeyMismatch, sampleKey } from './public/key-sample.ts';
 export type { ItemOf } from './transactions/transact.ts';
 export {
   type OpenInTransaction,

@@ -33,6 +33,7 @@ const entries: Readonly<Record<string, string>> = {
     'workers/host/thread-worker.ts, by an address that it puts together',
   'test/helpers/browser/page-pictures.ts': 'a person',
   'test/helpers/browser/document-pictures.ts': 'a person',
+  'test/helpers/docs/readme-chart.ts': 'a person',
   'test/helpers/docs/update-documents.ts': 'package.json',
   'test/helpers/serve/node-tests.ts': 'test/threads/serve/testing.test.ts',
   'test/helpers/store/move-to-disks.ts': '.ci/released',

@@ -98,4 +98,10 @@ export const slipMutants: readonly Mutant[] = [
       '    if (earlier === undefined || earlier.value === null) return false;',
     ],
   ),
+  detectedIn('sim/gaps')(
+    'delete-skips-lost-key',
+    'a delete writes no tombstone if its quorum lacks the corrupt replica',
+    'whichever nodes it reads',
+    ['lib/client/lost-keys.ts', 'return this.errors.get(key);', 'return undefined;'],
+  ),
 ];

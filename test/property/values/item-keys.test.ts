@@ -7,6 +7,7 @@ import { formatItemKey, parseItemKey } from '../../../lib/core/base/json-form.ts
 import { findJsonLoss } from '../../../lib/core/base/json-loss.ts';
 import type { KeyPart, MapKey } from '../../../lib/core/base/key.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import '../../helpers/runner/same-cases.ts';
 
 const BYTES_MAX = 1024;
 const MARKER = '\xff\xf5\xc0\xfb\xc1';

@@ -28,7 +28,7 @@ const options = { nodes: 8, threads: 1, requestTimeoutMs: 30_000, steward: 'off'
  */
 function checkRefusals(t: ExecutionContext, outcomes: readonly string[]): void {
   const [refused, lost] = ['RINGLET_DISK_FULL definite', 'RINGLET_NODE_STOPPED indefinite'];
-  t.true(outcomes.includes(refused!));
+  t.true(outcomes.includes(refused!), `The outcomes were ${[...new Set(outcomes)].join(', ')}.`);
   t.deepEqual(
     [...new Set(outcomes)].filter((outcome) => outcome !== refused && outcome !== lost),
     [],

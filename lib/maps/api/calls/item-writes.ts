@@ -15,6 +15,7 @@ import { isRingletError } from '../../../core/errors.ts';
 import type { Item, ItemLocation } from '../../contract/format/item.ts';
 import { submitAfter } from '../../contract/store/item-access.ts';
 import { type Decision, expiringAt } from '../../contract/store/item-change.ts';
+import type { MapEnvironment } from '../../contract/store/map-environment.ts';
 import { checkVersion, versionOf } from '../format/item-version.ts';
 import {
   checkKeepExpiry,
@@ -164,15 +165,18 @@ export async function removeItem<T>(
   ifVersion?: string,
 ): Promise<boolean> {
   const removal = map.values.removal();
+  const lostKeys = (map.environment as Partial<MapEnvironment>).client?.lostKeys;
   let isDeleted = false;
   const decide = ([item]: readonly Item[]) => {
     if (ifVersion !== undefined) checkVersion(ifVersion, item!);
     isDeleted = item!.value !== null;
-    return [isDeleted ? removal : null];
+    // The sequencer does not know the failed listings of a client in another thread or process.
+    return [isDeleted || lostKeys?.errorOf(location.recordKey) !== undefined ? removal : null];
   };
   const { items } = map.environment;
   try {
     await items.change('delete', [location], decide, settings);
+    lostKeys?.onWrite(location.recordKey);
     return isDeleted;
   } catch (error) {
     if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT') || ifVersion !== undefined) throw error;

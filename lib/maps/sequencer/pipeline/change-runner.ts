@@ -253,6 +253,11 @@ export class ChangeRunner {
       found = yield* change.isAlone
         ? lockedReads.currentOfAll(locations, settings)
         : this.readLatest(request, change);
+      if (settings.caller === 'delete' && found[0]?.sequenceNumber === 0) {
+        // After this error, a delete overwrites the key.
+        const lost = this.options.requests.lostKeys.errorOf(keys[0]!);
+        if (lost !== undefined) throw lost;
+      }
       if (holds.isAnyDue) yield* holds.passLocked(keys, found, settings);
     }
     const { wallMs } = time;

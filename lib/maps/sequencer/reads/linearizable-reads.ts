@@ -178,6 +178,7 @@ export class LinearizableReads {
     const fill = isAdmitted ? rows.beginFill(location) : null;
     const onFailed = (error: unknown) => {
       if (fill !== null) rows.endFill(fill, null);
+      this.options.requests.lostKeys.onReadFailed(recordKey, error);
       caller.onFailed(error);
     };
     const onResult = ({ record, isAgreed, isCached }: GetResult) => {

@@ -16,6 +16,7 @@ import type {
   RequestSettings,
   ScanResult,
 } from '../../../client/client.ts';
+import { LostKeys } from '../../../client/lost-keys.ts';
 import type { SequencedWrite } from '../../../client/request.ts';
 import { keyAfter } from '../../../core/base/address.ts';
 import { type Backoff, backoffMs } from '../../../core/base/backoff.ts';
@@ -51,15 +52,18 @@ const ENTRY_COUNT_MAX = 4096;
 const ENTRY_GROUP_COUNT_MAX = 1024;
 
 export class ItemRequests {
-  private readonly client: Pick<Client, 'startGet' | 'startPut' | 'startScan' | 'ring'>;
+  private readonly client: Pick<Client, 'startGet' | 'startPut' | 'startScan' | 'ring'> &
+    Partial<Pick<Client, 'lostKeys'>>;
   private readonly time: StepTime;
   /** Backpressure for the writes of index entries. The items of a bulk operation wait behind all others. */
   readonly entryWindow: Semaphore;
+  readonly lostKeys: LostKeys;
   private diskFullMs = Number.NEGATIVE_INFINITY;
 
   constructor(client: ItemRequests['client'], time: StepTime) {
     this.client = client;
     this.time = time;
+    this.lostKeys = client.lostKeys ?? new LostKeys();
     this.entryWindow = new Semaphore(time, {
       countMax: ENTRY_COUNT_MAX,
       event: 'entries',
@@ -79,8 +83,13 @@ export class ItemRequests {
 
   /** Reads an item from R replicas. */
   *read(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
-    const found = (yield this.get(location, settings)) as GetResult;
-    return findItem(found.record, found.isAgreed);
+    try {
+      const found = (yield this.get(location, settings)) as GetResult;
+      return findItem(found.record, found.isAgreed);
+    } catch (error) {
+      this.lostKeys.onReadFailed(location.recordKey, error);
+      throw error;
+    }
   }
 
   /**
@@ -94,8 +103,7 @@ export class ItemRequests {
   /** Reads an item from `count` replica nodes. */
   *readReplicas(location: ItemLocation, count: Quorum, settings: TimedSettings): Steps<FoundItem> {
     const replication = { ...settings.replication, r: count };
-    const { record, isAgreed } = yield* wait(this.get(location, { ...settings, replication }));
-    return findItem(record, isAgreed);
+    return yield* this.read(location, { ...settings, replication });
   }
 
   /**
@@ -259,6 +267,7 @@ export class ItemRequests {
     sent: SequencedWrite,
     settings: TimedSettings,
   ): Begin<ClientPutResult> {
+    this.lostKeys.onWrite(recordKey);
     return (onDone, onFailed) =>
       this.client.startPut(partition, recordKey, sent, this.remaining(settings), onDone, onFailed);
   }

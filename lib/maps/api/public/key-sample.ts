@@ -9,7 +9,7 @@ import type { MapKey } from '../../../core/base/key.ts';
 import { runUncounted } from '../../../core/base/work-counts.ts';
 import { isRingletError } from '../../../core/errors.ts';
 import type { ItemListOptions } from '../options/options.ts';
-import type { ClusterMap } from '../public/cluster-map.ts';
+import type { ClusterMap } from './cluster-map.ts';
 
 /**
  * Returns the first key of a map if the last one has the same type. Returns `null` if it does not, or if the
