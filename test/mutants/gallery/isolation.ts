@@ -29,6 +29,10 @@ function byTest(title: string): Detector {
 }
 
 const renaming = byTest('while a transaction renames one');
+const movingItems: Detector = {
+  checkers: ['test'],
+  test: { file: 'test/sim/isolation/one-state.test.ts', title: 'see one state while items move' },
+};
 
 function mutant(
   id: string,
@@ -93,7 +97,7 @@ export const isolationMutants: readonly Mutant[] = [
     'add(version!.item);',
     ';',
   ]),
-  mutant('snapshot-includes-pending-write', 'a snapshot shows a write in flight', isolationRun, [
+  mutant('snapshot-includes-pending-write', 'a snapshot shows a write in flight', movingItems, [
     history,
     '.find(isEffective)',
     '.find((one) => isEffective(one) && one.endedAt !== Infinity)',
