@@ -258,3 +258,16 @@ test('after a crash, reads stop waiting for a frozen replica, and stop rewriting
   await cluster.run(100);
   t.deepEqual(await cluster.settle(map().entry('kept')), before);
 });
+
+test('a `getMany` that a full disk has kept from its position never returns a later write', async (t) => {
+  const cluster = SimulatedCluster.open({ seed: 1, nodes: 3, syncMs: STEP_MS });
+  const { items } = replaceSequencer(cluster);
+  Object.assign(items, { readInOrder: () => cluster.sleep(100).then(() => null) });
+  const map = cluster.map<number>('m');
+  const afterWrite = () =>
+    Promise.all([map.set('a', 1), map.getMany(['a', 'b'])]).then(([, found]) => found);
+  t.deepEqual(await cluster.settle(afterWrite()), [1, undefined]);
+  await t.throwsAsync(cluster.settle(Promise.all([afterWrite(), map.set('b', 2)])), {
+    code: 'RINGLET_DISK_FULL',
+  });
+});

@@ -76,6 +76,7 @@ const IDLE_PERIOD_COUNT = 8;
 const RETRY_DELAY_MS = 50;
 /** An operation sends several requests in sequence, so its timeout allows for this many zone round trips. */
 const ROUND_TRIP_COUNT = 10;
+const CALL_ITEM_COUNT_MAX = 16;
 /**
  * The fraction of nodes that restart immediately after a process crash. The fault injector restarts
  * the rest later.
@@ -117,7 +118,9 @@ export function mapSessionsOf(plan: Plan): number {
 
 /** Returns the timeout of a map operation. */
 export function mapTimeoutOf(plan: Plan, { config }: SharedRun['world']): number {
-  return plan.timeoutMs + ROUND_TRIP_COUNT * 2 * config.zoneLatencyMs;
+  // A client that may send only a few requests at a time reads the items of a call one after the other.
+  const queuedCount = Math.floor((CALL_ITEM_COUNT_MAX * plan.n) / plan.clientSentCountMax);
+  return plan.timeoutMs + (ROUND_TRIP_COUNT + queuedCount) * 2 * config.zoneLatencyMs;
 }
 
 /**

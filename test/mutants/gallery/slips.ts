@@ -104,4 +104,10 @@ export const slipMutants: readonly Mutant[] = [
     'whichever nodes it reads',
     ['lib/client/lost-keys.ts', 'return this.errors.get(key);', 'return undefined;'],
   ),
+  detectedIn('sim/map-full-disk')(
+    'repeated-read-sees-later-write',
+    'a read that a full disk repeats returns a later write of its client',
+    'never returns a later write',
+    ['lib/maps/api/reads/ordered-reads.ts', 'order.writeCount !== writeCount', 'false'],
+  ),
 ];

@@ -1,6 +1,7 @@
 /** Reads known items of one map at the position of the call among the client's other calls (`call-order.ts`). */
 
 import type { RequestSettings } from '../../../client/client.ts';
+import { RingletError } from '../../../core/errors.ts';
 import type { Query } from '../../contract/admission/admission.ts';
 import type { Item, ItemLocation } from '../../contract/format/item.ts';
 import { Call } from '../../contract/order/call.ts';
@@ -28,9 +29,17 @@ export function readInOrder(
   const write = mayLock ? order.writeBefore(locations) : null;
   const call = new Call(write === null ? 'read' : 'ordered read', caller, settings, map, locations);
   call.earlier = write;
+  const { writeCount } = order;
   return admission.read(call, async (own) => {
     const isLocked = write !== null || (mayLock && order.isInDoubt(locations));
-    const found = (isLocked && (await readLocked(items, locations, own))) || (await read(own));
+    const locked = isLocked ? await readLocked(items, locations, own) : null;
+    const found = locked ?? (await read(own));
+    // Later writes do not wait for an ordered read, so an ordinary one in its place may have seen them.
+    if (locked === null && write !== null && order.writeCount !== writeCount)
+      throw new RingletError(
+        'RINGLET_DISK_FULL',
+        `${caller}(): a full disk prevents the read from keeping its position among the writes of its client`,
+      );
     const overlaps = call.earlierGet !== null || call.result !== null || !order.isLast(call);
     return overlaps && write === null && found.length === 1 ? [resultOf(call, found[0]!)] : found;
   });

@@ -34,6 +34,8 @@ const IN_DOUBT_COUNT_MAX = 100_000;
 
 export class CallOrder {
   readonly lockWaiters: LockWaiters = new LockWaiters();
+  /** The number of calls so far that may write. */
+  writeCount = 0;
   /** The last call on each item, until it has finished. */
   private readonly last = new InFlightMap<RecordKey, Call>();
   /** The items whose last write has an unknown outcome. It may still be waiting in the sequencer. */
@@ -109,6 +111,7 @@ export class CallOrder {
   /** Makes a new call follow its predecessors, and returns true if it need not wait for any. */
   add(call: Call): boolean {
     const { kind, ready, items } = call;
+    if (call.isWrite || kind === 'transaction') this.writeCount++;
     if (kind === 'snapshot' || kind === 'transaction' || call.map === '')
       ready.follow(kind === 'commit' ? null : this.unstartedWrites.cut());
     else if (kind === 'listing') ready.follow(this.maps.get(call.map)?.unstartedWrites.cut());
