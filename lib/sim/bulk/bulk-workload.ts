@@ -169,8 +169,10 @@ export class BulkWorkload implements Workload {
       own.push({ found: id, writes: value.id });
       return kind === 'keep' ? value : withExpiry(value, { expiresMs });
     };
+    let hasEnded = false;
     const onProgress = (progress: { readonly cursor: string | null }) => {
-      migration.cursor = progress.cursor ?? migration.cursor;
+      // A crashed process can still run the callbacks for the items in its memory, but saves no checkpoint.
+      if (!hasEnded) migration.cursor = progress.cursor ?? migration.cursor;
     };
     const call = await this.call('updateMany', (map) =>
       map.updateMany((value, item) => change(value, item) ?? undefined, {
@@ -179,6 +181,7 @@ export class BulkWorkload implements Workload {
         onProgress,
       }),
     );
+    hasEnded = true;
     const isCompleted = call.status === 'completed';
     sometimes('bulk: updateMany completes', isCompleted);
     sometimes('bulk: updateMany completes from a cursor', isCompleted && cursor !== null);
