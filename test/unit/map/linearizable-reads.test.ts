@@ -1,6 +1,7 @@
 /** Tests which source a linearizable read uses: the cache, the replicas, or a change with a lock. */
 import test from 'ava';
 import type { GetResult, RequestSettings } from '../../../lib/client/client.ts';
+import { LostKeys } from '../../../lib/client/lost-keys.ts';
 import { MalformedError } from '../../../lib/core/base/bytes.ts';
 import { type Steps, wait } from '../../../lib/core/base/steps.ts';
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
@@ -44,7 +45,11 @@ function read(changes: Partial<typeof normal>): unknown[] {
       },
     },
     time: { wallMs: 0 },
-    requests: { read: () => step('majority', found), readAllReplicas: () => step('all', found) },
+    requests: {
+      lostKeys: new LostKeys(),
+      read: () => step('majority', found),
+      readAllReplicas: () => step('all', found),
+    },
     rows: { get: () => (state.isCached ? found : null) },
     tracker: { pendingItems: new Map() },
     unfinished: { has: () => state.isUnfinished },
