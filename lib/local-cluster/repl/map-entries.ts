@@ -99,8 +99,8 @@ export function mapEntries(map: ClusterMap<Uint8Array, MapKey>): Entries {
       await map.delete(await keyInMap(map, name));
     },
     async *keys(options) {
-      for await (const key of map.keys({ ...options, ...(await prefixOf(map, options?.prefix)) }))
-        yield nameOfItem(key);
+      const prefix = await prefixOf(map, options.prefix);
+      for await (const key of map.keys({ ...options, prefix })) yield nameOfItem(key);
     },
     async *find(index, value, limit) {
       for (const query of queriesOf(index, value))
@@ -119,7 +119,7 @@ export function mapEntries(map: ClusterMap<Uint8Array, MapKey>): Entries {
     },
     indexNames: () => map.indexNames(),
     async count(range) {
-      if ('prefix' in range) return map.count(await prefixOf(map, range.prefix));
+      if ('prefix' in range) return map.count({ prefix: await prefixOf(map, range.prefix) });
       const count = await map.count(range);
       return count === 0 && NUMBER.test(range.group)
         ? map.count({ group: Number(range.group) })
@@ -129,10 +129,10 @@ export function mapEntries(map: ClusterMap<Uint8Array, MapKey>): Entries {
       const indexes = (await map.indexNames()).length;
       return { items: await map.drop(), indexes };
     },
-    async *watch(prefix) {
+    async *watch(text) {
       // The watch must start before the next command, so only an array can wait for a lookup.
-      const range = prefix?.startsWith('[') ? await prefixOf(map, prefix) : { prefix };
-      for await (const { key, value } of map.watch({ ...range, latestOnly: true })) {
+      const prefix = text.startsWith('[') ? await prefixOf(map, text) : text;
+      for await (const { key, value } of map.watch({ prefix, latestOnly: true })) {
         yield { key: nameOfItem(key), value: value === undefined ? null : shownValue(value) };
       }
     },
@@ -177,17 +177,16 @@ export async function keyInMap<T>(map: ClusterMap<T, MapKey>, name: string): Pro
   }
 }
 
-/** Returns the option for a prefix. A JSON array has the leading parts of tuples, unless a string key starts with it. */
+/** Parses a prefix. A JSON array has the leading parts of tuples, unless a string key starts with it. */
 async function prefixOf(
   map: ClusterMap<Uint8Array, MapKey>,
-  text: unknown,
-): Promise<{ readonly prefix?: string | readonly KeyPart[] }> {
-  if (typeof text !== 'string') return {};
+  text: string,
+): Promise<string | readonly KeyPart[]> {
   const parts: unknown[] = text.startsWith('[') && isJson(text) ? JSON.parse(text) : [];
   const isPart = (part: unknown) =>
     typeof part === 'number' || (typeof part === 'string' && part !== '');
   const isTuple = isPart(parts[0]) && (await map.first({ prefix: text })) === undefined;
-  return { prefix: isTuple ? (parts as KeyPart[]) : text };
+  return isTuple ? (parts as KeyPart[]) : text;
 }
 
 /** Parses a key in the format of {@link nameOfItem}. */

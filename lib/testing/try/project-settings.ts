@@ -57,9 +57,9 @@ export function readSettings(root: string): ProjectSettings {
 
 /** Returns the host ports that are mapped to DynamoDB Local, which listens on 8000 or on its `-port`. */
 function findComposePorts(text: string): string[] {
+  if (!text.includes('dynamodb-local')) return [];
   const lines = text.split('\n').filter((line) => !/^\s*(#|$)/.test(line));
   const indents = lines.map((line) => line.search(/\S/));
-  if (!text.includes('dynamodb-local')) return [];
   const usual = capture(text, /\b(\d+):8000\b/g);
   const images = lines.flatMap((line, at) => (/^\s*image:.*dynamodb-local/.test(line) ? at : []));
   if (images.length === 0) return usual;

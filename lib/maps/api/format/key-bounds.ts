@@ -22,7 +22,7 @@ import { GROUP_SEPARATOR, type Key, type KeyPart, type MapKey } from '../../../c
 import { RingletError } from '../../../core/errors.ts';
 import type { KeyRange } from '../../contract/format/key-ranges.ts';
 import type { ItemRange } from '../../contract/store/change-source.ts';
-import { typeOfPart } from '../options/key-type.ts';
+import { type TypedKeys, typeOfPart } from '../options/key-type.ts';
 import type { MapFormat } from './map-format.ts';
 
 export const RANGE_NAMES = ['gt', 'gte', 'lt', 'lte', 'prefix'] as const;
@@ -72,8 +72,9 @@ export function scanOf(
 
 function checkGroup({ keys }: MapFormat, group: KeyPart): void {
   const { types, arePlain, option } = keys;
-  if (arePlain ? typeof group !== 'number' : types === null) return;
-  if (types !== null && types.length > 1 && typeOfPart(group) === types[0]) return;
+  const hasType = types !== null && types.length > 1 && typeOfPart(group) === types[0];
+  const acceptsAnyKey = types === null && !arePlain;
+  if (hasType || acceptsAnyKey || (arePlain && typeof group !== 'number')) return;
   const problem = `Invalid group: got ${show(group)}, but the map has ${option}`;
   const advice =
     types?.length === 1
@@ -90,13 +91,11 @@ function spanOf(
   given: MapKey | undefined,
 ): KeyRange | null {
   const { keys, keyBytesMax } = format;
-  const { types, arePlain } = keys;
+  const { types } = keys;
   const isPrefix = name === 'prefix';
   const isArray = Array.isArray(given);
   if (given === undefined || (given === '' && (isPrefix || group === undefined))) return null;
-  if (types === null && (isArray ? !isPrefix && isPlainKey(given) : isPlainIn(group, given)))
-    return null;
-  if (arePlain && (!isArray || (!isPrefix && isPlainKey(given)))) return null;
+  if (isPlainBound(keys, group, isPrefix, given)) return null;
 
   const own = partsOfKey(given);
   const isEntire = types === null ? isArray : own.length === types.length;
@@ -133,8 +132,16 @@ function spanOf(
   return withPrefix(start + storedLaterParts(parts.slice(1), keyBytesMax) + GROUP_SEPARATOR);
 }
 
-function isPlainIn(group: KeyPart | undefined, part: MapKey): boolean {
-  return typeof group !== 'number' && typeof part !== 'number';
+/** True if a bound or a prefix is compared with the bytes of the keys, instead of standing for leading parts. */
+function isPlainBound(
+  { types, arePlain }: TypedKeys,
+  group: KeyPart | undefined,
+  isPrefix: boolean,
+  given: MapKey,
+): boolean {
+  if (!arePlain && types !== null) return false;
+  if (Array.isArray(given)) return !isPrefix && isPlainKey(given);
+  return arePlain || (typeof group !== 'number' && typeof given !== 'number');
 }
 
 function withPrefix(start: string): KeyRange {
@@ -155,10 +162,10 @@ function plainScanOf(
       const advice = 'Pass a string or bytes, or open the map with the `keyType` of its keys.';
       throw new RingletError('RINGLET_KEY_TYPE', problem, { advice });
     }
-    if (group !== undefined && !Array.isArray(bound)) return bound as Key;
-    // This also validates both parts of a pair.
-    const stored = storedItemKey(bound, keyBytesMax);
-    if (!Array.isArray(bound) || group === undefined) return bytesOfBinaryString(stored);
+    if (group === undefined) return bytesOfBinaryString(storedItemKey(bound, keyBytesMax));
+    if (!Array.isArray(bound)) return bound as Key;
+    // Encoding the pair rejects a missing or empty part, which would otherwise remove the bound.
+    storedItemKey(bound, keyBytesMax);
     if (storedFirstPart(bound[0], keyBytesMax) === storedFirstPart(group, keyBytesMax))
       return bound[1];
     throw outsideOf(group, name, bound);

@@ -86,15 +86,22 @@ export class TypedKeys {
       parts.length <= PART_COUNT_MAX &&
       parts.length > (Array.isArray(key) ? 1 : 0) &&
       parts.every((part) => PART_TYPES.includes(typeOfPart(part)));
-    const other = hasType ? `, or open the map with \`${showKeyType(keyTypeOf(key))}\`` : '';
-    const advice =
-      this.types === null && hasType
-        ? `Open a new map with \`${showKeyType(keyTypeOf(key))}\`, which sorts such keys in order. If the map already has strings as keys, convert the key to a string.`
-        : this.types === null
-          ? 'Pass a string, a `Uint8Array`, or a `[group, key]` pair of these.'
-          : `Convert the key${other}.`;
+    const advice = this.adviceFor(hasType ? keyTypeOf(key) : null);
     const problem = `Invalid key: got ${got}, but the map has ${this.option}`;
     return new RingletError('RINGLET_KEY_TYPE', problem, { advice });
+  }
+
+  /** @param keyType The type of the rejected key, or `null` if no map accepts it. */
+  private adviceFor(keyType: KeyType | null): string {
+    if (keyType === null) {
+      return this.types === null
+        ? 'Pass a string, a `Uint8Array`, or a `[group, key]` pair of these.'
+        : 'Convert the key.';
+    }
+    const option = `\`${showKeyType(keyType)}\``;
+    return this.types === null
+      ? `Open a new map with ${option}, which sorts such keys in order. If the map already has strings as keys, convert the key to a string.`
+      : `Convert the key, or open the map with ${option}.`;
   }
 
   /**
