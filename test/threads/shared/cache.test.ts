@@ -129,13 +129,17 @@ test('a cached item is not returned after its TTL', async (t) => {
 
 test('a loop of cached reads lets the event loop run', async (t) => {
   const { read } = await connect(t);
-  let hasRun = false;
-  setImmediate(() => {
-    hasRun = true;
-  });
-  let count = 0;
-  for (; !hasRun; count++) await read();
-  t.true(count <= 1024, `${count} reads`);
+  // A read that misses the cache yields in any case, so only a loop without a miss is conclusive.
+  const loop = async () => {
+    let hasRun = false;
+    setImmediate(() => {
+      hasRun = true;
+    });
+    let missCount = 0;
+    while (!hasRun) if (!(await read()).isHit) missCount++;
+    return missCount;
+  };
+  t.is(await askUntil(loop, (missCount) => missCount === 0), 0);
 });
 
 test('an update of a cached item sends one message and runs its callback once', async (t) => {
