@@ -331,9 +331,9 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     } else if (notice.type === 'ring') {
       if (this.isCurrentNotice(notice)) this.ring.onNotice(notice);
     } else {
-      // The failure is handled after this round of the event loop, because the node's last messages
-      // arrive through other ports and must be read first.
-      setImmediate(() => this.onNodeFailed(notice));
+      // The node's last replies arrive through other ports and must be read first. This iteration of
+      // the event loop may have polled those ports already, so the failure waits for the next one.
+      setImmediate(() => setImmediate(() => this.onNodeFailed(notice)));
     }
   }
 

@@ -2,6 +2,16 @@
 import { detectedIn, type Mutant } from '../mutant.ts';
 
 export const slipMutants: readonly Mutant[] = [
+  detectedIn('threads/files/disk')(
+    'failure-notice-overtakes-replies',
+    "the host handles a node's failure before the clients have read its last replies",
+    'failure notice is read before the reply',
+    [
+      'workers/host/thread-host.ts',
+      'setImmediate(() => setImmediate(() => this.onNodeFailed(notice)));',
+      'setImmediate(() => this.onNodeFailed(notice));',
+    ],
+  ),
   detectedIn('threads/files/shutdown-hints')(
     'shutdown-saves-expiring-count',
     'a shutdown saves a count that includes expiring items',

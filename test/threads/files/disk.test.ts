@@ -2,11 +2,14 @@
  * Tests disks that fill up while nodes are running. Writes are rejected with a definite error, and
  * the nodes restart to serve reads.
  */
+import { once } from 'node:events';
 import fs from 'node:fs';
+import { setImmediate } from 'node:timers/promises';
+import { MessageChannel, receiveMessageOnPort } from 'node:worker_threads';
 import test, { type ExecutionContext } from 'ava';
 import type { RunningCluster } from '../../../lib/cluster/cluster.ts';
 import { Cluster, string } from '../../../lib/index.ts';
-import type { NodeStats } from '../../../workers/transport/thread-messages.ts';
+import type { NodeStats, ThreadNotice } from '../../../workers/transport/thread-messages.ts';
 import {
   keysOf,
   openThreads,
@@ -14,7 +17,7 @@ import {
   type ThreadCluster,
 } from '../../helpers/cluster/cluster-threads.ts';
 import { faultyThreads, injectFault } from '../../helpers/cluster/thread-faults.ts';
-import { askUntil } from '../../helpers/runner/ask-until.ts';
+import { askUntil, WAIT_MS_MAX } from '../../helpers/runner/ask-until.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 import { fillDisk, mountSmallDisk, removeSmallDisk } from '../../helpers/store/small-disk.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
@@ -84,6 +87,31 @@ test('nodes on a full disk reject writes with a definite error, and are all rest
   for (const key of stored) t.is((await bucket.get(key, { r: 3 })).value, key);
   for (const key of refused) t.is((await bucket.get(key, { r: 3 })).value, undefined);
   t.is(await outcomeOf(bucket.put('later', 'v', { w: 3 })), 'ok');
+});
+
+test("a write fails definitely even if its node's failure notice is read before the reply", async (t) => {
+  const { cluster, host } = await openThreads(t, { ...options, nodes: 1 }, faultyThreads);
+  const bucket = cluster.bucket('b', { codec: string });
+  await bucket.put('k', 'v');
+  await injectFault(host, 0, 'disk-full');
+  // A port that is created between two polls is polled last, and so after the client's port.
+  await setImmediate();
+  const { port1, port2 } = new MessageChannel();
+  t.teardown(() => port1.close());
+  port2.postMessage(null);
+  await once(port1, 'message');
+  const outcome = outcomeOf(bucket.put('k', 'w'));
+  await new Promise((resolve) => process.nextTick(resolve));
+  for (const endpoint of host.clients.endpoints.values()) endpoint.flush();
+  const [{ noticePort }] = host.threads.running;
+  let notice: ThreadNotice | undefined;
+  for (const endMs = performance.now() + WAIT_MS_MAX; performance.now() < endMs; ) {
+    notice = receiveMessageOnPort(noticePort)?.message;
+    if (notice !== undefined) noticePort.emit('message', notice);
+    if (notice?.type === 'node-failed') break;
+  }
+  t.is(notice?.type, 'node-failed');
+  t.is(await outcome, 'RINGLET_DISK_FULL definite');
 });
 
 test('with restartNodes: false, a node on a full disk stays down', async (t) => {
