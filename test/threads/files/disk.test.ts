@@ -102,8 +102,8 @@ test("a write fails definitely even if its node's failure notice is read before 
   await once(port1, 'message');
   const outcome = outcomeOf(bucket.put('k', 'w'));
   await new Promise((resolve) => process.nextTick(resolve));
-  for (const endpoint of host.clients.endpoints.values()) endpoint.flush();
-  const [{ noticePort }] = host.threads.running;
+  for (const endpoint of Reflect.get(host.clients, 'endpoints').values()) endpoint.flush();
+  const [{ noticePort }] = Reflect.get(host, 'threads').running;
   let notice: ThreadNotice | undefined;
   for (const endMs = performance.now() + WAIT_MS_MAX; performance.now() < endMs; ) {
     notice = receiveMessageOnPort(noticePort)?.message;
