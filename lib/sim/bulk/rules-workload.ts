@@ -96,8 +96,10 @@ export class RulesWorkload implements Workload {
     const startMs = time.nowMs;
     await update();
     const latencyMs = Math.max(slowMs, time.nowMs - startMs);
-    // Only a large window lets the updates share enough commits to outpace single ones.
-    const isLarge = this.process.environment.limits.clientRunningCountMax > 2;
+    // Only a large window lets the updates share enough commits to outpace single ones. Each update
+    // also writes its own index entries, so the client must be able to send those concurrently.
+    const { clientRunningCountMax, clientSentCountMax } = this.process.environment.limits;
+    const isLarge = clientRunningCountMax > 2 && (!this.hasIndex || clientSentCountMax > 2);
     const intervalMs = isLarge ? latencyMs / 2 : 3 * latencyMs;
     const calls: Promise<void>[] = [];
     let failedMs = 0;

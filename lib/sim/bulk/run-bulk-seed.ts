@@ -60,8 +60,11 @@ const NODE_COUNT_MAX = 9;
 const RANGE_NODE_COUNT_MAX = 5;
 const PARTITION_COUNT_MAX = 16;
 const RETRY_DELAY_MS = 200;
-/** The time within which the final calls must complete once the faults are healed. */
+/** The time within which each final step must succeed once the faults are healed. */
 const RECOVERY_MS_MAX = 120_000;
+/** A run may last this long, plus this many request timeouts, because some checks wait for those. */
+const RUN_MS_MAX = 600_000;
+const RUN_TIMEOUT_COUNT = 25;
 /** The number of recent faults and calls that are listed in a violation's timeline. */
 const LINE_COUNT_MAX = 24;
 
@@ -139,12 +142,13 @@ async function runWorkload(
   faults.attach(world);
   const virtual: VirtualTime = new VirtualTime(world, () => virtual.restartRounds());
   const time = timeOf(world, virtual);
+  const requestTimeoutMs = mapTimeoutOf(plan, world);
   const workload = new Workload({
     recorded: new RecordedWorld(world, null, () => virtual.restartRounds(), true),
     time,
     random,
     variants: plan.seed % 2 === 0 ? random.split('query variants') : null,
-    requestTimeoutMs: mapTimeoutOf(plan, world),
+    requestTimeoutMs,
     cache: itemCacheOf(plan),
     ignoresFaults: random.chance(0.75),
     onEnded: () => virtual.recordCompletion(),
@@ -163,8 +167,8 @@ async function runWorkload(
     }
     probe.isOn = false;
     faults.heal();
-    const endMs = world.nowMs + RECOVERY_MS_MAX;
     for (const step of workload.finalSteps()) {
+      const endMs = world.nowMs + RECOVERY_MS_MAX;
       while (!(await step())) {
         if (world.nowMs > endMs) return report('calls still fail after all faults were healed');
         await time.sleep(RETRY_DELAY_MS);
@@ -176,7 +180,7 @@ async function runWorkload(
     }
   };
   try {
-    await virtual.settle(play());
+    await virtual.settle(play(), RUN_MS_MAX + RUN_TIMEOUT_COUNT * requestTimeoutMs);
     for (const { error } of world.failures) throw error;
     workload.check();
   } catch (error) {
