@@ -89,17 +89,18 @@ test('a restore voids the saved counts', async (t) => {
   t.deepEqual(await reopen({ ...options, dataDir }), { count: ITEM_COUNT, isCached: false });
 });
 
-// Each set of three nodes loses other partitions, and some keep the record that holds the hints.
+// Each set of three nodes loses other partitions. With this seed, the record that holds the hints
+// survives the loss of "abc".
 for (const lost of ['abc', 'bcd', 'cde', 'ace']) {
   test(`a recovery from the loss of nodes ${lost} voids the saved counts [slow]`, async (t) => {
-    const options = await prepare(t, { nodes: 5 });
+    const options = await prepare(t, { nodes: 5, seed: 1 });
     for (const node of lost) fs.rmSync(path.join(options.dataDir, `${node}.db`));
     t.like(await runCommand(['recover', options.dataDir, '--yes']), { status: 0 });
     await checkLoss(t, options);
   });
 
   test(`a process that uses no map voids the saved counts by wiping nodes ${lost} [slow]`, async (t) => {
-    const options = await prepare(t, { nodes: 5 });
+    const options = await prepare(t, { nodes: 5, seed: 1 });
     {
       await using cluster = await Cluster.open(options);
       for (const node of lost) await cluster.node(node).wipe();
