@@ -7,7 +7,7 @@ import { startWatchdog } from '../helpers/runner/watchdog.ts';
 
 const { from, seeds, only, story } = new Command('npm run verify -- bulk-sweep')
   .description(
-    'Check bulk calls, range reads, isolation and unique indexes under the faults of many seeds.',
+    'Check bulk calls, range reads, isolation, unique indexes, and the order and latency of calls with many seeds.',
   )
   .option('--from <seed>', 'the first seed', integer(0, 2 ** 52), 1)
   .option('--seeds <count>', 'the number of seeds', integer(1, 1e9), 100)

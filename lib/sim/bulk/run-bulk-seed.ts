@@ -6,11 +6,13 @@
  * each workload afterward in a separate cluster. A workload plays a few rounds while faults are
  * injected. The faults are then healed, after which its calls must complete.
  *
+ * The last workload checks the latency of unrelated calls (I37, `bystander-workload.ts`). Random faults would
+ * distort that latency, so it takes only the seed from the plan.
+ *
  * Invariant: a run depends only on its plan. Hooks do not affect it.
  */
 
 import { Prng } from '../../core/base/prng.ts';
-import type { HostTime } from '../../core/base/time.ts';
 import { defaultLimits } from '../../core/config/limits.ts';
 import { messageOf } from '../../core/errors.ts';
 import { itemCacheOf } from '../plan/item-cache.ts';
@@ -29,7 +31,10 @@ import { SwarmProbe } from '../swarm/swarm-probe.ts';
 import { VirtualTime } from '../virtual-time.ts';
 import { joinObservers } from '../world/observers.ts';
 import { World } from '../world/world.ts';
+import { timeOf } from './bulk-time.ts';
 import { BulkWorkload } from './bulk-workload.ts';
+import { drawScenario } from './bystander-scenario.ts';
+import { BYSTANDER_CHECKER, runBystanders } from './bystander-workload.ts';
 import { IsolationWorkload } from './isolation-workload.ts';
 import { RangeWorkload } from './range-workload.ts';
 import { RulesWorkload } from './rules-workload.ts';
@@ -45,7 +50,7 @@ const RULES_CHECKER = 'I36 rules of calls';
 
 /** True if the violations of a checker come from a bulk run. */
 export function isBulkChecker(checker: string): boolean {
-  return WORKLOADS.some(([name]) => name === checker);
+  return RUNS.some(([name]) => name === checker);
 }
 
 export type BulkReport = Pick<SeedReport, 'violation' | 'fingerprint' | 'sometimes'>;
@@ -76,6 +81,16 @@ const WORKLOADS = [
   [RULES_CHECKER, RulesWorkload, RANGE_NODE_COUNT_MAX],
 ] as const;
 
+type Run = (plan: Plan, hooks: Omit<RunHooks, 'breakAtStep'>) => Promise<BulkReport>;
+
+const RUNS: readonly (readonly [checker: string, run: Run])[] = [
+  ...WORKLOADS.map(([checker, Workload, nodeCountMax]): [string, Run] => [
+    checker,
+    (plan, hooks) => runWorkload(checker, Workload, bulkPlanOf(plan, nodeCountMax, checker), hooks),
+  ]),
+  [BYSTANDER_CHECKER, ({ seed }, hooks) => runBystanders(drawScenario(seed), hooks)],
+];
+
 /**
  * Runs the workloads with the faults of a plan. A violation is returned, not thrown.
  *
@@ -88,14 +103,9 @@ export async function runBulkSeed(
 ): Promise<BulkReport> {
   const sometimes: Record<string, number> = {};
   let fingerprint = '';
-  for (const [checker, Workload, nodeCountMax] of WORKLOADS) {
+  for (const [checker, run] of RUNS) {
     if (invariants?.some((name) => checker.startsWith(`${name} `)) === false) continue;
-    const report = await runWorkload(
-      checker,
-      Workload,
-      bulkPlanOf(given, nodeCountMax, checker),
-      hooks,
-    );
+    const report = await run(given, hooks);
     fingerprint += report.fingerprint;
     for (const [id, count] of Object.entries(report.sometimes))
       sometimes[id] = (sometimes[id] ?? 0) + count;
@@ -214,22 +224,4 @@ function bulkPlanOf(plan: Plan, nodeCountMax: number, checker: string): Plan {
     w,
     dw: w,
   });
-}
-
-function timeOf(world: World, virtual: VirtualTime): HostTime {
-  return {
-    get nowMs() {
-      return world.nowMs;
-    },
-    get wallMs() {
-      return world.wallMs;
-    },
-    sleep: (durationMs) =>
-      new Promise((resolve) => {
-        world.at(world.nowMs + durationMs, () => {
-          virtual.recordCompletion();
-          resolve();
-        });
-      }),
-  };
 }

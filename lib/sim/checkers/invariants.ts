@@ -43,6 +43,7 @@
  * | I34 | Writes, transactions, snapshots and reads that see one state are strictly serializable. So are the reads of aborted attempts, and no transaction commits twice. | in a separate run with faults | `lib/sim/checkers/serial-history.ts` |
  * | I35 | No write adds a duplicate to a unique index, and none is rejected without a conflict. | in a separate run with faults | `lib/sim/checkers/unique-history.ts` |
  * | I36 | A client's calls on an item take effect in their order, and a caller that gives up affects no other. Errors end within two timeouts after a stall, and `close()` settles every call. | in a separate run with faults | `lib/sim/checkers/call-order.ts`, `lib/sim/bulk/rules-workload.ts` |
+ * | I37 | While an outage, an import, a hot key, a backfill or an idle callback holds up some calls, calls on other healthy items keep their latency. | in a separate run without random faults | `lib/sim/bulk/bystander-workload.ts` |
  */
 import { isBucketKey } from '../../core/base/address.ts';
 import { decodeVersionSet } from '../../core/clock/version-set.ts';

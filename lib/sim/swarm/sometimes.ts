@@ -32,6 +32,7 @@ export const requiredSometimes: readonly string[] = [
   'bulk: updateMany is interrupted by a crash',
   'bulk: updateMany is interrupted by an error',
   'bulk: updateMany retries an item after a concurrent write',
+  'bystanders: a disturbance holds up calls',
   'client: a batched get needs a coordinator',
   'client: a batched get succeeds',
   'client: a direct count has items',
