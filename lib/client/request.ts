@@ -35,6 +35,7 @@ import {
 } from '../core/protocol/messages.ts';
 import type { Linked, RequestList } from '../core/runtime/request-list.ts';
 import { prefersFirstReplicas } from '../core/scan/compare-counts.ts';
+import type { CallOrigin } from './call-origin.ts';
 import type { ClientOperation, Reply } from './client-link.ts';
 import type { LocatedRoute } from './location-router.ts';
 import type { LoggedRequest } from './logged-request.ts';
@@ -53,6 +54,8 @@ export interface RequestTiming {
   readonly signal: AbortSignal | null;
   /** The API method to name in error messages. @default the operation */
   readonly caller?: string;
+  /** The map call to which the request belongs, if admission control has started it. @default none */
+  readonly origin?: CallOrigin | undefined;
 }
 
 export type OpenSettings = RequestTiming &
@@ -279,6 +282,11 @@ export interface RequestSettings extends RequestTiming {
    * control. @default none
    */
   readonly priority?: 'underway' | 'urgent';
+  /**
+   * True for a commit whose client has made earlier writes of its items that may be unfinished. The commit is then
+   * validated even if it writes nothing, and does not overtake a waiting write. @default false
+   */
+  readonly followsWrites?: boolean | undefined;
   /** A write of a map starts only after this, but keeps its position among the calls. @default none */
   readonly after?: Promise<unknown> | undefined;
   /** True if a get is one of many, and may share its messages with the others. @default false */

@@ -3,6 +3,7 @@
  * and the cluster's thread (`item-server.ts`). `item-formats.ts` defines their encoding.
  */
 
+import type { WaitCause } from '../../lib/client/call-origin.ts';
 import type { Constraint, RemovalCause } from '../../lib/client/request.ts';
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import type { Replication } from '../../lib/core/config/replication.ts';
@@ -34,6 +35,9 @@ export interface ItemRequest<Body = unknown> {
   readonly trace: number;
   /** True if a read is one of many, which the host then batches. */
   readonly isBatched: boolean;
+  /** True if the request has a `RequestSettings.origin`. */
+  readonly hasOrigin: boolean;
+  readonly followsWrites: boolean;
   /** See `RequestSettings.enclosing`. It is 0 if there is no such session. */
   readonly enclosing: number;
   readonly constraints: readonly Pick<Constraint, 'map' | 'index'>[];
@@ -142,6 +146,8 @@ export interface ClientMethods {
     readonly at: number;
     readonly cause: RemovalCause;
   }): Promise<void>;
+  /** Reports that a request has begun to wait. It has no response. */
+  reportWait(request: { readonly callbacks: number; readonly cause: WaitCause }): Promise<void>;
   /** Warns about a write to a job queue's map, or rejects it if the client is in strict mode. */
   reportSharedName(shared: SharedName): Promise<void>;
   /** Extracts the index entries from a value, using one of the request's indexer functions. */

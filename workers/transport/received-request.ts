@@ -1,4 +1,5 @@
 /** One request of a remote client, with the proxies through which the sequencer calls that client's functions. */
+import type { CallOrigin, WaitCause } from '../../lib/client/call-origin.ts';
 import type { RequestSettings } from '../../lib/client/request.ts';
 import { closedError } from '../../lib/client/request-errors.ts';
 import { equalBytes } from '../../lib/core/base/bytes.ts';
@@ -33,12 +34,14 @@ export interface Connection {
   readonly sessions: ClientSessions;
 }
 
-export class ReceivedRequest implements Receiver {
+export class ReceivedRequest implements Receiver, CallOrigin {
   readonly settings: RequestSettings;
   readonly operation: string;
   written: readonly ItemLocation[] = [];
   private readonly connection: Connection;
   private readonly request: ItemRequest;
+  /** The causes of waiting that the client knows. */
+  private reported: Set<WaitCause> | null = null;
 
   constructor(
     connection: Connection,
@@ -60,6 +63,8 @@ export class ReceivedRequest implements Receiver {
       coordinatorId: request.coordinator,
       location: request.clientLocation,
       isBatched,
+      origin: request.hasOrigin ? this : undefined,
+      followsWrites: request.followsWrites,
       // The client abandons a read at its deadline, so it must not stay in a queue for longer.
       countsWaiting: operation === 'get',
       constraints: constraints.map(({ map, index }, at) => ({
@@ -69,6 +74,17 @@ export class ReceivedRequest implements Receiver {
       })),
       onSharedName: (shared) => calls.call('reportSharedName', shared, this.waitOf()),
     };
+  }
+
+  get client(): object {
+    return this.connection;
+  }
+
+  onWait(cause: WaitCause): void {
+    this.reported ??= new Set();
+    if (this.reported.has(cause)) return;
+    this.reported.add(cause);
+    this.connection.calls.notify('reportWait', { callbacks: this.request.callbacks, cause });
   }
 
   sessionOf(sent: number): number {

@@ -151,6 +151,7 @@ export class RemoteItems implements ItemAccess {
       },
       reportMissing: async ({ callbacks, at, cause }) =>
         this.callbacksOf(callbacks).constraints![at]!.onMissing(cause),
+      reportWait: async ({ callbacks, cause }) => this.callbacks.get(callbacks)?.onWait(cause),
       reportSharedName: async (shared) =>
         reportSharedName(withStrictMode(hostTime, options.strictMode === true), shared),
       readIndexed: async ({ callbacks, indexer, value, indexes }) =>
@@ -420,12 +421,16 @@ export class RemoteItems implements ItemAccess {
     const waitMs = isImpatient ? PATIENCE_MS : timeoutMs + GRACE_MS;
     const blockedMs = hostTime.lag!.blockedMs;
     // A default timeout omits the time in which this thread could not send the call or read its response.
+    // A read that queues at a hot key is limited only by the deadline of its transaction.
     const leftMs = (waitedMs: number) =>
-      waitMs - waitedMs + (settings.countsWaiting ? 0 : hostTime.lag!.blockedMs - blockedMs);
+      callbacks.isQueued
+        ? waitMs
+        : waitMs - waitedMs + (settings.countsWaiting ? 0 : hostTime.lag!.blockedMs - blockedMs);
     const wait = { timeoutMs: waitMs, signal, errorOf, isCancelable, leftMs };
     // Calls without a deadline do not count toward the limits, and do not delay a failover.
     const count = Number.isFinite(timeoutMs) ? 1 : 0;
     callbacks.constraints = settings.constraints;
+    callbacks.origin = settings.origin;
     this.callbacks.set(id, callbacks);
     this.inFlightCount += count;
     const { cache } = this;
@@ -552,6 +557,8 @@ function requestOf<Body>(
     coordinatorId: coordinator,
     location: clientLocation,
     isBatched = false,
+    origin,
+    followsWrites = false,
     enclosing = 0,
     constraints = [],
   }: RequestSettings,
@@ -569,6 +576,8 @@ function requestOf<Body>(
     callbacks,
     trace,
     isBatched,
+    hasOrigin: origin !== undefined,
+    followsWrites,
     enclosing,
     constraints,
     body,

@@ -3,6 +3,7 @@
  * the callback of a change, and the indexers, which need the map's codec.
  */
 
+import type { CallOrigin, WaitCause } from '../../lib/client/call-origin.ts';
 import type { Constraint } from '../../lib/client/request.ts';
 import { copyBytes } from '../../lib/core/base/bytes.ts';
 import { isExpiring, willExpire } from '../../lib/maps/api/format/kept-expiry.ts';
@@ -24,6 +25,9 @@ export class RequestCallbacks {
   /** The request's indexer functions, by their numbers. */
   readonly indexers: Indexer[] = [];
   constraints: readonly Constraint[] | undefined;
+  origin: CallOrigin | undefined;
+  /** True once the request has queued behind other transactions. */
+  isQueued = false;
   /** The items that the request writes, and the size of the values that it has sent. */
   written: readonly ItemLocation[] = [];
   bytes = 0;
@@ -37,6 +41,11 @@ export class RequestCallbacks {
 
   constructor(callback: Decide | null = null) {
     this.callback = callback;
+  }
+
+  onWait(cause: WaitCause): void {
+    this.isQueued ||= cause === 'queue';
+    this.origin?.onWait(cause);
   }
 
   /** Registers an indexer function, and returns its number. */

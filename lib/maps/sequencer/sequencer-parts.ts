@@ -153,6 +153,7 @@ interface SequencerOperations {
 }
 
 export interface SequencerParts {
+  readonly work: SharedWork;
   readonly queue: KeyQueue;
   readonly interrupter: Interrupter;
   readonly requests: ItemRequests;
@@ -394,6 +395,7 @@ export function createSequencerParts(
     change: (location, ...request) => change([location], ...request),
   });
   return {
+    work,
     queue,
     interrupter: new Interrupter(),
     requests,

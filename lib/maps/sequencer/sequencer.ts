@@ -158,7 +158,8 @@ export class Sequencer {
       isResponsive: (partition) =>
         client.replicaHealthOf(partition, replication.n) !== 'unresponsive',
       isDiskFull: () => this.isDiskFull,
-      complete: (location) => this.readLocked(location, this.backgroundSettings(requestTimeoutMs)),
+      complete: (location, settings = this.backgroundSettings(requestTimeoutMs)) =>
+        this.readLocked(location, settings),
     });
     this.snapshots = new Snapshots(this, environment);
   }
@@ -333,6 +334,8 @@ export class Sequencer {
     if (given.location !== undefined)
       for (const item of locations) this.checkReachable(given.caller, item, given);
     const keys = mapList(locations, ({ recordKey }) => recordKey);
+    const queue = isOfCaller ? this.snapshots.queueOf(given) : null;
+    if (queue !== null) yield* interrupter.guard(this.parts.work.waitInTime(given, queue), given);
     const transaction =
       given.snapshot === undefined ? null : this.snapshots.commitOf(given.snapshot);
     // A transaction that has already lost need not wait for its locks.
@@ -679,6 +682,7 @@ export class Sequencer {
       onSharedName: settings.onSharedName,
       constraints: settings.constraints,
       enclosing: settings.enclosing,
+      origin: settings.origin,
       meter: settings.meter,
       traces: settings.traces ?? (traceScope && tracesIn(traceScope)),
       mayRelocate: true,

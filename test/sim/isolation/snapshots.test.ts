@@ -98,8 +98,11 @@ for (const fault of ['a failed read of the old value', 'an in-doubt write']) {
         await cluster.network.heal();
         t.is(await numbers.get('b'), 20);
         const old = view.map(numbers);
-        await t.throwsAsync(old.get('b'), expired(/previous value could not be read/));
-        await t.throwsAsync(old.count(), expired(/previous value could not be read/));
+        // A write that was in doubt when the snapshot opened is part of it.
+        if (isInDoubt) t.deepEqual([await old.get('b'), await old.count()], [20, 3]);
+        else
+          for (const read of [() => old.get('b'), () => old.count()])
+            await t.throwsAsync(read, expired(/previous value could not be read/));
         t.deepEqual(await old.getMany(['a', 'c']), [1, 3]);
         t.deepEqual(await listOf(old.values({ prefix: 'c' })), [3]);
       });

@@ -47,6 +47,8 @@ function requestOf(body: unknown, changes: object = {}) {
     clientLocation: 'zone-1',
     trace: 0,
     isBatched: false,
+    hasOrigin: true,
+    followsWrites: false,
     enclosing: 0,
     constraints: [{ map: 'm', index: 'größe €' }],
   };
@@ -158,6 +160,7 @@ const examples: Record<string, readonly [request: unknown, response: unknown]> =
   decide: [{ callbacks: 1, items: [item, { ...item, value: null }] }, [null, sent]],
   readIndexed: [{ callbacks: 1, indexer: 0, value, indexes: [] }, [['x']]],
   decideChain: [{ callbacks: [1, 2], item }, [null, sent]],
+  reportWait: [{ callbacks: 1, cause: 'queue' }, undefined],
   reportSharedName: [{ queue: 'mail', map: 'mail: done' }, undefined],
   reportMissing: [{ callbacks: 1, at: 0, cause: 'drop' }, undefined],
 };

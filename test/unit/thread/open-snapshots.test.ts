@@ -16,7 +16,7 @@ function start() {
       () => true,
       () => order.push('leave'),
     );
-  return { order, call, finish };
+  return { snapshots, order, call, finish };
 }
 
 test('a client leaves after its snapshot has ended, and opens the next one on the next host', async (t) => {
@@ -34,4 +34,20 @@ test('a client does not wait for a long snapshot', async (t) => {
   await call('pin', [], 7);
   await within(finish(), () => order);
   t.deepEqual(order, ['pin', 'leave']);
+});
+
+test('a snapshot that waits for the next host delays the later writes, but no earlier commit', async (t) => {
+  const { snapshots, order, call, finish } = start();
+  const delayOf = (method: string, settings: object) =>
+    snapshots.delayOf({ method, settingsAt: 0 } as never, [{ origin: {}, ...settings }]);
+  await call('pin', [], 7);
+  const left = finish();
+  t.is(delayOf('set', {}), null);
+  const snapshot = call('openSnapshot', [{ reserved: null }, 0], { session: 8 });
+  const write = delayOf('set', {})!.then(() => order.push('set'));
+  t.is(delayOf('commit', {}), null);
+  await call('close', [7]);
+  await Promise.all([left, snapshot, write]);
+  t.deepEqual(order, ['pin', 'close', 'leave', 'openSnapshot', 'set']);
+  t.is(delayOf('set', {}), null);
 });

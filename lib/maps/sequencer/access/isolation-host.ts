@@ -3,7 +3,7 @@
 import type { RequestSettings } from '../../../client/client.ts';
 import { closedError } from '../../../client/request-errors.ts';
 import { addAbortListener, removeAbortListener } from '../../../core/base/abort-listeners.ts';
-import { awaited, runInBackground, type Steps, Task } from '../../../core/base/steps.ts';
+import { awaited, type Steps, Task } from '../../../core/base/steps.ts';
 import type { HostTime } from '../../../core/base/time.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { checkAborted } from '../../../core/errors.ts';
@@ -20,13 +20,12 @@ import {
   type SnapshotRequest,
   UNKNOWN_COUNT,
 } from '../../contract/store/isolation-access.ts';
-import { reportMixedStates } from '../../contract/store/isolation-errors.ts';
+import { expiredError, reportMixedStates } from '../../contract/store/isolation-errors.ts';
 import type { ItemAccess } from '../../contract/store/item-access.ts';
 import type { Decide } from '../../contract/store/item-change.ts';
 import type { MapEnvironment } from '../../contract/store/map-environment.ts';
 import type { Sequencer } from '../sequencer.ts';
 import { CountOverrides } from '../tracking/count-overrides.ts';
-import { awaitCommits } from '../tracking/pending-commits.ts';
 import { type HistoryReader, PENDING, stateAt } from '../tracking/write-history.ts';
 import type { ShortReads } from './short-reads.ts';
 
@@ -61,12 +60,27 @@ export class IsolationHost implements IsolationAccess {
     this.lastId = Math.max(0, Math.floor(options.time.wallMs)) * IDS_PER_MS;
   }
 
-  readonly list: IsolationAccess['list'] = (...request) => this.options.reads.list(...request);
+  readonly list: IsolationAccess['list'] = (request, session, settings) => {
+    const ranges = session === 0 ? [] : request.selected.flatMap((one) => one.ranges);
+    const list = () => this.options.reads.list(request, session, settings);
+    return this.awaitAdopted(session, ranges, settings)?.then(list) ?? list();
+  };
+
+  private awaitAdopted(
+    session: number,
+    ranges: readonly KeyRange[],
+    settings: RequestSettings,
+  ): Promise<void> | null {
+    const steps = this.options.sequencer.snapshots.awaitAdopted(session, ranges, settings);
+    return steps && this.options.promised(steps);
+  }
 
   readonly readMany: IsolationAccess['readMany'] = (...request) =>
     this.options.reads.readMany(...request);
 
   readonly countItems: IsolationAccess['countItems'] = async (range, snapshot, settings) => {
+    const adopted = this.awaitAdopted(snapshot, [range], settings);
+    if (adopted !== null) await adopted;
     if (!this.options.sequencer.isReadable || this.hasChanged(snapshot, [range])) return null;
     const { session, result } = await this.count(range, 0, settings);
     if (result === null) this.closeNow(session);
@@ -79,6 +93,8 @@ export class IsolationHost implements IsolationAccess {
     indexer,
     settings,
   ) => {
+    const adopted = this.awaitAdopted(snapshot, selection.ranges, settings);
+    if (adopted !== null) await adopted;
     if (this.hasChanged(snapshot, selection.ranges)) return null;
     const count = await this.options
       .environmentOf()
@@ -108,10 +124,14 @@ export class IsolationHost implements IsolationAccess {
     settings: RequestSettings,
   ): Steps<FollowedCommits | null> {
     const { sequencer } = this.options;
-    const { history, holds, tracker } = sequencer;
-    for (const range of isScan ? ranges : []) yield* this.awaitBlindWrites(range, settings);
+    const { history, holds, tracker, blindWrites } = sequencer;
+    const blind = isScan
+      ? ranges.flatMap((range) => history.blindCommitsIn(range))
+      : blindWrites.adoptedIn(ranges);
+    if (blind.length > 0) yield* blindWrites.awaitBriefly(blind, settings);
     const wallMs = yield* holds.timeToRead(ranges, settings);
     sequencer.showUnapplied();
+    blindWrites.skip(ranges);
     const reader = this.readers.get(session);
     if (reader === undefined || history.isLost(reader, reader.range!.from)) return null;
     const states: ItemState[] = [];
@@ -145,28 +165,11 @@ export class IsolationHost implements IsolationAccess {
     range: Omit<CountedRange, 'partition'>,
     settings: RequestSettings,
   ): Steps<number> {
-    const { holds } = this.options.sequencer;
-    yield* this.awaitBlindWrites(range, settings);
-    return range.asOfMs ?? (yield* holds.timeToRead([range], settings));
-  }
-
-  /**
-   * Waits for the pending writes in a range whose previous values are unknown. If one of them is stalled,
-   * the read continues without it: it has a single item, so both of its states are consistent.
-   */
-  private *awaitBlindWrites(range: KeyRange, settings: RequestSettings): Steps<void> {
-    const { sequencer, time } = this.options;
-    const commits = sequencer.history.blindCommitsIn(range);
-    if (sequencer.isDiskFull) return;
-    for (const { state, items } of commits) {
-      if (state === 'in-doubt') runInBackground(sequencer.readLocked(items[0]!.location, settings));
-    }
-    yield* awaitCommits(
-      sequencer.tracker,
-      time,
-      commits,
-      time.nowMs + WAIT_FRACTION * settings.timeoutMs,
-    );
+    const { holds, history, blindWrites } = this.options.sequencer;
+    yield* blindWrites.awaitBriefly(history.blindCommitsIn(range), settings);
+    const wallMs = range.asOfMs ?? (yield* holds.timeToRead([range], settings));
+    blindWrites.skip([range]);
+    return wallMs;
   }
 
   count(
@@ -183,13 +186,14 @@ export class IsolationHost implements IsolationAccess {
     attempt = 1,
   ): Steps<number> {
     const { sequencer, time, environmentOf } = this.options;
-    const { history, holds, cached } = sequencer;
+    const { history, holds, cached, blindWrites } = sequencer;
     if (cached !== undefined)
       yield* cached.counts.awaitMeasurement(range, time, settings.timeoutMs);
     const cachedMs = range.asOfMs ?? (yield* holds.timeToRead([range], settings));
     const cacheOf = () =>
       cached?.accepts(range.partition, settings) === true ? cached.counts : null;
-    const known = cacheOf()?.get(range, null, cachedMs) ?? null;
+    const isCurrent = blindWrites.adoptedIn([range]).length === 0;
+    const known = (isCurrent ? cacheOf()?.get(range, null, cachedMs) : null) ?? null;
     if (known !== null) {
       const pause = cached!.onHit('scan', 0, range.from);
       if (pause !== null) yield* awaited(pause);
@@ -228,6 +232,9 @@ export class IsolationHost implements IsolationAccess {
     checkAborted('Snapshot', settings.signal);
     if (sequencer.isClosed)
       throw closedError(request.reserved === null ? 'snapshot' : 'transaction');
+    // A snapshot that started over here could see the later writes of its client, so the client must decide.
+    if (request.reserved === null && session !== 0 && !this.tasks.has(session))
+      throw expiredError('unknown');
     const { snapshots } = sequencer;
     snapshots.renew(session, settings.timeoutMs);
     return this.poll(session, settings, (id) => snapshots.begin(id, request, settings));
@@ -243,19 +250,28 @@ export class IsolationHost implements IsolationAccess {
     return promised(sequencer.snapshots.read(session, locations, own));
   }
 
-  async replacedIn(session: number, scanned: readonly KeyRange[]): Promise<readonly ItemState[]> {
+  async replacedIn(
+    session: number,
+    scanned: readonly KeyRange[],
+    settings: RequestSettings,
+  ): Promise<readonly ItemState[]> {
+    const adopted = this.awaitAdopted(session, scanned, settings);
+    if (adopted !== null) await adopted;
     return this.options.sequencer.snapshots.replacedIn(session, scanned);
   }
 
   readonly commit: IsolationAccess['commit'] = async (session, writes, expiring, settings) => {
     const { snapshots } = this.options.sequencer;
-    if (!snapshots.endCallback(session, writes.length > 0)) return this.closeNow(session);
+    const { followsWrites = false } = settings;
+    if (!snapshots.endCallback(session, writes.length > 0) && !followsWrites)
+      return this.closeNow(session);
+    const locations = writes.map(({ location }) => location);
+    if (followsWrites) snapshots.checkNoneWaiting(session, locations);
     snapshots.holdExpiring(session, expiring);
     const decide: Decide = (found) =>
       writes.map(({ next }, at) =>
         next.value === null && found[at]!.value === null ? null : next,
       );
-    const locations = writes.map(({ location }) => location);
     const endCall = snapshots.beginCall(session);
     try {
       await this.options.change('transaction', locations, decide, {

@@ -110,7 +110,10 @@ export function openItems(given: AccessEnvironment): OwnItems {
     },
     callService: (service, request, settings) => {
       const error = client.minorityError(service.name, null, settings);
-      return error === null ? callService(service, request, settings) : rejected(error);
+      if (error !== null) return rejected(error);
+      const call = () => callService(service, request, { ...settings, origin: undefined });
+      const queue = sequencer.snapshots.queueOf(settings);
+      return queue === null ? call() : new Promise((resolve) => queue(() => resolve(call())));
     },
   };
   // Work for all clients has neither the location nor the mode of the host's client.

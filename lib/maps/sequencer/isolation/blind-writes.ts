@@ -1,15 +1,24 @@
 /**
- * Waits for the blind writes that are pending when a snapshot opens. Such a write has not read the value that it
- * replaces, so the snapshot could not show its item unless the write ends first.
+ * Lets reads cope with pending *blind* writes, which have not read the value that they replace.
  *
- * Invariant: an outage delays snapshots once for each write in doubt, and not for as long as it lasts.
+ * A snapshot cannot undo such a write, and must not wait for it, because it may be stuck on an unrelated item. The
+ * snapshot therefore *adopts* the blind writes that have been sent, and shows each of them if it commits. That is a
+ * valid serial order: such a write has one item and no reads, its predecessors have committed, and whatever depends on
+ * it ends after it.
+ *
+ * Invariants:
+ *
+ * 1. An adopted write precedes all writes that follow the snapshot, so every read of its item waits for it. If a read
+ *    gives up that wait, the snapshots that are open can no longer read the item.
+ * 2. An outage delays the reads of a snapshot once for each write in doubt, and not for as long as it lasts.
  */
 import { allKeys } from '../../../client/bucket/scan.ts';
 import type { RequestSettings } from '../../../client/client.ts';
-import type { PartitionId } from '../../../core/base/address.ts';
-import { type Steps, Task } from '../../../core/base/steps.ts';
+import type { PartitionId, RecordKey } from '../../../core/base/address.ts';
+import { runInBackground, type Steps, Task } from '../../../core/base/steps.ts';
 import type { StepTime } from '../../../core/base/time.ts';
 import type { ItemLocation } from '../../contract/format/item.ts';
+import { isInRange, type KeyRange } from '../../contract/format/key-ranges.ts';
 import { SharedTask } from '../requests/shared-work.ts';
 import { awaitCommits } from '../tracking/pending-commits.ts';
 import type { WriteHistory } from '../tracking/write-history.ts';
@@ -21,35 +30,65 @@ interface BlindWritesOptions {
   /** True if all replica nodes of a partition respond. */
   readonly isResponsive: (partition: PartitionId) => boolean;
   readonly isDiskFull: () => boolean;
-  /** Completes the write of an item that is in doubt. */
-  readonly complete: (location: ItemLocation) => Steps<unknown>;
+  /** Completes the write of an item that is in doubt. Without settings, it runs as background work. */
+  readonly complete: (location: ItemLocation, settings?: RequestSettings) => Steps<unknown>;
 }
 
-/**
- * A client's later writes wait for its snapshot to open. If a blind write fails, as in an outage of its partition,
- * no more of them are made for this long.
- */
-const NO_BLIND_MS = 60_000;
-/** A snapshot waits for this fraction of its timeout while the writes in doubt are completed. */
+export type AdoptedWrites = ReadonlyMap<RecordKey, Commit>;
+
+/** A read waits for this fraction of its timeout before it goes on without a write. */
 const WAIT_FRACTION = 1 / 4;
+const NONE: readonly Commit[] = [];
 
 export class BlindWrites {
   private readonly options: BlindWritesOptions;
   /** The last attempt to complete each commit. */
   private readonly attempts = new WeakMap<Commit, SharedTask<unknown>>();
+  /** The adopted writes that are still pending. */
+  private readonly pending = new Map<RecordKey, Commit>();
+  /** A copy of those, which snapshots share until it is outdated. */
+  private shared: AdoptedWrites | null = null;
 
   constructor(options: BlindWritesOptions) {
     this.options = options;
   }
 
-  /** The history must already have the snapshot's reader, so that no further blind write begins. */
-  *settle({ timeoutMs }: RequestSettings): Steps<void> {
+  /** Returns the writes of a snapshot that takes its position now. The history must already have its reader. */
+  adopt(): AdoptedWrites {
+    const { history } = this.options;
+    const { pending } = this;
+    const hasNew = history.blindCount !== pending.size;
+    for (const commit of hasNew ? history.blindCommitsIn(allKeys.maps) : NONE) {
+      if (commit.skippedAt !== undefined || commit.items.length > 1) continue;
+      const key = commit.items[0]!.location.recordKey;
+      commit.skippedAt = 0;
+      pending.set(key, commit);
+      this.shared = null;
+      history.tracker.afterEnd(commit, () => {
+        if (pending.get(key) === commit) pending.delete(key);
+        this.shared = null;
+      });
+    }
+    this.shared ??= new Map(pending);
+    return this.shared;
+  }
+
+  /** Returns the adopted writes in some ranges that are still pending. */
+  adoptedIn(ranges: readonly KeyRange[]): readonly Commit[] {
+    if (this.pending.size === 0) return NONE;
+    const commits: Commit[] = [];
+    for (const [key, commit] of this.pending)
+      if (ranges.some((range) => isInRange(range, key))) commits.push(commit);
+    return commits;
+  }
+
+  /** Waits until a snapshot knows whether some of its adopted writes commit. One that stays in doubt fails its read. */
+  *awaitOutcomes(commits: readonly Commit[], { timeoutMs, origin }: RequestSettings): Steps<void> {
     const { time, history } = this.options;
-    const commits = history.blindCommitsIn(allKeys.maps);
     for (const commit of commits) {
+      if (history.tracker.pendingCommits.has(commit)) origin?.onWait('other');
       while (commit.state === 'writing')
         yield* awaitCommits(history.tracker, time, [commit], time.nowMs + timeoutMs / 16);
-      if (commit.state !== 'committed') history.noBlindUntilMs = time.nowMs + NO_BLIND_MS;
     }
     const endMs = time.nowMs + WAIT_FRACTION * timeoutMs;
     for (const attempt of commits.flatMap((commit) => this.attemptFor(commit) ?? [])) {
@@ -68,5 +107,25 @@ export class BlindWrites {
     const attempt = last?.outcome === null ? last : new SharedTask(complete(location));
     this.attempts.set(commit, attempt);
     return attempt;
+  }
+
+  /**
+   * Waits for pending blind writes on behalf of a read outside a snapshot. If one of them is stalled, the read continues
+   * without it: it has a single item, so both of its states are consistent. The caller must then call {@link skip}.
+   */
+  *awaitBriefly(commits: readonly Commit[], settings: RequestSettings): Steps<void> {
+    const { time, history, isDiskFull, complete } = this.options;
+    if (commits.length === 0 || isDiskFull()) return;
+    for (const { state, items } of commits)
+      if (state === 'in-doubt') runInBackground(complete(items[0]!.location, settings));
+    const endMs = time.nowMs + WAIT_FRACTION * settings.timeoutMs;
+    yield* awaitCommits(history.tracker, time, commits, endMs);
+  }
+
+  /** Records that a read shows the current state of some ranges without their pending writes. */
+  skip(ranges: readonly KeyRange[]): void {
+    const { history } = this.options;
+    for (const commit of this.adoptedIn(ranges))
+      commit.skippedAt = Math.max(commit.skippedAt!, history.position);
   }
 }

@@ -5,7 +5,7 @@
  * A transaction that has been granted a reservation moves on to the staged writes, if nothing that it has read has changed.
  *
  * Invariant: all reads show one state. It consists of the commits that the write tracker had reported at the
- * snapshot's position, or of the changes that were staged at a later one.
+ * snapshot's position and the writes that it has adopted, or of the changes that were staged at a later position.
  *
  * If it saw only commits, transactions on one key would take 9 times as long on slow disks (ablation `staged-reads`).
  */
@@ -30,6 +30,7 @@ import {
 import type { ExpiryHold, ExpiryHolds } from '../tracking/expiry-holds.ts';
 import { type HistoryReader, stateAt, type WriteHistory } from '../tracking/write-history.ts';
 import { ABSENT_MS, type StagedChange } from '../tracking/write-tracker.ts';
+import type { AdoptedWrites } from './blind-writes.ts';
 
 /** The state that all sessions share. */
 export interface SessionContext {
@@ -59,6 +60,8 @@ export class SnapshotSession {
   seesStaged = false;
   /** The staged changes that the transaction has read. */
   readonly seen: Set<StagedChange> = new Set();
+  /** The pending writes that a snapshot shows if they commit. A transaction runs again instead. */
+  adopted: AdoptedWrites | null = null;
   private readonly context: SessionContext;
   /** The ranges that the transaction has reserved, or `null` if the snapshot belongs to none. */
   private readonly reserved: RangeSet | null;
@@ -175,6 +178,9 @@ export class SnapshotSession {
     this.checkOpen();
     if (history.isLost(this.reader!, key)) this.fail(rangeOfKey(key), 'memory');
     const reader = this.reader!;
+    const adopted = this.adopted?.get(key);
+    if (adopted?.state === 'committed' && adopted.skippedAt! <= reader.position)
+      return adopted.items[0]!.write;
     const seen = history.lastSeen(reader, key);
     if (seen?.change) this.dependOn(seen.change);
     const state =

@@ -5,7 +5,7 @@
  */
 
 import type { RequestSettings } from '../../../client/client.ts';
-import { type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
+import { isIndexKey, type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import { assert } from '../../../core/base/assert.ts';
 import { type Deadline, Deadlines } from '../../../core/base/deadlines.ts';
 import { InFlightMap } from '../../../core/base/in-flight-map.ts';
@@ -26,6 +26,7 @@ import { SharedTask } from '../requests/shared-work.ts';
 import type { ExpiryHold, ExpiryHolds } from '../tracking/expiry-holds.ts';
 import type { WriteHistory } from '../tracking/write-history.ts';
 import type { BlindWrites } from './blind-writes.ts';
+import { OpeningSnapshots } from './opening-snapshots.ts';
 import { type SessionContext, SnapshotSession } from './snapshot-session.ts';
 
 /** The snapshot of a listing lasts this long, in case its consumer abandons it without closing it. */
@@ -71,6 +72,7 @@ export class Snapshots {
   private readonly deadlines: Deadlines;
   /** An expired snapshot stays here until it is closed, so that its reads report the reason. */
   private readonly open = new InFlightMap<number, OpenSnapshot>();
+  private readonly opening = new OpeningSnapshots();
 
   constructor(sequencer: Sequencer, options: SnapshotsOptions) {
     this.sequencer = sequencer;
@@ -81,29 +83,59 @@ export class Snapshots {
     this.deadlines = new Deadlines(options.time);
   }
 
-  /** Opens a snapshot once its ranges are reserved, and returns its Unix time. */
-  *begin(
+  /** Opens a snapshot or an attempt of a transaction, and returns its Unix time. */
+  begin(id: number, request: SnapshotRequest, settings: RequestSettings): Steps<number> {
+    const open = this.add(id, request.reserved && new RangeSet(request.reserved));
+    this.renew(id, settings.timeoutMs);
+    return request.reserved === null
+      ? this.beginSnapshot(id, open, request, settings)
+      : this.beginAttempt(id, open, request, settings);
+  }
+
+  private *beginSnapshot(
     id: number,
+    open: OpenSnapshot,
+    { leaseMs }: SnapshotRequest,
+    settings: RequestSettings,
+  ): Steps<number> {
+    const { sequencer } = this;
+    const { holds, blindWrites } = sequencer;
+    const { session } = open;
+    const mayWait = !sequencer.isRecovered || holds.isAnyDue;
+    const onOpened = mayWait && settings.origin && this.opening.add(id, settings.origin.client);
+    try {
+      // No write that arrives after the snapshot may be blind, or the snapshot could adopt it.
+      session.prepare(null);
+      if (!sequencer.isRecovered || settings.location !== undefined)
+        yield* sequencer.readyToRead(settings);
+      session.checkOpen();
+      const wallMs = yield* holds.timeOfSnapshot(settings);
+      sequencer.showUnapplied();
+      session.begin(settings.enclosing, wallMs);
+      session.adopted = blindWrites.adopt();
+      this.setDeadline(open, leaseMs);
+      return wallMs;
+    } finally {
+      if (onOpened) onOpened();
+    }
+  }
+
+  /** A first attempt waits for no pending write or held expiry, because it can run again if it reads such an item. */
+  private *beginAttempt(
+    id: number,
+    open: OpenSnapshot,
     { leaseMs, reserved, held = [], patienceMs, idleMsMax }: SnapshotRequest,
     settings: RequestSettings,
   ): Steps<number> {
     const { sequencer } = this;
     const { holds } = sequencer;
-    const open = this.add(id, reserved && new RangeSet(reserved));
     const { session, reservation } = open;
     session.maySeeStaged = patienceMs !== undefined;
-    this.renew(id, settings.timeoutMs);
     // Recovery replays transactions without reporting them to the write tracker.
     if (!sequencer.isRecovered || settings.location !== undefined)
       yield* sequencer.readyToRead(settings);
     session.checkOpen();
-    let readMs: number | undefined;
-    if (reserved === null) {
-      // A first attempt does not wait here, because it can simply run again if it reads such an item.
-      session.prepare(null);
-      yield* sequencer.blindWrites.settle(settings);
-      readMs = yield* holds.timeToRead(null, settings);
-    } else if (reservation !== null) {
+    if (reservation !== null) {
       yield* sequencer.reservations.acquire(reservation);
       session.checkOpen();
       this.renew(id, leaseMs);
@@ -111,15 +143,22 @@ export class Snapshots {
       yield* sequencer.awaitChanges(settings, reservation.ranges, session.seesStaged);
       // Waiting readers go first, or overlapping retries could keep them waiting indefinitely.
       if (held.length > 0 && holds.waitingCount > 0) yield* holds.pass(null, settings);
-      yield* holds.pass([...reserved, ...held], settings);
+      yield* holds.pass([...reserved!, ...held], settings);
     }
     sequencer.showUnapplied();
-    const wallMs = session.begin(settings.enclosing, readMs);
+    const wallMs = session.begin(settings.enclosing);
     if (reservation === null) open.patienceMs = patienceMs ?? 0;
     else if (idleMsMax !== undefined) sequencer.reservations.limitIdleTime(reservation, idleMsMax);
     if (held.length > 0) open.holds.push(holds.add(held, wallMs, id, wallMs));
     this.setDeadline(open, leaseMs);
     return wallMs;
+  }
+
+  /** See {@link OpeningSnapshots.queueOf}. */
+  queueOf(settings: RequestSettings): ((resume: () => void) => void) | null {
+    const { snapshot } = settings;
+    const isHolder = snapshot !== undefined && (this.open.get(snapshot)?.holds.length ?? 0) > 0;
+    return this.opening.queueOf(settings, isHolder ? snapshot : undefined);
   }
 
   /**
@@ -222,6 +261,11 @@ export class Snapshots {
     if (this.mayWait(id)) yield* this.reserveHot(id, [], locations);
     const endCall = this.beginCall(id);
     try {
+      const { adopted } = session;
+      if (adopted?.size) {
+        const commits = locations.flatMap(({ recordKey }) => adopted.get(recordKey) ?? []);
+        yield* this.sequencer.blindWrites.awaitOutcomes(commits, settings);
+      }
       session.catchUp([], locations);
       const items =
         (yield* this.readCached(session, locations, settings)) ??
@@ -231,6 +275,21 @@ export class Snapshots {
     } finally {
       endCall();
     }
+  }
+
+  /** Returns the wait for the pending writes that a snapshot has adopted in some ranges, or `null` if there are none. */
+  awaitAdopted(
+    id: number,
+    scanned: readonly KeyRange[],
+    settings: RequestSettings,
+  ): Steps<void> | null {
+    const adopted = this.open.get(id)?.session.adopted;
+    if (!adopted?.size) return null;
+    const { blindWrites } = this.sequencer;
+    const commits = blindWrites
+      .adoptedIn(scanned.map((range) => (isIndexKey(range.from) ? mapRangeOf(range.from) : range)))
+      .filter((commit) => adopted.get(commit.items[0]!.location.recordKey) === commit);
+    return commits.length === 0 ? null : blindWrites.awaitOutcomes(commits, settings);
   }
 
   /** Shows that a transaction's callback is not idle, until the returned function is called. */
@@ -369,6 +428,22 @@ export class Snapshots {
     if (reservation?.isOptional === true)
       this.sequencer.reservations.onDecided(reservation, hasWrites);
     return hasWrites || session.hasCaughtUp;
+  }
+
+  /**
+   * Keeps a commit from overtaking the writes that wait for the reservation of other keys.
+   *
+   * @throws {RingletError} A definite error, after which the transaction must run again.
+   */
+  checkNoneWaiting(id: number, written: readonly ItemLocation[]): void {
+    const session = this.sessionOf(id);
+    const { reservations } = this.sequencer;
+    const { reservation } = this.open.get(id)!;
+    const own = reservation?.isOptional === false ? reservation.ranges : null;
+    for (const { recordKey } of reservations.isEmpty ? [] : written)
+      if (reservations.hasWaitingWrite(recordKey) && own?.has(recordKey) !== true)
+        session.conflicts.keys.add(recordKey);
+    if (session.conflicts.size > 0) session.validate();
   }
 
   /** @throws {RingletError} RINGLET_SNAPSHOT_EXPIRED */

@@ -497,13 +497,11 @@ export class ChangeRunner {
 
   /** True if an index, a watch or a snapshot needs the old value of an item before its write is staged. */
   private needsReplaced(location: ItemLocation): boolean {
-    const { time, indexes, tracker, history, lockedReads, pipeline } = this.options;
+    const { indexes, tracker, history, lockedReads, pipeline } = this.options;
     const key = location.recordKey;
     // Without the old value, it could not share a commit, so alternating reads and writes would take a round trip each.
     if (pipeline.hasReader(key)) return true;
-    const isForSnapshots =
-      (history.wantsOldValue(key) && lockedReads.mayRewrite(location)) ||
-      (history.noBlindUntilMs > 0 && history.noBlindUntilMs > time.nowMs);
+    const isForSnapshots = history.wantsOldValue(key) && lockedReads.mayRewrite(location);
     return indexes.of(key) !== null || tracker.needsOldValue(key) || isForSnapshots;
   }
 

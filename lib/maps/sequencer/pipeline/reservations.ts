@@ -266,6 +266,11 @@ export class Reservations {
     this.requests.release(reservation.lockNames);
   }
 
+  /** True if an ordinary write of a key is waiting in {@link pass}. */
+  hasWaitingWrite(key: RecordKey): boolean {
+    return this.holders.isLocked(key);
+  }
+
   holdersOf(keys: readonly RecordKey[]): Reservation[] {
     return [...this.admittedByKey.ownersOf(keys)].filter(({ name }) => this.holders.isLocked(name));
   }

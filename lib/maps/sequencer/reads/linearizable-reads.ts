@@ -151,11 +151,13 @@ export class LinearizableReads {
     return !recovery.isDone || unfinished.has(recordKey);
   }
 
-  /** True if a write that the nodes have returned may not be committed yet. */
+  /** True if a write that the nodes have returned may not be committed yet, or if a snapshot has adopted a newer one. */
   private mayBePending({ recordKey }: ItemLocation, { sequenceNumber }: ItemWrite): boolean {
     const { tracker, unfinished } = this.options;
-    const items = tracker.pendingItems.get(recordKey)?.items;
-    if (items === undefined) return false;
+    const commit = tracker.pendingItems.get(recordKey);
+    if (commit === undefined) return false;
+    if (commit.skippedAt !== undefined) return true;
+    const { items } = commit;
     return items.length > 1
       ? unfinished.has(recordKey)
       : sequenceNumber >= items[0]!.write.sequenceNumber;
@@ -280,6 +282,7 @@ export class LinearizableReads {
     const { tracker } = this.options;
     const commit = tracker.pendingItems.get(location.recordKey);
     if (commit !== undefined && write.sequenceNumber === pendingNumber) tracker.show(commit);
+    else if (commit?.skippedAt !== undefined) commit.skippedAt = Number.POSITIVE_INFINITY;
     return itemAt(write, time.wallMs);
   }
 }

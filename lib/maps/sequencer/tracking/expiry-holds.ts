@@ -222,7 +222,13 @@ export class ExpiryHolds {
    * @throws {RingletError} Always definite.
    */
   pass(ranges: readonly KeyRange[] | null, settings: RequestSettings): Steps<void> {
-    return this.awaitEach(() => this.firstAwaited(ranges, settings), PATIENCE_FRACTION, settings);
+    const { nowMs } = this.options.time;
+    return this.awaitEach(
+      () => this.firstAwaited(ranges, settings),
+      nowMs + PATIENCE_FRACTION * settings.timeoutMs,
+      nowMs + settings.timeoutMs,
+      settings,
+    );
   }
 
   private firstAwaited(
@@ -239,11 +245,29 @@ export class ExpiryHolds {
    * Works like {@link pass}, and returns the Unix time as of which the caller must then read. The clock may already
    * have passed another held expiry.
    */
-  *timeToRead(ranges: readonly KeyRange[] | null, settings: RequestSettings): Steps<number> {
+  *timeToRead(ranges: readonly KeyRange[], settings: RequestSettings): Steps<number> {
     for (;;) {
       const { wallMs } = this.options.time;
       if (!this.isAnyDue || this.firstAwaited(ranges, settings) === undefined) return wallMs;
       yield* this.pass(ranges, settings);
+    }
+  }
+
+  /**
+   * Works like {@link timeToRead} for all items. The later writes of the snapshot's client wait too, so it gives up
+   * before they time out. The items that are still held are then unreadable in the snapshot.
+   */
+  *timeOfSnapshot(settings: RequestSettings): Steps<number> {
+    const { time } = this.options;
+    const endMs = time.nowMs + PATIENCE_FRACTION * settings.timeoutMs;
+    const nextHold = () =>
+      this.due(settings.enclosing).find(
+        ({ state }) => state === 'revocable' || (state === 'firm' && time.nowMs < endMs),
+      );
+    for (;;) {
+      const { wallMs } = time;
+      if (nextHold() === undefined) return wallMs;
+      yield* this.awaitEach(nextHold, endMs, endMs, settings);
     }
   }
 
@@ -261,22 +285,24 @@ export class ExpiryHolds {
     return this.awaitEach(
       () => this.due(settings.snapshot ?? settings.enclosing, keys).find(isAwaited),
       0,
+      this.options.time.nowMs + settings.timeoutMs,
       settings,
     );
   }
 
+  /** Waits for holds. It revokes them from `revokeMs` on, and fails at `endMs` if it cannot. */
   private *awaitEach(
     nextHold: () => ExpiryHold | undefined,
-    patience: number,
-    { timeoutMs, signal }: RequestSettings,
+    revokeMs: number,
+    endMs: number,
+    { signal }: RequestSettings,
   ): Steps<void> {
     const { time, probe } = this.options;
-    const startMs = time.nowMs;
     for (;;) {
       const hold = nextHold();
       if (hold === undefined) return;
       checkAborted('Map request', signal);
-      const leftMs = startMs + (hold.state === 'revocable' ? patience : 1) * timeoutMs - time.nowMs;
+      const leftMs = (hold.state === 'revocable' ? revokeMs : endMs) - time.nowMs;
       probe?.sometimes('holds: a hold is revoked', leftMs <= 0 && hold.state === 'revocable');
       if (leftMs > 0) {
         const task = new Task(wait<void>((onDone) => hold.waiters.push(onDone)));

@@ -113,8 +113,6 @@ export class WriteHistory implements WriteObserver {
   readonly bytesMax: number;
   position = 0;
   bytes = 0;
-  /** Until this monotonic time, every write reads its old value before it is staged, so that no snapshot waits for it. */
-  noBlindUntilMs = 0;
   /** Returns the current index definitions of an item's map. */
   indexesOf: (key: RecordKey) => object | null = () => null;
   /** The pipeline's changes, in the order of their staging. */
@@ -217,6 +215,10 @@ export class WriteHistory implements WriteObserver {
         return true;
     }
     return false;
+  }
+
+  get blindCount(): number {
+    return this.blind.size;
   }
 
   /** Returns the pending commits that replace an item in a range without having read it. It needs a reader. */

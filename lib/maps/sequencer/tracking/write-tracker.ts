@@ -78,6 +78,11 @@ export interface Commit {
   readonly lossCount: number;
   /** True once reads show these pending writes, because only a full disk keeps them from completing. */
   isShown?: true;
+  /**
+   * It is set once a snapshot has adopted this write (`blind-writes.ts`). Snapshots before this position must not show
+   * the write, because another read has omitted it.
+   */
+  skippedAt?: number;
   /** See {@link WriteTracker.afterEnd}. */
   waiters: (() => void)[] | null;
 }

@@ -1,0 +1,171 @@
+/**
+ * Implements `transaction()` with an asynchronous callback.
+ *
+ * A transaction is optimistic, as in FoundationDB. Its callback reads a snapshot, and its writes are
+ * buffered. The commit fails if another write has changed a key or range that was read, and the callback
+ * then runs again, with a reservation of what it wrote and conflicted on (`reservations.ts`). On a DynamoDB table,
+ * it runs again after a backoff instead.
+ *
+ * A transaction that is expected to write first waits at hot keys (`hot-keys.ts`), and can then see writes that are not
+ * durable yet. Its result or error counts only once the sequencer has confirmed those.
+ *
+ * Invariant: the callback runs again only if its commit has definitely not been applied.
+ */
+
+import { checkNotNested } from '../../../client/bucket/nested-writes.ts';
+import type { RequestSettings } from '../../../client/client.ts';
+import { checkSignal, noOptions, readOptions } from '../../../core/base/check.ts';
+import { countCall } from '../../../core/base/work-counts.ts';
+import { checkTimeout } from '../../../core/config/durations.ts';
+import { checkAborted, isRingletError } from '../../../core/errors.ts';
+import type { TransactionPlace } from '../../contract/admission/admission.ts';
+import type { KeyRange } from '../../contract/format/key-ranges.ts';
+import { mapRangeOf } from '../../contract/format/key-ranges.ts';
+import { RangeSet, rangeOfKey } from '../../contract/format/range-set.ts';
+import type { StoreEnvironment } from '../../contract/store/map-environment.ts';
+import { readsOf } from '../reads/map-reads.ts';
+import { Attempt, stepSettingsOf, timeoutError } from './attempt.ts';
+import { BufferBudget } from './buffer-budget.ts';
+import { EXPIRY_COUNT_MAX, LEASE_FACTOR, LEASE_MS_MAX, openSource } from './open-source.ts';
+import type { Transaction } from './views.ts';
+
+/** The options of `transaction()` with an asynchronous callback. */
+export interface InteractiveTransactionOptions {
+  /**
+   * The time in milliseconds for the entire transaction, including all attempts. Without it, the first
+   * attempt gets 25% more than the default time, because it may wait at a hot key.
+   *
+   * @default no limit on the total, and the cluster's `requestTimeoutMs` for each attempt
+   */
+  readonly timeoutMs?: number | undefined;
+  /** A signal that cancels the transaction with RINGLET_ABORTED. @default none */
+  readonly signal?: AbortSignal | undefined;
+}
+
+const optionNames = { timeoutMs: true, signal: true } as const;
+/** An attempt may wait at a hot key for this fraction of its timeout, which is extended by as much. */
+const PATIENCE_FRACTION = 1 / 4;
+/** An idle retry keeps its reservation for this fraction of its timeout, plus twice the previous attempt's duration. */
+const IDLE_FRACTION = 1 / 20;
+const ATTEMPT_COUNT_MAX = 100;
+/** A retry holds the expiry of what it has read from this attempt on, and of those entire maps if that fails. */
+const HOLDING_ATTEMPT = 3;
+/** A transaction that reads other keys in each attempt finally reserves entire maps. */
+const NARROW_ATTEMPT_COUNT_MAX = 10;
+
+export async function runTransaction<Result>(
+  environment: StoreEnvironment,
+  callback: (tx: Transaction) => Result | Promise<Result>,
+  options: InteractiveTransactionOptions = noOptions,
+): Promise<Result> {
+  const meter = countCall();
+  checkNotNested();
+  const { time } = environment;
+  const given = readOptions('transaction option', options, optionNames);
+  const settings = { ...readsOf(environment).settings, signal: checkSignal(given.signal), meter };
+  const totalMs = given.timeoutMs === undefined ? null : checkTimeout('timeoutMs', given.timeoutMs);
+  const endMs = time.nowMs + (totalMs ?? Number.POSITIVE_INFINITY);
+  const run = (admitted?: TransactionPlace) =>
+    runAttempts(environment, callback, { settings, endMs, admitted });
+  const waiting =
+    totalMs === null ? settings : { ...settings, timeoutMs: totalMs, countsWaiting: true };
+  const { admission } = environment.items;
+  return await (admission?.transaction(waiting, (_, place) => run(place)) ?? run());
+}
+
+interface TransactionRun {
+  readonly settings: RequestSettings;
+  /** The deadline of all attempts, or `Infinity`. */
+  readonly endMs: number;
+  readonly admitted: TransactionPlace | undefined;
+}
+
+async function runAttempts<Result>(
+  environment: StoreEnvironment,
+  callback: (tx: Transaction) => Result | Promise<Result>,
+  { settings, endMs, admitted }: TransactionRun,
+): Promise<Result> {
+  const { time } = environment;
+  const hasDeadline = Number.isFinite(endMs);
+  const checkWaiting = (): void => {
+    checkAborted('transaction()', settings.signal);
+    if (time.nowMs >= endMs) throw timeoutError('other transactions on the same items');
+  };
+  let reserved: readonly KeyRange[] = [];
+  let held: readonly KeyRange[] = [];
+  let idleMsMax: number | undefined;
+  let maySeeStaged = environment.items.isolation !== undefined;
+  for (let attemptCount = 1, expiryCount = 0; ; attemptCount++) {
+    checkWaiting();
+    const mayWait = maySeeStaged && (attemptCount === 1 || reserved.length > 0);
+    const patienceMs = mayWait
+      ? PATIENCE_FRACTION * Math.min(settings.timeoutMs, Math.max(0, endMs - time.nowMs))
+      : undefined;
+    // A retry with a reservation does not wait at hot keys, and must end before the writes behind it time out.
+    const extraMs = reserved.length === 0 ? (patienceMs ?? 0) : 0;
+    const durationMs = hasDeadline ? Math.max(1, endMs - time.nowMs) : settings.timeoutMs + extraMs;
+    const blocksOthers = reserved.length + held.length > 0;
+    const factor = hasDeadline || blocksOthers || admitted === undefined ? 1 : LEASE_FACTOR;
+    const leaseMs = Math.min(LEASE_MS_MAX, factor * durationMs);
+    if (admitted !== undefined) admitted.hasReservation = blocksOthers;
+    const own = leaseMs < settings.timeoutMs ? { ...settings, timeoutMs: leaseMs } : settings;
+    const source = await openSource(
+      environment,
+      { leaseMs, reserved, held, patienceMs, idleMsMax },
+      own,
+      checkWaiting,
+    );
+    // A retry with a reservation goes first, because others wait for it.
+    const pause = blocksOthers ? undefined : environment.items.admission?.pace();
+    if (pause !== undefined) await pause;
+    const startMs = time.nowMs;
+    const attempt = new Attempt(environment, source, {
+      settings,
+      admitted,
+      hasDeadline,
+      endMs: Math.min(endMs, startMs + durationMs),
+      leaseEndMs: Math.min(endMs, startMs + leaseMs),
+    });
+    if (attemptCount > 1) attempt.state.enclosing = source.session;
+    try {
+      const result = await attempt
+        .run(callback, mayWait)
+        .finally(() => BufferBudget.of(environment).release(attempt.state));
+      source.close();
+      return result;
+    } catch (error) {
+      if (!attempt.mayRetry || attemptCount === ATTEMPT_COUNT_MAX) {
+        source.close();
+        throw error;
+      }
+      // An attempt that loses its reservation at least doubles this limit, so a slow callback still succeeds.
+      idleMsMax = IDLE_FRACTION * settings.timeoutMs + 2 * (time.nowMs - startMs);
+      const conflicts = await source.takeConflicts();
+      const { used } = attempt;
+      const leftMs = hasDeadline ? Math.max(1, endMs - time.nowMs) : settings.timeoutMs;
+      const step = stepSettingsOf(settings, leftMs, hasDeadline);
+      const earlier = admitted && environment.items.admission!.beforeRetry(admitted, used, step);
+      if (earlier) await earlier;
+      if (attempt.isUnconfirmed) {
+        maySeeStaged = false;
+        reserved = [];
+        continue;
+      }
+      const isExpiry = conflicts.length === 0 && !isRingletError(error, 'RINGLET_CONTEXT_STALE');
+      if (isExpiry && ++expiryCount > EXPIRY_COUNT_MAX) throw error;
+      const wanted = [...reserved, ...conflicts, ...used.written.map(({ recordKey }) => rangeOfKey(recordKey))];
+      reserved = widen(wanted, attemptCount >= NARROW_ATTEMPT_COUNT_MAX);
+      const expiring = [...attempt.state.expiring.values()];
+      if (
+        attemptCount + 1 >= HOLDING_ATTEMPT &&
+        expiring.some(({ expiresMs }) => expiresMs <= time.wallMs)
+      )
+        held = widen([...held, ...expiring], held.length > 0);
+      if (source.backOff) await source.backOff(attemptCount - 1, endMs - time.nowMs);
+    }
+  }
+}
+
+function widen(ranges: readonly KeyRange[], toEntireMaps: boolean): KeyRange[] {
+  return new RangeSet(toEntireMaps ? ranges.map(({ from }) => mapRangeOf(from)) : ranges).toArray();
+}

@@ -1,0 +1,75 @@
+/** The wait of one call, from its arrival until it starts or fails. A call that fails here has had no effect. */
+import { rejected } from '../../../client/bucket/requests.ts';
+import type { RequestSettings } from '../../../client/request.ts';
+import { closedError, queueTimeoutError } from '../../../client/request-errors.ts';
+import { addAbortListener, removeAbortListener } from '../../../core/base/abort-listeners.ts';
+import { bindContext } from '../../../core/base/async-context.ts';
+import { callName } from '../../../core/base/check.ts';
+import type { Deadline, Deadlines } from '../../../core/base/deadlines.ts';
+import { resumeIn, type Scope } from '../../../core/base/steps.ts';
+import type { HostTime } from '../../../core/base/time.ts';
+import { abortError } from '../../../core/errors.ts';
+import type { Place, QueueWait } from './place.ts';
+
+export interface WaitContext {
+  readonly time: HostTime;
+  readonly deadlines: Deadlines;
+  readonly traceScope: Scope<unknown> | undefined;
+  /** Receives the time that each call has waited, and whether it was then rejected. */
+  waits: { record(durationMs: number, hasFailed: boolean): void } | null;
+  /** The size of the values of the waiting calls. */
+  waitingBytes: number;
+  isClosed: boolean;
+}
+
+/** Continues a call whose wait has ended, either with the timeout that remains or with its failure. */
+export type AfterWait = (next: RequestSettings | Promise<never>) => void;
+
+/** The wait also ends if the call's signal is aborted, or if its explicit timeout passes. */
+export class Wait implements QueueWait {
+  readonly sinceMs: number;
+  private readonly calledMs: number;
+  private readonly context: WaitContext;
+  private readonly place: Place;
+  private readonly resume: AfterWait;
+  private readonly onDue: (() => void) | null;
+  private readonly deadline: Deadline | null;
+
+  /** @param resume Runs in the call's async context. */
+  constructor(context: WaitContext, place: Place, resume: AfterWait) {
+    const { time, deadlines, traceScope } = context;
+    const { signal, timeoutMs, countsWaiting } = place.call.settings;
+    const inTrace = traceScope?.getStore() === undefined ? undefined : resumeIn(traceScope);
+    this.calledMs = time.nowMs;
+    this.sinceMs = time.lag?.unblockedMs ?? this.calledMs;
+    this.context = context;
+    this.place = place;
+    this.resume = bindContext(inTrace ? (next) => inTrace(() => resume(next)) : resume);
+    this.onDue = countsWaiting || signal !== null ? () => place.wait?.end(null) : null;
+    this.deadline = countsWaiting ? deadlines.add(this.calledMs + timeoutMs, this.onDue!) : null;
+    addAbortListener(signal, this.onDue!);
+    context.waitingBytes += place.bytes;
+  }
+
+  end(given: Promise<never> | null): void {
+    const { context, place, deadline } = this;
+    const { call } = place;
+    const { caller, settings } = call;
+    const { signal, meter } = settings;
+    const { nowMs } = context.time;
+    let outcome = given;
+    if (context.isClosed) outcome ??= rejected(closedError(caller));
+    if (signal?.aborted) outcome ??= rejected(abortError(callName(caller), signal, true));
+    if (deadline !== null && nowMs >= deadline.endMs) outcome ??= rejected(queueTimeoutError(call));
+    place.wait = null;
+    context.waitingBytes -= place.bytes;
+    context.time.onProgress?.();
+    context.deadlines.cancel(deadline);
+    removeAbortListener(signal, this.onDue!);
+    context.waits?.record(nowMs - this.calledMs, outcome !== null);
+    if (meter !== undefined) meter.queuedMs += nowMs - this.calledMs;
+    this.resume(
+      outcome ?? (deadline === null ? settings : { ...settings, timeoutMs: deadline.endMs - nowMs }),
+    );
+  }
+}
