@@ -73,10 +73,8 @@ export type {
   WithIndexName,
 } from './maps/api/options/options.ts';
 export type { ClusterMap } from './maps/api/public/cluster-map.ts';
-export type {
-  InteractiveTransactionOptions,
-  SnapshotOptions,
-} from './maps/api/transactions/run-in-view.ts';
+export type { SnapshotOptions } from './maps/api/transactions/run-snapshot.ts';
+export type { InteractiveTransactionOptions } from './maps/api/transactions/run-transaction.ts';
 export type {
   Snapshot,
   SnapshotMap,

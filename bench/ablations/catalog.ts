@@ -16,7 +16,7 @@ function ablation(file: string, replace: string, by: string, ...trials: Trial[])
 
 const sequencer = 'lib/maps/sequencer';
 const runner = `${sequencer}/pipeline/change-runner.ts`;
-const runInView = 'lib/maps/api/transactions/run-in-view.ts';
+const runTransaction = 'lib/maps/api/transactions/run-transaction.ts';
 
 export const ablations: Readonly<Record<string, Ablation>> = {
   prefetcher: ablation(runner, 'this.prefetcher.add(request);', ';', ['payments', 'slow-links']),
@@ -32,7 +32,7 @@ export const ablations: Readonly<Record<string, Ablation>> = {
     'sets',
     'warm',
   ]),
-  'staged-reads': ablation(runInView, 'environment.items.isolation !== undefined', 'false', [
+  'staged-reads': ablation(runTransaction, 'environment.items.isolation !== undefined', 'false', [
     'orders',
     'slow-disks',
   ]),
@@ -42,7 +42,7 @@ export const ablations: Readonly<Record<string, Ablation>> = {
     'READER_COUNT_MAX = 0',
     ['orders', 'warm'],
   ),
-  reservations: ablation(runInView, 'reserved = widen(wanted,', 'reserved = widen([],', [
+  reservations: ablation(runTransaction, 'reserved = widen(wanted,', 'reserved = widen([],', [
     'slow-increments',
     'warm',
   ]),

@@ -43,6 +43,27 @@ export class Latch {
   }
 }
 
+/** Returns a latch that opens with the first of some others. `null` stands for one that is open. */
+export function firstOf(latches: readonly (Latch | null)[]): Latch {
+  const first = new Latch();
+  let isReleased = false;
+  const release = (): void => {
+    if (isReleased) return;
+    isReleased = true;
+    first.release();
+  };
+  for (const latch of latches) whenOpen(latch, release);
+  return first;
+}
+
+/** Calls `onOpen` once a latch is open, which may be at once. */
+export function whenOpen(latch: Latch | null, onOpen: () => void): void {
+  const follower = new Latch();
+  follower.follow(latch);
+  follower.onOpen = onOpen;
+  follower.release();
+}
+
 /** A growing set of latches. Waiting for all of its current members takes constant time. */
 export class Barrier {
   /** Follows the members that were added since the last {@link cut}, and the result of that cut. */

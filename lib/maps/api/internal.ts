@@ -179,12 +179,13 @@ export function writeThroughService<T>(
 ): Promise<unknown> {
   const { items, location, settingsOf, ensureIndexes } = handleOf(map, key);
   const settings: RequestSettings = { ...settingsOf(noOptions), priority: 'underway' };
-  const call = () => items.callService(service, request, settings);
+  const call = ({ origin }: RequestSettings) =>
+    items.callService(service, request, { ...settings, origin });
   return submitAfter(
     items,
     ensureIndexes(settings),
     settings,
-    (own) => items.admission?.write('add', [location], 0, own, call) ?? call(),
+    (own) => items.admission?.write('add', [location], 0, own, call) ?? call(own),
   );
 }
 

@@ -15,7 +15,7 @@ import { isRingletError, problemOf } from '../../core/errors.ts';
 import { ensureIndexes } from '../../maps/api/internal.ts';
 import { withExpiry } from '../../maps/api/options/expiry.ts';
 import { type ClusterMap, partsOf } from '../../maps/api/public/cluster-map.ts';
-import { runTransaction } from '../../maps/api/transactions/run-in-view.ts';
+import { runTransaction } from '../../maps/api/transactions/run-transaction.ts';
 import { transact } from '../../maps/api/transactions/transact.ts';
 import { checkIndexes, type IndexOptions } from '../../maps/contract/format/index-options.ts';
 import { UniqueHistory, type UniqueState, type UniqueWrite } from '../checkers/unique-history.ts';

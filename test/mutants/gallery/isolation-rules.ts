@@ -10,7 +10,7 @@ export const isolationRuleMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/maps/api/transactions/run-in-view.ts',
+        file: 'lib/maps/api/transactions/run-transaction.ts',
         replace: 'widen(wanted, attemptCount >= NARROW_ATTEMPT_COUNT_MAX)',
         by: '[]',
       },

@@ -8,7 +8,7 @@ const reservations = 'lib/maps/sequencer/pipeline/reservations.ts';
 const session = 'lib/maps/sequencer/isolation/snapshot-session.ts';
 const work = 'lib/maps/sequencer/requests/shared-work.ts';
 const lockedReads = 'lib/maps/sequencer/reads/locked-reads.ts';
-const attempts = 'lib/maps/api/transactions/run-in-view.ts';
+const attempts = 'lib/maps/api/transactions/run-transaction.ts';
 const attempt = 'lib/maps/api/transactions/attempt.ts';
 
 const order = detectedIn('sim/pipeline/order');

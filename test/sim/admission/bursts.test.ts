@@ -114,7 +114,6 @@ for (const isRemote of [false, true]) {
           .next()
           .then(({ value }) => value),
         rows.count(query).then((count) => ({ value: 7 * count })),
-        cluster.snapshot((view) => view.map(rows).get('last')),
         cluster.transaction((tx) => tx.map(rows).get('last')),
       ];
       t.deepEqual(

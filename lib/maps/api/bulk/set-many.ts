@@ -20,8 +20,9 @@ import {
 import { reportSuspicious } from '../../../core/base/suspicious-call.ts';
 import { countCall } from '../../../core/base/work-counts.ts';
 import { indefinite, isRingletError, typeName } from '../../../core/errors.ts';
+import type { Place, Start } from '../../contract/admission/place.ts';
 import type { ItemLocation } from '../../contract/format/item.ts';
-import type { Start } from '../../contract/order/call.ts';
+import type { LongWrite } from '../../contract/order/call.ts';
 import { submitAfter } from '../../contract/store/item-access.ts';
 import { BULK_PART, bulkWindowOf, type PlannedWrite } from '../../contract/store/many-writes.ts';
 import type { MapParts } from '../calls/map-parts.ts';
@@ -87,21 +88,25 @@ export async function setMany<T>(
       locations.length <= Math.min(planned.length, countMax) &&
       bytes < Math.min(BULK_PART.bytesMax, bytesMax) &&
       onProgress === undefined;
-    const urgent: RequestSettings = { ...settings, priority: 'urgent' };
-    if (isShort) {
-      const start = () => writeIterable(target, copy, planAt, null, urgent);
-      return admission.write('setMany', locations, bytes, own, start);
-    }
+    const urgentOf = ({ origin }: RequestSettings): RequestSettings => ({
+      ...settings,
+      priority: 'urgent',
+      origin,
+    });
+    if (isShort)
+      return admission.write('setMany', locations, bytes, own, (started) =>
+        writeIterable(target, copy, planAt, null, urgentOf(started)),
+      );
     const partCountMax = onProgress === undefined ? WINDOWS_PER_PART * countMax : countMax;
-    const start: Start<void> = (_, call) => {
+    const start: Start<void, Place<LongWrite>> = (started, place) => {
       const report: Batching['onProgress'] = (progress) => {
-        call.releaseParts(1);
-        return onProgress && admission.runInside(call, () => onProgress(progress));
+        place.call.releaseParts(1);
+        return onProgress && admission.runInside(place, () => onProgress(progress));
       };
       const batching = { countMax: partCountMax, onProgress: report };
-      return writeIterable(target, copy, planAt, batching, urgent);
+      return writeIterable(target, copy, planAt, batching, urgentOf(started));
     };
-    return admission.write('setMany', locations, bytes, own, start, 'long write', partCountMax);
+    return admission.writeInParts('setMany', locations, bytes, own, start, partCountMax);
   });
 }
 

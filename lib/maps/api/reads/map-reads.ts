@@ -137,7 +137,7 @@ export class MapReads {
     };
     return (
       items.admission?.listing(
-        { caller: 'scan', map: this.format.name, settings, isCached },
+        { caller: 'scan', map: this.format.name, settings, isCached, range: scan },
         open,
       ) ?? open()
     );
@@ -199,7 +199,7 @@ export class MapReads {
     const count = () => this.store.count(scan, settings);
     try {
       const total = await (items.admission?.query(
-        { caller: 'count', map: this.format.name, settings, isCached },
+        { caller: 'count', map: this.format.name, settings, isCached, range: scan },
         count,
       ) ?? count());
       // A count reads no keys, so the first one with bounds checks that the `keyType` is right.

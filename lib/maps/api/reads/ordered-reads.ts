@@ -4,7 +4,7 @@ import type { RequestSettings } from '../../../client/client.ts';
 import { RingletError } from '../../../core/errors.ts';
 import type { Query } from '../../contract/admission/admission.ts';
 import type { Item, ItemLocation } from '../../contract/format/item.ts';
-import { Call } from '../../contract/order/call.ts';
+import { Read } from '../../contract/order/call.ts';
 import { ownCopy } from '../../contract/reads/named-items.ts';
 import type { ItemAccess } from '../../contract/store/item-access.ts';
 
@@ -27,8 +27,7 @@ export function readInOrder(
   if (cached) return cached;
   const mayLock = locations.length <= ORDERED_COUNT_MAX && settings.enclosing === undefined;
   const write = mayLock ? order.writeBefore(locations) : null;
-  const call = new Call(write === null ? 'read' : 'ordered read', caller, settings, map, locations);
-  call.earlier = write;
+  const call = new Read(caller, settings, map, locations, write);
   const { writeCount } = order;
   return admission.read(call, async (own) => {
     const isLocked = write !== null || (mayLock && order.isInDoubt(locations));
@@ -63,10 +62,10 @@ async function readLocked(
  * Returns the result of a get. Overlapping gets run concurrently, so the earlier one may find the newer value. The
  * first to finish therefore also decides for its unfinished predecessors, and never goes back behind a finished one.
  */
-function resultOf(get: Call, found: Item): Item {
+function resultOf(get: Read, found: Item): Item {
   if (get.result !== null) return get.result.ticket === found.ticket ? found : ownCopy(get.result);
-  const open: Call[] = [];
-  let call: Call | null = get;
+  const open: Read[] = [];
+  let call: Read | null = get;
   for (; call !== null && call.result === null; call = call.earlierGet) open.push(call);
   const isOlder = call !== null && found.ticket < call.result!.ticket;
   const result = isOlder ? call!.result! : ownCopy(found);

@@ -4,7 +4,6 @@ import { endTransaction, runInTransaction } from '../../../client/bucket/nested-
 import type { RequestSettings } from '../../../client/client.ts';
 import { closedError, TIMEOUT_ADVICE } from '../../../client/request-errors.ts';
 import { addAbortListener, removeAbortListener } from '../../../core/base/abort-listeners.ts';
-import type { RecordKey } from '../../../core/base/address.ts';
 import { Deadlines } from '../../../core/base/deadlines.ts';
 import type { HostTime } from '../../../core/base/time.ts';
 import {
@@ -14,7 +13,8 @@ import {
   isRingletError,
   RingletError,
 } from '../../../core/errors.ts';
-import type { Call } from '../../contract/order/call.ts';
+import type { TransactionPlace } from '../../contract/admission/admission.ts';
+import type { UsedItems } from '../../contract/order/call.ts';
 import type { StoreEnvironment } from '../../contract/store/map-environment.ts';
 import type { SnapshotSource } from '../../contract/store/snapshot-source.ts';
 import { checkCallback } from './callback-checks.ts';
@@ -34,7 +34,7 @@ const slowReturns = new WeakMap<object, { readonly startMs: number; readonly end
 
 interface AttemptOptions {
   readonly settings: RequestSettings;
-  readonly admitted: Call | undefined;
+  readonly admitted: TransactionPlace | undefined;
   /** True if the transaction has an explicit timeout. */
   readonly hasDeadline: boolean;
   readonly endMs: number;
@@ -81,8 +81,9 @@ export class Attempt {
     return (time.lag?.lateMs ?? 0) + (items.sharedHost?.lateMs ?? 0);
   }
 
-  get writtenKeys(): RecordKey[] {
-    return this.state.writes.all().map(({ location }) => location.recordKey);
+  get used(): UsedItems {
+    const { writes, readItems: read, listedMaps } = this.state;
+    return { written: writes.all().map(({ location }) => location), read, listedMaps };
   }
 
   async run<Result>(
@@ -101,15 +102,25 @@ export class Attempt {
     return result;
   }
 
-  /** Waits until everything that the callback has read is durable. If that fails, it runs again on durable state. */
+  /**
+   * Waits until everything that the callback has read is durable, and checks that it has missed no queued write of its
+   * client. If that fails, it runs again on durable state.
+   */
   private async confirm(): Promise<void> {
     const { state, settings } = this;
-    const timeoutMs = Math.max(
-      1,
-      Math.min(settings.timeoutMs, this.endMs - this.environment.time.nowMs) / 4,
-    );
+    const { time, items } = this.environment;
+    const { admitted, hasDeadline } = this.options;
+    const leftMs = Math.max(1, this.endMs - time.nowMs);
+    const confirm = ({ timeoutMs, followsWrites }: RequestSettings) =>
+      state.source.commit([], [...state.expiring.values()], {
+        ...settings,
+        followsWrites,
+        timeoutMs: Math.max(1, Math.min(settings.timeoutMs, timeoutMs) / 4),
+      });
+    const step = stepSettingsOf(settings, leftMs, hasDeadline);
+    const used = { written: [], read: state.readItems, listedMaps: state.listedMaps };
     try {
-      await state.source.commit([], [...state.expiring.values()], { ...settings, timeoutMs });
+      await (items.admission?.commit(admitted!, used, step, confirm) ?? confirm(step));
     } catch (error) {
       this.mayRetry = this.isUnconfirmed = true;
       throw error;
@@ -196,19 +207,15 @@ export class Attempt {
     // The commit looks up each item that it writes.
     this.settings.meter?.addRows(writes.length);
     const { location, constraints } = state.settings!;
-    const settings: RequestSettings = {
-      ...this.settings,
-      priority: 'underway',
+    const settings = {
+      ...stepSettingsOf(this.settings, timeoutMs, hasDeadline),
       location,
       constraints,
-      timeoutMs,
-      countsWaiting: hasDeadline,
     };
     const commit = (own: RequestSettings) =>
       state.source.commit(writes, [...state.expiring.values()], own);
     try {
-      const locations = writes.map(({ location }) => location);
-      await (items.admission?.commit(admitted!, locations, settings, commit) ?? commit(settings));
+      await (items.admission?.commit(admitted!, this.used, settings, commit) ?? commit(settings));
     } catch (error) {
       const isExpiry = isRingletError(error, 'RINGLET_SNAPSHOT_EXPIRED');
       this.mayRetry =
@@ -216,6 +223,15 @@ export class Attempt {
       throw error;
     }
   }
+}
+
+/** Returns the settings of a step that follows a callback. It is never shed, and only an explicit timeout limits its wait. */
+export function stepSettingsOf(
+  settings: RequestSettings,
+  timeoutMs: number,
+  hasDeadline: boolean,
+): RequestSettings {
+  return { ...settings, priority: 'underway', timeoutMs, countsWaiting: hasDeadline };
 }
 
 export function timeoutError(awaited: string, advice: string = SLOW_CALLBACK_ADVICE): RingletError {

@@ -15,12 +15,8 @@ import type {
   TransactionOptions,
 } from '../options/options.ts';
 import { ClusterMap } from '../public/cluster-map.ts';
-import {
-  type InteractiveTransactionOptions,
-  runSnapshot,
-  runTransaction,
-  type SnapshotOptions,
-} from './run-in-view.ts';
+import { runSnapshot, type SnapshotOptions } from './run-snapshot.ts';
+import { type InteractiveTransactionOptions, runTransaction } from './run-transaction.ts';
 import {
   type AnyItemOf,
   type ChangeEntries,

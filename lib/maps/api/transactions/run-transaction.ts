@@ -153,7 +153,11 @@ async function runAttempts<Result>(
       }
       const isExpiry = conflicts.length === 0 && !isRingletError(error, 'RINGLET_CONTEXT_STALE');
       if (isExpiry && ++expiryCount > EXPIRY_COUNT_MAX) throw error;
-      const wanted = [...reserved, ...conflicts, ...used.written.map(({ recordKey }) => rangeOfKey(recordKey))];
+      const wanted = [
+        ...reserved,
+        ...conflicts,
+        ...used.written.map(({ recordKey }) => rangeOfKey(recordKey)),
+      ];
       reserved = widen(wanted, attemptCount >= NARROW_ATTEMPT_COUNT_MAX);
       const expiring = [...attempt.state.expiring.values()];
       if (

@@ -6,7 +6,7 @@
  */
 
 import type { RequestSettings } from '../../../client/client.ts';
-import type { RecordKey } from '../../../core/base/address.ts';
+import { type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import { withYield } from '../../../core/base/yielding-calls.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { isRingletError, RingletError } from '../../../core/errors.ts';
@@ -46,6 +46,9 @@ export class ViewState {
   /** The transaction's session if it is a retry. */
   enclosing: number | undefined;
   readonly usedReads = new Set<object>();
+  /** The items that the transaction has read by key, and the maps in which it has read a range. */
+  readonly readItems: ItemLocation[] = [];
+  listedMaps: Set<string> | null = null;
   /** The ranges in which the transaction has seen items that expire, by their bounds. */
   readonly expiring: Map<string, ExpiringRange> = new Map();
   /** The error of a write that has exceeded a limit. The transaction fails even if its callback catches it. */
@@ -96,6 +99,7 @@ export class ViewState {
       writes.size === 0
         ? locations
         : locations.filter(({ recordKey }) => writes.get(recordKey, mark) === null);
+    if (this.kind === 'transaction') for (const one of unwritten) this.readItems.push(one);
     const found =
       unwritten.length === 0 ? [] : await this.use(this.source.read(unwritten, settings));
     let at = 0;
@@ -122,7 +126,12 @@ export class ViewState {
     scanned: readonly KeyRange[],
     settings: RequestSettings,
   ): Promise<readonly ItemState[]> {
+    if (scanned.length > 0) this.onListed(splitRecordKey(scanned[0]!.from).name);
     return this.use(this.source.replacedIn!(scanned, settings));
+  }
+
+  private onListed(map: string): void {
+    if (this.kind === 'transaction') this.listedMaps = (this.listedMaps ?? new Set()).add(map);
   }
 
   /** Reads a short listing, whose states include the transaction's own writes. */
@@ -132,6 +141,7 @@ export class ViewState {
     mark: number,
     settings: RequestSettings,
   ): Promise<ListResult> {
+    this.onListed(request.map);
     const listing = await this.use(this.source.list!(request, settings));
     if (listing === null || this.kind === 'snapshot') return listing;
     const { rows, items, wallMs } = listing;

@@ -6,6 +6,7 @@
  * Invariant: a default timeout counts from the start of a call, and omits the time in which this thread is blocked.
  */
 
+import { rejected } from '../../../client/bucket/requests.ts';
 import type { RequestSettings } from '../../../client/request.ts';
 import { queueFullError } from '../../../client/request-errors.ts';
 import { addAbortListener, removeAbortListener } from '../../../core/base/abort-listeners.ts';
@@ -20,10 +21,12 @@ import { isTransient } from '../../../core/base/transient.ts';
 import { defaultLimits } from '../../../core/config/limits.ts';
 import { isRingletError } from '../../../core/errors.ts';
 import type { ItemLocation } from '../format/item.ts';
-import { Call, type Start } from '../order/call.ts';
+import type { KeyRange } from '../format/key-ranges.ts';
+import { Call, LongWrite, type Read, TransactionCall, type UsedItems } from '../order/call.ts';
 import { CallOrder, type Outcome } from '../order/call-order.ts';
 import { CallWindow, type WindowEnvironment } from './call-window.ts';
-import { beginWait, type WaitContext } from './waiting-call.ts';
+import { CallbackPlace, Place, type Start } from './place.ts';
+import { Wait, type WaitContext } from './queue-wait.ts';
 
 export interface AdmissionOptions extends WindowEnvironment {
   readonly traceScope?: Scope<unknown>;
@@ -34,9 +37,13 @@ export interface Query {
   readonly caller: string;
   readonly map: string;
   readonly settings: RequestSettings;
+  /** The items that it can return. @default all items of the map */
+  readonly range?: KeyRange | undefined;
   /** Returns true if a cache of this thread has the result. It is called only if the query would have to wait. */
   readonly isCached?: () => boolean;
 }
+
+export type TransactionPlace = CallbackPlace<TransactionCall>;
 
 /** With fewer running callbacks than this, they do not yield to the event loop. */
 const PACED_COUNT_MIN = 8;
@@ -78,34 +85,41 @@ export class Admission implements WaitContext {
     bytes: number,
     settings: RequestSettings,
     start: Start<Result>,
-    kind: 'write' | 'long write' | 'stream' = 'write',
-    partCountMax?: number,
+    kind: 'write' | 'stream' = 'write',
   ): Promise<Result> {
-    const call = new Call(kind, caller, settings, splitRecordKey(items[0]!.recordKey).name, items);
-    call.bytes = bytes;
-    if (partCountMax !== undefined) call.divide(partCountMax);
-    return this.submit(this.writes, call, start);
+    const call = new Call(kind, caller, settings, mapOf(items), items);
+    return this.submit(new Place(this.writes, call, bytes), start);
   }
 
-  /** Runs a write whose callback decides under the locks of its items. It must then call `call.onDecided()`. */
+  /** Runs a write that passes its items in parts. It must release each part that it has stored. */
+  writeInParts(
+    caller: string,
+    items: readonly ItemLocation[],
+    bytes: number,
+    settings: RequestSettings,
+    start: Start<void, Place<LongWrite>>,
+    partCountMax: number,
+  ): Promise<void> {
+    const call = new LongWrite(caller, settings, mapOf(items), items, partCountMax);
+    return this.submit(new Place(this.writes, call, bytes), start);
+  }
+
+  /** Runs a write whose callback decides under the locks of its items. It must then call `place.onDecided()`. */
   change<Result>(
     caller: string,
     items: readonly ItemLocation[],
     settings: RequestSettings,
     start: Start<Result>,
   ): Promise<Result> {
-    const call = new Call(
-      'write',
-      caller,
-      settings,
-      splitRecordKey(items[0]!.recordKey).name,
-      items,
-    );
-    return this.submit(this.writes, call, start, this.options.items.sharedHost !== undefined);
+    const place = new Place(this.writes, new Call('write', caller, settings, mapOf(items), items));
+    return this.submit(place, start, { locksInHost: this.options.items.sharedHost !== undefined });
   }
 
   /** Runs a callback of a long write. It may be waiting for later calls, so those wait for it at most one timeout. */
-  async runInside<Result>(write: Call, callback: () => Result): Promise<Awaited<Result>> {
+  async runInside<Result>(
+    { call: write }: Place<LongWrite>,
+    callback: () => Result,
+  ): Promise<Awaited<Result>> {
     const { signal } = write.settings;
     const release = () => write.releaseParts();
     const deadline = this.deadlines.add(this.time.nowMs + this.options.requestTimeoutMs, release);
@@ -124,18 +138,17 @@ export class Admission implements WaitContext {
   }
 
   /** Runs a read of known items (`ordered-reads.ts`). One that waits for a commit takes its place among the writes. */
-  read<Result>(call: Call, start: Start<Result>): Promise<Result> {
-    return this.submit(call.kind === 'read' ? this.reads : this.writes, call, start);
+  read<Result>(call: Read, start: Start<Result>): Promise<Result> {
+    return this.submit(new Place(call.kind === 'read' ? this.reads : this.writes, call), start);
   }
 
-  /** Runs a read of a range once the earlier writes of its map have started. */
-  query<Result>(query: Query, start: Start<Result>): Promise<Result> {
-    const { caller, map, settings, isCached } = query;
-    const call = new Call('listing', caller, settings, map);
+  /** Runs a read of a range once the earlier writes in it have started. */
+  query<Result>(query: Query, start: () => Promise<Result>): Promise<Result> {
+    const { caller, map, settings, isCached, range } = query;
     const mayPass = !this.reads.hasRoom && !this.order.hasUnstartedWrites(map);
-    return mayPass && isCached?.() === true
-      ? start(settings, call)
-      : this.submit(this.reads, call, start);
+    if (mayPass && isCached?.() === true) return start();
+    const place = new Place(this.reads, new Call('listing', caller, settings, map));
+    return this.submit(place, start, { range });
   }
 
   /** Works like {@link query} for the first step of a listing. Later steps never wait. */
@@ -154,42 +167,80 @@ export class Admission implements WaitContext {
 
   /** Waits until the earlier calls on the items of a map have finished, or else until all earlier writes have started. */
   awaitEarlier(caller: string, settings: RequestSettings, map = ''): Promise<void> {
-    return this.submit(this.reads, new Call('range', caller, settings, map), async () => {});
+    return this.submit(new Place(this.reads, new Call('range', caller, settings, map)), nothing);
   }
 
-  /** Runs a transaction or a snapshot. A snapshot must call `order.holdWrites()` when it starts. */
-  callback<Result>(
-    kind: 'snapshot' | 'transaction',
+  /** Runs the callback of a snapshot. If that has to wait, `open` is called before the client's next write. */
+  snapshot<Result>(
     settings: RequestSettings,
-    start: Start<Result>,
+    open: (place: CallbackPlace) => void,
+    start: Start<Result, CallbackPlace>,
   ): Promise<Result> {
-    return this.submit(this.callbacks, new Call(kind, kind, settings, ''), start);
+    const { deferred } = this.order;
+    const place = new CallbackPlace(this.callbacks, new Call('snapshot', 'snapshot', settings, ''));
+    const running = this.submit(place, start);
+    if (place.wait === null) return running;
+    const openNow = () => place.wait !== null && open(place);
+    deferred.add(openNow);
+    place.call.started.onOpen = () => deferred.delete(openNow);
+    return running;
+  }
+
+  /** Runs a transaction with a callback, which waits only for a place. */
+  transaction<Result>(
+    settings: RequestSettings,
+    start: Start<Result, TransactionPlace>,
+  ): Promise<Result> {
+    return this.submit(new CallbackPlace(this.callbacks, new TransactionCall(settings)), start);
   }
 
   /** Returns a promise if a callback must let others run before it continues. */
   readonly pace = (): Promise<void> | undefined =>
     this.callbacks.running.count >= PACED_COUNT_MIN ? this.time.pace?.() : undefined;
 
-  /** Commits a transaction. It needs a place, because many callbacks that were idle can return together. */
+  /**
+   * Commits an attempt after the calls that were made before its transaction. It needs a place, because many callbacks
+   * that were idle can return together. An attempt without writes needs one only if it has to wait.
+   */
   commit(
-    transaction: Call,
-    items: readonly ItemLocation[],
+    transaction: TransactionPlace,
+    used: UsedItems,
     settings: RequestSettings,
-    start: Start<void>,
+    start: (settings: RequestSettings) => Promise<void>,
   ): Promise<void> {
-    const call = new Call('commit', 'transaction', settings, '', items);
-    call.hasReservation = transaction.hasReservation;
-    call.earlier = call.hasReservation ? null : transaction.earlier;
-    // While the commit waits for earlier calls, those may need the transaction's place.
-    transaction.activity = { runningCount: 0 };
-    const committing = this.submit(this.writes, call, start);
-    if (!call.hasWaited || call.ready.isOpen) transaction.activity = null;
-    return committing;
+    const step = new Call('step', 'transaction', settings, '', used.written);
+    const followsWrites = this.order.followEarlier(step, transaction.call, used, false);
+    const commit = followsWrites
+      ? (own: RequestSettings) => start({ ...own, followsWrites })
+      : start;
+    if (used.written.length === 0 && !step.ready.isBlocked) return commit(settings);
+    return this.submitStep(transaction, step, commit);
+  }
+
+  /** Waits until the calls that were made before a transaction cannot run into the reservation of its retry. */
+  beforeRetry(
+    transaction: TransactionPlace,
+    used: UsedItems,
+    settings: RequestSettings,
+  ): Promise<void> | null {
+    const step = new Call('step', 'transaction', settings, '');
+    this.order.followEarlier(step, transaction.call, used, true);
+    transaction.hasReservation = false;
+    return step.ready.isBlocked ? this.submitStep(transaction, step, nothing) : null;
+  }
+
+  private submitStep(transaction: TransactionPlace, step: Call, start: Start<void>): Promise<void> {
+    // While the step waits for earlier calls, those may need the transaction's place.
+    if (step.ready.isBlocked) transaction.activity = { runningCount: 0 };
+    // The writes in the window may be waiting for the reservation that a commit releases.
+    return this.submit(new Place(this.writes, step), start, {
+      needsNoRoom: transaction.hasReservation,
+    });
   }
 
   // ------------------------------------------------------------------------------------ Closing
 
-  private get calls(): Call[] {
+  private get places(): Place[] {
     const windows = [this.callbacks, this.writes, this.reads];
     return windows.flatMap(({ waiting, running }) => [...waiting.all(), ...running.all()]);
   }
@@ -200,7 +251,10 @@ export class Admission implements WaitContext {
     await this.time.sleep(0);
     const drained = new Latch();
     drained.follow(this.tracked.cut());
-    for (const { finished } of this.calls) drained.follow(finished);
+    for (const place of this.places) {
+      place.ended ??= new Latch();
+      drained.follow(place.ended);
+    }
     return new Promise((resolve) => {
       if (this.isClosed) resolve();
       this.draining.push(resolve);
@@ -212,39 +266,46 @@ export class Admission implements WaitContext {
   /** Rejects the calls that have not started. The store rejects the others, and all later ones. */
   close(): void {
     this.isClosed = true;
-    for (const call of this.calls) call.endWait?.(null);
+    for (const place of this.places) place.wait?.end(null);
     for (const resolve of this.draining) resolve();
   }
 
   // -------------------------------------------------------------------------- Starting and waiting
 
-  private submit<Result>(
-    window: CallWindow,
-    call: Call,
-    start: Start<Result>,
-    locksInHost = false,
+  private submit<Result, Own extends Place>(
+    place: Own,
+    start: Start<Result, Own>,
+    { range, locksInHost, needsNoRoom }: Submission = ORDINARY,
   ): Promise<Result> {
+    const { order } = this;
+    const { call } = place;
     const { settings } = call;
-    if (this.isClosed || this.order.isExempt(settings))
-      return settings.after?.then(() => start(settings, call)) ?? attempt(start, settings, call);
+    const window = place.window as CallWindow;
+    const mayWrite = call.isWrite || call.kind === 'transaction';
+    if (this.isClosed || order.isExempt(settings)) {
+      if (mayWrite) order.beforeWrite();
+      return settings.after?.then(() => start(settings, place)) ?? attempt(start, settings, place);
+    }
     const rejection =
-      window.hasRoom && window.waiting.count === 0 ? null : this.refuse(window, call);
+      window.hasRoom && window.waiting.count === 0 ? null : this.refuse(window, place);
     if (rejection !== null) return rejection;
-    if (this.options.client.log) call.submittedMs = this.time.nowMs;
+    if (mayWrite) order.beforeWrite();
     this.time.lag?.retain(1, window === this.callbacks);
-    if (locksInHost) this.order.lockWaiters.add(call, this.options.client.hasSlowLinks === true);
-    const mayStart = this.order.add(call) && window.hasRoom;
-    // The writes in the window may be waiting for the reservation that a commit releases.
-    if (!mayStart && !call.hasReservation) return this.enqueue(window, call, start);
-    window.begin(call);
-    const running = this.run(window, call, start, settings);
+    if (locksInHost)
+      place.decided = order.lockWaiters.add(call, this.options.client.hasSlowLinks === true);
+    const mayStart = order.add(call, range) && (window.hasRoom || needsNoRoom === true);
+    const calledMs = this.options.client.log ? this.time.nowMs : null;
+    if (!mayStart) return this.enqueue(place, start, calledMs);
+    call.ready.release();
+    window.begin(place);
+    const running = this.run(place, start, settings, calledMs);
     call.started.release();
     return running;
   }
 
   /** Returns the outcome of a call for which the queue has no room, and otherwise `null`. */
-  private refuse(window: CallWindow, call: Call): Promise<never> | null {
-    const { caller, bytes } = call;
+  private refuse(window: CallWindow, { call, bytes }: Place): Promise<never> | null {
+    const { caller } = call;
     const { clientCountMax, clientSentCountMax, clientHeldCountMax, clientHeldBytesMax } =
       this.options.limits;
     // Other calls, such as the writes of one key, need not send a request each.
@@ -267,32 +328,43 @@ export class Admission implements WaitContext {
     return rejection;
   }
 
-  private enqueue<Result>(window: CallWindow, call: Call, start: Start<Result>): Promise<Result> {
+  /** @param calledMs The time of the call if its client records requests. */
+  private enqueue<Result, Own extends Place>(
+    place: Own,
+    start: Start<Result, Own>,
+    calledMs: number | null,
+  ): Promise<Result> {
     const { promise, resolve } = Promise.withResolvers<Result>();
-    const reject = (outcome: Promise<never>): void => {
-      resolve(outcome);
-      if (this.options.client.log) outcome.catch((error) => this.logFailure(call, error));
-      this.end(window, call, 'failed', false);
-    };
-    beginWait(this, call, (own) => resolve(this.run(window, call, start, own)), reject);
-    window.addWaiting(call);
-    this.order.whenReady(call, () => window.onReady(call));
+    const window = place.window as CallWindow;
+    place.wait = new Wait(this, place, (next) => {
+      if (!(next instanceof Promise)) return resolve(this.run(place, start, next, calledMs));
+      resolve(next);
+      if (calledMs !== null) next.catch((error) => this.logFailure(place.call, calledMs, error));
+      this.end(place, 'failed', false);
+    });
+    window.addWaiting(place);
+    this.order.whenReady(
+      place.call,
+      () => window.onReady(place),
+      (error) => place.wait?.end(rejected(error)),
+    );
     return promise;
   }
 
-  private run<Result>(
-    window: CallWindow,
-    call: Call,
-    start: Start<Result>,
+  private run<Result, Own extends Place>(
+    place: Own,
+    start: Start<Result, Own>,
     settings: RequestSettings,
+    calledMs: number | null,
     blockedMs = this.time.lag?.blockedMs ?? 0,
   ): Promise<Result> {
-    return attempt(start, settings, call).then(
+    return attempt(start, { ...settings, origin: place }, place).then(
       (result) => {
-        this.end(window, call, 'done', true);
+        this.end(place, 'done', true);
         return result;
       },
       (error) => {
+        const { call } = place;
         const isDefault = !settings.countsWaiting;
         const isInDoubt = isRingletError(error) && !error.definite;
         // Other threads keep timing a request while this one is blocked, so the call gets one more try.
@@ -304,37 +376,61 @@ export class Admission implements WaitContext {
           !isInDoubt &&
           this.order.mayRepeat(call)
         )
-          return this.run(window, call, start, settings, Number.POSITIVE_INFINITY);
-        if (isDefault && isRingletError(error, 'RINGLET_TIMEOUT')) window.hasTimedOut = true;
+          return this.run(place, start, settings, calledMs, Number.POSITIVE_INFINITY);
+        if (isDefault && isRingletError(error, 'RINGLET_TIMEOUT'))
+          (place.window as CallWindow).hasTimedOut = true;
         const hasRun = !isTransient(error) && settings.signal?.aborted !== true;
-        this.logFailure(call, error);
-        this.end(window, call, isInDoubt ? 'in doubt' : 'failed', hasRun);
+        if (calledMs !== null) this.logFailure(call, calledMs, error);
+        this.end(place, isInDoubt ? 'in doubt' : 'failed', hasRun);
         throw error;
       },
     );
   }
 
-  private logFailure(call: Call, error: unknown): void {
-    if (call.submittedMs >= 0)
-      this.options.client.log?.addFailedCall(call, this.time.nowMs - call.submittedMs, error);
+  private logFailure(call: Call, calledMs: number, error: unknown): void {
+    this.options.client.log?.addFailedCall(call, this.time.nowMs - calledMs, error);
   }
 
-  private end(window: CallWindow, call: Call, outcome: Outcome, isProgress: boolean): void {
+  private end(place: Place, outcome: Outcome, isProgress: boolean): void {
+    const { call } = place;
+    const window = place.window as CallWindow;
+    const hasStarted = place.state !== 'queued';
     this.time.onProgress?.();
     this.time.lag?.retain(-1, window === this.callbacks);
-    window.remove(call, isProgress);
+    window.remove(place, isProgress);
+    if (!hasStarted) call.started.release();
+    place.onDecided();
     this.order.onSettled(call, outcome);
+    place.ended?.release();
     window.advance();
   }
 }
 
-function attempt<Result>(
-  start: Start<Result>,
+/** The details that only some calls have. */
+interface Submission {
+  /** See {@link Query.range}. */
+  readonly range?: KeyRange | undefined;
+  /** True for a change whose callback the host calls back under its locks (`lock-waiters.ts`). */
+  readonly locksInHost?: boolean;
+  /** True if the call may start although its window is full. */
+  readonly needsNoRoom?: boolean;
+}
+
+const ORDINARY: Submission = {};
+
+async function nothing(): Promise<void> {}
+
+function mapOf(items: readonly ItemLocation[]): string {
+  return splitRecordKey(items[0]!.recordKey).name;
+}
+
+function attempt<Result, Own extends Place>(
+  start: Start<Result, Own>,
   settings: RequestSettings,
-  call: Call,
+  place: Own,
 ): Promise<Result> {
   try {
-    return start(settings, call);
+    return start(settings, place);
   } catch (error) {
     return Promise.reject(error);
   }

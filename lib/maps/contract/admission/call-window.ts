@@ -24,6 +24,7 @@ import { RequestList } from '../../../core/runtime/request-list.ts';
 import type { Call } from '../order/call.ts';
 import type { CallOrder } from '../order/call-order.ts';
 import { OverloadDetector } from './overload-detector.ts';
+import { CallbackPlace, type Place, type PlaceOwner } from './place.ts';
 
 /** A client's part of a host that other threads and processes use too. */
 export interface SharedHost {
@@ -53,8 +54,8 @@ interface WindowContext {
 type NewCall = Pick<Call, 'kind' | 'caller' | 'map'> & { settings: Partial<RequestSettings> };
 
 interface Lane {
-  /** The ready calls by rank. It may still have calls that have failed. */
-  readonly ready: DelayQueue<Call>;
+  /** The ready calls by ordinal. It may still have calls that have failed. */
+  readonly ready: DelayQueue<Place>;
   waitingCount: number;
   runningCount: number;
 }
@@ -73,9 +74,9 @@ const CHECK_MS = 10;
 const STALLED_TIMEOUT_COUNT = 2;
 const IDLE_LANE_COUNT_MAX = 1024;
 
-export class CallWindow {
-  readonly waiting: RequestList<Call> = new RequestList();
-  readonly running: RequestList<Call> = new RequestList();
+export class CallWindow implements PlaceOwner {
+  readonly waiting: RequestList<Place> = new RequestList();
+  readonly running: RequestList<Place> = new RequestList();
   /** True if a call has exceeded its default timeout since the last success. */
   hasTimedOut = false;
   private readonly context: WindowContext;
@@ -86,9 +87,8 @@ export class CallWindow {
   private readonly lanes = new Map<string, Lane>();
   /** The lanes that have ready calls, in round-robin order. */
   private readonly readyLanes = new Set<Lane>();
-  /** The total weight of the running calls. */
+  /** The total weight of the working calls. */
   private load = 0;
-  private lastRank = 0;
   private startedCount = 0;
   private succeededRank = 0;
   private recountedRank = 0;
@@ -106,6 +106,10 @@ export class CallWindow {
     this.time = withoutBlocking(context.environment.time);
     this.fraction = fraction;
     this.sizeMax = sizeMax;
+  }
+
+  get client(): object {
+    return this.context;
   }
 
   private get size(): number {
@@ -133,104 +137,114 @@ export class CallWindow {
 
   // ------------------------------------------------------------------------------------ Waiting
 
-  addWaiting(call: Call): void {
+  addWaiting(place: Place): void {
     const { context } = this;
-    call.rank = ++this.lastRank;
-    call.sinceMs = this.time.nowMs;
-    this.waiting.add(call);
-    this.laneOf(call).waitingCount++;
+    this.waiting.add(place);
+    this.laneOf(place.call).waitingCount++;
     context.waitingCount++;
     if (this.overload !== null) return;
-    this.overload = new OverloadDetector(context.environment.requestTimeoutMs, call.sinceMs);
+    this.overload = new OverloadDetector(context.environment.requestTimeoutMs, this.time.nowMs);
     runDetached(() => void this.checkWhileWaiting());
   }
 
-  private removeWaiting(call: Call): void {
-    this.waiting.remove(call);
+  private removeWaiting(place: Place): void {
+    this.waiting.remove(place);
     this.context.waitingCount--;
-    this.laneOf(call).waitingCount--;
+    this.laneOf(place.call).waitingCount--;
   }
 
-  onReady(call: Call): void {
-    if (call.endWait === null) return;
-    const lane = this.laneOf(call);
-    lane.ready.push(call.rank, call);
+  onReady(place: Place): void {
+    if (place.wait === null) return;
+    const lane = this.laneOf(place.call);
+    lane.ready.push(place.call.ordinal, place);
     this.readyLanes.add(lane);
     this.advance();
   }
 
   advance(): void {
-    const { readyLanes, size, running } = this;
+    const { readyLanes, running } = this;
     if (this.isAdvancing || readyLanes.size === 0) return;
+    const { size } = this;
     this.isAdvancing = true;
     // The loop visits a lane again once that has moved to the end.
     for (const lane of readyLanes) {
       if (this.load >= size && running.count >= 2 * size) break;
       if (this.load >= size && lane.runningCount > 0) continue;
-      const call = lane.ready.pop();
+      const place = lane.ready.pop();
       readyLanes.delete(lane);
       if (lane.ready.size > 0) readyLanes.add(lane);
-      if (call.endWait !== null) this.admit(call);
+      if (place.wait !== null) this.admit(place);
     }
     this.isAdvancing = false;
   }
 
-  private admit(call: Call): void {
+  private admit(place: Place): void {
+    const { call } = place;
+    const wait = place.wait!;
     const { countsWaiting, timeoutMs } = call.settings;
-    const leftMs = countsWaiting ? call.sinceMs + timeoutMs - this.time.nowMs : timeoutMs;
+    const { nowMs } = this.time;
+    const leftMs = countsWaiting ? wait.sinceMs + timeoutMs - nowMs : timeoutMs;
     // A call that cannot end before its explicit deadline would only waste work, and leave its outcome unknown.
     if (leftMs < Math.min(timeoutMs / 2, 1.5 * this.latencyMs)) {
       const deadline = this.time.sleep(Math.max(0, leftMs));
-      call.endWait!(deadline.then(() => rejected(queueTimeoutError(call))));
+      wait.end(deadline.then(() => rejected(queueTimeoutError(call))));
       return;
     }
     assert(call.ready.isOpen, 'a call starts before its predecessors');
-    this.removeWaiting(call);
-    this.begin(call);
-    call.sinceMs = this.time.nowMs;
-    this.context.order.start(call);
+    this.removeWaiting(place);
+    this.begin(place);
+    place.startMs = nowMs;
+    wait.end(null);
+    call.started.release();
   }
 
   // ------------------------------------------------------------------------------------ Running
 
-  begin(call: Call): void {
-    assert(!call.isRunning, 'a call is admitted twice');
-    call.weight = this.weightOf(call);
-    call.rank = ++this.startedCount;
-    call.isRunning = true;
-    this.load += call.weight;
-    this.running.add(call);
-    this.laneOf(call).runningCount++;
+  begin(place: Place): void {
+    assert(place.state === 'queued', 'a call is admitted twice');
+    place.weight = this.weightOf(place);
+    place.startRank = ++this.startedCount;
+    this.setState(place, 'working');
+    this.running.add(place);
+    this.laneOf(place.call).runningCount++;
     if (this.load >= BUSY_LOAD) this.context.environment.items.sharedHost?.onBusy();
   }
 
+  private setState(place: Place, state: Place['state']): void {
+    if (place.state === 'working') this.load -= place.weight;
+    place.state = state;
+    if (state === 'working') this.load += place.weight;
+  }
+
   /** @param isProgress True if the call has run to its end, even if that was an error of the application. */
-  remove(call: Call, isProgress: boolean): void {
+  remove(place: Place, isProgress: boolean): void {
+    const { call } = place;
     const lane = this.laneOf(call);
-    if (call.isRunning) {
-      this.running.remove(call);
-      this.load -= call.weight;
+    const hasStarted = place.state !== 'queued';
+    assert(place.state !== 'ended', 'a call ends twice');
+    this.setState(place, 'ended');
+    if (hasStarted) {
+      this.running.remove(place);
       lane.runningCount--;
-    } else this.removeWaiting(call);
-    assert(this.load >= 0 && lane.runningCount >= 0 && lane.waitingCount >= 0, 'a call ends twice');
+    } else this.removeWaiting(place);
     if (lane.waitingCount + lane.runningCount === 0 && this.lanes.size > IDLE_LANE_COUNT_MAX)
       this.lanes.delete(call.map || call.kind);
     if (isProgress) this.hasTimedOut = false;
-    if (isProgress) this.succeededRank = Math.max(this.succeededRank, call.rank);
-    if (this.overload === null || !call.isRunning) return;
+    if (isProgress) this.succeededRank = Math.max(this.succeededRank, place.startRank);
+    if (this.overload === null || !hasStarted) return;
     this.overload.endedCount++;
     if (!isProgress) return;
     this.succeededMs = this.time.nowMs;
-    if (call.hasWaited) this.latencyMs += (this.succeededMs - call.sinceMs - this.latencyMs) / 16;
+    if (call.wasQueued) this.latencyMs += (this.succeededMs - place.startMs - this.latencyMs) / 16;
   }
 
-  private weightOf({ kind, isWrite, items, bytes }: Call): number {
+  private weightOf({ call: { kind, isWrite, items }, bytes }: Place): number {
     const itemsPerPlace = isWrite ? WRITES_PER_PLACE : READS_PER_PLACE;
     const weight =
       1 +
-      (kind === 'commit' ? 0 : Math.floor(items.length / itemsPerPlace)) +
+      (kind === 'step' ? 0 : Math.floor(items.length / itemsPerPlace)) +
       Math.floor(bytes / BYTES_PER_PLACE);
-    return Math.min(weight, Math.ceil(this.size / 4));
+    return weight === 1 ? 1 : Math.min(weight, Math.ceil(this.size / 4));
   }
 
   private laneOf({ map, kind }: Call): Lane {
@@ -266,8 +280,7 @@ export class CallWindow {
   private recount(): void {
     const { size, running } = this;
     // Only a callback can become idle without the success of another call.
-    const hasCallbacks =
-      running.first?.kind === 'snapshot' || running.first?.kind === 'transaction';
+    const hasCallbacks = running.first instanceof CallbackPlace;
     if (!hasCallbacks && this.recountedRank === this.succeededRank) return;
     this.recountedRank = this.succeededRank;
     // A marker has then followed the work that the callbacks had given to libuv's pool.
@@ -275,15 +288,16 @@ export class CallWindow {
     const hasMarker = markerCount > this.markerCount;
     this.markerCount = markerCount;
     let passedCount = 0;
-    this.load = 0;
-    for (let call = running.first; call !== null; call = call.next) {
-      const isIdle = call.activity?.runningCount === 0 && (hasMarker || call.weight === 0);
+    for (let place = running.first; place !== null; place = place.next) {
+      const isIdle =
+        place instanceof CallbackPlace &&
+        place.activity?.runningCount === 0 &&
+        (hasMarker || place.state === 'idle');
       const isPassed =
         !isIdle &&
-        call.rank + size <= this.succeededRank &&
+        place.startRank + size <= this.succeededRank &&
         ++passedCount <= (WINDOW_COUNT_MAX - 1) * size;
-      call.weight = isIdle || isPassed ? 0 : this.weightOf(call);
-      this.load += call.weight;
+      this.setState(place, isIdle || isPassed ? 'idle' : 'working');
     }
   }
 
@@ -291,20 +305,20 @@ export class CallWindow {
   private failStalled(): void {
     const { requestTimeoutMs } = this.context.environment;
     const lastMs = this.time.nowMs - STALLED_TIMEOUT_COUNT * requestTimeoutMs;
-    const late: Call[] = [];
-    for (let call = this.waiting.first; call !== null; call = call.next) {
-      if (Math.max(call.sinceMs, this.succeededMs) > lastMs) break;
-      if (!call.settings.countsWaiting) late.push(call);
+    const late: Place[] = [];
+    for (let place = this.waiting.first; place !== null; place = place.next) {
+      if (Math.max(place.wait!.sinceMs, this.succeededMs) > lastMs) break;
+      if (!place.call.settings.countsWaiting) late.push(place);
     }
     // The newest go first, so that no failure lets a successor start.
-    for (const call of late.reverse()) call.endWait?.(rejected(queueTimeoutError(call)));
+    for (const { wait, call } of late.reverse()) wait?.end(rejected(queueTimeoutError(call)));
   }
 
   private shedExcess(): void {
-    for (const calls of Map.groupBy(this.waiting.all(), (call) => this.laneOf(call)).values())
-      for (const [position, call] of [...calls.entries()].reverse()) {
-        const outcome = this.shed(call, position);
-        if (outcome !== null) call.endWait?.(outcome);
+    for (const places of Map.groupBy(this.waiting.all(), ({ call }) => this.laneOf(call)).values())
+      for (const [position, place] of [...places.entries()].reverse()) {
+        const outcome = this.shed(place.call, position);
+        if (outcome !== null) place.wait?.end(outcome);
       }
   }
 }

@@ -69,7 +69,8 @@ export class Wait implements QueueWait {
     context.waits?.record(nowMs - this.calledMs, outcome !== null);
     if (meter !== undefined) meter.queuedMs += nowMs - this.calledMs;
     this.resume(
-      outcome ?? (deadline === null ? settings : { ...settings, timeoutMs: deadline.endMs - nowMs }),
+      outcome ??
+        (deadline === null ? settings : { ...settings, timeoutMs: deadline.endMs - nowMs }),
     );
   }
 }

@@ -5,30 +5,29 @@
  * started, and a hot key still shares its commits. A read behind an unfinished write takes the same path. Any other
  * read can use caches and replicas that know nothing of this order, so a later write waits until it has finished.
  *
+ * The items of a callback are unknown, so it waits for no call, and no call waits for it. A snapshot instead reaches the
+ * sequencer before the next write. The commit of a transaction follows the calls that were made before the transaction,
+ * and fails its validation if one of them changes what the callback has read.
+ *
  * Invariants:
  *
- * 1. A call waits only for earlier calls, so there are no cycles.
+ * 1. A call waits only for earlier calls on its own items, so there are no cycles. A range can count as its whole map.
  * 2. A call that fails while it waits keeps its position, so that its successors still wait for its predecessors.
- * 3. No write or transaction reaches the store before the client's earlier snapshots have opened.
  */
 
-import { rejected } from '../../../client/bucket/requests.ts';
 import type { RequestSettings } from '../../../client/request.ts';
 import { type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import { createStorage, type Storage } from '../../../core/base/async-context.ts';
-import { InFlightMap } from '../../../core/base/in-flight-map.ts';
-import { Barrier, Latch } from '../../../core/base/latch.ts';
+import type { Latch } from '../../../core/base/latch.ts';
 import type { ItemLocation } from '../format/item.ts';
+import type { KeyRange } from '../format/key-ranges.ts';
 import { GROUP_COUNT_MAX } from '../format/transaction-limits.ts';
-import type { Call } from './call.ts';
+import { type Call, LongWrite, Part, Read, TransactionCall, type UsedItems } from './call.ts';
+import { CallsByItem } from './calls-by-item.ts';
+import { CallsByMap } from './calls-by-map.ts';
 import { LockWaiters } from './lock-waiters.ts';
 
 export type Outcome = 'done' | 'failed' | 'in doubt';
-
-interface MapCalls {
-  readonly unstartedWrites: Barrier;
-  readonly unfinished: Barrier;
-}
 
 const IN_DOUBT_COUNT_MAX = 100_000;
 
@@ -36,27 +35,24 @@ export class CallOrder {
   readonly lockWaiters: LockWaiters = new LockWaiters();
   /** The number of calls so far that may write. */
   writeCount = 0;
-  /** The last call on each item, until it has finished. */
-  private readonly last = new InFlightMap<RecordKey, Call>();
+  /** The functions that open the snapshots which have no position yet. They run before the next write. */
+  readonly deferred: Set<() => void> = new Set();
+  private readonly items = new CallsByItem();
+  private readonly maps = new CallsByMap();
+  private lastOrdinal = 0;
   /** The items whose last write has an unknown outcome. It may still be waiting in the sequencer. */
   private readonly inDoubt = new Set<RecordKey>();
-  private readonly maps = new Map<string, MapCalls>();
-  private mapCountMax = 1024;
-  private readonly unstartedWrites = new Barrier();
-  private readonly unstartedSnapshots = new Barrier();
-  /** The reads and long writes, whose order with a commit the sequencer does not keep. */
-  private readonly unfinishedOutside = new Barrier();
-  /** The snapshots that are opening, and the calls that they hold up. */
-  private readonly opening = new Barrier();
+  /** The running writes behind which a commit has been sent. */
+  private readonly followed = new WeakSet<Call>();
   /** Has the long write whose callback is running. */
   private inner: Storage<Call> | null = null;
   private innerCount = 0;
 
   /** True if no earlier call affects a read of some items. */
   isFree(items: readonly ItemLocation[]): boolean {
-    const { last } = this;
+    const calls = this.items;
     return (
-      !(last.size > 0 && items.some(({ recordKey }) => last.has(recordKey))) &&
+      (calls.isEmpty || items.every(({ recordKey }) => calls.lastOf(recordKey) === undefined)) &&
       !this.isInDoubt(items)
     );
   }
@@ -64,12 +60,13 @@ export class CallOrder {
   /** True if a call that has had no effect can run again without losing its position. */
   mayRepeat(call: Call): boolean {
     const { kind } = call;
-    if (kind === 'snapshot' || kind === 'stream' || kind === 'commit') return false;
-    return kind === 'read' || kind === 'long write' || this.isLast(call);
+    if (kind === 'snapshot' || kind === 'stream' || kind === 'step') return false;
+    if (kind === 'read' || kind === 'long write') return true;
+    return this.isLast(call) && !this.followed.has(call);
   }
 
   isLast(call: Call): boolean {
-    return call.items.every(({ recordKey }) => this.last.get(recordKey) === call);
+    return call.items.every(({ recordKey }) => this.items.lastOf(recordKey) === call);
   }
 
   /** True for a call that starts at once. One from the callback of a retry could otherwise wait for its reservation. */
@@ -91,15 +88,16 @@ export class CallOrder {
   }
 
   hasUnstartedWrites(map: string): boolean {
-    return !this.unstartedWrites.isClear && this.maps.get(map)?.unstartedWrites.isClear === false;
+    return this.maps.hasQueued(map);
   }
 
   /** Returns an unfinished write that a read must follow in the sequencer, or `null`. */
   writeBefore(items: readonly ItemLocation[]): Latch | null {
     for (const { recordKey } of items) {
-      const last = this.last.get(recordKey);
-      const write = last && isSequenced(last) ? (last.earlier ?? last.finished) : null;
-      if (write?.isOpen === false) return write;
+      const last = this.items.lastOf(recordKey);
+      if (last?.isSequenced !== true) continue;
+      const write = last instanceof Read ? last.followedWrite! : last.finished;
+      if (!write.isOpen) return write;
     }
     return null;
   }
@@ -108,93 +106,117 @@ export class CallOrder {
     return this.inDoubt.size > 0 && items.some(({ recordKey }) => this.inDoubt.has(recordKey));
   }
 
-  /** Makes a new call follow its predecessors, and returns true if it need not wait for any. */
-  add(call: Call): boolean {
-    const { kind, ready, items } = call;
-    if (call.isWrite || kind === 'transaction') this.writeCount++;
-    if (kind === 'snapshot' || kind === 'transaction' || call.map === '')
-      ready.follow(kind === 'commit' ? null : this.unstartedWrites.cut());
-    else if (kind === 'listing') ready.follow(this.maps.get(call.map)?.unstartedWrites.cut());
-    else if (kind === 'range' || kind === 'stream')
-      ready.follow(this.maps.get(call.map)?.unfinished.cut());
-    if (call.isWrite || kind === 'transaction') ready.follow(this.unstartedSnapshots.cut());
-    if (kind === 'snapshot') this.unstartedSnapshots.add(call.started);
-    else if (kind === 'transaction') call.earlier = this.unfinishedOutside.cut();
-    else if (kind === 'read' || kind === 'long write') this.unfinishedOutside.add(call.finished);
-    if (call.parts !== null) for (const part of call.parts.toReversed()) this.addItems(part);
-    else if (kind !== 'commit') this.addItems(call);
-    // A commit has no position of its own, because later calls may overtake its transaction.
-    else if (call.earlier?.isOpen === false)
-      for (const { recordKey } of items) ready.follow(latchOf(this.last.get(recordKey), call));
-    return !ready.isBlocked && call.settings.after === undefined && !this.isHeld(call);
+  /** Call this for each call that may write, including an exempt one, before it can reach the store. */
+  beforeWrite(): void {
+    this.writeCount++;
+    this.openDeferred();
   }
 
-  private addItems(call: Call): void {
-    const { last } = this;
-    const { items, whole, finished } = call;
-    if (items.length === 0) return;
-    let previous: Call | undefined;
-    for (const { recordKey } of items) {
-      const earlier = last.get(recordKey);
-      last.set(recordKey, call);
-      if (earlier === undefined || earlier === call || earlier === previous) continue;
-      if (whole === null || earlier.whole !== whole)
-        (whole ?? call).ready.follow(latchOf(earlier, call));
-      finished.follow(earlier.finished);
-      previous = earlier;
-    }
-    if (call.kind === 'read' && previous?.kind === 'read' && previous.items.length === 1)
-      call.earlierGet = previous;
-    if (call.kind !== 'stream')
-      for (const name of mapsOf(call)) this.callsOf(name).unfinished.add(finished);
-    finished.onOpen = () => {
-      for (const { recordKey } of items) if (last.get(recordKey) === call) last.delete(recordKey);
-      // Gets that keep failing would otherwise form an endless chain.
-      call.result ??= call.earlierGet?.result ?? null;
-      call.earlierGet = null;
-    };
-  }
-
-  /** Calls `onReady` once a call that could not start at once has no predecessor left. */
-  whenReady(call: Call, onReady: () => void): void {
-    const { ready, started, settings } = call;
-    if (call.isWrite) {
-      this.unstartedWrites.add(started);
-      for (const name of mapsOf(call)) this.callsOf(name).unstartedWrites.add(started);
-    }
-    started.follow(ready);
-    ready.onOpen = onReady;
-    if (settings.after === undefined) ready.release();
-    else
-      void settings.after
-        .catch((error) => call.endWait?.(rejected(error)))
-        .then(() => ready.release());
-  }
-
-  /** Keeps later writes and transactions from the store until the caller has opened its snapshot and releases the result. */
-  holdWrites(): Latch {
-    const opened = new Latch();
-    this.opening.add(opened);
-    return opened;
-  }
-
-  private isHeld({ kind, isWrite }: Call): boolean {
-    return (isWrite || kind === 'ordered read' || kind === 'transaction') && !this.opening.isClear;
+  openDeferred(): void {
+    if (this.deferred.size === 0) return;
+    const deferred = [...this.deferred];
+    this.deferred.clear();
+    for (const open of deferred) open();
   }
 
   /**
-   * Starts a call that has waited, and now has a place. If a snapshot holds it up, it already counts as started, so
-   * that alternating writes and snapshots do not take a round trip each.
+   * Makes a new call follow its predecessors, and returns true if it need not wait for any.
+   *
+   * @param range The items that a listing can return. By default, they are all items of its map.
    */
-  start(call: Call): void {
-    if (this.isHeld(call)) {
-      const held = new Latch();
-      held.follow(this.opening.cut());
-      this.opening.add(held);
-      held.onOpen = () => call.endWait?.(null);
-      held.release();
-    } else call.endWait!(null);
-    call.started.release();
+  add(call: Call, range?: KeyRange): boolean {
+    const { maps } = this;
+    const { kind, ready, map } = call;
+    call.ordinal = ++this.lastOrdinal;
+    if (kind === 'listing') ready.follow(maps.latchOfListing(map, range));
+    else if (kind === 'range' && map === '')
+      for (const started of maps.cutQueued()?.values() ?? []) ready.follow(started);
+    else if (kind === 'range' || kind === 'stream') ready.follow(maps.cutUnfinished(map));
+    if (call instanceof TransactionCall) call.queuedWrites = maps.cutQueued();
+    else if (call instanceof LongWrite)
+      for (const part of call.parts.toReversed()) this.addItems(part, call);
+    else if (kind !== 'step' && call.items.length > 0) this.addItems(call, call);
+    return !ready.isBlocked && call.settings.after === undefined;
+  }
+
+  /** @param whole The call itself, or the long write of which it is a part. */
+  private addItems(call: Call, whole: Call): void {
+    const { items, finished } = call;
+    call.ordinal = whole.ordinal;
+    let previous: Call | undefined;
+    for (const { recordKey } of items) {
+      const earlier = this.items.add(recordKey, call);
+      if (earlier === undefined || earlier === previous) continue;
+      if (earlier.ordinal < call.ordinal) whole.ready.follow(latchOf(earlier, call));
+      finished.follow(earlier.finished);
+      previous = earlier;
+    }
+    const get = call.kind === 'read' ? (call as Read) : null;
+    if (get !== null && previous?.kind === 'read' && previous.items.length === 1)
+      get.earlierGet = previous as Read;
+    if (call.kind !== 'stream') this.maps.addUnfinished(call);
+    finished.onOpen = () => {
+      for (const { recordKey } of items) this.items.remove(recordKey, call);
+      if (get === null) return;
+      // Gets that keep failing would otherwise form an endless chain.
+      get.result ??= get.earlierGet?.result ?? null;
+      get.earlierGet = null;
+    };
+  }
+
+  /**
+   * Makes a step of a transaction follow the calls that were made before the transaction, on the items that an attempt
+   * has used. Returns true if the sequencer must finish that job (`RequestSettings.followsWrites`).
+   *
+   * For an item that was only read, it does not wait for a write that started at once. That write may be waiting for a
+   * reservation whose holder awaits this transaction.
+   *
+   * @param isRetry True for the step before a retry, whose reservation the earlier writes must not run into.
+   */
+  followEarlier(
+    step: Call,
+    { ordinal, queuedWrites }: TransactionCall,
+    { written, read, listedMaps }: UsedItems,
+    isRetry: boolean,
+  ): boolean {
+    const { ready } = step;
+    let followsWrites = false;
+    for (const { recordKey } of this.items.isEmpty ? [] : written) {
+      const earlier = this.items.before(recordKey, ordinal);
+      if (earlier === undefined) continue;
+      ready.follow(isRetry ? earlier.finished : latchOf(earlier, step));
+      if (!earlier.isSequenced) continue;
+      this.followed.add(earlier);
+      followsWrites = true;
+    }
+    for (const { recordKey } of this.items.isEmpty ? [] : read) {
+      const earlier = this.items.before(recordKey, ordinal);
+      if (earlier === undefined) continue;
+      if (earlier.kind === 'read') ready.follow(earlier.ready);
+      else if (earlier instanceof Part)
+        ready.follow(written.length > 0 ? earlier.finished : earlier.whole.started);
+      else if (earlier.wasQueued) ready.follow(earlier.finished);
+    }
+    if (queuedWrites === null) return followsWrites;
+    for (const map of listedMaps ?? []) {
+      ready.follow(queuedWrites.get(map));
+      followsWrites ||= queuedWrites.has(map);
+    }
+    return (
+      followsWrites ||
+      read.some(({ recordKey }) => queuedWrites.has(splitRecordKey(recordKey).name))
+    );
+  }
+
+  /** Calls `onReady` once a call that could not start at once has no predecessor left, and `settings.after` has settled. */
+  whenReady(call: Call, onReady: () => void, onFailed: (error: unknown) => void): void {
+    const { ready, started, settings } = call;
+    call.wasQueued = true;
+    if (call.isWrite) this.maps.addQueued(call);
+    started.follow(ready);
+    ready.onOpen = onReady;
+    if (settings.after === undefined) ready.release();
+    else void settings.after.catch(onFailed).then(() => ready.release());
   }
 
   onSettled(call: Call, outcome: Outcome): void {
@@ -204,39 +226,12 @@ export class CallOrder {
       for (const { recordKey } of call.items.slice(0, IN_DOUBT_COUNT_MAX)) inDoubt.add(recordKey);
     } else if (outcome === 'done' && inDoubt.size > 0 && call.items.length <= GROUP_COUNT_MAX)
       for (const { recordKey } of call.items) inDoubt.delete(recordKey);
-    if (!call.isRunning) call.started.release();
-    call.onDecided();
-    call.releaseParts();
-    call.finished.release();
+    call.release();
   }
-
-  private callsOf(name: string): MapCalls {
-    const { maps } = this;
-    const known = maps.get(name);
-    if (known !== undefined) return known;
-    if (maps.size >= this.mapCountMax) {
-      for (const [other, { unstartedWrites, unfinished }] of maps)
-        if (unstartedWrites.isClear && unfinished.isClear) maps.delete(other);
-      this.mapCountMax = 1024 + 2 * maps.size;
-    }
-    return maps.set(name, { unstartedWrites: new Barrier(), unfinished: new Barrier() }).get(name)!;
-  }
-}
-
-/** True if the sequencer keeps the position of a call once that has started. */
-function isSequenced({ kind }: Call): boolean {
-  return kind === 'write' || kind === 'stream' || kind === 'ordered read';
 }
 
 /** Returns the event for which a call must wait, given an earlier call on one of its items. */
-function latchOf(earlier: Call | undefined, call: Call): Latch | undefined {
-  if (earlier === undefined) return undefined;
-  const mayOverlap = call.kind === 'read' ? earlier.kind === 'read' : isSequenced(earlier);
+function latchOf(earlier: Call, call: Call): Latch {
+  const mayOverlap = call.kind === 'read' ? earlier.kind === 'read' : earlier.isSequenced;
   return mayOverlap ? earlier.started : earlier.finished;
-}
-
-/** Only a transaction has items of several maps. */
-function mapsOf({ map, items, caller }: Call): Iterable<string> {
-  if (caller !== 'transaction' || items.length === 1) return [map];
-  return new Set(items.map(({ recordKey }) => splitRecordKey(recordKey).name));
 }

@@ -1,10 +1,9 @@
-/** One call of the application, as its client orders and admits it. */
+/** The calls of an application, as their client orders them (`call-order.ts`). */
 import type { RequestSettings } from '../../../client/request.ts';
 import { Latch } from '../../../core/base/latch.ts';
-import type { Linked } from '../../../core/runtime/request-list.ts';
 import type { Item, ItemLocation } from '../format/item.ts';
 
-/** The kind of a call determines the calls for which it waits (`call-order.ts`). */
+/** The kind of a call determines the calls for which it waits. */
 export type CallKind =
   /** A write that passes all of its items to the sequencer when it starts. */
   | 'write'
@@ -21,62 +20,35 @@ export type CallKind =
   | 'range'
   | 'snapshot'
   | 'transaction'
-  | 'commit';
+  /** A later step of a transaction or a long write. No call follows it. */
+  | 'step';
 
-export type Start<Result> = (settings: RequestSettings, call: Call) => Promise<Result>;
+const NO_ITEMS: readonly ItemLocation[] = [];
 
-export class Call implements Linked<Call> {
-  previous: Call | null = null;
-  next: Call | null = null;
+export class Call {
   readonly kind: CallKind;
   readonly caller: string;
   readonly settings: RequestSettings;
   /** The name of its first map. It is empty if the call may use any map. */
   readonly map: string;
   readonly items: readonly ItemLocation[];
-  /** The size of its values. */
-  bytes = 0;
+  /** Its position among all calls of its client. */
+  ordinal = 0;
+  /** True if it could not start at once. */
+  wasQueued = false;
   /** Opens when no earlier call keeps it from starting. */
   readonly ready: Latch = new Latch();
   /** Opens when it has started or failed, but not before {@link ready}. */
   readonly started: Latch = new Latch();
-  /** Opens when it and all earlier calls on its items have settled. */
+  /** Opens when it and all earlier calls on its items have released them. */
   readonly finished: Latch = new Latch();
-  /** Opens when its callback has run (`lock-waiters.ts`). */
-  decided: Latch | null = null;
-  /** For an ordered read, the write that it follows. For a transaction or its commit, the earlier reads and long writes. */
-  earlier: Latch | null = null;
-  /** For a get, the previous one of its item if they overlap, and the item that it returns. */
-  earlierGet: Call | null = null;
-  result: Item | null = null;
-  /** For a long write, the consecutive parts of its items that later calls still wait for, with the next one last. */
-  parts: Call[] | null = null;
-  /** For such a part, the long write. */
-  whole: Call | null = null;
-  /** Its position in the order of calls while it waits, and in the order of starts afterward. */
-  rank = 0;
-  /** The time of the call while it waits, and of its start afterward. */
-  sinceMs = 0;
-  /** The time of the call if its client records requests, and otherwise -1. */
-  submittedMs = -1;
-  /** Its share of the window, or 0 while it has no place there. */
-  weight = 0;
-  hasWaited = false;
-  /** True once it has left the queue for the window. */
-  isRunning = false;
-  /** True for a transaction that other writes may be waiting for, and for its commit. */
-  hasReservation = false;
-  /** Ends its wait. Without an outcome, the call then starts. */
-  endWait: ((outcome: Promise<never> | null) => void) | null = null;
-  /** The calls that its running callback has made on the transaction or snapshot. */
-  activity: { readonly runningCount: number } | null = null;
 
   constructor(
     kind: CallKind,
     caller: string,
     settings: RequestSettings,
     map: string,
-    items: readonly ItemLocation[] = [],
+    items: readonly ItemLocation[] = NO_ITEMS,
   ) {
     this.kind = kind;
     this.caller = caller;
@@ -85,19 +57,56 @@ export class Call implements Linked<Call> {
     this.items = items;
   }
 
-  onDecided(): void {
-    const { decided } = this;
-    this.decided = null;
-    decided?.release();
+  get isWrite(): boolean {
+    return this.kind === 'write' || this.kind === 'long write' || this.kind === 'stream';
   }
 
-  /** Divides a long write into parts, which are released separately. */
-  divide(partCountMax: number): void {
-    const { kind, caller, settings, map, items } = this;
-    this.parts = [];
+  /** True if the sequencer keeps the position of the call once that has started. */
+  get isSequenced(): boolean {
+    return this.kind === 'write' || this.kind === 'stream' || this.kind === 'ordered read';
+  }
+
+  /** Lets later calls use all of its items. */
+  release(): void {
+    this.finished.release();
+  }
+}
+
+/** A read of known items. */
+export class Read extends Call {
+  /** The unfinished write that makes it an ordered read. */
+  readonly followedWrite: Latch | null;
+  /** For a get, the previous one of its item if they overlap, and the item that it returns. */
+  earlierGet: Read | null = null;
+  result: Item | null = null;
+
+  constructor(
+    caller: string,
+    settings: RequestSettings,
+    map: string,
+    items: readonly ItemLocation[],
+    followedWrite: Latch | null,
+  ) {
+    super(followedWrite === null ? 'read' : 'ordered read', caller, settings, map, items);
+    this.followedWrite = followedWrite;
+  }
+}
+
+/** A write whose consecutive parts are released separately. */
+export class LongWrite extends Call {
+  /** The parts that later calls still wait for, with the next one last. */
+  readonly parts: Part[] = [];
+
+  constructor(
+    caller: string,
+    settings: RequestSettings,
+    map: string,
+    items: readonly ItemLocation[],
+    partCountMax: number,
+  ) {
+    super('long write', caller, settings, map, items);
     for (let at = 0; at < items.length; at += partCountMax) {
-      const part = new Call(kind, caller, settings, map, items.slice(at, at + partCountMax));
-      part.whole = this;
+      const part = new Part(this, items.slice(at, at + partCountMax));
       this.finished.follow(part.finished);
       this.parts.push(part);
     }
@@ -106,11 +115,38 @@ export class Call implements Linked<Call> {
 
   /** Lets later calls use the items of the next parts, which are all by default. */
   releaseParts(count: number = Number.POSITIVE_INFINITY): void {
-    for (let left = count; left > 0 && this.parts?.length; left--)
-      this.parts.pop()!.finished.release();
+    for (let left = count; left > 0 && this.parts.length > 0; left--) this.parts.pop()!.release();
   }
 
-  get isWrite(): boolean {
-    return this.kind === 'write' || this.kind === 'long write' || this.kind === 'stream';
+  override release(): void {
+    this.releaseParts();
+    super.release();
   }
+}
+
+export class Part extends Call {
+  readonly whole: LongWrite;
+
+  constructor(whole: LongWrite, items: readonly ItemLocation[]) {
+    super(whole.kind, whole.caller, whole.settings, whole.map, items);
+    this.whole = whole;
+  }
+}
+
+/** A transaction with a callback. Its items are unknown until that has run. */
+export class TransactionCall extends Call {
+  /** For each map that had queued writes at the call, a latch that opens when those have started. */
+  queuedWrites: ReadonlyMap<string, Latch> | null = null;
+
+  constructor(settings: RequestSettings) {
+    super('transaction', 'transaction', settings, '');
+  }
+}
+
+/** What an attempt of a transaction has used. */
+export interface UsedItems {
+  readonly written: readonly ItemLocation[];
+  readonly read: readonly ItemLocation[];
+  /** The maps in which it has read a range. */
+  readonly listedMaps: ReadonlySet<string> | null;
 }

@@ -20,7 +20,8 @@ export class LockWaiters {
   /** The `decided` latches of the last calls on each item. */
   private readonly recent = new InFlightMap<RecordKey, Latch[]>();
 
-  add(call: Call, hasSlowLinks: boolean): void {
+  /** Returns the latch that the call must release once its callback has run, or it has ended. */
+  add(call: Call, hasSlowLinks: boolean): Latch {
     const { recent } = this;
     const fastCountMax = call.items.length > 1 ? WAITING_COUNT_MAX : CHAINED_COUNT_MAX;
     const countMax = hasSlowLinks ? SLOW_COUNT_MAX : fastCountMax;
@@ -34,11 +35,11 @@ export class LockWaiters {
     }
     const heldCount = Number(call.ready.isBlocked);
     this.heldCount += heldCount;
-    call.decided = decided;
     decided.onOpen = () => {
       this.heldCount -= heldCount;
       for (const { recordKey } of call.items)
         if (recent.get(recordKey)?.at(-1) === decided) recent.delete(recordKey);
     };
+    return decided;
   }
 }

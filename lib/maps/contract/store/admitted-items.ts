@@ -1,5 +1,6 @@
 /** Puts admission control between the maps of a client and their store. */
 
+import type { RequestSettings } from '../../../client/request.ts';
 import { Admission, type AdmissionOptions } from '../admission/admission.ts';
 import type { ItemAccess } from './item-access.ts';
 import { type BulkWindow, bulkWindowOf, type PlannedWrite } from './many-writes.ts';
@@ -31,16 +32,16 @@ export function withAdmission(environment: MapEnvironment & AdmissionOptions): M
         store.set(caller, location, next, settings),
       ),
     change: (caller, locations, decide, given, scanned) =>
-      admission.change(caller, locations, given, (settings, call) => {
+      admission.change(caller, locations, given, (settings, place) => {
         const reporting: typeof decide = (found) => {
           // The next call must not start in the middle of this one's callback.
-          void Promise.resolve().then(() => call.onDecided());
+          void Promise.resolve().then(() => place.onDecided());
           return decide(found);
         };
         return store.change(
           caller,
           locations,
-          call.decided ? reporting : decide,
+          place.decided ? reporting : decide,
           settings,
           scanned,
         );
@@ -48,9 +49,13 @@ export function withAdmission(environment: MapEnvironment & AdmissionOptions): M
     setMany: (writes, settings, firstIndex) => {
       if (settings.priority === 'urgent') return store.setMany(writes, settings, firstIndex);
       const { first, bytes, rest } = readAhead(writes, bulkWindowOf(environment));
-      const start = () =>
-        store.setMany(rest === null ? first : concat(first, rest), settings, firstIndex);
-      if (first.length === 0) return settings.after?.then(start) ?? start();
+      const start = ({ origin }: RequestSettings = settings) =>
+        store.setMany(
+          rest === null ? first : concat(first, rest),
+          { ...settings, origin },
+          firstIndex,
+        );
+      if (first.length === 0) return settings.after?.then(() => start()) ?? start();
       const writing = admission.write(
         'setMany',
         first.map(({ location }) => location),
@@ -66,7 +71,10 @@ export function withAdmission(environment: MapEnvironment & AdmissionOptions): M
     unappliedWrites: (settings) => store.unappliedWrites(settings),
     watch: (...request) => store.watch(...request),
     setEphemeral: (...request) => store.setEphemeral(...request),
-    callService: (...request) => store.callService(...request),
+    callService: (...request) => {
+      admission.order.openDeferred();
+      return store.callService(...request);
+    },
   };
   return { ...environment, items };
 }
