@@ -341,7 +341,9 @@ export class Sequencer {
     // A transaction that has already lost need not wait for its locks.
     if (transaction !== null) transaction.validate(keys, []);
     else if (isOfCaller && !reservations.isEmpty && given.enclosing === undefined)
-      yield* reservations.pass(keys, given);
+      yield* given.caller === 'get'
+        ? reservations.passRead(keys, given)
+        : reservations.pass(keys, given);
     if (this.isClosed) throw closedError(given.caller);
     let settings = given;
     try {

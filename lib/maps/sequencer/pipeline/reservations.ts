@@ -9,6 +9,10 @@
  * index entries are known only under those locks, so it waits for their holders there, for a limited time.
  * A holder that stays idle loses its reservation, but can still commit if it passes validation.
  *
+ * A read that follows a waiting write waits too. The holder may be awaiting that read, for example through a batching
+ * loader, and would then lose every attempt. So before an idle holder loses its reservation, such reads overtake the
+ * writes, and the holder gets as much time again.
+ *
  * Invariants:
  *
  * 1. A holder gets all of its ranges at once, and waits only for earlier requests, so holders cannot deadlock.
@@ -18,12 +22,15 @@
  * If retries reserved nothing, slow callbacks on one key would take 1.6 times as long (ablation `reservations`).
  */
 
+import { addAbortListener, removeAbortListener } from '../../../core/base/abort-listeners.ts';
 import { isIndexKey, keyAfter, type RecordKey } from '../../../core/base/address.ts';
 import { Alarm } from '../../../core/base/alarm.ts';
 import { assert } from '../../../core/base/assert.ts';
+import { callName } from '../../../core/base/check.ts';
 import { KeyQueue } from '../../../core/base/key-queue.ts';
 import { type Steps, Task, wait } from '../../../core/base/steps.ts';
 import type { StepTiming } from '../../../core/base/time.ts';
+import { checkAborted } from '../../../core/errors.ts';
 import type { Probe } from '../../../core/runtime/actor.ts';
 import { type KeyRange, mapRangeOf } from '../../contract/format/key-ranges.ts';
 import { RangeSet } from '../../contract/format/range-set.ts';
@@ -48,6 +55,8 @@ export class Reservation {
   private idleMs = 0;
   /** The writes that wait under their locks. */
   readonly parked: (() => void)[] = [];
+  /** The functions that let the waiting reads overtake. It is `null` once reads may do so. */
+  reads: Set<() => void> | null = new Set();
   /** The later requests whose ranges overlap these without being the same. */
   readonly overlapping: (() => void)[] = [];
   isReleased = false;
@@ -96,6 +105,8 @@ export class Reservations {
   private readonly admittedByKey = new RangeIndex<Reservation>();
   /** Has a lock for each holder, and for each key of the ordinary writes that wait for one. */
   private readonly holders: KeyQueue;
+  /** For each key of a write that waits for holders, those holders. */
+  private readonly awaited = new Map<RecordKey, readonly Reservation[]>();
   private readonly passages = new Set<Passage>();
   /** The time for which each running holder may be idle. */
   private readonly idleLimits = new Map<Reservation, number>();
@@ -238,6 +249,13 @@ export class Reservations {
       if (nowMs >= endMs && this.waiting.has(waiter)) this.release(waiter);
     for (const [holder, endMs] of [...this.leases]) if (nowMs >= endMs) this.release(holder);
     for (const { holder, idleMs, idleMsMax } of idle) {
+      const { reads } = holder;
+      if (idleMs >= idleMsMax && reads?.size) {
+        holder.reads = null;
+        this.idleLimits.set(holder, 2 * idleMsMax);
+        for (const overtake of [...reads]) overtake();
+        continue;
+      }
       const isRevoked =
         idleMs >= idleMsMax || this.probe?.buggify('reservations: revoke early') === true;
       this.probe?.sometimes('reservations: a retry loses one', isRevoked && !holder.isOptional);
@@ -292,13 +310,36 @@ export class Reservations {
     const current = this.holdersOf(keys);
     yield* lock(keys);
     try {
+      if (current.length > 0) for (const key of keys) this.awaited.set(key, current);
       for (const { name } of current) {
         yield* lock([name]);
         holders.release([name]);
       }
     } finally {
+      if (current.length > 0) for (const key of keys) this.awaited.delete(key);
       holders.release(keys);
     }
+  }
+
+  /** Works like {@link pass} for a read, which can overtake the writes that wait for an idle holder. */
+  *passRead(keys: readonly RecordKey[], settings: TimedSettings): Steps<void> {
+    const indirect = keys.flatMap((key) => this.awaited.get(key) ?? []);
+    const holders = [...this.holdersOf(keys), ...indirect].filter((one) => !one.isReleased);
+    if (holders.length === 0) return yield* this.pass(keys, settings);
+    if (holders.some(({ reads }) => reads === null)) return;
+    const aborter = new AbortController();
+    const overtake = () => aborter.abort(null);
+    for (const { reads } of holders) reads!.add(overtake);
+    addAbortListener(settings.signal, overtake);
+    try {
+      yield* this.pass(keys, { ...settings, signal: aborter.signal });
+    } catch (error) {
+      if (!aborter.signal.aborted) throw error;
+    } finally {
+      removeAbortListener(settings.signal, overtake);
+      for (const { reads } of holders) reads?.delete(overtake);
+    }
+    checkAborted(callName(settings.caller), settings.signal);
   }
 
   /** Works like {@link pass} for the entries of locked items, but goes ahead after half of the remaining time. */
