@@ -138,6 +138,8 @@ export abstract class Request implements Linked<Request> {
   onAbort: (() => void) | null = null;
   /** True if the timeout starts at the call instead of at the first send. */
   countsWaiting: boolean;
+  /** What a request in flight counts toward: the send window, or the stalled requests (`stalled-requests.ts`). */
+  place: 'window' | 'stalled' | null = null;
   /** The queue in which the request waits to be sent, or `null` once it is in flight. */
   queuedIn: RequestList<ClientRequest> | null = null;
   previous: this | null = null;

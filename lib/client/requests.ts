@@ -41,6 +41,7 @@ import { RequestRouter, type Route } from './request-router.ts';
 import { RequestSender } from './request-sender.ts';
 import { rereadAfterLoss } from './reread.ts';
 import { SendWindow } from './send-window.ts';
+import { StalledRequests } from './stalled-requests.ts';
 
 export type ClientLimits = Pick<
   Limits,
@@ -82,6 +83,7 @@ export class ClientRequests {
   private readonly router: RequestRouter;
   readonly sender: RequestSender;
   private readonly window: SendWindow;
+  private readonly stalled: StalledRequests;
   private readonly failover: Failover;
   private readonly adminFailover: AdminFailover;
   private readonly retries: RejectionRetries;
@@ -100,6 +102,7 @@ export class ClientRequests {
     this.lastId = firstId - 1;
     const replyBytesMax = hasSmallBudget(limits) ? limits.linkCreditBytes : undefined;
     this.window = new SendWindow(limits.clientSentCountMax, limits.linkCreditBytes, replyBytesMax);
+    this.stalled = new StalledRequests(nodes, this.window);
     this.queue = new RequestQueue(limits);
     this.router = new RequestRouter({ nodes, mayQueue, forcesDirectWrite });
     this.sender = new RequestSender(address, {
@@ -202,7 +205,10 @@ export class ClientRequests {
     if (!isSent) return false;
     this.queue.remove(request);
     this.sent.add(request);
-    if (request.isThrottled) this.window.onBegun(request.bytes);
+    if (!request.isThrottled) return true;
+    this.window.onBegun(request.bytes);
+    request.place = 'window';
+    if (!request.isDirect) this.stalled.check(request, nowMs);
     return true;
   }
 
@@ -214,6 +220,7 @@ export class ClientRequests {
     if (this.queue.next === null) this.options.link.flush();
     if (!request.isThrottled || !this.queue.hasRoom(request.bytes)) return false;
     this.queue.add(request, route === null ? 'nodes' : 'window');
+    if (route === null) this.stalled.check(request, request.openedMs);
     return true;
   }
 
@@ -275,7 +282,7 @@ export class ClientRequests {
       this.queue.onResponse(nowMs);
       this.retries.onResponse(source, nowMs);
     }
-    if (request.coordinator === source && request.isThrottled) {
+    if (request.coordinator === source && request.place === 'window') {
       const latencyMs = nowMs - request.lastSentMs;
       const queuedMs = latencyMs - (request.zone === null ? nodes.health.zoneRoundTripMs : 0);
       this.window.onResponse(request.bytes, queuedMs, request.settings.timeoutMs);
@@ -368,6 +375,8 @@ export class ClientRequests {
     if (request === null || request.coordinator !== source) return;
     if (request.delayedReply !== null) return;
     this.retries.onStalled(request, made, nowMs);
+    this.stalled.onReport(request, nowMs);
+    this.sendQueued();
   }
 
   // ------------------------------------------------------ Handling timeouts and node failures
@@ -383,6 +392,7 @@ export class ClientRequests {
     for (const request of this.sent.all()) {
       // The application may have aborted this request from the callback of an earlier one.
       if (this.table.get(request.requestId) === null) continue;
+      if (!request.isDirect) this.stalled.check(request, nowMs);
       if (nowMs >= request.deadlineMs) this.endOverdue(request, nowMs);
       else if (request.isDirect) continue;
       else if (request.delayedReply !== null) this.deliverIfDue(request, nowMs);
@@ -401,7 +411,7 @@ export class ClientRequests {
       if (this.end(request, nowMs, isFailure(rejection), rejection)) request.settle(rejection);
       return;
     }
-    if (request.isThrottled) this.window.onResponse(request.bytes, timeoutMs, timeoutMs);
+    if (request.place === 'window') this.window.onResponse(request.bytes, timeoutMs, timeoutMs);
     const nodes = request.isDirect ? 'a majority of the replica nodes' : 'the coordinator node';
     this.fail(request, timeoutError(request, nodes, request.hasNoEffect));
   }
@@ -458,10 +468,10 @@ export class ClientRequests {
    */
   requeueReads(): void {
     for (const request of this.sent.all()) {
-      const { bytes, isThrottled, operation, settings } = request;
+      const { isThrottled, operation, settings } = request;
       if (!isThrottled || isWriting(operation) || settings.coordinatorId !== undefined) continue;
       this.sent.remove(request);
-      this.window.onEnded(bytes);
+      this.stalled.onEnded(request);
       request.earlier = NO_NODES;
       this.queue.add(request, 'nodes');
     }
@@ -492,8 +502,9 @@ export class ClientRequests {
     request.isDirect = false;
     if (!this.queue.remove(request)) {
       this.sent.remove(request);
-      if (request.isThrottled) this.window.onEnded(request.bytes);
+      this.stalled.onEnded(request);
     }
+    if (!hasFailed) this.stalled.onSuccess(request);
     if (request.onAbort !== null) {
       removeAbortListener(request.settings.signal, request.onAbort);
     }

@@ -67,6 +67,15 @@ export class SendWindow {
     return this.count < this.size && this.bytes + bytes <= this.bytesMax * this.share;
   }
 
+  /** True if some requests are fewer and smaller than this many windows of the maximum size. */
+  fitsIn(windowCount: number, count: number, bytes: number): boolean {
+    return (
+      count < windowCount * this.countMax &&
+      bytes < windowCount * this.bytesMax &&
+      count * this.expectedReplyBytes <= this.replyBytesMax
+    );
+  }
+
   onBegun(bytes: number): void {
     if (this.count === 0) {
       this.share = Math.min(this.share, FIRST_WINDOW_SHARE);

@@ -10,11 +10,13 @@
  *    the middle of a step.
  */
 
+import type { CallOrigin, WaitCause } from '../client/call-origin.ts';
 import type {
   Client,
   ClientPutResult,
   ClientRepairResult,
   GetResult,
+  RequestSettings,
   ScanResult,
 } from '../client/client.ts';
 import type { DirectCount } from '../client/direct-counts.ts';
@@ -27,10 +29,13 @@ import type { DirectPage } from '../core/scan/compare-rows.ts';
 import type { ActionTarget, RecordedWorld } from './recorded-world.ts';
 import type { RequestChecker, TrackedRequest } from './request-checker.ts';
 
+/** The settings that differ between the original request and its replays. */
+type OwnSettings = Pick<RequestSettings, 'signal' | 'origin'>;
+
 /** Starts a request on the given client. */
 type Start<Result> = (
   client: Client,
-  signal: AbortSignal | null,
+  own: OwnSettings,
   onDone: (result: Result) => void,
   onFailed: (error: RingletError) => void,
 ) => void;
@@ -137,9 +142,9 @@ export class RecordedClient {
   /** A cached read is recorded although it sends nothing, because the client schedules work for it. */
   readonly recall: Client['recall'] = (location, settings, onDone) => {
     if (!this.mayRecall(location.partition, settings)) return onDone(false);
-    const start: Start<boolean> = (client, signal, onDone) =>
-      client.recall(location, { ...settings, signal }, onDone);
-    this.request(null, undefined, start, onDone, () => {});
+    const start: Start<boolean> = (client, own, onDone) =>
+      client.recall(location, { ...settings, ...own }, onDone);
+    this.request({ signal: null }, undefined, start, onDone, () => {});
   };
 
   readonly reportCached: Client['reportCached'] = (...hits) => this.client.reportCached(...hits);
@@ -174,21 +179,21 @@ export class RecordedClient {
   readonly startGet: Client['startGet'] = (partition, key, fanout, settings, onDone, onFailed) => {
     const { requestChecker, lastWriterWins } = this.options;
     const tracked = requestChecker?.beginGet(this.index, partition, key, settings, lastWriterWins);
-    const start: Start<GetResult> = (client, signal, onDone, onFailed) =>
-      client.startGet(partition, key, fanout, { ...settings, signal }, onDone, onFailed);
-    this.request(settings.signal, tracked, start, onDone, onFailed);
+    const start: Start<GetResult> = (client, own, onDone, onFailed) =>
+      client.startGet(partition, key, fanout, { ...settings, ...own }, onDone, onFailed);
+    this.request(settings, tracked, start, onDone, onFailed);
   };
 
   readonly startRange: Client['startRange'] = (wanted, settings, onDone, onFailed) => {
-    const start: Start<DirectPage | null> = (client, signal, onDone, onFailed) =>
-      client.startRange(wanted, { ...settings, signal }, onDone, onFailed);
-    this.request(settings.signal, undefined, start, onDone, onFailed);
+    const start: Start<DirectPage | null> = (client, own, onDone, onFailed) =>
+      client.startRange(wanted, { ...settings, ...own }, onDone, onFailed);
+    this.request(settings, undefined, start, onDone, onFailed);
   };
 
   readonly startCount: Client['startCount'] = (wanted, settings, onDone, onFailed) => {
-    const start: Start<DirectCount> = (client, signal, onDone, onFailed) =>
-      client.startCount(wanted, { ...settings, signal }, onDone, onFailed);
-    this.request(settings.signal, undefined, start, onDone, onFailed);
+    const start: Start<DirectCount> = (client, own, onDone, onFailed) =>
+      client.startCount(wanted, { ...settings, ...own }, onDone, onFailed);
+    this.request(settings, undefined, start, onDone, onFailed);
   };
 
   readonly put: Client['put'] = (...args) =>
@@ -201,12 +206,12 @@ export class RecordedClient {
       'record' in write
         ? undefined
         : requestChecker?.beginPut(this.index, partition, key, write, settings);
-    const start: Start<ClientPutResult> = (client, signal, onDone, onFailed) => {
-      const settled = { ...settings, signal };
+    const start: Start<ClientPutResult> = (client, own, onDone, onFailed) => {
+      const settled = { ...settings, ...own };
       const requestId = client.startPut(partition, key, write, settled, onDone, onFailed);
       tracked?.onSent(client.address, requestId);
     };
-    this.request(settings.signal, tracked, start, onDone, onFailed);
+    this.request(settings, tracked, start, onDone, onFailed);
     return NOT_SENT;
   };
 
@@ -221,19 +226,19 @@ export class RecordedClient {
     new Promise((resolve, reject) => this.startScan(...args, resolve, reject));
 
   readonly startScan: Client['startScan'] = (wanted, settings, onDone, onFailed) => {
-    const start: Start<ScanResult> = (client, signal, onDone, onFailed) =>
-      client.startScan(wanted, { ...settings, signal }, onDone, onFailed);
-    this.request(settings.signal, undefined, start, onDone, onFailed);
+    const start: Start<ScanResult> = (client, own, onDone, onFailed) =>
+      client.startScan(wanted, { ...settings, ...own }, onDone, onFailed);
+    this.request(settings, undefined, start, onDone, onFailed);
   };
 
   readonly startRepair: Client['startRepair'] = (repair, onDone, onFailed) => {
-    const start: Start<ClientRepairResult> = (client, signal, onDone, onFailed) =>
-      client.startRepair({ ...repair, signal }, onDone, onFailed);
-    this.request(repair.signal, undefined, start, onDone, onFailed);
+    const start: Start<ClientRepairResult> = (client, own, onDone, onFailed) =>
+      client.startRepair({ ...repair, signal: own.signal }, onDone, onFailed);
+    this.request(repair, undefined, start, onDone, onFailed);
   };
 
   private request<Result>(
-    given: AbortSignal | null,
+    { signal: given, origin }: OwnSettings,
     tracked: TrackedRequest<Result> | undefined,
     start: Start<Result>,
     resolve: (result: Result) => void,
@@ -260,10 +265,21 @@ export class RecordedClient {
           this.options.onEnded();
         };
       };
-      start(target.world.clients[this.index]!, ownSignal, end(onDone), end(onFailed));
+      const own = { signal: ownSignal, origin: origin && this.originIn(target, origin) };
+      start(target.world.clients[this.index]!, own, end(onDone), end(onFailed));
     };
     if (signal === null) this.recorded.act((target) => startAt(target, null, () => {}));
     else this.startWithSignal(signal, startAt);
+  }
+
+  /** Only the original cluster reports a wait, and it then pauses so that the caller can start other calls. */
+  private originIn(target: ActionTarget, origin: CallOrigin): CallOrigin {
+    const onWait = (cause: WaitCause): void => {
+      if (target !== this.recorded.target || this.options.crashSignal?.aborted) return;
+      origin.onWait(cause);
+      this.options.onEnded();
+    };
+    return { client: origin.client, onWait };
   }
 
   /**
