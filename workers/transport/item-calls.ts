@@ -200,6 +200,7 @@ function declare(partitionCount: number): {
     fields<SnapshotRequest>({
       leaseMs: checked(milliseconds, (ms) => ms <= TIMEOUT_MS_MAX),
       reserved: optional(list(formats.range)),
+      isImmediate: omissible(flag),
       held: omissible(list(formats.range)),
       patienceMs: omissible(milliseconds),
       idleMsMax: omissible(milliseconds),

@@ -18,36 +18,6 @@ export interface Scenario {
   readonly disturbances: readonly (Disturbance & { readonly size: number })[];
 }
 
-/** The disturbances that still violate I37. Seeds do not draw them, and their tests are skipped. */
-export const FAILING_DISTURBANCES: ReadonlySet<string> = new Set<string>([
-  'frozen: gets',
-  'frozen: sets',
-  'frozen: updates',
-  'frozen: gets followed by updates',
-  'frozen: getMany followed by writes of its healthy keys',
-  'frozen: transactions on known keys',
-  'frozen: callback transactions',
-  'frozen: snapshots',
-  'frozen: listings',
-  'split: gets',
-  'split: sets',
-  'split: updates',
-  'split: gets followed by updates',
-  'split: getMany followed by writes of its healthy keys',
-  'split: callback transactions',
-  'split: snapshots',
-  'split: listings',
-  'import: six idle imports',
-  'import: a shared progress recorder',
-  'hot key: slow transactions',
-  'hot key: callbacks await a background transaction',
-  'hot key: updates on slow disks',
-  'hot key: writes wait for a reservation',
-  'hot key: a retry awaits a get behind an update',
-  'backfill: queries in transactions',
-  'backfill: queries in snapshots',
-]);
-
 /** Every size exceeds the default windows of a client. */
 const SIZE_MIN = 300;
 const SIZE_MAX = 700;
@@ -83,10 +53,9 @@ function drawSizes(random: Prng): Record<string, number> {
     random.pick(
       random.pick([...Map.groupBy(candidates, ({ name }) => name.split(':')[0]).values()]),
     );
-  const all = DISTURBANCES.filter(({ name }) => !FAILING_DISTURBANCES.has(name));
-  const first = pick(all);
+  const first = pick(DISTURBANCES);
   // A run has one kind of outage, and a map can have only one backfill of an index.
-  const partners = all.filter(
+  const partners = DISTURBANCES.filter(
     ({ outage }) =>
       !outage || !first.outage || (outage === first.outage && outage !== 'stalled disks'),
   );

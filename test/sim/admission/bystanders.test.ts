@@ -1,6 +1,6 @@
 /** Runs each disturbance of I37, and tests that the calls which it holds up do not delay the other calls of their client. */
 import test from 'ava';
-import { drawScenario, FAILING_DISTURBANCES } from '../../../lib/sim/bulk/bystander-scenario.ts';
+import { drawScenario } from '../../../lib/sim/bulk/bystander-scenario.ts';
 import { runBystanders } from '../../../lib/sim/bulk/bystander-workload.ts';
 import { DISTURBANCES, type Disturbance } from '../../../lib/sim/bulk/disturbances.ts';
 import { seed } from '../../helpers/runner/seed.ts';
@@ -10,6 +10,7 @@ const LARGE_SIZE = 5_000;
 const LARGE = [
   'frozen: gets',
   'frozen: sets',
+  'frozen: listings',
   'split: callback transactions',
   'hot key: slow transactions',
   'hot key: writes wait for a reservation',
@@ -17,8 +18,7 @@ const LARGE = [
 ];
 
 function testDisturbance(name: string, size: number, suffix = ''): void {
-  const declare = FAILING_DISTURBANCES.has(name) ? test.skip : test;
-  declare(`bystanders keep their latency beside "${name}" of size ${size}${suffix}`, async (t) => {
+  test(`bystanders keep their latency beside "${name}" of size ${size}${suffix}`, async (t) => {
     t.log(`seed ${seed}`);
     const { violation, heldCount } = await runBystanders(drawScenario(seed, { [name]: size }));
     t.is(violation?.message, undefined, violation?.story.join('\n'));

@@ -103,7 +103,7 @@ export class IndexQueries {
     reads.store.checkRanges?.();
     recordRead(reads);
     const hasSettings = timeoutMs !== undefined || signal !== undefined;
-    const settings = reads.settingsOf(hasSettings ? { timeoutMs, signal } : noOptions);
+    const settings = reads.querySettingsOf(hasSettings ? { timeoutMs, signal } : noOptions);
     const reader = reads.readerOf(copy, settings);
     checkBoolean('mixedTypes', mixedTypes);
     const { limits, time } = this.environment;

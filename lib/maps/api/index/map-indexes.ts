@@ -346,6 +346,7 @@ export class MapIndexes {
         await this.environment.items.indexes.rebuild(this.map.name, index.id, settings);
         isRebuilt = true;
       }
+      settings.origin?.onWait('other');
       await this.awaitBackfill(waitMs, settings.signal);
     }
   }

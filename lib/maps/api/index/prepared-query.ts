@@ -182,10 +182,7 @@ export class PreparedQuery {
       limit === Number.POSITIVE_INFINITY &&
       this.map.environment.items.host?.hasCount(this.selection, settings) === true;
     const count = () => this.countNow(limit);
-    return (
-      admission?.query({ caller: 'count', map: this.map.name, settings, isCached }, count) ??
-      count()
-    );
+    return admission?.query({ ...this.query, caller: 'count', isCached }, count) ?? count();
   }
 
   private async countNow(limit: number): Promise<number> {
@@ -339,7 +336,12 @@ export class PreparedQuery {
   // -------------------------------------------------------------------------------------- Reads
 
   private get query(): Query {
-    return { caller: 'scan', map: this.map.name, settings: this.plan.settings };
+    const { settings, selected, reader } = this.plan;
+    const needsAllPartitions =
+      !reader.mayBeStale &&
+      settings.location === undefined &&
+      selected[0]?.ranges[0]?.partition === null;
+    return { caller: 'scan', map: this.map.name, settings, needsAllPartitions };
   }
 
   /** True if {@link readAtOnce} needs no admission. On the sequencer's thread, it only reads the cache. */

@@ -22,6 +22,7 @@ import {
 import { checkTimeout } from '../../../core/config/durations.ts';
 import { resolveLocation } from '../../../core/config/location.ts';
 import { RingletError, renameGet, withCaller } from '../../../core/errors.ts';
+import type { Query } from '../../contract/admission/admission.ts';
 import type { Item, ItemLocation } from '../../contract/format/item.ts';
 import {
   type ListRows,
@@ -94,7 +95,15 @@ export class MapReads {
       location: coordinator === undefined ? settings.location : undefined,
       meter: currentMeter(),
       enclosing: settings.enclosing,
+      origin: settings.origin,
     };
+  }
+
+  /** Works like {@link settingsOf} for a read of a range, which can then report its waits to admission control. */
+  querySettingsOf(given: ItemOptions): RequestSettings {
+    const settings = this.settingsOf(given);
+    const origin = this.environment.items.admission?.createOrigin();
+    return origin === undefined ? settings : { ...settings, origin };
   }
 
   /**
@@ -110,11 +119,11 @@ export class MapReads {
   ): Batches<Found> {
     const given = readSelection('scan option', options, listOptionNames);
     const { group, timeoutMs, signal, copy, offset, ...bounds } = given;
-    const settings = this.settingsOf({ timeoutMs, signal });
+    const settings = this.querySettingsOf({ timeoutMs, signal });
     const scan = this.withHome(this.rangeOf(group, bounds));
     const slice = { after: null, offset: checkOffset(offset), limit: scan.limit };
     const reader = this.readerOf(copy, settings);
-    return this.admitted(scan, '', slice, settings, () =>
+    return this.admitted(scan, '', slice, settings, reader, () =>
       this.scanNow(reader, scan, slice, settings, list, rowsOf),
     );
   }
@@ -124,6 +133,7 @@ export class MapReads {
     start: string,
     slice: Slice,
     settings: RequestSettings,
+    { mayBeStale }: ItemReader,
     open: () => Batches<Found>,
   ): Batches<Found> {
     const { items } = this.environment;
@@ -137,10 +147,25 @@ export class MapReads {
     };
     return (
       items.admission?.listing(
-        { caller: 'scan', map: this.format.name, settings, isCached, range: scan },
+        this.queryOf('scan', scan, { settings, mayBeStale }, isCached),
         open,
       ) ?? open()
     );
+  }
+
+  private queryOf(
+    caller: string,
+    range: ItemScan,
+    { settings, mayBeStale }: { settings: RequestSettings; mayBeStale: boolean },
+    isCached: () => boolean,
+  ): Query {
+    // A read with `copy` or a location can succeed where a majority does not respond.
+    const needsAllPartitions =
+      range.isHomeOnly !== true &&
+      range.from < range.to &&
+      !mayBeStale &&
+      settings.location === undefined;
+    return { caller, map: this.format.name, settings, isCached, range, needsAllPartitions };
   }
 
   private async *scanNow<Found extends Row>(
@@ -192,14 +217,14 @@ export class MapReads {
   async count(options: ClearOptions): Promise<number> {
     const given = readSelection('count option', options, countOptionNames);
     const { group, timeoutMs, signal, ...bounds } = given;
-    const settings = this.settingsOf({ timeoutMs, signal });
+    const settings = this.querySettingsOf({ timeoutMs, signal });
     const scan = this.withHome(this.rangeOf(group, bounds));
     const { items } = this.environment;
     const isCached = () => items.host?.hasCount(countedRangeOf(scan), settings) === true;
     const count = () => this.store.count(scan, settings);
     try {
       const total = await (items.admission?.query(
-        { caller: 'count', map: this.format.name, settings, isCached, range: scan },
+        this.queryOf('count', scan, { settings, mayBeStale: false }, isCached),
         count,
       ) ?? count());
       // A count reads no keys, so the first one with bounds checks that the `keyType` is right.
@@ -221,7 +246,7 @@ export class MapReads {
   ): Listing<ListedRecord> & { first(): Promise<ListedRecord | undefined> } {
     const { group, timeoutMs, signal, copy, offset, ...bounds } = options;
     const skippedCount = checkOffset(offset);
-    const settings = this.settingsOf({ timeoutMs, signal });
+    const settings = this.querySettingsOf({ timeoutMs, signal });
     const reader = this.readerOf(copy, settings);
     const range = this.rangeOf(group, bounds);
     const { prefix, publicName: name } = this.format;
@@ -240,7 +265,7 @@ export class MapReads {
         : listInOneState(this.environment, source, slice, settings, use);
     const list = (after: string | null, limit: number): Batches<ListedRecord> => {
       const slice = { after, offset: after === null ? skippedCount : 0, limit };
-      return this.admitted(scan, start, slice, settings, () =>
+      return this.admitted(scan, start, slice, settings, reader, () =>
         use === 'page' && isShort(reader, slice)
           ? listShort(reader, scan, start, slice, listSteps)
           : listSteps(slice),
@@ -310,7 +335,8 @@ export class MapReads {
 
   readMany(locations: readonly ItemLocation[], options: ReadOptions): Promise<readonly Item[]> {
     const given = readOptions('getMany option', options, readOptionNames);
-    const settings = this.settingsOf(given);
+    const settings =
+      given.copy === undefined ? this.settingsOf(given) : this.querySettingsOf(given);
     recordRead(this);
     const { items } = this.environment;
     const { admission } = items;

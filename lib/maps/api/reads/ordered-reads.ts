@@ -7,6 +7,7 @@ import type { Item, ItemLocation } from '../../contract/format/item.ts';
 import { Read } from '../../contract/order/call.ts';
 import { ownCopy } from '../../contract/reads/named-items.ts';
 import type { ItemAccess } from '../../contract/store/item-access.ts';
+import { PinnedRead } from './pinned-read.ts';
 
 /** The sequencer takes this many items in one request. A larger read waits until their writes have finished. */
 const ORDERED_COUNT_MAX = 1024;
@@ -29,7 +30,8 @@ export function readInOrder(
   const write = mayLock ? order.writeBefore(locations) : null;
   const call = new Read(caller, settings, map, locations, write);
   const { writeCount } = order;
-  return admission.read(call, async (own) => {
+  const pinned = write === null && locations.length > 1 ? new PinnedRead(items, call) : null;
+  const start = async (own: RequestSettings): Promise<readonly Item[]> => {
     const isLocked = write !== null || (mayLock && order.isInDoubt(locations));
     const locked = isLocked ? await readLocked(items, locations, own) : null;
     const found = locked ?? (await read(own));
@@ -41,7 +43,15 @@ export function readInOrder(
       );
     const overlaps = call.earlierGet !== null || call.result !== null || !order.isLast(call);
     return overlaps && write === null && found.length === 1 ? [resultOf(call, found[0]!)] : found;
-  });
+  };
+  if (pinned === null) return admission.read(call, start);
+  return admission
+    .read(
+      call,
+      (own) => pinned.read(own, start),
+      (cause) => pinned.onHeldUp(cause),
+    )
+    .finally(() => pinned.close());
 }
 
 /** Works like `ItemAccess.readInOrder`, but an item may be named several times. */

@@ -58,7 +58,7 @@ export class Attempt {
 
   constructor(environment: StoreEnvironment, source: SnapshotSource, options: AttemptOptions) {
     this.environment = environment;
-    this.state = new ViewState('transaction', source, environment);
+    this.state = new ViewState('transaction', source, environment, options.admitted);
     this.settings = options.settings;
     this.options = options;
     this.state.calls.pace = environment.items.admission?.pace;
@@ -75,10 +75,15 @@ export class Attempt {
     return Math.min(leaseEndMs, Math.max(extendedMs, this.queuedUntilMs + settings.timeoutMs));
   }
 
-  /** A default timeout omits the time in which the event loop, libuv's thread pool or the host was backed up. */
+  /** A default timeout omits the time in which the event loop, libuv's thread pool or the host was backed up, or a hot key had a queue. */
   private get lateMs(): number {
     const { time, items } = this.environment;
-    return (time.lag?.lateMs ?? 0) + (items.sharedHost?.lateMs ?? 0);
+    return (time.lag?.lateMs ?? 0) + (items.sharedHost?.lateMs ?? 0) + this.queuedMs;
+  }
+
+  private get queuedMs(): number {
+    const { admitted } = this.options;
+    return admitted?.hasQueued === true ? admitted.queuedMsAt(this.environment.time.nowMs) : 0;
   }
 
   get used(): UsedItems {
@@ -154,13 +159,14 @@ export class Attempt {
     const onClosed = () => stop(() => closedError('transaction'));
     addAbortListener(signal, onAbort);
     addAbortListener(closed, onClosed);
+    const earlierQueuedMs = this.queuedMs;
     let result: Result;
     try {
       checkAborted('transaction()', signal);
       if (closed?.aborted === true) throw closedError('transaction');
       this.call(callback).then(resolve, reject);
       result = await promise;
-      const { startMs } = this;
+      const startMs = this.startMs + this.queuedMs - earlierQueuedMs;
       if (time.nowMs - startMs > settings.timeoutMs / 2)
         slowReturns.set(this.environment.items, { startMs, endMs: time.nowMs });
       // The callback may have caught the error of a read, and then decided on incomplete data.

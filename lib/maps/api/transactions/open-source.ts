@@ -1,10 +1,10 @@
 /** Opens the snapshot that a callback reads, on a cluster or on a DynamoDB table. */
 import type { RequestSettings } from '../../../client/client.ts';
 import { isRingletError, withCaller } from '../../../core/errors.ts';
+import { openClusterSnapshot } from '../../contract/store/cluster-snapshot.ts';
 import type { SnapshotRequest } from '../../contract/store/isolation-access.ts';
 import type { StoreEnvironment } from '../../contract/store/map-environment.ts';
 import type { SnapshotSource } from '../../contract/store/snapshot-source.ts';
-import { openClusterSnapshot } from './cluster-snapshot.ts';
 
 /** The number of retries after a snapshot has failed for a reason that no reservation removes. */
 export const EXPIRY_COUNT_MAX = 3;

@@ -81,8 +81,9 @@ async function readSnapshot<Result>(
   place: CallbackPlace | undefined,
   leaseMs: number | null,
 ): Promise<Result> {
-  const state = new ViewState('snapshot', source, environment);
+  const state = new ViewState('snapshot', source, environment, place);
   if (place !== undefined) {
+    place.endWait(environment.time);
     place.activity = state.calls;
     state.tracksReads = place.call.wasQueued;
   }

@@ -108,13 +108,17 @@ async function runAttempts<Result>(
     const factor = hasDeadline || blocksOthers || admitted === undefined ? 1 : LEASE_FACTOR;
     const leaseMs = Math.min(LEASE_MS_MAX, factor * durationMs);
     if (admitted !== undefined) admitted.hasReservation = blocksOthers;
-    const own = leaseMs < settings.timeoutMs ? { ...settings, timeoutMs: leaseMs } : settings;
+    const own = { ...settings, timeoutMs: Math.min(leaseMs, settings.timeoutMs), origin: admitted };
+    // A retry waits for other holders, and for the earlier writes of what it reserves.
+    if (blocksOthers) admitted?.onWait('other');
     const source = await openSource(
       environment,
       { leaseMs, reserved, held, patienceMs, idleMsMax },
       own,
       checkWaiting,
     );
+    admitted?.endWait(time);
+    const earlierQueuedMs = admitted?.queuedMsAt(time.nowMs) ?? 0;
     // A retry with a reservation goes first, because others wait for it.
     const pause = blocksOthers ? undefined : environment.items.admission?.pace();
     if (pause !== undefined) await pause;
@@ -139,7 +143,8 @@ async function runAttempts<Result>(
         throw error;
       }
       // An attempt that loses its reservation at least doubles this limit, so a slow callback still succeeds.
-      idleMsMax = IDLE_FRACTION * settings.timeoutMs + 2 * (time.nowMs - startMs);
+      const queuedMs = (admitted?.queuedMsAt(time.nowMs) ?? 0) - earlierQueuedMs;
+      idleMsMax = IDLE_FRACTION * settings.timeoutMs + 2 * (time.nowMs - startMs - queuedMs);
       const conflicts = await source.takeConflicts();
       const { used } = attempt;
       const leftMs = hasDeadline ? Math.max(1, endMs - time.nowMs) : settings.timeoutMs;

@@ -26,6 +26,8 @@ export class RunningCalls {
   hasDrained = false;
   /** Returns a promise if the callback must let others run before it continues. */
   pace: (() => Promise<void> | undefined) | undefined = undefined;
+  /** Called whenever the last running call has ended. */
+  onAllEnded: (() => void) | null = null;
   private hasReturned = false;
   private startedCount = 0;
   private onIdle: (() => void) | null = null;
@@ -83,6 +85,8 @@ export class RunningCalls {
   }
 
   private readonly end = (): void => {
-    if (--this.runningCount === 0) this.onIdle?.();
+    if (--this.runningCount > 0) return;
+    this.onAllEnded?.();
+    this.onIdle?.();
   };
 }

@@ -45,7 +45,7 @@ export class ViewReads implements ItemReads {
     this.items = items;
     this.view = view;
     this.store = store;
-    this.settings = store.settings;
+    this.settings = { ...store.settings, origin: view.origin };
   }
 
   readerOf(copy: unknown, settings: RequestSettings): ItemReader {

@@ -5,11 +5,13 @@
  * Invariant: once the view has ended, every read and write fails, including those that were in flight.
  */
 
+import type { CallOrigin } from '../../../client/call-origin.ts';
 import type { RequestSettings } from '../../../client/client.ts';
 import { type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import { withYield } from '../../../core/base/yielding-calls.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { isRingletError, RingletError } from '../../../core/errors.ts';
+import type { CallbackPlace } from '../../contract/admission/place.ts';
 import type { ItemLocation, ItemState } from '../../contract/format/item.ts';
 import { type Item, writeAsItem } from '../../contract/format/item.ts';
 import { type KeyRange, mapRangeOf } from '../../contract/format/key-ranges.ts';
@@ -58,14 +60,23 @@ export class ViewState {
   /** The settings of the first map that the callback has used, with the constraints of all its writes. */
   settings: RequestSettings | null = null;
   readonly environment: MapServices;
+  /** The call to which the reads report their waits. */
+  readonly origin: CallOrigin | undefined;
   private endReason: (() => RingletError) | null = null;
 
-  constructor(kind: ViewKind, source: SnapshotSource, environment: MapServices) {
+  constructor(
+    kind: ViewKind,
+    source: SnapshotSource,
+    environment: MapServices,
+    place?: CallbackPlace,
+  ) {
     this.kind = kind;
     this.tracksReads = kind === 'transaction';
     this.source = source;
     this.environment = environment;
     this.calls = new RunningCalls();
+    this.origin = place;
+    if (place !== undefined) this.calls.onAllEnded = () => place.endWait(environment.time);
   }
 
   get hasEnded(): boolean {

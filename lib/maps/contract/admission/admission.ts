@@ -7,6 +7,7 @@
  */
 
 import { rejected } from '../../../client/bucket/requests.ts';
+import type { CallOrigin } from '../../../client/call-origin.ts';
 import type { RequestSettings } from '../../../client/request.ts';
 import { queueFullError } from '../../../client/request-errors.ts';
 import { addAbortListener, removeAbortListener } from '../../../core/base/abort-listeners.ts';
@@ -21,11 +22,18 @@ import { isTransient } from '../../../core/base/transient.ts';
 import { defaultLimits } from '../../../core/config/limits.ts';
 import { isRingletError } from '../../../core/errors.ts';
 import type { ItemLocation } from '../format/item.ts';
-import type { KeyRange } from '../format/key-ranges.ts';
-import { Call, LongWrite, type Read, TransactionCall, type UsedItems } from '../order/call.ts';
+import {
+  Call,
+  Listing,
+  type ListingOptions,
+  LongWrite,
+  type Read,
+  TransactionCall,
+  type UsedItems,
+} from '../order/call.ts';
 import { CallOrder, type Outcome } from '../order/call-order.ts';
 import { CallWindow, type WindowEnvironment } from './call-window.ts';
-import { CallbackPlace, Place, type Start } from './place.ts';
+import { CallbackPlace, ListingOrigin, Place, type Start } from './place.ts';
 import { Wait, type WaitContext } from './queue-wait.ts';
 
 export interface AdmissionOptions extends WindowEnvironment {
@@ -33,12 +41,7 @@ export interface AdmissionOptions extends WindowEnvironment {
 }
 
 /** A read of a range of one map. */
-export interface Query {
-  readonly caller: string;
-  readonly map: string;
-  readonly settings: RequestSettings;
-  /** The items that it can return. @default all items of the map */
-  readonly range?: KeyRange | undefined;
+export interface Query extends ListingOptions {
   /** Returns true if a cache of this thread has the result. It is called only if the query would have to wait. */
   readonly isCached?: () => boolean;
 }
@@ -117,19 +120,34 @@ export class Admission implements WaitContext {
 
   /** Runs a callback of a long write. It may be waiting for later calls, so those wait for it at most one timeout. */
   async runInside<Result>(
-    { call: write }: Place<LongWrite>,
+    place: Place<LongWrite>,
     callback: () => Result,
   ): Promise<Awaited<Result>> {
+    const write = place.call;
     const { signal } = write.settings;
     const release = () => write.releaseParts();
     const deadline = this.deadlines.add(this.time.nowMs + this.options.requestTimeoutMs, release);
     addAbortListener(signal, release);
+    this.writes.pause(place);
     try {
       return await this.order.runInside(write, callback);
     } finally {
       removeAbortListener(signal, release);
       this.deadlines.cancel(deadline);
+      await this.regain(place);
     }
+  }
+
+  /** Queues a long write for a place again. If that wait fails, the write's next part reports the cause. */
+  private async regain(place: Place): Promise<void> {
+    const { caller, settings, map } = place.call;
+    const resume = async () => this.writes.resume(place);
+    if (place.state === 'paused' && !this.writes.hasRoom) {
+      const own: RequestSettings = { ...settings, priority: 'underway', after: undefined };
+      const step = new Place(this.writes, new Call('step', caller, own, map));
+      await this.submit(step, resume).catch(() => {});
+    }
+    this.writes.resume(place);
   }
 
   /** Returns the outcome of a write without options if the queue is overloaded, and otherwise `null`. */
@@ -138,17 +156,29 @@ export class Admission implements WaitContext {
   }
 
   /** Runs a read of known items (`ordered-reads.ts`). One that waits for a commit takes its place among the writes. */
-  read<Result>(call: Read, start: Start<Result>): Promise<Result> {
-    return this.submit(new Place(call.kind === 'read' ? this.reads : this.writes, call), start);
+  read<Result>(
+    call: Read,
+    start: Start<Result>,
+    onHeldUp: Place['onHeldUp'] = null,
+  ): Promise<Result> {
+    const place = new Place(call.kind === 'read' ? this.reads : this.writes, call);
+    place.onHeldUp = onHeldUp;
+    return this.submit(place, start);
+  }
+
+  /** Returns the `origin` for the settings of a {@link Query}. */
+  createOrigin(): CallOrigin {
+    return new ListingOrigin(this.reads.client);
   }
 
   /** Runs a read of a range once the earlier writes in it have started. */
   query<Result>(query: Query, start: () => Promise<Result>): Promise<Result> {
-    const { caller, map, settings, isCached, range } = query;
+    const { map, settings, isCached } = query;
     const mayPass = !this.reads.hasRoom && !this.order.hasUnstartedWrites(map);
     if (mayPass && isCached?.() === true) return start();
-    const place = new Place(this.reads, new Call('listing', caller, settings, map));
-    return this.submit(place, start, { range });
+    const place = new Place(this.reads, new Listing(query));
+    if (settings.origin instanceof ListingOrigin) settings.origin.place = place;
+    return this.submit(place, start);
   }
 
   /** Works like {@link query} for the first step of a listing. Later steps never wait. */
@@ -230,10 +260,11 @@ export class Admission implements WaitContext {
   }
 
   private submitStep(transaction: TransactionPlace, step: Call, start: Start<void>): Promise<void> {
-    // While the step waits for earlier calls, those may need the transaction's place.
-    if (step.ready.isBlocked) transaction.activity = { runningCount: 0 };
+    const place = new Place(this.writes, step);
+    place.onHeldUp = () => transaction.onWait('other');
+    if (step.ready.isBlocked) transaction.onWait('other');
     // The writes in the window may be waiting for the reservation that a commit releases.
-    return this.submit(new Place(this.writes, step), start, {
+    return this.submit(place, start, {
       needsNoRoom: transaction.hasReservation,
     });
   }
@@ -275,7 +306,7 @@ export class Admission implements WaitContext {
   private submit<Result, Own extends Place>(
     place: Own,
     start: Start<Result, Own>,
-    { range, locksInHost, needsNoRoom }: Submission = ORDINARY,
+    { locksInHost, needsNoRoom }: Submission = ORDINARY,
   ): Promise<Result> {
     const { order } = this;
     const { call } = place;
@@ -293,7 +324,7 @@ export class Admission implements WaitContext {
     this.time.lag?.retain(1, window === this.callbacks);
     if (locksInHost)
       place.decided = order.lockWaiters.add(call, this.options.client.hasSlowLinks === true);
-    const mayStart = order.add(call, range) && (window.hasRoom || needsNoRoom === true);
+    const mayStart = order.add(call) && (needsNoRoom === true || window.mayStart(place));
     const calledMs = this.options.client.log ? this.time.nowMs : null;
     if (!mayStart) return this.enqueue(place, start, calledMs);
     call.ready.release();
@@ -378,7 +409,7 @@ export class Admission implements WaitContext {
         )
           return this.run(place, start, settings, calledMs, Number.POSITIVE_INFINITY);
         if (isDefault && isRingletError(error, 'RINGLET_TIMEOUT'))
-          (place.window as CallWindow).hasTimedOut = true;
+          (place.window as CallWindow).onTimeout(place);
         const hasRun = !isTransient(error) && settings.signal?.aborted !== true;
         if (calledMs !== null) this.logFailure(call, calledMs, error);
         this.end(place, isInDoubt ? 'in doubt' : 'failed', hasRun);
@@ -402,14 +433,12 @@ export class Admission implements WaitContext {
     place.onDecided();
     this.order.onSettled(call, outcome);
     place.ended?.release();
-    window.advance();
+    window.advanceAfter(place, isProgress);
   }
 }
 
 /** The details that only some calls have. */
 interface Submission {
-  /** See {@link Query.range}. */
-  readonly range?: KeyRange | undefined;
   /** True for a change whose callback the host calls back under its locks (`lock-waiters.ts`). */
   readonly locksInHost?: boolean;
   /** True if the call may start although its window is full. */

@@ -2,29 +2,41 @@
  * A window of a fixed number of running calls, and the queue in front of it. Each map has a lane, which starts its
  * oldest ready call, and the lanes take turns. Busy threads and processes divide one window (`host-share.ts`).
  *
- * The window limits the work in flight, so calls that are stuck on something else must not fill it:
+ * The window limits the work in flight, so a call has a place only while it works:
  *
- * 1. A call gives up its place once a whole window of later calls has passed it, as during an outage of its partition.
- * 2. A map that has no running call may start one, even if the window is full.
- * 3. A callback gives up its place while it has no running call, and waits for neither the event loop nor libuv's pool.
+ * 1. A call gives up its place when it reports a wait (`call-origin.ts`), and a long write while its callback runs.
+ * 2. The calls of a partition without a quorum wait in a queue of their own (`stalled-partitions.ts`).
+ * 3. The calls of a hot key share their commits, so each takes only part of a place. Beyond one window of them, the next
+ *    one waits until the first has finished.
+ * 4. A callback gives up its place while it has no running call, and waits for neither the event loop nor libuv's pool.
  *
- * Invariant: the first two rules never raise the number of running calls above {@link WINDOW_COUNT_MAX} windows.
+ * Two more rules cover the waits that nothing reports. A call gives up its place once a whole window of later calls has
+ * passed it, and a map that has no running call may start one even if the window is full.
+ *
+ * Invariants:
+ *
+ * 1. The calls that have reported a wait can all continue at once, so beyond {@link WAITING_WINDOW_COUNT_MAX} windows,
+ *    they count as working.
+ * 2. The last two rules never raise the number of working calls above {@link WINDOW_COUNT_MAX} windows.
  */
 
 import { rejected } from '../../../client/bucket/requests.ts';
+import type { WaitCause } from '../../../client/call-origin.ts';
 import type { RequestSettings } from '../../../client/request.ts';
 import { queueTimeoutError } from '../../../client/request-errors.ts';
 import type { RequestLog } from '../../../client/request-log.ts';
 import { assert } from '../../../core/base/assert.ts';
 import { runDetached } from '../../../core/base/async-context.ts';
 import { DelayQueue } from '../../../core/base/delay-queue.ts';
+import { whenOpen } from '../../../core/base/latch.ts';
 import { type HostTime, withoutBlocking } from '../../../core/base/time.ts';
 import type { Limits } from '../../../core/config/limits.ts';
 import { RequestList } from '../../../core/runtime/request-list.ts';
 import type { Call } from '../order/call.ts';
 import type { CallOrder } from '../order/call-order.ts';
 import { OverloadDetector } from './overload-detector.ts';
-import { CallbackPlace, type Place, type PlaceOwner } from './place.ts';
+import { CallbackPlace, type Place, type PlaceOwner, type Stall } from './place.ts';
+import { StalledPartitions } from './stalled-partitions.ts';
 
 /** A client's part of a host that other threads and processes use too. */
 export interface SharedHost {
@@ -61,6 +73,12 @@ interface Lane {
 }
 
 const WINDOW_COUNT_MAX = 4;
+const WAITING_WINDOW_COUNT_MAX = 32;
+/** A call that has started takes much more memory than a queued one, so each needs this much of the memory budget. */
+const BUDGET_BYTES_PER_WAITING = 128 * 1024;
+/** A call behind this many unfinished ones on its item takes only a part of its places. */
+const HOT_COUNT_MIN = 64;
+const HOT_FRACTION = 1 / 4;
 /** Calls on slow links mostly wait for their round trips, so more of them run at once. */
 const SLOW_LINK_FACTOR = 4;
 /** A client that runs fewer calls than this needs no larger part of a shared host. */
@@ -72,13 +90,15 @@ const BYTES_PER_PLACE = 64 * 1024;
 const CHECK_MS = 10;
 /** A waiting call fails if running ones have timed out, and none has succeeded for this many timeouts. */
 const STALLED_TIMEOUT_COUNT = 2;
+/** While other calls succeed, one in the queue of a partition fails after this fraction of a timeout. */
+const UNAVAILABLE_FRACTION = 0.9;
 const IDLE_LANE_COUNT_MAX = 1024;
 
 export class CallWindow implements PlaceOwner {
   readonly waiting: RequestList<Place> = new RequestList();
   readonly running: RequestList<Place> = new RequestList();
   /** True if a call has exceeded its default timeout since the last success. */
-  hasTimedOut = false;
+  private hasTimedOut = false;
   private readonly context: WindowContext;
   /** The clock of default timeouts. */
   private readonly time: HostTime;
@@ -87,8 +107,14 @@ export class CallWindow implements PlaceOwner {
   private readonly lanes = new Map<string, Lane>();
   /** The lanes that have ready calls, in round-robin order. */
   private readonly readyLanes = new Set<Lane>();
-  /** The total weight of the working calls. */
-  private load = 0;
+  private readonly partitions = new StalledPartitions();
+  /** The next call of each item that has a whole window of unfinished calls. */
+  private readonly atHotKeys = new Set<Place>();
+  /** The number and the total weight of the working calls, and the weight of those that have reported a wait. */
+  private workingCount = 0;
+  private workingLoad = 0;
+  private waitingLoad = 0;
+  private readonly waitingLoadMax: number;
   private startedCount = 0;
   private succeededRank = 0;
   private recountedRank = 0;
@@ -106,6 +132,11 @@ export class CallWindow implements PlaceOwner {
     this.time = withoutBlocking(context.environment.time);
     this.fraction = fraction;
     this.sizeMax = sizeMax;
+    const { clientRunningCountMax, memoryBytesMax } = context.environment.limits;
+    this.waitingLoadMax = Math.min(
+      WAITING_WINDOW_COUNT_MAX * clientRunningCountMax,
+      memoryBytesMax / BUDGET_BYTES_PER_WAITING,
+    );
   }
 
   get client(): object {
@@ -119,8 +150,35 @@ export class CallWindow implements PlaceOwner {
     return Math.min(this.sizeMax, Math.ceil(total / (items.sharedHost?.partCount ?? 1)));
   }
 
+  private get load(): number {
+    return this.workingLoad + Math.max(0, this.waitingLoad - this.waitingLoadMax);
+  }
+
   get hasRoom(): boolean {
     return this.readyLanes.size === 0 && this.load < this.size;
+  }
+
+  /** True if a call whose predecessors have started need not enter the queue. */
+  mayStart({ call }: Place): boolean {
+    return this.hasRoom && this.blockingStallOf(call) === null && this.aheadOf(call) === undefined;
+  }
+
+  /** Returns the stall in whose queue a call must wait. */
+  private blockingStallOf(call: Call): Stall | null {
+    const stall = this.partitions.of(call);
+    if (stall === null || !this.partitions.isFull(stall, call)) return null;
+    // Once such a call has started, the later calls on its other items can continue. A transaction would lock those.
+    const holdsOthers = call.isSequenced && call.items.length > 1 && call.caller !== 'transaction';
+    return holdsOthers && 2 * this.waitingLoad < this.waitingLoadMax ? null : stall;
+  }
+
+  /**
+   * Returns the call whose end another one must await at a hot key. Calls that wait for a reservation do not count,
+   * because its holder may be awaiting a read behind them (`reservations.ts`).
+   */
+  private aheadOf(call: Call): Call | undefined {
+    const ahead = this.context.order.aheadOf(call, this.size);
+    return ahead?.isHeldUp === true ? undefined : ahead;
   }
 
   /** Returns the outcome of a call if the queue is overloaded, and otherwise `null`. By default, it is last in its lane. */
@@ -162,13 +220,13 @@ export class CallWindow implements PlaceOwner {
   }
 
   advance(): void {
-    const { readyLanes, running } = this;
+    const { readyLanes } = this;
     if (this.isAdvancing || readyLanes.size === 0) return;
     const { size } = this;
     this.isAdvancing = true;
     // The loop visits a lane again once that has moved to the end.
     for (const lane of readyLanes) {
-      if (this.load >= size && running.count >= 2 * size) break;
+      if (this.load >= size && this.workingCount >= 2 * size) break;
       if (this.load >= size && lane.runningCount > 0) continue;
       const place = lane.ready.pop();
       readyLanes.delete(lane);
@@ -183,6 +241,7 @@ export class CallWindow implements PlaceOwner {
     const wait = place.wait!;
     const { countsWaiting, timeoutMs } = call.settings;
     const { nowMs } = this.time;
+    if (this.divert(place, nowMs)) return;
     const leftMs = countsWaiting ? wait.sinceMs + timeoutMs - nowMs : timeoutMs;
     // A call that cannot end before its explicit deadline would only waste work, and leave its outcome unknown.
     if (leftMs < Math.min(timeoutMs / 2, 1.5 * this.latencyMs)) {
@@ -198,6 +257,31 @@ export class CallWindow implements PlaceOwner {
     call.started.release();
   }
 
+  /** Makes a call whose turn has come wait for its partition or its hot key, and returns true if it has to. */
+  private divert(place: Place, nowMs: number): boolean {
+    const { call } = place;
+    const wait = place.wait!;
+    if (this.partitions.of(call)?.hasTimedOut === true && !call.settings.countsWaiting) {
+      const timeoutCount =
+        this.succeededMs > wait.sinceMs ? UNAVAILABLE_FRACTION : STALLED_TIMEOUT_COUNT;
+      if (nowMs >= wait.sinceMs + timeoutCount * this.context.environment.requestTimeoutMs) {
+        wait.end(rejected(queueTimeoutError(call)));
+        return true;
+      }
+    }
+    const stall = this.blockingStallOf(call);
+    if (stall !== null) {
+      stall.queue.push(call.ordinal, place);
+      place.onHeldUp?.(stall.partition);
+      return true;
+    }
+    const ahead = this.aheadOf(call);
+    if (ahead === undefined) return false;
+    this.atHotKeys.add(place);
+    whenOpen(ahead.finished, () => this.atHotKeys.delete(place) && this.onReady(place));
+    return true;
+  }
+
   // ------------------------------------------------------------------------------------ Running
 
   begin(place: Place): void {
@@ -207,13 +291,62 @@ export class CallWindow implements PlaceOwner {
     this.setState(place, 'working');
     this.running.add(place);
     this.laneOf(place.call).runningCount++;
+    this.checkPartitions(place);
     if (this.load >= BUSY_LOAD) this.context.environment.items.sharedHost?.onBusy();
   }
 
   private setState(place: Place, state: Place['state']): void {
-    if (place.state === 'working') this.load -= place.weight;
+    this.count(place, -1);
     place.state = state;
-    if (state === 'working') this.load += place.weight;
+    this.count(place, 1);
+  }
+
+  private count({ state, weight }: Place, sign: 1 | -1): void {
+    if (state === 'waiting') this.waitingLoad += sign * weight;
+    if (state !== 'working') return;
+    this.workingLoad += sign * weight;
+    this.workingCount += sign;
+  }
+
+  /** Takes the place of a running call away if one of its items is known to be unavailable. */
+  private checkPartitions(place: Place): void {
+    const stall = this.partitions.of(place.call);
+    if (stall === null || this.partitions.hasStall(place)) return;
+    this.partitions.join(place, stall);
+    this.setState(place, 'waiting');
+    // The hook can start other calls, which must not overtake this one.
+    if (place.onHeldUp !== null) place.onWait(stall.partition);
+  }
+
+  onWait(place: Place, cause: WaitCause): void {
+    const { state, call } = place;
+    if (state === 'queued' || state === 'paused' || state === 'ended') return;
+    this.setState(place, 'waiting');
+    if (place instanceof CallbackPlace) {
+      place.isWaiting = true;
+      if (cause === 'queue') place.onQueued(this.context.environment.time.nowMs);
+    } else if (typeof cause !== 'number') {
+      call.isHeldUp = true;
+      place.onDecided();
+      for (const next of [...this.atHotKeys]) if (this.atHotKeys.delete(next)) this.onReady(next);
+    } else if (this.partitions.onStalled(place, cause))
+      // A call that waits behind another one on its item has sent no request that could report the partition.
+      for (const other of this.running.all()) this.checkPartitions(other);
+    place.onHeldUp?.(cause);
+    this.advance();
+  }
+
+  /** Takes the place of a long write away while its callback runs. */
+  pause(place: Place): void {
+    if (place.state === 'queued' || place.state === 'ended') return;
+    this.setState(place, 'paused');
+    this.advance();
+  }
+
+  resume(place: Place): void {
+    if (place.state !== 'waiting' && place.state !== 'paused') return;
+    place.startRank = ++this.startedCount;
+    this.setState(place, 'working');
   }
 
   /** @param isProgress True if the call has run to its end, even if that was an error of the application. */
@@ -221,6 +354,7 @@ export class CallWindow implements PlaceOwner {
     const { call } = place;
     const lane = this.laneOf(call);
     const hasStarted = place.state !== 'queued';
+    const hasWorked = place.state !== 'waiting';
     assert(place.state !== 'ended', 'a call ends twice');
     this.setState(place, 'ended');
     if (hasStarted) {
@@ -231,20 +365,52 @@ export class CallWindow implements PlaceOwner {
       this.lanes.delete(call.map || call.kind);
     if (isProgress) this.hasTimedOut = false;
     if (isProgress) this.succeededRank = Math.max(this.succeededRank, place.startRank);
+    if (!hasStarted) this.atHotKeys.delete(place);
     if (this.overload === null || !hasStarted) return;
     this.overload.endedCount++;
     if (!isProgress) return;
     this.succeededMs = this.time.nowMs;
-    if (call.wasQueued) this.latencyMs += (this.succeededMs - place.startMs - this.latencyMs) / 16;
+    if (call.wasQueued && hasWorked)
+      this.latencyMs += (this.succeededMs - place.startMs - this.latencyMs) / 16;
   }
 
-  private weightOf({ call: { kind, isWrite, items }, bytes }: Place): number {
+  onTimeout({ stall }: Place): void {
+    this.hasTimedOut = true;
+    if (stall !== null) stall.hasTimedOut = true;
+  }
+
+  /** Starts the calls that the end of another one allows. Call this after that one has released its items. */
+  advanceAfter(place: Place, isProgress: boolean): void {
+    if (place.stall !== null) {
+      const { isAdvancing } = this;
+      this.isAdvancing = true;
+      const queued = this.partitions.leave(place, isProgress, (next) => this.admit(next));
+      if (queued !== null) this.resumeCallsOf(place.stall);
+      for (const next of queued ?? []) this.onReady(next);
+      this.isAdvancing = isAdvancing;
+    }
+    this.advance();
+  }
+
+  /** Gives the running calls of a partition their places back, so that a slow one does not get a further window each time. */
+  private resumeCallsOf(stall: Stall): void {
+    for (let place = this.running.first; place !== null; place = place.next) {
+      if (place.stall !== stall) continue;
+      place.stall = null;
+      if (!place.call.isHeldUp) this.resume(place);
+      this.checkPartitions(place);
+    }
+  }
+
+  private weightOf({ call, bytes }: Place): number {
+    const { kind, isWrite, items } = call;
     const itemsPerPlace = isWrite ? WRITES_PER_PLACE : READS_PER_PLACE;
     const weight =
       1 +
       (kind === 'step' ? 0 : Math.floor(items.length / itemsPerPlace)) +
       Math.floor(bytes / BYTES_PER_PLACE);
-    return weight === 1 ? 1 : Math.min(weight, Math.ceil(this.size / 4));
+    if (weight > 1) return Math.min(weight, Math.ceil(this.size / 4));
+    return this.context.order.aheadOf(call, HOT_COUNT_MIN) === undefined ? 1 : HOT_FRACTION;
   }
 
   private laneOf({ map, kind }: Call): Lane {
@@ -267,7 +433,8 @@ export class CallWindow implements PlaceOwner {
       this.recount();
       if (this.hasTimedOut) this.failStalled();
       // While no call waits for a place or a lock, the waiting ones show a slow predecessor rather than overload.
-      const isFull = this.readyLanes.size + context.order.lockWaiters.heldCount > 0;
+      const isFull =
+        this.readyLanes.size + this.atHotKeys.size + context.order.lockWaiters.heldCount > 0;
       const backlogCount = isFull ? waiting.count + Math.min(this.load, this.running.count) : 0;
       if (this.overload!.update(backlogCount, context.waitingCount, this.time.nowMs))
         this.shedExcess();
@@ -289,10 +456,11 @@ export class CallWindow implements PlaceOwner {
     this.markerCount = markerCount;
     let passedCount = 0;
     for (let place = running.first; place !== null; place = place.next) {
+      const callback = place instanceof CallbackPlace ? place : null;
       const isIdle =
-        place instanceof CallbackPlace &&
-        place.activity?.runningCount === 0 &&
-        (hasMarker || place.state === 'idle');
+        callback?.activity?.runningCount === 0 && (hasMarker || place.state === 'idle');
+      if (!isIdle && (callback?.isWaiting || callback?.hasQueued)) this.setState(place, 'waiting');
+      if (place.state === 'paused' || (place.state === 'waiting' && !isIdle)) continue;
       const isPassed =
         !isIdle &&
         place.startRank + size <= this.succeededRank &&

@@ -1,7 +1,10 @@
 /** A call's claim to a place in a window (`call-window.ts`), from its arrival until its end. */
 import type { CallOrigin, WaitCause } from '../../../client/call-origin.ts';
 import type { RequestSettings } from '../../../client/request.ts';
+import type { PartitionId } from '../../../core/base/address.ts';
+import type { DelayQueue } from '../../../core/base/delay-queue.ts';
 import type { Latch } from '../../../core/base/latch.ts';
+import { type HostTime, queueMicrotask } from '../../../core/base/time.ts';
 import type { Linked } from '../../../core/runtime/request-list.ts';
 import type { Call } from '../order/call.ts';
 
@@ -10,8 +13,12 @@ export type PlaceState =
   | 'queued'
   /** It has its place. */
   | 'working'
-  /** It has lost its place to a check that can give it back: its callback is idle, or later calls have passed it. */
+  /** It has no place, because its callback is idle or later calls have passed it. A check can give the place back. */
   | 'idle'
+  /** It has no place, because it has reported a wait (`call-origin.ts`). */
+  | 'waiting'
+  /** It has no place, because it is a long write whose callback is running. */
+  | 'paused'
   | 'ended';
 
 export type Start<Result, Own extends Place = Place> = (
@@ -23,6 +30,9 @@ export type Start<Result, Own extends Place = Place> = (
 export interface PlaceOwner {
   /** Identifies the client. */
   readonly client: object;
+  onWait(place: Place, cause: WaitCause): void;
+  /** Gives a call its place back, even if the window is full. */
+  resume(place: Place): void;
 }
 
 export class Place<Own extends Call = Call> implements Linked<Place>, CallOrigin {
@@ -41,6 +51,10 @@ export class Place<Own extends Call = Call> implements Linked<Place>, CallOrigin
   startMs = 0;
   /** Opens when its callback has run (`lock-waiters.ts`). */
   decided: Latch | null = null;
+  /** The partition without a quorum on which the running call depends. */
+  stall: Stall | null = null;
+  /** Called when the call begins to wait, whether it has started or stays in the queue of a partition. */
+  onHeldUp: ((cause: WaitCause) => void) | null = null;
   /** Opens when it has ended. It exists only if something waits for that. */
   ended: Latch | null = null;
 
@@ -54,7 +68,10 @@ export class Place<Own extends Call = Call> implements Linked<Place>, CallOrigin
     return this.window.client;
   }
 
-  onWait(_: WaitCause): void {}
+  onWait(cause: WaitCause): void {
+    // The report can come from the middle of any request, where no other call may start.
+    if (this.state !== 'ended') queueMicrotask(() => this.window.onWait(this, cause));
+  }
 
   onDecided(): void {
     const { decided } = this;
@@ -69,6 +86,57 @@ export class CallbackPlace<Own extends Call = Call> extends Place<Own> {
   activity: { readonly runningCount: number } | null = null;
   /** True for a transaction that other writes may be waiting for. */
   hasReservation = false;
+  /** True from the report of a wait until the callback's calls have ended. */
+  isWaiting = false;
+  /** True once it has queued at a hot key. The sequencer then limits it, so it needs no place until it ends. */
+  hasQueued = false;
+  /** The time that it has spent in such queues, and the start of the current wait there. */
+  private pastQueuedMs = 0;
+  private queuedSinceMs: number | null = null;
+
+  onQueued(nowMs: number): void {
+    this.hasQueued = true;
+    this.queuedSinceMs ??= nowMs;
+  }
+
+  queuedMsAt(nowMs: number): number {
+    return this.pastQueuedMs + nowMs - (this.queuedSinceMs ?? nowMs);
+  }
+
+  /** Call this whenever none of the callback's calls is running any more. */
+  endWait(time: Pick<HostTime, 'nowMs'>): void {
+    if (!this.isWaiting) return;
+    this.isWaiting = false;
+    this.pastQueuedMs = this.queuedMsAt(time.nowMs);
+    this.queuedSinceMs = null;
+    if (!this.hasQueued) this.window.resume(this);
+  }
+}
+
+/** Stands for the places of a listing, whose settings exist before its calls do. */
+export class ListingOrigin implements CallOrigin {
+  readonly client: object;
+  place: Place | null = null;
+
+  constructor(client: object) {
+    this.client = client;
+  }
+
+  onWait(cause: WaitCause): void {
+    this.place?.onWait(cause);
+  }
+}
+
+/** The calls of a window that depend on one partition without a quorum (`stalled-partitions.ts`). */
+export interface Stall {
+  readonly partition: PartitionId;
+  /** The number of running calls with a single item, and the weight of all running calls. */
+  singleCount: number;
+  weight: number;
+  /** The calls that have not started, by their ordinals. It may still have calls that have failed. */
+  readonly queue: DelayQueue<Place>;
+  /** True once one of the running calls has exceeded its default timeout. */
+  hasTimedOut: boolean;
 }
 
 /** The wait of a call in the queue (`queue-wait.ts`). */

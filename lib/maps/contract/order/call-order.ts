@@ -20,9 +20,16 @@ import { type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import { createStorage, type Storage } from '../../../core/base/async-context.ts';
 import type { Latch } from '../../../core/base/latch.ts';
 import type { ItemLocation } from '../format/item.ts';
-import type { KeyRange } from '../format/key-ranges.ts';
 import { GROUP_COUNT_MAX } from '../format/transaction-limits.ts';
-import { type Call, LongWrite, Part, Read, TransactionCall, type UsedItems } from './call.ts';
+import {
+  type Call,
+  Listing,
+  LongWrite,
+  Part,
+  Read,
+  TransactionCall,
+  type UsedItems,
+} from './call.ts';
 import { CallsByItem } from './calls-by-item.ts';
 import { CallsByMap } from './calls-by-map.ts';
 import { LockWaiters } from './lock-waiters.ts';
@@ -119,41 +126,50 @@ export class CallOrder {
     for (const open of deferred) open();
   }
 
-  /**
-   * Makes a new call follow its predecessors, and returns true if it need not wait for any.
-   *
-   * @param range The items that a listing can return. By default, they are all items of its map.
-   */
-  add(call: Call, range?: KeyRange): boolean {
+  /** Makes a new call follow its predecessors, and returns true if it need not wait for any. */
+  add(call: Call): boolean {
     const { maps } = this;
     const { kind, ready, map } = call;
     call.ordinal = ++this.lastOrdinal;
-    if (kind === 'listing') ready.follow(maps.latchOfListing(map, range));
+    if (call instanceof Listing) ready.follow(maps.latchOfListing(map, call.range));
     else if (kind === 'range' && map === '')
       for (const started of maps.cutQueued()?.values() ?? []) ready.follow(started);
     else if (kind === 'range' || kind === 'stream') ready.follow(maps.cutUnfinished(map));
     if (call instanceof TransactionCall) call.queuedWrites = maps.cutQueued();
     else if (call instanceof LongWrite)
-      for (const part of call.parts.toReversed()) this.addItems(part, call);
-    else if (kind !== 'step' && call.items.length > 0) this.addItems(call, call);
+      for (const part of call.parts.toReversed()) this.addItems(part, part.items);
+    else if (kind === 'read' && call.items.length > 1) this.addGetMany(call as Read);
+    else if (kind !== 'step' && call.items.length > 0) this.addItems(call, call.items);
     return !ready.isBlocked && call.settings.after === undefined;
   }
 
-  /** @param whole The call itself, or the long write of which it is a part. */
-  private addItems(call: Call, whole: Call): void {
-    const { items, finished } = call;
-    call.ordinal = whole.ordinal;
+  private addGetMany(call: Read): void {
+    const followsGet = ({ recordKey }: ItemLocation): boolean => {
+      const last = this.items.lastOf(recordKey);
+      return last?.kind === 'read' && last.items.length === 1;
+    };
+    const apart = this.items.isEmpty ? [] : call.items.filter(followsGet);
+    if (apart.length > 0) call.parts = apart.map((item) => new Part(call, [item]));
+    this.addItems(
+      call,
+      apart.length === 0 ? call.items : call.items.filter((one) => !followsGet(one)),
+    );
+    for (const part of call.parts ?? []) this.addItems(part, part.items);
+  }
+
+  private addItems(call: Call, items: readonly ItemLocation[]): void {
+    const { finished } = call;
+    call.ordinal = this.lastOrdinal;
     let previous: Call | undefined;
     for (const { recordKey } of items) {
       const earlier = this.items.add(recordKey, call);
       if (earlier === undefined || earlier === previous) continue;
-      if (earlier.ordinal < call.ordinal) whole.ready.follow(latchOf(earlier, call));
+      if (earlier.ordinal < call.ordinal) call.ready.follow(latchOf(earlier, call));
       finished.follow(earlier.finished);
       previous = earlier;
     }
-    const get = call.kind === 'read' ? (call as Read) : null;
-    if (get !== null && previous?.kind === 'read' && previous.items.length === 1)
-      get.earlierGet = previous as Read;
+    const get = isGet(call) ? call : null;
+    if (get !== null && previous !== undefined && isGet(previous)) get.earlierGet = previous;
     if (call.kind !== 'stream') this.maps.addUnfinished(call);
     finished.onOpen = () => {
       for (const { recordKey } of items) this.items.remove(recordKey, call);
@@ -193,8 +209,8 @@ export class CallOrder {
       const earlier = this.items.before(recordKey, ordinal);
       if (earlier === undefined) continue;
       if (earlier.kind === 'read') ready.follow(earlier.ready);
-      else if (earlier instanceof Part)
-        ready.follow(written.length > 0 ? earlier.finished : earlier.whole.started);
+      else if (earlier.kind === 'long write')
+        ready.follow(written.length > 0 ? earlier.finished : earlier.started);
       else if (earlier.wasQueued) ready.follow(earlier.finished);
     }
     if (queuedWrites === null) return followsWrites;
@@ -206,6 +222,16 @@ export class CallOrder {
       followsWrites ||
       read.some(({ recordKey }) => queuedWrites.has(splitRecordKey(recordKey).name))
     );
+  }
+
+  /** Returns an unfinished call that is this many calls ahead of a sequenced one, on one of its items. */
+  aheadOf(call: Call, distance: number): Call | undefined {
+    if (!this.items.hasOverlaps || !call.isSequenced) return undefined;
+    for (const { recordKey } of call.items) {
+      const ahead = this.items.before(recordKey, call.ordinal, distance);
+      if (ahead !== undefined) return ahead;
+    }
+    return undefined;
   }
 
   /** Calls `onReady` once a call that could not start at once has no predecessor left, and `settings.after` has settled. */
@@ -228,6 +254,10 @@ export class CallOrder {
       for (const { recordKey } of call.items) inDoubt.delete(recordKey);
     call.release();
   }
+}
+
+function isGet(call: Call): call is Read {
+  return call.kind === 'read' && call.items.length === 1 && call instanceof Read;
 }
 
 /** Returns the event for which a call must wait, given an earlier call on one of its items. */

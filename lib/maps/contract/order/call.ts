@@ -2,6 +2,7 @@
 import type { RequestSettings } from '../../../client/request.ts';
 import { Latch } from '../../../core/base/latch.ts';
 import type { Item, ItemLocation } from '../format/item.ts';
+import type { KeyRange } from '../format/key-ranges.ts';
 
 /** The kind of a call determines the calls for which it waits. */
 export type CallKind =
@@ -24,6 +25,7 @@ export type CallKind =
   | 'step';
 
 const NO_ITEMS: readonly ItemLocation[] = [];
+const NO_PARTS: readonly Part[] = [];
 
 export class Call {
   readonly kind: CallKind;
@@ -36,10 +38,12 @@ export class Call {
   ordinal = 0;
   /** True if it could not start at once. */
   wasQueued = false;
+  /** True once it has started, and has then had to wait for something other than a partition. */
+  isHeldUp = false;
   /** Opens when no earlier call keeps it from starting. */
-  readonly ready: Latch = new Latch();
+  readonly ready: Latch;
   /** Opens when it has started or failed, but not before {@link ready}. */
-  readonly started: Latch = new Latch();
+  readonly started: Latch;
   /** Opens when it and all earlier calls on its items have released them. */
   readonly finished: Latch = new Latch();
 
@@ -49,7 +53,10 @@ export class Call {
     settings: RequestSettings,
     map: string,
     items: readonly ItemLocation[] = NO_ITEMS,
+    whole?: Call,
   ) {
+    this.ready = whole?.ready ?? new Latch();
+    this.started = whole?.started ?? new Latch();
     this.kind = kind;
     this.caller = caller;
     this.settings = settings;
@@ -79,6 +86,9 @@ export class Read extends Call {
   /** For a get, the previous one of its item if they overlap, and the item that it returns. */
   earlierGet: Read | null = null;
   result: Item | null = null;
+  /** The items of a `getMany` that follow a get. They are released separately, so the others do not wait for that get. */
+  parts: Part[] | null = null;
+  private isReleased = false;
 
   constructor(
     caller: string,
@@ -90,6 +100,36 @@ export class Read extends Call {
     super(followedWrite === null ? 'read' : 'ordered read', caller, settings, map, items);
     this.followedWrite = followedWrite;
   }
+
+  /** A read that has a snapshot of its items releases them before it ends (`pinned-read.ts`). */
+  override release(): void {
+    if (this.isReleased) return;
+    this.isReleased = true;
+    for (const part of this.parts ?? NO_PARTS) part.release();
+    super.release();
+  }
+}
+
+/** A read of a range of one map. */
+export class Listing extends Call {
+  /** The items that it can return, unless they can be anywhere in its map. */
+  readonly range: KeyRange | undefined;
+  /** True if it is known to need every partition. */
+  readonly needsAllPartitions: boolean;
+
+  constructor({ caller, settings, map, range, needsAllPartitions = false }: ListingOptions) {
+    super('listing', caller, settings, map);
+    this.range = range;
+    this.needsAllPartitions = needsAllPartitions;
+  }
+}
+
+export interface ListingOptions {
+  readonly caller: string;
+  readonly map: string;
+  readonly settings: RequestSettings;
+  readonly range?: KeyRange | undefined;
+  readonly needsAllPartitions?: boolean;
 }
 
 /** A write whose consecutive parts are released separately. */
@@ -124,12 +164,10 @@ export class LongWrite extends Call {
   }
 }
 
+/** Some items of a call, which start with it but are released separately. */
 export class Part extends Call {
-  readonly whole: LongWrite;
-
-  constructor(whole: LongWrite, items: readonly ItemLocation[]) {
-    super(whole.kind, whole.caller, whole.settings, whole.map, items);
-    this.whole = whole;
+  constructor(whole: Call, items: readonly ItemLocation[]) {
+    super(whole.kind, whole.caller, whole.settings, whole.map, items, whole);
   }
 }
 

@@ -22,6 +22,11 @@ export class CallsByItem {
     return this.last.size === 0;
   }
 
+  /** True if any item may have several calls. */
+  get hasOverlaps(): boolean {
+    return this.chains.size > 0;
+  }
+
   lastOf(key: RecordKey): Call | undefined {
     return this.last.get(key);
   }

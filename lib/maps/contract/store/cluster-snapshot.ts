@@ -2,18 +2,18 @@
 
 import type { RequestSettings } from '../../../client/client.ts';
 import { splitBySize } from '../../../core/base/lists.ts';
-import type { Item, ItemLocation, ItemState } from '../../contract/format/item.ts';
-import type { KeyRange } from '../../contract/format/key-ranges.ts';
+import type { Item, ItemLocation, ItemState } from '../format/item.ts';
+import type { KeyRange } from '../format/key-ranges.ts';
 import {
   type ExpiringRange,
   type IsolationAccess,
   pollSession,
   type SnapshotRequest,
-} from '../../contract/store/isolation-access.ts';
-import type { ItemAccess } from '../../contract/store/item-access.ts';
-import type { ListRequest, ListResult } from '../../contract/store/listing.ts';
-import type { PlannedWrite } from '../../contract/store/many-writes.ts';
-import type { SnapshotSource } from '../../contract/store/snapshot-source.ts';
+} from './isolation-access.ts';
+import type { ItemAccess } from './item-access.ts';
+import type { ListRequest, ListResult } from './listing.ts';
+import type { PlannedWrite } from './many-writes.ts';
+import type { SnapshotSource } from './snapshot-source.ts';
 
 /** The number of items that one call reads. */
 const READ_COUNT_MAX = 256;

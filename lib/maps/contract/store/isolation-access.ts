@@ -33,6 +33,8 @@ export interface SnapshotRequest {
   readonly leaseMs: number;
   /** The ranges to reserve, or `null` if the snapshot does not belong to a transaction. */
   readonly reserved: readonly KeyRange[] | null;
+  /** True if a snapshot must not wait for held expiries. It cannot read those items. @default false */
+  readonly isImmediate?: boolean | undefined;
   /** The ranges whose items stay live for the transaction until it has ended (`expiry-holds.ts`). */
   readonly held?: readonly KeyRange[] | undefined;
   /**

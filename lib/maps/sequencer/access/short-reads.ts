@@ -140,7 +140,7 @@ export class ShortReads {
     let reads = readsOf(request, listing);
     if (snapshots.mayWait(session))
       await new Promise((resolve, reject) =>
-        run(snapshots.reserveHot(session, ...reads), resolve, reject),
+        run(snapshots.reserveHot(session, ...reads, settings), resolve, reject),
       );
     if (contending !== null) {
       contending.catchUp(...reads);

@@ -114,8 +114,10 @@ export class BlindWrites {
    * without it: it has a single item, so both of its states are consistent. The caller must then call {@link skip}.
    */
   *awaitBriefly(commits: readonly Commit[], settings: RequestSettings): Steps<void> {
-    const { time, history, isDiskFull, complete } = this.options;
+    const { time, history, isResponsive, isDiskFull, complete } = this.options;
     if (commits.length === 0 || isDiskFull()) return;
+    if (commits.some(({ items }) => !isResponsive(items[0]!.location.partition)))
+      settings.origin?.onWait('other');
     for (const { state, items } of commits)
       if (state === 'in-doubt') runInBackground(complete(items[0]!.location, settings));
     const endMs = time.nowMs + WAIT_FRACTION * settings.timeoutMs;

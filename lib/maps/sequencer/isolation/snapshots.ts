@@ -4,6 +4,7 @@
  * Invariant: a snapshot and its reservation end at their deadline at the latest, whatever their caller does.
  */
 
+import type { CallOrigin } from '../../../client/call-origin.ts';
 import type { RequestSettings } from '../../../client/client.ts';
 import { isIndexKey, type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import { assert } from '../../../core/base/assert.ts';
@@ -95,13 +96,13 @@ export class Snapshots {
   private *beginSnapshot(
     id: number,
     open: OpenSnapshot,
-    { leaseMs }: SnapshotRequest,
+    { leaseMs, isImmediate = false }: SnapshotRequest,
     settings: RequestSettings,
   ): Steps<number> {
     const { sequencer } = this;
     const { holds, blindWrites } = sequencer;
     const { session } = open;
-    const mayWait = !sequencer.isRecovered || holds.isAnyDue;
+    const mayWait = !sequencer.isRecovered || (holds.isAnyDue && !isImmediate);
     const onOpened = mayWait && settings.origin && this.opening.add(id, settings.origin.client);
     try {
       // No write that arrives after the snapshot may be blind, or the snapshot could adopt it.
@@ -109,7 +110,7 @@ export class Snapshots {
       if (!sequencer.isRecovered || settings.location !== undefined)
         yield* sequencer.readyToRead(settings);
       session.checkOpen();
-      const wallMs = yield* holds.timeOfSnapshot(settings);
+      const wallMs = isImmediate ? this.options.time.wallMs : yield* holds.timeOfSnapshot(settings);
       sequencer.showUnapplied();
       session.begin(settings.enclosing, wallMs);
       session.adopted = blindWrites.adopt();
@@ -136,7 +137,7 @@ export class Snapshots {
       yield* sequencer.readyToRead(settings);
     session.checkOpen();
     if (reservation !== null) {
-      yield* sequencer.reservations.acquire(reservation);
+      yield* sequencer.reservations.acquire(reservation, settings.origin);
       session.checkOpen();
       this.renew(id, leaseMs);
       session.seesStaged = session.maySeeStaged;
@@ -186,6 +187,7 @@ export class Snapshots {
     const session = new SnapshotSession(this.context, reserved, () => {
       this.deadlines.cancel(open.deadline);
       this.unblock(open);
+      open.reservation?.leave?.();
     });
     const open: OpenSnapshot = {
       session,
@@ -258,7 +260,7 @@ export class Snapshots {
 
   *read(id: number, locations: readonly ItemLocation[], settings: RequestSettings): Steps<Item[]> {
     const session = this.sessionOf(id);
-    if (this.mayWait(id)) yield* this.reserveHot(id, [], locations);
+    if (this.mayWait(id)) yield* this.reserveHot(id, [], locations, settings);
     const endCall = this.beginCall(id);
     try {
       const { adopted } = session;
@@ -317,6 +319,7 @@ export class Snapshots {
     id: number,
     ranges: readonly KeyRange[],
     items: readonly ItemLocation[],
+    { origin }: RequestSettings,
   ): Steps<void> {
     const open = this.open.get(id)!;
     const { reservations } = this.sequencer;
@@ -326,14 +329,17 @@ export class Snapshots {
       );
       if (hot.length === 0) return;
       open.reservation = new Reservation(String(id), new RangeSet(hot), true);
-      open.reserving = new SharedTask(this.awaitReservation(open));
-    }
+      open.reserving = new SharedTask(this.awaitReservation(open, origin));
+    } else if (open.reserving.outcome === null) origin?.onWait('queue');
     yield* open.reserving.join();
     open.session.checkOpen();
   }
 
-  private *awaitReservation({ session, reservation, patienceMs }: OpenSnapshot): Steps<void> {
-    if (yield* this.sequencer.reservations.tryAcquire(reservation!, patienceMs))
+  private *awaitReservation(
+    { session, reservation, patienceMs }: OpenSnapshot,
+    origin: CallOrigin | undefined,
+  ): Steps<void> {
+    if (yield* this.sequencer.reservations.tryAcquire(reservation!, patienceMs, origin))
       session.seesStaged = session.conflicts.size === 0;
   }
 
@@ -467,7 +473,10 @@ export class Snapshots {
         for (const hold of open.holds) hold.state = 'firm';
         return open.holds.splice(0);
       },
-      onStaged: () => this.unblock(open),
+      onStaged: () => {
+        if (reservation !== null) reservation.isCommitting = true;
+        this.unblock(open);
+      },
       onBlocked: () => open.reservation?.yieldToWrites(),
     };
   }

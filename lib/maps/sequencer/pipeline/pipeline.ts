@@ -76,6 +76,8 @@ export const BATCH_CHANGE_COUNT_MAX = 2048;
  * Otherwise, ten callers on slow disks take 1.4 times as long (ablation `commit-delay`).
  */
 const DELAY_MS_MAX = 25;
+/** The fractions of the remaining time that the attempts to read an old value get. */
+const OLD_VALUE_FRACTIONS = [1 / 2, 7 / 8];
 
 export class Pipeline {
   /** The changes that are staged or in doubt, in the order of their staging. */
@@ -367,20 +369,27 @@ export class Pipeline {
     );
   };
 
-  /** The read gets half of the remaining time, so that the write can still succeed without it. */
+  /**
+   * The read gets half of the remaining time, so that the write can still succeed without it. While its partition is
+   * unavailable, the write would gain nothing by going ahead, so the read continues almost until the deadline.
+   */
   private *withOldValue(written: StagedWrite, settings: TimedSettings): Steps<StagedWrite> {
-    const { lockedReads, time } = this.options;
-    try {
-      const endMs = (time.nowMs + settings.endMs) / 2;
-      return {
-        ...written,
-        before:
-          written.before ??
-          (yield* lockedReads.committed(written.location, { ...settings, endMs })),
-      };
-    } catch {
-      return written;
+    const { lockedReads, time, isHealthy } = this.options;
+    const { location } = written;
+    if (written.before !== null) return written;
+    for (const fraction of OLD_VALUE_FRACTIONS) {
+      try {
+        const endMs = time.nowMs + fraction * (settings.endMs - time.nowMs);
+        return {
+          ...written,
+          before: yield* lockedReads.committed(location, { ...settings, endMs }),
+        };
+      } catch (error) {
+        if (!isRingletError(error, 'RINGLET_TIMEOUT') || isHealthy(location.partition, settings))
+          break;
+      }
     }
+    return written;
   }
 
   private onCommitted(batch: Batch): void {

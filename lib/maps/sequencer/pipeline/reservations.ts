@@ -22,6 +22,7 @@
  * If retries reserved nothing, slow callbacks on one key would take 1.6 times as long (ablation `reservations`).
  */
 
+import type { CallOrigin } from '../../../client/call-origin.ts';
 import { addAbortListener, removeAbortListener } from '../../../core/base/abort-listeners.ts';
 import { isIndexKey, keyAfter, type RecordKey } from '../../../core/base/address.ts';
 import { Alarm } from '../../../core/base/alarm.ts';
@@ -36,6 +37,7 @@ import { type KeyRange, mapRangeOf } from '../../contract/format/key-ranges.ts';
 import { RangeSet } from '../../contract/format/range-set.ts';
 import type { TimedSettings } from '../requests/timed-settings.ts';
 import { RangeIndex } from '../tracking/range-index.ts';
+import { ClientLines, type Contender } from './client-lines.ts';
 import { HotKeys } from './hot-keys.ts';
 
 /** The interval at which idle holders are looked for. Counting the checks omits the time in which this thread was blocked. */
@@ -43,7 +45,7 @@ const CHECK_MS = 10;
 /** No optional reservation is held or awaited while its holder is idle for longer than this. */
 const OPTIONAL_IDLE_MS = 30;
 
-export class Reservation {
+export class Reservation implements Contender {
   readonly name: string;
   readonly ranges: RangeSet;
   readonly lockNames: readonly string[];
@@ -62,6 +64,9 @@ export class Reservation {
   isReleased = false;
   /** Ends the wait of a request that is released before it has been granted. */
   cancel: (() => void) | null = null;
+  leave: (() => void) | null = null;
+  /** True once the holder's commit is staged. It then stays in its client's line until its session ends. */
+  isCommitting = false;
 
   constructor(name: string, ranges: RangeSet, isOptional: boolean) {
     this.name = name;
@@ -115,6 +120,7 @@ export class Reservations {
   /** The optional reservations that have been granted, with their deadlines. */
   private readonly leases = new Map<Reservation, number>();
   private readonly hotKeys: HotKeys;
+  private readonly lines = new ClientLines<Reservation>();
   private readonly alarm: Alarm;
 
   constructor(time: StepTiming, probe?: Probe) {
@@ -160,11 +166,19 @@ export class Reservations {
   }
 
   /** Works like {@link acquire} for an optional reservation, and returns true if it has been granted. */
-  *tryAcquire(reservation: Reservation, patienceMs: number): Steps<boolean> {
+  *tryAcquire(reservation: Reservation, patienceMs: number, origin?: CallOrigin): Steps<boolean> {
+    const inLine = this.enterLine(reservation, origin);
+    if (inLine !== null) {
+      yield* inLine;
+      if (!reservation.lockNames.some((name) => this.hotKeys.isHot(name)))
+        this.release(reservation);
+      if (reservation.isReleased) return false;
+    }
     // A canceled request for one key can stay in the queue until it is passed, which is cheaper than a signal.
     const aborter = reservation.lockNames.length > 1 ? new AbortController() : null;
     const task = new Task(this.enqueue(reservation, aborter?.signal ?? null));
     if (!task.isDone) {
+      origin?.onWait('queue');
       for (const name of reservation.lockNames) this.hotKeys.heat(name);
       this.waiting.set(reservation, this.time.nowMs + patienceMs);
       this.alarm.set(this.time.nowMs + CHECK_MS);
@@ -187,11 +201,23 @@ export class Reservations {
   }
 
   /** Waits until a reservation is granted or released. The caller must {@link release} it in any case. */
-  *acquire(reservation: Reservation): Steps<void> {
+  *acquire(reservation: Reservation, origin?: CallOrigin): Steps<void> {
+    const inLine = this.enterLine(reservation, origin);
+    if (inLine !== null) yield* inLine;
+    if (reservation.isReleased) return;
+    if (reservation.lockNames.some((name) => this.requests.isLocked(name))) origin?.onWait('queue');
     const aborter = new AbortController();
     reservation.cancel = () => aborter.abort(null);
     yield* this.enqueue(reservation, aborter.signal);
     reservation.cancel = null;
+  }
+
+  private enterLine(reservation: Reservation, origin: CallOrigin | undefined): Steps<void> | null {
+    const { lockNames } = reservation;
+    const name = lockNames.find((one) => this.hotKeys.isHot(one)) ?? lockNames[0]!;
+    const inLine = origin === undefined ? null : this.lines.enter(name, origin.client, reservation);
+    if (inLine !== null) origin!.onWait('queue');
+    return inLine;
   }
 
   private *enqueue(reservation: Reservation, signal: AbortSignal | null): Steps<void> {
@@ -268,6 +294,7 @@ export class Reservations {
     // The last ones leave first, so that none is granted meanwhile.
     for (const waiter of [...this.waiting.keys()].reverse())
       if (waiter.lockNames.some((name) => names.has(name))) this.release(waiter);
+    for (const waiter of this.lines.takeFirstAttempts(names)) this.release(waiter);
   }
 
   release(reservation: Reservation): void {
@@ -276,7 +303,11 @@ export class Reservations {
     if (reservation.isReleased) return;
     reservation.isReleased = true;
     reservation.cancel?.();
-    if (!this.admitted.delete(reservation)) return;
+    if (this.admitted.delete(reservation)) this.unlock(reservation);
+    if (!reservation.isCommitting) reservation.leave?.();
+  }
+
+  private unlock(reservation: Reservation): void {
     this.admittedByKey.delete(reservation);
     reservation.yieldToWrites();
     if (this.holders.isLocked(reservation.name)) this.holders.release([reservation.name]);
@@ -301,13 +332,14 @@ export class Reservations {
    */
   *pass(
     keys: readonly RecordKey[],
-    { caller: operation, endMs, signal }: TimedSettings,
+    { caller: operation, endMs, signal, origin }: TimedSettings,
   ): Steps<void> {
     const { holders } = this;
     const caller = { operation, endMs, signal };
     const lock = (names: readonly string[]): Steps<void> =>
       wait((begin, reject) => holders.acquire(names, caller, begin, reject));
     const current = this.holdersOf(keys);
+    if (current.length > 0 || keys.some((key) => this.awaited.has(key))) origin?.onWait('other');
     yield* lock(keys);
     try {
       if (current.length > 0) for (const key of keys) this.awaited.set(key, current);
@@ -346,13 +378,14 @@ export class Reservations {
   *passEntries(
     entries: readonly RecordKey[],
     lockedKeys: readonly RecordKey[],
-    { endMs }: TimedSettings,
+    { endMs, origin }: TimedSettings,
   ): Steps<void> {
     const { time } = this;
     const lastMs = (time.nowMs + endMs) / 2;
     for (const holder of this.holdersOf(entries)) {
       // A holder waits for the locks of its reserved items before it starts.
       if (holder.isYielding || lockedKeys.some((key) => holder.ranges.has(key))) continue;
+      origin?.onWait('other');
       yield* new Task(wait<void>((onDone) => holder.parked.push(onDone))).waitAtMost(
         time,
         Math.max(0, lastMs - time.nowMs),

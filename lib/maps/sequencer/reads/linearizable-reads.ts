@@ -261,6 +261,7 @@ export class LinearizableReads {
       item = present!;
       return [null];
     };
+    if (this.options.tracker.pendingItems.has(location.recordKey)) settings.origin?.onWait('other');
     try {
       const write = yield* this.options.awaitKey(location.recordKey, settings);
       if (write !== null) return ownCopy(itemAt(write, this.options.time.wallMs));

@@ -295,7 +295,7 @@ export class ExpiryHolds {
     nextHold: () => ExpiryHold | undefined,
     revokeMs: number,
     endMs: number,
-    { signal }: RequestSettings,
+    { signal, origin }: RequestSettings,
   ): Steps<void> {
     const { time, probe } = this.options;
     for (;;) {
@@ -307,6 +307,7 @@ export class ExpiryHolds {
       if (leftMs > 0) {
         const task = new Task(wait<void>((onDone) => hold.waiters.push(onDone)));
         const wake = () => task.wake();
+        origin?.onWait('other');
         addAbortListener(signal, wake);
         this.waitingCount++;
         yield* task.waitAtMost(time, leftMs);

@@ -69,6 +69,7 @@ export class ValueSearch {
     const { time } = this.options;
     const claims = all.filter(this.needsSearch);
     if (claims.length === 0) return NOTHING;
+    settings.origin?.onWait('other');
     let requests: Request[] = [];
     const task = new Task(
       wait<void>((onDone, onFailed) => {
