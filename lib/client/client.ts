@@ -604,6 +604,13 @@ export class Client {
     return this.zoneRoundTripMs > 0 || this.nodes.locations.links.hasFaults;
   }
 
+  /** The duration of a slow fsync, or 0. It takes two slow nodes, because a quorum need not wait for one. */
+  get slowDiskMs(): number {
+    const { health, lists } = this.nodes;
+    if (!health.isAnyDelayed) return 0;
+    return health.sharedDelayMs(Math.min(2, lists.ring.members.length), this.options.link.nowMs());
+  }
+
   /** Records changes to the links between nodes, which determine what each location reaches. */
   onNetworkCommands(commands: readonly NetworkCommand[]): void {
     const nowMs = this.options.link.nowMs();

@@ -21,6 +21,9 @@ export const UNRESPONSIVE_MS = 500;
 const READ_RETRY_MS = 5000;
 export const WRITE_RETRY_MS = 60_000;
 
+/** A node reports its first slow fsync while that is still running, so only a later report shows its duration. */
+const SETTLED_MS = 500;
+
 /** A node that reported that it cannot reach a quorum is avoided for this long. */
 export const ISOLATED_MS = 1000;
 
@@ -51,6 +54,9 @@ export class NodeHealth extends PeerTable<NodeRecord> {
   lastReturnMs: number = Number.NEGATIVE_INFINITY;
   /** The time that a healthy coordinator needs to consult another zone. It does not count as silence. */
   zoneRoundTripMs = 0;
+
+  /** The nodes whose last report had a delay, with the time of the first such report. Some may have expired. */
+  private readonly delayed = new Map<ActorAddress, number>();
 
   protected createRecord(): NodeRecord {
     return new NodeRecord();
@@ -94,6 +100,30 @@ export class NodeHealth extends PeerTable<NodeRecord> {
 
   get isAnyExcused(): boolean {
     return this.excusedCount > 0;
+  }
+
+  // --------------------------------------------------------------------------------- Slow disks
+
+  override onDelayReport(node: ActorAddress, delayMs: number, nowMs: number): void {
+    super.onDelayReport(node, delayMs, nowMs);
+    if (delayMs === 0) this.delayed.delete(node);
+    else if (!this.delayed.has(node)) this.delayed.set(node, nowMs);
+  }
+
+  get isAnyDelayed(): boolean {
+    return this.delayed.size > 0;
+  }
+
+  /** Returns the delay that this many nodes currently have at least, or 0. */
+  sharedDelayMs(nodeCount: number, nowMs: number): number {
+    const delays: number[] = [];
+    for (const [node, sinceMs] of this.delayed) {
+      const delayMs = this.delayOf(node, nowMs);
+      if (delayMs === 0) this.delayed.delete(node);
+      else if (nowMs - sinceMs >= SETTLED_MS && delays.push(delayMs) === nodeCount)
+        return Math.min(...delays);
+    }
+    return 0;
   }
 
   // ------------------------------------------------------------- Unresponsive and isolated nodes

@@ -95,6 +95,10 @@ export class RecordedClient {
     return this.client.hasSlowLinks;
   }
 
+  get slowDiskMs(): number {
+    return this.client.slowDiskMs;
+  }
+
   get outageCount(): number {
     return this.client.outageCount;
   }

@@ -1,6 +1,7 @@
 /**
  * Lets the threads and processes of a cluster share one window of running calls (`call-window.ts`), because they load
  * one host together. A busy client regularly sends a marker, to which the host responds with the number of busy clients.
+ * The host also reports slow disks then, because only its own client sends the writes of maps to the nodes.
  */
 import type { HostTime } from '../../lib/core/base/time.ts';
 import type { SharedHost } from '../../lib/maps/contract/admission/call-window.ts';
@@ -21,6 +22,7 @@ const PART_COUNT_MAX = 8;
 export class HostShare implements SharedHost {
   partCount: number = PART_COUNT_MAX;
   lateMs = 0;
+  slowDiskMs = 0;
   private readonly time: Pick<HostTime, 'nowMs'>;
   private readonly send: () => Promise<number>;
   private nextMs = 0;

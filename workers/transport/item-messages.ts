@@ -148,6 +148,8 @@ export interface ClientMethods {
   }): Promise<void>;
   /** Reports that a request has begun to wait. It has no response. */
   reportWait(request: { readonly callbacks: number; readonly cause: WaitCause }): Promise<void>;
+  /** Reports a change of the host's `Client.slowDiskMs`. It has no response. */
+  reportSlowDisks(delayMs: number): Promise<void>;
   /** Warns about a write to a job queue's map, or rejects it if the client is in strict mode. */
   reportSharedName(shared: SharedName): Promise<void>;
   /** Extracts the index entries from a value, using one of the request's indexer functions. */

@@ -56,6 +56,7 @@ export class ItemServer implements Connection {
   private stampFile: StampWriter | null = null;
   private cache: CacheTracker | null = null;
   private isClosed = false;
+  private reportedDiskMs = 0;
   /** Tells the services that this client has disconnected. */
   private readonly connection = new AbortController();
   /** The smallest difference so far between a request's arrival here and its `sentMs`. */
@@ -86,7 +87,10 @@ export class ItemServer implements Connection {
       takeChanges: async (watch) => (await this.watches.get(watch)?.take()) ?? null,
       endWatch: async (watch) => this.endWatch(watch),
       createStampFile: async () => this.createStampFile(),
-      reportBusy: () => countBusyClients(items, this.connection),
+      reportBusy: () => {
+        this.reportSlowDisks();
+        return countBusyClients(items, this.connection);
+      },
       startCache: async (isFileOpen) => this.startCache(isFileOpen),
     });
     this.decisions = new RemoteDecisions(this.calls);
@@ -173,6 +177,12 @@ export class ItemServer implements Connection {
     const problem = `${callName(operation)}: the request timed out before the thread that opened the cluster could process it`;
     const advice = 'Retry, raise `timeoutMs`, or avoid blocking the event loop of that thread.';
     throw new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice });
+  }
+
+  private reportSlowDisks(): void {
+    const delayMs = this.items.slowDiskMs();
+    if (delayMs !== this.reportedDiskMs) this.calls.notify('reportSlowDisks', delayMs);
+    this.reportedDiskMs = delayMs;
   }
 
   private createStampFile(): string | null {

@@ -152,6 +152,9 @@ export class RemoteItems implements ItemAccess {
       reportMissing: async ({ callbacks, at, cause }) =>
         this.callbacksOf(callbacks).constraints![at]!.onMissing(cause),
       reportWait: async ({ callbacks, cause }) => this.callbacks.get(callbacks)?.onWait(cause),
+      reportSlowDisks: async (delayMs) => {
+        this.sharedHost.slowDiskMs = delayMs;
+      },
       reportSharedName: async (shared) =>
         reportSharedName(withStrictMode(hostTime, options.strictMode === true), shared),
       readIndexed: async ({ callbacks, indexer, value, indexes }) =>

@@ -75,9 +75,11 @@ export class Admission implements WaitContext {
     this.time = options.time;
     this.traceScope = options.traceScope;
     this.deadlines = new Deadlines(options.time);
-    this.writes = new CallWindow(context, 1, options.limits.clientSentCountMax);
-    this.reads = new CallWindow(context, 1 / 2);
-    this.callbacks = new CallWindow(context, 1 / 2);
+    const half = { fraction: 1 / 2, sizeMax: Number.POSITIVE_INFINITY };
+    const sizeMax = options.limits.clientSentCountMax;
+    this.writes = new CallWindow(context, { fraction: 1, sizeMax, awaitsDisks: true });
+    this.reads = new CallWindow(context, { ...half, awaitsDisks: false });
+    this.callbacks = new CallWindow(context, { ...half, awaitsDisks: true });
   }
 
   // -------------------------------------------------------------------------------------- Calls

@@ -44,6 +44,8 @@ export interface SharedHost {
   readonly partCount: number;
   /** The total time for which the host has kept this client's markers waiting. */
   readonly lateMs: number;
+  /** The host's `Client.slowDiskMs`, as of the last marker. */
+  readonly slowDiskMs: number;
   /** Call this regularly while the client uses more than its smallest part. */
   onBusy(): void;
 }
@@ -52,7 +54,11 @@ export interface WindowEnvironment {
   readonly limits: Limits;
   readonly time: HostTime;
   readonly requestTimeoutMs: number;
-  readonly client: { readonly hasSlowLinks?: boolean; readonly log?: RequestLog | null };
+  readonly client: {
+    readonly hasSlowLinks?: boolean;
+    readonly slowDiskMs?: number;
+    readonly log?: RequestLog | null;
+  };
   readonly items: { readonly sharedHost?: SharedHost | undefined };
 }
 
@@ -61,6 +67,14 @@ interface WindowContext {
   readonly environment: WindowEnvironment;
   readonly order: CallOrder;
   waitingCount: number;
+}
+
+interface WindowOptions {
+  /** The normal size, as a fraction of `limits.clientRunningCountMax`. */
+  readonly fraction: number;
+  readonly sizeMax: number;
+  /** True if its calls wait for fsyncs. */
+  readonly awaitsDisks: boolean;
 }
 
 type NewCall = Pick<Call, 'kind' | 'caller' | 'map'> & { settings: Partial<RequestSettings> };
@@ -79,8 +93,10 @@ const BUDGET_BYTES_PER_WAITING = 128 * 1024;
 /** A call behind this many unfinished ones on its item takes only a part of its places. */
 const HOT_COUNT_MIN = 64;
 const HOT_FRACTION = 1 / 4;
-/** Calls on slow links mostly wait for their round trips, so more of them run at once. */
-const SLOW_LINK_FACTOR = 4;
+/** Calls on slow links or disks mostly wait for their round trips, so more of them run at once. */
+const SLOW_FACTOR = 4;
+/** Once an fsync takes this fraction of the timeout, the calls of a larger window would risk that timeout. */
+const SLOW_DISK_FRACTION_MAX = 1 / 32;
 /** A client that runs fewer calls than this needs no larger part of a shared host. */
 const BUSY_LOAD = 16;
 /** A call takes one more place for this many written or read items, and for this many bytes of values. */
@@ -102,8 +118,7 @@ export class CallWindow implements PlaceOwner {
   private readonly context: WindowContext;
   /** The clock of default timeouts. */
   private readonly time: HostTime;
-  private readonly fraction: number;
-  private readonly sizeMax: number;
+  private readonly options: WindowOptions;
   private readonly lanes = new Map<string, Lane>();
   /** The lanes that have ready calls, in round-robin order. */
   private readonly readyLanes = new Set<Lane>();
@@ -114,6 +129,8 @@ export class CallWindow implements PlaceOwner {
   private workingCount = 0;
   private workingLoad = 0;
   private waitingLoad = 0;
+  /** The weight of the working calls that have several items. */
+  private linkingLoad = 0;
   private readonly waitingLoadMax: number;
   private startedCount = 0;
   private succeededRank = 0;
@@ -126,12 +143,10 @@ export class CallWindow implements PlaceOwner {
   private markerCount = 0;
   private isAdvancing = false;
 
-  /** @param fraction Its size as a fraction of `limits.clientRunningCountMax`. */
-  constructor(context: WindowContext, fraction: number, sizeMax = Number.POSITIVE_INFINITY) {
+  constructor(context: WindowContext, options: WindowOptions) {
     this.context = context;
     this.time = withoutBlocking(context.environment.time);
-    this.fraction = fraction;
-    this.sizeMax = sizeMax;
+    this.options = options;
     const { clientRunningCountMax, memoryBytesMax } = context.environment.limits;
     this.waitingLoadMax = Math.min(
       WAITING_WINDOW_COUNT_MAX * clientRunningCountMax,
@@ -144,10 +159,21 @@ export class CallWindow implements PlaceOwner {
   }
 
   private get size(): number {
+    return this.sizeFor(this.hasSlowDisks);
+  }
+
+  private sizeFor(hasSlowDisks: boolean): number {
     const { limits, client, items } = this.context.environment;
-    const total =
-      limits.clientRunningCountMax * (client.hasSlowLinks ? SLOW_LINK_FACTOR : this.fraction);
-    return Math.min(this.sizeMax, Math.ceil(total / (items.sharedHost?.partCount ?? 1)));
+    const factor = client.hasSlowLinks || hasSlowDisks ? SLOW_FACTOR : this.options.fraction;
+    const total = limits.clientRunningCountMax * factor;
+    return Math.min(this.options.sizeMax, Math.ceil(total / (items.sharedHost?.partCount ?? 1)));
+  }
+
+  private get hasSlowDisks(): boolean {
+    if (!this.options.awaitsDisks) return false;
+    const { client, items, requestTimeoutMs } = this.context.environment;
+    const delayMs = items.sharedHost?.slowDiskMs ?? client.slowDiskMs ?? 0;
+    return delayMs > 0 && delayMs <= SLOW_DISK_FRACTION_MAX * requestTimeoutMs;
   }
 
   private get load(): number {
@@ -160,7 +186,21 @@ export class CallWindow implements PlaceOwner {
 
   /** True if a call whose predecessors have started need not enter the queue. */
   mayStart({ call }: Place): boolean {
-    return this.hasRoom && this.blockingStallOf(call) === null && this.aheadOf(call) === undefined;
+    return (
+      this.hasRoom &&
+      !this.lacksRoomToLink(call) &&
+      this.blockingStallOf(call) === null &&
+      this.aheadOf(call) === undefined
+    );
+  }
+
+  /** Calls that link several items commit one batch after the other, so slow disks must not let more of them line up. */
+  private lacksRoomToLink(call: Call): boolean {
+    return (
+      call.items.length > 1 &&
+      this.linkingLoad >= this.sizeFor(false) &&
+      this.context.order.aheadOf(call, 1) !== undefined
+    );
   }
 
   /** Returns the stall in whose queue a call must wait. */
@@ -177,7 +217,9 @@ export class CallWindow implements PlaceOwner {
    * because its holder may be awaiting a read behind them (`reservations.ts`).
    */
   private aheadOf(call: Call): Call | undefined {
-    const ahead = this.context.order.aheadOf(call, this.size);
+    const { order } = this.context;
+    if (!order.mayFollow(call)) return undefined;
+    const ahead = order.aheadOf(call, call.items.length === 1 ? this.size : this.sizeFor(false));
     return ahead?.isHeldUp === true ? undefined : ahead;
   }
 
@@ -227,7 +269,8 @@ export class CallWindow implements PlaceOwner {
     // The loop visits a lane again once that has moved to the end.
     for (const lane of readyLanes) {
       if (this.load >= size && this.workingCount >= 2 * size) break;
-      if (this.load >= size && lane.runningCount > 0) continue;
+      const isFull = this.load >= size || this.lacksRoomToLink(lane.ready.first!.call);
+      if (isFull && lane.runningCount > 0) continue;
       const place = lane.ready.pop();
       readyLanes.delete(lane);
       if (lane.ready.size > 0) readyLanes.add(lane);
@@ -301,11 +344,12 @@ export class CallWindow implements PlaceOwner {
     this.count(place, 1);
   }
 
-  private count({ state, weight }: Place, sign: 1 | -1): void {
+  private count({ state, weight, call }: Place, sign: 1 | -1): void {
     if (state === 'waiting') this.waitingLoad += sign * weight;
     if (state !== 'working') return;
     this.workingLoad += sign * weight;
     this.workingCount += sign;
+    if (call.items.length > 1) this.linkingLoad += sign * weight;
   }
 
   /** Takes the place of a running call away if one of its items is known to be unavailable. */

@@ -224,9 +224,14 @@ export class CallOrder {
     );
   }
 
+  /** False if a call certainly starts behind no unfinished one on its items. */
+  mayFollow(call: Call): boolean {
+    return this.items.hasOverlaps && call.isSequenced;
+  }
+
   /** Returns an unfinished call that is this many calls ahead of a sequenced one, on one of its items. */
   aheadOf(call: Call, distance: number): Call | undefined {
-    if (!this.items.hasOverlaps || !call.isSequenced) return undefined;
+    if (!this.mayFollow(call)) return undefined;
     for (const { recordKey } of call.items) {
       const ahead = this.items.before(recordKey, call.ordinal, distance);
       if (ahead !== undefined) return ahead;

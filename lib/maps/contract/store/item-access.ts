@@ -151,6 +151,8 @@ export interface OwnItems extends ItemAccess {
   cacheSupport(): CacheSupport;
   /** Returns the memory of the sequencer's caches. */
   cachedBytes(): number;
+  /** Returns `Client.slowDiskMs` of the sequencer's client. */
+  slowDiskMs(): number;
   /** The number of open watches. */
   readonly watchCount: number;
   /** Deletes the ephemeral item of a client that has exited. A failure is ignored. */

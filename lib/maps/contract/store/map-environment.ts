@@ -63,7 +63,7 @@ export interface MapEnvironment extends MapServices {
   /** If set, scans and index queries report and skip the items that are lost to corruption. */
   readonly onLostItem?: (key: RecordKey) => void;
   readonly client: Pick<Client, 'get' | 'scan' | 'ring'> &
-    Partial<Pick<Client, 'readCounts' | 'lostKeys' | 'shareItems' | 'hasSlowLinks'>>;
+    Partial<Pick<Client, 'readCounts' | 'lostKeys' | 'shareItems' | 'hasSlowLinks' | 'slowDiskMs'>>;
   readonly replication: Replication;
   readonly requestTimeoutMs: number;
   /** The client's default location. @default none */

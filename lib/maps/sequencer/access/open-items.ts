@@ -30,7 +30,9 @@ import { ShortReads } from './short-reads.ts';
 interface AccessEnvironment
   extends SequencerEnvironment,
     Pick<MapEnvironment, 'random' | 'requestTimeoutMs'> {
-  readonly client: SequencerEnvironment['client'] & Pick<Client, 'get' | 'scan'>;
+  readonly client: SequencerEnvironment['client'] &
+    Pick<Client, 'get' | 'scan'> &
+    Partial<Pick<Client, 'slowDiskMs'>>;
   readonly limits: Limits;
   readonly time: HostTime;
 }
@@ -145,6 +147,7 @@ export function openItems(given: AccessEnvironment): OwnItems {
       return sequencer.isSettled;
     },
     cachedBytes: () => sequencer.cachedBytes,
+    slowDiskMs: () => client.slowDiskMs ?? 0,
     get watchCount() {
       return watches.count;
     },

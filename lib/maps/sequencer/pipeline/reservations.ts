@@ -170,6 +170,8 @@ export class Reservations {
     const inLine = this.enterLine(reservation, origin);
     if (inLine !== null) {
       yield* inLine;
+      // The wait can outlast the period of a hot key. This does not affect a key that has become shared.
+      for (const name of reservation.lockNames) this.hotKeys.heat(name);
       if (!reservation.lockNames.some((name) => this.hotKeys.isHot(name)))
         this.release(reservation);
       if (reservation.isReleased) return false;
