@@ -114,7 +114,7 @@ export function queueFullError(
   { caller }: Pick<FailedRequest, 'caller'>,
   pendingCount: number,
 ): RingletError {
-  const problem = `${callName(caller)}: the client's request queue is full, with ${pendingCount} requests pending (\`limits.clientHeldCountMax\`, \`limits.clientHeldBytesMax\`)`;
+  const problem = `${callName(caller)}: the client's request queue is full, with ${pendingCount} requests pending (\`limits.clientHeldCountMax\`, \`limits.clientHeldBytesMax\`, \`limits.memoryBytesMax\`)`;
   return new RingletError('RINGLET_OVERLOADED', problem, { advice: BACKPRESSURE_ADVICE });
 }
 

@@ -387,6 +387,7 @@ export class ClientRequests {
    */
   sweep(): void {
     const nowMs = this.options.link.nowMs();
+    this.stalled.onSweep(nowMs);
     this.sender.directWrites.sweep(nowMs);
     let againCount = 0;
     for (const request of this.sent.all()) {

@@ -4,7 +4,7 @@
  *
  * A partition is *stalled* if a coordinator has recently reported that too few nodes respond to it, or if too few of the
  * replica nodes respond to this client although another node does. A total outage therefore stalls nothing, and
- * neither does a busy thread that runs all nodes. A node with a slow disk counts as responding while it can still meet the
+ * neither does a busy thread that runs all nodes or this client. A node with a slow disk counts as responding while it can still meet the
  * timeout, because further requests would only lengthen its queue.
  *
  * Invariant: at most {@link WINDOW_COUNT_MAX} send windows of requests are in flight without a place.
@@ -12,6 +12,7 @@
 import type { ActorAddress, PartitionId } from '../core/base/address.ts';
 import { quorumSize } from '../core/base/quorum-size.ts';
 import { MessageKind } from '../core/protocol/messages.ts';
+import { UNRESPONSIVE_MS } from './node-health.ts';
 import { type NodeSelector, SLOW_WRITER_MS } from './node-selector.ts';
 import type { ClientRequest, GetRequest, PutRequest, ScanRequest } from './request.ts';
 import type { SendWindow } from './send-window.ts';
@@ -20,6 +21,8 @@ import type { SendWindow } from './send-window.ts';
 const WINDOW_COUNT_MAX = 8;
 /** A coordinator's report applies to the further requests of its partition for this long, unless one succeeds. */
 const REPORT_LIFETIME_MS = 1000;
+/** After a longer gap between two sweeps, a node may seem silent only because its replies have not been read. */
+const SWEEP_GAP_MS_MAX = UNRESPONSIVE_MS / 2;
 /** A node counts as missing if its fsyncs take this fraction of a request's timeout. */
 const SLOW_FRACTION_MAX = 1 / 3;
 
@@ -32,6 +35,9 @@ export class StalledRequests {
   private readonly reports = new Map<number, number>();
   private count = 0;
   private bytes = 0;
+  /** The time of the last sweep, and the number of sweeps since the last gap. */
+  private sweptMs = Number.NEGATIVE_INFINITY;
+  private sweepCount = 0;
 
   constructor(nodes: NodeSelector, window: SendWindow) {
     this.nodes = nodes;
@@ -44,6 +50,11 @@ export class StalledRequests {
     if (this.quorumOf(request, nowMs) === 'slow') return;
     if (isTypical(request)) this.reports.set(keyOf(request), nowMs + REPORT_LIFETIME_MS);
     this.stall(request);
+  }
+
+  onSweep(nowMs: number): void {
+    this.sweepCount = nowMs - this.sweptMs > SWEEP_GAP_MS_MAX ? 0 : this.sweepCount + 1;
+    this.sweptMs = nowMs;
   }
 
   onSuccess(request: ClientRequest): void {
@@ -87,7 +98,9 @@ export class StalledRequests {
 
   private responds(node: ActorAddress, nowMs: number): boolean {
     const { health } = this.nodes;
-    return health.isResponsive(node, nowMs) && health.gate?.isPaused(node) !== true;
+    if (!health.isUp(node) || health.gate?.isPaused(node) === true) return false;
+    const hasReadReplies = this.sweepCount >= 2 && nowMs - this.sweptMs <= SWEEP_GAP_MS_MAX;
+    return !hasReadReplies || !health.isUnresponsive(node, nowMs);
   }
 
   private stall(request: QuorumRequest): void {

@@ -10,6 +10,20 @@ import type { HostTime } from './time.ts';
 type Clock = Pick<HostTime, 'yieldIfDue'>;
 type Method<Target> = (this: Target, ...args: unknown[]) => unknown;
 
+/** The clock of the call that has just used {@link skipYield}. */
+let skipping: Clock | null = null;
+
+/** Lets the current call settle without yielding. The caller must not do so for every call of a loop. */
+export function skipYield(clock: Clock): void {
+  skipping = clock;
+}
+
+function pauseOf(clock: Clock | undefined): Promise<void> | null {
+  const isSkipped = skipping === clock;
+  skipping = null;
+  return isSkipped ? null : (clock?.yieldIfDue?.() ?? null);
+}
+
 /** Wraps the methods of a class that return a promise or an async generator. */
 export function yieldBetweenCalls<Target>(
   prototype: Target,
@@ -20,7 +34,7 @@ export function yieldBetweenCalls<Target>(
     const method = prototype[name] as Method<Target>;
     const yielding: Method<Target> = function (...args) {
       const result = method.apply(this, args);
-      const pause = clockOf(this)?.yieldIfDue?.() ?? null;
+      const pause = pauseOf(clockOf(this));
       if (pause === null) return result;
       if (Symbol.asyncIterator in (result as object))
         return withDelayedStart(result as AsyncIterator<unknown>, pause);
@@ -33,7 +47,7 @@ export function yieldBetweenCalls<Target>(
 
 /** Returns the outcome of one call, after yielding to the event loop if that is due. */
 export function withYield<Result>(clock: Clock, call: Promise<Result>): Promise<Result> {
-  const pause = clock.yieldIfDue?.() ?? null;
+  const pause = pauseOf(clock);
   return pause === null ? call : settleAfter(call, pause);
 }
 

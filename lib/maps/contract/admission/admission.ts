@@ -19,6 +19,7 @@ import type { Scope } from '../../../core/base/steps.ts';
 import type { HostTime } from '../../../core/base/time.ts';
 import { TrackedCalls } from '../../../core/base/tracked-calls.ts';
 import { isTransient } from '../../../core/base/transient.ts';
+import { skipYield } from '../../../core/base/yielding-calls.ts';
 import { defaultLimits } from '../../../core/config/limits.ts';
 import { isRingletError } from '../../../core/errors.ts';
 import type { ItemLocation } from '../format/item.ts';
@@ -50,6 +51,11 @@ export type TransactionPlace = CallbackPlace<TransactionCall>;
 
 /** With fewer running callbacks than this, they do not yield to the event loop. */
 const PACED_COUNT_MIN = 8;
+/**
+ * Only one in this many rejected calls yields to the event loop, which still keeps a retry loop from starving it. If all
+ * did, they would stay in memory for a whole iteration, and collecting them would take half of the CPU time.
+ */
+const REJECTIONS_PER_YIELD = 64;
 
 export class Admission implements WaitContext {
   readonly time: HostTime;
@@ -59,7 +65,8 @@ export class Admission implements WaitContext {
   /** The calls that have several steps, or that do not pass through here. */
   readonly tracked: TrackedCalls = new TrackedCalls();
   waits: WaitContext['waits'] = null;
-  waitingBytes = 0;
+  queuedValueBytes = 0;
+  queuedBytes = 0;
   isClosed = false;
   private readonly options: AdmissionOptions;
   private readonly writes: CallWindow;
@@ -67,6 +74,7 @@ export class Admission implements WaitContext {
   private readonly callbacks: CallWindow;
   /** The rejected calls of one burst share an error, because each error takes several KiB. */
   private full: { readonly caller: string; readonly result: Promise<never> } | null = null;
+  private rejectedCount = 0;
   private readonly draining: (() => void)[] = [];
 
   constructor(options: AdmissionOptions) {
@@ -339,15 +347,26 @@ export class Admission implements WaitContext {
   /** Returns the outcome of a call for which the queue has no room, and otherwise `null`. */
   private refuse(window: CallWindow, { call, bytes }: Place): Promise<never> | null {
     const { caller } = call;
-    const { clientCountMax, clientSentCountMax, clientHeldCountMax, clientHeldBytesMax } =
-      this.options.limits;
+    const {
+      clientCountMax,
+      clientSentCountMax,
+      clientHeldCountMax,
+      clientHeldBytesMax,
+      memoryBytesMax,
+    } = this.options.limits;
     // Other calls, such as the writes of one key, need not send a request each.
     const countMax =
       call.isWrite && this.order.isFree(call.items.slice(0, 1))
         ? Math.min(clientCountMax, clientSentCountMax + clientHeldCountMax)
         : Math.max(clientCountMax, defaultLimits.clientCountMax);
     const count = window.waiting.count + window.running.count;
-    if (count < countMax && (bytes === 0 || this.waitingBytes <= clientHeldBytesMax)) {
+    // A call that has begun is not rejected for the memory of others, because its work would be lost.
+    const hasMemory = this.queuedBytes < memoryBytesMax || call.settings.priority !== undefined;
+    if (
+      count < countMax &&
+      hasMemory &&
+      (bytes === 0 || this.queuedValueBytes <= clientHeldBytesMax)
+    ) {
       this.full = null;
       return this.counted(window.shed(call));
     }
@@ -357,7 +376,9 @@ export class Admission implements WaitContext {
   }
 
   private counted(rejection: Promise<never> | null): Promise<never> | null {
-    if (rejection !== null) this.waits?.record(0, true);
+    if (rejection === null) return null;
+    this.waits?.record(0, true);
+    if (++this.rejectedCount % REJECTIONS_PER_YIELD !== 0) skipYield(this.time);
     return rejection;
   }
 

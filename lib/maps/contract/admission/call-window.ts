@@ -138,7 +138,7 @@ export class CallWindow implements PlaceOwner {
   private succeededMs = 0;
   /** A moving average of the duration of successful calls, while others wait. */
   private latencyMs = 0;
-  /** It exists only while calls wait, so that an earlier overload cannot shed a later burst. */
+  /** It exists only while calls wait or the overload lasts, so that an earlier overload cannot shed a later burst. */
   private overload: OverloadDetector | null = null;
   private markerCount = 0;
   private isAdvancing = false;
@@ -243,7 +243,8 @@ export class CallWindow implements PlaceOwner {
     this.laneOf(place.call).waitingCount++;
     context.waitingCount++;
     if (this.overload !== null) return;
-    this.overload = new OverloadDetector(context.environment.requestTimeoutMs, this.time.nowMs);
+    const { requestTimeoutMs, time } = context.environment;
+    this.overload = new OverloadDetector(requestTimeoutMs, time);
     runDetached(() => void this.checkWhileWaiting());
   }
 
@@ -480,10 +481,9 @@ export class CallWindow implements PlaceOwner {
       const isFull =
         this.readyLanes.size + this.atHotKeys.size + context.order.lockWaiters.heldCount > 0;
       const backlogCount = isFull ? waiting.count + Math.min(this.load, this.running.count) : 0;
-      if (this.overload!.update(backlogCount, context.waitingCount, this.time.nowMs))
-        this.shedExcess();
+      if (this.overload!.update(backlogCount, context.waitingCount)) this.shedExcess();
       this.advance();
-    } while (waiting.count > 0);
+    } while (waiting.count > 0 || this.overload!.isOverloaded);
     this.overload = null;
     this.latencyMs = 0;
   }

@@ -17,9 +17,18 @@ export interface WaitContext {
   readonly traceScope: Scope<unknown> | undefined;
   /** Receives the time that each call has waited, and whether it was then rejected. */
   waits: { record(durationMs: number, hasFailed: boolean): void } | null;
-  /** The size of the values of the waiting calls. */
-  waitingBytes: number;
+  /** The size of the values of the queued calls, and the approximate memory of those calls with their values. */
+  queuedValueBytes: number;
+  queuedBytes: number;
   isClosed: boolean;
+}
+
+/** The approximate memory of a queued call, and of each of its items without the value. */
+const CALL_BYTES = 2048;
+const ITEM_BYTES = 256;
+
+function memoryOf({ call, bytes }: Place): number {
+  return CALL_BYTES + ITEM_BYTES * call.items.length + bytes;
 }
 
 /** Continues a call whose wait has ended, either with the timeout that remains or with its failure. */
@@ -48,7 +57,8 @@ export class Wait implements QueueWait {
     this.onDue = countsWaiting || signal !== null ? () => place.wait?.end(null) : null;
     this.deadline = countsWaiting ? deadlines.add(this.calledMs + timeoutMs, this.onDue!) : null;
     addAbortListener(signal, this.onDue!);
-    context.waitingBytes += place.bytes;
+    context.queuedValueBytes += place.bytes;
+    context.queuedBytes += memoryOf(place);
   }
 
   end(given: Promise<never> | null): void {
@@ -62,7 +72,8 @@ export class Wait implements QueueWait {
     if (signal?.aborted) outcome ??= rejected(abortError(callName(caller), signal, true));
     if (deadline !== null && nowMs >= deadline.endMs) outcome ??= rejected(queueTimeoutError(call));
     place.wait = null;
-    context.waitingBytes -= place.bytes;
+    context.queuedValueBytes -= place.bytes;
+    context.queuedBytes -= memoryOf(place);
     context.time.onProgress?.();
     context.deadlines.cancel(deadline);
     removeAbortListener(signal, this.onDue!);
