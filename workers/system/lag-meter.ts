@@ -3,6 +3,7 @@
  * event loop every 20 ms. While callbacks are pending, it also passes through libuv's thread pool.
  */
 import fs from 'node:fs';
+import { type EventLoopUtilization, performance } from 'node:perf_hooks';
 import { runDetached } from '../../lib/core/base/async-context.ts';
 import type { Lag } from '../../lib/core/base/time.ts';
 
@@ -11,6 +12,9 @@ const INTERVAL_MS = 20;
 const LATE_MS = 5;
 /** An event loop that is merely busy delays a marker by less than this. */
 const BLOCKED_MS = 100;
+const SPARE_UTILIZATION_MAX = 1 / 3;
+/** Fake timers replace this method. */
+const utilizationOf = performance.eventLoopUtilization;
 const INVALID_DESCRIPTOR = 2 ** 31 - 1;
 
 /** Calls `onEnd` once libuv's pool has started all the work that is in its queue now. */
@@ -20,6 +24,8 @@ export function probePool(onEnd: () => void): void {
 
 export class LagMeter implements Lag {
   markerCount = 0;
+  hasSpareTime = false;
+  private utilization: EventLoopUtilization | null = null;
   private readonly now: () => number;
   private readonly after: (callback: () => void, delayMs: number) => void;
   private callCount = 0;
@@ -72,6 +78,15 @@ export class LagMeter implements Lag {
     return nowMs;
   }
 
+  private measureUtilization(): void {
+    const last = this.utilization;
+    this.utilization = this.callbackCount > 0 ? utilizationOf() : null;
+    this.hasSpareTime =
+      last !== null &&
+      this.utilization !== null &&
+      utilizationOf(this.utilization, last).utilization < SPARE_UTILIZATION_MAX;
+  }
+
   private send(): void {
     this.loopDueMs = this.now() + INTERVAL_MS;
     this.after(this.onTimer, INTERVAL_MS);
@@ -82,6 +97,7 @@ export class LagMeter implements Lag {
     this.pastBlockedMs = this.blockedMsAt(nowMs);
     this.loopDueMs = Number.POSITIVE_INFINITY;
     if (this.callCount > 0) this.send();
+    this.measureUtilization();
     if (this.callbackCount === 0 || this.poolDueMs !== Number.POSITIVE_INFINITY) return;
     this.poolDueMs = nowMs;
     probePool(() => {

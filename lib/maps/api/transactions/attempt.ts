@@ -82,8 +82,7 @@ export class Attempt {
   }
 
   private get queuedMs(): number {
-    const { admitted } = this.options;
-    return admitted?.hasQueued === true ? admitted.queuedMsAt(this.environment.time.nowMs) : 0;
+    return this.options.admitted?.queuedMsOn(this.environment.time) ?? 0;
   }
 
   get used(): UsedItems {

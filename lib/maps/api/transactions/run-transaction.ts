@@ -118,7 +118,7 @@ async function runAttempts<Result>(
       checkWaiting,
     );
     admitted?.endWait(time);
-    const earlierQueuedMs = admitted?.queuedMsAt(time.nowMs) ?? 0;
+    const earlierQueuedMs = admitted?.queuedMsOn(time) ?? 0;
     // A retry with a reservation goes first, because others wait for it.
     const pause = blocksOthers ? undefined : environment.items.admission?.pace();
     if (pause !== undefined) await pause;
@@ -143,7 +143,7 @@ async function runAttempts<Result>(
         throw error;
       }
       // An attempt that loses its reservation at least doubles this limit, so a slow callback still succeeds.
-      const queuedMs = (admitted?.queuedMsAt(time.nowMs) ?? 0) - earlierQueuedMs;
+      const queuedMs = (admitted?.queuedMsOn(time) ?? 0) - earlierQueuedMs;
       idleMsMax = IDLE_FRACTION * settings.timeoutMs + 2 * (time.nowMs - startMs - queuedMs);
       const conflicts = await source.takeConflicts();
       const { used } = attempt;

@@ -104,6 +104,8 @@ const WRITES_PER_PLACE = 4;
 const READS_PER_PLACE = 8;
 const BYTES_PER_PLACE = 64 * 1024;
 const CHECK_MS = 10;
+/** A transaction keeps its place in the queue of a hot key for this long at most. */
+const QUEUED_MS_MAX = 250;
 /** A waiting call fails if running ones have timed out, and none has succeeded for this many timeouts. */
 const STALLED_TIMEOUT_COUNT = 2;
 /** While other calls succeed, one in the queue of a partition fails after this fraction of a timeout. */
@@ -366,11 +368,15 @@ export class CallWindow implements PlaceOwner {
   onWait(place: Place, cause: WaitCause): void {
     const { state, call } = place;
     if (state === 'queued' || state === 'paused' || state === 'ended') return;
+    const { time } = this.context.environment;
+    if (place instanceof CallbackPlace && cause === 'queue') {
+      place.queuedSinceMs ??= time.nowMs;
+      place.isBehindHotKey ||= state === 'waiting' || this.isSlowQueue(place, time.nowMs);
+      if (!place.isBehindHotKey) return;
+    }
     this.setState(place, 'waiting');
-    if (place instanceof CallbackPlace) {
-      place.isWaiting = true;
-      if (cause === 'queue') place.onQueued(this.context.environment.time.nowMs);
-    } else if (typeof cause !== 'number') {
+    if (place instanceof CallbackPlace) place.isWaiting = true;
+    else if (typeof cause !== 'number') {
       call.isHeldUp = true;
       place.onDecided();
       for (const next of [...this.atHotKeys]) if (this.atHotKeys.delete(next)) this.onReady(next);
@@ -379,6 +385,16 @@ export class CallWindow implements PlaceOwner {
       for (const other of this.running.all()) this.checkPartitions(other);
     place.onHeldUp?.(cause);
     this.advance();
+  }
+
+  /**
+   * True if a transaction that queues at a hot key should give up its place. While that queue keeps this thread busy, it
+   * is work like any other, and starting a whole burst at once would take 1.5 to 2.4 times the CPU time.
+   */
+  private isSlowQueue({ queuedSinceMs }: CallbackPlace, nowMs: number): boolean {
+    const { lag } = this.context.environment.time;
+    if (queuedSinceMs === null) return false;
+    return lag === undefined || lag.hasSpareTime || nowMs - queuedSinceMs >= QUEUED_MS_MAX;
   }
 
   /** Takes the place of a long write away while its callback runs. */
@@ -498,12 +514,15 @@ export class CallWindow implements PlaceOwner {
     const markerCount = this.time.lag?.markerCount ?? this.markerCount + 1;
     const hasMarker = markerCount > this.markerCount;
     this.markerCount = markerCount;
+    const { nowMs } = this.context.environment.time;
     let passedCount = 0;
     for (let place = running.first; place !== null; place = place.next) {
       const callback = place instanceof CallbackPlace ? place : null;
       const isIdle =
         callback?.activity?.runningCount === 0 && (hasMarker || place.state === 'idle');
-      if (!isIdle && (callback?.isWaiting || callback?.hasQueued)) this.setState(place, 'waiting');
+      if (callback !== null) callback.isBehindHotKey ||= this.isSlowQueue(callback, nowMs);
+      if (!isIdle && (callback?.isWaiting || callback?.isBehindHotKey))
+        this.setState(place, 'waiting');
       if (place.state === 'paused' || (place.state === 'waiting' && !isIdle)) continue;
       const isPassed =
         !isIdle &&

@@ -88,28 +88,23 @@ export class CallbackPlace<Own extends Call = Call> extends Place<Own> {
   hasReservation = false;
   /** True from the report of a wait until the callback's calls have ended. */
   isWaiting = false;
-  /** True once it has queued at a hot key. The sequencer then limits it, so it needs no place until it ends. */
-  hasQueued = false;
-  /** The time that it has spent in such queues, and the start of the current wait there. */
+  /** True once it has given up its place in the queue of a hot key. The sequencer then limits it until it ends. */
+  isBehindHotKey = false;
+  /** The start of its current wait in such a queue, and the duration of the earlier ones. */
+  queuedSinceMs: number | null = null;
   private pastQueuedMs = 0;
-  private queuedSinceMs: number | null = null;
 
-  onQueued(nowMs: number): void {
-    this.hasQueued = true;
-    this.queuedSinceMs ??= nowMs;
-  }
-
-  queuedMsAt(nowMs: number): number {
-    return this.pastQueuedMs + nowMs - (this.queuedSinceMs ?? nowMs);
+  /** Returns the time that it has spent in the queues of hot keys. */
+  queuedMsOn(time: Pick<HostTime, 'nowMs'>): number {
+    return this.pastQueuedMs + (this.queuedSinceMs === null ? 0 : time.nowMs - this.queuedSinceMs);
   }
 
   /** Call this whenever none of the callback's calls is running any more. */
   endWait(time: Pick<HostTime, 'nowMs'>): void {
-    if (!this.isWaiting) return;
-    this.isWaiting = false;
-    this.pastQueuedMs = this.queuedMsAt(time.nowMs);
+    this.pastQueuedMs = this.queuedMsOn(time);
     this.queuedSinceMs = null;
-    if (!this.hasQueued) this.window.resume(this);
+    if (this.isWaiting && !this.isBehindHotKey) this.window.resume(this);
+    this.isWaiting = false;
   }
 }
 
