@@ -48,6 +48,7 @@ import { tableMutants } from './gallery/tables.ts';
 import { transactionMutants } from './gallery/transactions.ts';
 import { uniqueMutants } from './gallery/unique.ts';
 import { versionMutants } from './gallery/versions.ts';
+import { waitingMutants } from './gallery/waiting.ts';
 import { watchMutants } from './gallery/watches.ts';
 import { zoneMutants } from './gallery/zones.ts';
 import type { Mutant } from './mutant.ts';
@@ -88,6 +89,7 @@ export const gallery: readonly Mutant[] = [
   ...isolationEdgeMutants,
   ...pipelineMutants,
   ...admissionMutants,
+  ...waitingMutants,
   ...uniqueMutants,
   ...indexCountMutants,
   ...indexQueryMutants,

@@ -26,7 +26,7 @@ export const admissionMutants: readonly Mutant[] = [
     'order-ignores-item',
     'a call overtakes an earlier one on its item',
     order,
-    '(whole ?? call).ready.follow(latchOf(earlier, call));',
+    'call.ready.follow(latchOf(earlier, call));',
     ';',
   ),
   simulated(
@@ -38,7 +38,7 @@ export const admissionMutants: readonly Mutant[] = [
   ),
   slow('order-write-overtakes-read', 'a write overtakes a running read', 'earlier get()', [
     order,
-    ': isSequenced(earlier);',
+    ': earlier.isSequenced;',
     ': true;',
   ]),
   ordered(
@@ -52,24 +52,23 @@ export const admissionMutants: readonly Mutant[] = [
     "outcome === 'in doubt'",
     'false',
   ]),
-  ordered('order-snapshot-sees-later', 'a write overtakes an opening snapshot', 'no later write', [
-    order,
-    'this.opening.add(opened);',
+  ordered('order-snapshot-sees-later', 'a write overtakes a queued snapshot', 'no later write', [
+    admission,
+    'deferred.add(openNow);',
   ]),
   ordered('order-commit-overtakes', 'a commit overtakes a long setMany', 'is copied', [
     order,
-    'call.earlier?.isOpen === false',
-    'false',
+    'ready.follow(isRetry ? earlier.finished : latchOf(earlier, step));',
   ]),
   ordered('order-range-overtakes', 'clear() misses a write in flight', 'follow the earlier', [
     order,
-    'this.maps.get(call.map)?.unfinished.cut()',
+    'maps.cutUnfinished(map)',
     'null',
   ]),
   ordered('order-long-write-overtaken', 'a call overtakes the end of a long setMany', 'is copied', [
     setMany,
-    'if (isShort) {',
-    'if (onProgress === undefined) {',
+    'if (isShort)',
+    'if (onProgress === undefined)',
   ]),
   threads('order-floods-lock', 'a client sends all transactions of a hot key', 'few transactions', [
     'lib/maps/contract/order/lock-waiters.ts',
@@ -107,14 +106,9 @@ export const admissionMutants: readonly Mutant[] = [
     'lib/maps/sequencer/pipeline/pipeline.ts',
     'if (isLinkedByRead) return true;',
   ]),
-  slow('order-snapshots-keep-waiting', 'each snapshot waits for a write that fails', 'only once', [
-    'lib/maps/sequencer/isolation/blind-writes.ts',
-    'NO_BLIND_MS = 60_000',
-    'NO_BLIND_MS = 0',
-  ]),
   ordered('order-gets-go-back', 'a later get returns an older value', 'earlier get', [
     order,
-    'call.earlierGet = previous',
+    'get.earlierGet = previous',
     'void 0',
   ]),
   ordered('order-jobs-unordered', 'a removal overtakes the addition of its job', 'calls on a job', [
@@ -129,8 +123,8 @@ export const admissionMutants: readonly Mutant[] = [
   ]),
   bursts('admission-starts-all', 'a burst starts at once', 'fixed number of writes', [
     admission,
-    'this.order.add(call) && window.hasRoom',
-    'this.order.add(call)',
+    'window.mayStart(place)',
+    'true',
   ]),
   bursts('admission-one-lane', 'a map waits behind the burst of another', 'maps take turns', [
     window,
@@ -139,14 +133,13 @@ export const admissionMutants: readonly Mutant[] = [
   ]),
   bursts('admission-ignores-links', 'slow links get the usual window', 'links have latency', [
     window,
-    'client.hasSlowLinks ?',
-    'false ?',
+    'client.hasSlowLinks ||',
   ]),
   bursts(
     'admission-scan-overtakes',
     'a scan overtakes the waiting writes',
     'follow the waiting writes',
-    [order, 'this.callsOf(name).unstartedWrites.add(started)', 'void name'],
+    [order, 'maps.latchOfListing(map, call.range)', 'null'],
   ),
   bursts(
     'admission-queues-cached',
@@ -156,14 +149,14 @@ export const admissionMutants: readonly Mutant[] = [
   ),
   bursts('admission-counts-idle', 'idle callbacks block the queue', 'wait for each other', [
     window,
-    'call.activity?.runningCount === 0',
+    'callback?.activity?.runningCount === 0',
     'false',
   ]),
   bursts(
     'admission-counts-passed',
     'the writes of a silent partition fill the window',
     'silent partition',
-    [window, 'call.rank + size <= this.succeededRank', 'false'],
+    [window, 'place.startRank + size <= this.succeededRank', 'false'],
   ),
   bursts('admission-hides-outage', 'a burst times out one window at a time', 'unresponsive nodes', [
     window,
@@ -178,7 +171,7 @@ export const admissionMutants: readonly Mutant[] = [
     'admission-counts-blocked',
     'blocked writes hold up other maps',
     'wait for a reservation',
-    [window, 'this.load >= size && lane.runningCount > 0', 'this.load >= size'],
+    [window, 'isFull && lane.runningCount > 0', 'isFull'],
   ),
   bursts(
     'admission-sheds-idle',
@@ -218,7 +211,7 @@ export const admissionMutants: readonly Mutant[] = [
     'close() with drain does not wait',
     'with drain',
     [admission, 'drained.follow(this.tracked.cut());'],
-    [admission, 'drained.follow(finished)', 'void finished'],
+    [admission, 'drained.follow(place.ended);'],
   ),
   shares('admission-floods-slow-host', 'a host that is backed up gets a full window', 'backed up', [
     'workers/transport/host-share.ts',
@@ -235,11 +228,11 @@ export const admissionMutants: readonly Mutant[] = [
     'admission-sheds-slow-burst',
     'a burst that arrives slowly counts as overload',
     'three timeouts',
-    [detector, 'PEAK_COUNT_MAX = 60', 'PEAK_COUNT_MAX = 20'],
+    [detector, 'GROWING_COUNT_MAX = 60', 'GROWING_COUNT_MAX = 20'],
   ),
   bursts('admission-never-sheds', 'a backlog grows without limit', 'are shed', [
     detector,
-    'hasBegun || this.rejections.size > 0',
+    'hasBegun || goesOn || this.rejections.size > 0',
     'false',
   ]),
   bursts('admission-sheds-bursts', 'a constant backlog counts as overload', 'never shed', [

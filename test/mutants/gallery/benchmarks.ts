@@ -74,8 +74,8 @@ export const benchmarkMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'lib/maps/contract/admission/call-window.ts',
-        replace: 'SLOW_LINK_FACTOR = 4',
-        by: 'SLOW_LINK_FACTOR = 1 / 32',
+        replace: 'SLOW_FACTOR = 4',
+        by: 'SLOW_FACTOR = 1 / 32',
       },
     ],
     test: { file: 'test/bench/simulated.test.ts', title: 'distant-zones' },

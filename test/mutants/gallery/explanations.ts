@@ -29,7 +29,11 @@ export const explanationMutants: readonly Mutant[] = [
   tested(
     'history-omits-failed-call',
     'a map call that has timed out is missing, because its write succeeds',
-    ['lib/maps/contract/admission/admission.ts', 'call.submittedMs >= 0', 'false'],
+    [
+      'lib/maps/contract/admission/admission.ts',
+      'this.options.client.log ? this.time.nowMs : null',
+      'null',
+    ],
     { file: explain, title: 'a map call that times out' },
   ),
   tested(

@@ -98,8 +98,8 @@ export const isolationEdgeMutants: readonly Mutant[] = [
     'whenever the clock',
     [
       'lib/maps/sequencer/tracking/expiry-holds.ts',
-      '=== undefined) return wallMs;',
-      '=== undefined) return this.options.time.wallMs;',
+      'settings) === undefined) return wallMs;',
+      'settings) === undefined) return this.options.time.wallMs;',
     ],
   ),
   failures(
@@ -154,8 +154,8 @@ export const isolationEdgeMutants: readonly Mutant[] = [
   ]),
   expiry('listing-ignores-hold', 'a listing without a limit sees a held expiry', 'a listing sees', [
     host,
-    'return range.asOfMs ?? (yield* holds.timeToRead([range],',
-    'return range.asOfMs ?? (yield* holds.timeToRead([],',
+    'wallMs = range.asOfMs ?? (yield* holds.timeToRead([range],',
+    'wallMs = range.asOfMs ?? (yield* holds.timeToRead([],',
   ]),
   expiry(
     'count-ignores-hold',

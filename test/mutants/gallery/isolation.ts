@@ -120,7 +120,7 @@ export const isolationMutants: readonly Mutant[] = [
     byTest('that a get has returned'),
     [
       'lib/maps/sequencer/reads/linearizable-reads.ts',
-      'if (items === undefined) return false;',
+      'if (commit === undefined) return false;',
       'return false;',
     ],
   ),

@@ -253,7 +253,7 @@ export const pipelineMutants: readonly Mutant[] = [
     'pipeline-slow-retry-starves',
     'a slow callback loses its reservation in every attempt',
     'becomes slow',
-    [attempts, ' + 2 * (time.nowMs - startMs)'],
+    [attempts, ' + 2 * (time.nowMs - startMs - queuedMs)'],
   ),
   queueing(
     'pipeline-retry-outlasts-writes',

@@ -90,7 +90,7 @@ const writeMutants = [
     ],
     [
       'lib/maps/sequencer/reads/linearizable-reads.ts',
-      'if (items === undefined) return false;',
+      'if (commit === undefined) return false;',
       'return false;',
     ],
   ),

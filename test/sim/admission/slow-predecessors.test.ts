@@ -97,7 +97,7 @@ test('a getMany of an unavailable item does not lock its other items', async (t)
   });
 });
 
-test('snapshots hold up later writes only once during an outage', async (t) => {
+test('snapshots hold up no later write during an outage', async (t) => {
   const { cluster, map, run, steady, beginOutage } = open({ nodes: 8 });
   await run(async () => {
     const { live, dead } = await beginOutage();
@@ -106,7 +106,7 @@ test('snapshots hold up later writes only once during an outage', async (t) => {
       return Promise.all([cluster.snapshot(async () => {}), map.set(live, at)]);
     });
     t.true(durations.length > 2);
-    t.true(Math.max(...durations.slice(1)) < TIMEOUT_MS / 10, `${durations}`);
+    t.true(Math.max(...durations) < TIMEOUT_MS / 10, `${durations}`);
   });
 });
 

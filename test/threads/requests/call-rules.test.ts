@@ -1,4 +1,5 @@
 /** Tests the rules of calls that need real threads: blocked time, turns on the event loop, a shared host and closing. */
+import { AsyncResource } from 'node:async_hooks';
 import { pbkdf2 } from 'node:crypto';
 import { promisify } from 'node:util';
 import type { ExecutionContext } from 'ava';
@@ -165,4 +166,26 @@ test('a client lets only a few transactions wait in the host for one lock', asyn
     (await Promise.all(calls)).map(([count]) => count),
     upTo(31).slice(1),
   );
+});
+
+test('writes that wait for a reservation in the host give up their places in a client', async (t) => {
+  const { cluster, rows } = await open(t, 'a client', { limits: { clientRunningCountMax: 8 } });
+  const own = cluster.map<number>('rows');
+  const keys = upTo(40).map(keyAt);
+  const context = new AsyncResource('another request');
+  const blocked: Promise<unknown>[] = [];
+  let endedCount = 0;
+  let attemptCount = 0;
+  await cluster.transaction(async (tx) => {
+    await tx.map(own).getMany(keys);
+    await context.runInAsyncScope(async () => {
+      if (++attemptCount === 1) return void (await own.setMany(keys.map((key) => [key, 0])));
+      blocked.push(...keys.map((key) => rows.set(key, 1).finally(() => endedCount++)));
+      await rows.set('unrelated', 1);
+      t.is(endedCount, 0);
+    });
+    await tx.map(own).set('first', 1);
+  });
+  await Promise.all(blocked);
+  t.deepEqual([attemptCount, endedCount], [2, keys.length]);
 });

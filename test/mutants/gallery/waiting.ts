@@ -1,0 +1,124 @@
+/** Mutants that make a call wait for unrelated ones, or that break the order of calls which do not wait. */
+import { detectedIn, type Mutant } from '../mutant.ts';
+
+const admission = 'lib/maps/contract/admission/admission.ts';
+const window = 'lib/maps/contract/admission/call-window.ts';
+const detector = 'lib/maps/contract/admission/overload-detector.ts';
+const reservations = 'lib/maps/sequencer/pipeline/reservations.ts';
+const blindWrites = 'lib/maps/sequencer/isolation/blind-writes.ts';
+const stalled = 'lib/client/stalled-requests.ts';
+const bystanders = detectedIn('sim/admission/bystanders');
+const ownItems = detectedIn('sim/admission/own-items');
+const overload = detectedIn('unit/map/overload-detector');
+
+export const waitingMutants: readonly Mutant[] = [
+  bystanders(
+    'waiting-partition-keeps-places',
+    'the calls of an unavailable partition fill the window',
+    'frozen: sets" of size 600',
+    [
+      stalled,
+      "request.settings.origin?.onWait(isTypical(request) ? partitionOf(request) : 'other');",
+    ],
+  ),
+  bystanders('waiting-import-keeps-place', 'idle imports fill the window', 'six idle imports', [
+    admission,
+    'this.writes.pause(place);',
+  ]),
+  bystanders(
+    'waiting-hot-key-keeps-places',
+    'the transactions of a hot key fill the window',
+    'slow transactions" of size 600',
+    [window, 'if (queuedSinceMs === null) return false;', 'return false;'],
+  ),
+  bystanders(
+    'waiting-backfill-keeps-places',
+    'queries that wait for a backfill fill the window',
+    'queries in snapshots',
+    ['lib/maps/api/index/map-indexes.ts', "settings.origin?.onWait('other');", ';'],
+  ),
+  detectedIn('threads/requests/call-rules')(
+    'waiting-unreported-to-client',
+    'the host does not tell a client that its call waits',
+    'give up their places',
+    ['workers/transport/remote-items.ts', 'this.callbacks.get(callbacks)?.onWait(cause)', '{}'],
+  ),
+  ownItems(
+    'waiting-read-never-overtakes',
+    'a retry and the read that it awaits wait for each other',
+    'a get overtakes',
+    [reservations, 'idleMs >= idleMsMax && reads?.size', 'false'],
+  ),
+  ownItems(
+    'waiting-read-always-overtakes',
+    'a read overtakes a write that waits for a busy retry',
+    'finishes in time',
+    [reservations, 'holders.some(({ reads }) => reads === null)', 'true'],
+  ),
+  ownItems(
+    'waiting-commit-overtakes-parked',
+    'a commit overtakes a write that waits for a reservation',
+    'reservation of another key',
+    [admission, 'start({ ...own, followsWrites })', 'start(own)'],
+  ),
+  ownItems(
+    'waiting-get-many-holds-keys',
+    'an unavailable item of a getMany delays the writes of the others',
+    'neither delays',
+    ['lib/maps/api/reads/pinned-read.ts', 'call.release();'],
+  ),
+  ownItems(
+    'waiting-get-many-sees-later',
+    'a getMany that has released its items sees their later writes',
+    'neither delays',
+    ['lib/maps/api/reads/pinned-read.ts', 'order.deferred.add(this.open);', ';'],
+  ),
+  ownItems(
+    'waiting-snapshot-adopts-nothing',
+    'a snapshot cannot read an item whose set is stuck',
+    'a stuck set',
+    [blindWrites, 'history.blindCount !== pending.size', 'false'],
+  ),
+  ownItems('waiting-ignores-disks', 'slow disks get the usual window', 'slow disks', [
+    window,
+    'if (!this.options.awaitsDisks) return false;',
+    'return false;',
+  ]),
+  ownItems('waiting-ignores-memory', 'queued calls exceed the memory budget', 'memory budget', [
+    admission,
+    'this.queuedBytes < memoryBytesMax',
+    'true',
+  ]),
+  overload(
+    'waiting-overload-omits-blocked-time',
+    'a saturated thread detects overload late',
+    'saturated thread',
+    [detector, 'LATE_INTERVAL_COUNT_MAX = 8', 'LATE_INTERVAL_COUNT_MAX = 1'],
+  ),
+  overload(
+    'waiting-overload-ends-early',
+    'overload ends although the backlog grows',
+    'lasts until',
+    [detector, ' || goesOn'],
+  ),
+  detectedIn('unit/map/opening-snapshots')(
+    'waiting-snapshot-stops-all-clients',
+    'an opening snapshot holds up the writes of other clients',
+    'same client',
+    [
+      'lib/maps/sequencer/isolation/opening-snapshots.ts',
+      'origin && this.byClient.get(origin.client)',
+      '[...this.byClient.values()][0]',
+    ],
+  ),
+  detectedIn('unit/map/client-lines')(
+    'waiting-hot-key-unbounded',
+    'a whole burst contends for a hot key',
+    'a line of its own',
+    [
+      'lib/maps/sequencer/pipeline/client-lines.ts',
+      'ENTERED_COUNT_MAX = 128',
+      'ENTERED_COUNT_MAX = Number.POSITIVE_INFINITY',
+    ],
+  ),
+];

@@ -1,0 +1,208 @@
+/** Tests the order and the results of calls that no longer wait for unrelated ones. `bystanders.test.ts` tests their latency. */
+
+import { AsyncResource } from 'node:async_hooks';
+import test from 'ava';
+import type { RingletError } from '../../../lib/index.ts';
+import { SimulatedCluster } from '../../../lib/simulator.ts';
+import { keyAt, openTuned, upTo } from '../../helpers/isolation/tuned-cluster.ts';
+
+const TIMEOUT_MS = 5000;
+
+function open(options = {}) {
+  const cluster = SimulatedCluster.open({
+    seed: 1,
+    readsDirectly: true,
+    syncMs: 1,
+    requestTimeoutMs: TIMEOUT_MS,
+    ...options,
+  });
+  const map = cluster.map<number>('numbers');
+  const context = new AsyncResource('another request');
+  const nodesOf = (key: string) => cluster.preferenceList(map, key);
+  return {
+    cluster,
+    map,
+    outside: <Result>(call: () => Result): Result => context.runInAsyncScope(call),
+    run: (work: () => Promise<void>) => cluster.settle(work(), 600_000),
+    /** Returns keys that have no node in common. */
+    keysApart(count: number): string[] {
+      const keys: string[] = [];
+      for (let at = 0; keys.length < count; at++) {
+        const used = keys.flatMap(nodesOf);
+        if (!nodesOf(keyAt(at)).some((node) => used.includes(node))) keys.push(keyAt(at));
+      }
+      return keys;
+    },
+    control(key: string, action: 'pause' | 'resume'): void {
+      for (const node of nodesOf(key)) cluster.node(node)[action]();
+    },
+    /** Runs a transaction that increments `x`. Its retry, which has reserved `x`, first awaits `inRetry`. */
+    retried(inRetry: () => Promise<unknown>): Promise<number> {
+      let attemptCount = 0;
+      return cluster.transaction(async (tx) => {
+        const value = (await tx.map(map).get('x')) ?? 0;
+        if (++attemptCount === 1) await context.runInAsyncScope(() => map.set('x', 10));
+        else await inRetry();
+        await tx.map(map).set('x', value + 1);
+        return attemptCount;
+      });
+    },
+  };
+}
+
+for (const caller of ['get', 'getMany'])
+  test(`a ${caller} overtakes a write that waits for the idle retry which awaits it`, async (t) => {
+    const { map, run, retried, outside } = open();
+    await run(async () => {
+      const updates: Promise<unknown>[] = [];
+      const read = () => (caller === 'get' ? map.get('x') : map.getMany(['x', 'y']));
+      const attemptCount = await retried(() =>
+        outside(() => {
+          updates.push(map.update('x', (value) => 2 * value!));
+          return read();
+        }),
+      );
+      await Promise.all(updates);
+      t.deepEqual([attemptCount, await map.get('x')], [2, 22]);
+    });
+  });
+
+test('a get follows a write that waits for a retry which finishes in time', async (t) => {
+  const { cluster, map, run, retried, outside } = open();
+  await run(async () => {
+    let reading: Promise<unknown> | undefined;
+    await retried(() => {
+      reading = outside(() => Promise.all([map.update('x', (value) => 2 * value!), map.get('x')]));
+      return cluster.sleep(TIMEOUT_MS / 20);
+    });
+    t.deepEqual(await reading, [22, 22]);
+  });
+});
+
+test('a commit follows an earlier transaction that waits for the reservation of another key', async (t) => {
+  const { cluster, map, run, retried, outside } = open();
+  await run(async () => {
+    let calls: Promise<unknown> | undefined;
+    await retried(() => {
+      calls = outside(() =>
+        Promise.all([
+          cluster.transaction(
+            [
+              [map, 'x'],
+              [map, 'y'],
+            ],
+            () => [1, 1],
+          ),
+          cluster.transaction((tx) => tx.map(map).set('y', 2)),
+        ]),
+      );
+      return cluster.sleep(200);
+    });
+    await calls;
+    t.is(await map.get('y'), 2);
+  });
+});
+
+test('a commit follows the queued gets of its items', async (t) => {
+  const { cluster, numbers, run } = openTuned({ isCached: true, clientRunningCountMax: 8 });
+  await run(async () => {
+    const keys = upTo(200).map(keyAt);
+    const writes = keys.map((key) => numbers.set(key, 1));
+    const reads = keys.map((key) => numbers.get(key));
+    const commit = cluster.transaction((tx) => tx.map(numbers).set(keys.at(-1)!, 2));
+    const [found] = await Promise.all([Promise.all(reads), commit, ...writes]);
+    t.deepEqual([new Set(found), await numbers.get(keys.at(-1)!)], [new Set([1]), 2]);
+  });
+});
+
+test('a getMany of an unavailable item neither delays nor sees the later writes of its other items', async (t) => {
+  const { cluster, map, run, keysApart, control } = open({ nodes: 16 });
+  await run(async () => {
+    const [dead, live] = keysApart(2) as [string, string];
+    await map.set(live, 1);
+    control(dead, 'pause');
+    const reading = map.getMany([dead, live]);
+    const startMs = cluster.nowMs;
+    await map.set(live, 2);
+    t.true(cluster.nowMs - startMs < TIMEOUT_MS / 2);
+    control(dead, 'resume');
+    t.deepEqual(await reading, [undefined, 1]);
+  });
+});
+
+test('a snapshot shows a stuck set, and no read shows a later write without it', async (t) => {
+  const { cluster, map, run, keysApart, control } = open({ nodes: 16, requestTimeoutMs: 60_000 });
+  await run(async () => {
+    const [stuck, later] = keysApart(2) as [string, string];
+    await map.set(stuck, 0);
+    await map.set(later, 0);
+    control(stuck, 'pause');
+    const pending = map.set(stuck, 1);
+    await cluster.sleep(10);
+    const seen = cluster.snapshot((view) => view.map(map).getMany([stuck, later]));
+    const startMs = cluster.nowMs;
+    await map.set(later, 1);
+    t.true(cluster.nowMs - startMs < TIMEOUT_MS, `the write took ${cluster.nowMs - startMs} ms`);
+    const listed = Array.fromAsync(map.entries()).then((entries) => new Map(entries));
+    await cluster.sleep(100);
+    control(stuck, 'resume');
+    await pending;
+    t.deepEqual(await seen, [1, 0]);
+    t.deepEqual([(await listed).get(stuck), (await listed).get(later)], [1, 1]);
+  });
+});
+
+test('a snapshot can read an item that was written while its partition was briefly unavailable', async (t) => {
+  const { cluster, map, run, keysApart, control } = open({ nodes: 16, readCache: false });
+  await run(async () => {
+    const [key] = keysApart(1) as [string];
+    await map.set(key, 1);
+    await cluster.snapshot(async (view) => {
+      control(key, 'pause');
+      const writing = map.set(key, 2);
+      await cluster.sleep(0.7 * TIMEOUT_MS);
+      control(key, 'resume');
+      await writing;
+      t.is(await view.map(map).get(key), 1);
+    });
+  });
+});
+
+test('slow disks get a larger window', async (t) => {
+  const syncMs = 80;
+  const { cluster, map, run } = open({ nodes: 3, partitions: 8, syncMs });
+  await run(async () => {
+    const count = 4096;
+    const burst = () => Promise.all(upTo(count).map((at) => map.set(keyAt(at), at)));
+    await burst();
+    const startMs = cluster.nowMs;
+    await burst();
+    const syncCount = (cluster.nowMs - startMs) / syncMs;
+    t.true(syncCount < count / 256, `${syncCount} fsyncs`);
+  });
+});
+
+test('the memory budget bounds the queued writes and reads together', async (t) => {
+  const memoryBytesMax = 4 * 1024 * 1024;
+  const { numbers, run } = openTuned({ memoryBytesMax, clientRunningCountMax: 8 });
+  await run(async () => {
+    const codesOf = async (calls: Promise<unknown>[]) =>
+      new Set(
+        await Promise.all(
+          calls.map((call) =>
+            call.then(
+              () => 'ok',
+              ({ code, definite }: RingletError) => `${code} ${definite}`,
+            ),
+          ),
+        ),
+      );
+    const write = () => codesOf(upTo(1200).map((at) => numbers.set(keyAt(at), at)));
+    const read = () => codesOf(upTo(1200).map((at) => numbers.get(`absent ${at}`)));
+    t.deepEqual(await Promise.all([write(), read()]), [
+      new Set(['ok']),
+      new Set(['ok', 'RINGLET_OVERLOADED true']),
+    ]);
+    t.deepEqual(await read(), new Set(['ok']));
+  });
+});
