@@ -11,7 +11,8 @@ export interface Limits {
    * The memory budget in bytes, which all nodes share for write buffers, caches, queued requests and
    * worker threads. It excludes Node.js itself, the application's objects, and the data of a cluster
    * with `durability: 'memory'`. A budget that is too small for the nodes or for `valueBytesMax` is
-   * rejected with an error that names the minimum.
+   * rejected with an error that names the minimum. The budget also bounds the [queued calls](errors.md#backpressure)
+   * of each client.
    *
    * @default 1342177280 (1280 MiB), or 60% of the container's memory limit if that is less,
    * but at least what the nodes and the other limits need
@@ -81,7 +82,8 @@ export interface Limits {
   /**
    * The number of map writes that one client runs at once. It also runs half as many reads, and half as many
    * callbacks of transactions and snapshots. All three numbers are four times this limit while zones have latency
-   * or links have faults. Further calls [wait](errors.md#backpressure). `clientSentCountMax` limits the writes too.
+   * or links have faults. So are those of writes and callbacks while an fsync takes between 15 ms and 1/32 of
+   * `requestTimeoutMs`. Further calls [wait](errors.md#backpressure). `clientSentCountMax` limits the writes too.
    *
    * @default 256
    */
