@@ -4,7 +4,7 @@
  * The host also reports slow disks then, because only its own client sends the writes of maps to the nodes.
  */
 import type { HostTime } from '../../lib/core/base/time.ts';
-import type { SharedHost } from '../../lib/maps/contract/admission/call-window.ts';
+import type { SharedHost } from '../../lib/maps/contract/admission/window-size.ts';
 import { hostTime, setImmediate } from '../system/host-time.ts';
 
 const INTERVAL_MS = 50;

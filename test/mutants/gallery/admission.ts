@@ -4,6 +4,7 @@ import { detectedIn, type Mutant } from '../mutant.ts';
 
 const admission = 'lib/maps/contract/admission/admission.ts';
 const window = 'lib/maps/contract/admission/call-window.ts';
+const size = 'lib/maps/contract/admission/window-size.ts';
 const detector = 'lib/maps/contract/admission/overload-detector.ts';
 const order = 'lib/maps/contract/order/call-order.ts';
 const reads = 'lib/maps/api/reads/ordered-reads.ts';
@@ -132,7 +133,7 @@ export const admissionMutants: readonly Mutant[] = [
     'const name = kind;',
   ]),
   bursts('admission-ignores-links', 'slow links get the usual window', 'links have latency', [
-    window,
+    size,
     'client.hasSlowLinks ||',
   ]),
   bursts(
@@ -202,7 +203,7 @@ export const admissionMutants: readonly Mutant[] = [
     [admission, 'PACED_COUNT_MIN = 8', 'PACED_COUNT_MIN = 1000'],
   ),
   threads('admission-full-first-window', 'a new client sends a full window', 'an eighth', [
-    window,
+    size,
     'items.sharedHost?.partCount ?? 1',
     '1',
   ]),

@@ -73,7 +73,7 @@ export const benchmarkMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/maps/contract/admission/call-window.ts',
+        file: 'lib/maps/contract/admission/window-size.ts',
         replace: 'SLOW_FACTOR = 4',
         by: 'SLOW_FACTOR = 1 / 32',
       },

@@ -80,7 +80,7 @@ export const waitingMutants: readonly Mutant[] = [
     [blindWrites, 'history.blindCount !== pending.size', 'false'],
   ),
   ownItems('waiting-ignores-disks', 'slow disks get the usual window', 'slow disks', [
-    window,
+    'lib/maps/contract/admission/window-size.ts',
     'if (!this.options.awaitsDisks) return false;',
     'return false;',
   ]),

@@ -22,8 +22,8 @@ function testDisturbance(name: string, size: number, suffix = ''): void {
     t.log(`seed ${seed}`);
     const { violation, heldCount } = await runBystanders(drawScenario(seed, { [name]: size }));
     t.is(violation?.message, undefined, violation?.story.join('\n'));
-    // An import is a single call, whatever its size.
-    const heldCountMin = name.startsWith('import:') ? 1 : size / 4;
+    // These disturbances hold up a single call, whatever their size.
+    const heldCountMin = /^import:|a set followed by/.test(name) ? 1 : size / 4;
     t.true(heldCount >= heldCountMin, `only ${heldCount} calls were held up`);
   });
 }

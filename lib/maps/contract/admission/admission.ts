@@ -33,9 +33,10 @@ import {
   type UsedItems,
 } from '../order/call.ts';
 import { CallOrder, type Outcome } from '../order/call-order.ts';
-import { CallWindow, type WindowEnvironment } from './call-window.ts';
+import { CallWindow } from './call-window.ts';
 import { CallbackPlace, ListingOrigin, Place, type Start } from './place.ts';
 import { Wait, type WaitContext } from './queue-wait.ts';
+import type { WindowEnvironment } from './window-size.ts';
 
 export interface AdmissionOptions extends WindowEnvironment {
   readonly traceScope?: Scope<unknown>;

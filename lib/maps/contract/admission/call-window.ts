@@ -15,8 +15,7 @@
  *
  * Invariants:
  *
- * 1. The calls that have reported a wait can all continue at once, so beyond {@link WAITING_WINDOW_COUNT_MAX} windows,
- *    they count as working.
+ * 1. The calls that have reported a wait can all continue at once, so beyond `WindowSize.waitingMax`, they count as working.
  * 2. The last two rules never raise the number of working calls above {@link WINDOW_COUNT_MAX} windows.
  */
 
@@ -24,57 +23,24 @@ import { rejected } from '../../../client/bucket/requests.ts';
 import type { WaitCause } from '../../../client/call-origin.ts';
 import type { RequestSettings } from '../../../client/request.ts';
 import { queueTimeoutError } from '../../../client/request-errors.ts';
-import type { RequestLog } from '../../../client/request-log.ts';
 import { assert } from '../../../core/base/assert.ts';
 import { runDetached } from '../../../core/base/async-context.ts';
 import { DelayQueue } from '../../../core/base/delay-queue.ts';
 import { whenOpen } from '../../../core/base/latch.ts';
 import { type HostTime, withoutBlocking } from '../../../core/base/time.ts';
-import type { Limits } from '../../../core/config/limits.ts';
 import { RequestList } from '../../../core/runtime/request-list.ts';
 import type { Call } from '../order/call.ts';
 import type { CallOrder } from '../order/call-order.ts';
 import { OverloadDetector } from './overload-detector.ts';
 import { CallbackPlace, type Place, type PlaceOwner, type Stall } from './place.ts';
 import { StalledPartitions } from './stalled-partitions.ts';
-
-/** A client's part of a host that other threads and processes use too. */
-export interface SharedHost {
-  /** The client may use one of this many equal parts of a window. */
-  readonly partCount: number;
-  /** The total time for which the host has kept this client's markers waiting. */
-  readonly lateMs: number;
-  /** The host's `Client.slowDiskMs`, as of the last marker. */
-  readonly slowDiskMs: number;
-  /** Call this regularly while the client uses more than its smallest part. */
-  onBusy(): void;
-}
-
-export interface WindowEnvironment {
-  readonly limits: Limits;
-  readonly time: HostTime;
-  readonly requestTimeoutMs: number;
-  readonly client: {
-    readonly hasSlowLinks?: boolean;
-    readonly slowDiskMs?: number;
-    readonly log?: RequestLog | null;
-  };
-  readonly items: { readonly sharedHost?: SharedHost | undefined };
-}
+import { type WindowEnvironment, type WindowOptions, WindowSize } from './window-size.ts';
 
 /** The state that all windows of a client share. */
 interface WindowContext {
   readonly environment: WindowEnvironment;
   readonly order: CallOrder;
   waitingCount: number;
-}
-
-interface WindowOptions {
-  /** The normal size, as a fraction of `limits.clientRunningCountMax`. */
-  readonly fraction: number;
-  readonly sizeMax: number;
-  /** True if its calls wait for fsyncs. */
-  readonly awaitsDisks: boolean;
 }
 
 type NewCall = Pick<Call, 'kind' | 'caller' | 'map'> & { settings: Partial<RequestSettings> };
@@ -87,22 +53,11 @@ interface Lane {
 }
 
 const WINDOW_COUNT_MAX = 4;
-const WAITING_WINDOW_COUNT_MAX = 32;
-/** A call that has started takes much more memory than a queued one, so each needs this much of the memory budget. */
-const BUDGET_BYTES_PER_WAITING = 128 * 1024;
 /** A call behind this many unfinished ones on its item takes only a part of its places. */
 const HOT_COUNT_MIN = 64;
 const HOT_FRACTION = 1 / 4;
-/** Calls on slow links or disks mostly wait for their round trips, so more of them run at once. */
-const SLOW_FACTOR = 4;
-/** Once an fsync takes this fraction of the timeout, the calls of a larger window would risk that timeout. */
-const SLOW_DISK_FRACTION_MAX = 1 / 32;
 /** A client that runs fewer calls than this needs no larger part of a shared host. */
 const BUSY_LOAD = 16;
-/** A call takes one more place for this many written or read items, and for this many bytes of values. */
-const WRITES_PER_PLACE = 4;
-const READS_PER_PLACE = 8;
-const BYTES_PER_PLACE = 64 * 1024;
 const CHECK_MS = 10;
 /** A transaction keeps its place in the queue of a hot key for this long at most. */
 const QUEUED_MS_MAX = 250;
@@ -120,7 +75,7 @@ export class CallWindow implements PlaceOwner {
   private readonly context: WindowContext;
   /** The clock of default timeouts. */
   private readonly time: HostTime;
-  private readonly options: WindowOptions;
+  private readonly size: WindowSize;
   private readonly lanes = new Map<string, Lane>();
   /** The lanes that have ready calls, in round-robin order. */
   private readonly readyLanes = new Set<Lane>();
@@ -133,7 +88,6 @@ export class CallWindow implements PlaceOwner {
   private waitingLoad = 0;
   /** The weight of the working calls that have several items. */
   private linkingLoad = 0;
-  private readonly waitingLoadMax: number;
   private startedCount = 0;
   private succeededRank = 0;
   private recountedRank = 0;
@@ -148,42 +102,19 @@ export class CallWindow implements PlaceOwner {
   constructor(context: WindowContext, options: WindowOptions) {
     this.context = context;
     this.time = withoutBlocking(context.environment.time);
-    this.options = options;
-    const { clientRunningCountMax, memoryBytesMax } = context.environment.limits;
-    this.waitingLoadMax = Math.min(
-      WAITING_WINDOW_COUNT_MAX * clientRunningCountMax,
-      memoryBytesMax / BUDGET_BYTES_PER_WAITING,
-    );
+    this.size = new WindowSize(context.environment, options);
   }
 
   get client(): object {
     return this.context;
   }
 
-  private get size(): number {
-    return this.sizeFor(this.hasSlowDisks);
-  }
-
-  private sizeFor(hasSlowDisks: boolean): number {
-    const { limits, client, items } = this.context.environment;
-    const factor = client.hasSlowLinks || hasSlowDisks ? SLOW_FACTOR : this.options.fraction;
-    const total = limits.clientRunningCountMax * factor;
-    return Math.min(this.options.sizeMax, Math.ceil(total / (items.sharedHost?.partCount ?? 1)));
-  }
-
-  private get hasSlowDisks(): boolean {
-    if (!this.options.awaitsDisks) return false;
-    const { client, items, requestTimeoutMs } = this.context.environment;
-    const delayMs = items.sharedHost?.slowDiskMs ?? client.slowDiskMs ?? 0;
-    return delayMs > 0 && delayMs <= SLOW_DISK_FRACTION_MAX * requestTimeoutMs;
-  }
-
   private get load(): number {
-    return this.workingLoad + Math.max(0, this.waitingLoad - this.waitingLoadMax);
+    return this.workingLoad + Math.max(0, this.waitingLoad - this.size.waitingMax);
   }
 
   get hasRoom(): boolean {
-    return this.readyLanes.size === 0 && this.load < this.size;
+    return this.readyLanes.size === 0 && this.load < this.size.current;
   }
 
   /** True if a call whose predecessors have started need not enter the queue. */
@@ -200,7 +131,7 @@ export class CallWindow implements PlaceOwner {
   private lacksRoomToLink(call: Call): boolean {
     return (
       call.items.length > 1 &&
-      this.linkingLoad >= this.sizeFor(false) &&
+      this.linkingLoad >= this.size.withFastDisks &&
       this.context.order.aheadOf(call, 1) !== undefined
     );
   }
@@ -211,7 +142,7 @@ export class CallWindow implements PlaceOwner {
     if (stall === null || !this.partitions.isFull(stall, call)) return null;
     // Once such a call has started, the later calls on its other items can continue. A transaction would lock those.
     const holdsOthers = call.isSequenced && call.items.length > 1 && call.caller !== 'transaction';
-    return holdsOthers && 2 * this.waitingLoad < this.waitingLoadMax ? null : stall;
+    return holdsOthers && 2 * this.waitingLoad < this.size.waitingMax ? null : stall;
   }
 
   /**
@@ -221,7 +152,8 @@ export class CallWindow implements PlaceOwner {
   private aheadOf(call: Call): Call | undefined {
     const { order } = this.context;
     if (!order.mayFollow(call)) return undefined;
-    const ahead = order.aheadOf(call, call.items.length === 1 ? this.size : this.sizeFor(false));
+    const { size } = this;
+    const ahead = order.aheadOf(call, call.items.length === 1 ? size.current : size.withFastDisks);
     return ahead?.isHeldUp === true ? undefined : ahead;
   }
 
@@ -267,7 +199,7 @@ export class CallWindow implements PlaceOwner {
   advance(): void {
     const { readyLanes } = this;
     if (this.isAdvancing || readyLanes.size === 0) return;
-    const { size } = this;
+    const size = this.size.current;
     this.isAdvancing = true;
     // The loop visits a lane again once that has moved to the end.
     for (const lane of readyLanes) {
@@ -332,7 +264,10 @@ export class CallWindow implements PlaceOwner {
 
   begin(place: Place): void {
     assert(place.state === 'queued', 'a call is admitted twice');
-    place.weight = this.weightOf(place);
+    const weight = this.size.weightOf(place);
+    const isHot =
+      weight === 1 && this.context.order.aheadOf(place.call, HOT_COUNT_MIN) !== undefined;
+    place.weight = isHot ? HOT_FRACTION : weight;
     place.startRank = ++this.startedCount;
     this.setState(place, 'working');
     this.running.add(place);
@@ -463,17 +398,6 @@ export class CallWindow implements PlaceOwner {
     }
   }
 
-  private weightOf({ call, bytes }: Place): number {
-    const { kind, isWrite, items } = call;
-    const itemsPerPlace = isWrite ? WRITES_PER_PLACE : READS_PER_PLACE;
-    const weight =
-      1 +
-      (kind === 'step' ? 0 : Math.floor(items.length / itemsPerPlace)) +
-      Math.floor(bytes / BYTES_PER_PLACE);
-    if (weight > 1) return Math.min(weight, Math.ceil(this.size / 4));
-    return this.context.order.aheadOf(call, HOT_COUNT_MIN) === undefined ? 1 : HOT_FRACTION;
-  }
-
   private laneOf({ map, kind }: Call): Lane {
     const name = map || kind;
     let lane = this.lanes.get(name);
@@ -505,7 +429,8 @@ export class CallWindow implements PlaceOwner {
   }
 
   private recount(): void {
-    const { size, running } = this;
+    const { running } = this;
+    const size = this.size.current;
     // Only a callback can become idle without the success of another call.
     const hasCallbacks = running.first instanceof CallbackPlace;
     if (!hasCallbacks && this.recountedRank === this.succeededRank) return;

@@ -6,7 +6,7 @@
 import type { RequestSettings } from '../../../client/client.ts';
 import type { RecordKey } from '../../../core/base/address.ts';
 import type { Admission } from '../admission/admission.ts';
-import type { SharedHost } from '../admission/call-window.ts';
+import type { SharedHost } from '../admission/window-size.ts';
 import type { Item, ItemLocation, LocatedWrite } from '../format/item.ts';
 import type { MapIndex } from '../format/map-index.ts';
 import type { CacheSupport } from './cache-support.ts';
