@@ -3,7 +3,7 @@
  * event loop every 20 ms. While callbacks are pending, it also passes through libuv's thread pool.
  */
 import fs from 'node:fs';
-import { type EventLoopUtilization, performance } from 'node:perf_hooks';
+import type { EventLoopUtilization } from 'node:perf_hooks';
 import { runDetached } from '../../lib/core/base/async-context.ts';
 import type { Lag } from '../../lib/core/base/time.ts';
 
@@ -13,9 +13,14 @@ const LATE_MS = 5;
 /** An event loop that is merely busy delays a marker by less than this. */
 const BLOCKED_MS = 100;
 const SPARE_UTILIZATION_MAX = 1 / 3;
-/** Fake timers replace this method. */
-const utilizationOf = performance.eventLoopUtilization;
 const INVALID_DESCRIPTOR = 2 ** 31 - 1;
+
+interface Clocks {
+  readonly now: () => number;
+  /** Sets a timer that does not keep the process alive. */
+  readonly after: (callback: () => void, delayMs: number) => void;
+  readonly utilizationOf: (...ends: EventLoopUtilization[]) => EventLoopUtilization;
+}
 
 /** Calls `onEnd` once libuv's pool has started all the work that is in its queue now. */
 export function probePool(onEnd: () => void): void {
@@ -26,8 +31,9 @@ export class LagMeter implements Lag {
   markerCount = 0;
   hasSpareTime = false;
   private utilization: EventLoopUtilization | null = null;
-  private readonly now: () => number;
-  private readonly after: (callback: () => void, delayMs: number) => void;
+  private readonly now: Clocks['now'];
+  private readonly after: Clocks['after'];
+  private readonly utilizationOf: Clocks['utilizationOf'];
   private callCount = 0;
   private callbackCount = 0;
   /** The times at which the markers are due, or `Infinity` if there is none. */
@@ -37,10 +43,10 @@ export class LagMeter implements Lag {
   private pastLateMs = 0;
   private measuredMs = 0;
 
-  /** @param after Sets a timer that does not keep the process alive. */
-  constructor(now: () => number, after: (callback: () => void, delayMs: number) => void) {
+  constructor({ now, after, utilizationOf }: Clocks) {
     this.now = now;
     this.after = after;
+    this.utilizationOf = utilizationOf;
   }
 
   retain(change: 1 | -1, isCallback: boolean): void {
@@ -79,7 +85,7 @@ export class LagMeter implements Lag {
   }
 
   private measureUtilization(): void {
-    const last = this.utilization;
+    const { utilization: last, utilizationOf } = this;
     this.utilization = this.callbackCount > 0 ? utilizationOf() : null;
     this.hasSpareTime =
       last !== null &&

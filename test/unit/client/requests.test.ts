@@ -753,8 +753,9 @@ const ends: Readonly<Record<string, (fixture: Fixture, abort: () => void) => voi
   },
   'failed over': (fixture) => {
     stall(fixture);
-    // The retry on the next coordinator was sent last, so move it to the front.
-    fixture.sent.unshift(fixture.sent.pop()!);
+    // The retry on the next coordinator carries the record instead of the value. It is answered first.
+    const retryAt = fixture.sent.findIndex(({ message }) => message.value === null);
+    fixture.sent.unshift(...fixture.sent.splice(retryAt, 1));
     fixture.answer();
   },
   'never answered': (fixture) => {

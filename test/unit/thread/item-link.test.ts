@@ -133,7 +133,18 @@ const calls: Record<string, readonly [unknown[], unknown?]> = {
   'isolation.pin': [[range, _], session],
   'isolation.count': [[counted, 0, _], { session, result: -1 }],
   'isolation.openSnapshot': [
-    [{ leaseMs: 0.5, reserved: [range], held: [range], patienceMs: 5, idleMsMax: 7 }, 0, _],
+    [
+      {
+        leaseMs: 0.5,
+        reserved: [range],
+        held: [range],
+        patienceMs: 5,
+        idleMsMax: 7,
+        isImmediate: true,
+      },
+      0,
+      _,
+    ],
     { session, result: null },
   ],
   'isolation.readSnapshot': [[session, [a], _], [item]],
