@@ -65,7 +65,7 @@ export const waitingMutants: readonly Mutant[] = [
     'waiting-get-many-holds-keys',
     'an unavailable item of a getMany delays the writes of the others',
     'neither delays',
-    ['lib/maps/api/reads/pinned-read.ts', 'call.release();'],
+    ['lib/maps/api/reads/ordered-reads.ts', 'call.release();'],
   ),
   ownItems(
     'waiting-get-many-sees-later',

@@ -30,11 +30,14 @@ export function readInOrder(
   const write = mayLock ? order.writeBefore(locations) : null;
   const call = new Read(caller, settings, map, locations, write);
   const { writeCount } = order;
-  const pinned = write === null && locations.length > 1 ? new PinnedRead(items, call) : null;
+  let pinned = null as PinnedRead | null;
   const start = async (own: RequestSettings): Promise<readonly Item[]> => {
+    const startMs = own.countsWaiting ? admission.time.nowMs : 0;
+    if (pinned?.hasSnapshot) return pinned.read(own, startMs);
     const isLocked = write !== null || (mayLock && order.isInDoubt(locations));
     const locked = isLocked ? await readLocked(items, locations, own) : null;
     const found = locked ?? (await read(own));
+    if (pinned?.hasSnapshot) return pinned.read(own, startMs);
     // Later writes do not wait for an ordered read, so an ordinary one in its place may have seen them.
     if (locked === null && write !== null && order.writeCount !== writeCount)
       throw new RingletError(
@@ -44,14 +47,12 @@ export function readInOrder(
     const overlaps = call.earlierGet !== null || call.result !== null || !order.isLast(call);
     return overlaps && write === null && found.length === 1 ? [resultOf(call, found[0]!)] : found;
   };
-  if (pinned === null) return admission.read(call, start);
-  return admission
-    .read(
-      call,
-      (own) => pinned.read(own, start),
-      (cause) => pinned.onHeldUp(cause),
-    )
-    .finally(() => pinned.close());
+  if (write !== null || locations.length < 2) return admission.read(call, start);
+  return admission.read(call, start, (cause, place) => {
+    if (typeof cause !== 'number' || pinned !== null) return;
+    pinned = new PinnedRead(items, call, place, writeCount);
+    call.release();
+  });
 }
 
 /** Works like `ItemAccess.readInOrder`, but an item may be named several times. */

@@ -2,10 +2,12 @@
  * Lets later writes use the items of a `getMany` that waits for a partition. The call must not see those writes, so a
  * snapshot is opened before the first of them, and the call then returns the items of that snapshot.
  */
-import type { WaitCause } from '../../../client/call-origin.ts';
 import type { RequestSettings } from '../../../client/client.ts';
 import { TIMEOUT_ADVICE } from '../../../client/request-errors.ts';
+import { Latch } from '../../../core/base/latch.ts';
 import { isRingletError, RingletError } from '../../../core/errors.ts';
+import type { Admission } from '../../contract/admission/admission.ts';
+import type { Place } from '../../contract/admission/place.ts';
 import type { Item } from '../../contract/format/item.ts';
 import type { Read } from '../../contract/order/call.ts';
 import { ownCopy } from '../../contract/reads/named-items.ts';
@@ -17,46 +19,40 @@ import type { SnapshotSource } from '../../contract/store/snapshot-source.ts';
 const LEASE_MS = 600_000;
 
 export class PinnedRead {
-  private readonly items: ItemAccess;
+  private readonly admission: Admission;
   private readonly call: Read;
-  private readonly writeCount: number;
-  private open: (() => void) | null = null;
+  private readonly open: () => void;
   private source: Promise<SnapshotSource> | null = null;
 
-  constructor(items: ItemAccess, call: Read) {
-    this.items = items;
-    this.call = call;
-    this.writeCount = items.admission!.order.writeCount;
-  }
-
-  onHeldUp(cause: WaitCause): void {
-    if (typeof cause !== 'number' || this.open !== null) return;
-    const { items, call } = this;
+  /** @param writeCount The client's `CallOrder.writeCount` at the time of the call. */
+  constructor(items: ItemAccess, call: Read, place: Place, writeCount: number) {
     const admission = items.admission!;
     const { order } = admission;
     const request = { leaseMs: LEASE_MS, reserved: null, isImmediate: true };
+    this.admission = admission;
+    this.call = call;
     this.open = () => {
       const settings = { ...call.settings, origin: admission.createOrigin() };
       this.source = openClusterSnapshot(items, request, settings, () => {});
       this.source.catch(() => {});
     };
-    if (order.writeCount === this.writeCount) order.deferred.add(this.open);
+    place.ended ??= new Latch();
+    place.ended.onOpen = () => this.close();
+    if (order.writeCount === writeCount) order.deferred.add(this.open);
     else this.open();
-    call.release();
   }
 
-  /** @param readCurrent Reads the current state of the items. */
-  async read(
-    settings: RequestSettings,
-    readCurrent: (settings: RequestSettings) => Promise<readonly Item[]>,
-  ): Promise<readonly Item[]> {
-    const { time } = this.items.admission!;
-    const endMs = time.nowMs + settings.timeoutMs;
-    const current = this.source === null ? await readCurrent(settings) : null;
-    if (this.source === null) return current!;
-    const timeoutMs = settings.countsWaiting ? Math.max(1, endMs - time.nowMs) : settings.timeoutMs;
+  /** True if the current state of the items may have later writes. */
+  get hasSnapshot(): boolean {
+    return this.source !== null;
+  }
+
+  /** @param startMs The time at which the call started. */
+  async read(settings: RequestSettings, startMs: number): Promise<readonly Item[]> {
+    const leftMs = startMs + settings.timeoutMs - this.admission.time.nowMs;
+    const timeoutMs = settings.countsWaiting ? Math.max(1, leftMs) : settings.timeoutMs;
     try {
-      const source = await this.source;
+      const source = await this.source!;
       return (await source.read(this.call.items, { ...settings, timeoutMs })).map(ownCopy);
     } catch (cause) {
       if (!isRingletError(cause, 'RINGLET_SNAPSHOT_EXPIRED')) throw cause;
@@ -70,9 +66,8 @@ export class PinnedRead {
     }
   }
 
-  close(): void {
-    if (this.open === null) return;
-    this.items.admission!.order.deferred.delete(this.open);
+  private close(): void {
+    this.admission.order.deferred.delete(this.open);
     this.source?.then((source) => source.close()).catch(() => {});
   }
 }

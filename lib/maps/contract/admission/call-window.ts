@@ -7,7 +7,7 @@
  * 1. A call gives up its place when it reports a wait (`call-origin.ts`), and a long write while its callback runs.
  * 2. The calls of a partition without a quorum wait in a queue of their own (`stalled-partitions.ts`).
  * 3. The calls of a hot key share their commits, so each takes only part of a place. Beyond one window of them, the next
- *    one waits until the first has finished.
+ *    one waits until the first few have finished.
  * 4. A callback gives up its place while it has no running call, and waits for neither the event loop nor libuv's pool.
  *
  * Two more rules cover the waits that nothing reports. A call gives up its place once a whole window of later calls has
@@ -56,6 +56,8 @@ const WINDOW_COUNT_MAX = 4;
 /** A call behind this many unfinished ones on its item takes only a part of its places. */
 const HOT_COUNT_MIN = 64;
 const HOT_FRACTION = 1 / 4;
+/** A call that has found a whole window of them continues once only this fraction of a window is left. */
+const HOT_RESUME_FRACTION = 15 / 16;
 /** A client that runs fewer calls than this needs no larger part of a shared host. */
 const BUSY_LOAD = 16;
 const CHECK_MS = 10;
@@ -149,11 +151,11 @@ export class CallWindow implements PlaceOwner {
    * Returns the call whose end another one must await at a hot key. Calls that wait for a reservation do not count,
    * because its holder may be awaiting a read behind them (`reservations.ts`).
    */
-  private aheadOf(call: Call): Call | undefined {
+  private aheadOf(call: Call, fraction = 1): Call | undefined {
     const { order } = this.context;
     if (!order.mayFollow(call)) return undefined;
-    const { size } = this;
-    const ahead = order.aheadOf(call, call.items.length === 1 ? size.current : size.withFastDisks);
+    const size = call.items.length === 1 ? this.size.current : this.size.withFastDisks;
+    const ahead = order.aheadOf(call, Math.ceil(fraction * size));
     return ahead?.isHeldUp === true ? undefined : ahead;
   }
 
@@ -250,13 +252,15 @@ export class CallWindow implements PlaceOwner {
     const stall = this.blockingStallOf(call);
     if (stall !== null) {
       stall.queue.push(call.ordinal, place);
-      place.onHeldUp?.(stall.partition);
+      place.onHeldUp?.(stall.partition, place);
       return true;
     }
     const ahead = this.aheadOf(call);
     if (ahead === undefined) return false;
+    // Waiting for a later one lets several calls start together, instead of each having to wait here.
+    const later = call.items.length === 1 ? this.aheadOf(call, HOT_RESUME_FRACTION) : undefined;
     this.atHotKeys.add(place);
-    whenOpen(ahead.finished, () => this.atHotKeys.delete(place) && this.onReady(place));
+    whenOpen((later ?? ahead).finished, () => this.atHotKeys.delete(place) && this.onReady(place));
     return true;
   }
 
@@ -318,7 +322,7 @@ export class CallWindow implements PlaceOwner {
     } else if (this.partitions.onStalled(place, cause))
       // A call that waits behind another one on its item has sent no request that could report the partition.
       for (const other of this.running.all()) this.checkPartitions(other);
-    place.onHeldUp?.(cause);
+    place.onHeldUp?.(cause, place);
     this.advance();
   }
 

@@ -54,7 +54,7 @@ export class Place<Own extends Call = Call> implements Linked<Place>, CallOrigin
   /** The partition without a quorum on which the running call depends. */
   stall: Stall | null = null;
   /** Called when the call begins to wait, whether it has started or stays in the queue of a partition. */
-  onHeldUp: ((cause: WaitCause) => void) | null = null;
+  onHeldUp: ((cause: WaitCause, place: Place) => void) | null = null;
   /** Opens when it has ended. It exists only if something waits for that. */
   ended: Latch | null = null;
 

@@ -18,6 +18,7 @@
 import type { RequestSettings } from '../../../client/request.ts';
 import { type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import { createStorage, type Storage } from '../../../core/base/async-context.ts';
+import { InFlightSet } from '../../../core/base/in-flight-map.ts';
 import type { Latch } from '../../../core/base/latch.ts';
 import type { ItemLocation } from '../format/item.ts';
 import { GROUP_COUNT_MAX } from '../format/transaction-limits.ts';
@@ -43,7 +44,7 @@ export class CallOrder {
   /** The number of calls so far that may write. */
   writeCount = 0;
   /** The functions that open the snapshots which have no position yet. They run before the next write. */
-  readonly deferred: Set<() => void> = new Set();
+  readonly deferred: InFlightSet<() => void> = new InFlightSet();
   private readonly items = new CallsByItem();
   private readonly maps = new CallsByMap();
   private lastOrdinal = 0;

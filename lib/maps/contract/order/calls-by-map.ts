@@ -1,13 +1,15 @@
 /** The unfinished calls and the queued writes of each map, for which the calls on a range wait. */
 import { splitRecordKey } from '../../../core/base/address.ts';
-import { InFlightSet } from '../../../core/base/in-flight-map.ts';
 import { Barrier, firstOf, Latch } from '../../../core/base/latch.ts';
+import type { ItemLocation } from '../format/item.ts';
 import { isInRange, type KeyRange } from '../format/key-ranges.ts';
 import type { Call } from './call.ts';
 
 /** The writes of a map that have had to wait, until they start. */
 interface QueuedWrites {
-  readonly calls: InFlightSet<Call>;
+  /** It may still have calls that have started, because a set would slow down every write of a burst. */
+  calls: Call[];
+  count: number;
   readonly started: Barrier;
   itemCount: number;
 }
@@ -44,28 +46,35 @@ export class CallsByMap {
   }
 
   addQueued(write: Call): void {
-    const { queued } = this;
-    for (const name of mapsOf(write)) {
-      if (!queued.has(name))
-        queued.set(name, { calls: new InFlightSet(), started: new Barrier(), itemCount: 0 });
-      const writes = queued.get(name)!;
-      writes.calls.add(write);
-      writes.started.add(write.started);
-      writes.itemCount += write.items.length;
-    }
+    if (hasOneMap(write)) this.addQueuedTo(write.map, write);
+    else for (const name of mapsOf(write)) this.addQueuedTo(name, write);
     this.cuts = null;
-    write.started.onOpen = () => this.removeQueued(write);
+    write.started.onOpen = () => {
+      if (hasOneMap(write)) this.removeQueuedFrom(write.map, write);
+      else for (const name of mapsOf(write)) this.removeQueuedFrom(name, write);
+    };
   }
 
-  private removeQueued(write: Call): void {
-    for (const name of mapsOf(write)) {
-      const writes = this.queued.get(name)!;
-      writes.calls.delete(write);
-      writes.itemCount -= write.items.length;
-      if (writes.calls.size > 0) continue;
+  private addQueuedTo(name: string, write: Call): void {
+    let writes = this.queued.get(name);
+    if (writes === undefined) {
+      writes = { calls: [], count: 0, started: new Barrier(), itemCount: 0 };
+      this.queued.set(name, writes);
+    }
+    writes.calls.push(write);
+    writes.count++;
+    writes.started.add(write.started);
+    writes.itemCount += write.items.length;
+  }
+
+  private removeQueuedFrom(name: string, write: Call): void {
+    const writes = this.queued.get(name)!;
+    writes.itemCount -= write.items.length;
+    if (--writes.count === 0) {
       this.queued.delete(name);
       this.cuts = null;
-    }
+    } else if (writes.calls.length > 2 * writes.count)
+      writes.calls = writes.calls.filter(({ started }) => !started.isOpen);
   }
 
   hasQueued(map: string): boolean {
@@ -81,9 +90,9 @@ export class CallsByMap {
     if (writes === undefined) return null;
     if (range === undefined || writes.itemCount > COMPARED_COUNT_MAX) return writes.started.cut();
     const own = new Latch();
-    for (const { kind, items, finished } of writes.calls)
-      if (kind === 'stream' || items.some(({ recordKey }) => isInRange(range, recordKey)))
-        own.follow(finished);
+    const isListed = ({ recordKey }: ItemLocation) => isInRange(range, recordKey);
+    for (const { kind, items, started, finished } of writes.calls)
+      if (!started.isOpen && (kind === 'stream' || items.some(isListed))) own.follow(finished);
     if (!own.isBlocked) return null;
     own.release();
     return firstOf([own, writes.started.cut()]);
@@ -108,6 +117,5 @@ function hasOneMap({ items, caller }: Call): boolean {
 }
 
 function mapsOf(call: Call): Iterable<string> {
-  if (hasOneMap(call)) return [call.map];
   return new Set(call.items.map(({ recordKey }) => splitRecordKey(recordKey).name));
 }
