@@ -171,13 +171,14 @@ function readerOf(
 ): RecordReader {
   if (wanted.kind === 'map') {
     const map = cluster.map(wanted.name, { codec: bytes, keyType: 'any' });
-    const { location, decode } = handleOf(map, wanted.key);
+    const handle = handleOf(map, wanted.key);
+    const { location } = handle;
     return {
       location,
       writesOf: (record) => String(findItem(record, false).sequenceNumber),
       contentOf(record) {
         const item = findItem(record, false);
-        const value = decode(itemAt(item, nowMs)) ?? null;
+        const value = handle.decode(itemAt(item, nowMs)) ?? null;
         return { version: versionOf(item.sequenceNumber), values: [value] };
       },
     };

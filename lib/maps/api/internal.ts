@@ -112,10 +112,11 @@ export async function createItem<T>(
   value: T,
   options: ItemOptions = noOptions,
 ): Promise<void> {
-  const { items, location, settingsOf, encode, ensureIndexes } = handleOf(map, key);
+  const handle = handleOf(map, key);
+  const { items, location, settingsOf } = handle;
   const settings = settingsOf(options);
-  const next = { ...encode(value, noOptions), isNew: true };
-  await submitAfter(items, ensureIndexes(settings), settings, (own) =>
+  const next = { ...handle.encode(value, noOptions), isNew: true };
+  await submitAfter(items, handle.ensureIndexes(settings), settings, (own) =>
     items.set('add', location, next, own),
   );
 }
@@ -131,23 +132,25 @@ export function changeItem<T>(
   key: ItemKey,
   change: (value: T | undefined) => T | undefined,
 ): Promise<unknown> {
-  const { items, location, settingsOf, decode, encode, ensureIndexes } = handleOf(map, key);
+  const handle = handleOf(map, key);
+  const { items, location, settingsOf } = handle;
   const settings = settingsOf(noOptions);
   const decide: Decide = (found) => {
-    const value = decode(found[0]!);
+    const value = handle.decode(found[0]!);
     const next = change(value);
-    return [next === value ? null : encode(next, noOptions)];
+    return [next === value ? null : handle.encode(next, noOptions)];
   };
   const counted = countedDecide(settings.meter, 'items', decide);
-  return submitAfter(items, ensureIndexes(settings), settings, (own) =>
+  return submitAfter(items, handle.ensureIndexes(settings), settings, (own) =>
     items.change('transaction', [location], counted, own),
   );
 }
 
 /** Writes an item ahead of the client's waiting calls, even those of the same item. */
 export function setUrgently<T>(map: ClusterMap<T>, key: ItemKey, value: T): Promise<unknown> {
-  const { items, location, settingsOf, encode } = handleOf(map, key);
-  return items.set('set', location, encode(value, noOptions), {
+  const handle = handleOf(map, key);
+  const { items, location, settingsOf } = handle;
+  return items.set('set', location, handle.encode(value, noOptions), {
     ...settingsOf(noOptions),
     priority: 'urgent',
   });
@@ -177,13 +180,14 @@ export function writeThroughService<T>(
   service: Service,
   request: unknown,
 ): Promise<unknown> {
-  const { items, location, settingsOf, ensureIndexes } = handleOf(map, key);
+  const handle = handleOf(map, key);
+  const { items, location, settingsOf } = handle;
   const settings: RequestSettings = { ...settingsOf(noOptions), priority: 'underway' };
   const call = ({ origin }: RequestSettings) =>
     items.callService(service, request, { ...settings, origin });
   return submitAfter(
     items,
-    ensureIndexes(settings),
+    handle.ensureIndexes(settings),
     settings,
     (own) => items.admission?.write('add', [location], 0, own, call) ?? call(own),
   );
@@ -225,7 +229,7 @@ export function listenTo<T>(
   const { changes } = environmentOfMap(map);
   if (changes === undefined) return false;
   const format = formatOf(map);
-  const { decode } = handleOf(map, 'k');
+  const handle = handleOf(map, 'k');
   const from = key === undefined ? (format.prefix as RecordKey) : format.locate(key).recordKey;
   const listener: ChangeListener = {
     from,
@@ -234,7 +238,7 @@ export function listenTo<T>(
     onChange: ({ recordKey, item }) => {
       let value: T | undefined;
       try {
-        value = decode(item);
+        value = handle.decode(item);
       } catch {
         // The write of an undecodable value must not fail because the map has a listener.
       }

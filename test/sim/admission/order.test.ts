@@ -207,7 +207,8 @@ test('an earlier get does not return a newer value than a later one', async (t) 
   const { cluster, numbers, run } = openTuned();
   // The store's own interface stands in for another client.
   const store = Reflect.get(cluster, 'items');
-  const { location, settingsOf, encode } = handleOf(numbers, 'a');
+  const handle = handleOf(numbers, 'a');
+  const { location, settingsOf } = handle;
   const { read } = store;
   await run(async () => {
     await numbers.set('a', 1);
@@ -222,7 +223,7 @@ test('an earlier get does not return a newer value than a later one', async (t) 
       };
       const gets = Promise.all([numbers.get('a'), numbers.get('a')]);
       await cluster.sleep(100);
-      await store.set('set', location, encode(delaysOutcome ? 3 : 2, {}), settingsOf({}));
+      await store.set('set', location, handle.encode(delaysOutcome ? 3 : 2, {}), settingsOf({}));
       t.deepEqual(await gets, delaysOutcome ? [3, 3] : [1, 1]);
     }
   });

@@ -11,48 +11,68 @@ import type { ExpiryOptions } from '../options/expiry.ts';
 import type { ItemEntry, ItemOptions } from '../options/options.ts';
 import type { MapParts } from './map-parts.ts';
 
-/** Locates, decodes and encodes one item. A write reuses the index entries of the last decoded value. */
-export interface ItemHandle<T> {
-  /** The store that holds the item. */
-  readonly items: ItemAccess;
+/**
+ * Locates, decodes and encodes one item. A write reuses the index entries of the last decoded value. Each queued
+ * transaction keeps its handles in memory, so the methods are on the prototype.
+ */
+export class ItemHandle<T> {
   readonly location: ItemLocation;
-  readonly mapName: string;
-  readonly codec: Codec<T>;
-  settingsOf(options: ItemOptions): RequestSettings;
-  constrain(settings: RequestSettings): RequestSettings;
-  /** Declares the indexes that the map was opened with. Returns `null` if they already exist. */
-  ensureIndexes(settings: RequestSettings): Promise<void> | null;
-  entryOf(item: Item): ItemEntry<T>;
-  /** Decodes only the value, which avoids formatting the version string. */
-  decode(item: Item): T | undefined;
-  /** Encodes a new value. `undefined` deletes the item. */
-  encode(value: T | undefined, expiry: ExpiryOptions): NewValue;
-}
+  private readonly map: MapParts<T>;
+  private readonly key: MapKey;
+  private indexer: LocalIndexer | undefined;
 
-/** @throws {RingletError} if the key is invalid. */
-export function createHandle<T>(map: MapParts<T>, key: MapKey): ItemHandle<T> {
-  const { values } = map;
-  const location = map.format.locate(key);
-  let indexer: LocalIndexer | undefined;
-  return {
-    items: map.environment.items,
-    location,
-    mapName: map.name,
-    codec: values.codec,
-    settingsOf: (options) => map.reads.settingsOf(options),
-    constrain: (settings) => map.constrain(settings),
-    ensureIndexes: (settings) => map.ensureIndexes(settings),
-    entryOf: (item) => {
-      const entry = values.entryOf(key, item);
-      indexer = values.indexerAfter(location.recordKey, item, entry.value);
-      return entry;
-    },
-    decode: (item) => {
-      const value = values.decode(key, item.value);
-      indexer = values.indexerAfter(location.recordKey, item, value);
-      return value;
-    },
-    encode: (value, expiry) =>
-      value === undefined ? values.removal(indexer) : values.encode(value, expiry, indexer),
-  };
+  /** @throws {RingletError} if the key is invalid. */
+  constructor(map: MapParts<T>, key: MapKey) {
+    this.location = map.format.locate(key);
+    this.map = map;
+    this.key = key;
+  }
+
+  /** The store that holds the item. */
+  get items(): ItemAccess {
+    return this.map.environment.items;
+  }
+
+  get mapName(): string {
+    return this.map.name;
+  }
+
+  get codec(): Codec<T> {
+    return this.map.values.codec;
+  }
+
+  readonly settingsOf = (options: ItemOptions): RequestSettings =>
+    this.map.reads.settingsOf(options);
+
+  constrain(settings: RequestSettings): RequestSettings {
+    return this.map.constrain(settings);
+  }
+
+  /** Declares the indexes that the map was opened with. Returns `null` if they already exist. */
+  ensureIndexes(settings: RequestSettings): Promise<void> | null {
+    return this.map.ensureIndexes(settings);
+  }
+
+  entryOf(item: Item): ItemEntry<T> {
+    const { values } = this.map;
+    const entry = values.entryOf(this.key, item);
+    this.indexer = values.indexerAfter(this.location.recordKey, item, entry.value);
+    return entry;
+  }
+
+  /** Decodes only the value, which avoids formatting the version string. */
+  decode(item: Item): T | undefined {
+    const { values } = this.map;
+    const value = values.decode(this.key, item.value);
+    this.indexer = values.indexerAfter(this.location.recordKey, item, value);
+    return value;
+  }
+
+  /** Encodes a new value. `undefined` deletes the item. */
+  encode(value: T | undefined, expiry: ExpiryOptions): NewValue {
+    const { map, indexer } = this;
+    return value === undefined
+      ? map.values.removal(indexer)
+      : map.values.encode(value, expiry, indexer);
+  }
 }

@@ -31,7 +31,7 @@ import {
   listMatches,
   pageOfMatches,
 } from '../calls/filtered-listings.ts';
-import { createHandle, type ItemHandle } from '../calls/item-handle.ts';
+import { ItemHandle } from '../calls/item-handle.ts';
 import { addItem, deleteItem, setItem, updateItem } from '../calls/item-writes.ts';
 import {
   countItems,
@@ -90,7 +90,7 @@ export function environmentOfMap<T>(map: ClusterMap<T, MapKey>): MapServices {
 }
 
 export function handleOf<T>(map: ClusterMap<T, MapKey>, key: MapKey): ItemHandle<T> {
-  return createHandle(partsOf(map), key);
+  return new ItemHandle(partsOf(map), key);
 }
 
 /**
