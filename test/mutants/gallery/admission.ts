@@ -12,6 +12,7 @@ const orderedRead = 'lib/maps/sequencer/reads/ordered-read.ts';
 const setMany = 'lib/maps/api/bulk/set-many.ts';
 const bursts = detectedIn('sim/admission/bursts');
 const ordered = detectedIn('sim/admission/order');
+const ownItems = detectedIn('sim/admission/own-items');
 const slow = detectedIn('sim/admission/slow-predecessors');
 const threads = detectedIn('threads/requests/call-rules');
 const shares = detectedIn('unit/thread/host-share');
@@ -53,7 +54,7 @@ export const admissionMutants: readonly Mutant[] = [
     "outcome === 'in doubt'",
     'false',
   ]),
-  ordered('order-snapshot-sees-later', 'a write overtakes a queued snapshot', 'no later write', [
+  ownItems('order-snapshot-sees-later', 'a write overtakes a queued snapshot', 'queued snapshots', [
     admission,
     'deferred.add(openNow);',
   ]),
@@ -80,7 +81,7 @@ export const admissionMutants: readonly Mutant[] = [
     'order-long-write-holds-all',
     'a stored key waits for the whole setMany',
     'only for the batch',
-    [setMany, 'call.releaseParts(1);'],
+    [setMany, 'place.call.releaseParts(1);'],
   ),
   slow('order-progress-deadlocks', 'onProgress and a get wait for each other', 'its timeout', [
     admission,
@@ -168,12 +169,11 @@ export const admissionMutants: readonly Mutant[] = [
     'STALLED_TIMEOUT_COUNT = 2',
     'STALLED_TIMEOUT_COUNT = 1',
   ]),
-  bursts(
-    'admission-counts-blocked',
-    'blocked writes hold up other maps',
-    'wait for a reservation',
-    [window, 'isFull && lane.runningCount > 0', 'isFull'],
-  ),
+  ownItems('admission-counts-blocked', 'slow writes hold up other maps', 'nothing reports', [
+    window,
+    'isFull && lane.runningCount > 0',
+    'isFull',
+  ]),
   bursts(
     'admission-sheds-idle',
     'idle callbacks count as a backlog',

@@ -115,6 +115,23 @@ test('a commit follows the queued gets of its items', async (t) => {
   });
 });
 
+test('queued snapshots neither see nor delay the later writes', async (t) => {
+  const { cluster, numbers, run, delays } = openTuned({ clientRunningCountMax: 8 });
+  await run(async () => {
+    await numbers.set('a', 1);
+    delays.pageMs = 100;
+    let endedCount = 0;
+    const snapshots = upTo(100).map(() =>
+      cluster
+        .snapshot((view) => Array.fromAsync(view.map(numbers).values()))
+        .finally(() => endedCount++),
+    );
+    await numbers.set('a', 2);
+    t.is(endedCount, 0);
+    t.deepEqual(new Set((await Promise.all(snapshots)).flat()), new Set([1]));
+  });
+});
+
 test('a getMany of an unavailable item neither delays nor sees the later writes of its other items', async (t) => {
   const { cluster, map, run, keysApart, control } = open({ nodes: 16 });
   await run(async () => {
@@ -165,6 +182,19 @@ test('a snapshot can read an item that was written while its partition was brief
       await writing;
       t.is(await view.map(map).get(key), 1);
     });
+  });
+});
+
+test('a map can start a call while the window is full of waits that nothing reports', async (t) => {
+  const { cluster, numbers, texts, run, delays } = openTuned({ clientRunningCountMax: 8 });
+  await run(async () => {
+    await Promise.all([numbers.set('first', 0), texts.set('first', '')]);
+    delays.request = (key) => (key.includes('slow') ? 2000 : 0);
+    const burst = Promise.all(upTo(20).map((at) => numbers.set(`slow ${at}`, at)));
+    const startMs = cluster.nowMs;
+    await texts.set('fast', '');
+    t.true(cluster.nowMs - startMs < 1000);
+    await burst;
   });
 });
 
