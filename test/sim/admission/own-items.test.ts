@@ -7,6 +7,8 @@ import { SimulatedCluster } from '../../../lib/simulator.ts';
 import { keyAt, openTuned, upTo } from '../../helpers/isolation/tuned-cluster.ts';
 
 const TIMEOUT_MS = 5000;
+/** The caches would know all items of a new map, so no read would depend on an unavailable partition. */
+const UNCACHED = { nodes: 16, readsDirectly: false };
 
 function open(options = {}) {
   const cluster = SimulatedCluster.open({
@@ -133,7 +135,7 @@ test('queued snapshots neither see nor delay the later writes', async (t) => {
 });
 
 test('a getMany of an unavailable item neither delays nor sees the later writes of its other items', async (t) => {
-  const { cluster, map, run, keysApart, control } = open({ nodes: 16 });
+  const { cluster, map, run, keysApart, control } = open(UNCACHED);
   await run(async () => {
     const [dead, live] = keysApart(2) as [string, string];
     await map.set(live, 1);
@@ -148,7 +150,7 @@ test('a getMany of an unavailable item neither delays nor sees the later writes 
 });
 
 test('a snapshot shows a stuck set, and no read shows a later write without it', async (t) => {
-  const { cluster, map, run, keysApart, control } = open({ nodes: 16, requestTimeoutMs: 60_000 });
+  const { cluster, map, run, keysApart, control } = open({ ...UNCACHED, requestTimeoutMs: 60_000 });
   await run(async () => {
     const [stuck, later] = keysApart(2) as [string, string];
     await map.set(stuck, 0);
@@ -170,7 +172,7 @@ test('a snapshot shows a stuck set, and no read shows a later write without it',
 });
 
 test('a snapshot can read an item that was written while its partition was briefly unavailable', async (t) => {
-  const { cluster, map, run, keysApart, control } = open({ nodes: 16, readCache: false });
+  const { cluster, map, run, keysApart, control } = open(UNCACHED);
   await run(async () => {
     const [key] = keysApart(1) as [string];
     await map.set(key, 1);
@@ -208,7 +210,7 @@ test('slow disks get a larger window', async (t) => {
     const startMs = cluster.nowMs;
     await burst();
     const syncCount = (cluster.nowMs - startMs) / syncMs;
-    t.true(syncCount < count / 256, `${syncCount} fsyncs`);
+    t.true(count / syncCount > 1.5 * 256, `${syncCount} fsyncs`);
   });
 });
 
