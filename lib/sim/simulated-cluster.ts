@@ -36,6 +36,7 @@ import { resolveLocation } from '../core/config/location.ts';
 import { clusterQuorums } from '../core/config/replication.ts';
 import { messageOf } from '../core/errors.ts';
 import type { LinkSettings, NetworkCommandOptions } from '../core/network/rules.ts';
+import { ClusterMap, handleOf } from '../maps/api/public/cluster-map.ts';
 import { MapAccess, type MapStore } from '../maps/api/transactions/map-access.ts';
 import { withAdmission } from '../maps/contract/store/admitted-items.ts';
 import type { OwnItems } from '../maps/contract/store/item-access.ts';
@@ -634,7 +635,8 @@ export class SimulatedCluster extends MapAccess implements MapStore {
     n = Math.min(this.config.replication.n, this.nodeIds.length),
   ): string[] {
     checkInteger('n', n, 1, this.nodeIds.length);
-    const { partition } = this.locate(bucket, key);
+    const { partition } =
+      bucket instanceof ClusterMap ? handleOf(bucket, key).location : this.locate(bucket, key);
     return this.world.preferenceLists.of(partition, n).map((node) => this.names.idOf(node));
   }
 

@@ -140,6 +140,7 @@ test('a getMany of an unavailable item neither delays nor sees the later writes 
     const [dead, live] = keysApart(2) as [string, string];
     await map.set(live, 1);
     control(dead, 'pause');
+    await t.throwsAsync(map.get(dead, { timeoutMs: 50 }), { code: 'RINGLET_TIMEOUT' });
     const reading = map.getMany([dead, live]);
     const startMs = cluster.nowMs;
     await map.set(live, 2);
