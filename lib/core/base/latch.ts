@@ -24,8 +24,9 @@ export class Latch {
     else earlier.successors.push(this);
   }
 
+  /** It has no effect on a latch that is open. */
   release(): void {
-    if (--this.count > 0) return;
+    if (--this.count !== 0) return;
     if (this.successors === null && this.onOpen === null) {
       this.isOpen = true;
       return;

@@ -65,7 +65,13 @@ export const waitingMutants: readonly Mutant[] = [
     'waiting-get-many-holds-keys',
     'an unavailable item of a getMany delays the writes of the others',
     'neither delays',
-    ['lib/maps/api/reads/ordered-reads.ts', 'call.release();'],
+    ['lib/maps/api/reads/ordered-reads.ts', 'call.releaseEarly();'],
+  ),
+  ownItems(
+    'waiting-queued-get-many-holds-reads',
+    'a getMany in the queue of a partition holds up the later reads of its other items',
+    'neither delays',
+    ['lib/maps/contract/order/call.ts', 'if (!this.started.isOpen) this.started.release();'],
   ),
   ownItems(
     'waiting-get-many-sees-later',
@@ -78,6 +84,12 @@ export const waitingMutants: readonly Mutant[] = [
     'a snapshot cannot read an item whose set is stuck',
     'a stuck set',
     [blindWrites, 'history.blindCount !== pending.size', 'false'],
+  ),
+  ownItems(
+    'waiting-old-value-given-up',
+    'a write that outlasts an outage makes its item unreadable in a snapshot',
+    'briefly unavailable',
+    ['lib/maps/sequencer/pipeline/pipeline.ts', 'of OLD_VALUE_FRACTIONS', 'of [1 / 2]'],
   ),
   ownItems('waiting-ignores-disks', 'slow disks get the usual window', 'slow disks', [
     'lib/maps/contract/admission/window-size.ts',

@@ -51,7 +51,7 @@ export function readInOrder(
   return admission.read(call, start, (cause, place) => {
     if (typeof cause !== 'number' || pinned !== null) return;
     pinned = new PinnedRead(items, call, place, writeCount);
-    call.release();
+    call.releaseEarly();
   });
 }
 

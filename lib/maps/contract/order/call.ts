@@ -101,7 +101,12 @@ export class Read extends Call {
     this.followedWrite = followedWrite;
   }
 
-  /** A read that has a snapshot of its items releases them before it ends (`pinned-read.ts`). */
+  /** Lets later calls continue although it has not ended, and perhaps not started (`pinned-read.ts`). It must be ready. */
+  releaseEarly(): void {
+    if (!this.started.isOpen) this.started.release();
+    this.release();
+  }
+
   override release(): void {
     if (this.isReleased) return;
     this.isReleased = true;
