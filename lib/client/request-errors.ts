@@ -128,6 +128,12 @@ export function queueTimeoutError({ caller }: Pick<FailedRequest, 'caller'>): Ri
   return new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice: TIMEOUT_ADVICE });
 }
 
+export function predecessorTimeoutError({ caller }: Pick<FailedRequest, 'caller'>): RingletError {
+  const problem = `${callName(caller)}: timed out before it was sent, while it waited for an earlier call of this client on the same items`;
+  const advice = 'Await the earlier call first, or increase `timeoutMs`.';
+  return new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice });
+}
+
 /** Returns the error for a request in flight to which `nodes` did not respond before its deadline. */
 export function timeoutError(
   { caller }: FailedRequest,

@@ -77,7 +77,7 @@ export const waitingMutants: readonly Mutant[] = [
     'waiting-get-many-sees-later',
     'a getMany that has released its items sees their later writes',
     'neither delays',
-    ['lib/maps/api/reads/pinned-read.ts', 'order.deferred.add(this.open);', ';'],
+    ['lib/maps/api/reads/pinned-read.ts', 'else this.open();'],
   ),
   ownItems(
     'waiting-snapshot-adopts-nothing',

@@ -202,6 +202,19 @@ test('a map can start a call while the window is full of waits that nothing repo
   });
 });
 
+test('a call that times out behind an earlier one says so', async (t) => {
+  const { cluster, map, run } = open();
+  await run(async () => {
+    const entries = upTo(1100).map((at): [string, number] => [keyAt(at), at]);
+    const importing = map.setMany(entries, { onProgress: () => cluster.sleep(1000) });
+    await t.throwsAsync(map.set(keyAt(1099), 0, { timeoutMs: 200 }), {
+      code: 'RINGLET_TIMEOUT',
+      message: /waited for an earlier call/,
+    });
+    await importing;
+  });
+});
+
 test('slow disks get a larger window', async (t) => {
   const syncMs = 80;
   const { cluster, map, run } = open({ nodes: 3, partitions: 8, syncMs });

@@ -1,7 +1,11 @@
 /** The wait of one call, from its arrival until it starts or fails. A call that fails here has had no effect. */
 import { rejected } from '../../../client/bucket/requests.ts';
 import type { RequestSettings } from '../../../client/request.ts';
-import { closedError, queueTimeoutError } from '../../../client/request-errors.ts';
+import {
+  closedError,
+  predecessorTimeoutError,
+  queueTimeoutError,
+} from '../../../client/request-errors.ts';
 import { addAbortListener, removeAbortListener } from '../../../core/base/abort-listeners.ts';
 import { bindContext } from '../../../core/base/async-context.ts';
 import { callName } from '../../../core/base/check.ts';
@@ -70,7 +74,12 @@ export class Wait implements QueueWait {
     let outcome = given;
     if (context.isClosed) outcome ??= rejected(closedError(caller));
     if (signal?.aborted) outcome ??= rejected(abortError(callName(caller), signal, true));
-    if (deadline !== null && nowMs >= deadline.endMs) outcome ??= rejected(queueTimeoutError(call));
+    if (deadline !== null && nowMs >= deadline.endMs)
+      outcome ??= rejected(
+        call.ready.isOpen || settings.after
+          ? queueTimeoutError(call)
+          : predecessorTimeoutError(call),
+      );
     place.wait = null;
     context.queuedValueBytes -= place.bytes;
     context.queuedBytes -= memoryOf(place);
