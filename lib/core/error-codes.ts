@@ -462,8 +462,8 @@ export const errorCodes = {
     advice: 'Check the ID, and add the job with `keepMs` so that its result is retained.',
   },
   /**
-   * Backpressure: calls keep arriving faster than the cluster completes them, or more requests are queued in the client than `limits.clientHeldCountMax` or
-   * `limits.clientHeldBytesMax` allows. `backup()` also fails with this code while another backup runs.
+   * Backpressure: calls keep arriving faster than the cluster completes them, or more requests are queued in the client than `limits.clientHeldCountMax`,
+   * `limits.clientHeldBytesMax` or `limits.memoryBytesMax` allows. `backup()` also fails with this code while another backup runs.
    */
   RINGLET_OVERLOADED: {
     definite: true,

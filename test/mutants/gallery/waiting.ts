@@ -91,6 +91,42 @@ export const waitingMutants: readonly Mutant[] = [
     'briefly unavailable',
     ['lib/maps/sequencer/pipeline/pipeline.ts', 'of OLD_VALUE_FRACTIONS', 'of [1 / 2]'],
   ),
+  ownItems(
+    'waiting-get-many-misses-write',
+    'a getMany does not notice a later write of its item',
+    'does not see a set',
+    ['lib/maps/contract/order/later-writes.ts', 'item.writtenAt = lastOrdinal;', ';'],
+  ),
+  ownItems(
+    'waiting-get-many-needs-history',
+    'a getMany fails because of writes to other keys',
+    'stalled getMany',
+    ['lib/maps/api/reads/pinned-read.ts', 'this.hadSuccessor ||', 'true ||'],
+  ),
+  ownItems(
+    'waiting-import-expires-snapshots',
+    'an import makes the queued snapshots expire',
+    'burst of snapshots',
+    [admission, 'if (isLarge) call.ready.follow(queuedSnapshots.cut());'],
+  ),
+  ownItems(
+    'waiting-hot-key-hides-outage',
+    'the transactions of a hot key time out one at a time',
+    'a burst on a hot key',
+    ['lib/maps/api/transactions/stuck-ranges.ts', 'RANGE_COUNT_MAX = 1024', 'RANGE_COUNT_MAX = 0'],
+  ),
+  ownItems(
+    'waiting-unique-value-not-freed',
+    'a transaction overtakes the delete that frees its unique value',
+    'unique value',
+    ['lib/maps/contract/order/call-order.ts', 'return call.followsWrittenMaps;', 'return false;'],
+  ),
+  ownItems(
+    'waiting-delete-overtakes-update',
+    'the deletion of an absent item overtakes an earlier update',
+    'unfinished update',
+    ['lib/maps/api/transactions/view-items.ts', 'view.unchangedItems.push(locations[at]!);'],
+  ),
   ownItems('waiting-ignores-disks', 'slow disks get the usual window', 'slow disks', [
     'lib/maps/contract/admission/window-size.ts',
     'if (!this.options.awaitsDisks) return false;',

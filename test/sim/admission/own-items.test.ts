@@ -151,6 +151,105 @@ test('a getMany of an unavailable item neither delays nor sees the later writes 
   });
 });
 
+for (const write of ['set', 'clear', 'transaction'])
+  test(`a queued getMany does not see a ${write} that is called after it has released its items`, async (t) => {
+    const { cluster, map, run, keysApart, control } = open(UNCACHED);
+    await run(async () => {
+      const [dead, live] = keysApart(2) as [string, string];
+      await map.set(live, 1);
+      control(dead, 'pause');
+      const gets = Promise.all(upTo(20).map(() => map.get(dead)));
+      await cluster.sleep(1000);
+      const reading = map.getMany([dead, live]);
+      await cluster.sleep(100);
+      const writing = {
+        set: () => map.set(live, 2),
+        clear: () => map.clear(),
+        transaction: () => cluster.transaction((tx) => tx.map(map).set(live, 2)),
+      }[write]!();
+      await cluster.sleep(100);
+      control(dead, 'resume');
+      t.deepEqual(await reading, [undefined, 1]);
+      await Promise.all([gets, writing]);
+    });
+  });
+
+for (const reader of ['stalled getMany', 'burst of snapshots'])
+  test(`a ${reader} outlasts more writes of other keys than the history can keep`, async (t) => {
+    const tuned = openTuned({ historyBytesMax: 64 * 1024, clientRunningCountMax: 2 });
+    const { cluster, texts, delays } = tuned;
+    await tuned.run(async () => {
+      const entries = upTo(1100).map((at): [string, string] => [keyAt(at), 'x'.repeat(1000)]);
+      await texts.setMany(entries);
+      if (reader === 'stalled getMany') {
+        // The store's own interface stands in for an outage that spares the writes.
+        const { isolation } = Reflect.get(cluster, 'items');
+        const { readMany } = isolation;
+        const written = Promise.withResolvers<void>();
+        isolation.readMany = async (...request) => {
+          request.find((part) => part?.origin).origin.onWait(0);
+          await written.promise;
+          return readMany(...request);
+        };
+        const reading = texts.getMany(['a', 'b']);
+        await cluster.sleep(10);
+        await texts.setMany(entries);
+        written.resolve();
+        t.deepEqual(await reading, [undefined, undefined]);
+      } else {
+        delays.pageMs = 100;
+        const list = () =>
+          cluster.snapshot((view) => Array.fromAsync(view.map(texts).values({ prefix: 'a' })));
+        const snapshots = Promise.allSettled(upTo(100).map(list));
+        await texts.setMany(entries);
+        // Those that are already running when the write starts can expire.
+        t.true((await snapshots).slice(0, 90).every(({ status }) => status === 'fulfilled'));
+      }
+    });
+  });
+
+test('a burst on a hot key fails within a few timeouts during an outage', async (t) => {
+  const { cluster, map, run, control } = open({ nodes: 3, partitions: 8 });
+  await run(async () => {
+    await map.set('hot', 0);
+    const startMs = cluster.nowMs;
+    const increment = () =>
+      cluster.transaction((tx) => tx.map(map).update('hot', (n = 0) => n + 1));
+    const outcomes = Promise.allSettled(upTo(1500).map(increment));
+    control('hot', 'pause');
+    t.true((await outcomes).every(({ status }) => status === 'rejected'));
+    t.true(cluster.nowMs - startMs < 7 * TIMEOUT_MS, `${cluster.nowMs - startMs} ms`);
+  });
+});
+
+test('a transaction can take a unique value that a queued delete frees', async (t) => {
+  const { cluster, run } = open({ nodes: 3, partitions: 8 });
+  const users = cluster.map<{ name: string }>('users', {
+    indexes: { name: { fields: 'name', unique: true } },
+  });
+  await run(async () => {
+    await users.set('old', { name: 'ann' });
+    const burst = upTo(700).map((at) => users.set(keyAt(at), { name: keyAt(at) }));
+    const take = (key: string) =>
+      cluster.transaction((tx) => tx.map(users).set(key, { name: 'ann' }));
+    await Promise.all([users.delete('old'), take('new')]);
+    await t.throwsAsync(take('other'), { code: 'RINGLET_UNIQUE_VIOLATION' });
+    await Promise.all(burst);
+  });
+});
+
+test('a transaction deletes an item that an earlier, unfinished update creates', async (t) => {
+  const { cluster, map, run } = open(UNCACHED);
+  await run(async () => {
+    await map.set('other', 0);
+    await Promise.all([
+      map.update('y', () => 1),
+      cluster.transaction((tx) => tx.map(map).delete('y')),
+    ]);
+    t.false(await map.has('y'));
+  });
+});
+
 test('a snapshot shows a stuck set, and no read shows a later write without it', async (t) => {
   const { cluster, map, run, keysApart, control } = open({ ...UNCACHED, requestTimeoutMs: 60_000 });
   await run(async () => {

@@ -1,6 +1,6 @@
 /**
  * Lets later writes use the items of a `getMany` that waits for a partition. The call must not see those writes, so a
- * snapshot is opened before the first of them, and the call then returns the items of that snapshot.
+ * snapshot is opened before the first of them, and the call returns the items of that snapshot if any of them is written.
  */
 import type { RequestSettings } from '../../../client/client.ts';
 import { TIMEOUT_ADVICE } from '../../../client/request-errors.ts';
@@ -22,6 +22,7 @@ export class PinnedRead {
   private readonly admission: Admission;
   private readonly call: Read;
   private readonly open: () => void;
+  private readonly hadSuccessor: boolean;
   private source: Promise<SnapshotSource> | null = null;
 
   /** @param writeCount The client's `CallOrder.writeCount` at the time of the call. */
@@ -31,6 +32,8 @@ export class PinnedRead {
     const request = { leaseMs: LEASE_MS, reserved: null, isImmediate: true };
     this.admission = admission;
     this.call = call;
+    this.hadSuccessor = order.hasSuccessor(call);
+    order.laterWrites.watch(call);
     this.open = () => {
       const settings = { ...call.settings, origin: admission.createOrigin() };
       this.source = openClusterSnapshot(items, request, settings, () => {});
@@ -43,8 +46,9 @@ export class PinnedRead {
   }
 
   /** True if the current state of the items may have later writes. */
-  get hasSnapshot(): boolean {
-    return this.source !== null;
+  get needsSnapshot(): boolean {
+    const { laterWrites } = this.admission.order;
+    return this.source !== null && (this.hadSuccessor || laterWrites.hasAny(this.call));
   }
 
   /** @param startMs The time at which the call started. */
@@ -67,6 +71,7 @@ export class PinnedRead {
   }
 
   private close(): void {
+    this.admission.order.laterWrites.unwatch(this.call);
     this.admission.order.deferred.delete(this.open);
     this.source?.then((source) => source.close()).catch(() => {});
   }

@@ -18,6 +18,7 @@ import type { UsedItems } from '../../contract/order/call.ts';
 import type { StoreEnvironment } from '../../contract/store/map-environment.ts';
 import type { SnapshotSource } from '../../contract/store/snapshot-source.ts';
 import { checkCallback } from './callback-checks.ts';
+import { StuckRanges } from './stuck-ranges.ts';
 import { ViewState } from './view-state.ts';
 import { type Transaction, viewOf } from './views.ts';
 
@@ -78,7 +79,18 @@ export class Attempt {
   /** A default timeout omits the time in which the event loop, libuv's thread pool or the host was backed up, or a hot key had a queue. */
   private get lateMs(): number {
     const { time, items } = this.environment;
-    return (time.lag?.lateMs ?? 0) + (items.sharedHost?.lateMs ?? 0) + this.queuedMs;
+    return (
+      (time.lag?.lateMs ?? 0) + (items.sharedHost?.lateMs ?? 0) + (this.isStuck ? 0 : this.queuedMs)
+    );
+  }
+
+  /** True if it waits in the queue of a hot key that does not move. */
+  private get isStuck(): boolean {
+    const { time, items } = this.environment;
+    const sinceMs = this.options.admitted?.queuedSinceMs ?? null;
+    if (sinceMs === null) return false;
+    const stuck = StuckRanges.of(items);
+    return !stuck.isEmpty && stuck.isStuck(this.used, sinceMs, time.nowMs, this.settings.timeoutMs);
   }
 
   private get queuedMs(): number {
@@ -86,8 +98,8 @@ export class Attempt {
   }
 
   get used(): UsedItems {
-    const { writes, readItems: read, listedMaps } = this.state;
-    return { written: writes.all().map(({ location }) => location), read, listedMaps };
+    const { writes, readItems: read, unchangedItems: unchanged, listedMaps } = this.state;
+    return { written: writes.all().map(({ location }) => location), read, unchanged, listedMaps };
   }
 
   async run<Result>(
@@ -122,7 +134,7 @@ export class Attempt {
         timeoutMs: Math.max(1, Math.min(settings.timeoutMs, timeoutMs) / 4),
       });
     const step = stepSettingsOf(settings, leftMs, hasDeadline);
-    const used = { written: [], read: state.readItems, listedMaps: state.listedMaps };
+    const used = { ...this.used, written: [] };
     try {
       await (items.admission?.commit(admitted!, used, step, confirm) ?? confirm(step));
     } catch (error) {
@@ -223,8 +235,9 @@ export class Attempt {
       await (items.admission?.commit(admitted!, this.used, settings, commit) ?? commit(settings));
     } catch (error) {
       const isExpiry = isRingletError(error, 'RINGLET_SNAPSHOT_EXPIRED');
-      this.mayRetry =
-        (isExpiry || isRingletError(error, 'RINGLET_CONTEXT_STALE')) && error.definite;
+      this.mayRetry = isRingletError(error, 'RINGLET_UNIQUE_VIOLATION')
+        ? items.admission?.order.followWrittenMaps(admitted!.call, this.used.written) === true
+        : (isExpiry || isRingletError(error, 'RINGLET_CONTEXT_STALE')) && error.definite;
       throw error;
     }
   }

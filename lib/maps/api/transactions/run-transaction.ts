@@ -15,6 +15,7 @@
 import { checkNotNested } from '../../../client/bucket/nested-writes.ts';
 import type { RequestSettings } from '../../../client/client.ts';
 import { checkSignal, noOptions, readOptions } from '../../../core/base/check.ts';
+import { isTransient } from '../../../core/base/transient.ts';
 import { countCall } from '../../../core/base/work-counts.ts';
 import { checkTimeout } from '../../../core/config/durations.ts';
 import { checkAborted, isRingletError } from '../../../core/errors.ts';
@@ -27,6 +28,7 @@ import { readsOf } from '../reads/map-reads.ts';
 import { Attempt, stepSettingsOf, timeoutError } from './attempt.ts';
 import { BufferBudget } from './buffer-budget.ts';
 import { EXPIRY_COUNT_MAX, LEASE_FACTOR, LEASE_MS_MAX, openSource } from './open-source.ts';
+import { StuckRanges } from './stuck-ranges.ts';
 import type { Transaction } from './views.ts';
 
 /** The options of `transaction()` with an asynchronous callback. */
@@ -87,11 +89,24 @@ async function runAttempts<Result>(
 ): Promise<Result> {
   const { time } = environment;
   const hasDeadline = Number.isFinite(endMs);
+  const stuck = StuckRanges.of(environment.items);
+  let reserved: readonly KeyRange[] = [];
+  let waitStartMs = Number.POSITIVE_INFINITY;
+  const isStuck = () =>
+    !hasDeadline && stuck.isStuck(reserved, waitStartMs, time.nowMs, settings.timeoutMs);
   const checkWaiting = (): void => {
     checkAborted('transaction()', settings.signal);
-    if (time.nowMs >= endMs) throw timeoutError('other transactions on the same items');
+    if (time.nowMs >= endMs || (!stuck.isEmpty && isStuck()))
+      throw timeoutError('other transactions on the same items');
   };
-  let reserved: readonly KeyRange[] = [];
+  const recordEnd = (attempt: Attempt | null, error?: unknown): void => {
+    if (isTransient(error)) {
+      if (!hasDeadline) stuck.onFailure(reserved, time.nowMs, settings.timeoutMs);
+    } else if (!stuck.isEmpty && attempt?.mayRetry === false && !settings.signal?.aborted) {
+      const wanted = reserved.length > 0 ? reserved : attempt.used;
+      stuck.onProgress(wanted, time.nowMs, settings.timeoutMs);
+    }
+  };
   let held: readonly KeyRange[] = [];
   let idleMsMax: number | undefined;
   let maySeeStaged = environment.items.isolation !== undefined;
@@ -111,12 +126,17 @@ async function runAttempts<Result>(
     const own = { ...settings, timeoutMs: Math.min(leaseMs, settings.timeoutMs), origin: admitted };
     // A retry waits for other holders, and for the earlier writes of what it reserves.
     if (blocksOthers) admitted?.onWait('other');
+    if (blocksOthers) waitStartMs = time.nowMs;
     const source = await openSource(
       environment,
       { leaseMs, reserved, held, patienceMs, idleMsMax },
       own,
       checkWaiting,
-    );
+    ).catch((error) => {
+      recordEnd(null, error);
+      throw error;
+    });
+    waitStartMs = Number.POSITIVE_INFINITY;
     admitted?.endWait(time);
     const earlierQueuedMs = admitted?.queuedMsOn(time) ?? 0;
     // A retry with a reservation goes first, because others wait for it.
@@ -136,8 +156,10 @@ async function runAttempts<Result>(
         .run(callback, mayWait)
         .finally(() => BufferBudget.of(environment).release(attempt.state));
       source.close();
+      recordEnd(attempt);
       return result;
     } catch (error) {
+      recordEnd(attempt, error);
       if (!attempt.mayRetry || attemptCount === ATTEMPT_COUNT_MAX) {
         source.close();
         throw error;

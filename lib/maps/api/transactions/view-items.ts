@@ -40,11 +40,11 @@ export function viewItemsOf(view: ViewState, { indexes }: ItemAccess): ItemAcces
           const items = await view.read(locations, settings);
           const decided = decide(items);
           const decision = 'then' in decided ? await decided : decided;
-          return decision.map((next, at) =>
-            next === null
-              ? items[at]!.ticket
-              : view.write(locations[at]!, next, settings, items[at]),
-          );
+          return decision.map((next, at) => {
+            if (next !== null) return view.write(locations[at]!, next, settings, items[at]);
+            view.unchangedItems.push(locations[at]!);
+            return items[at]!.ticket;
+          });
         },
         settings.after,
       ),

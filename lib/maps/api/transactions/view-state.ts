@@ -50,6 +50,7 @@ export class ViewState {
   readonly usedReads = new Set<object>();
   /** The items that the transaction has read by key, and the maps in which it has read a range. */
   readonly readItems: ItemLocation[] = [];
+  readonly unchangedItems: ItemLocation[] = [];
   listedMaps: Set<string> | null = null;
   /** The ranges in which the transaction has seen items that expire, by their bounds. */
   readonly expiring: Map<string, ExpiringRange> = new Map();

@@ -14,7 +14,7 @@ import { addAbortListener, removeAbortListener } from '../../../core/base/abort-
 import { splitRecordKey } from '../../../core/base/address.ts';
 import type { Batches } from '../../../core/base/batches.ts';
 import { Deadlines } from '../../../core/base/deadlines.ts';
-import { Latch } from '../../../core/base/latch.ts';
+import { Barrier, Latch } from '../../../core/base/latch.ts';
 import type { Scope } from '../../../core/base/steps.ts';
 import type { HostTime } from '../../../core/base/time.ts';
 import { TrackedCalls } from '../../../core/base/tracked-calls.ts';
@@ -57,6 +57,8 @@ const PACED_COUNT_MIN = 8;
  * did, they would stay in memory for a whole iteration, and collecting them would take half of the CPU time.
  */
 const REJECTIONS_PER_YIELD = 64;
+/** Writes can overtake queued snapshots up to this fraction of the memory budget, which is a quarter of the history. */
+const WRITTEN_FRACTION_MAX = 1 / 64;
 
 export class Admission implements WaitContext {
   readonly time: HostTime;
@@ -76,6 +78,9 @@ export class Admission implements WaitContext {
   /** The rejected calls of one burst share an error, because each error takes several KiB. */
   private full: { readonly caller: string; readonly result: Promise<never> } | null = null;
   private rejectedCount = 0;
+  /** The snapshots that have not started, and the size of the values that have been written since there were none. */
+  private readonly queuedSnapshots = new Barrier();
+  private writtenBytes = 0;
   private readonly draining: (() => void)[] = [];
 
   constructor(options: AdmissionOptions) {
@@ -223,6 +228,7 @@ export class Admission implements WaitContext {
     if (place.wait === null) return running;
     const openNow = () => place.wait !== null && open(place);
     deferred.add(openNow);
+    this.queuedSnapshots.add(place.call.started);
     place.call.started.onOpen = () => deferred.delete(openNow);
     return running;
   }
@@ -323,15 +329,15 @@ export class Admission implements WaitContext {
     const { call } = place;
     const { settings } = call;
     const window = place.window as CallWindow;
-    const mayWrite = call.isWrite || call.kind === 'transaction';
     if (this.isClosed || order.isExempt(settings)) {
-      if (mayWrite) order.beforeWrite();
+      order.announce(call);
       return settings.after?.then(() => start(settings, place)) ?? attempt(start, settings, place);
     }
     const rejection =
       window.hasRoom && window.waiting.count === 0 ? null : this.refuse(window, place);
     if (rejection !== null) return rejection;
-    if (mayWrite) order.beforeWrite();
+    order.announce(call);
+    if (call.isWrite || call.kind === 'range') this.protectSnapshots(place);
     this.time.lag?.retain(1, window === this.callbacks);
     if (locksInHost)
       place.decided = order.lockWaiters.add(call, this.options.client.hasSlowLinks === true);
@@ -343,6 +349,16 @@ export class Admission implements WaitContext {
     const running = this.run(place, start, settings, calledMs);
     call.started.release();
     return running;
+  }
+
+  /** Makes a large write wait until the queued snapshots have started, or it could exceed the history that they need. */
+  private protectSnapshots({ call, bytes }: Place): void {
+    const { queuedSnapshots } = this;
+    this.writtenBytes = queuedSnapshots.isClear ? 0 : this.writtenBytes + bytes;
+    const isLarge =
+      call.kind !== 'write' ||
+      this.writtenBytes > WRITTEN_FRACTION_MAX * this.options.limits.memoryBytesMax;
+    if (isLarge) call.ready.follow(queuedSnapshots.cut());
   }
 
   /** Returns the outcome of a call for which the queue has no room, and otherwise `null`. */

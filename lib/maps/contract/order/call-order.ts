@@ -33,6 +33,7 @@ import {
 } from './call.ts';
 import { CallsByItem } from './calls-by-item.ts';
 import { CallsByMap } from './calls-by-map.ts';
+import { LaterWrites } from './later-writes.ts';
 import { LockWaiters } from './lock-waiters.ts';
 
 export type Outcome = 'done' | 'failed' | 'in doubt';
@@ -41,6 +42,7 @@ const IN_DOUBT_COUNT_MAX = 100_000;
 
 export class CallOrder {
   readonly lockWaiters: LockWaiters = new LockWaiters();
+  readonly laterWrites: LaterWrites = new LaterWrites();
   /** The number of calls so far that may write. */
   writeCount = 0;
   /** The functions that open the snapshots which have no position yet. They run before the next write. */
@@ -50,7 +52,7 @@ export class CallOrder {
   private lastOrdinal = 0;
   /** The items whose last write has an unknown outcome. It may still be waiting in the sequencer. */
   private readonly inDoubt = new Set<RecordKey>();
-  /** The running writes behind which a commit has been sent. */
+  /** The unfinished calls that a commit follows. */
   private readonly followed = new WeakSet<Call>();
   /** Has the long write whose callback is running. */
   private inner: Storage<Call> | null = null;
@@ -70,7 +72,11 @@ export class CallOrder {
     const { kind } = call;
     if (kind === 'snapshot' || kind === 'stream' || kind === 'step') return false;
     if (kind === 'read' || kind === 'long write') return true;
-    return this.isLast(call) && !this.followed.has(call);
+    return !this.hasSuccessor(call);
+  }
+
+  hasSuccessor(call: Call): boolean {
+    return !this.isLast(call) || this.followed.has(call);
   }
 
   isLast(call: Call): boolean {
@@ -114,8 +120,10 @@ export class CallOrder {
     return this.inDoubt.size > 0 && items.some(({ recordKey }) => this.inDoubt.has(recordKey));
   }
 
-  /** Call this for each call that may write, including an exempt one, before it can reach the store. */
-  beforeWrite(): void {
+  /** Call this for each call, including an exempt one, before it can reach the store. */
+  announce(call: Call): void {
+    this.laterWrites.onCall(call, this.lastOrdinal);
+    if (!call.isWrite && call.kind !== 'transaction') return;
     this.writeCount++;
     this.openDeferred();
   }
@@ -192,19 +200,21 @@ export class CallOrder {
    */
   followEarlier(
     step: Call,
-    { ordinal, queuedWrites }: TransactionCall,
-    { written, read, listedMaps }: UsedItems,
+    { ordinal, queuedWrites, followsWrittenMaps }: TransactionCall,
+    { written, read, unchanged, listedMaps }: UsedItems,
     isRetry: boolean,
   ): boolean {
     const { ready } = step;
-    let followsWrites = false;
+    // An earlier write that the callback has missed could have given such a write an effect.
+    let followsWrites = unchanged.length > 0;
+    for (const { recordKey } of this.items.isEmpty ? [] : unchanged)
+      ready.follow(this.items.before(recordKey, ordinal)?.finished);
     for (const { recordKey } of this.items.isEmpty ? [] : written) {
       const earlier = this.items.before(recordKey, ordinal);
       if (earlier === undefined) continue;
       ready.follow(isRetry ? earlier.finished : latchOf(earlier, step));
-      if (!earlier.isSequenced) continue;
       this.followed.add(earlier);
-      followsWrites = true;
+      followsWrites ||= earlier.isSequenced;
     }
     for (const { recordKey } of this.items.isEmpty ? [] : read) {
       const earlier = this.items.before(recordKey, ordinal);
@@ -215,6 +225,8 @@ export class CallOrder {
       else if (earlier.wasQueued) ready.follow(earlier.finished);
     }
     if (queuedWrites === null) return followsWrites;
+    for (const { recordKey } of followsWrittenMaps ? written : [])
+      ready.follow(queuedWrites.get(splitRecordKey(recordKey).name));
     for (const map of listedMaps ?? []) {
       ready.follow(queuedWrites.get(map));
       followsWrites ||= queuedWrites.has(map);
@@ -223,6 +235,18 @@ export class CallOrder {
       followsWrites ||
       read.some(({ recordKey }) => queuedWrites.has(splitRecordKey(recordKey).name))
     );
+  }
+
+  /**
+   * Call this if a commit has violated a unique index. Returns true if the transaction must run again, because it may have
+   * overtaken a queued write that frees the value.
+   */
+  followWrittenMaps(call: TransactionCall, written: readonly ItemLocation[]): boolean {
+    if (call.followsWrittenMaps) return false;
+    call.followsWrittenMaps = written.some(({ recordKey }) =>
+      call.queuedWrites?.has(splitRecordKey(recordKey).name),
+    );
+    return call.followsWrittenMaps;
   }
 
   /** False if a call certainly starts behind no unfinished one on its items. */

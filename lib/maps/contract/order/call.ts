@@ -180,6 +180,8 @@ export class Part extends Call {
 export class TransactionCall extends Call {
   /** For each map that had queued writes at the call, a latch that opens when those have started. */
   queuedWrites: ReadonlyMap<string, Latch> | null = null;
+  /** True once its steps follow all of those in the maps that it writes. */
+  followsWrittenMaps = false;
 
   constructor(settings: RequestSettings) {
     super('transaction', 'transaction', settings, '');
@@ -191,5 +193,7 @@ export interface UsedItems {
   readonly written: readonly ItemLocation[];
   readonly read: readonly ItemLocation[];
   /** The maps in which it has read a range. */
+  /** The items of the writes that had no effect, such as the deletion of an absent item. */
+  readonly unchanged: readonly ItemLocation[];
   readonly listedMaps: ReadonlySet<string> | null;
 }
