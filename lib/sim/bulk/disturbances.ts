@@ -279,7 +279,7 @@ function startRetry(
       reserved.resolve();
       // An idle holder would lose its reservation.
       const read = () =>
-        time.sleep(CALLBACK_MS).then(() => tx.map(map).get(`absent ${time.nowMs}`));
+        time.sleep(CALLBACK_MS).then(() => tx.map(map).get(client.healthyKeys(map, 1)[0]!));
       await Promise.all([repeatUntil(released, read), other()]);
     }
     await tx.map(map).set(key, increment(counter));

@@ -100,7 +100,7 @@ export const waitingMutants: readonly Mutant[] = [
   ownItems(
     'waiting-get-many-needs-history',
     'a getMany fails because of writes to other keys',
-    'stalled getMany',
+    'stalled getMany outlasts',
     ['lib/maps/api/reads/pinned-read.ts', 'this.hadSuccessor ||', 'true ||'],
   ),
   ownItems(
@@ -126,6 +126,16 @@ export const waitingMutants: readonly Mutant[] = [
     'the deletion of an absent item overtakes an earlier update',
     'unfinished update',
     ['lib/maps/api/transactions/view-items.ts', 'view.unchangedItems.push(locations[at]!);'],
+  ),
+  ownItems(
+    'waiting-get-many-ignores-doubt',
+    'a stalled getMany overtakes a write in doubt',
+    'final outcome',
+    [
+      'lib/maps/api/reads/ordered-reads.ts',
+      'locations.length > 1 && order.isInDoubt(locations)',
+      'false',
+    ],
   ),
   ownItems('waiting-ignores-disks', 'slow disks get the usual window', 'slow disks', [
     'lib/maps/contract/admission/window-size.ts',

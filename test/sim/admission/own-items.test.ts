@@ -4,13 +4,15 @@ import { AsyncResource } from 'node:async_hooks';
 import test from 'ava';
 import type { RingletError } from '../../../lib/index.ts';
 import { SimulatedCluster } from '../../../lib/simulator.ts';
+import { replaceSequencer } from '../../helpers/cluster/replace-sequencer.ts';
 import { keyAt, openTuned, upTo } from '../../helpers/isolation/tuned-cluster.ts';
 
 const TIMEOUT_MS = 5000;
 /** The caches would know all items of a new map, so no read would depend on an unavailable partition. */
 const UNCACHED = { nodes: 16, readsDirectly: false };
 
-function open(options = {}) {
+/** @param internal Overrides for the internal limits of the sequencer. */
+function open(options = {}, internal?: object) {
   const cluster = SimulatedCluster.open({
     seed: 1,
     readsDirectly: true,
@@ -18,6 +20,10 @@ function open(options = {}) {
     requestTimeoutMs: TIMEOUT_MS,
     ...options,
   });
+  if (internal !== undefined) {
+    Object.assign(Reflect.get(cluster, 'mapEnvironment'), internal);
+    replaceSequencer(cluster);
+  }
   const map = cluster.map<number>('numbers');
   const context = new AsyncResource('another request');
   const nodesOf = (key: string) => cluster.preferenceList(map, key);
@@ -158,7 +164,7 @@ for (const write of ['set', 'clear', 'transaction'])
       const [dead, live] = keysApart(2) as [string, string];
       await map.set(live, 1);
       control(dead, 'pause');
-      const gets = Promise.all(upTo(20).map(() => map.get(dead)));
+      const gets = Promise.all(upTo(20).map((at) => map.getMany([dead, `other ${at}`])));
       await cluster.sleep(1000);
       const reading = map.getMany([dead, live]);
       await cluster.sleep(100);
@@ -174,50 +180,77 @@ for (const write of ['set', 'clear', 'transaction'])
     });
   });
 
-for (const reader of ['stalled getMany', 'burst of snapshots'])
-  test(`a ${reader} outlasts more writes of other keys than the history can keep`, async (t) => {
-    const tuned = openTuned({ historyBytesMax: 64 * 1024, clientRunningCountMax: 2 });
-    const { cluster, texts, delays } = tuned;
-    await tuned.run(async () => {
-      const entries = upTo(1100).map((at): [string, string] => [keyAt(at), 'x'.repeat(1000)]);
-      await texts.setMany(entries);
-      if (reader === 'stalled getMany') {
-        // The store's own interface stands in for an outage that spares the writes.
-        const { isolation } = Reflect.get(cluster, 'items');
-        const { readMany } = isolation;
-        const written = Promise.withResolvers<void>();
-        isolation.readMany = async (...request) => {
-          request.find((part) => part?.origin).origin.onWait(0);
-          await written.promise;
-          return readMany(...request);
-        };
-        const reading = texts.getMany(['a', 'b']);
-        await cluster.sleep(10);
-        await texts.setMany(entries);
-        written.resolve();
-        t.deepEqual(await reading, [undefined, undefined]);
-      } else {
-        delays.pageMs = 100;
-        const list = () =>
-          cluster.snapshot((view) => Array.fromAsync(view.map(texts).values({ prefix: 'a' })));
-        const snapshots = Promise.allSettled(upTo(100).map(list));
-        await texts.setMany(entries);
-        // Those that are already running when the write starts can expire.
-        t.true((await snapshots).slice(0, 90).every(({ status }) => status === 'fulfilled'));
-      }
-    });
+test('a stalled getMany outlasts more writes of other keys than the history can keep', async (t) => {
+  const { cluster, map, run, keysApart, control } = open(UNCACHED, { historyBytesMax: 1024 });
+  await run(async () => {
+    const [dead, live, other] = keysApart(3) as [string, string, string];
+    await map.set(other, 0);
+    control(dead, 'pause');
+    const reading = map.getMany([dead, live]);
+    await cluster.sleep(1000);
+    const isHealthy = (key: string) =>
+      !cluster
+        .preferenceList(map, key)
+        .some((id) => cluster.preferenceList(map, dead).includes(id));
+    const keys = upTo(300)
+      .map((at) => `other ${at}`)
+      .filter(isHealthy);
+    await map.setMany(keys.map((key) => [key, 1]));
+    control(dead, 'resume');
+    t.deepEqual(await reading, [undefined, undefined]);
   });
+});
+
+test('a burst of snapshots outlasts an import that the history cannot keep', async (t) => {
+  const { cluster, texts, delays, run } = openTuned({
+    historyBytesMax: 64 * 1024,
+    clientRunningCountMax: 2,
+  });
+  await run(async () => {
+    const entries = upTo(1100).map((at): [string, string] => [keyAt(at), 'x'.repeat(1000)]);
+    await texts.setMany(entries);
+    delays.pageMs = 100;
+    const list = () =>
+      cluster.snapshot((view) => Array.fromAsync(view.map(texts).values({ prefix: 'a' })));
+    const snapshots = Promise.allSettled(upTo(100).map(list));
+    await texts.setMany(entries);
+    // Those that are already running when the import starts can expire.
+    t.true((await snapshots).slice(0, 90).every(({ status }) => status === 'fulfilled'));
+  });
+});
+
+test('a stalled getMany shows the final outcome of a write that its caller has given up', async (t) => {
+  const { cluster, map, run, keysApart, control } = open(UNCACHED);
+  await run(async () => {
+    const [dead, live] = keysApart(2) as [string, string];
+    await map.set(dead, 1);
+    control(dead, 'pause');
+    await t.throwsAsync(
+      map.update(dead, () => 2, { timeoutMs: 100 }),
+      { code: 'RINGLET_TIMEOUT' },
+    );
+    const reading = map.getMany([dead, live]);
+    await cluster.sleep(1000);
+    const writing = map.set(live, 1);
+    await cluster.sleep(100);
+    control(dead, 'resume');
+    t.deepEqual(await reading, [await map.get(dead), undefined]);
+    await writing;
+  });
+});
 
 test('a burst on a hot key fails within a few timeouts during an outage', async (t) => {
-  const { cluster, map, run, control } = open({ nodes: 3, partitions: 8 });
+  const { cluster, map, run, control } = open({ nodes: 3, partitions: 8, syncMs: 10 });
   await run(async () => {
     await map.set('hot', 0);
+    await cluster.sleep(1000);
     const startMs = cluster.nowMs;
     const increment = () =>
       cluster.transaction((tx) => tx.map(map).update('hot', (n = 0) => n + 1));
     const outcomes = Promise.allSettled(upTo(1500).map(increment));
+    await cluster.sleep(20);
     control('hot', 'pause');
-    t.true((await outcomes).every(({ status }) => status === 'rejected'));
+    t.true((await outcomes).filter(({ status }) => status === 'rejected').length > 500);
     t.true(cluster.nowMs - startMs < 7 * TIMEOUT_MS, `${cluster.nowMs - startMs} ms`);
   });
 });

@@ -1,6 +1,7 @@
 /** Reads known items of one map at the position of the call among the client's other calls (`call-order.ts`). */
 
 import type { RequestSettings } from '../../../client/client.ts';
+import { Latch } from '../../../core/base/latch.ts';
 import { RingletError } from '../../../core/errors.ts';
 import type { Query } from '../../contract/admission/admission.ts';
 import type { Item, ItemLocation } from '../../contract/format/item.ts';
@@ -11,6 +12,9 @@ import { PinnedRead } from './pinned-read.ts';
 
 /** The sequencer takes this many items in one request. A larger read waits until their writes have finished. */
 const ORDERED_COUNT_MAX = 1024;
+/** Stands for a write that its caller has given up. */
+const FINISHED = new Latch();
+FINISHED.release();
 
 /**
  * @param items The store of a client with admission control.
@@ -27,7 +31,9 @@ export function readInOrder(
   const cached = order.isFree(locations) ? items.readCached?.(locations, settings) : null;
   if (cached) return cached;
   const mayLock = locations.length <= ORDERED_COUNT_MAX && settings.enclosing === undefined;
-  const write = mayLock ? order.writeBefore(locations) : null;
+  // The snapshot of a pinned read would not show the outcome of a write in doubt.
+  const isInDoubt = () => locations.length > 1 && order.isInDoubt(locations);
+  const write = mayLock ? (order.writeBefore(locations) ?? (isInDoubt() ? FINISHED : null)) : null;
   const call = new Read(caller, settings, map, locations, write);
   const { writeCount } = order;
   let pinned = null as PinnedRead | null;
@@ -49,7 +55,7 @@ export function readInOrder(
   };
   if (write !== null || locations.length < 2) return admission.read(call, start);
   return admission.read(call, start, (cause, place) => {
-    if (typeof cause !== 'number' || pinned !== null) return;
+    if (typeof cause !== 'number' || pinned !== null || isInDoubt()) return;
     pinned = new PinnedRead(items, call, place, writeCount);
     call.releaseEarly();
   });
