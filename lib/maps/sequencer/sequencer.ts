@@ -603,6 +603,7 @@ export class Sequencer {
     interrupter.close(() => pipeline.close());
     rows.close();
     this.snapshots.endWaits();
+    this.blindWrites.close();
     inDoubtWrites.close();
     appliedIntents.removeAll();
     return isClean;

@@ -137,6 +137,12 @@ export const waitingMutants: readonly Mutant[] = [
       'false',
     ],
   ),
+  ownItems(
+    'waiting-snapshot-outlasts-close',
+    'close() does not settle a snapshot that waits for a write',
+    'closing fails',
+    ['lib/maps/sequencer/sequencer.ts', 'this.blindWrites.close();'],
+  ),
   ownItems('waiting-ignores-disks', 'slow disks get the usual window', 'slow disks', [
     'lib/maps/contract/admission/window-size.ts',
     'if (!this.options.awaitsDisks) return false;',

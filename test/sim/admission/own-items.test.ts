@@ -219,23 +219,42 @@ test('a burst of snapshots outlasts an import that the history cannot keep', asy
   });
 });
 
-test('a stalled getMany shows the final outcome of a write that its caller has given up', async (t) => {
+test('a stalled getMany shows the final outcome of a setMany that its caller has given up', async (t) => {
   const { cluster, map, run, keysApart, control } = open(UNCACHED);
   await run(async () => {
     const [dead, live] = keysApart(2) as [string, string];
     await map.set(dead, 1);
-    control(dead, 'pause');
-    await t.throwsAsync(
-      map.update(dead, () => 2, { timeoutMs: 100 }),
-      { code: 'RINGLET_TIMEOUT' },
-    );
-    const reading = map.getMany([dead, live]);
-    await cluster.sleep(1000);
-    const writing = map.set(live, 1);
-    await cluster.sleep(100);
-    control(dead, 'resume');
-    t.deepEqual(await reading, [await map.get(dead), undefined]);
-    await writing;
+    await cluster.snapshot(async () => {
+      control(dead, 'pause');
+      const blockers = Promise.all(upTo(20).map((at) => map.getMany([dead, `other ${at}`])));
+      await cluster.sleep(1000);
+      const options = { timeoutMs: 100, onProgress: () => {} };
+      const failure = t.throwsAsync(map.setMany([[dead, 2]], options));
+      const reading = map.getMany([dead, live]);
+      await cluster.sleep(1000);
+      const writing = map.set(live, 1);
+      await cluster.sleep(100);
+      control(dead, 'resume');
+      t.deepEqual(await reading, [await map.get(dead), undefined]);
+      await Promise.all([blockers, failure, writing]);
+    });
+  });
+});
+
+test('closing fails a snapshot that waits for a stuck set', async (t) => {
+  const { cluster, numbers, run, delays } = openTuned();
+  await run(async () => {
+    await numbers.set('first', 0);
+    delays.request = () => 5000;
+    numbers.set('a', 1).catch(() => {});
+    await cluster.sleep(10);
+    const reading = cluster.snapshot((view) => view.map(numbers).get('a'));
+    const failure = t.throwsAsync(reading, { code: 'RINGLET_CLOSED' });
+    await cluster.sleep(10);
+    const startMs = cluster.nowMs;
+    void Reflect.get(cluster, 'items').close();
+    await failure;
+    t.true(cluster.nowMs - startMs < 100);
   });
 });
 

@@ -14,6 +14,7 @@
  */
 import { allKeys } from '../../../client/bucket/scan.ts';
 import type { RequestSettings } from '../../../client/client.ts';
+import { closedError } from '../../../client/request-errors.ts';
 import type { PartitionId, RecordKey } from '../../../core/base/address.ts';
 import { runInBackground, type Steps, Task } from '../../../core/base/steps.ts';
 import type { StepTime } from '../../../core/base/time.ts';
@@ -48,6 +49,8 @@ export class BlindWrites {
   private readonly pending = new Map<RecordKey, Commit>();
   /** A copy of those, which snapshots share until it is outdated. */
   private shared: AdoptedWrites | null = null;
+  private readonly waits = new Set<Task<void>>();
+  private isClosed = false;
 
   constructor(options: BlindWritesOptions) {
     this.options = options;
@@ -83,12 +86,15 @@ export class BlindWrites {
   }
 
   /** Waits until a snapshot knows whether some of its adopted writes commit. One that stays in doubt fails its read. */
-  *awaitOutcomes(commits: readonly Commit[], { timeoutMs, origin }: RequestSettings): Steps<void> {
+  *awaitOutcomes(
+    commits: readonly Commit[],
+    { timeoutMs, origin, caller }: RequestSettings,
+  ): Steps<void> {
     const { time, history } = this.options;
     for (const commit of commits) {
       if (history.tracker.pendingCommits.has(commit)) origin?.onWait('other');
       while (commit.state === 'writing')
-        yield* awaitCommits(history.tracker, time, [commit], time.nowMs + timeoutMs / 16);
+        yield* this.awaitEnds([commit], time.nowMs + timeoutMs / 16, caller);
     }
     const endMs = time.nowMs + WAIT_FRACTION * timeoutMs;
     for (const attempt of commits.flatMap((commit) => this.attemptFor(commit) ?? [])) {
@@ -114,14 +120,26 @@ export class BlindWrites {
    * without it: it has a single item, so both of its states are consistent. The caller must then call {@link skip}.
    */
   *awaitBriefly(commits: readonly Commit[], settings: RequestSettings): Steps<void> {
-    const { time, history, isResponsive, isDiskFull, complete } = this.options;
+    const { time, isResponsive, isDiskFull, complete } = this.options;
     if (commits.length === 0 || isDiskFull()) return;
     if (commits.some(({ items }) => !isResponsive(items[0]!.location.partition)))
       settings.origin?.onWait('other');
     for (const { state, items } of commits)
       if (state === 'in-doubt') runInBackground(complete(items[0]!.location, settings));
     const endMs = time.nowMs + WAIT_FRACTION * settings.timeoutMs;
-    yield* awaitCommits(history.tracker, time, commits, endMs);
+    yield* this.awaitEnds(commits, endMs, settings.caller);
+  }
+
+  private *awaitEnds(commits: readonly Commit[], endMs: number, caller = 'read'): Steps<void> {
+    const { time, history } = this.options;
+    if (!this.isClosed) yield* awaitCommits(history.tracker, time, commits, endMs, this.waits);
+    if (this.isClosed) throw closedError(caller);
+  }
+
+  /** Fails the reads that wait, because a write in flight may never end now. */
+  close(): void {
+    this.isClosed = true;
+    for (const task of [...this.waits]) task.wake();
   }
 
   /** Records that a read shows the current state of some ranges without their pending writes. */
