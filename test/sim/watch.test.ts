@@ -274,3 +274,24 @@ test('watches share one scan for expiry times, and skip it if no item can expire
   t.deepEqual(texts(told), Array(3).fill('short: 1 undefined'));
   t.is(await watchAll([other.watch()], 1000), 0, 'in the other map nothing expires');
 });
+
+test('a watch reports the expiry of an item that was garbage-collected before its delete', async (t) => {
+  const cluster = SimulatedCluster.open({ nodes: 1 });
+  const { items } = replaceSequencer(cluster);
+  const map = cluster.map<number>('leases');
+  const work = async () => {
+    const changes = map.watch()[Symbol.asyncIterator]();
+    const first = changes.next();
+    await cluster.sleep(100);
+    await map.set('lease', 1, { ttlMs: 1000 });
+    t.like((await first).value, { key: 'lease', value: 1 });
+    // The sequencer finds no record, as it does once the nodes have collected the item.
+    Reflect.get(items.isolation!, 'options').sequencer.expire = function* () {
+      yield* [];
+      return { ticket: 0, value: null, expiresMs: 0 };
+    };
+    t.like((await changes.next()).value, { key: 'lease', value: undefined });
+    await changes.return?.();
+  };
+  await cluster.settle(work());
+});

@@ -1,4 +1,4 @@
-/** Mutants that make a watch miss a change at its start. */
+/** Mutants that make a watch miss a change. */
 import type { Mutant } from '../mutant.ts';
 
 export const watchMutants: readonly Mutant[] = [
@@ -30,5 +30,18 @@ export const watchMutants: readonly Mutant[] = [
       file: 'test/threads/shared/watch-start.test.ts',
       title: 'each change is visible either to a watch or to a later read of its client',
     },
+  },
+  {
+    id: 'watch-omits-collected-item',
+    bug: 'a watch omits the expiry of an item that has been garbage-collected',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/maps/sequencer/watch/item-watches.ts',
+        replace: 'item.ticket === 0 &&',
+        by: 'false &&',
+      },
+    ],
+    test: { file: 'test/sim/watch.test.ts', title: 'garbage-collected' },
   },
 ];

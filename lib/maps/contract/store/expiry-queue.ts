@@ -13,7 +13,7 @@ import type { ItemLocation } from '../format/item.ts';
 
 interface ExpiryQueueOptions {
   readonly time: Pick<StepTime, 'wallMs' | 'sleep'>;
-  readonly onDue: (location: ItemLocation) => void;
+  readonly onDue: (location: ItemLocation, expiresMs: number) => void;
   /**
    * Called when an evicted expiry time is due. It must schedule the expiry times of all items
    * again.
@@ -110,7 +110,7 @@ export class ExpiryQueue {
         continue;
       }
       this.expiries.delete(location.recordKey);
-      if (expiresMs <= wallMs) onDue(location);
+      if (expiresMs <= wallMs) onDue(location, expiresMs);
     }
     if (this.evictedMs <= wallMs) {
       this.evictedMs = Number.POSITIVE_INFINITY;

@@ -75,6 +75,8 @@ export class ItemWatches {
   private readonly all = new Set<OpenWatch>();
   private readonly expiries: ExpiryQueue;
   private readonly expiryFailures: FailureStreak;
+  /** The expiry times of the items that could not be deleted yet, until any change of them is reported. */
+  private readonly overdue = new Map<RecordKey, number>();
 
   constructor(environment: WatchesEnvironment, sequencer: Sequencer, items: ItemWatches['items']) {
     this.environment = environment;
@@ -85,7 +87,7 @@ export class ItemWatches {
     this.expiries = new ExpiryQueue({
       time,
       countMax: environment.limits.watchExpiryCountMax,
-      onDue: (location) => this.expire(location),
+      onDue: (location, expiresMs) => this.expire(location, expiresMs),
       onReloadNeeded: () => {
         for (const open of this.all) open.areExpiriesLoaded = null;
         for (const open of this.all) open.areExpiriesLoaded = this.loadExpiries(open);
@@ -123,7 +125,9 @@ export class ItemWatches {
   private remove(open: OpenWatch): void {
     this.all.delete(open);
     this.sequencer.changes.remove(open);
-    if (this.all.size === 0) this.expiries.clear();
+    if (this.all.size > 0) return;
+    this.expiries.clear();
+    this.overdue.clear();
   }
 
   /** Closes all watches when the cluster shuts down. */
@@ -257,6 +261,7 @@ export class ItemWatches {
   // ---------------------------------------------------- Tracking and deleting expiring items
 
   private trackExpiry(location: ItemLocation, { value, expiresMs }: Item): void {
+    this.overdue.delete(location.recordKey);
     this.expiries.schedule(location, value === null ? NO_EXPIRY : expiresMs);
   }
 
@@ -312,16 +317,32 @@ export class ItemWatches {
     return false;
   }
 
-  private expire(location: ItemLocation): void {
+  private expire(location: ItemLocation, dueMs: number): void {
+    const { overdue } = this;
+    const { recordKey } = location;
     const onDone = (item: Item) => {
+      const expiresMs = overdue.get(recordKey);
       this.expiryFailures.reset();
       this.trackExpiry(location, item);
+      if (item.ticket === 0 && expiresMs !== undefined) this.reportCollected(location, expiresMs);
     };
     const onFailed = (error: unknown) => {
       this.expiryFailures.add(error);
       this.expiries.schedule(location, this.environment.time.wallMs + RETRY_DELAY_MS);
     };
-    if (this.all.size > 0) run(this.sequencer.expire(location), onDone, onFailed);
+    if (this.all.size === 0) return;
+    if (!overdue.has(recordKey)) overdue.set(recordKey, dueMs);
+    run(this.sequencer.expire(location), onDone, onFailed);
+  }
+
+  /** Reports the expiry of an item that the nodes have garbage-collected before it could be deleted. */
+  private reportCollected(location: ItemLocation, expiresMs: number): void {
+    const { recordKey, partition } = location;
+    const item = { ticket: 0, value: null, expiresMs };
+    const change = { recordKey, item, before: null, isInitial: false, isBeforeUnknown: true };
+    for (const open of [...this.all])
+      if ((open.partition ?? partition) === partition && isInRange(open, recordKey))
+        open.watch.onChange(change, location, true);
   }
 }
 
