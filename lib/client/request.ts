@@ -138,7 +138,7 @@ export abstract class Request implements Linked<Request> {
   onAbort: (() => void) | null = null;
   /** True if the timeout starts at the call instead of at the first send. */
   countsWaiting: boolean;
-  /** What a request in flight counts toward: the send window, or the stalled requests (`stalled-requests.ts`). */
+  /** The limit toward which a request in flight counts: the send window, or that of stalled requests (`stalled-requests.ts`). */
   place: 'window' | 'stalled' | null = null;
   /** The queue in which the request waits to be sent, or `null` once it is in flight. */
   queuedIn: RequestList<ClientRequest> | null = null;

@@ -47,13 +47,7 @@ export class Latch {
 /** Returns a latch that opens with the first of some others. `null` stands for one that is open. */
 export function firstOf(latches: readonly (Latch | null)[]): Latch {
   const first = new Latch();
-  let isReleased = false;
-  const release = (): void => {
-    if (isReleased) return;
-    isReleased = true;
-    first.release();
-  };
-  for (const latch of latches) whenOpen(latch, release);
+  for (const latch of latches) whenOpen(latch, () => first.release());
   return first;
 }
 

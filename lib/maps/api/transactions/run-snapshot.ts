@@ -1,7 +1,7 @@
 /**
  * Implements `snapshot()`. Only its callback needs a place in a window. If that has to wait, the snapshot opens when the
- * callback starts or the client makes its next write, whichever comes first. A queued snapshot therefore holds up no
- * write, and keeps no history unless it must.
+ * callback starts or the client makes its next write, whichever comes first. A queued snapshot therefore holds up only
+ * large writes, and keeps no history unless it must.
  */
 
 import { withEnclosing } from '../../../client/bucket/nested-writes.ts';

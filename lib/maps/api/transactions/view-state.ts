@@ -48,7 +48,7 @@ export class ViewState {
   /** The transaction's session if it is a retry. */
   enclosing: number | undefined;
   readonly usedReads = new Set<object>();
-  /** The items that the transaction has read by key, and the maps in which it has read a range. */
+  /** See `UsedItems`. */
   readonly readItems: ItemLocation[] = [];
   readonly unchangedItems: ItemLocation[] = [];
   listedMaps: Set<string> | null = null;

@@ -5,7 +5,7 @@
  * started, and a hot key still shares its commits. A read behind an unfinished write takes the same path. Any other
  * read can use caches and replicas that know nothing of this order, so a later write waits until it has finished.
  *
- * The items of a callback are unknown, so it waits for no call, and no call waits for it. A snapshot instead reaches the
+ * The items of a callback are unknown, so it waits for no call, and no call waits for its end. A snapshot instead reaches the
  * sequencer before the next write. The commit of a transaction follows the calls that were made before the transaction,
  * and fails its validation if one of them changes what the callback has read.
  *

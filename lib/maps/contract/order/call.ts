@@ -188,12 +188,12 @@ export class TransactionCall extends Call {
   }
 }
 
-/** What an attempt of a transaction has used. */
+/** The items and maps that one attempt of a transaction has read or written. */
 export interface UsedItems {
   readonly written: readonly ItemLocation[];
   readonly read: readonly ItemLocation[];
-  /** The maps in which it has read a range. */
   /** The items of the writes that had no effect, such as the deletion of an absent item. */
   readonly unchanged: readonly ItemLocation[];
+  /** The maps in which it has read a range. */
   readonly listedMaps: ReadonlySet<string> | null;
 }
