@@ -27,7 +27,6 @@
  *    cluster ID.
  */
 
-import fs from 'node:fs';
 import type { RequestSettings } from '../../lib/client/client.ts';
 import { closedError } from '../../lib/client/request-errors.ts';
 import { addAbortListener, removeAbortListener } from '../../lib/core/base/abort-listeners.ts';
@@ -49,21 +48,17 @@ import {
 } from '../../lib/core/errors.ts';
 import type { HostCloseOptions, HostEvent } from '../../lib/core/runtime/host.ts';
 import type { ItemAccess } from '../../lib/maps/contract/store/item-access.ts';
-import { probeCluster } from '../directory/cluster-search.ts';
-import { findOwner, findSharing, lockedError } from '../directory/directory-lock.ts';
-import { checkName, isWritable, prepareDirectory } from '../directory/directory-names.ts';
-import { searchQuietly } from '../directory/hold-cluster.ts';
-import { findMatchingCluster, givenDirectories } from '../directory/matching-cluster.ts';
-import { migrationStateOf } from '../directory/pending-migrations.ts';
+import { lockedError } from '../directory/directory-lock.ts';
 import { realPathOf } from '../directory/real-paths.ts';
-import { findSocket, findSocketUser, isServed } from '../directory/socket-path.ts';
+import { isServed } from '../directory/socket-path.ts';
 import { hostClosedError } from '../host/host-state.ts';
-import { environmentOf, type OpenedHost, shapeOptionsOf } from '../host/open-host.ts';
+import { environmentOf, type OpenedHost } from '../host/open-host.ts';
 import { clearTimeout, hostTime, setTimeout } from '../system/host-time.ts';
 import type { ClientEndpoint } from '../transport/client-endpoint.ts';
 import { preloadServices } from '../transport/load-service.ts';
 import { attachClient } from '../transport/remote-client.ts';
 import type { RemoteItems } from '../transport/remote-items.ts';
+import { type ClusterLocation, locateCluster } from './cluster-location.ts';
 import { InProcessHost } from './in-process-host.ts';
 import { ProcessClient } from './process-client.ts';
 import { rehearse } from './rehearsal.ts';
@@ -178,14 +173,9 @@ export async function openShared(options: ClusterOptions): Promise<OpenedHost> {
       "Cluster.open(): `shared: true` cannot be used with durability 'memory', because a failover would lose all data";
     throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice: 'Omit `durability`.' });
   }
-  const names = givenDirectories(dataDir, shapeOptionsOf(options));
-  for (const name of names) checkName(name);
-  await probeCluster(names);
-  if (options.create === false) findMatchingCluster(dataDir, shapeOptionsOf(options));
-  const home = findHome(names) ?? dataDir;
-  if (options.host === false) await awaitDirectory(home, options);
-  else await preloadHostCode(options);
-  const shared = new SharedDirectory(prepareDirectory(home), options);
+  const waitMs = Math.max(options.requestTimeoutMs ?? HOST_MS_MAX, options.lockTimeoutMs ?? 0);
+  if (options.host !== false) await preloadHostCode(options);
+  const shared = new SharedDirectory(await locateCluster(dataDir, options, waitMs), options);
   const { config, endpoint, openEvents } = await shared.open();
   const { requestTimeoutMs = config.requestTimeoutMs } = options;
   const own = { ...config, requestTimeoutMs, dataDir, location, strictMode };
@@ -193,7 +183,7 @@ export async function openShared(options: ClusterOptions): Promise<OpenedHost> {
     config: own,
     host: new SharedHost(shared),
     latencies: endpoint.latencies,
-    dataDir: shared.directory,
+    dataDir: shared.location.directory,
     environment: {
       ...environmentOf(own, endpoint.client.ring, endpoint.client),
       traceScope,
@@ -230,65 +220,12 @@ export function isHostProcess(dataDir: string): boolean {
   return InProcessHost.isIn(realPathOf(dataDir));
 }
 
-/**
- * Chooses the directory through which to reach a cluster with several directories, preferring one
- * with a host.
- *
- * @returns the directory's real path, or `null` if the names do not lead to such a cluster
- */
-function findHome(names: readonly string[]): string | null {
-  const usable = usableDirectories(names);
-  return usable.find(InProcessHost.isIn) ?? usable.find(hasSocket) ?? usable[0] ?? null;
-}
-
-function usableDirectories(names: readonly string[]): string[] {
-  const folders = searchQuietly(names)?.folders.filter(({ trouble }) => trouble === null) ?? [];
-  return folders.map(({ path }) => realPathOf(path)).filter(isWritable);
-}
-
-function hasSocket(directory: string): boolean {
-  return findSocket(directory) !== null;
-}
-
-/**
- * Waits until the directory exists. A process that may not be the host must not create it, because
- * an empty directory would block the return of one that was moved away.
- *
- * @throws {RingletError} RINGLET_UNAVAILABLE
- */
-async function awaitDirectory(name: string, options: ClusterOptions): Promise<void> {
-  const { lockTimeoutMs = 0, requestTimeoutMs = HOST_MS_MAX } = options;
-  const endMs = hostTime.nowMs + Math.max(requestTimeoutMs, lockTimeoutMs);
-  while (!fs.existsSync(name)) {
-    if (hostTime.nowMs >= endMs) {
-      const problem = `The data directory ${quote(name)} does not exist, and \`host: false\` prevents this process from creating it`;
-      const advice =
-        'Check the path, and start a process that opens it with `shared: true` and without `host: false`.';
-      throw new RingletError('RINGLET_UNAVAILABLE', problem, { definite: true, advice });
-    }
-    await hostTime.sleep(POLL_MS);
-  }
-}
-
 class SharedDirectory implements ItemSource {
-  /**
-   * The directory through which the host is reached. With several directories, it changes if this
-   * one is lost.
-   */
-  directory: string;
-  /** The last known paths of all the cluster's directories. */
-  private others: readonly string[] = [];
+  readonly location: ClusterLocation;
   readonly listeners = new Set<(event: HostEvent) => void>();
   readonly sharedItems = new SharedItems(this);
   isClosed = false;
   private readonly options: ClusterOptions;
-  /** The user ID of the last host process, taken from its socket, or `null` if it is unknown. */
-  private hostUser: number | null = null;
-  /**
-   * The ID of the opened cluster. Failover requires the same ID, because another cluster would lack
-   * the data that was read and written.
-   */
-  private clusterId: string | null = null;
   private backend: Backend | null = null;
   /**
    * The most recent host or connection to a host, which serves synchronous getters during a
@@ -325,8 +262,8 @@ class SharedDirectory implements ItemSource {
   /** Aborted on close, to cancel the wait for a host that is slow to start or shut down. */
   private readonly closing = new AbortController();
 
-  constructor(directory: string, options: ClusterOptions) {
-    this.directory = directory;
+  constructor(location: ClusterLocation, options: ClusterOptions) {
+    this.location = location;
     this.options = options;
   }
 
@@ -337,9 +274,7 @@ class SharedDirectory implements ItemSource {
     try {
       // The options are checked even in a client process, because it may have to open the directory
       // after a failover.
-      const found = findMatchingCluster(this.directory, shapeOptionsOf(this.options));
-      this.clusterId = found?.cluster.clusterId ?? null;
-      this.others = found?.folders.map(({ path }) => path) ?? [];
+      this.location.pin();
     } catch (error) {
       await backend.close();
       throw error;
@@ -375,7 +310,10 @@ class SharedDirectory implements ItemSource {
    * cluster was closed first.
    */
   private async findAgain(): Promise<Backend | null> {
-    const failures = new FailureStreak(hostTime, `Finding a new host for ${quote(this.directory)}`);
+    const failures = new FailureStreak(
+      hostTime,
+      `Finding a new host for ${quote(this.location.directory)}`,
+    );
     for (let retryCount = 0; !this.isClosed; retryCount++) {
       try {
         const backend = await this.find(hostTime.nowMs + LISTEN_MS_MAX);
@@ -412,17 +350,16 @@ class SharedDirectory implements ItemSource {
    * @param endMs The deadline for waiting on a lock holder that does not share the directory.
    */
   private async find(endMs: number): Promise<Backend> {
-    const { options } = this;
+    const { options, location } = this;
     const former = this.latest?.endpoint ?? null;
-    if (this.others.length > 0) await probeCluster([this.directory, ...this.others]);
+    await location.probe();
     for (;;) {
       if (this.isClosed) throw hostClosedError();
-      this.directory = findHome([this.directory, ...this.others]) ?? this.directory;
-      const { directory } = this;
+      location.choose();
+      const { directory } = location;
       // The socket is tried before the lock, because an attempt to lock a directory that is in use
       // blocks this thread.
-      this.hostUser = findSocketUser(directory) ?? this.hostUser;
-      const client = InProcessHost.isIn(directory) ? null : await this.joinAny(directory);
+      const client = InProcessHost.isIn(directory) ? null : await this.joinAny();
       // Another cluster object in this process may have become the host in the meantime, and is
       // reached without a socket.
       if (InProcessHost.isIn(directory)) client?.close();
@@ -434,7 +371,7 @@ class SharedDirectory implements ItemSource {
         await hostTime.sleep(POLL_MS);
         continue;
       }
-      const found = await InProcessHost.open(directory, options, this.clusterId).catch(
+      const found = await InProcessHost.open(directory, options, location.clusterId).catch(
         (error: unknown) => error,
       );
       if (found instanceof InProcessHost) return this.localBackend(found, former);
@@ -444,17 +381,12 @@ class SharedDirectory implements ItemSource {
     }
   }
 
-  /**
-   * Connects to the host process through `home`, or else through another directory of the cluster.
-   * A failed disk can appear writable, and keep a stale socket that the host cannot remove.
-   */
-  private async joinAny(home: string): Promise<ProcessClient | null> {
-    let client = await this.join(home);
-    if (client !== null || !hasSocket(home)) return client;
-    for (const directory of usableDirectories([home, ...this.others])) {
-      if (directory !== home && !InProcessHost.isIn(directory))
-        client ??= await this.join(directory);
-    }
+  /** Connects to the host process through the chosen directory, or else through another one. */
+  private async joinAny(): Promise<ProcessClient | null> {
+    let client = await this.join(this.location.directory);
+    if (client !== null) return client;
+    for (const directory of this.location.alternatives)
+      if (!InProcessHost.isIn(directory)) client ??= await this.join(directory);
     return client;
   }
 
@@ -470,7 +402,7 @@ class SharedDirectory implements ItemSource {
         });
       } catch (error) {
         if (!isRingletError(error, 'RINGLET_TIMEOUT')) throw error;
-        const state = migrationStateOf(directory);
+        const state = this.location.migrationState(directory);
         if (state === lastState) throw error;
         lastState = state;
       }
@@ -483,7 +415,7 @@ class SharedDirectory implements ItemSource {
    */
   private get mayTakeOver(): boolean {
     const { host = true } = this.options;
-    return host && (this.hostUser === null || this.hostUser === process.getuid?.());
+    return host && this.location.isOfSameUser;
   }
 
   /**
@@ -497,14 +429,14 @@ class SharedDirectory implements ItemSource {
     this.vacantMs ??= hostTime.nowMs;
     // Only a failover requires this process to run as the same operating system user as the last
     // host. The initial open does not.
-    if (this.clusterId === null ? host : this.mayTakeOver) {
+    if (this.location.clusterId === null ? host : this.mayTakeOver) {
       return hostTime.nowMs >= Math.min(this.vacantMs + this.yieldMs, this.urgentMs);
     }
     if (hostTime.nowMs < endMs) return false;
-    const name = quote(this.directory);
-    if (findOwner(this.directory) !== null) {
-      if (findSharing(this.directory) !== 'no') {
-        this.checkMayWait(lockedError(this.directory, 'another process'), endMs);
+    const name = quote(this.location.directory);
+    if (this.location.hasOwner) {
+      if (this.location.sharing !== 'no') {
+        this.checkMayWait(lockedError(this.location.directory, 'another process'), endMs);
         return false;
       }
       throw new RingletError(
@@ -531,10 +463,9 @@ class SharedDirectory implements ItemSource {
    * @throws {RingletError} RINGLET_DATADIR_LOCKED
    */
   private checkMayWait(locked: RingletError, endMs: number): void {
-    const { directory } = this;
     const waitedMs = hostTime.nowMs - endMs;
     if (waitedMs < 0) return;
-    const sharing = findSharing(directory);
+    const { sharing } = this.location;
     if (sharing === null && waitedMs < NAME_MS_MAX) return;
     if (sharing === 'yes') {
       const { controlTimeoutMs = CONTROL_TIMEOUT_MS } = this.options;
@@ -557,10 +488,8 @@ class SharedDirectory implements ItemSource {
    * @throws {RingletError} RINGLET_DATADIR if the directory now contains a different cluster
    */
   private checkSameCluster(client: ProcessClient): void {
-    const { directory, options, clusterId } = this;
-    if (clusterId === null) return;
     try {
-      findMatchingCluster(directory, { ...shapeOptionsOf(options), clusterId });
+      this.location.checkSameCluster();
     } catch (error) {
       client.close();
       throw error;
@@ -705,15 +634,10 @@ class SharedDirectory implements ItemSource {
     client.close();
   }
 
-  private refreshDirectories(): void {
-    const found = searchQuietly([this.directory, ...this.others]);
-    if (found !== null) this.others = found.folders.map(({ path }) => path);
-  }
-
   private readonly onEvent = (event: HostEvent): void => {
     // A node with a new store may have joined in a new data directory, so the list of directories
     // in which a failover looks for the host is refreshed.
-    if (event.type === 'up' && event.reason === 'created') this.refreshDirectories();
+    if (event.type === 'up' && event.reason === 'created') this.location.refresh();
     for (const listener of [...this.listeners]) listener(event);
   };
 
