@@ -82,7 +82,9 @@ export { ProcessClient } from './shared/process-client.ts';
 export { acceptStopRequests } from './shared/stop-requests.ts';
 export { inheritOwner } from './system/file-owner.ts';
 export {
+  perProcess,
   setVirtualHost,
+  type VirtualDirectory,
   type VirtualHost,
   type VirtualStoreOptions,
 } from './system/virtual-host.ts';

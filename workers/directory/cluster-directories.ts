@@ -61,6 +61,8 @@ export interface HeldCluster {
   readonly diverged?: readonly string[];
   /** True if the directory does not exist, so that nothing is saved. */
   readonly isMissing?: boolean;
+  /** Receives each new `cluster.json` of a directory that exists only in virtual time. */
+  readonly onChanged?: (cluster: ClusterFile) => void;
 }
 
 export class ClusterDirectories implements DirectoryContext {
@@ -84,9 +86,10 @@ export class ClusterDirectories implements DirectoryContext {
   private readonly writer: ClusterFileWriter;
   /** The format of `cluster.json` that is known to be durable. */
   private savedFormat: number;
+  private readonly onChanged: HeldCluster['onChanged'];
 
   constructor(
-    { cluster, home, folders, diverged, isMissing }: HeldCluster,
+    { cluster, home, folders, diverged, isMissing, onChanged }: HeldCluster,
     { sharing = 'no' }: LockOptions,
   ) {
     const { promise, resolve } = Promise.withResolvers<void>();
@@ -95,6 +98,7 @@ export class ClusterDirectories implements DirectoryContext {
     this.cluster = cluster;
     this.writer = new ClusterFileWriter(isMissing ? null : home.path, cluster.revision);
     this.savedFormat = cluster.format;
+    this.onChanged = onChanged;
     this.lockOptions = { sharing };
     this.home = home;
     this.diverged = new Set(diverged);
@@ -203,6 +207,7 @@ export class ClusterDirectories implements DirectoryContext {
   private apply(change: Partial<ClusterFile>): void {
     const revision = this.cluster.revision + 1;
     this.cluster = { ...this.cluster, ...change, revision, savedMs: Math.floor(hostTime.wallMs) };
+    this.onChanged?.(this.cluster);
     if (this.areSeveral) {
       this.dropAbandoned();
       void this.saved();

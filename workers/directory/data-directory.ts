@@ -6,6 +6,7 @@
  * 1. A directory has one owner at a time (see `directory-lock.ts`).
  * 2. `cluster.json` lists a node from before its files are created until after they are removed.
  */
+
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -14,6 +15,7 @@ import { isRingletError, RingletError } from '../../lib/core/errors.ts';
 import { checkHeader, hasCompanion, setAside } from '../store/store-file.ts';
 import { readBootId } from '../system/boot-id.ts';
 import { renameFile } from '../system/rename-file.ts';
+import { virtualHost } from '../system/virtual-host.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
 import { runBlocking } from '../wal/disk-steps.ts';
 import { ClusterDirectories, type HeldCluster } from './cluster-directories.ts';
@@ -193,13 +195,24 @@ export function setAsideFiles(directory: string, nodeId: string): void {
 export function openMissingDirectory({ shape }: ShapeOptions): DataDirectory {
   const cluster = newCluster(shape);
   const directory = path.join(os.tmpdir(), `${TEMPORARY_PREFIX}${cluster.clusterId}`);
-  // This promise never resolves, because no other process can lock a directory that does not exist.
+  return directoryWithoutFiles({ cluster, isNew: true }, directory, () => {});
+}
+
+/** Builds a directory that never touches the file system. In virtual time, its stores are on simulated disks. */
+export function directoryWithoutFiles(
+  found: Pick<HeldCluster, 'cluster' | 'isNew' | 'onChanged'>,
+  directory: string,
+  close: () => void,
+): DataDirectory {
+  // This promise never resolves, because no other process can take over a directory that does not exist.
   const lost = new Promise<void>(() => {});
-  const home = { path: directory, lost, stopSharing: () => {}, close: () => {} };
-  const held = { cluster, home, folders: [], isNew: true, isMissing: true };
-  return {
-    ...directoryOf(held, new ClusterDirectories(held, {}), true),
-    removeFiles: () => {},
-    setAside: () => {},
+  const home = { path: directory, lost, stopSharing: () => {}, close };
+  const held = { ...found, home, folders: [], isMissing: true };
+  const opened = directoryOf(held, new ClusterDirectories(held, {}), found.onChanged === undefined);
+  const removeStore = (nodeId: string): void => {
+    if (virtualHost === null) return;
+    opened.progressTracker.forget(nodeId);
+    virtualHost.removeStore(opened.filesOf(nodeId).storePath);
   };
+  return { ...opened, removeFiles: removeStore, setAside: removeStore };
 }

@@ -10,6 +10,7 @@
 import { runDetached } from '../../lib/core/base/async-context.ts';
 import { clearTimeout, performance, setTimeout } from '../system/host-time.ts';
 import { probePool } from '../system/lag-meter.ts';
+import { virtualHost } from '../system/virtual-host.ts';
 
 /**
  * The interval between idleness checks. The warning needs two idle checks in a row, because a
@@ -80,6 +81,7 @@ export function watchForIdleness(
  * count as other work.
  */
 function hasNothingElse(portCount: number): boolean {
+  if (virtualHost !== null) return portCount > 0 && virtualHost.process.isIdle;
   const resources = process.getActiveResourcesInfo();
   const others = resources.filter((name) => name !== 'MessagePort');
   if (resources.length - others.length > portCount) return false;

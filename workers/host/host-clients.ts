@@ -6,7 +6,7 @@
  * Invariant: every client has a link to every running thread.
  */
 
-import { MessageChannel, type MessagePort } from 'node:worker_threads';
+import type { MessagePort } from 'node:worker_threads';
 import type { SharedMemory } from '../../lib/client/direct-reads.ts';
 import type { RequestLog } from '../../lib/client/request-log.ts';
 import {
@@ -22,6 +22,7 @@ import { RingletError } from '../../lib/core/errors.ts';
 import type { NetworkCommand } from '../../lib/core/network/rules.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import type { OwnItems } from '../../lib/maps/contract/store/item-access.ts';
+import { createChannel } from '../system/channels.ts';
 import { hostTime } from '../system/host-time.ts';
 import { randomNumber } from '../system/random.ts';
 import { releaseName } from '../system/release.ts';
@@ -202,7 +203,7 @@ export class HostClients {
 
   /** Creates a message channel between a client and a thread, and returns the client's port. */
   private link(thread: Thread, client: ActorAddress): MessagePort {
-    const { port1, port2 } = new MessageChannel();
+    const { port1, port2 } = createChannel();
     this.options.threads.notify(thread, [port1], 'attachClient', client, port1);
     return port2;
   }
@@ -212,7 +213,8 @@ export class HostClients {
    * message channel.
    */
   private linkNear(thread: Thread, client: ActorAddress): MessageLink {
-    return thread.runner.linkClient?.(client) ?? this.link(thread, client);
+    const local = this.options.config.threads === 0 ? thread.runner.linkClient?.(client) : null;
+    return local ?? this.link(thread, client);
   }
 
   /**

@@ -1,5 +1,5 @@
 /**
- * The replacement for a worker thread in a cluster with `threads: 0`.
+ * The replacement for a worker thread in a cluster with `threads: 0`, and for every thread in virtual time.
  */
 import { type ActorAddress, nodeAddress } from '../../lib/core/base/address.ts';
 import type { NodeThread } from '../thread/node-thread.ts';

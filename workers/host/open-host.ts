@@ -37,7 +37,8 @@ import {
 import { removeAbandonedDirectories } from '../directory/held-directory.ts';
 import { awaitOwnerExits } from '../directory/hold-cluster.ts';
 import type { ShapeOptions } from '../directory/matching-cluster.ts';
-import { hostTime } from '../system/host-time.ts';
+import { simulatedFilesError } from '../directory/virtual-directory.ts';
+import { hostTime, processTime } from '../system/host-time.ts';
 import { randomNumber } from '../system/random.ts';
 import { virtualHost } from '../system/virtual-host.ts';
 import { awaitLeases } from '../transport/cache/lease.ts';
@@ -175,7 +176,7 @@ export function environmentOf(
     replication: clusterQuorums(config),
     requestTimeoutMs,
     location,
-    time: withStrictMode(hostTime, config.strictMode),
+    time: withStrictMode(processTime(), config.strictMode),
     queue: new WriteQueue(hostTime, limits.clientHeldBytesMax),
     traceScope: new AsyncLocalStorage<TraceRecorder>(),
     onListenerError: warnOfListenerError,
@@ -193,13 +194,7 @@ async function openDirectory(options: ClusterOptions): Promise<DataDirectory> {
   const shape = shapeOptionsOf(options);
   if (virtualHost !== null) {
     if (config.dataDir === null && config.threads === 0) return openMissingDirectory(shape);
-    throw new RingletError(
-      'RINGLET_OPTION_INVALID',
-      'A simulated cluster has no files or threads',
-      {
-        advice: 'Use the cluster that the benchmark passes to the workload.',
-      },
-    );
+    throw simulatedFilesError();
   }
   try {
     return await openWhenFree(config, shape);

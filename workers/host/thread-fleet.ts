@@ -11,7 +11,7 @@
  * 2. A thread is restarted only after its previous worker has exited, because until then that
  *    worker may hold files open.
  */
-import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
+import type { MessagePort } from 'node:worker_threads';
 import { assert } from '../../lib/core/base/assert.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import { encodeError } from '../../lib/core/error-serialization.ts';
@@ -22,6 +22,7 @@ import {
   problemOf,
   RingletError,
 } from '../../lib/core/errors.ts';
+import { createChannel, takeMessages } from '../system/channels.ts';
 import { clearTimeout, performance, setTimeout } from '../system/host-time.ts';
 import { cpuTimeMs } from '../system/processes.ts';
 import { virtualHost } from '../system/virtual-host.ts';
@@ -108,7 +109,7 @@ export class ThreadFleet {
       (error: unknown) => this.onEnded(thread, error),
     );
     for (const other of this.threads.values()) {
-      const { port1, port2 } = new MessageChannel();
+      const { port1, port2 } = createChannel();
       this.notify(thread, [port1], 'attachThread', other.index, port1);
       this.notify(other, [port2], 'attachThread', index, port2);
     }
@@ -125,19 +126,25 @@ export class ThreadFleet {
 
   private launch(index: number): Thread {
     const { config, createTask, onNotice, threadEntry, workers } = this.options;
-    const control = virtualHost?.createChannel() ?? new MessageChannel();
-    const notice = virtualHost?.createChannel() ?? new MessageChannel();
+    const control = createChannel();
+    const notice = createChannel();
     const ports = { controlPort: control.port2, noticePort: notice.port2 };
     const isOwn = config.threads === 0;
-    const runner: ThreadRunner = isOwn
-      ? new InlineThread()
-      : (workers.shift() ?? new ThreadWorker(config, threadEntry));
+    const runner: ThreadRunner =
+      isOwn || virtualHost !== null
+        ? new InlineThread()
+        : (workers.shift() ?? new ThreadWorker(config, threadEntry));
     runner.begin({ ...createTask(index), ...ports });
     const end = (reason: Error) => runner.end(reason);
     // Calls to an inline thread have no timeout, because the caller is blocked whenever that thread
     // is.
     const timeoutMs = isOwn ? TIMER_MS_MAX : config.controlTimeoutMs;
-    const calls = new Control<ThreadApi>(control.port1, timeoutMs, end, cpuTimeMs);
+    const calls = new Control<ThreadApi>(
+      control.port1,
+      timeoutMs,
+      end,
+      virtualHost ? null : cpuTimeMs,
+    );
     notice.port1.on('message', (message: ThreadNotice | typeof PROGRESS) => {
       this.hasLoaded = true;
       if (message === PROGRESS) calls.recordProgress();
@@ -161,7 +168,7 @@ export class ThreadFleet {
     // After a clean stop, the response to `stop` may still be unread. The port closes automatically
     // after delivering it.
     if (error !== null || !this.isStopping) thread.control.close();
-    if (this.isStopping && virtualHost === null) this.readLastNotices(thread.noticePort);
+    if (this.isStopping) this.readLastNotices(thread.noticePort);
     thread.noticePort.close();
     const willRestart = this.options.restartsThreads() && this.mayRestart(index);
     this.pendingExits.set(index, this.restartWhenGone(thread, cause, willRestart));
@@ -170,8 +177,8 @@ export class ThreadFleet {
 
   /** A thread's exit can be reported before its last notices have been read. */
   private readLastNotices(port: MessagePort): void {
-    for (let next = receiveMessageOnPort(port); next; next = receiveMessageOnPort(port))
-      if (next.message !== PROGRESS) this.options.onNotice(next.message);
+    for (const message of takeMessages(port))
+      if (message !== PROGRESS) this.options.onNotice(message as ThreadNotice);
   }
 
   /** Waits until a thread's worker has exited, and then restarts the thread if required. */

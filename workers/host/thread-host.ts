@@ -21,7 +21,7 @@
  * 2. Link faults, observers, clock skews and slow disks are reapplied to a thread that restarts.
  */
 
-import { MessageChannel, type MessagePort } from 'node:worker_threads';
+import type { MessagePort } from 'node:worker_threads';
 import { HostReadCaches } from '../../lib/client/host-read-caches.ts';
 import type { NodeStatus } from '../../lib/client/node-health.ts';
 import type { PastRequest } from '../../lib/cluster/history/request-history.ts';
@@ -61,6 +61,7 @@ import {
 import type { DataDirectory } from '../directory/data-directory.ts';
 import { type DirectoryLayout, disksWith } from '../directory/directory-layout.ts';
 import { removeAbandonedDirectories } from '../directory/held-directory.ts';
+import { createChannel } from '../system/channels.ts';
 import { hostTime, setImmediate } from '../system/host-time.ts';
 import { randomNumber } from '../system/random.ts';
 import { virtualHost } from '../system/virtual-host.ts';
@@ -273,7 +274,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     const warning = unverifiedDataWarning(directory.directories.cluster, outcomeOf);
     if (warning !== null) process.emitWarning(warning, { code: 'RINGLET_DATA_UNVERIFIED' });
     this.supervisor.saveProgress();
-    if (config.dataDir !== null) directory.directories.renewFile();
+    if (config.dataDir !== null && virtualHost === null) directory.directories.renewFile();
     this.phase.current = 'open';
     this.ownsDirectory = true;
     const known = [...new Set(started.flatMap((node) => ('ring' in node ? [node.ring] : [])))];
@@ -645,7 +646,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   /** Opens a port for a client in any thread. The port may be transferred before it is used. */
   async openClientPort(strictMode = false): Promise<MessagePort> {
     this.phase.checkNotClosed();
-    const { port1, port2 } = new MessageChannel();
+    const { port1, port2 } = createChannel();
     this.clients.serve(port1, undefined, strictMode);
     return port2;
   }

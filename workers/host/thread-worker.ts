@@ -17,6 +17,7 @@ import { defaultLimits } from '../../lib/core/config/limits.ts';
 import { resolveConfig } from '../../lib/core/config/resolve-config.ts';
 import { threadOptions } from '../system/node-options.ts';
 import { releaseName } from '../system/release.ts';
+import { virtualHost } from '../system/virtual-host.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import type { ThreadTask, VerifierTask } from '../transport/thread-messages.ts';
 import { keepWorker, takeWorker } from './idle-workers.ts';
@@ -132,6 +133,7 @@ export class ThreadWorker implements ThreadRunner {
  * Starts as many workers as the options specify. An existing data directory may need fewer or more.
  */
 export function startWorkers(options: ClusterOptions, entry?: string): ThreadWorker[] {
+  if (virtualHost !== null) return [];
   const config = resolveConfig(options, {
     coreCount: availableParallelism(),
     containerBytes: process.constrainedMemory(),

@@ -15,8 +15,10 @@ import type { Sharing } from '../directory/owner.ts';
 import { migrationStateOf } from '../directory/pending-migrations.ts';
 import { realPathOf } from '../directory/real-paths.ts';
 import { findSocket, findSocketUser } from '../directory/socket-path.ts';
+import { findVirtualDirectory } from '../directory/virtual-directory.ts';
 import { shapeOptionsOf } from '../host/open-host.ts';
 import { hostTime } from '../system/host-time.ts';
+import type { VirtualDirectory } from '../system/virtual-host.ts';
 import { InProcessHost } from './in-process-host.ts';
 
 /** The interval at which a process looks for a directory that it may not create. */
@@ -60,6 +62,8 @@ export async function locateCluster(
   options: ClusterOptions,
   waitMs: number,
 ): Promise<ClusterLocation> {
+  const virtual = findVirtualDirectory(dataDir);
+  if (virtual !== null) return virtualLocationOf(virtual);
   const names = givenDirectories(dataDir, shapeOptionsOf(options));
   for (const name of names) checkName(name);
   await probeCluster(names);
@@ -67,6 +71,21 @@ export async function locateCluster(
   const home = findHome(names) ?? dataDir;
   if (options.host === false) await awaitDirectory(home, waitMs);
   return new FileLocation(prepareDirectory(home), options);
+}
+
+/** A simulation has one user and one directory, whose cluster is never replaced. */
+function virtualLocationOf(virtual: VirtualDirectory): ClusterLocation {
+  const nothing = (): void => {};
+  return {
+    ...{ directory: virtual.path, clusterId: null, isOfSameUser: true, alternatives: [] },
+    ...{ choose: nothing, refresh: nothing, pin: nothing, checkSameCluster: nothing },
+    get hasOwner() {
+      return virtual.isLocked;
+    },
+    sharing: 'yes',
+    migrationState: () => '',
+    probe: async () => {},
+  };
 }
 
 class FileLocation implements ClusterLocation {

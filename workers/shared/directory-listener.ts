@@ -1,6 +1,7 @@
 /**
  * The listening socket of a shared cluster's host in one data directory.
  */
+
 import fs from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';
 import { CLUSTER_FILE } from '../directory/directory-names.ts';
@@ -11,12 +12,22 @@ import {
   removeSocket,
   SOCKET_FILE,
 } from '../directory/socket-path.ts';
+import { findVirtualDirectory } from '../directory/virtual-directory.ts';
 
 /**
  * The maximum number of connections. Joined clients have their own limit, so this one bounds
  * connections that never join.
  */
 const CONNECTION_COUNT_MAX = 1024;
+
+export type Listener = Pick<DirectoryListener, 'listen' | 'hide' | 'close'>;
+
+export function createListener(directory: string, accept: (socket: Socket) => void): Listener {
+  const virtual = findVirtualDirectory(directory);
+  if (virtual === null) return new DirectoryListener(directory, accept);
+  const stop = virtual.listen(accept);
+  return { listen: async () => {}, hide: stop, close: stop };
+}
 
 /**
  * Listens for client processes in one data directory of a cluster, and recreates the socket if it

@@ -11,10 +11,12 @@ import type { OwnItems } from '../../lib/maps/contract/store/item-access.ts';
 import { cacheSettingsOf, openItems } from '../../lib/maps/sequencer/access/open-items.ts';
 import { type DataDirectory, openDataDirectory } from '../directory/data-directory.ts';
 import { awaitOwnerExits } from '../directory/hold-cluster.ts';
+import { findVirtualDirectory, openVirtualDirectory } from '../directory/virtual-directory.ts';
 import { watchForIdleness } from '../host/forgotten-close.ts';
 import { environmentOf, type StartedHost, shapeOptionsOf, startHost } from '../host/open-host.ts';
 import type { ThreadHost } from '../host/thread-host.ts';
 import { endWorkers, startWorkers } from '../host/thread-worker.ts';
+import { perProcess, virtualHost } from '../system/virtual-host.ts';
 import type { ClientEndpoint } from '../transport/client-endpoint.ts';
 import { ProcessServer } from './process-server.ts';
 import { SequencerTracers, traceScope } from './sequencer-tracers.ts';
@@ -29,7 +31,7 @@ interface Opening {
 }
 
 /** The hosts in this process, by the real path of their data directory. */
-const openings = new Map<string, Opening>();
+const ownOpenings = perProcess(() => new Map<string, Opening>());
 
 /** A cluster object that releases the host when the process has no other work. */
 interface IdleUser {
@@ -71,14 +73,14 @@ export class InProcessHost {
 
   /** True if this process is the host of the directory. */
   static isIn(directory: string): boolean {
-    return openings.has(directory);
+    return ownOpenings().has(directory);
   }
 
   /**
    * Returns the number of connected client processes, or `null` if this process is not the host.
    */
   static async countClientProcesses(directory: string): Promise<number | null> {
-    const own = await openings.get(directory)?.own;
+    const own = await ownOpenings().get(directory)?.own;
     return own === undefined ? null : (own.server?.clientCount ?? 0);
   }
 
@@ -96,12 +98,17 @@ export class InProcessHost {
     clusterId: string | null,
   ): Promise<InProcessHost> {
     const wanted = { ...shapeOptionsOf(options), clusterId };
-    const exitedOwners = openings.has(directory)
-      ? new Map()
-      : await awaitOwnerExits(directory, wanted);
+    const openings = ownOpenings();
+    const virtual = findVirtualDirectory(directory);
+    const exitedOwners =
+      openings.has(directory) || virtual !== null
+        ? new Map()
+        : await awaitOwnerExits(directory, wanted);
     let opening = openings.get(directory);
     if (opening === undefined) {
-      const opened = openDataDirectory(directory, wanted, { exitedOwners, sharing: 'yes' });
+      const opened = virtual
+        ? openVirtualDirectory(virtual, wanted)
+        : openDataDirectory(directory, wanted, { exitedOwners, sharing: 'yes' });
       const users = { count: 0 };
       opening = { own: InProcessHost.start(directory, opened, options, users), users };
       openings.set(directory, opening);
@@ -129,7 +136,7 @@ export class InProcessHost {
         // A second close would remove the socket of the next host process.
         if (isClosed) return;
         isClosed = true;
-        openings.delete(directory);
+        ownOpenings().delete(directory);
         server?.hide();
         opened.close();
         // Clients are disconnected after the lock is released, so that they find the directory
@@ -191,6 +198,7 @@ export class InProcessHost {
       requireFormat: (level) => host.requireFormat(level),
       ...cacheSettingsOf(config),
       openEvents: started.openEvents,
+      ...virtualHost?.onSequencer?.(client, host),
     });
     host.clients.items = this.items;
   }
@@ -247,6 +255,7 @@ export class InProcessHost {
     if (--this.users.count > 0) return;
     // From now on, a cluster object that opens the directory must wait for its lock instead of
     // joining this host, which is shutting down.
+    const openings = ownOpenings();
     if (openings.get(this.directory)?.users === this.users) openings.delete(this.directory);
     this.closing = this.close(options);
     await this.closing;

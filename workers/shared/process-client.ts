@@ -3,6 +3,7 @@
  * for the host: it forwards asynchronous calls, and serves synchronous ones from the state that
  * the host pushes.
  */
+
 import path from 'node:path';
 import type { LoggedRequest } from '../../lib/client/logged-request.ts';
 import { RequestLog } from '../../lib/client/request-log.ts';
@@ -21,6 +22,7 @@ import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import { disksWith } from '../directory/directory-layout.ts';
 import { checkName } from '../directory/directory-names.ts';
 import { connectIn } from '../directory/socket-path.ts';
+import { findVirtualDirectory } from '../directory/virtual-directory.ts';
 import { LOG_OPTIONS } from '../host/host-history.ts';
 import { findFreeAddresses } from '../host/host-ring.ts';
 import type { HostHandle } from '../host/open-host.ts';
@@ -153,7 +155,7 @@ export class ProcessClient implements CurrentHost {
    * @returns `null` if the directory has no host
    */
   static async connect(directory: string, timeoutMs: number): Promise<ProcessClient | null> {
-    const socket = await connectIn(directory);
+    const socket = await (findVirtualDirectory(directory)?.connect() ?? connectIn(directory));
     return socket && new ProcessClient(new Wire(socket), timeoutMs);
   }
 

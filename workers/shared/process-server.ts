@@ -20,7 +20,7 @@ import { nonNegative } from '../transport/schemas.ts';
 import { checkForwardedCall } from './call-validator.ts';
 import { ClientCommits } from './client-commits.ts';
 import { ClientObservers, type ObserverBudget } from './client-observers.ts';
-import { DirectoryListener } from './directory-listener.ts';
+import { createListener, type Listener } from './directory-listener.ts';
 import {
   HOST_CHANNEL,
   type HostMethods,
@@ -57,7 +57,7 @@ const CHECK_MS = 500;
 export class ProcessServer {
   private readonly paths: () => readonly string[];
   /** The socket listeners, by the real path of their directory. */
-  private readonly listeners = new Map<string, DirectoryListener>();
+  private readonly listeners = new Map<string, Listener>();
   private isClosed = false;
   private timer: HostTimer | null = null;
   private readonly wires = new Set<Wire>();
@@ -102,7 +102,10 @@ export class ProcessServer {
       listeners.delete(path);
     }
     for (const path of paths.filter((one) => !listeners.has(one))) {
-      listeners.set(path, new DirectoryListener(path, (socket) => this.accept(socket)));
+      listeners.set(
+        path,
+        createListener(path, (socket) => this.accept(socket)),
+      );
     }
     const outcomes = await Promise.allSettled([...listeners.values()].map((one) => one.listen()));
     const failures = outcomes.filter((outcome) => outcome.status === 'rejected');

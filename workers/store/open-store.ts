@@ -69,9 +69,8 @@ export function openNodeStore(options: NodeStoreOptions): NodeStore {
  */
 export function* openStoreSteps(options: NodeStoreOptions): DiskSteps<NodeStore> {
   if (virtualHost !== null) {
-    const { image, disk } = options;
-    const afterDelay = (action: () => void) => disk!.afterDelay(action);
-    return withoutFiles(virtualHost.openStore({ ...options, image: image!, afterDelay }));
+    const afterDelay = (action: () => void) => options.disk!.afterDelay(action);
+    return withoutFiles(virtualHost.openStore({ ...options, afterDelay }));
   }
   if (options.durability === 'memory') {
     if (fs.existsSync(options.path)) {

@@ -11,7 +11,7 @@
  *    responses are instead stripped of their records, so that the reader retries.
  * 3. The receiver acknowledges before the sender runs out of credit, so there is no deadlock.
  */
-import { MessagePort } from 'node:worker_threads';
+
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import {
   bytesOfFrame,
@@ -23,6 +23,7 @@ import { MessageKind } from '../../lib/core/protocol/message-kind.ts';
 import type { Message } from '../../lib/core/protocol/messages.ts';
 import { withoutRecords } from '../../lib/core/protocol/rejections.ts';
 import { isDeferrable } from '../../lib/core/protocol/send-rules.ts';
+import { isPort } from '../system/channels.ts';
 import { performance } from '../system/host-time.ts';
 import type { MessageLink } from './message-link.ts';
 
@@ -140,7 +141,7 @@ export class FramePort {
     const { port, unackedBytes } = this;
     const { size } = builder;
     this.unackedBytes = 0;
-    if (size <= TEXT_BYTES_MAX && port instanceof MessagePort) {
+    if (size <= TEXT_BYTES_MAX && isPort(port)) {
       port.postMessage(builder.takeText(unackedBytes, firstMs));
     } else {
       const frame = builder.take(unackedBytes, firstMs);

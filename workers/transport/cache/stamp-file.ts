@@ -7,13 +7,17 @@
  * the item was sent. Stamps are Gray codes, so an invalidation changes a single bit, and a
  * concurrent read returns either the old stamp or the new one.
  *
- * The file is in memory if the system allows it, so that a slow disk cannot block the host. It is
- * deleted as soon as both processes have opened it.
+ * The file is deleted as soon as both processes have opened it. Both delete it, in case the other one
+ * is killed first.
  */
-import fs from 'node:fs';
-import os from 'node:os';
-import path from 'node:path';
+
 import { randomBytes } from '../../system/random.ts';
+import {
+  createSharedFile,
+  openSharedFile,
+  removeSharedFile,
+  type SharedFile,
+} from '../../system/shared-file.ts';
 
 /** The number of slots, which limits the number of cached items. */
 export const SLOT_COUNT = 16_384;
@@ -24,23 +28,14 @@ const ID_BYTES = 16;
 /** The host sends only the file's random ID, so it cannot make a client open any other file. */
 export const STAMP_FILE_ID = /^[0-9a-f]{32}$/;
 
-function pathOf(id: string): string {
-  const hasMemory = process.platform === 'linux' && fs.existsSync('/dev/shm');
-  return path.join(hasMemory ? '/dev/shm' : os.tmpdir(), `ringlet-stamps-${id}`);
-}
-
-function remove(id: string): void {
-  try {
-    fs.unlinkSync(pathOf(id));
-  } catch {
-    // Both processes delete the file, in case the other one is killed first.
-  }
+function nameOf(id: string): string {
+  return `ringlet-stamps-${id}`;
 }
 
 /** The host's side of a stamp file. Its methods throw the errors of the file system. */
 export class StampWriter {
   readonly id = randomBytes(ID_BYTES).toString('hex');
-  private readonly descriptor = fs.openSync(pathOf(this.id), 'wx', 0o600);
+  private readonly file = createSharedFile(nameOf(this.id), SLOT_COUNT * STAMP_BYTES);
   /** The number of invalidations of each slot. */
   private readonly counts = new Uint32Array(SLOT_COUNT);
   private readonly stamps = new Uint32Array(SLOT_COUNT);
@@ -78,46 +73,46 @@ export class StampWriter {
   private write(first: number, count: number): void {
     const start = first * STAMP_BYTES;
     const length = count * STAMP_BYTES;
-    const written = fs.writeSync(this.descriptor, this.stamps, start, length, start);
+    const written = this.file.write(new Uint8Array(this.stamps.buffer, start, length), start);
     if (written < length) throw new Error('The stamp file was only partly written');
   }
 
   /** Deletes the file's name. Processes that have the file open can still use it. */
   unlink(): void {
-    remove(this.id);
+    removeSharedFile(nameOf(this.id));
   }
 
   close(): void {
     this.unlink();
-    fs.closeSync(this.descriptor);
+    this.file.close();
   }
 }
 
 /** The client's side of a stamp file. */
 export class StampReader {
-  private readonly descriptor: number;
+  private readonly file: SharedFile;
   private readonly stamp = new Uint32Array(1);
+  private readonly bytes = new Uint8Array(this.stamp.buffer);
 
   /** Opens a stamp file. Returns `null` if it is out of reach, for example in another container. */
   static open(id: string): StampReader | null {
-    const { O_RDONLY, O_NOFOLLOW = 0, O_NONBLOCK = 0 } = fs.constants;
     try {
-      return new StampReader(fs.openSync(pathOf(id), O_RDONLY | O_NOFOLLOW | O_NONBLOCK));
+      return new StampReader(openSharedFile(nameOf(id)));
     } catch {
       return null;
     } finally {
-      remove(id);
+      removeSharedFile(nameOf(id));
     }
   }
 
-  private constructor(descriptor: number) {
-    this.descriptor = descriptor;
+  private constructor(file: SharedFile) {
+    this.file = file;
   }
 
   /** Returns true if a slot still holds this stamp. An unreadable slot counts as invalidated. */
   holds(slot: number, stamp: number): boolean {
     try {
-      const length = fs.readSync(this.descriptor, this.stamp, 0, STAMP_BYTES, slot * STAMP_BYTES);
+      const length = this.file.read(this.bytes, slot * STAMP_BYTES);
       return length === STAMP_BYTES && this.stamp[0] === stamp;
     } catch {
       return false;
@@ -125,6 +120,6 @@ export class StampReader {
   }
 
   close(): void {
-    fs.closeSync(this.descriptor);
+    this.file.close();
   }
 }

@@ -7,11 +7,14 @@
  * schedules one from a real callback ({@link VirtualLoop.isInside} is false there).
  */
 import { AsyncResource } from 'node:async_hooks';
-import { DelayQueue } from '../../../core/base/delay-queue.ts';
-import { Fingerprint } from '../../../sim/internal.ts';
+import { DelayQueue } from '../core/base/delay-queue.ts';
+import { Fingerprint } from '../sim/internal.ts';
 
 /** The real event loop runs between two batches of tasks, for example to handle Ctrl-C. */
 const BATCH_COUNT = 128;
+
+/** The virtual wall clock starts at 2026-01-01T00:00:00Z. */
+const WALL_START_MS = 1_767_225_600_000;
 
 const { setImmediate } = globalThis;
 
@@ -69,8 +72,17 @@ export class VirtualTimer extends AsyncResource {
   }
 }
 
+/** A process, which can delay or drop its tasks. */
+export interface TaskOwner {
+  run(task: () => void): void;
+}
+
 export class VirtualLoop {
   nowMs = 0;
+  /** The time by which the wall clock has been set back. */
+  setBackMs = 0;
+  /** The owner of the running task and of its microtasks, or `null` if the task belongs to the simulation itself. */
+  owner: TaskOwner | null = null;
   /** True while a task or one of its microtasks runs. */
   isInside = false;
   private readonly tasks = new DelayQueue<() => void>();
@@ -78,13 +90,17 @@ export class VirtualLoop {
   private holdCount = 0;
   private isBatchPending = false;
 
+  get wallMs(): number {
+    return Math.floor(WALL_START_MS + this.nowMs - this.setBackMs);
+  }
+
   /** A hash of the times of all tasks so far. */
   get fingerprint(): string {
     return this.hash.toString();
   }
 
-  schedule(delayMs: number, task: () => void): void {
-    this.tasks.push(this.nowMs + delayMs, task);
+  schedule(delayMs: number, task: () => void, owner: TaskOwner | null = this.owner): void {
+    this.tasks.push(this.nowMs + delayMs, owner === null ? task : () => owner.run(task));
     this.wake();
   }
 
@@ -122,6 +138,7 @@ export class VirtualLoop {
   private readonly runTask = (): void => {
     if (!this.canRun) return;
     this.isInside = true;
+    this.owner = null;
     this.nowMs = this.tasks.dueMs;
     this.hash.number(this.nowMs);
     this.tasks.pop()();

@@ -9,12 +9,9 @@ import { syncBuiltinESMExports } from 'node:module';
 import timers from 'node:timers';
 import timerPromises from 'node:timers/promises';
 import { promisify } from 'node:util';
-import type { Prng } from '../../../core/base/prng.ts';
-import { simulationModel } from './model.ts';
+import type { Prng } from '../core/base/prng.ts';
+import { ITERATION_MS } from './costs.ts';
 import { type VirtualLoop, VirtualTimer } from './virtual-loop.ts';
-
-/** The virtual wall clock starts at 2026-01-01T00:00:00Z. */
-export const WALL_START_MS = 1_767_225_600_000;
 
 /** Node.js replaces any delay outside this range with its minimum. */
 const DELAY_MS = { min: 1, max: 2 ** 31 - 1 } as const;
@@ -78,7 +75,7 @@ export function replaceGlobals(
       return [Math.floor(total / 1e9), total % 1e9];
     },
   });
-  replace(Date, { now: () => Math.floor(WALL_START_MS + loop.nowMs) });
+  replace(Date, { now: () => loop.wallMs });
   const construct = (real: DateConstructor, args: unknown[], target: AnyFunction): object =>
     Reflect.construct(real, args.length === 0 ? [real.now()] : args, target);
   set(
@@ -112,7 +109,7 @@ export function timersOf(loop: VirtualLoop) {
     setInterval: timerOf(true),
     // An immediate takes time, so that a loop which polls with it lets the clock advance.
     setImmediate: (callback: AnyFunction, ...args: unknown[]): VirtualTimer =>
-      new VirtualTimer(loop, () => callback(...args), simulationModel.linkMs),
+      new VirtualTimer(loop, () => callback(...args), ITERATION_MS),
   };
 }
 
@@ -133,7 +130,7 @@ function timerPromisesOf(loop: VirtualLoop): Functions {
     });
   return {
     setTimeout: (delayMs, value, options) => wait(delayMsOf(delayMs), value, options),
-    setImmediate: (value, options) => wait(simulationModel.linkMs, value, options),
+    setImmediate: (value, options) => wait(ITERATION_MS, value, options),
     async *setInterval(delayMs, value, options) {
       for (let dueMs = loop.nowMs; ; ) {
         dueMs += delayMsOf(delayMs);

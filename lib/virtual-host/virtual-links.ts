@@ -1,0 +1,142 @@
+/** The message ports and sockets of virtual time. Real ones deliver their messages through real I/O. */
+import { EventEmitter } from 'node:events';
+import type { TaskOwner, VirtualLoop } from './virtual-loop.ts';
+import type { VirtualProcess } from './virtual-process.ts';
+
+const END = Symbol('end');
+
+/** One end of an ordered, bidirectional link. What was sent before a close is still delivered. */
+class LinkEnd extends EventEmitter {
+  other!: this;
+  destroyed = false;
+  protected readonly inbox: unknown[] = [];
+  private readonly loop: VirtualLoop;
+  private readonly owner: TaskOwner | null;
+  private readonly event: string;
+  private readonly drawDelayMs: () => number;
+  private lastDueMs = 0;
+  /** The number of deliveries that were due before the end had a listener. */
+  private earlyCount = 0;
+
+  constructor(
+    loop: VirtualLoop,
+    owner: TaskOwner | null,
+    event: string,
+    drawDelayMs: () => number,
+  ) {
+    super();
+    this.loop = loop;
+    this.owner = owner;
+    this.event = event;
+    this.drawDelayMs = drawDelayMs;
+    this.on('newListener', (name) => {
+      for (; name === event && this.earlyCount > 0; this.earlyCount--)
+        loop.schedule(0, this.deliver, owner);
+    });
+  }
+
+  protected accept(message: unknown): void {
+    const { loop } = this;
+    const delayMs = Math.max(this.drawDelayMs(), this.lastDueMs - loop.nowMs);
+    this.lastDueMs = loop.nowMs + delayMs;
+    this.inbox.push(message);
+    loop.schedule(delayMs, this.deliver, this.owner);
+  }
+
+  private readonly deliver = (): void => {
+    if (this.inbox.length === 0) return;
+    if (this.inbox[0] === END) {
+      this.inbox.length = 0;
+      this.destroyed = true;
+      this.emit('close');
+    } else if (this.listenerCount(this.event) === 0) this.earlyCount++;
+    else this.emit(this.event, this.inbox.shift());
+  };
+
+  protected end(): void {
+    if (this.destroyed) return;
+    this.destroyed = true;
+    this.accept(END);
+    if (!this.other.destroyed) this.other.accept(END);
+  }
+
+  ref(): void {}
+
+  unref(): void {}
+}
+
+/** A `MessagePort` between two threads of the running process. */
+export class VirtualPort extends LinkEnd {
+  static createPair(loop: VirtualLoop, drawDelayMs: () => number): [VirtualPort, VirtualPort] {
+    const create = (): VirtualPort => new VirtualPort(loop, loop.owner, 'message', drawDelayMs);
+    return join(create(), create());
+  }
+
+  postMessage(message: unknown, transfer: readonly unknown[] = []): void {
+    const hasPorts = transfer.some((one) => one instanceof VirtualPort);
+    const copy = hasPorts ? cloneAroundPorts(message) : structuredClone(message);
+    if (!this.destroyed && !this.other.destroyed) this.other.accept(copy);
+  }
+
+  take(): { message: unknown } | undefined {
+    const { inbox } = this;
+    return inbox.length === 0 || inbox[0] === END ? undefined : { message: inbox.shift() };
+  }
+
+  close(): void {
+    this.end();
+  }
+}
+
+/** A `Socket` between two processes. Its buffers are unlimited. */
+export class VirtualSocket extends LinkEnd {
+  readonly writableLength = 0;
+  readonly writableNeedDrain = false;
+  /** Returns the length of the first part in which a write arrives. */
+  private drawCut!: (length: number) => number;
+
+  static createPair(
+    loop: VirtualLoop,
+    owners: readonly [VirtualProcess, VirtualProcess],
+    drawDelayMs: () => number,
+    drawCut: (length: number) => number,
+  ): [VirtualSocket, VirtualSocket] {
+    const create = (owner: VirtualProcess): VirtualSocket => {
+      const socket = new VirtualSocket(loop, owner, 'data', drawDelayMs);
+      socket.drawCut = drawCut;
+      return socket.once(
+        'close',
+        owner.hold(() => socket.destroy()),
+      );
+    };
+    return join(create(owners[0]), create(owners[1]));
+  }
+
+  write(bytes: Uint8Array): void {
+    if (this.destroyed || this.other.destroyed) return;
+    const cut = this.drawCut(bytes.length);
+    for (const part of [bytes.subarray(0, cut), bytes.subarray(cut)])
+      if (part.length > 0) this.other.accept(Buffer.from(part));
+  }
+
+  /** Unlike a port, a socket discards the data that it has not read yet. */
+  destroy(): void {
+    if (!this.destroyed) this.inbox.length = 0;
+    this.end();
+  }
+}
+
+function join<End extends LinkEnd>(one: End, other: End): [End, End] {
+  [one.other, other.other] = [other, one];
+  return [one, other];
+}
+
+/** Copies a message, but passes on the ports in it. */
+function cloneAroundPorts(value: unknown): unknown {
+  if (value instanceof VirtualPort) return value;
+  if (Array.isArray(value)) return value.map(cloneAroundPorts);
+  if (value?.constructor !== Object) return structuredClone(value);
+  return Object.fromEntries(
+    Object.entries(value).map(([name, one]) => [name, cloneAroundPorts(one)]),
+  );
+}

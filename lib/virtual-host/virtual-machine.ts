@@ -1,0 +1,154 @@
+/**
+ * The machine on which the real host runs in virtual time. It replaces only the event loop, the disks, the
+ * links between threads and processes, and the sources of randomness. These are global, so a thread can run
+ * only one machine at a time.
+ */
+import type { MessageChannel, MessagePort } from 'node:worker_threads';
+import {
+  perProcess,
+  setVirtualHost,
+  type VirtualHost,
+  type VirtualStoreOptions,
+} from '../../workers/internal.ts';
+import { replaceClocks } from '../../workers/system/host-time.ts';
+import { Prng } from '../core/base/prng.ts';
+import { createInstantBudget, SimulatedDisk } from '../sim/internal.ts';
+import { FSYNC_MS, ITERATION_MS } from './costs.ts';
+import { SharedDirectory } from './shared-directory.ts';
+import { randomFunctionsOf, replaceGlobals, timersOf } from './virtual-globals.ts';
+import { VirtualPort, VirtualSocket } from './virtual-links.ts';
+import { VirtualLoop, type VirtualTimer } from './virtual-loop.ts';
+import { VirtualProcess } from './virtual-process.ts';
+
+export interface MachineOptions extends Pick<VirtualHost, 'onSequencer'> {
+  readonly seed: number;
+  /** True if the machine has a data directory that processes can share. */
+  readonly hasDirectory?: boolean;
+  /** Returns the duration of the next message or fsync. By default, it is constant. */
+  readonly drawMs?: (kind: 'port' | 'socket' | 'fsync') => number;
+  /** Is called before a node's store opens, and may throw the error of its disk. */
+  readonly onOpenStore?: (nodeId: string) => void;
+  /** Is called when code that real I/O has resumed reads the cluster's clock. */
+  readonly onRealIo?: () => void;
+}
+
+/** The fraction of a socket's writes that arrive in two parts. */
+const SPLIT_RATE = 0.1;
+
+export class VirtualMachine implements VirtualHost {
+  readonly loop = new VirtualLoop();
+  readonly directory: SharedDirectory | null;
+  readonly sharedFiles = new Map<string, Uint8Array>();
+  readonly randomBytes: VirtualHost['randomBytes'];
+  readonly onSequencer: VirtualHost['onSequencer'];
+  /** Until this is set, files are still being read and imported, and no cluster is open. */
+  hasBegun = false;
+  private readonly options: MachineOptions;
+  private readonly random: Prng;
+  private readonly drawMs: NonNullable<MachineOptions['drawMs']>;
+  /** The process of the tasks that have no owner. */
+  private readonly main = new VirtualProcess(this.loop, 'main');
+  /** The disks, by the path of their store. */
+  private readonly disks = new Map<string, SimulatedDisk>();
+  private bootCount = 0;
+
+  constructor(options: MachineOptions) {
+    const { loop } = this;
+    this.options = options;
+    this.random = new Prng(options.seed).split('simulation');
+    this.randomBytes = randomFunctionsOf(this.random.split('host')).randomBytes;
+    this.onSequencer = options.onSequencer;
+    this.drawMs = options.drawMs ?? ((kind) => (kind === 'fsync' ? FSYNC_MS : ITERATION_MS));
+    const cuts = this.random.split('sockets');
+    const drawCut = (length: number): number => (cuts.chance(SPLIT_RATE) ? cuts.int(length) : 0);
+    this.directory = options.hasDirectory
+      ? new SharedDirectory({
+          loop,
+          running: () => this.process,
+          createSockets: (owners) =>
+            VirtualSocket.createPair(loop, owners, () => this.drawMs('socket'), drawCut),
+        })
+      : null;
+  }
+
+  get process(): VirtualProcess {
+    return (this.loop.owner as VirtualProcess | null) ?? this.main;
+  }
+
+  /** True if the real event loop has called the running code, whose timing the seed then does not determine. */
+  get isOutside(): boolean {
+    return this.hasBegun && !this.loop.isInside;
+  }
+
+  /** Runs `work` with the clocks, timers and random numbers of this machine. */
+  async run<T>(work: () => Promise<T>): Promise<T> {
+    const { loop } = this;
+    const { setTimeout, setImmediate } = timersOf(loop);
+    const budget = perProcess(() => createInstantBudget(loop));
+    const restoreGlobals = replaceGlobals(
+      loop,
+      this.random.split('globals'),
+      () => !this.isOutside,
+    );
+    const restoreClocks = replaceClocks({
+      now: () => {
+        if (this.isOutside) this.options.onRealIo?.();
+        return loop.nowMs;
+      },
+      dateNow: () => loop.wallMs,
+      setTimeout,
+      setImmediate,
+      clearTimeout: (timer) => void (timer as VirtualTimer).close(),
+      yieldIfDue: () => budget()(),
+    });
+    setVirtualHost(this);
+    try {
+      return await work();
+    } finally {
+      loop.stop();
+      setVirtualHost(null);
+      restoreClocks();
+      restoreGlobals();
+    }
+  }
+
+  /** Discards some of the commits that were not fsynced. No process may have a store open. */
+  losePower(random: Prng): void {
+    this.bootCount++;
+    for (const disk of this.disks.values()) disk.losePower(random);
+  }
+
+  createChannel(): MessageChannel {
+    const [port1, port2] = VirtualPort.createPair(this.loop, () => this.drawMs('port'));
+    return { port1, port2 } as unknown as MessageChannel;
+  }
+
+  isPort(value: unknown): value is MessagePort {
+    return value instanceof VirtualPort;
+  }
+
+  readonly takeMessage: VirtualHost['takeMessage'] = (port) =>
+    (port as unknown as VirtualPort).take();
+
+  openStore(options: VirtualStoreOptions): ReturnType<VirtualHost['openStore']> {
+    const { path, nodeId, durability, hasPeers = true, afterDelay } = options;
+    this.options.onOpenStore?.(nodeId);
+    const disk = this.disks.get(path) ?? new SimulatedDisk({ nodeId, durability });
+    this.disks.set(path, disk);
+    const store = disk.open({
+      createIncarnation: options.createIncarnation,
+      hasPeers,
+      isUnsure: options.acceptsPowerLoss ?? false,
+      isSuspect: options.isSuspect ?? false,
+      bootId: `simulated ${this.bootCount}`,
+      startSync: (done) =>
+        this.loop.schedule(this.drawMs('fsync'), () => afterDelay(() => done(null))),
+    });
+    this.process.hold(() => store.discard());
+    return store;
+  }
+
+  removeStore(path: string): void {
+    this.disks.delete(path);
+  }
+}
