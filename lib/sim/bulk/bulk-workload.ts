@@ -1,23 +1,3 @@
-/**
- * The workload of a bulk run. In each round, one `updateMany` or `drop` call runs while several
- * sessions read and write the same items. The call may be interrupted by its signal, by its callback,
- * by a crash of the process or by the injected faults, and the next round then continues it.
- *
- * The workload records all calls in a {@link RegisterHistory}, which checks these guarantees (I29):
- *
- * 1. Each item changes atomically, no concurrent write is lost, and a deleted item does not return.
- * 2. A completed `updateMany` has visited every item that existed throughout, even if it was resumed
- *    from a cursor.
- * 3. No earlier item remains after a completed `drop`.
- * 4. An index query finds every item that matches it throughout.
- *
- * The workload itself checks that items keep their expiry, that a resumed call does not return to a
- * finished item, that a completed `drop` leaves no index and no index entry, and that an index count
- * between the rounds equals the number of items.
- */
-
-import type { RecordKey } from '../../core/base/address.ts';
-import { queueMicrotask } from '../../core/base/time.ts';
 import { problemOf } from '../../core/errors.ts';
 import { describeKey } from '../../core/protocol/describe.ts';
 import { withExpiry } from '../../maps/api/options/expiry.ts';
@@ -30,7 +10,7 @@ import {
   RegisterHistory,
   type RegisterOperation,
 } from '../checkers/register-history.ts';
-import { BulkProcess, type Outcome } from './bulk-process.ts';
+import type { BulkProcess, Outcome } from './bulk-process.ts';
 import type { Workload, WorkloadOptions } from './workload.ts';
 
 interface Value {
@@ -42,6 +22,8 @@ interface Value {
 interface Call<Result> extends Outcome<Result> {
   readonly began: number;
   readonly ended: number;
+  /** Returns true if a sequencer has exited since the call began. */
+  readonly hasExited: () => boolean;
 }
 
 /** The `updateMany` calls that together make one pass over the map. */
@@ -76,21 +58,17 @@ export class BulkWorkload implements Workload {
   /** The expiry time of each value, indexed by its ID. */
   private readonly expiries: (number | null)[] = [null];
   private readonly history = new RegisterHistory((id) => this.isShortLived(id));
-  private readonly unacknowledged = new Map<RecordKey, number>();
-  private process: BulkProcess;
   private migration: Migration | null = null;
   private isDropping = false;
   private isFilled = false;
-  private interruption: { writesLeft: number; readonly act: () => void } | null = null;
 
   constructor(options: WorkloadOptions) {
     this.options = options;
-    this.process = this.startProcess();
   }
 
   /** Runs one bulk call concurrently with other operations, and may interrupt it. */
   async playRound(): Promise<void> {
-    const { random } = this.options;
+    const { deployment, random } = this.options;
     if (!this.isFilled && !this.isDropping) await this.fill();
     if (!this.isDropping && random.chance(DROP_RATE)) {
       this.isDropping = true;
@@ -98,19 +76,24 @@ export class BulkWorkload implements Workload {
     }
     const aborter = new AbortController();
     const way = random.pick(['none', 'none', 'none', 'abort', 'throw', 'crash'] as const);
+    const caller = await deployment.enter();
     if (way === 'abort' || way === 'crash') {
-      const act = way === 'abort' ? () => aborter.abort() : () => this.crash();
-      this.interruption = { writesLeft: 1 + random.int(WRITE_COUNT_MAX), act };
+      const abort = () => void caller.enter().then(() => aborter.abort());
+      deployment.interruptAfter(
+        1 + random.int(WRITE_COUNT_MAX),
+        way === 'abort' ? abort : undefined,
+      );
     }
     const sessionCount = this.isDropping && random.chance(QUIET_DROP_RATE) ? 0 : SESSION_COUNT;
     const sessions = Array.from({ length: sessionCount }, () => this.playSession());
     // A query declares the index again, so none runs during a drop.
-    if (this.isDropping) await Promise.all([this.drop(aborter.signal), ...sessions]);
+    if (this.isDropping) await Promise.all([this.drop(aborter.signal, caller), ...sessions]);
     else {
-      const updating = this.updateMany(aborter.signal, way === 'throw' ? random.pick(KEYS) : null);
+      const failingKey = way === 'throw' ? random.pick(KEYS) : null;
+      const updating = this.updateMany(aborter.signal, failingKey, caller);
       await Promise.all([updating, this.query(), ...sessions]);
     }
-    this.interruption = null;
+    deployment.cancelInterruption();
     // A read resolves the writes that are in doubt, so some rounds leave them to the next call.
     if (!random.chance(0.7)) return;
     await this.readAll();
@@ -139,7 +122,11 @@ export class BulkWorkload implements Workload {
   // ------------------------------------------------------------------------------------ Bulk calls
 
   /** Starts or resumes a migration. The callback throws an error when it reaches `failingKey`. */
-  private async updateMany(signal: AbortSignal, failingKey: string | null): Promise<boolean> {
+  private async updateMany(
+    signal: AbortSignal,
+    failingKey: string | null,
+    caller?: BulkProcess,
+  ): Promise<boolean> {
     const { random, report, sometimes } = this.options;
     this.migration ??= {
       began: this.history.tick(),
@@ -174,12 +161,15 @@ export class BulkWorkload implements Workload {
       // A crashed process can still run the callbacks for the items in its memory, but saves no checkpoint.
       if (!hasEnded) migration.cursor = progress.cursor ?? migration.cursor;
     };
-    const call = await this.call('updateMany', (map) =>
-      map.updateMany((value, item) => change(value, item) ?? undefined, {
-        cursor,
-        signal,
-        onProgress,
-      }),
+    const call = await this.call(
+      'updateMany',
+      (map) =>
+        map.updateMany((value, item) => change(value, item) ?? undefined, {
+          cursor,
+          signal,
+          onProgress,
+        }),
+      caller,
     );
     hasEnded = true;
     const isCompleted = call.status === 'completed';
@@ -247,10 +237,9 @@ export class BulkWorkload implements Workload {
     }
   }
 
-  private async drop(signal: AbortSignal): Promise<boolean> {
-    const { report, sometimes } = this.options;
-    const caller = this.process;
-    const call = await this.call('drop', (map) => map.drop({ signal }));
+  private async drop(signal: AbortSignal, caller?: BulkProcess): Promise<boolean> {
+    const { deployment, report, sometimes } = this.options;
+    const call = await this.call('drop', (map) => map.drop({ signal }), caller);
     const isCompleted = call.status === 'completed';
     sometimes('bulk: drop completes', isCompleted);
     sometimes('bulk: drop is interrupted by a crash', !isCompleted && !call.error);
@@ -261,12 +250,13 @@ export class BulkWorkload implements Workload {
     this.isDropping = false;
     this.isFilled = false;
     // A crash can have followed the drop, and the next process may find an in-doubt declaration.
-    if (this.process !== caller) return true;
+    if (call.hasExited()) return true;
     const { result: names = [] } = await this.call('indexNames', (map) => map.indexNames());
-    if (names.length > 0) report(`the index ${names[0]} remains after a completed drop`);
-    const { result: entries } = await this.call('index scan', () => this.process.indexEntries());
+    if (names.length > 0 && !call.hasExited())
+      report(`the index ${names[0]} remains after a completed drop`);
+    const { result: entries } = await this.call('index scan', (_, own) => own.indexEntries());
     sometimes('bulk: index entries are checked after a drop', entries !== undefined);
-    const left = entries?.find((key) => !this.unacknowledged.get(key));
+    const left = entries?.find((key) => !deployment.unacknowledged.get(key));
     if (left !== undefined)
       report(`the index entry ${describeKey(left)} remains after a completed drop`);
     return true;
@@ -318,9 +308,9 @@ export class BulkWorkload implements Workload {
         decisions[index]!.push({ found: found?.id ?? ABSENT, writes: value.id });
         return value;
       });
-    const call = await this.call(`update ${keys.join(', ')}`, (map) =>
+    const call = await this.call(`update ${keys.join(', ')}`, (map, own) =>
       transact(
-        this.process.items,
+        own.items,
         keys.map((key) => [map, key] as const),
         change,
       ),
@@ -347,8 +337,8 @@ export class BulkWorkload implements Workload {
   private async query(): Promise<boolean> {
     const { requestTimeoutMs: timeoutMs } = this.options;
     for (let color = 0; color < COLOR_COUNT; color++) {
-      const call = await this.call(`query ${color}`, async () => {
-        const map = this.process.map<Value>({ indexes: { byColor: 'color' } });
+      const call = await this.call(`query ${color}`, async (_, own) => {
+        const map = own.map<Value>({ indexes: { byColor: 'color' } });
         const ids = new Map<unknown, number>();
         for await (const [key, { id }] of map.entries({
           index: 'byColor',
@@ -378,8 +368,8 @@ export class BulkWorkload implements Workload {
   /** Compares an index count with the items. No write may run, but items may expire. */
   private async count(): Promise<boolean> {
     const { report, requestTimeoutMs: timeoutMs } = this.options;
-    const { status } = await this.call('count', async () => {
-      const map = this.process.map<Value>({ indexes: { byColor: 'color' } });
+    const { status } = await this.call('count', async (_, own) => {
+      const map = own.map<Value>({ indexes: { byColor: 'color' } });
       const before = (await map.getMany(KEYS)).filter((value) => value !== undefined);
       const count = await map.count({ index: 'byColor', timeoutMs });
       // Nodes whose clocks are ahead can collect the entry of a short-lived item early.
@@ -392,22 +382,31 @@ export class BulkWorkload implements Workload {
     return status === 'completed';
   }
 
-  // --------------------------------------------------------------------- Calls, values and crashes
+  // --------------------------------------------------------------------- --------- Calls and values
 
   /** Makes a call, and waits until it ends or its process crashes. */
   private async call<Result>(
     name: string,
-    start: (map: ClusterMap<Value>) => Promise<Result>,
+    start: (map: ClusterMap<Value>, own: BulkProcess) => Promise<Result>,
+    caller?: BulkProcess,
   ): Promise<Call<Result>> {
     const { history } = this;
+    const { deployment } = this.options;
+    const own = caller ?? (await deployment.enter());
     const began = history.tick();
-    const outcome = await this.process.outcomeOf(start(this.process.map()));
+    let hasExited = false;
+    deployment.afterExit(() => {
+      hasExited = true;
+    });
+    const outcome = await own.outcomeOf(start(own.map(), own));
     const { error } = outcome;
     if (error?.code === 'RINGLET_CALLBACK_FAILED' && error.cause !== CALLBACK_ERROR) throw error;
     const ended = history.tick();
     const reason = outcome.error === undefined ? '' : `: ${problemOf(outcome.error)}`;
-    this.options.log(`bulk: ${began} to ${ended}: ${name} (${outcome.status})${reason}`);
-    return { ...outcome, began, ended };
+    this.options.log(
+      `bulk: ${began} to ${ended}: ${name} in ${own.name} (${outcome.status})${reason}`,
+    );
+    return { ...outcome, began, ended, hasExited: () => hasExited };
   }
 
   private record(
@@ -446,22 +445,6 @@ export class BulkWorkload implements Workload {
     if (expiresMs !== this.expiries[id])
       report(`v${id} of ${key} has the expiry ${expiresMs} instead of ${this.expiries[id]}`);
     if (expiresMs !== null && expiresMs <= beganMs) report(`v${id} of ${key} has expired`);
-  }
-
-  private startProcess(): BulkProcess {
-    const { unacknowledged } = this;
-    const onWritten = () => {
-      const { interruption } = this;
-      if (interruption !== null && --interruption.writesLeft === 0)
-        queueMicrotask(interruption.act);
-    };
-    return new BulkProcess({ ...this.options, onWritten, unacknowledged });
-  }
-
-  private crash(): void {
-    this.options.log('bulk: the process crashes');
-    this.process.crash();
-    this.process = this.startProcess();
   }
 }
 

@@ -3,11 +3,13 @@
  *
  * Invariant: the partition of the intent records stays available, because every commit of several items needs it.
  */
+
 import { type ActorAddress, INTENT_PREFIX, type PartitionId } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import type { Prng } from '../../core/base/prng.ts';
+import { preferenceList } from '../../core/ring/preference-lists.ts';
 import { partitionOf } from '../../core/ring/ring.ts';
-import type { World } from '../world/world.ts';
+import type { Deployment } from './deployment.ts';
 
 /** The two nodes are frozen, cut off from all other nodes, or very slow to fsync. */
 export type OutageKind = 'frozen' | 'split' | 'stalled disks';
@@ -16,17 +18,25 @@ export type OutageKind = 'frozen' | 'split' | 'stalled disks';
 export const STALLED_SYNC_MS = 2_500;
 
 export class Outage {
-  private readonly world: World;
+  private readonly deployment: Deployment;
+  private readonly replicationFactor: number;
   private readonly kind: OutageKind | null;
   private readonly nodes: readonly ActorAddress[] = [];
 
   /** @param kind With `null`, no node is affected. */
-  constructor(world: World, kind: OutageKind | null, random: Prng) {
-    this.world = world;
+  constructor(
+    deployment: Deployment,
+    replicationFactor: number,
+    kind: OutageKind | null,
+    random: Prng,
+  ) {
+    const { ring } = deployment;
+    this.deployment = deployment;
+    this.replicationFactor = replicationFactor;
     this.kind = kind;
     if (kind === null) return;
-    const spared = this.replicasOf(partitionOf(world.ring, INTENT_PREFIX));
-    const pairs = Array.from({ length: world.config.partitions }, (_, partition) =>
+    const spared = this.replicasOf(partitionOf(ring, INTENT_PREFIX));
+    const pairs = Array.from({ length: ring.partitionCount }, (_, partition) =>
       this.replicasOf(partition as PartitionId).filter((node) => !spared.includes(node)),
     ).filter((nodes) => nodes.length >= 2);
     assert(pairs.length > 0, 'some partition has a majority on nodes that store no intent records');
@@ -38,20 +48,28 @@ export class Outage {
     return this.replicasOf(partition).filter((node) => this.nodes.includes(node)).length;
   }
 
-  start(): void {
-    const { world, kind, nodes } = this;
-    // The client reaches every node, so it would still find a majority if the two could reach each other.
-    if (kind === 'split')
-      world.applyNetwork({ type: 'partition', groups: nodes.map((node) => [node]) });
-    if (kind === 'frozen') for (const node of nodes) world.pause(node);
-    if (kind === 'stalled disks') for (const node of nodes) world.slowDisk(node, STALLED_SYNC_MS);
+  start(): Promise<void> {
+    const { kind, nodes } = this;
+    return this.deployment.inject((faults) => {
+      // The client reaches every node, so it would still find a majority if the two could reach each other.
+      if (kind === 'split')
+        faults.applyNetwork({ type: 'partition', groups: nodes.map((node) => [node]) });
+      if (kind === 'frozen') for (const node of nodes) faults.pause(node);
+      if (kind === 'stalled disks')
+        for (const node of nodes) faults.slowDisk(node, STALLED_SYNC_MS);
+    });
   }
 
-  end(): void {
-    if (this.kind !== null) this.world.heal();
+  end(): Promise<void> {
+    const { kind, nodes } = this;
+    return this.deployment.inject((faults) => {
+      if (kind === 'split') faults.applyNetwork({ type: 'heal' });
+      if (kind === 'frozen') for (const node of nodes) faults.resume(node);
+      if (kind === 'stalled disks') for (const node of nodes) faults.slowDisk(node, 0);
+    });
   }
 
   private replicasOf(partition: PartitionId): readonly ActorAddress[] {
-    return this.world.preferenceLists.of(partition, this.world.config.replication.n);
+    return preferenceList(this.deployment.ring, partition, this.replicationFactor);
   }
 }

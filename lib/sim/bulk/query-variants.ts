@@ -12,6 +12,10 @@ import {
   type Selection,
 } from './range-queries.ts';
 
+export function variantsOf(seed: number, random: Prng): Prng | null {
+  return seed % 2 === 0 ? random.split('query variants') : null;
+}
+
 /** Replaces some queries of one color by a query of several, which may be repeated, unused or none. */
 export function withAlternatives(selection: Selection, variants: Prng | null): Selection {
   if (variants === null || !('index' in selection.options) || variants.chance(0.3))

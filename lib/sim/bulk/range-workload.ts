@@ -7,14 +7,13 @@
  * the cache agrees with the nodes once the writes have ended.
  */
 
-import { queueMicrotask } from '../../core/base/time.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { problemOf } from '../../core/errors.ts';
 import { withExpiry } from '../../maps/api/options/expiry.ts';
 import type { ClusterMap } from '../../maps/api/public/cluster-map.ts';
 import { transact } from '../../maps/api/transactions/transact.ts';
 import { RangeHistory, type WrittenValue } from '../checkers/range-history.ts';
-import { BulkProcess, type Outcome } from './bulk-process.ts';
+import type { BulkProcess, Outcome } from './bulk-process.ts';
 import { variedListOf, withAlternatives } from './query-variants.ts';
 import {
   COLOR_COUNT,
@@ -58,26 +57,23 @@ export class RangeWorkload implements Workload {
   private readonly queries: RangeQuery[] = [];
   /** The keys with a write in flight, which no other session may write. */
   private readonly busy = new Set<string>();
-  private process: BulkProcess;
   private lastId = 0;
-  private writesUntilCrash = Number.POSITIVE_INFINITY;
 
   constructor(options: WorkloadOptions) {
     this.options = options;
-    this.process = this.startProcess();
   }
 
   async playRound(): Promise<void> {
-    const { random } = this.options;
-    if (random.chance(CRASH_RATE)) this.writesUntilCrash = 1 + random.int(WRITE_COUNT_MAX);
+    const { deployment, random } = this.options;
+    if (random.chance(CRASH_RATE)) deployment.interruptAfter(1 + random.int(WRITE_COUNT_MAX));
     await this.playSessions();
-    this.writesUntilCrash = Number.POSITIVE_INFINITY;
+    deployment.cancelInterruption();
   }
 
   finalSteps(): readonly (() => Promise<boolean>)[] {
     // Some faults rule out the caches, so the sessions also run after they have been healed.
     const play = async () => {
-      for (let count = 0; count < SETTLE_COUNT_MAX && !this.process.sequencer.isSettled; count++)
+      for (let count = 0; count < SETTLE_COUNT_MAX && !this.options.deployment.isSettled; count++)
         await this.options.time.sleep(SETTLE_MS);
       await this.playSessions();
       return true;
@@ -114,7 +110,8 @@ export class RangeWorkload implements Workload {
   // ---------------------------------------------------------------------------------------- Writes
 
   private async write(): Promise<void> {
-    const { random } = this.options;
+    const { deployment, random } = this.options;
+    const own = await deployment.enter();
     const kind = random.pick(['set', 'set', 'setMany', 'delete', 'transaction', 'transaction']);
     const idle = random.shuffle(KEYS).filter((key) => !this.busy.has(key));
     const keys = idle.slice(0, kind === 'transaction' ? 1 + random.int(3) : 1);
@@ -123,13 +120,13 @@ export class RangeWorkload implements Workload {
     const stored = values.map((value) => value && this.storedValueOf(value));
     const names = keys.map((key, at) => `${key}=${values[at] ? `v${values[at].id}` : 'nothing'}`);
     const description = `${kind} ${names.join(', ')}`;
-    const map = this.map();
+    const map = mapOf(own);
     const start = (): Promise<unknown> => {
       const key = itemKeyOf(keys[0]!);
       if (kind === 'delete') return map.delete(key);
       if (kind === 'transaction') {
         const items = keys.map((one) => [map, itemKeyOf(one)] as const);
-        return transact(this.process.items, items, () =>
+        return transact(own.items, items, () =>
           stored.map((one) => (one === null ? undefined : withExpiry(...one))),
         );
       }
@@ -137,7 +134,7 @@ export class RangeWorkload implements Workload {
       return kind === 'set' ? map.set(key, value, expiry) : map.setMany([[key, value]], expiry);
     };
     for (const key of keys) this.busy.add(key);
-    const call = await this.call(description, start);
+    const call = await this.call(own, description, start);
     for (const key of keys) this.busy.delete(key);
     this.history.writes.push({
       ...call,
@@ -146,10 +143,10 @@ export class RangeWorkload implements Workload {
   }
 
   private async writeFiller(): Promise<void> {
-    const { cache, random } = this.options;
-    const length = Math.min(FILLER_LENGTH_MAX, Math.floor(cache.itemCache!.bytesMax / 16));
-    const map = this.process.map<string>({}, 'filler');
-    await this.process.outcomeOf(map.set(`k${random.int(1000)}`, '.'.repeat(length)));
+    const { deployment, cacheBytes, random } = this.options;
+    const length = Math.min(FILLER_LENGTH_MAX, Math.floor(cacheBytes / 16));
+    const own = await deployment.enter();
+    await own.endOf(own.map<string>({}, 'filler').set(`k${random.int(1000)}`, '.'.repeat(length)));
   }
 
   private drawValue(): WrittenValue {
@@ -186,22 +183,22 @@ export class RangeWorkload implements Workload {
   }
 
   /** Records a read. Returns its result, or `undefined` if it has failed. */
-  private async read(query: RangeQuery, map = this.map()) {
-    const { time, recorded, report } = this.options;
+  private async read(query: RangeQuery, open = mapOf) {
+    const { time, deployment, report } = this.options;
     const { kind, keys, limit, offset = 0, selects } = query;
-    const own = this.process;
-    const { nodeReadCount } = own;
+    const own = await deployment.enter();
+    const { nodeReadCount } = deployment;
     const expiredMs = Math.floor(time.wallMs);
-    const { result, ...call } = await this.call(query.description, () => query.run(map));
+    const { result, ...call } = await this.call(own, query.description, () => query.run(open(own)));
     if (result === undefined) return undefined;
-    if (own.nodeReadCount === nodeReadCount) this.countHit(kind, result);
+    if (deployment.nodeReadCount === nodeReadCount) this.countHit(kind, result);
     const read = {
       ...call,
       selects,
       isLinearizable: kind === 'get' || kind === 'getMany',
       expiredMs,
       // Nodes whose clocks are ahead can collect a value early.
-      mayBeExpiredMs: Math.max(time.wallMs, recorded.world.clients[0]!.collectedExpiryMs),
+      mayBeExpiredMs: Math.max(time.wallMs, deployment.collectedExpiryMs),
     };
     if (typeof result === 'number') {
       this.history.reads.push({ ...read, keys, result });
@@ -237,7 +234,7 @@ export class RangeWorkload implements Workload {
     await time.sleep(SHORT_TTL_MS + 1);
     for (const query of [listOf(), countOf()]) {
       const cached = await this.read(query);
-      const stored = await this.read(query, this.process.uncachedMap());
+      const stored = await this.read(query, (own) => own.uncachedMap());
       if (cached === undefined || stored === undefined) return false;
       if (String(cached) !== String(stored))
         report(`"${query.description}" returned ${cached}, but the nodes have ${stored}`);
@@ -246,35 +243,23 @@ export class RangeWorkload implements Workload {
     return true;
   }
 
-  // ----------------------------------------------------------------------------- Calls and crashes
-
-  private map(): ClusterMap<RangeValue> {
-    return this.process.map<RangeValue>({ indexes: { byColor: 'color' } });
-  }
-
   /** Makes a call, and waits until it ends or its process crashes. */
   private async call<Result>(
+    own: BulkProcess,
     description: string,
     start: () => Promise<Result>,
   ): Promise<Outcome<Result> & { description: string; began: number; ended: number }> {
     const began = this.history.tick();
-    const outcome = await this.process.outcomeOf(start());
+    const outcome = await own.outcomeOf(start());
     const ended = this.history.tick();
     const reason = outcome.error === undefined ? '' : `: ${problemOf(outcome.error)}`;
-    this.options.log(`ranges: ${began} to ${ended}: ${description} (${outcome.status})${reason}`);
+    this.options.log(
+      `ranges: ${began} to ${ended}: ${description} in ${own.name} (${outcome.status})${reason}`,
+    );
     return { ...outcome, description, began, ended };
   }
+}
 
-  private startProcess(): BulkProcess {
-    const onWritten = () => {
-      if (--this.writesUntilCrash === 0) queueMicrotask(() => this.crash());
-    };
-    return new BulkProcess({ ...this.options, onWritten, unacknowledged: new Map() });
-  }
-
-  private crash(): void {
-    this.options.log('ranges: the process crashes');
-    this.process.crash();
-    this.process = this.startProcess();
-  }
+function mapOf(own: BulkProcess): ClusterMap<RangeValue> {
+  return own.map<RangeValue>({ indexes: { byColor: 'color' } });
 }

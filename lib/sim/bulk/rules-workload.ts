@@ -17,8 +17,8 @@ import { runSnapshot } from '../../maps/api/transactions/run-snapshot.ts';
 import { runTransaction } from '../../maps/api/transactions/run-transaction.ts';
 import { transact } from '../../maps/api/transactions/transact.ts';
 import { checkCallOrder, type ItemStep, type OrderedCall } from '../checkers/call-order.ts';
-import type { World } from '../world/world.ts';
-import { BulkProcess } from './bulk-process.ts';
+import type { BulkProcess } from './bulk-process.ts';
+import type { NodeFaults } from './deployment.ts';
 import type { Workload, WorkloadOptions } from './workload.ts';
 
 type Value = { readonly number: number };
@@ -31,8 +31,6 @@ const KINDS = [
   ...['snapshot', 'transaction', 'loose get'],
 ] as const;
 const CALL_COUNT = 24;
-/** The timeout of a plan suits a single commit, but a call here can wait for several of them. */
-const TIMEOUT_FACTOR = 4;
 const IMPATIENT_RATE = 0.25;
 /** The duration of a slow fsync, and of a stall, as fractions of the timeout. */
 const SLOW_FRACTION = 1 / 40;
@@ -40,7 +38,8 @@ const STALL_FRACTION = 1.5;
 
 export class RulesWorkload implements Workload {
   private readonly options: WorkloadOptions;
-  private readonly process: BulkProcess;
+  /** The only client, from the first burst on. */
+  private process!: BulkProcess;
   private readonly hasIndex: boolean;
   private readonly calls: OrderedCall[] = [];
   /** While this is set, only the callers that give up may fail. */
@@ -49,11 +48,9 @@ export class RulesWorkload implements Workload {
   /** The snapshots that have exceeded their documented share of a tiny memory budget. */
   private readonly overBudget = new Set<OrderedCall>();
 
-  constructor(given: WorkloadOptions) {
-    const options = { ...given, requestTimeoutMs: TIMEOUT_FACTOR * given.requestTimeoutMs };
+  constructor(options: WorkloadOptions) {
     this.options = options;
     this.hasIndex = options.random.chance(0.5);
-    this.process = new BulkProcess({ ...options, onWritten: () => {}, unacknowledged: new Map() });
   }
 
   async playRound(): Promise<void> {
@@ -62,13 +59,9 @@ export class RulesWorkload implements Workload {
 
   finalSteps(): readonly (() => Promise<boolean>)[] {
     // While a dead node is being removed, the reads that need all replicas still fail.
-    const succeed = async () => {
-      let isSettled = false;
-      this.options.recorded.act(({ world }) => {
-        isSettled = world.isRingSettled;
-      });
-      return isSettled && (await Promise.all(await this.startBurst(0))).every(Boolean);
-    };
+    const succeed = async () =>
+      this.options.deployment.isRingSettled &&
+      (await Promise.all(await this.startBurst(0))).every(Boolean);
     const once = (step: () => Promise<void>) => () => step().then(() => true);
     const checks = [
       () => this.checkIndependence(),
@@ -93,7 +86,7 @@ export class RulesWorkload implements Workload {
     const { time, requestTimeoutMs: timeoutMs, report, sometimes } = this.options;
     const slowMs = SLOW_FRACTION * timeoutMs;
     const update = () => this.start('update', ['a'], {});
-    this.onEachNode((world, node) => world.slowDisk(node, slowMs));
+    await this.onEachNode((faults, node) => faults.slowDisk(node, slowMs));
     const startMs = time.nowMs;
     await update();
     const latencyMs = Math.max(slowMs, time.nowMs - startMs);
@@ -111,22 +104,24 @@ export class RulesWorkload implements Workload {
       for (const endMs = time.nowMs + durationMs; time.nowMs < endMs; await time.sleep(intervalMs))
         calls.push(update().then(record));
     };
-    this.onEachNode((world, node) => world.pause(node));
+    await this.onEachNode((faults, node) => faults.pause(node));
     await offer(STALL_FRACTION * timeoutMs);
-    this.onEachNode((world, node) => world.resume(node));
+    await this.onEachNode((faults, node) => faults.resume(node));
     const healedMs = time.nowMs;
     await offer(2.25 * timeoutMs);
     await Promise.all(calls);
-    this.onEachNode((world, node) => world.slowDisk(node, 0));
+    await this.onEachNode((faults, node) => faults.slowDisk(node, 0));
     sometimes('rules: a stall fails the updates of a hot key', failedMs > 0);
     if (failedMs > healedMs + 2 * timeoutMs)
       report(`an update failed ${Math.round(failedMs - healedMs)} ms after the stall had ended`);
   }
 
-  private onEachNode(act: (world: World, node: ActorAddress) => void): void {
-    this.options.recorded.act(({ world }) => {
-      for (const node of world.nodes) if (world.isUp(node)) act(world, node);
+  private async onEachNode(act: (faults: NodeFaults, node: ActorAddress) => void): Promise<void> {
+    const { deployment } = this.options;
+    await deployment.inject((faults) => {
+      for (const node of deployment.upNodes) act(faults, node);
     });
+    await this.process.enter();
   }
 
   private async checkClose(): Promise<void> {
@@ -150,7 +145,9 @@ export class RulesWorkload implements Workload {
 
   /** Returns a promise for each call, which says whether it has succeeded. */
   private async startBurst(impatientRate: number): Promise<Promise<boolean>[]> {
-    const { random, time, requestTimeoutMs } = this.options;
+    const { deployment, random, time, requestTimeoutMs } = this.options;
+    this.process ??= await deployment.reserve();
+    await this.process.enter();
     const calls: Promise<boolean>[] = [];
     while (calls.length < CALL_COUNT) {
       if (random.chance(0.15)) await time.sleep(random.int(10));
@@ -178,7 +175,7 @@ export class RulesWorkload implements Workload {
       if (this.isClosed) report(`the callback of call ${number} (${name}) started after close()`);
     };
     this.calls.push(call);
-    const { status, error } = await this.process.outcomeOf(
+    const { status, error } = await this.process.endOf(
       this.run(call, steps, keys, given, onCallback),
     );
     call.status = status;

@@ -3,8 +3,7 @@
  * `updateMany` and `drop` (I29, `bulk-workload.ts`), scans, queries and counts (I33,
  * `range-workload.ts`), snapshots and transactions (I34, `isolation-workload.ts`), unique indexes
  * (I35, `unique-workload.ts`), and the rules of a client's calls (I36, `rules-workload.ts`). These calls use promises, and `runSeed` is synchronous, so `ringlet sim` runs
- * each workload afterward in a separate cluster. A workload plays a few rounds while faults are
- * injected. The faults are then healed, after which its calls must complete.
+ * each workload afterward in a separate cluster (`play-workload.ts`).
  *
  * The last workload checks the latency of unrelated calls (I37, `bystander-workload.ts`). Random faults would
  * distort that latency, so it takes only the seed from the plan.
@@ -32,21 +31,20 @@ import { VirtualTime } from '../virtual-time.ts';
 import { joinObservers } from '../world/observers.ts';
 import { World } from '../world/world.ts';
 import { timeOf } from './bulk-time.ts';
-import { BulkWorkload } from './bulk-workload.ts';
 import { drawScenario } from './bystander-scenario.ts';
-import { BYSTANDER_CHECKER, runBystanders } from './bystander-workload.ts';
-import { IsolationWorkload } from './isolation-workload.ts';
-import { RangeWorkload } from './range-workload.ts';
-import { RulesWorkload } from './rules-workload.ts';
-import { UniqueWorkload } from './unique-workload.ts';
-import type { Workload, WorkloadOptions } from './workload.ts';
-
-/** The names under which the workloads report all of their violations. */
-export const BULK_CHECKER = 'I29 bulk calls';
-const RANGE_CHECKER = 'I33 range reads';
-const ISOLATION_CHECKER = 'I34 strict serializability';
-const UNIQUE_CHECKER = 'I35 unique indexes';
-const RULES_CHECKER = 'I36 rules of calls';
+import { BYSTANDER_CHECKER } from './bystander-workload.ts';
+import {
+  type Faults,
+  playWorkload,
+  RULES_CHECKER,
+  runMsMaxOf,
+  WORKLOADS,
+  type WorkloadKind,
+} from './play-workload.ts';
+import { variantsOf } from './query-variants.ts';
+import { runBystanders } from './run-bystanders.ts';
+import type { WorkloadOptions } from './workload.ts';
+import { WorldDeployment } from './world-deployment.ts';
 
 /** True if the violations of a checker come from a bulk run. */
 export function isBulkChecker(checker: string): boolean {
@@ -55,38 +53,18 @@ export function isBulkChecker(checker: string): boolean {
 
 export type BulkReport = Pick<SeedReport, 'violation' | 'fingerprint' | 'sometimes'>;
 
-const ROUND_COUNT = 6;
-/** No round starts after faults have been injected for this long, or for the plan's duration. */
+/** Faults are injected for this long, or for the plan's duration if that is shorter. */
 const FAULTS_MS_MAX = 4_000;
-/** The pause before a round is at most this long, so that different faults are active in each. */
-const PAUSE_MS_MAX = 400;
-/** A larger cluster would spend most of the run on heartbeats and on scans of empty partitions. */
-const NODE_COUNT_MAX = 9;
-const RANGE_NODE_COUNT_MAX = 5;
 const PARTITION_COUNT_MAX = 16;
-const RETRY_DELAY_MS = 200;
-/** The time within which each final step must succeed once the faults are healed. */
-const RECOVERY_MS_MAX = 120_000;
-/** A run may last this long, plus this many request timeouts, because some checks wait for those. */
-const RUN_MS_MAX = 600_000;
-const RUN_TIMEOUT_COUNT = 25;
 /** The number of recent faults and calls that are listed in a violation's timeline. */
 const LINE_COUNT_MAX = 24;
-
-const WORKLOADS = [
-  [BULK_CHECKER, BulkWorkload, NODE_COUNT_MAX],
-  [RANGE_CHECKER, RangeWorkload, RANGE_NODE_COUNT_MAX],
-  [ISOLATION_CHECKER, IsolationWorkload, RANGE_NODE_COUNT_MAX],
-  [UNIQUE_CHECKER, UniqueWorkload, RANGE_NODE_COUNT_MAX],
-  [RULES_CHECKER, RulesWorkload, RANGE_NODE_COUNT_MAX],
-] as const;
 
 type Run = (plan: Plan, hooks: Omit<RunHooks, 'breakAtStep'>) => Promise<BulkReport>;
 
 const RUNS: readonly (readonly [checker: string, run: Run])[] = [
-  ...WORKLOADS.map(([checker, Workload, nodeCountMax]): [string, Run] => [
-    checker,
-    (plan, hooks) => runWorkload(checker, Workload, bulkPlanOf(plan, nodeCountMax, checker), hooks),
+  ...WORKLOADS.map((kind): [string, Run] => [
+    kind.checker,
+    (plan, hooks) => runWorkload(kind, bulkPlanOf(plan, kind), hooks),
   ]),
   [BYSTANDER_CHECKER, ({ seed }, hooks) => runBystanders(drawScenario(seed), hooks)],
 ];
@@ -115,8 +93,7 @@ export async function runBulkSeed(
 }
 
 async function runWorkload(
-  checker: string,
-  Workload: new (options: WorkloadOptions) => Workload,
+  { checker, Workload, timeoutFactor }: WorkloadKind,
   plan: Plan,
   hooks: Omit<RunHooks, 'breakAtStep'>,
 ): Promise<BulkReport> {
@@ -152,45 +129,42 @@ async function runWorkload(
   faults.attach(world);
   const virtual: VirtualTime = new VirtualTime(world, () => virtual.restartRounds());
   const time = timeOf(world, virtual);
-  const requestTimeoutMs = mapTimeoutOf(plan, world);
-  const workload = new Workload({
+  const requestTimeoutMs = timeoutFactor * mapTimeoutOf(plan, world);
+  const cache = itemCacheOf(plan);
+  const shared = { time, random, requestTimeoutMs, log };
+  const deployment = new WorldDeployment({
+    ...shared,
     recorded: new RecordedWorld(world, null, () => virtual.restartRounds(), true),
-    time,
-    random,
-    variants: plan.seed % 2 === 0 ? random.split('query variants') : null,
-    requestTimeoutMs,
-    cache: itemCacheOf(plan),
+    cache,
+    probe,
     ignoresFaults: random.chance(0.75),
     onEnded: () => virtual.recordCompletion(),
+  });
+  const options: WorkloadOptions = {
+    ...shared,
+    deployment,
+    variants: variantsOf(plan.seed, random),
+    cacheBytes: cache.itemCache!.bytesMax,
     report,
     sometimes: (id, condition) => probe.sometimes(id, condition),
-    buggify: (site) => probe.buggify(site),
-    log,
-  });
-
-  const play = async () => {
-    const faultsMs = Math.min(plan.durationMs, FAULTS_MS_MAX);
-    faults.start();
-    for (let round = 0; round < ROUND_COUNT && world.nowMs < faultsMs; round++) {
-      await time.sleep(random.int(PAUSE_MS_MAX));
-      await workload.playRound();
-    }
-    probe.isOn = false;
-    faults.heal();
-    for (const step of workload.finalSteps()) {
-      const endMs = world.nowMs + RECOVERY_MS_MAX;
-      while (!(await step())) {
-        if (world.nowMs > endMs) return report('calls still fail after all faults were healed');
-        await time.sleep(RETRY_DELAY_MS);
-        // An fsync that started before the faults were healed can stop its node afterward.
-        if (!world.nodes.every((node) => world.isUp(node))) faults.heal();
-        // A real host announces each new ring. Without that, the client could wait for a removed node.
-        world.tellClients();
-      }
-    }
+  };
+  const workload = new Workload(options);
+  const injected: Faults = {
+    durationMs: Math.min(plan.durationMs, FAULTS_MS_MAX),
+    start: () => faults.start(),
+    heal() {
+      probe.isOn = false;
+      faults.heal();
+    },
+    beforeRetry() {
+      // An fsync that started before the faults were healed can stop its node afterward.
+      if (!world.nodes.every((node) => world.isUp(node))) faults.heal();
+      // A real host announces each new ring. Without that, the client could wait for a removed node.
+      world.tellClients();
+    },
   };
   try {
-    await virtual.settle(play(), RUN_MS_MAX + RUN_TIMEOUT_COUNT * requestTimeoutMs);
+    await virtual.settle(playWorkload(workload, injected, options), runMsMaxOf(requestTimeoutMs));
     for (const { error } of world.failures) throw error;
     workload.check();
   } catch (error) {
@@ -206,7 +180,7 @@ async function runWorkload(
 }
 
 /** Adapts a plan so that its faults stay within what the majorities of a map tolerate. */
-function bulkPlanOf(plan: Plan, nodeCountMax: number, checker: string): Plan {
+function bulkPlanOf(plan: Plan, { nodeCountMax, checker }: WorkloadKind): Plan {
   const small = fitPlan({ ...plan, nodes: Math.min(plan.nodes, nodeCountMax), disks: 0 });
   const w = Math.floor(Math.min(small.n, small.nodes, memberCountMinOf(small)) / 2) + 1;
   const { clientSentCountMax, clientHeldCountMax, coordinatorCountMax } = defaultLimits;

@@ -1,5 +1,5 @@
 /**
- * The order in which one process has staged its changes. The callback of a transaction can see writes that never become
+ * The order in which the sequencers have staged their changes. The callback of a transaction can see writes that never become
  * durable, so the checker (I34) compares an attempt whose outcome is discarded with the prefixes of this order.
  */
 import { splitRecordKey } from '../../core/base/address.ts';
@@ -22,7 +22,7 @@ export class StagedOrder {
 
   record(change: StagedChange, isWithdrawn: boolean, tick: number): void {
     const entry = this.entries.get(change);
-    if (entry !== undefined) entry.withdrawn = tick;
+    if (entry !== undefined) entry.withdrawn = Math.min(entry.withdrawn, tick);
     if (isWithdrawn) return;
     const writes = change.writes.map(({ location, write: { value, expiresMs } }) => {
       const key = [publicItemKey(splitRecordKey(location.recordKey).key)].flat().join('/');

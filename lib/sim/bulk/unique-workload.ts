@@ -9,7 +9,6 @@
  */
 
 import { json } from '../../core/base/json.ts';
-import { type HostTime, queueMicrotask } from '../../core/base/time.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { isRingletError, problemOf } from '../../core/errors.ts';
 import { ensureIndexes } from '../../maps/api/internal.ts';
@@ -19,7 +18,7 @@ import { runTransaction } from '../../maps/api/transactions/run-transaction.ts';
 import { transact } from '../../maps/api/transactions/transact.ts';
 import { checkIndexes, type IndexOptions } from '../../maps/contract/format/index-options.ts';
 import { UniqueHistory, type UniqueState, type UniqueWrite } from '../checkers/unique-history.ts';
-import { BulkProcess, type Outcome } from './bulk-process.ts';
+import type { BulkProcess, Outcome } from './bulk-process.ts';
 import type { Workload, WorkloadOptions } from './workload.ts';
 
 type Field = number | readonly number[] | null | undefined;
@@ -78,36 +77,30 @@ const ARCHIVED_PERIOD = 7;
 export class UniqueWorkload implements Workload {
   private readonly options: WorkloadOptions;
   private readonly history = new UniqueHistory();
-  private readonly clock: HostTime;
   private readonly indexes: IndexOptions;
-  private setBackMs = 0;
-  private process: BulkProcess;
   private roundsUntilDeclaration: number;
-  private writesUntilCrash = Number.POSITIVE_INFINITY;
 
   constructor(options: WorkloadOptions) {
-    const { random, time } = options;
+    const { random } = options;
     this.options = options;
-    this.clock = Object.create(time, { wallMs: { get: () => time.wallMs - this.setBackMs } });
     this.roundsUntilDeclaration = random.chance(LATE_RATE) ? 1 + random.int(2) : 0;
     this.indexes = random.chance(0.5) ? PARTIAL_INDEXES : PLAIN_INDEXES;
-    this.process = this.startProcess();
   }
 
   async playRound(): Promise<void> {
-    const { random } = this.options;
-    if (random.chance(CRASH_RATE)) this.writesUntilCrash = 1 + random.int(WRITE_COUNT_MAX);
-    this.setBackMs = random.chance(SET_BACK_RATE) ? SET_BACK_MS : 0;
+    const { deployment, random } = this.options;
+    if (random.chance(CRASH_RATE)) deployment.interruptAfter(1 + random.int(WRITE_COUNT_MAX));
+    deployment.setClockBack(random.chance(SET_BACK_RATE) ? SET_BACK_MS : 0);
     const isDue = this.roundsUntilDeclaration-- <= 0 && !this.isDeclared;
     if (this.history.writes.length === 0) await (isDue ? this.declare() : this.writeOldItems());
     await Promise.all([isDue && this.pause().then(() => this.declare()), this.playSessions()]);
-    this.writesUntilCrash = Number.POSITIVE_INFINITY;
+    deployment.cancelInterruption();
   }
 
   finalSteps(): readonly (() => Promise<boolean>)[] {
     const play = () => this.playSessions().then(() => true);
     const readWith = (setBackMs: number) => async () => {
-      this.setBackMs = setBackMs;
+      this.options.deployment.setClockBack(setBackMs);
       return (await this.read()) !== null;
     };
     const correct = () => this.correctDuplicates();
@@ -155,10 +148,10 @@ export class UniqueWorkload implements Workload {
     const [key, other] = random.shuffle(KEYS) as [string, string];
     if (kind === 'queue') return this.writeQueue(key, other);
     const [name, otherName] = [this.drawField(), this.drawField()];
-    const { items, environment } = this.process;
-    const map = this.map(this.isDeclared && random.chance(0.05));
-    const pair = [[map, key] as const, [map, other] as const];
-    return this.call(kind, (draft) => {
+    const isDeclaring = this.isDeclared && random.chance(0.05);
+    return this.call(kind, (draft, own) => {
+      const map = this.map(own, isDeclaring);
+      const pair = [[map, key] as const, [map, other] as const];
       switch (kind) {
         case 'set':
           return map.set(key, draft(key, name));
@@ -174,14 +167,14 @@ export class UniqueWorkload implements Workload {
         case 'setMany':
           return map.setMany([[key, draft(key, name)]]);
         case 'callback':
-          return runTransaction(environment, async (tx) => {
+          return runTransaction(own.environment, async (tx) => {
             const taken = await tx.map(map).get(other);
             await tx.map(map).set(key, draft(key, taken?.name));
             await tx.map(map).set(other, draft(other, otherName));
           });
         default:
           return transact(
-            items,
+            own.items,
             pair,
             ([first, second]) => [
               draft(key, kind === 'swap' ? second?.name : name),
@@ -197,22 +190,17 @@ export class UniqueWorkload implements Workload {
   private async writeQueue(key: string, other: string): Promise<unknown> {
     const { random, time } = this.options;
     const [name, ttlMs] = [random.int(VALUE_COUNT), 1 + random.int(PAUSE_MS_MAX)];
-    await this.call('expiring', (draft) =>
-      this.map(false).set(key, draft(key, name, ttlMs), { ttlMs }),
+    await this.call('expiring', (draft, own) =>
+      this.map(own).set(key, draft(key, name, ttlMs), { ttlMs }),
     );
     await time.sleep(ttlMs);
-    const map = this.map(false);
-    const pair = [
-      [map, key],
-      [map, other],
-    ] as const;
     const change = (target: string, field: Field) =>
-      this.call('queued', (draft) =>
+      this.call('queued', (draft, own) =>
         transact(
-          this.process.items,
-          pair,
-          ([own, next]) =>
-            target === key ? [draft(key, field), next] : [own, draft(other, field)],
+          own.items,
+          [key, other].map((one) => [this.map(own), one] as const),
+          ([first, next]) =>
+            target === key ? [draft(key, field), next] : [first, draft(other, field)],
           { keepExpiry: false },
         ),
       );
@@ -222,9 +210,9 @@ export class UniqueWorkload implements Workload {
   private writeOldItems(): Promise<unknown> {
     const { random } = this.options;
     const write = (key: string) =>
-      this.call('old', (draft) => {
+      this.call('old', (draft, own) => {
         const ttlMs = random.chance(0.3) ? TTL_MS_MAX : undefined;
-        return this.map(false).set(key, draft(key, random.int(OLD_VALUE_COUNT), ttlMs), { ttlMs });
+        return this.map(own).set(key, draft(key, random.int(OLD_VALUE_COUNT), ttlMs), { ttlMs });
       });
     return Promise.all(OLD_KEYS.map(write));
   }
@@ -246,8 +234,13 @@ export class UniqueWorkload implements Workload {
   }
 
   /** Runs and records a write call. If its callback drafts an item again, the earlier draft has failed. */
-  private async call(kind: string, start: (draft: Draft) => Promise<unknown>): Promise<boolean> {
-    const { history, options, clock } = this;
+  private async call(
+    kind: string,
+    start: (draft: Draft, own: BulkProcess) => Promise<unknown>,
+  ): Promise<boolean> {
+    const { history, options } = this;
+    const { clock } = options.deployment;
+    const own = await options.deployment.enter();
     const began = history.tick();
     const wallMs = Math.floor(clock.wallMs);
     const drafts = new Map<string, UniqueWrite>();
@@ -273,7 +266,7 @@ export class UniqueWorkload implements Workload {
       if (ttlMs !== undefined) ttls.set(write, ttlMs);
       return value;
     };
-    const { status, result, error } = await this.outcomeOf(kind, began, start(draft));
+    const { status, result, error } = await this.outcomeOf(own, kind, began, start(draft, own));
     const ended = history.tick();
     const writes = [...drafts.values()];
     if (status !== 'in doubt') for (const write of writes) Object.assign(write, { status, ended });
@@ -296,19 +289,21 @@ export class UniqueWorkload implements Workload {
   /** Some declarations start no backfill, as if their process had exited. */
   private async declare(): Promise<boolean> {
     const { history, options } = this;
-    const { format, reads } = partsOf(this.map(false));
+    const own = await options.deployment.enter();
+    const { format, reads } = partsOf(this.map(own));
     const wanted = checkIndexes(this.indexes, json().name);
     const declaring: Promise<unknown> = options.random.chance(0.5)
-      ? this.process.items.indexes.define(format.name, wanted, reads.store.settings)
-      : ensureIndexes(this.map(true))!;
-    const { status } = await this.outcomeOf('declaration', history.tick(), declaring);
+      ? own.items.indexes.define(format.name, wanted, reads.store.settings)
+      : ensureIndexes(this.map(own, true))!;
+    const { status } = await this.outcomeOf(own, 'declaration', history.tick(), declaring);
     if (status === 'completed') history.declared = Math.min(history.declared, history.tick());
     return status === 'completed';
   }
 
   private async read(): Promise<UniqueState | null> {
+    const own = await this.options.deployment.enter();
     const began = this.history.tick();
-    const { result } = await this.outcomeOf('read', began, this.map(false).getMany(ALL_KEYS));
+    const { result } = await this.outcomeOf(own, 'read', began, this.map(own).getMany(ALL_KEYS));
     if (result === undefined) return null;
     const state = new Map<string, Pick<UniqueWrite, 'id' | 'values'>>();
     for (const [at, value] of result.entries())
@@ -320,9 +315,10 @@ export class UniqueWorkload implements Workload {
   /** Queries the index, which resumes its backfill or checks it again, and caches its entries. */
   private async query(): Promise<Outcome<unknown>> {
     const { history, options } = this;
-    const { isSettled } = this.process.sequencer;
-    const page = this.map(false).page({ index: 'byName', timeoutMs: options.requestTimeoutMs });
-    const outcome = await this.outcomeOf('query', history.tick(), page);
+    const own = await options.deployment.enter();
+    const { isSettled } = options.deployment;
+    const page = this.map(own).page({ index: 'byName', timeoutMs: options.requestTimeoutMs });
+    const outcome = await this.outcomeOf(own, 'query', history.tick(), page);
     if (outcome.status === 'completed' && isSettled)
       history.verified = Math.min(history.verified, history.tick());
     const hasFailed = isRingletError(outcome.error, 'RINGLET_UNIQUE_VIOLATION');
@@ -337,41 +333,28 @@ export class UniqueWorkload implements Workload {
     const { status, error } = await this.query();
     const key = error?.conflictingKey as string | undefined;
     if (key !== undefined)
-      await this.call('correction', (draft) => this.map(false).set(key, draft(key, null)));
+      await this.call('correction', (draft, own) => this.map(own).set(key, draft(key, null)));
     return status === 'completed';
   }
 
-  // ------------------------------------------------------------------------- Recording and crashes
+  // ------------------------------------------------------------------------- ------------ Recording
 
-  private map(isDeclaring: boolean): ClusterMap<UniqueValue> {
-    return this.process.map<UniqueValue>(isDeclaring ? { indexes: this.indexes } : {});
+  private map(own: BulkProcess, isDeclaring = false): ClusterMap<UniqueValue> {
+    return own.map<UniqueValue>(isDeclaring ? { indexes: this.indexes } : {});
   }
 
   private async outcomeOf<Result>(
+    own: BulkProcess,
     name: string,
     began: number,
     call: Promise<Result>,
   ): Promise<Outcome<Result>> {
-    const outcome = await this.process.outcomeOf(call);
+    const outcome = await own.outcomeOf(call);
     const reason = outcome.error === undefined ? '' : `: ${problemOf(outcome.error)}`;
     this.options.log(
-      `unique: ${began} to ${this.history.tick()}: ${name} (${outcome.status})${reason}`,
+      `unique: ${began} to ${this.history.tick()}: ${name} in ${own.name} (${outcome.status})${reason}`,
     );
     return outcome;
-  }
-
-  private startProcess(): BulkProcess {
-    const onWritten = () => {
-      if (--this.writesUntilCrash === 0) queueMicrotask(() => this.crash());
-    };
-    const own = { time: this.clock, onWritten, unacknowledged: new Map() };
-    return new BulkProcess({ ...this.options, ...own });
-  }
-
-  private crash(): void {
-    this.options.log('unique: the process crashes');
-    this.process.crash();
-    this.process = this.startProcess();
   }
 }
 

@@ -4,9 +4,10 @@
  * 1. If a transaction has seen an item and replaced it, the watch reports no expiry in between.
  * 2. A watch that has reported an item also reports its expiry.
  */
-import { isRingletError } from '../../core/errors.ts';
+
 import type { ClusterMap } from '../../maps/api/public/cluster-map.ts';
 import type { Step } from '../checkers/serial-model.ts';
+import type { BulkProcess } from './bulk-process.ts';
 import type { RangeValue } from './range-queries.ts';
 
 export class WatchCheck {
@@ -17,25 +18,18 @@ export class WatchCheck {
   /** For each running watch, the values with an expiry that it has reported last. */
   private readonly expiring = new Set<Map<string, number>>();
 
-  async watch(map: ClusterMap<RangeValue>): Promise<void> {
+  async watch(own: BulkProcess, map: ClusterMap<RangeValue>): Promise<void> {
     const expiring = new Map<string, number>();
-    this.expiring.add(expiring);
-    try {
+    const follow = async (): Promise<void> => {
       for await (const { key, value, before, expiresMs } of map.watch()) {
         if (value !== undefined) this.reported.push([value.id, before?.id]);
         if (value !== undefined && expiresMs !== null) expiring.set(String(key), value.id);
         else expiring.delete(String(key));
       }
-    } catch (error) {
-      if (!isRingletError(error)) throw error;
-    } finally {
-      this.expiring.delete(expiring);
-    }
-  }
-
-  /** The watches of a crashed process receive nothing more. */
-  onCrash(): void {
-    this.expiring.clear();
+    };
+    this.expiring.add(expiring);
+    await own.endOf(follow());
+    this.expiring.delete(expiring);
   }
 
   /** Records one run of a transaction's callback, whose new values are unique. */

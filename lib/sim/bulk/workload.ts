@@ -1,8 +1,18 @@
-/** The interface between a bulk run (`run-bulk-seed.ts`) and its workloads. */
+/** The interface between a bulk run (`play-workload.ts`) and its workloads. */
 import type { Prng } from '../../core/base/prng.ts';
-import type { BulkProcessOptions } from './bulk-process.ts';
+import type { HostTime } from '../../core/base/time.ts';
+import type { Probe } from '../../core/runtime/actor.ts';
+import type { Deployment } from './deployment.ts';
 
-export interface WorkloadOptions extends Omit<BulkProcessOptions, 'onWritten' | 'unacknowledged'> {
+export interface WorkloadOptions {
+  readonly deployment: Deployment;
+  /** A sleep ends in the process in which it began, even if that process has crashed. */
+  readonly time: HostTime;
+  readonly random: Prng;
+  readonly requestTimeoutMs: number;
+  /** The size of the sequencer's caches. */
+  readonly cacheBytes: number;
+  readonly sometimes: Probe['sometimes'];
   readonly report: (problem: string, timeline?: readonly string[]) => void;
   /** Draws the variants of the queries (`query-variants.ts`), or is `null` if the run has none. */
   readonly variants: Prng | null;

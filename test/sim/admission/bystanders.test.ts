@@ -1,8 +1,8 @@
 /** Runs each disturbance of I37, and tests that the calls which it holds up do not delay the other calls of their client. */
 import test from 'ava';
 import { drawScenario } from '../../../lib/sim/bulk/bystander-scenario.ts';
-import { runBystanders } from '../../../lib/sim/bulk/bystander-workload.ts';
 import { DISTURBANCES, type Disturbance } from '../../../lib/sim/bulk/disturbances.ts';
+import { runBystanders } from '../../../lib/sim/bulk/run-bystanders.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 
 const SIZE = 600;

@@ -12,7 +12,7 @@ import {
 import { type Runner, sweep } from '../../../lib/cli/seed-runner/sweep.ts';
 import run, { type SeedRunner } from '../../../lib/cli/seed-runner/worker.ts';
 import { storyLink } from '../../../lib/local-cluster/web-ui/story-link.ts';
-import { BULK_CHECKER } from '../../../lib/sim/bulk/run-bulk-seed.ts';
+import { BULK_CHECKER } from '../../../lib/sim/bulk/play-workload.ts';
 import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
 import { faultKinds, type Plan } from '../../../lib/sim/plan/plan.ts';
 import {
