@@ -7,7 +7,7 @@
  * the order in which they joined, and clients from {@link CLIENT_ADDRESS_MIN}.
  *
  * The first byte of a record key determines its kind. In key order, the kinds are: buckets, maps,
- * the sequence number reservation, transaction intents and secondary indexes.
+ * fences, the sequence number reservation, transaction intents and secondary indexes.
  */
 import { assert } from './assert.ts';
 
@@ -100,6 +100,9 @@ export const END_KEY = '\uffff' as RecordKey;
  */
 export const SEQUENCE_KEY = `${INTENT_PREFIX}!` as RecordKey;
 
+/** The key prefix of the records of fences (`range-fences.ts`), which sort directly before {@link SEQUENCE_KEY}. */
+export const FENCE_PREFIX = `${INTENT_PREFIX} `;
+
 /** A key that sorts before all keys of secondary indexes and after all other keys. */
 const INDEX_START = String.fromCharCode(2 * MAP_MARK + 2);
 
@@ -163,7 +166,7 @@ interface RecordNames {
 /** Splits a record key into its parts. This is the inverse of {@link recordKey}. */
 export function splitRecordKey(key: RecordKey): RecordNames {
   if (key.startsWith(INTENT_PREFIX)) {
-    return { kind: key === SEQUENCE_KEY ? 'tickets' : 'transaction', name: '', key: key.slice(1) };
+    return { kind: key <= SEQUENCE_KEY ? 'tickets' : 'transaction', name: '', key: key.slice(1) };
   }
   if (isIndexKey(key)) {
     const end = 2 + key.charCodeAt(1);

@@ -415,6 +415,8 @@ export const clientScan = message('client', 'coordinator', 'data', (from) => ({
   kind: MessageKind.ClientScan,
   requestId: from.read(idOfRequest),
   wanted: from.read(pageRequest),
+  /** See `RequestSettings.listsDisputed`. */
+  listsDisputed: from.read(flag),
   replicationFactor: from.read(uint8),
   /** The number of replica nodes that must reply. Scans never use fallback nodes. */
   readQuorum: from.read(uint8),

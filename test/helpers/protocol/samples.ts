@@ -295,6 +295,7 @@ export const samples = {
     page,
   }),
   ClientScan: messages.clientScan({
+    listsDisputed: true,
     zone: null,
     requestId,
     wanted,

@@ -480,6 +480,7 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
     .record({
       requestId,
       wanted: pageRequest,
+      listsDisputed: fc.boolean(),
       replicationFactor: count,
       readQuorum: count,
       quorumRule: fc.nat(255),

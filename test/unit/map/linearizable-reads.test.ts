@@ -53,6 +53,7 @@ function read(changes: Partial<typeof normal>): unknown[] {
     rows: { get: () => (state.isCached ? found : null) },
     tracker: { pendingItems: new Map() },
     unfinished: { has: () => state.isUnfinished },
+    fences: { admit: (_: unknown, found: unknown) => found },
     inDoubtWrites: {
       mayBeIn: () => state.mayBeInDoubt,
       readAllReplicas: () => step('all', found),

@@ -109,7 +109,7 @@ test('each write of the sequence number reservation has a higher version, even i
     const sequenceNumbers = new SequenceNumbers(options);
     finish(sequenceNumbers.reserve(settings()));
     t.is(sequenceNumbers.resolvedUpTo, resolvedUpTo, 'the previous recovery is remembered');
-    finish(sequenceNumbers.markEarlierResolved(settings()));
+    finish(sequenceNumbers.markEarlierResolved(sequenceNumbers.lastTaken, settings()));
     ({ resolvedUpTo } = sequenceNumbers);
     if (isClosed) finish(sequenceNumbers.close(settings()));
   }

@@ -37,13 +37,13 @@ import type { ListRequest, ShortListing } from '../../contract/store/listing.ts'
 import type { MapServices } from '../../contract/store/map-environment.ts';
 import type { ListingUse } from '../reads/one-state.ts';
 import { listInOneState, untilAborted } from '../reads/one-state.ts';
-import { mayExpireInLoop, whileLive } from '../reads/pinned-listing.ts';
 import {
   LISTED_COUNT_MAX,
   type RowSource,
   SHORT_COUNT_MAX,
   sliceOfListing,
 } from '../reads/row-source.ts';
+import { mayExpireInLoop, whileLive } from '../reads/while-live.ts';
 import { type Conditions, equalCountOf, equalsNull, startLengthOf } from './entry-ranges.ts';
 import {
   entriesOfItem,

@@ -59,7 +59,6 @@ import { countedRangeOf } from './item-count.ts';
 import { NodeReads } from './node-reads.ts';
 import { type ListingUse, listInOneState, untilAborted } from './one-state.ts';
 import { readInOrder } from './ordered-reads.ts';
-import { mayExpireInLoop, whileLive } from './pinned-listing.ts';
 import {
   LISTED_COUNT_MAX,
   listItemsAtOnce,
@@ -68,6 +67,7 @@ import {
   SHORT_COUNT_MAX,
 } from './row-source.ts';
 import { checkCopy } from './single-replica-reads.ts';
+import { mayExpireInLoop, whileLive } from './while-live.ts';
 
 export class MapReads {
   readonly environment: MapServices;

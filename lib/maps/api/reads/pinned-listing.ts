@@ -3,23 +3,22 @@
  * range with a snapshot, reads growing pages of the current state, and undoes the later writes in each. Leaving the
  * loop early is therefore cheap, and large values are not buffered.
  *
- * A listing without a small limit releases the snapshot after 1,000 items, and streams the rest. If the snapshot is
- * lost before the first item, the listing starts again. Later, it continues without it, and warns if it has promised one state.
+ * A listing without a small limit releases the snapshot after 1,000 items, and streams the rest (`committed-rows.ts`).
+ * If the snapshot is lost before the first item, the listing starts again. Later, it continues without it, and
+ * warns if it has promised one state.
  */
 
 import type { RequestSettings } from '../../../client/request.ts';
 import type { Batches } from '../../../core/base/batches.ts';
-import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import type { Limits } from '../../../core/config/limits.ts';
-import { checkAborted, isRingletError } from '../../../core/errors.ts';
-import { partitionOfItem } from '../../../core/ring/item-locations.ts';
+import { isRingletError } from '../../../core/errors.ts';
 import type { ItemState } from '../../contract/format/item.ts';
-import { type KeyRange, mapRangeOf } from '../../contract/format/key-ranges.ts';
+import type { KeyRange } from '../../contract/format/key-ranges.ts';
 import { holdNameOf, stampOf } from '../../contract/format/stamp-counters.ts';
-import { expiryOfRow, type Row, type SkippedRow, type Slice } from '../../contract/reads/slices.ts';
+import type { Row, SkippedRow, Slice } from '../../contract/reads/slices.ts';
 import { reportMixedStates } from '../../contract/store/isolation-errors.ts';
-import type { ItemReader } from '../../contract/store/item-reads.ts';
 import type { MapServices } from '../../contract/store/map-environment.ts';
+import { CommittedRows } from './committed-rows.ts';
 import {
   applyStates,
   isSkipped,
@@ -28,6 +27,7 @@ import {
   scannedRangeOf,
   stampNameOf,
 } from './row-source.ts';
+import { whileLive } from './while-live.ts';
 
 type Environment = Pick<MapServices, 'items' | 'time' | 'ring' | 'limits' | 'pageCountMax'>;
 
@@ -47,6 +47,7 @@ export class PinnedListing<Found extends Row> {
   private readonly slice: Slice;
   private readonly settings: RequestSettings;
   private readonly isStreamed: boolean;
+  private readonly committed: CommittedRows<Found>;
   private session: number | null = null;
   /** In a worker thread, the stamp of the range from before the snapshot, unless a write was pending. */
   private stamp: number | null = null;
@@ -65,6 +66,7 @@ export class PinnedListing<Found extends Row> {
     this.slice = slice;
     this.settings = settings;
     this.isStreamed = isStreamed;
+    this.committed = new CommittedRows(environment, source, settings);
   }
 
   async *batches(restartCount = 0): Batches<Found> {
@@ -159,7 +161,7 @@ export class PinnedListing<Found extends Row> {
       if (this.isMixed && (pinnedCount > 0 || !this.isStreamed))
         reportMixedStates(time, source.items.from);
     }
-    yield* source.list(after, limit);
+    yield* this.committed.list(after, limit);
   }
 
   private currentStamp(): number | null {
@@ -183,7 +185,8 @@ export class PinnedListing<Found extends Row> {
 
   private async statesIn(scanned: KeyRange): Promise<readonly ItemState[]> {
     const { session, stamp } = this;
-    if (this.isMixed || (stamp !== null && stamp === this.currentStamp())) return [];
+    if (this.isMixed) return this.committed.statesIn(scanned);
+    if (stamp !== null && stamp === this.currentStamp()) return [];
     try {
       const states =
         session === null
@@ -193,11 +196,13 @@ export class PinnedListing<Found extends Row> {
               this.environment.items.isolation!.replacedIn(session, [scanned], this.settings),
             );
       if (states !== null) return states;
+      this.isMixed = true;
+      return [];
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_SNAPSHOT_EXPIRED')) throw error;
+      this.isMixed = true;
+      return this.committed.statesIn(scanned);
     }
-    this.isMixed = true;
-    return [];
   }
 }
 
@@ -237,56 +242,5 @@ export async function collectPage<Found extends Row>(
     return rows.length < count;
   } catch (error) {
     return { error };
-  }
-}
-
-/** True if rows that were read at once must pass through {@link whileLive}. */
-export function mayExpireInLoop(
-  { mayBeStale }: ItemReader,
-  { limit }: Slice,
-  rows: readonly Row[],
-): boolean {
-  return (
-    !mayBeStale && limit > LISTED_COUNT_MAX && rows.some((row) => expiryOfRow(row) !== NO_EXPIRY)
-  );
-}
-
-/**
- * Yields the rows that are live when the consumer reaches them, and returns their number. An item that has expired
- * is read again, because a write may have extended its TTL in time. Without an environment, it yields all rows.
- */
-export async function* whileLive<Found extends Row>(
-  environment: Environment | null,
-  source: RowSource<Found>,
-  rows: readonly Found[],
-  settings: RequestSettings,
-): AsyncGenerator<Iterable<Found>, number, void> {
-  let at = 0;
-  let count = rows.length;
-  function* untilExpired(): Iterable<Found> {
-    for (; at < rows.length; at++) {
-      checkAborted('Scan', settings.signal);
-      const expiresMs = expiryOfRow(rows[at]!);
-      if (environment !== null && expiresMs !== NO_EXPIRY && expiresMs <= environment.time.wallMs)
-        return;
-      yield rows[at]!;
-    }
-  }
-  for (;;) {
-    yield untilExpired();
-    const row = rows[at++];
-    if (row === undefined) return count;
-    const location = {
-      recordKey: row.key,
-      partition: partitionOfItem(environment!.ring, mapRangeOf(row.key).from, row.key),
-    };
-    const item = await environment!.items.read(location, settings);
-    const renewed =
-      item.value &&
-      source
-        .rowsOf(location, item)
-        .find((one) => source.positionOf(one) === source.positionOf(row));
-    if (renewed) yield [renewed];
-    else count--;
   }
 }

@@ -95,6 +95,8 @@ export interface IsolationAccess {
     isScan: boolean,
     settings: RequestSettings,
   ): Promise<FollowedCommits | null>;
+  /** Returns the committed state of each item in a range that has a pending write, which a scan may have seen. */
+  undoPending(scanned: KeyRange, settings: RequestSettings): Promise<readonly ItemState[]>;
   /** Opens a snapshot of one range of items, which only {@link replacedIn} can read, and returns its session. */
   pin(range: KeyRange, settings: RequestSettings): Promise<number>;
   /** Counts the items of a range at one moment. A session that has a result is closed. */

@@ -9,7 +9,7 @@ import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { checkAborted } from '../../../core/errors.ts';
 import type { Item, ItemLocation, ItemState } from '../../contract/format/item.ts';
 import { writeAsItem } from '../../contract/format/item.ts';
-import type { KeyRange } from '../../contract/format/key-ranges.ts';
+import { isInRange, type KeyRange } from '../../contract/format/key-ranges.ts';
 import type { Tally } from '../../contract/reads/count-slices.ts';
 import { countOnNodes } from '../../contract/reads/count-slices.ts';
 import {
@@ -124,16 +124,28 @@ export class IsolationHost implements IsolationAccess {
     settings: RequestSettings,
   ): Steps<FollowedCommits | null> {
     const { sequencer } = this.options;
-    const { history, holds, tracker, blindWrites } = sequencer;
+    const { history, holds, blindWrites } = sequencer;
     const blind = isScan
       ? ranges.flatMap((range) => history.blindCommitsIn(range))
       : blindWrites.adoptedIn(ranges);
-    if (blind.length > 0) yield* blindWrites.awaitBriefly(blind, settings);
+    if (blind.length > 0)
+      yield* isScan
+        ? blindWrites.awaitKnown(blind, settings)
+        : blindWrites.awaitBriefly(blind, settings);
     const wallMs = yield* holds.timeToRead(ranges, settings);
     sequencer.showUnapplied();
     blindWrites.skip(ranges);
     const reader = this.readers.get(session);
     if (reader === undefined || history.isLost(reader, reader.range!.from)) return null;
+    return { states: this.statesOf(reader, ranges, isScan), wallMs };
+  }
+
+  private statesOf(
+    reader: HistoryReader,
+    ranges: readonly KeyRange[],
+    isScan: boolean,
+  ): ItemState[] {
+    const { history, tracker } = this.options.sequencer;
     const states: ItemState[] = [];
     for (const versions of ranges.flatMap((range) => history.changesIn(reader, range))) {
       const last = versions.at(-1)!;
@@ -151,7 +163,29 @@ export class IsolationHost implements IsolationAccess {
         versions.findLast(({ endedAt, isVoid }) => endedAt !== PENDING && !isVoid)?.write;
       if (state) states.push({ location: last.location, item: writeAsItem(state) });
     }
-    return { states, wallMs };
+    return states;
+  }
+
+  async undoPending(scanned: KeyRange, settings: RequestSettings): Promise<readonly ItemState[]> {
+    const { pendingItems } = this.options.sequencer.tracker;
+    if (![...pendingItems.keys()].some((key) => isInRange(scanned, key))) return [];
+    return this.options.promised(this.committedStates(scanned, settings));
+  }
+
+  /** The states of pending writes stay in the history even if a reader loses it. */
+  private *committedStates(scanned: KeyRange, settings: RequestSettings): Steps<ItemState[]> {
+    const { sequencer } = this.options;
+    const { history, blindWrites } = sequencer;
+    const reader = history.open(scanned, 'write');
+    try {
+      yield* blindWrites.awaitKnown(history.blindCommitsIn(scanned), settings);
+      sequencer.showUnapplied();
+      blindWrites.skip([scanned]);
+      if (history.isLost(reader, scanned.from)) reader.position = history.position;
+      return this.statesOf(reader, [scanned], true);
+    } finally {
+      history.close(reader);
+    }
   }
 
   readonly pin: IsolationAccess['pin'] = async (range, settings) => {
@@ -166,7 +200,7 @@ export class IsolationHost implements IsolationAccess {
     settings: RequestSettings,
   ): Steps<number> {
     const { holds, history, blindWrites } = this.options.sequencer;
-    yield* blindWrites.awaitBriefly(history.blindCommitsIn(range), settings);
+    yield* blindWrites.awaitKnown(history.blindCommitsIn(range), settings);
     const wallMs = range.asOfMs ?? (yield* holds.timeToRead([range], settings));
     blindWrites.skip([range]);
     return wallMs;

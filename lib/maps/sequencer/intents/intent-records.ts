@@ -8,6 +8,7 @@
 import { keyAfterPrefix } from '../../../client/bucket/scan.ts';
 import type { Client, ScanResult } from '../../../client/client.ts';
 import {
+  FENCE_PREFIX,
   INDEXED_PREFIX,
   INTENT_PREFIX,
   isIndexKey,
@@ -28,6 +29,8 @@ import type { Intent } from './transaction.ts';
 
 interface RemainingRecords {
   readonly intents: readonly ItemLocation[];
+  /** See `FenceTable.load`. */
+  readonly fences: readonly ItemLocation[];
   /** The records that hold the index definitions of maps. See `IndexDefinitions.load`. */
   readonly indexed: readonly ItemLocation[];
 }
@@ -61,12 +64,13 @@ export class IntentRecords {
   }
 
   /**
-   * Scans for the intents that earlier processes left behind, and for the index definitions of
+   * Scans for the intents and fences that earlier processes left behind, and for the index definitions of
    * maps.
    */
   *findRemaining(settings: TimedSettings): Steps<RemainingRecords> {
     const intents: ItemLocation[] = [];
     const indexed: ItemLocation[] = [];
+    const fences: ItemLocation[] = [];
     const to = keyAfterPrefix(INDEXED_PREFIX) as RecordKey;
     for (let from: RecordKey | null = INTENT_PREFIX as RecordKey; from !== null; ) {
       const wanted: PageRequest = {
@@ -88,11 +92,12 @@ export class IntentRecords {
         const record = page.records[index]!;
         const isLeft = record === null || findItem(record, false).value !== null;
         if (!isLeft || key === SEQUENCE_KEY) continue;
-        (key.startsWith(INDEXED_PREFIX) ? indexed : intents).push(this.locationOf(key));
+        if (key.startsWith(FENCE_PREFIX)) fences.push(this.locationOf(key));
+        else (key.startsWith(INDEXED_PREFIX) ? indexed : intents).push(this.locationOf(key));
       }
       from = page.through === null ? null : keyAfter(page.through);
     }
-    return { intents, indexed };
+    return { intents, indexed, fences };
   }
 
   /**

@@ -14,12 +14,15 @@
  */
 import { allKeys } from '../../../client/bucket/scan.ts';
 import type { RequestSettings } from '../../../client/client.ts';
-import { closedError } from '../../../client/request-errors.ts';
+import { closedError, TIMEOUT_ADVICE } from '../../../client/request-errors.ts';
 import type { PartitionId, RecordKey } from '../../../core/base/address.ts';
+import { callName } from '../../../core/base/check.ts';
 import { runInBackground, type Steps, Task } from '../../../core/base/steps.ts';
 import type { StepTime } from '../../../core/base/time.ts';
-import type { ItemLocation } from '../../contract/format/item.ts';
+import { RingletError } from '../../../core/errors.ts';
+import type { ItemLocation, ItemWrite, LocatedWrite } from '../../contract/format/item.ts';
 import { isInRange, type KeyRange } from '../../contract/format/key-ranges.ts';
+import { forEachInGroups } from '../requests/grouped-reads.ts';
 import { SharedTask } from '../requests/shared-work.ts';
 import { awaitCommits } from '../tracking/pending-commits.ts';
 import type { WriteHistory } from '../tracking/write-history.ts';
@@ -33,6 +36,11 @@ interface BlindWritesOptions {
   readonly isDiskFull: () => boolean;
   /** Completes the write of an item that is in doubt. Without settings, it runs as background work. */
   readonly complete: (location: ItemLocation, settings?: RequestSettings) => Steps<unknown>;
+  /** See `examineStalled`. */
+  readonly examine: (
+    written: LocatedWrite,
+    settings: RequestSettings,
+  ) => Steps<ItemWrite | 'stored' | null>;
 }
 
 export type AdoptedWrites = ReadonlyMap<RecordKey, Commit>;
@@ -128,6 +136,40 @@ export class BlindWrites {
       if (state === 'in-doubt') runInBackground(complete(items[0]!.location, settings));
     const endMs = time.nowMs + WAIT_FRACTION * settings.timeoutMs;
     yield* this.awaitEnds(commits, endMs, settings.caller);
+  }
+
+  /**
+   * Works like {@link awaitBriefly} for a scan, which may see those writes on the nodes. The history then has the state
+   * to show for each that is still pending, unless the disk is full.
+   *
+   * @throws {RingletError} RINGLET_TIMEOUT if neither state of an item is known to be on a majority.
+   */
+  *awaitKnown(commits: readonly Commit[], settings: RequestSettings): Steps<void> {
+    const { history, isDiskFull } = this.options;
+    if (commits.length === 0) return;
+    yield* this.awaitBriefly(commits, settings);
+    if (isDiskFull()) return;
+    const stalled = commits.filter(
+      (one) => history.tracker.pendingCommits.has(one) && !one.isShown,
+    );
+    const own = { ...settings, timeoutMs: WAIT_FRACTION * settings.timeoutMs };
+    yield* forEachInGroups(stalled, (commit) => this.examine(commit, own));
+  }
+
+  private *examine(commit: Commit, settings: RequestSettings): Steps<void> {
+    const { history, examine, isDiskFull } = this.options;
+    const { tracker } = history;
+    const state = commit.items.length === 1 ? yield* examine(commit.items[0]!, settings) : null;
+    if (!tracker.pendingCommits.has(commit)) return;
+    if (state === 'stored') tracker.show(commit);
+    else if (state !== null) history.setReplaced(commit, state);
+    else if (!isDiskFull()) {
+      const problem = `${callName(settings.caller ?? 'scan')}: timed out waiting for a write in the range, whose outcome is unknown`;
+      throw new RingletError('RINGLET_TIMEOUT', problem, {
+        definite: true,
+        advice: TIMEOUT_ADVICE,
+      });
+    }
   }
 
   private *awaitEnds(commits: readonly Commit[], endMs: number, caller = 'read'): Steps<void> {

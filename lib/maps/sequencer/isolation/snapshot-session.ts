@@ -185,7 +185,11 @@ export class SnapshotSession {
     if (seen?.change) this.dependOn(seen.change);
     const state =
       seen === undefined ? stateAt(reader.position, history.changesOf(reader, key)) : seen.write;
-    return state === null ? this.fail(rangeOfKey(key), 'item') : (state ?? null);
+    // The snapshot would show an adopted write once it commits, so it cannot show the old value until then.
+    const isOpen = adopted !== undefined && history.tracker.pendingCommits.has(adopted);
+    if (state === null || (isOpen && state !== adopted.items[0]!.write))
+      return this.fail(rangeOfKey(key), 'item');
+    return state ?? null;
   }
 
   /** True if a key or an entry has been removed since the snapshot, and {@link replacedIn} would now account for its item. */

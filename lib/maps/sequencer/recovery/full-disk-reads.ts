@@ -14,11 +14,12 @@ import { ALL_REPLICAS, MAJORITY, quorumSize } from '../../../core/base/quorum-si
 import type { Steps } from '../../../core/base/steps.ts';
 import { isTransient } from '../../../core/base/transient.ts';
 import { isRingletError, RingletError } from '../../../core/errors.ts';
-import type {
-  FoundItem,
-  ItemLocation,
-  ItemWrite,
-  LocatedWrite,
+import {
+  type FoundItem,
+  type ItemLocation,
+  type ItemWrite,
+  type LocatedWrite,
+  NO_ITEM,
 } from '../../contract/format/item.ts';
 import type { IndexDefinitions } from '../index/index-definitions.ts';
 import type { IntentRecords } from '../intents/intent-records.ts';
@@ -26,11 +27,13 @@ import type { Intent } from '../intents/transaction.ts';
 import type { ItemRequests } from '../requests/item-requests.ts';
 import type { SequenceNumbers } from '../requests/sequence-numbers.ts';
 import type { TimedSettings } from '../requests/timed-settings.ts';
+import type { FenceTable } from './fences/fence-table.ts';
 
 interface UnrecoveredOptions {
   readonly requests: ItemRequests;
   readonly sequenceNumbers: SequenceNumbers;
   readonly intents: IntentRecords;
+  readonly fenceTable: FenceTable;
   readonly indexes: Pick<IndexDefinitions, 'loadIfIntact'>;
 }
 
@@ -38,7 +41,7 @@ interface UnrecoveredOptions {
 export class UnrecoveredItems {
   /** The newest write of each item and index entry in the intents that recovery is certain to replay. */
   readonly committed = new Map<RecordKey, LocatedWrite>();
-  /** False if a node that may have further intents has not responded. */
+  /** False if a node that may have further intents or fences has not responded. */
   isComplete = true;
   /** The same as {@link committed}, for the intents that recovery may or may not replay. */
   private readonly inDoubt = new Map<RecordKey, LocatedWrite>();
@@ -55,7 +58,7 @@ export class UnrecoveredItems {
     return this.isClean && this.committed.size === 0;
   }
 
-  /** Loads the intents and the index definitions. */
+  /** Loads the intents, the fences and the index definitions. */
   *load(settings: TimedSettings): Steps<void> {
     if (this.isClean) return yield* this.loadWith(settings);
     try {
@@ -68,9 +71,10 @@ export class UnrecoveredItems {
   }
 
   private *loadWith(settings: TimedSettings): Steps<void> {
-    const { intents, indexes } = this.options;
+    const { intents, indexes, fenceTable } = this.options;
     const left = yield* intents.findRemaining(settings);
     for (const location of left.indexed) yield* indexes.loadIfIntact(location, settings);
+    if ((yield* fenceTable.load(left.fences, settings)).length > 0) this.isComplete = false;
     for (const location of left.intents) {
       try {
         const intent = yield* intents.read(location, settings);
@@ -95,7 +99,7 @@ export class UnrecoveredItems {
   /** Returns the current write of an item, or `null` if that cannot be decided without writing. */
   *read(location: ItemLocation, settings: TimedSettings): Steps<ItemWrite | null> {
     if (!this.isComplete) return null;
-    const { requests } = this.options;
+    const { requests, fenceTable } = this.options;
     let found = this.isClean ? yield* requests.read(location, settings) : null;
     const intended = this.committed.get(location.recordKey)?.write;
     if (found?.isOnMajority !== true)
@@ -103,7 +107,8 @@ export class UnrecoveredItems {
     if (found === null) return null;
     if (intended !== undefined && intended.sequenceNumber >= found.sequenceNumber)
       found = { ...intended, isOnMajority: true };
-    return decided(found, numberOf(this.inDoubt.get(location.recordKey)));
+    const pendingNumber = numberOf(this.inDoubt.get(location.recordKey));
+    return decided(found, pendingNumber, fenceTable.boundOf(location));
   }
 }
 
@@ -163,9 +168,15 @@ function hasSameValue(write: ItemWrite, other: ItemWrite): boolean {
  * Returns the newest write of all replicas if a read may return it, and otherwise `null`.
  *
  * @param pendingNumber The sequence number of a write that may still be applied, or 0.
+ * @param bound The sequence number below which fences void the writes of the item.
  */
-export function decided(found: FoundItem | null, pendingNumber: number): ItemWrite | null {
+export function decided(
+  found: FoundItem | null,
+  pendingNumber: number,
+  bound: number,
+): ItemWrite | null {
   if (found === null || found.sequenceNumber < pendingNumber) return null;
+  if (found.sequenceNumber < bound) return NO_ITEM;
   return found.isOnMajority || found.sequenceNumber === 0 ? found : null;
 }
 

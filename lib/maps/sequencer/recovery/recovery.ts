@@ -1,6 +1,6 @@
 /**
  * Crash recovery for maps, which runs once before a process first accesses an item. It reserves
- * sequence numbers, loads the index definitions, and replays the transaction intents that earlier
+ * sequence numbers, loads the index definitions and fences, and replays the transaction intents that earlier
  * processes left behind. After an unclean shutdown, it also starts resolving in-doubt writes.
  *
  * A full disk postpones recovery. Reads then use `full-disk-reads.ts`, and each write retries it.
@@ -32,6 +32,7 @@ import { readInGroups } from '../requests/grouped-reads.ts';
 import type { ItemRequests } from '../requests/item-requests.ts';
 import type { SequenceNumbers } from '../requests/sequence-numbers.ts';
 import type { TimedSettings } from '../requests/timed-settings.ts';
+import type { FenceTable } from './fences/fence-table.ts';
 import { UnrecoveredItems } from './full-disk-reads.ts';
 import type { InDoubtWrites } from './in-doubt-writes.ts';
 import { type HintedParts, loadHints, saveHints } from './shutdown-hints.ts';
@@ -47,6 +48,7 @@ interface RecoveryOptions extends HintedParts {
     'load' | 'loadIfIntact' | 'keepOnly' | 'indexesOf' | 'tracker'
   >;
   readonly inDoubtWrites: InDoubtWrites;
+  readonly fenceTable: FenceTable;
   /** True if the host has already done the comparison that resolves in-doubt writes. */
   readonly hadEqualReplicas: boolean;
   /** Returns the settings for a background request. */
@@ -73,6 +75,8 @@ export class Recovery {
   private hasReplayedEntries = false;
   /** True if a replay may have changed items, which no hint reflects. */
   private hasReplayed = false;
+  /** The last sequence number before the first attempt to renew the fences. */
+  private replayedUpTo: number | null = null;
 
   constructor(options: RecoveryOptions) {
     this.options = options;
@@ -206,19 +210,25 @@ export class Recovery {
   }
 
   private *replayAll(own: TimedSettings): Steps<void> {
-    const { sequenceNumbers, intents, indexes, inDoubtWrites } = this.options;
+    const { sequenceNumbers, intents, indexes, inDoubtWrites, fenceTable } = this.options;
+    const { requests } = this.options;
     yield* sequenceNumbers.reserve(own);
     const left = yield* intents.findRemaining(own);
     for (const location of left.indexed) yield* indexes.load(location, own);
     indexes.keepOnly(left.indexed);
     for (const location of left.intents) yield* this.replayIntent(location, own);
-    yield* sequenceNumbers.markEarlierResolved(own);
+    for (const location of yield* fenceTable.load(left.fences, own))
+      runInBackground(requests.store(location, this.removalAfter(0), own));
+    this.replayedUpTo ??= sequenceNumbers.lastTaken;
+    yield* fenceTable.renew(own);
+    yield* sequenceNumbers.markEarlierResolved(this.replayedUpTo, own);
     const hints = this.hasReplayedEntries
       ? undefined
       : indexes.tracker.load(sequenceNumbers.shutdownState, (map) => indexes.indexesOf(map));
     if (!this.hasReplayed) loadHints(this.options, hints);
     if (sequenceNumbers.isFirst) this.options.expiring.load({ maps: [], rangesWithout: [] });
-    if (this.options.hadEqualReplicas) return;
+    // Equal replicas can still have void writes.
+    if (this.options.hadEqualReplicas && fenceTable.entries.size === 0) return;
     // The shutdown may have interrupted the removal of an item that is now live again on a minority.
     const isSetBack = indexes.tracker.isClockSetBack(sequenceNumbers.shutdownState);
     if (!sequenceNumbers.isClean || isSetBack) inDoubtWrites.begin(sequenceNumbers.earlierMax);

@@ -1,5 +1,5 @@
-/** Reads the items of a large transaction within its limits (`transaction-limits.ts`). */
-import type { Steps } from '../../../core/base/steps.ts';
+/** Sends the requests for many items in groups, and keeps a large transaction within its limits (`transaction-limits.ts`). */
+import { all, type Steps } from '../../../core/base/steps.ts';
 import type { ItemLocation, ItemWrite } from '../../contract/format/item.ts';
 import {
   GROUP_COUNT_MAX,
@@ -27,4 +27,13 @@ export function* readInGroups<Found extends ItemWrite | null>(
     }
   }
   return found;
+}
+
+/** Runs the steps for each element, one group at a time. */
+export function* forEachInGroups<Element>(
+  elements: readonly Element[],
+  stepsOf: (element: Element) => Steps<unknown>,
+): Steps<void> {
+  for (let at = 0; at < elements.length; at += GROUP_COUNT_MAX)
+    yield* all(elements.slice(at, at + GROUP_COUNT_MAX).map(stepsOf));
 }

@@ -228,6 +228,14 @@ export class WriteHistory implements WriteObserver {
     return [...this.blind].filter(({ items }) => items.some(isBlind));
   }
 
+  /** Records the write that a pending blind commit of one item replaces, so that readers can undo that commit. */
+  setReplaced(commit: Commit, before: ItemWrite): void {
+    const [first] = [commit, ...commit.staged].flatMap((owner) => this.pending.get(owner) ?? []);
+    if (first === undefined) return;
+    first.version.before = before;
+    first.version.beforeMs = expiryOf(before);
+  }
+
   wantsOldValue(key: RecordKey): boolean {
     if (this.readerCount === 0) return false;
     if (this.readersOfAll.all.size > 0) return true;

@@ -6,9 +6,10 @@
  * the item whose outcome is unknown is therefore resolved first. An expired item is deleted, because it
  * would return if the clock were set back.
  */
-import type { PartitionId, RecordKey } from '../../../core/base/address.ts';
+import type { RecordKey } from '../../../core/base/address.ts';
+import { type Backoff, backoffMs } from '../../../core/base/backoff.ts';
 import type { KeyQueue } from '../../../core/base/key-queue.ts';
-import { all, awaited, type Steps } from '../../../core/base/steps.ts';
+import { all, awaited, type Steps, sleep } from '../../../core/base/steps.ts';
 import type { StepTime } from '../../../core/base/time.ts';
 import { isValueError } from '../../contract/format/index-failure.ts';
 import type { ItemLocation } from '../../contract/format/item.ts';
@@ -17,7 +18,9 @@ import { hasUniqueIndex } from '../../contract/format/map-index.ts';
 import type { Indexer } from '../../contract/format/value-indexer.ts';
 import type { IndexDefinitions } from '../index/index-definitions.ts';
 import type { LockedReads } from '../reads/locked-reads.ts';
+import type { InDoubtWrites } from '../recovery/in-doubt-writes.ts';
 import type { ItemRequests } from '../requests/item-requests.ts';
+import { abandonedWaitError } from '../requests/shared-work.ts';
 import type { TimedSettings } from '../requests/timed-settings.ts';
 import { awaitCommits } from '../tracking/pending-commits.ts';
 import type { WriteTracker, WrittenItem } from '../tracking/write-tracker.ts';
@@ -52,8 +55,7 @@ interface ValueHoldersOptions {
   readonly lockedReads: LockedReads;
   /** Waits for the staged writes of a key. Returns `null` if it has none. */
   readonly awaitStaged: (key: RecordKey, settings: TimedSettings) => Steps<unknown> | null;
-  /** True if a partition may contain in-doubt writes of an earlier process. */
-  readonly mayBeInDoubt: (partition: PartitionId) => boolean;
+  readonly inDoubtWrites: Pick<InDoubtWrites, 'isResolved' | 'isSuperseding'>;
   /** Deletes a locked item that has expired. */
   readonly deleteExpired: (
     location: ItemLocation,
@@ -61,6 +63,8 @@ interface ValueHoldersOptions {
     settings: TimedSettings,
   ) => Steps<unknown>;
 }
+
+const BACKOFF: Backoff = { firstMs: 1, maxMs: 50 };
 
 export class ValueHolders {
   private readonly options: ValueHoldersOptions;
@@ -128,6 +132,28 @@ export class ValueHolders {
     return hasDeleted;
   }
 
+  /**
+   * Resolves the in-doubt writes of an earlier process for a search of the map. It never waits in the queue of the
+   * item's lock, whose holder may be waiting for that search.
+   */
+  *resolve(location: ItemLocation, settings: TimedSettings): Steps<void> {
+    const { queue, borrow, requests, lockedReads, inDoubtWrites, time } = this.options;
+    const keys = [location.recordKey];
+    for (let retryCount = 0; !inDoubtWrites.isResolved(location); retryCount++) {
+      if (queue.tryAcquire(keys) || borrow(location.recordKey)) {
+        try {
+          yield* lockedReads.current(location, settings);
+          return;
+        } finally {
+          queue.release(keys);
+        }
+      }
+      if (inDoubtWrites.isSuperseding(yield* requests.read(location, settings))) return;
+      if (time.nowMs >= settings.endMs) throw abandonedWaitError(settings, 'recovery');
+      yield* sleep(time, backoffMs(BACKOFF, retryCount));
+    }
+  }
+
   /** Examines an item that another writer has locked, so that a hot item does not starve the caller. */
   private *examineBusy(
     location: ItemLocation,
@@ -135,11 +161,12 @@ export class ValueHolders {
     mayExpire: boolean,
     settings: TimedSettings,
   ): Steps<Verdict> {
-    const { requests, tracker, time, mayBeInDoubt } = this.options;
-    const { recordKey, partition } = location;
-    const isInDoubt =
-      mayBeInDoubt(partition) || tracker.pendingItems.get(recordKey)?.state === 'in-doubt';
+    const { requests, tracker, time, inDoubtWrites } = this.options;
+    const { recordKey } = location;
+    const isResolved = inDoubtWrites.isResolved(location);
+    const isInDoubt = tracker.pendingItems.get(recordKey)?.state === 'in-doubt';
     const found = yield* requests.read(location, settings);
+    if (!isResolved && !inDoubtWrites.isSuperseding(found)) return 'busy';
     if (!found.isOnMajority || this.mayReturn(found, mayExpire)) return 'busy';
     if (yield* this.hasValues(recordKey, found, probe)) return 'holds';
     if (isInDoubt) return 'busy';

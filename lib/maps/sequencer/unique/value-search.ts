@@ -1,7 +1,7 @@
 /**
  * Finds the items that have a value while its unique index may still lack their entries. A write cannot
  * wait for the backfill, which needs the lock of the write's item, and may have been abandoned. It scans
- * the map instead, without any lock. The writes that arrive during one pass share the next one.
+ * the map instead, and never waits for a lock. The writes that arrive during one pass share the next one.
  *
  * Invariant: a write gets the result of a pass that started after its request. That pass sees every item
  * that has had the value since before the index was declared. All other items have their entries.
@@ -21,7 +21,7 @@ import type { Claim } from '../../contract/format/unique-values.ts';
 import type { Indexer, ItemEntries } from '../../contract/format/value-indexer.ts';
 import type { TimedSettings } from '../requests/timed-settings.ts';
 
-/** Scans the records on a majority of the nodes, without locks or caches. */
+/** Scans the records on a majority of the nodes. It uses no cache, and waits for no lock. */
 export type ScanRecords = (scan: Scan, settings: RequestSettings) => Batches<ScannedRecord>;
 
 type WantedValue = Claim & { readonly indexer: Indexer };

@@ -1,0 +1,112 @@
+/**
+ * A fence and its stored format. A fence is a range tombstone with exceptions: it voids the writes of earlier
+ * processes in a key range, except for the keys that a majority of the replicas had when it was built.
+ *
+ * Invariant: a hash collision can only spare a key, and never voids one.
+ */
+import type { PartitionId, RecordKey } from '../../../../core/base/address.ts';
+import { ByteReader, ByteWriter } from '../../../../core/base/bytes.ts';
+import { hashString } from '../../../../core/base/hash.ts';
+import { firstIndexWhere } from '../../../../core/base/search.ts';
+import type { ItemLocation } from '../../../contract/format/item.ts';
+import { isInRange, type KeyRange } from '../../../contract/format/key-ranges.ts';
+
+/** A key range in some partitions. */
+export interface Area extends KeyRange {
+  readonly partitions: ReadonlySet<PartitionId>;
+}
+
+/** Keys for which a fence has a lower bound than its own. */
+interface Exceptions {
+  /** It is 0, unless an older fence has voided writes of these keys. */
+  readonly bound: number;
+  /** The hashes of the keys in ascending order. */
+  readonly hashes: Uint32Array;
+}
+
+export interface Fence extends Area {
+  /** Writes with lower sequence numbers are void. It separates the fence's process from the earlier ones. */
+  readonly bound: number;
+  /** Sorted by ascending bound. */
+  readonly exceptions: readonly Exceptions[];
+}
+
+/** Earlier releases read a fence as an intent with this many writes, and remove it. */
+const WRITE_COUNT = 0;
+const FORMAT = 1;
+/** The seed is part of the stored format. */
+const HASH_SEED = 0;
+
+export function isInArea(area: Area, { partition, recordKey }: ItemLocation): boolean {
+  return isInRange(area, recordKey) && area.partitions.has(partition);
+}
+
+/** @param kept The keys to spare, each with the bound that older fences have for it. */
+export function createFence(
+  { from, to, partitions }: Area,
+  bound: number,
+  kept: ReadonlyMap<RecordKey, number>,
+): Fence {
+  const exceptions = Array.from(
+    Map.groupBy(kept, ([, own]) => own),
+    ([own, keys]) => ({
+      bound: own,
+      hashes: Uint32Array.from(keys, ([key]) => hashOf(key)).sort(),
+    }),
+  );
+  exceptions.sort((one, other) => one.bound - other.bound);
+  return { from, to, partitions, bound, exceptions };
+}
+
+/** Returns the sequence number below which a fence voids the writes of an item, or 0. */
+export function boundOf(fence: Fence, location: ItemLocation): number {
+  if (!isInArea(fence, location)) return 0;
+  const hash = hashOf(location.recordKey);
+  const hasKey = ({ hashes }: Exceptions): boolean =>
+    hashes[firstIndexWhere(hashes.length, (at) => hashes[at]! >= hash)] === hash;
+  return (fence.exceptions.find(hasKey) ?? fence).bound;
+}
+
+function hashOf(key: RecordKey): number {
+  return hashString(key, HASH_SEED);
+}
+
+export function encodeFence({ from, to, partitions, bound, exceptions }: Fence): Uint8Array {
+  const writer = new ByteWriter();
+  writer.varint(WRITE_COUNT);
+  writer.uint8(FORMAT);
+  writer.varint(bound);
+  writer.binaryString(from);
+  writer.binaryString(to);
+  writer.varint(partitions.size);
+  for (const partition of partitions) writer.varint(partition);
+  writer.varint(exceptions.length);
+  for (const { bound: own, hashes } of exceptions) {
+    writer.varint(own);
+    writer.varint(hashes.length);
+    for (const hash of hashes) writer.uint32(hash);
+  }
+  return writer.take();
+}
+
+/**
+ * Returns `null` for the format of a later release.
+ *
+ * @throws {MalformedError}
+ */
+export function decodeFence(bytes: Uint8Array): Fence | null {
+  const reader = new ByteReader(bytes);
+  if (reader.varint() !== WRITE_COUNT || reader.uint8() !== FORMAT) return null;
+  const list = <Element>(read: () => Element): Element[] =>
+    Array.from({ length: reader.varint() }, read);
+  return {
+    bound: reader.varint(),
+    from: reader.binaryString() as RecordKey,
+    to: reader.binaryString() as RecordKey,
+    partitions: new Set(list(() => reader.varint() as PartitionId)),
+    exceptions: list(() => ({
+      bound: reader.varint(),
+      hashes: Uint32Array.from(list(() => reader.uint32())),
+    })),
+  };
+}

@@ -1,0 +1,221 @@
+/**
+ * Makes the absence of keys final when a range is read after a crash while a replica node is missing. That node may
+ * have an in-doubt write (`in-doubt-writes.ts`) of a key that no other node can list.
+ *
+ * Before a scan lists such a range from a majority, the sequencer fences it (`fence.ts`):
+ *
+ * 1. It lists a page of keys on either side of the scan's position, so that nearby reads share the fence.
+ * 2. It stores each write on which the replicas differ on a majority.
+ * 3. It voids the writes of earlier processes to all other keys in that range, and stores this decision
+ *    (`fence-table.ts`).
+ *
+ * The decision depends only on a write's key and sequence number, so it holds wherever anti-entropy or a read repair
+ * copies that write. It names the keys that it spares, so it stays correct whatever the nodes lose afterward.
+ *
+ * Invariants:
+ *
+ * 1. A fence never voids a write that was acknowledged or has been read. Such a write is on a majority, so either the
+ *    listing has its key, or a read has passed it to {@link RangeFences.admit} during the build.
+ * 2. Once a scan relies on a fence, each key that it spares is on a majority, so every later listing finds that key.
+ * 3. No fence is built from a listing that may lack acknowledged writes. The scan then shows what a majority has, as
+ *    it does if a full disk keeps the fence from being stored.
+ */
+import { allKeys } from '../../../../client/bucket/scan.ts';
+import type { Client } from '../../../../client/client.ts';
+import { keyAfter, type PartitionId, type RecordKey } from '../../../../core/base/address.ts';
+import { all, type Steps } from '../../../../core/base/steps.ts';
+import { asDefinite, isRingletError } from '../../../../core/errors.ts';
+import type {
+  FoundItem,
+  ItemLocation,
+  ItemWrite,
+  LocatedWrite,
+} from '../../../contract/format/item.ts';
+import { type KeyRange, mapRangeOf } from '../../../contract/format/key-ranges.ts';
+import type { FencedPage } from '../../../contract/store/item-access.ts';
+import { forEachInGroups } from '../../requests/grouped-reads.ts';
+import type { SequenceNumbers } from '../../requests/sequence-numbers.ts';
+import { SharedTask, type SharedWork } from '../../requests/shared-work.ts';
+import type { TimedSettings } from '../../requests/timed-settings.ts';
+import { type Area, createFence, isInArea } from './fence.ts';
+import { removalBelow, type SweepOptions } from './fence-sweep.ts';
+import { type KeyPage, listKeys } from './key-pages.ts';
+
+interface RangeFencesOptions extends Omit<SweepOptions, 'settings'> {
+  readonly client: Pick<Client, 'startScan' | 'outageCount'>;
+  readonly work: SharedWork;
+  readonly sequenceNumbers: SequenceNumbers;
+  /** True if a replica node of a partition may have a key of an earlier process that a majority lacks. */
+  readonly mayHideKeys: (partition: PartitionId) => boolean;
+}
+
+/** The keys that a fence in progress must spare. */
+type Kept = Map<RecordKey, ItemLocation>;
+
+export class RangeFences {
+  private readonly options: RangeFencesOptions;
+  private readonly kept = new Set<Kept>();
+  /** The running builds, by the start of their scope and their first partition. */
+  private readonly builds = new Map<string, SharedTask<boolean>>();
+  /** The values that reads have found on a minority, until they are known to be on a majority. */
+  private readonly unconfirmed = new Map<RecordKey, LocatedWrite>();
+
+  constructor(options: RangeFencesOptions) {
+    this.options = options;
+  }
+
+  // -------------------------------------------------------------------------------------- Reads
+
+  /**
+   * Returns the write that a read may show, which is a delete if the one that it has found is void. Call it without
+   * yielding before the write is returned, or passed to {@link confirm}.
+   */
+  admit<Found extends ItemWrite>(location: ItemLocation, found: Found): Found | FoundItem {
+    if (found.value === null) return found;
+    const bound = this.admitKey(location);
+    return found.sequenceNumber < bound ? removalBelow(bound) : found;
+  }
+
+  /** Works like {@link admit}, but returns the sequence number below which the writes of the item are void. */
+  admitKey(location: ItemLocation): number {
+    for (const kept of this.kept) kept.set(location.recordKey, location);
+    return this.options.table.boundOf(location);
+  }
+
+  /**
+   * Runs the steps that store a write which may be on a minority. If they are slow or fail, the write can appear at any
+   * time, so the next scan that relies on a fence completes it.
+   */
+  *confirm(location: ItemLocation, write: ItemWrite, store: Steps<unknown>): Steps<void> {
+    const { recordKey } = location;
+    const located = { location, write };
+    if (write.value !== null) this.unconfirmed.set(recordKey, located);
+    yield* store;
+    if (this.unconfirmed.get(recordKey) === located) this.unconfirmed.delete(recordKey);
+  }
+
+  /** Call this when the replicas of a partition have become equal. */
+  onEqual(partition: PartitionId): void {
+    for (const [key, { location }] of this.unconfirmed)
+      if (location.partition === partition) this.unconfirmed.delete(key);
+  }
+
+  // -------------------------------------------------------------------------------------- Scans
+
+  /** See `ItemAccess.fence`. */
+  *fence(wanted: FencedPage, settings: TimedSettings): Steps<KeyRange> {
+    const { from, to } = wanted;
+    try {
+      return (yield* this.cover(wanted, settings)) ?? { from, to };
+    } catch (error) {
+      const isCorrupt = isRingletError(error, 'RINGLET_RECORD_CORRUPT');
+      if (isCorrupt || this.options.requests.isOfFullDisk(error)) return { from, to };
+      throw asDefinite(error);
+    }
+  }
+
+  /** Returns `null` if the page needs no fence, or cannot have one. */
+  private *cover(given: FencedPage, settings: TimedSettings): Steps<KeyRange | null> {
+    const { table, work, requests, mayHideKeys } = this.options;
+    for (;;) {
+      const wanted = { ...given, partitions: given.partitions.filter(mayHideKeys) };
+      if (wanted.partitions.length === 0) return null;
+      const cover = table.coverOf(wanted);
+      if (cover !== null) {
+        const area = { ...cover.range, partitions: new Set(wanted.partitions) };
+        yield* forEachInGroups([...cover.entries], (entry) => table.store(entry, settings));
+        yield* forEachInGroups(this.unconfirmedIn(area), ({ location, write }) =>
+          this.confirm(location, write, requests.ensureStored(location, write, settings)),
+        );
+        return cover.range;
+      }
+      const scope = scopeOf(wanted);
+      const name = `${wanted.partitions[0]} ${scope.from}`;
+      const running = this.builds.get(name);
+      if (running !== undefined) {
+        yield* work.waitInTime(settings, (resume) => running.onEnd(resume), 'recovery');
+        continue;
+      }
+      const start = (own: TimedSettings): SharedTask<boolean> => {
+        const task = new SharedTask(this.build(wanted, scope, own));
+        if (task.outcome !== null) return task;
+        this.builds.set(name, task);
+        task.onEnd(() => this.builds.delete(name));
+        return task;
+      };
+      if (!(yield* work.join(undefined, start, settings, 'read'))) return null;
+    }
+  }
+
+  private unconfirmedIn(area: Area): LocatedWrite[] {
+    return [...this.unconfirmed.values()].filter(({ location }) => isInArea(area, location));
+  }
+
+  /** Tries to add a fence around the start of a page. Returns false if the nodes may have lost writes there. */
+  private *build(wanted: FencedPage, scope: KeyRange, settings: TimedSettings): Steps<boolean> {
+    const { client, table, sequenceNumbers, mayHideKeys } = this.options;
+    const { outageCount } = client;
+    const kept: Kept = new Map();
+    for (const [key, { location }] of this.unconfirmed) kept.set(key, location);
+    this.kept.add(kept);
+    try {
+      const page = yield* this.listAround(wanted, scope, settings);
+      if (!page.isWhole) return false;
+      for (const key of page.keys) if (key.record !== null) kept.set(key.recordKey, key);
+      const disputed = page.keys.filter(({ record }) => record === null);
+      yield* forEachInGroups(disputed, (location) => this.settle(location, settings));
+      // A node that has restarted may have lost a disputed write before it was read again.
+      if (client.outageCount !== outageCount) return true;
+      const area = { ...page.range, partitions: new Set(wanted.partitions.filter(mayHideKeys)) };
+      if (area.partitions.size === 0) return true;
+      const bounds = new Map<RecordKey, number>();
+      for (const [key, location] of kept)
+        if (isInArea(area, location)) bounds.set(key, table.boundOf(location));
+      table.add(createFence(area, sequenceNumbers.earlierMax, bounds));
+      return true;
+    } finally {
+      this.kept.delete(kept);
+    }
+  }
+
+  /** Lists the keys from the start of a page on, and those before it unless they are fenced. */
+  private *listAround(
+    { partitions, from, to, order }: FencedPage,
+    scope: KeyRange,
+    settings: TimedSettings,
+  ): Steps<KeyPage> {
+    const { client, requests, table } = this.options;
+    const start = order === 'ascending' ? from : to;
+    const sides: FencedPage[] = [
+      { partitions, from: scope.from, to: start, order: 'descending' },
+      { partitions, from: start, to: scope.to, order: 'ascending' },
+    ];
+    const needed = sides.filter((side) => side.from < side.to && table.coverOf(side) === null);
+    const pages = yield* all(
+      needed.map((side) => listKeys(client, side, () => requests.remaining(settings))),
+    );
+    return {
+      range: { from: pages[0]!.range.from, to: pages.at(-1)!.range.to },
+      keys: pages.flatMap(({ keys }) => keys),
+      isWhole: pages.every(({ isWhole }) => isWhole),
+    };
+  }
+
+  /** Stores the newest write of a key on which the replicas differ on a majority. */
+  private *settle(location: ItemLocation, settings: TimedSettings): Steps<void> {
+    const { requests } = this.options;
+    try {
+      const found = this.admit(location, yield* requests.read(location, settings));
+      yield* this.confirm(location, found, requests.writeBack(location, found, settings));
+    } catch (error) {
+      if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
+      this.admitKey(location);
+    }
+  }
+}
+
+/** Returns the range that a fence for a page may cover, which is the page's map unless it spans several. */
+function scopeOf({ from, to }: KeyRange): KeyRange {
+  const map = from < keyAfter(allKeys.maps.from) ? null : mapRangeOf(from);
+  return map !== null && map.from <= from && to <= map.to ? map : allKeys.maps;
+}
