@@ -187,6 +187,7 @@ export class PinnedListing<Found extends Row> {
     const { session, stamp } = this;
     if (this.isMixed) return this.committed.statesIn(scanned);
     if (stamp !== null && stamp === this.currentStamp()) return [];
+    let isExpired = false;
     try {
       const states =
         session === null
@@ -196,13 +197,12 @@ export class PinnedListing<Found extends Row> {
               this.environment.items.isolation!.replacedIn(session, [scanned], this.settings),
             );
       if (states !== null) return states;
-      this.isMixed = true;
-      return [];
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_SNAPSHOT_EXPIRED')) throw error;
-      this.isMixed = true;
-      return this.committed.statesIn(scanned);
+      isExpired = true;
     }
+    this.isMixed = true;
+    return isExpired ? this.committed.statesIn(scanned) : [];
   }
 }
 
