@@ -1,11 +1,13 @@
 /** Runs only the bulk run of many seeds, in one thread. It exits with status 1 if a seed fails. */
+
 import { Command } from 'commander';
 import { runBulkSeed } from '../../lib/sim/bulk/run-bulk-seed.ts';
 import { drawPlan } from '../../lib/simulator.ts';
 import { integer } from '../../lib/terminal/options.ts';
+import { runHostSeed } from '../helpers/real-host/run-host-seed.ts';
 import { startWatchdog } from '../helpers/runner/watchdog.ts';
 
-const { from, seeds, only, story } = new Command('npm run verify -- bulk-sweep')
+const { from, seeds, only, story, realHost, trace } = new Command('npm run verify -- bulk-sweep')
   .description(
     'Check bulk calls, range reads, isolation, unique indexes, and the order and latency of calls with many seeds.',
   )
@@ -13,14 +15,26 @@ const { from, seeds, only, story } = new Command('npm run verify -- bulk-sweep')
   .option('--seeds <count>', 'the number of seeds', integer(1, 1e9), 100)
   .option('--only <invariants...>', 'run only the workloads of these invariants, such as I34')
   .option('--story', 'print the events that led to each violation')
+  .option('--trace', 'print all faults and calls')
+  .option('--real-host', 'run the workloads on the real host, with several processes that fail')
   .parse()
-  .opts<{ from: number; seeds: number; only?: string[]; story?: true }>();
+  .opts<{
+    from: number;
+    seeds: number;
+    only?: string[];
+    story?: true;
+    trace?: true;
+    realHost?: true;
+  }>();
 
 const reportProgress = startWatchdog();
+const hooks = trace ? { trace: console.log } : {};
 const reached = new Map<string, number>();
 let failedCount = 0;
 for (let seed = from; seed < from + seeds; seed++) {
-  const { violation, sometimes, fingerprint } = await runBulkSeed(drawPlan(seed), {}, only);
+  const { violation, sometimes, fingerprint } = await (realHost
+    ? runHostSeed(seed, hooks, only)
+    : runBulkSeed(drawPlan(seed), hooks, only));
   reportProgress();
   if (fingerprint === '') throw new Error(`No workload checks ${only?.join(' or ')}.`);
   for (const [id, count] of Object.entries(sometimes))

@@ -15,7 +15,7 @@ export class InlineThread implements ThreadRunner {
   private readonly outcome = Promise.withResolvers<void>();
   readonly ended = this.outcome.promise;
   private running: Promise<NodeThread | null> = Promise.resolve(null);
-  private threadOf: readonly number[] = [];
+  private task!: ThreadTask;
   private hasEnded = false;
 
   constructor() {
@@ -24,7 +24,7 @@ export class InlineThread implements ThreadRunner {
   }
 
   begin(task: ThreadTask): void {
-    this.threadOf = task.threadOf;
+    this.task = task;
     task.controlPort.once('close', () => {
       this.hasEnded = true;
       this.outcome.resolve();
@@ -54,7 +54,9 @@ export class InlineThread implements ThreadRunner {
     this.outcome.reject(reason);
     const thread = await this.running;
     if (thread === null || this.hasEnded) return;
-    for (const node of this.threadOf.keys()) void thread.killNode(nodeAddress(node), true);
+    // A start that is still queued would open a store that nothing closes.
+    this.task.controlPort.removeAllListeners('message');
+    for (const node of this.task.threadOf.keys()) void thread.killNode(nodeAddress(node), true);
     await thread.stop();
   }
 }

@@ -31,6 +31,8 @@ export abstract class Deployment {
   /** True if the sequencer has resolved the in-doubt writes of earlier processes. */
   abstract readonly isSettled: boolean;
   abstract readonly isRingSettled: boolean;
+  /** The time within which `close()` must settle all calls. */
+  abstract readonly closeMsMax: number;
   /** The latest expiry time of an item that a node has garbage-collected. */
   abstract readonly collectedExpiryMs: number;
   /** The number of the sequencer's reads that were not served from its caches. */
@@ -48,8 +50,13 @@ export abstract class Deployment {
   /** Works like {@link enter}, but no fault ends that process from then on. */
   abstract reserve(): Promise<BulkProcess>;
 
-  /** Crashes a process with calls in flight, and starts another one. */
-  abstract crash(): void;
+  /**
+   * Ends a process with calls in flight, and starts another one.
+   *
+   * @param missing If this is given, that process has the sequencer. The next one starts without this node, or
+   * with all nodes if it is `null`.
+   */
+  abstract crash(missing?: ActorAddress | null): void;
 
   abstract setClockBack(setBackMs: number): void;
 

@@ -77,6 +77,15 @@ export class IsolationCalls {
     );
   }
 
+  /** Draws a count or a listing that covers all keys or a large part of them. */
+  drawRangeQuery(): RangeQuery {
+    for (;;) {
+      const query = this.drawQuery(false);
+      const isLarge = query.keys.length > KEYS.length / 2 && query.limit > KEYS.length / 2;
+      if (isLarge && query.kind !== 'getMany') return query;
+    }
+  }
+
   /** Draws a count, which uses the index if the map has one. */
   drawCount(): RangeQuery {
     for (;;) {

@@ -132,8 +132,7 @@ export class RulesWorkload implements Workload {
     if (drains) await this.process.items.admission!.drain();
     this.isClosed = true;
     this.process.close();
-    // No timer may be needed to settle the calls.
-    await Promise.race([Promise.all(calls), time.sleep(1)]);
+    await Promise.race([Promise.all(calls), time.sleep(this.options.deployment.closeMsMax)]);
     const cut = before.find((call) =>
       drains
         ? call.status !== 'completed' && !this.overBudget.has(call)

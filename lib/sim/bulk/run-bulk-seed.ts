@@ -74,16 +74,25 @@ const RUNS: readonly (readonly [checker: string, run: Run])[] = [
  *
  * @param invariants Selects workloads by their invariants, such as `I34`. By default, all of them run.
  */
-export async function runBulkSeed(
+export function runBulkSeed(
   given: Plan,
   hooks: Omit<RunHooks, 'breakAtStep'> = {},
   invariants?: readonly string[],
 ): Promise<BulkReport> {
+  const runs = RUNS.map(([checker, run]) => [checker, () => run(given, hooks)] as const);
+  return runSelected(runs, invariants);
+}
+
+/** Runs the selected workloads up to the first violation, and joins their reports. */
+export async function runSelected(
+  runs: readonly (readonly [checker: string, run: () => Promise<BulkReport>])[],
+  invariants: readonly string[] | undefined,
+): Promise<BulkReport> {
   const sometimes: Record<string, number> = {};
   let fingerprint = '';
-  for (const [checker, run] of RUNS) {
+  for (const [checker, run] of runs) {
     if (invariants?.some((name) => checker.startsWith(`${name} `)) === false) continue;
-    const report = await run(given, hooks);
+    const report = await run();
     fingerprint += report.fingerprint;
     for (const [id, count] of Object.entries(report.sometimes))
       sometimes[id] = (sometimes[id] ?? 0) + count;

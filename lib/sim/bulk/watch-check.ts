@@ -1,35 +1,48 @@
 /**
- * Checks that the watches of the isolation workload (I34) place each expiry where its transactions and reads do:
+ * Checks that the watches of the isolation workload (I34) report every change exactly once and in order:
  *
- * 1. If a transaction has seen an item and replaced it, the watch reports no expiry in between.
- * 2. A watch that has reported an item also reports its expiry.
+ * 1. The previous value of each change is the one that the watch has reported last.
+ * 2. If a transaction has seen an item and replaced it, the watch reports no expiry in between.
+ * 3. Once the writes have ended, a watch reports the expiry of its items, and ends up with the values that a read finds.
  */
 
 import type { ClusterMap } from '../../maps/api/public/cluster-map.ts';
 import type { Step } from '../checkers/serial-model.ts';
 import type { BulkProcess } from './bulk-process.ts';
-import type { RangeValue } from './range-queries.ts';
+import { KEYS, type RangeValue } from './range-queries.ts';
+
+/** What a watch has reported last for each key. */
+type WatchedItems = Map<string, { readonly id: number | undefined; readonly expires: boolean }>;
+
+const NOTHING = { id: undefined, expires: false } as const;
 
 export class WatchCheck {
   /** The ID of the value that each write of a transaction has seen, by the ID of the new value. */
   private readonly seenIds = new Map<number, number>();
   /** The ID of each reported value, with that of the value before it. */
   private readonly reported: (readonly [number, number | undefined])[] = [];
-  /** For each running watch, the values with an expiry that it has reported last. */
-  private readonly expiring = new Set<Map<string, number>>();
+  private readonly running = new Set<WatchedItems>();
+  private problem: string | null = null;
 
-  async watch(own: BulkProcess, map: ClusterMap<RangeValue>): Promise<void> {
-    const expiring = new Map<string, number>();
+  /** @param initial True if the watch first lists the existing items. */
+  async watch(own: BulkProcess, map: ClusterMap<RangeValue>, initial: boolean): Promise<void> {
+    const items: WatchedItems = new Map(initial ? KEYS.map((key) => [key, NOTHING]) : []);
     const follow = async (): Promise<void> => {
-      for await (const { key, value, before, expiresMs } of map.watch()) {
-        if (value !== undefined) this.reported.push([value.id, before?.id]);
-        if (value !== undefined && expiresMs !== null) expiring.set(String(key), value.id);
-        else expiring.delete(String(key));
+      for await (const change of map.watch({ initial })) {
+        const { value, before, expiresMs } = change;
+        const key = [change.key].flat().join('/');
+        const last = items.get(key);
+        if (last !== undefined && last.id !== before?.id)
+          this.problem ??= `a watch in ${own.name} reported a change of ${key} from ${nameOf(before?.id)} to ${nameOf(value?.id)} after ${nameOf(last.id)}`;
+        // The initial listing does not say what an item has replaced.
+        if (value !== undefined && (!initial || before !== undefined))
+          this.reported.push([value.id, before?.id]);
+        items.set(key, { id: value?.id, expires: value !== undefined && expiresMs !== null });
       }
     };
-    this.expiring.add(expiring);
+    this.running.add(items);
     await own.endOf(follow());
-    this.expiring.delete(expiring);
+    this.running.delete(items);
   }
 
   /** Records one run of a transaction's callback, whose new values are unique. */
@@ -47,18 +60,28 @@ export class WatchCheck {
     }
   }
 
-  /** The ID of a reported value whose expiry is still to be reported, or `undefined`. */
-  get unexpiredId(): number | undefined {
-    return [...this.expiring].flatMap((values) => [...values.values()])[0];
+  /** Describes how a running watch differs from the stored items (rule 3), or returns `null`. */
+  compareWith(stored: ReadonlyMap<string, number>): string | null {
+    for (const [key, { id, expires }] of [...this.running].flatMap((items) => [...items])) {
+      if (expires) return `a watch reported value ${id}, but not its expiry`;
+      if (id !== stored.get(key))
+        return `a watch reported ${nameOf(id)} for ${key}, but a read finds ${nameOf(stored.get(key))}`;
+    }
+    return null;
   }
 
-  /** Returns the first violation of rule 1, or `null`. */
+  /** Returns the first violation of rules 1 and 2, or `null`. */
   check(): string | null {
+    if (this.problem !== null) return this.problem;
     const found = this.reported.find(
       ([id, beforeId]) => (this.seenIds.get(id) ?? beforeId) !== beforeId,
     );
     if (found === undefined) return null;
     const [id, beforeId] = found;
-    return `a transaction replaced value ${this.seenIds.get(id)} with ${id}, but a watch reported ${beforeId ?? 'no value'} before it`;
+    return `a transaction replaced value ${this.seenIds.get(id)} with ${id}, but a watch reported ${nameOf(beforeId)} before it`;
   }
+}
+
+function nameOf(id: number | undefined): string {
+  return id === undefined ? 'no value' : `value ${id}`;
 }

@@ -20,6 +20,8 @@ const RESTART_RATE = 0.8;
 
 export class WorldDeployment extends Deployment {
   readonly clock: HostTime;
+  /** No timer may be needed to settle the calls. */
+  readonly closeMsMax = 1;
   process: WorldProcess;
   private readonly options: WorldDeploymentOptions;
   private setBackMs = 0;
@@ -59,7 +61,7 @@ export class WorldDeployment extends Deployment {
   readonly reserve = this.enter;
 
   /** Crashes the process together with its nodes. */
-  crash(): void {
+  crash(missing?: ActorAddress | null): void {
     const { random, log } = this.options;
     const nodes = this.upNodes;
     log('the process crashes');
@@ -67,7 +69,9 @@ export class WorldDeployment extends Deployment {
     this.onSequencerExit();
     this.act((world) => {
       world.killProcess();
-      for (const node of nodes) if (random.chance(RESTART_RATE)) world.restart(node);
+      for (const node of nodes)
+        if (missing === undefined ? random.chance(RESTART_RATE) : node !== missing)
+          world.restart(node);
     });
     this.process = this.startProcess();
   }

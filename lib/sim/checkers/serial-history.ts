@@ -6,7 +6,8 @@
  * operation that has returned it is still to be placed.
  *
  * A write in doubt may take effect after its call has ended, or never. It cannot follow a completed write
- * of one of its keys that began after that end.
+ * of one of its keys that began after that end. Nor can it take effect once its sequencer has exited, because
+ * what a read has then shown as present or absent must stay so until a later write.
  */
 import {
   type AtomicSteps,
@@ -14,6 +15,7 @@ import {
   describeItem,
   describeStep,
   type ModelState,
+  type Step,
 } from './serial-model.ts';
 
 export interface Operation extends AtomicSteps {
@@ -21,6 +23,8 @@ export interface Operation extends AtomicSteps {
   /** Logical times, which come from {@link SerialHistory.tick}. */
   readonly began: number;
   readonly ended: number;
+  /** For a write in doubt, the time from which no sequencer that may have received it was running. */
+  abandoned?: number;
 }
 
 /** A search that visits more positions reports a violation, so that no history passes unchecked. */
@@ -41,10 +45,10 @@ export class SerialHistory {
   check(): { readonly problem: string; readonly timeline: readonly string[] } | null {
     const search = new Search(this.operations);
     if (search.run()) return null;
-    const { order, state, enabled } = search.furthest;
+    const { order, state, enabled, first } = search.furthest;
     const verdict = search.isExhausted ? 'the search found no' : 'there is no';
     return {
-      problem: `${verdict} serial order that includes ${describe(enabled[0]!)}`,
+      problem: `${verdict} serial order that includes ${describe(enabled[0] ?? first!)}`,
       timeline: [
         ...order.slice(-LISTED_COUNT_MAX).map((one) => `placed: ${describe(one)}`),
         `state: ${[...state].map(([key, value]) => describeItem(key, value)).join(' ')}`,
@@ -59,12 +63,14 @@ interface Position {
   readonly state: ModelState;
   /** The operations that real time allows next. */
   readonly enabled: readonly Operation[];
+  /** The operation with the next deadline. */
+  readonly first?: Operation;
 }
 
 class Search {
   furthest: Position = { order: [], state: new Map(), enabled: [] };
   private furthestCount = -1;
-  /** The operations that every order must contain, sorted by their end. */
+  /** The operations that every order must contain, or else discard if they are in doubt, sorted by their deadlines. */
   private readonly required: readonly Operation[];
   /** The writes in doubt, each with the completed writes that it cannot follow. */
   private readonly optional = new Map<Operation, readonly Operation[]>();
@@ -75,9 +81,11 @@ class Search {
 
   constructor(operations: readonly Operation[]) {
     this.required = operations
-      .filter(({ effect }) => effect !== 'in doubt')
-      .sort((one, other) => one.ended - other.ended);
-    for (const reader of this.required.filter(({ staged }) => staged === undefined))
+      .filter((one) => Number.isFinite(deadlineOf(one)))
+      .sort((one, other) => deadlineOf(one) - deadlineOf(other));
+    const isCertain = ({ effect, staged }: Operation) =>
+      effect !== 'in doubt' && staged === undefined;
+    for (const reader of operations.filter(isCertain))
       for (const id of returnedIds(reader))
         this.readers.set(id, [...(this.readers.get(id) ?? []), reader]);
     for (const write of operations.filter(({ effect }) => effect === 'in doubt')) {
@@ -104,26 +112,36 @@ class Search {
   private extend(state: ModelState, remaining: readonly Operation[]): boolean {
     if (remaining.length === 0) return true;
     const { placed } = this;
-    const firstEnd = remaining[0]!.ended;
-    const enabled = remaining.filter(({ began }) => began < firstEnd);
+    const first = remaining[0]!;
+    const firstEnd = deadlineOf(first);
+    const enabled = remaining.filter(
+      ({ began, effect }) => began < firstEnd && effect !== 'in doubt',
+    );
     const read = enabled.find((one) => one.effect === 'read' && applySteps(state, one) === state);
     if (read !== undefined) return this.place(read, state, remaining);
+    const isOpen = (write: Operation) => !placed.has(write) && deadlineOf(write) >= firstEnd;
     for (const [write, later] of this.optional)
-      if (write.began < firstEnd && !placed.has(write) && !later.some((one) => placed.has(one)))
+      if (write.began < firstEnd && isOpen(write) && !later.some((one) => placed.has(one)))
         enabled.push(write);
     const items = [...state.values()].map(({ id }) => id).sort();
-    const position = `${enabled.map(({ ended }) => ended)} ${items}`;
+    const position = `${firstEnd} ${enabled.map(({ ended }) => ended)} ${items}`;
     if (this.isExhausted || this.visited.has(position)) return false;
     this.visited.add(position);
     if (this.required.length - remaining.length > this.furthestCount) {
       this.furthestCount = this.required.length - remaining.length;
-      this.furthest = { order: [...placed], state, enabled };
+      this.furthest = { order: [...placed], state, enabled, first };
     }
+    if (this.mayDiscard(first) && this.extend(state, remaining.slice(1))) return true;
     return enabled.some((write) => {
       const next = applySteps(state, write);
       if (next === null || (next === state && write.effect === 'in doubt')) return false;
       return !this.replacesTooEarly(write, state, next) && this.place(write, next, remaining);
     });
+  }
+
+  private mayDiscard({ effect, steps }: Operation): boolean {
+    const wasRead = (step: Step) => step.kind === 'set' && this.readers.has(step.value.id);
+    return effect === 'in doubt' && !steps.some(wasRead);
   }
 
   private place(operation: Operation, next: ModelState, remaining: readonly Operation[]): boolean {
@@ -142,6 +160,11 @@ class Search {
       if (next.get(key) !== value && this.readers.get(value.id)?.some(isWaiting)) return true;
     return false;
   }
+}
+
+/** Returns the time by which an operation must have taken effect, if it ever does. */
+function deadlineOf({ effect, ended, abandoned = Number.POSITIVE_INFINITY }: Operation): number {
+  return effect === 'in doubt' ? abandoned : ended;
 }
 
 /** Returns the IDs of the values that an operation has read, other than its own. */

@@ -1,0 +1,178 @@
+/**
+ * Runs the workloads of the bulk run and their checkers on the real host, in virtual time.
+ *
+ * Invariant: a run depends only on its seed.
+ */
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { messageOf } from '../../../lib/core/errors.ts';
+import { drawScenario } from '../../../lib/sim/bulk/bystander-scenario.ts';
+import {
+  BYSTANDER_CHECKER,
+  BYSTANDER_MS_MAX,
+  BystanderWorkload,
+} from '../../../lib/sim/bulk/bystander-workload.ts';
+import {
+  playWorkload,
+  runMsMaxOf,
+  WORKLOADS,
+  type WorkloadKind,
+} from '../../../lib/sim/bulk/play-workload.ts';
+import { variantsOf } from '../../../lib/sim/bulk/query-variants.ts';
+import { type BulkReport, runSelected } from '../../../lib/sim/bulk/run-bulk-seed.ts';
+import type { WorkloadOptions } from '../../../lib/sim/bulk/workload.ts';
+import type { Violation } from '../../../lib/sim/swarm/run-seed.ts';
+import { SwarmProbe } from '../../../lib/sim/swarm/swarm-probe.ts';
+import { loadInlineHost } from '../../../workers/internal.ts';
+import { preloadServices } from '../../../workers/transport/load-service.ts';
+import { HostDeployment } from './host-deployment.ts';
+import { HostFaults } from './host-faults.ts';
+import { drawHostPlan, type HostPlan } from './host-plan.ts';
+
+export interface HostHooks {
+  /** Called with one line of text for each fault and each call. */
+  readonly trace?: (line: string) => void;
+  /** Overrides parts of the plan that a seed draws. It does not apply to I37. */
+  readonly plan?: Partial<HostPlan>;
+}
+
+type Scene = Omit<WorkloadOptions, 'deployment'> & {
+  readonly deployment: HostDeployment;
+  readonly probe: SwarmProbe;
+};
+
+const LINE_COUNT_MAX = 40;
+
+/** @param invariants Selects workloads by their invariants, such as `I34`. By default, all of them run. */
+export async function runHostSeed(
+  seed: number,
+  hooks: HostHooks = {},
+  invariants?: readonly string[],
+): Promise<BulkReport> {
+  // A module that is loaded during a run would need real I/O.
+  await Promise.all([
+    loadInlineHost(),
+    preloadServices(),
+    import('../../../workers/shared/open-shared.ts'),
+  ]);
+  return runSelected(
+    [
+      ...WORKLOADS.map((kind) => [kind.checker, () => runWorkload(kind, seed, hooks)] as const),
+      [BYSTANDER_CHECKER, () => runBystanders(seed, hooks)],
+    ],
+    invariants,
+  );
+}
+
+function runWorkload(
+  { checker, Workload, timeoutFactor }: WorkloadKind,
+  seed: number,
+  hooks: HostHooks,
+): Promise<BulkReport> {
+  const random = new Prng(seed).split(`real host: ${checker}`);
+  const plan = { ...drawHostPlan(random.split('plan'), seed, timeoutFactor), ...hooks.plan };
+  const limitMs = runMsMaxOf(plan.cluster.requestTimeoutMs);
+  return run(checker, plan, random, limitMs, hooks, async (scene) => {
+    const { deployment, probe, log } = scene;
+    const workload = new Workload(scene);
+    const onInjected = (kind: string) => probe.sometimes(`real host: ${kind}`, true);
+    const faults = new HostFaults({
+      deployment,
+      plan,
+      log,
+      onInjected,
+      random: random.split('faults'),
+    });
+    await playWorkload(workload, faults, scene);
+    workload.check();
+  });
+}
+
+/** The two measurements must be comparable, so this run has default limits and constant delays. */
+function runBystanders(seed: number, hooks: HostHooks): Promise<BulkReport> {
+  const scenario = drawScenario(seed);
+  const { nodes, partitions, syncMs, readCache, isRemote } = scenario;
+  const random = new Prng(seed).split(`real host: ${BYSTANDER_CHECKER}`);
+  const plan: HostPlan = {
+    cluster: { seed, nodes, partitions, readCache, threads: random.int(2), requestTimeoutMs: 5000 },
+    processCount: 2,
+    hasThreadClient: random.chance(0.5),
+    maxMs: { port: 0.05, socket: 0.1, fsync: syncMs },
+    cacheBytes: readCache ? 2 ** 25 : 0,
+    ...{ faults: [], faultIntervalMs: 0, ignoresFaults: false, hasTinyLimits: false },
+  };
+  return run(BYSTANDER_CHECKER, plan, random, BYSTANDER_MS_MAX, hooks, async (scene) => {
+    scene.deployment.mayReserve = (_, isHost) => !(isRemote && isHost);
+    const problem = await new BystanderWorkload(scenario, scene).play();
+    if (problem !== null) scene.report(problem);
+  });
+}
+
+async function run(
+  checker: string,
+  plan: HostPlan,
+  random: Prng,
+  limitMs: number,
+  { trace }: HostHooks,
+  play: (scene: Scene) => Promise<void>,
+): Promise<BulkReport> {
+  const lines: string[] = [];
+  const over = Promise.withResolvers<Violation | null>();
+  const log = (line: string): void => {
+    lines.push(`${loop.nowMs.toFixed(3)} ms  ${line}`);
+    trace?.(lines.at(-1)!);
+  };
+  const report = (message: string, timeline: readonly string[] = []): void => {
+    const story = [JSON.stringify(plan), ...lines.slice(-LINE_COUNT_MAX), ...timeline];
+    over.resolve({ checker, message, step: 0, timeMs: loop.nowMs, story });
+  };
+  const onError = (error: unknown): void => {
+    // The callbacks of a killed process still run, and may find its stores closed.
+    if (machine.process.state !== 'killed')
+      report(messageOf(error), error instanceof Error ? [error.stack ?? ''] : []);
+  };
+  const probe = new SwarmProbe(random.split('probe'), false);
+  const deployment = new HostDeployment({
+    plan,
+    probe,
+    log,
+    report,
+    random: random.split('processes'),
+  });
+  const { machine } = deployment;
+  const { loop } = machine;
+  const scene: Scene = {
+    ...{ deployment, probe, random, log, report, time: deployment.clock },
+    requestTimeoutMs: plan.cluster.requestTimeoutMs,
+    cacheBytes: plan.cacheBytes,
+    variants: variantsOf(plan.cluster.seed!, random),
+    sometimes: (id, condition) => probe.sometimes(id, condition),
+  };
+  const { emitWarning } = process;
+  process.emitWarning = (warning) => log(`warning: ${warning}`);
+  process.on('uncaughtException', onError).on('unhandledRejection', onError);
+  try {
+    const violation = await machine.run(async () => {
+      await deployment.sleep(0);
+      loop.schedule(limitMs, () => report(`the run has not ended after ${limitMs} ms`), null);
+      deployment
+        .start()
+        .then(() => play(scene))
+        .then(
+          () => over.resolve(null),
+          (error) => report(messageOf(error), [error?.stack ?? '']),
+        );
+      const found = await over.promise;
+      await deployment.sleep(0);
+      deployment.stop();
+      return found;
+    });
+    return {
+      violation,
+      fingerprint: loop.fingerprint,
+      sometimes: Object.fromEntries(probe.counts),
+    };
+  } finally {
+    process.emitWarning = emitWarning;
+    process.off('uncaughtException', onError).off('unhandledRejection', onError);
+  }
+}
