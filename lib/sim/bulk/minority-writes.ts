@@ -6,14 +6,15 @@ import type { ActorAddress } from '../../core/base/address.ts';
 import type { WorkloadOptions } from './workload.ts';
 
 interface Calls {
-  /** Makes and records one write. */
+  /** True if a write must store index entries before its item. */
+  readonly hasIndex: boolean;
+  /** Makes and records a few writes. */
   write(): Promise<unknown>;
   /** Makes and records one read of a range, which does not name the keys that are in doubt. */
   read(): Promise<unknown>;
 }
 
-const WRITE_COUNT = 6;
-const READ_COUNT = 3;
+const READ_COUNT = 2;
 /** The writes have this long to reach the node that still runs. */
 const STORE_MS = 40;
 
@@ -35,10 +36,13 @@ export async function playMinorityWrites(
   const way = random.pick(['missing', 'missing', 'fails later', 'fails later', 'no crash']);
   log(`only node ${node} stores the next writes (${way})`);
 
-  // A write that first reads its item or stores index entries must have done so.
-  const writes = repeat(WRITE_COUNT, calls.write);
-  await time.sleep(random.float() * random.pick([0, 2, 8]));
-  await setFrozen(others, true);
+  // In a map with an index, the nodes must stop between the writes of the entries and of their items.
+  if (!calls.hasIndex) await setFrozen(others, true);
+  const writes = calls.write();
+  if (calls.hasIndex) {
+    await time.sleep(random.float() * random.pick([2, 8]));
+    await setFrozen(others, true);
+  }
   if (way === 'no crash') await writes;
   else {
     await time.sleep(STORE_MS);
