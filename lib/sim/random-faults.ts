@@ -2,6 +2,7 @@
  * Random fault injection for `simulate`. The user configures the cluster, and the seed determines
  * which faults the nemesis injects into it.
  */
+
 import type { PartitionId } from '../core/base/address.ts';
 import { Prng } from '../core/base/prng.ts';
 import type { LinkSettings } from '../core/network/rules.ts';
@@ -9,11 +10,13 @@ import { FaultModel, type PartitionReplicas } from './faults/fault-model.ts';
 import type { FaultScopeOptions } from './faults/fault-scope.ts';
 import { linkSettingsOf } from './faults/link-faults.ts';
 import { Nemesis } from './faults/nemesis.ts';
+import { diskModelOf, SharedDiskFaults } from './faults/shared-disk-faults.ts';
+import { hasDisks } from './plan/disks.ts';
 import type { FaultKind, Plan } from './plan/plan.ts';
 import type { FaultSource } from './recorded-world.ts';
 import type { World, WorldObserver } from './world/world.ts';
 
-interface RandomFaultsOptions extends Pick<FaultScopeOptions, 'isSelected'> {
+interface RandomFaultsOptions extends Pick<FaultScopeOptions, 'isSelected' | 'checksPeers'> {
   /** The plan that sets the kinds and the rate of faults. */
   readonly plan: Plan;
   /** The link settings that apply in the absence of faults. */
@@ -39,6 +42,7 @@ export class RandomFaults implements FaultSource {
   private readonly options: RandomFaultsOptions;
   private world: World | null = null;
   private nemesis: Nemesis | null = null;
+  private diskFaults: SharedDiskFaults | null = null;
 
   constructor(options: RandomFaultsOptions) {
     this.options = options;
@@ -55,21 +59,45 @@ export class RandomFaults implements FaultSource {
   }
 
   attach(world: World): void {
-    const { plan, onModelExceeded, onWrongOpen, isSelected, log = () => {} } = this.options;
+    const {
+      plan,
+      onModelExceeded,
+      onWrongOpen,
+      isSelected,
+      checksPeers = false,
+      log = () => {},
+    } = this.options;
     const model = new FaultModel({
       isWithinModel: plan.isWithinModel,
       partitions: partitionReplicasOf(world, plan),
       onModelExceeded,
+      ...diskModelOf(world, plan, plan.n),
     });
     const random = new Prng(plan.seed).split('nemesis');
     this.world = world;
-    this.nemesis = new Nemesis({ world, plan, model, random, log, onWrongOpen, isSelected });
+    this.nemesis = new Nemesis({
+      world,
+      plan,
+      model,
+      random,
+      log,
+      onWrongOpen,
+      isSelected,
+      checksPeers,
+    });
+    if (hasDisks(plan))
+      this.diskFaults = new SharedDiskFaults(
+        this.nemesis.scope,
+        random.split('shared disks'),
+        () => {},
+      );
     this.options.onWorld(world, model);
   }
 
   start(): void {
     const { plan, links } = this.options;
     this.nemesis?.start(Number.POSITIVE_INFINITY);
+    this.diskFaults?.start();
     const settings = { ...links, ...linkSettingsOf(plan) };
     this.world?.applyNetwork({ type: 'set-default', settings });
   }
@@ -77,6 +105,11 @@ export class RandomFaults implements FaultSource {
   heal(): void {
     this.nemesis?.heal();
     this.finishRing();
+  }
+
+  /** Starts the nodes that stay down after {@link heal}, because the others may lack their writes. */
+  acceptLosses(): void {
+    this.nemesis?.acceptLosses();
   }
 
   /**

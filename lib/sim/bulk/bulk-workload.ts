@@ -333,15 +333,24 @@ export class BulkWorkload implements Workload {
     return true;
   }
 
-  /** Declares the index unless it exists, and queries it for each color. */
+  /** Queries two indexes. The second one is often declared during the backfill of the first. */
   private async query(): Promise<boolean> {
+    const { random, time } = this.options;
+    const second = time
+      .sleep(random.float() * random.pick([1, 5, 20]))
+      .then(() => this.queryIndex('alsoByColor'));
+    return !(await Promise.all([this.queryIndex('byColor'), second])).includes(false);
+  }
+
+  /** Declares an index unless it exists, and queries it for each color. */
+  private async queryIndex(index: string): Promise<boolean> {
     const { requestTimeoutMs: timeoutMs } = this.options;
     for (let color = 0; color < COLOR_COUNT; color++) {
-      const call = await this.call(`query ${color}`, async (_, own) => {
-        const map = own.map<Value>({ indexes: { byColor: 'color' } });
+      const call = await this.call(`query ${index} ${color}`, async (_, own) => {
+        const map = own.map<Value>({ indexes: { [index]: 'color' } });
         const ids = new Map<unknown, number>();
         for await (const [key, { id }] of map.entries({
-          index: 'byColor',
+          index,
           equals: color,
           timeoutMs,
         }))

@@ -17,11 +17,17 @@ export interface WorkloadKind {
   readonly nodeCountMax: number;
   /** The factor for a timeout that suits a single commit, if a call can wait for several of them. */
   readonly timeoutFactor: number;
+  /** True if the workload also runs on nodes that share disks. */
+  readonly allowsDisks?: boolean;
+  /** True if the workload also runs with faults that destroy more than a majority tolerates. */
+  readonly allowsLosses?: boolean;
 }
 
 export interface Faults {
   /** No round starts after faults have been injected for this long. */
   readonly durationMs: number;
+  /** True if the faults may leave items unreadable for good, so that calls need not recover. */
+  readonly mayDestroyItems?: boolean;
   start(): void;
   heal(): void | Promise<void>;
   /** Is called before a step is retried, to heal the faults that took effect late. */
@@ -35,8 +41,13 @@ const usual = { nodeCountMax: 5, timeoutFactor: 1 } as const;
 
 export const WORKLOADS: readonly WorkloadKind[] = [
   { ...usual, checker: BULK_CHECKER, Workload: BulkWorkload, nodeCountMax: 9 },
-  { ...usual, checker: 'I33 range reads', Workload: RangeWorkload },
-  { ...usual, checker: 'I34 strict serializability', Workload: IsolationWorkload },
+  { ...usual, checker: 'I33 range reads', Workload: RangeWorkload, allowsLosses: true },
+  {
+    ...usual,
+    checker: 'I34 strict serializability',
+    Workload: IsolationWorkload,
+    allowsDisks: true,
+  },
   { ...usual, checker: 'I35 unique indexes', Workload: UniqueWorkload },
   { ...usual, checker: RULES_CHECKER, Workload: RulesWorkload, timeoutFactor: 4 },
 ];
@@ -47,16 +58,19 @@ const PAUSE_MS_MAX = 400;
 const RETRY_DELAY_MS = 200;
 /** The time within which each final step must succeed once the faults are healed. */
 const RECOVERY_MS_MAX = 120_000;
+/** A step that may never succeed is given up after this time. */
+const DESTROYED_MS = 10_000;
 
 /** Returns the time after which a run counts as hung. Some checks wait for request timeouts. */
 export function runMsMaxOf(requestTimeoutMs: number): number {
   return 600_000 + 25 * requestTimeoutMs;
 }
 
-export async function playWorkload(
+/** Plays the rounds with faults, and heals those. */
+export async function playRounds(
   workload: Workload,
   faults: Faults,
-  { time, random, report }: WorkloadOptions,
+  { time, random }: WorkloadOptions,
 ): Promise<void> {
   const healMs = time.nowMs + faults.durationMs;
   faults.start();
@@ -65,12 +79,24 @@ export async function playWorkload(
     await workload.playRound();
   }
   await faults.heal();
-  for (const step of workload.finalSteps()) {
-    const endMs = time.nowMs + RECOVERY_MS_MAX;
+}
+
+/** Retries each step until it succeeds. Resolves to `false` if one has never done so. */
+export async function playSteps(
+  steps: ReturnType<Workload['finalSteps']>,
+  faults: Faults,
+  { time, report }: WorkloadOptions,
+): Promise<boolean> {
+  for (const step of steps) {
+    const endMs = time.nowMs + (faults.mayDestroyItems ? DESTROYED_MS : RECOVERY_MS_MAX);
     while (!(await step())) {
-      if (time.nowMs > endMs) return report('calls still fail after all faults were healed');
+      if (time.nowMs > endMs) {
+        if (!faults.mayDestroyItems) report('calls still fail after all faults were healed');
+        return false;
+      }
       await time.sleep(RETRY_DELAY_MS);
       faults.beforeRetry();
     }
   }
+  return true;
 }

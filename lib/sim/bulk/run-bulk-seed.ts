@@ -14,12 +14,13 @@
 import { Prng } from '../../core/base/prng.ts';
 import { defaultLimits } from '../../core/config/limits.ts';
 import { messageOf } from '../../core/errors.ts';
+import type { FaultModel } from '../faults/fault-model.ts';
 import { itemCacheOf } from '../plan/item-cache.ts';
+import { mapSessionsOf, mapTimeoutOf } from '../plan/map-limits.ts';
 import { fitPlan, type Plan } from '../plan/plan.ts';
 import { memberCountMinOf } from '../plan/resize.ts';
 import { RandomFaults } from '../random-faults.ts';
 import { RecordedWorld } from '../recorded-world.ts';
-import { mapSessionsOf, mapTimeoutOf } from '../swarm/map-sessions.ts';
 import {
   type RunHooks,
   type SeedReport,
@@ -35,13 +36,15 @@ import { drawScenario } from './bystander-scenario.ts';
 import { BYSTANDER_CHECKER } from './bystander-workload.ts';
 import {
   type Faults,
-  playWorkload,
+  playRounds,
+  playSteps,
   RULES_CHECKER,
   runMsMaxOf,
   WORKLOADS,
   type WorkloadKind,
 } from './play-workload.ts';
 import { variantsOf } from './query-variants.ts';
+import { recoverySteps } from './recovery-steps.ts';
 import { runBystanders } from './run-bystanders.ts';
 import type { WorkloadOptions } from './workload.ts';
 import { WorldDeployment } from './world-deployment.ts';
@@ -124,11 +127,15 @@ async function runWorkload(
     lines.push(`${world.nowMs.toFixed(3)} ms  ${line}`);
     hooks.trace?.(line);
   };
+  let model!: FaultModel;
   const faults = new RandomFaults({
     plan,
     links: {},
     log,
-    onWorld: () => {},
+    checksPeers: !plan.isWithinModel,
+    onWorld: (_, created) => {
+      model = created;
+    },
     onModelExceeded: () => {},
     onWrongOpen: report,
   });
@@ -138,7 +145,7 @@ async function runWorkload(
   faults.attach(world);
   const virtual: VirtualTime = new VirtualTime(world, () => virtual.restartRounds());
   const time = timeOf(world, virtual);
-  const requestTimeoutMs = timeoutFactor * mapTimeoutOf(plan, world);
+  const requestTimeoutMs = timeoutFactor * mapTimeoutOf(plan, world.config);
   const cache = itemCacheOf(plan);
   const shared = { time, random, requestTimeoutMs, log };
   const deployment = new WorldDeployment({
@@ -157,13 +164,15 @@ async function runWorkload(
     report,
     sometimes: (id, condition) => probe.sometimes(id, condition),
   };
-  const workload = new Workload(options);
+  let workload = new Workload(options);
   const injected: Faults = {
     durationMs: Math.min(plan.durationMs, FAULTS_MS_MAX),
+    mayDestroyItems: !plan.isWithinModel,
     start: () => faults.start(),
     heal() {
       probe.isOn = false;
       faults.heal();
+      if (!plan.isWithinModel) faults.acceptLosses();
     },
     beforeRetry() {
       // An fsync that started before the faults were healed can stop its node afterward.
@@ -172,10 +181,20 @@ async function runWorkload(
       world.tellClients();
     },
   };
+  const play = async (): Promise<void> => {
+    await playRounds(workload, injected, options);
+    if (model.mayRevertItems) {
+      if (!(await playSteps(recoverySteps(deployment, options), injected, options))) return;
+      model.recordRecovery();
+      workload = new Workload(options);
+    }
+    await playSteps(workload.finalSteps(), injected, options);
+  };
   try {
-    await virtual.settle(playWorkload(workload, injected, options), runMsMaxOf(requestTimeoutMs));
+    await virtual.settle(play(), runMsMaxOf(requestTimeoutMs));
     for (const { error } of world.failures) throw error;
-    workload.check();
+    // Once a loss is accepted, items may have reverted to older values.
+    if (!model.mayRevertItems) workload.check();
   } catch (error) {
     report(messageOf(error), error instanceof Error ? [error.stack ?? ''] : []);
   }
@@ -188,9 +207,17 @@ async function runWorkload(
   return { violation, fingerprint: world.fingerprint, sometimes: Object.fromEntries(counts) };
 }
 
-/** Adapts a plan so that its faults stay within what the majorities of a map tolerate. */
-function bulkPlanOf(plan: Plan, { nodeCountMax, checker }: WorkloadKind): Plan {
-  const small = fitPlan({ ...plan, nodes: Math.min(plan.nodes, nodeCountMax), disks: 0 });
+/** Adapts a plan to the majorities of a map, and to what a workload can check. */
+function bulkPlanOf(
+  plan: Plan,
+  { nodeCountMax, checker, allowsDisks, allowsLosses }: WorkloadKind,
+): Plan {
+  const nodes = Math.min(plan.nodes, nodeCountMax);
+  const small = fitPlan({
+    ...plan,
+    nodes,
+    ...(!(allowsDisks && nodes === plan.nodes) && { disks: 0 }),
+  });
   const w = Math.floor(Math.min(small.n, small.nodes, memberCountMinOf(small)) / 2) + 1;
   const { clientSentCountMax, clientHeldCountMax, coordinatorCountMax } = defaultLimits;
   // The rules promise that calls wait instead of failing, which needs the client's queue.
@@ -201,7 +228,7 @@ function bulkPlanOf(plan: Plan, { nodeCountMax, checker }: WorkloadKind): Plan {
     ...(!allowsMaps && { clientSentCountMax, clientHeldCountMax, coordinatorCountMax }),
     clients: 1,
     partitions: Math.min(plan.partitions, PARTITION_COUNT_MAX),
-    isWithinModel: true,
+    isWithinModel: plan.isWithinModel || !allowsLosses,
     // Maps ignore R, but it keeps the cluster from shrinking to a size with a smaller majority.
     r: Math.max(small.r, small.w),
     w,

@@ -1,7 +1,10 @@
 /** Runs a workload of the bulk run in the simulator's own host, with one process at a time. */
+
 import type { ActorAddress } from '../../core/base/address.ts';
 import type { HostTime } from '../../core/base/time.ts';
 import type { Ring } from '../../core/ring/ring.ts';
+import { MapMetadata } from '../../recovery/map-metadata.ts';
+import { isEqualEverywhere, storedKeys } from '../world/stored-keys.ts';
 import type { World } from '../world/world.ts';
 import { Deployment, type NodeFaults } from './deployment.ts';
 import { WorldProcess, type WorldProcessOptions } from './world-process.ts';
@@ -50,6 +53,16 @@ export class WorldDeployment extends Deployment {
     return this.act((world) => world.isRingSettled);
   }
 
+  /** True if all nodes are up, and have nothing left to repair. */
+  get areReplicasEqual(): boolean {
+    return this.act(
+      (world) =>
+        world.isRingSettled &&
+        world.nodes.every((node) => world.isUp(node)) &&
+        storedKeys(world).every((stored) => isEqualEverywhere(world, stored)),
+    );
+  }
+
   get collectedExpiryMs(): number {
     return this.options.recorded.world.clients[0]!.collectedExpiryMs;
   }
@@ -74,6 +87,18 @@ export class WorldDeployment extends Deployment {
           world.restart(node);
     });
     this.process = this.startProcess();
+  }
+
+  /** Runs the offline step of `ringlet recover`, and starts another process. All nodes must be up. */
+  recover(): void {
+    this.act((world) => {
+      const stores = new Map(world.nodes.map((node) => [world.nameOf(node), world.store(node)]));
+      const metadata = new MapMetadata(world.ring, stores);
+      metadata.resetIndexes(() => true);
+      metadata.restoreReservation();
+    });
+    // No node runs a turn before it is restarted, so the stores were as good as closed.
+    this.crash(null);
   }
 
   setClockBack(setBackMs: number): void {

@@ -2,11 +2,13 @@
  * The state that the workloads and checkers of a run share, and a helper that advances virtual time
  * until a condition holds.
  */
+
+import type { RecordKey } from '../../core/base/address.ts';
+import type { ItemLocation } from '../../maps/contract/format/item.ts';
 import type { FaultModel } from '../faults/fault-model.ts';
 import type { LocatedKey } from '../plan/buckets.ts';
 import type { Plan } from '../plan/plan.ts';
 import type { World } from '../world/world.ts';
-import type { AcknowledgedItems } from './acknowledged-items.ts';
 import type { Oracle } from './oracle.ts';
 
 /** The objects that all workloads and checkers of a simulation run share. */
@@ -15,7 +17,8 @@ export interface SharedRun {
   readonly plan: Plan;
   readonly keys: readonly LocatedKey[];
   readonly oracle: Oracle;
-  readonly acknowledgedItems: AcknowledgedItems;
+  /** The latest acknowledged write of each map item. */
+  readonly acknowledgedItems: Map<RecordKey, ItemLocation & { readonly sequenceNumber: number }>;
   readonly model: FaultModel;
   /** Reports an invariant violation. The first violation ends the run. */
   readonly report: (checker: string, message: string) => void;

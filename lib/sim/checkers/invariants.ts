@@ -7,8 +7,8 @@
  *
  * | | Invariant | When | Checker |
  * | --- | --- | --- | --- |
- * | I1 | No acknowledged write is lost. | after recovery | `lib/sim/checkers/oracle.ts` |
- * | I2 | No value that an acknowledged write superseded is resurrected. | after recovery | same as above |
+ * | I1 | No acknowledged write is lost. | after recovery | `lib/sim/checkers/oracle.ts`, `lib/sim/swarm/map-writes.ts` |
+ * | I2 | No value that an acknowledged write superseded is resurrected. | after recovery | `lib/sim/checkers/oracle.ts` |
  * | I3 | A read returns only values that were written, byte for byte. | always | same as above |
  * | I4 | All replica nodes of a key store identical bytes, no other node stores the key, and no hint remains. | after recovery | `lib/sim/checkers/convergence.ts` |
  * | I5 | Siblings are concurrent. | always | `lib/sim/checkers/oracle.ts` |
@@ -25,22 +25,18 @@
  * | I16 | The same seed gives the same run. | in a sample of seeds | `lib/sim/swarm/determinism.ts` |
  * | I17 | Surviving nodes serve every key for which they can form a quorum. | after most nodes have failed | `lib/sim/swarm/liveness.ts` |
  * | I18 | A write that failed with a definite error was not applied on any node. | always | `lib/sim/checkers/oracle.ts` |
- * | I19 | Map operations are linearizable, transactions are atomic, and scans miss no completed write. | after each round | `lib/sim/checkers/item-history.ts` |
- * | I20 | The value that a map returns changes only through a write, even across a process crash. | after each round | same as above |
  * | I21 | Requests complete promptly if one node is isolated and the others form a quorum. | after recovery | `lib/sim/swarm/isolated-node.ts` |
- * | I22 | A watch delivers every change exactly once and in order. | always | `lib/sim/checkers/watch-checker.ts` |
- * | I23 | The indexes of a map contain every item, and their counts are exact. | always | `lib/sim/checkers/index-entries.ts`, `lib/sim/checkers/index-counts.ts` |
  * | I24 | A disk that the host considers safe to lose never holds the sole replica of an acknowledged write. | always | `lib/sim/checkers/disk-redundancy.ts` |
  * | I25 | Zone latency alone causes no hint, hedged request, failover or suspicion of a peer. | without faults | `lib/sim/swarm/healthy-zones.ts` |
  * | I26 | A read does not wait for a zone if nearer ones have R replicas. | without faults | same as above |
  * | I27 | A local quorum takes less than one crossing between zones, and its writes reach all zones. | without faults, and while the zones are partitioned | same as above |
  * | I28 | A request succeeds well before its deadline if its own keys have a responsive quorum. | while a minority is dead, frozen or cut off | `lib/sim/swarm/availability/availability.ts` |
- * | I29 | `updateMany` and `drop` change each item atomically, and miss no item once they complete. | in a separate run with faults | `lib/sim/bulk/bulk-workload.ts` |
+ * | I29 | `updateMany` and `drop` change each item atomically, and miss no item once they complete. An index contains every item, and its counts are exact. | in a separate run with faults | `lib/sim/bulk/bulk-workload.ts` |
  * | I30 | A frozen node is marked down by its neighbors and by a peer that waits for it, and no healthy node is. | in a separate large cluster | `lib/sim/swarm/large-cluster.ts` |
  * | I31 | After faults are healed, all members agree on a ring that includes every accepted change, and consider each other up. | in a separate large cluster | same as above |
  * | I32 | On each side of a network partition that has W nodes, the first write succeeds, and later ones are as fast as in a healthy cluster. | in a separate large cluster | `lib/sim/swarm/writable-sides.ts` |
  * | I33 | A scan, index query or count reflects every write that was acknowledged, or that a get had returned, before it began. | in a separate run with faults | `lib/sim/checkers/range-history.ts` |
- * | I34 | Writes, transactions, snapshots and reads that see one state are strictly serializable. So are the reads of aborted attempts, and no transaction commits twice. | in a separate run with faults | `lib/sim/checkers/serial-history.ts` |
+ * | I34 | Writes, transactions, snapshots and reads that see one state are strictly serializable. So are the reads of aborted attempts, and no transaction commits twice. A write in doubt never contradicts what a read has shown, and a watch reports every change exactly once and in order. | in a separate run with faults | `lib/sim/checkers/serial-history.ts` |
  * | I35 | No write adds a duplicate to a unique index, and none is rejected without a conflict. | in a separate run with faults | `lib/sim/checkers/unique-history.ts` |
  * | I36 | A client's calls on an item take effect in their order, and a caller that gives up affects no other. Errors end within two timeouts after a stall, and `close()` settles every call. | in a separate run with faults | `lib/sim/checkers/call-order.ts`, `lib/sim/bulk/rules-workload.ts` |
  * | I37 | While an outage, an import, a hot key, a backfill or an idle callback holds up some calls, calls on other healthy items keep their latency. | in a separate run without random faults | `lib/sim/bulk/bystander-workload.ts` |

@@ -80,7 +80,7 @@ export interface PartitionReplicas {
   readonly isOnMajority?: boolean;
 }
 
-interface FaultModelOptions {
+export interface FaultModelOptions {
   readonly isWithinModel: boolean;
   /** The partitions that the workload writes to. */
   readonly partitions: ReadonlyMap<PartitionId, PartitionReplicas>;

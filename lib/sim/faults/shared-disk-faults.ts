@@ -5,9 +5,13 @@
  *
  * Invariant: a disk loses its data only while the host considers it safe to lose.
  */
+
 import type { ActorAddress } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
-import { plannedDiskOf } from '../plan/disks.ts';
+import { hasDisks, plannedDiskOf } from '../plan/disks.ts';
+import type { Plan } from '../plan/plan.ts';
+import type { World } from '../world/world.ts';
+import type { FaultModelOptions } from './fault-model.ts';
 import { describeNodes, type FaultScope } from './fault-scope.ts';
 
 const kinds = ['full', 'hanging', 'gone', 'gone', 'empty', 'older'] as const;
@@ -22,6 +26,22 @@ const DURATIONS_MS_MAX = [50, 500, 2_000, 8_000];
  * access. The crashes are spread over one of these durations.
  */
 const CRASH_WINDOWS_MS = [0, 5, 1_000];
+
+/**
+ * Returns the options with which the fault model respects shared disks, if the plan has any.
+ * @param replicaCountMin The smallest replication factor of any key.
+ */
+export function diskModelOf(
+  world: World,
+  plan: Plan,
+  replicaCountMin: number,
+): Pick<FaultModelOptions, 'isDiskRedundant' | 'isOnAllDisks'> {
+  if (!hasDisks(plan)) return {};
+  return {
+    isDiskRedundant: (node) => world.diskWatch!.cover.canLose(plannedDiskOf(plan, node)!),
+    isOnAllDisks: replicaCountMin >= plan.disks!,
+  };
+}
 
 export class SharedDiskFaults {
   private readonly scope: FaultScope;

@@ -1,11 +1,10 @@
 /**
  * Reads a key through a scan instead of a get. The workloads pass the result to the checkers of
- * gets, so a scan must either fail or return what a get may return (I3, I8, I19).
+ * gets, so a scan must either fail or return what a get may return (I3, I8).
  */
 
-import { countRequest, keyAfterPrefix } from '../../client/bucket/scan.ts';
+import { keyAfterPrefix } from '../../client/bucket/scan.ts';
 import type { Client, RequestSettings, ScanResult } from '../../client/client.ts';
-import type { DirectCount } from '../../client/direct-counts.ts';
 import { keyAfter, keyOrders, type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import { type Steps, wait } from '../../core/base/steps.ts';
@@ -88,38 +87,4 @@ function* readCoordinated(
     wait<ScanResult>((onDone, onFailed) => client.startScan(request, given, onDone, onFailed));
   const { page, mustSplit } = yield* scan(wanted, settings);
   return mustSplit ? (yield* scan({ ...wanted, partitions: [partition] }, settings)).page : page;
-}
-
-/**
- * Counts one item of a map, directly or through a coordinator, ignoring its expiry.
- *
- * @returns `null` if the item is not counted, and otherwise `'omitted'`, because a count has no record
- */
-export function* countedRecord(
-  client: Pick<Client, 'startScan' | 'startCount'>,
-  { partition, recordKey }: ItemLocation,
-  settings: RequestSettings,
-  random: Prng,
-): Steps<null | 'omitted'> {
-  if (random.chance(0.5)) {
-    const range = { home: partition, from: recordKey, to: keyAfter(recordKey) };
-    const direct = yield* wait<DirectCount>((onDone, onFailed) =>
-      client.startCount(
-        { ...range, wallMs: 0, overrides: { between: () => new Map() } },
-        settings,
-        onDone,
-        onFailed,
-      ),
-    );
-    if (direct.remaining.length === 0) return direct.count === 0 ? null : 'omitted';
-  }
-  // With a limit above 1, the nodes keep a summary of the range, so later counts check that too.
-  const wanted = countRequest(
-    { partitions: [partition], from: recordKey, to: keyAfter(recordKey), countMax: 2 },
-    0,
-  );
-  const { page, count } = yield* wait<ScanResult>((onDone, onFailed) =>
-    client.startScan(wanted, settings, onDone, onFailed),
-  );
-  return count + page.keys.length === 0 ? null : 'omitted';
 }

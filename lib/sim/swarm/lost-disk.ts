@@ -7,7 +7,7 @@ import { allPartitions, type PartitionId } from '../../core/base/address.ts';
 import { waitFor } from '../checkers/checked-run.ts';
 import { plannedDiskOf } from '../plan/disks.ts';
 import { checkServed, isServable, type LivenessOptions } from './liveness.ts';
-import type { MapSessions } from './map-sessions.ts';
+import type { MapWrites } from './map-writes.ts';
 
 /** The time within which anti-entropy must restore redundancy across the disks. */
 const CATCH_UP_MS_MAX = 120_000;
@@ -16,7 +16,7 @@ const CATCH_UP_MS_MAX = 120_000;
  * Fails a random disk permanently and checks that requests still succeed. All nodes must be up, and
  * all replicas must have converged.
  */
-export function checkLostDisk(options: LivenessOptions, maps: MapSessions): void {
+export function checkLostDisk(options: LivenessOptions, maps: MapWrites): void {
   const { world, plan, keys, random, kill, restartStopped, log, report, sometimes, isOver } =
     options;
   const { cover } = world.diskWatch!;

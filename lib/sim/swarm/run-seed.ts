@@ -12,7 +12,7 @@
  *    value is invented, requests complete, and limits are respected.
  * 2. **Recovery.** All faults are healed, and the nodes repair their replicas on their own. The
  *    replicas must converge, and no acknowledged write may be lost. If nodes stay down because too
- *    much is lost, the loss is accepted first (`recovery.ts`). A plan can have several rounds
+ *    much is lost, the loss is accepted first. A plan can have several rounds
  *    of these first two phases. Afterward, one node is isolated, and the others must continue
  *    without it (`isolated-node.ts`).
  * 3. **Liveness.** All but a few nodes fail permanently, and the survivors must serve every request
@@ -28,13 +28,12 @@
  * Invariant: a run depends only on its plan. Hooks do not affect it.
  */
 
-import type { ActorAddress, PartitionId } from '../../core/base/address.ts';
+import type { PartitionId } from '../../core/base/address.ts';
 import { hashKey } from '../../core/base/hash.ts';
 import { Prng } from '../../core/base/prng.ts';
 import { messageOf } from '../../core/errors.ts';
 import { describeAddress, describeKey } from '../../core/protocol/describe.ts';
 import { partitionOfHash } from '../../core/ring/ring.ts';
-import { AcknowledgedItems } from '../checkers/acknowledged-items.ts';
 import { DotBinder } from '../checkers/dot-binder.ts';
 import { Invariants } from '../checkers/invariants.ts';
 import { Oracle, type Write } from '../checkers/oracle.ts';
@@ -42,9 +41,10 @@ import { FaultModel, type PartitionReplicas } from '../faults/fault-model.ts';
 import { linkSettingsOf } from '../faults/link-faults.ts';
 import { Nemesis } from '../faults/nemesis.ts';
 import { isRingKind } from '../faults/ring-faults.ts';
-import { SharedDiskFaults } from '../faults/shared-disk-faults.ts';
+import { diskModelOf, SharedDiskFaults } from '../faults/shared-disk-faults.ts';
 import { type LocatedKey, type PlannedKey, planKeys } from '../plan/buckets.ts';
-import { hasDisks, nodesOnDisksOf, plannedDiskOf } from '../plan/disks.ts';
+import { hasDisks, nodesOnDisksOf } from '../plan/disks.ts';
+import { mapSessionsOf } from '../plan/map-limits.ts';
 import { clusterOptionsOf, type FaultKind, type Plan } from '../plan/plan.ts';
 import { memberCountMinOf } from '../plan/resize.ts';
 import { zoneOptionsOf } from '../plan/zones.ts';
@@ -57,8 +57,7 @@ import { checkIsolatedNode } from './isolated-node.ts';
 import { checkLargeCluster } from './large-cluster.ts';
 import { checkLiveness } from './liveness.ts';
 import { checkLostDisk } from './lost-disk.ts';
-import { MapSessions, mapPartitionsOf, mapSessionsOf } from './map-sessions.ts';
-import { finishRecovery } from './recovery.ts';
+import { MapWrites, mapPartitionsOf } from './map-writes.ts';
 import { SwarmProbe } from './swarm-probe.ts';
 import { Workload } from './workload.ts';
 
@@ -190,7 +189,7 @@ class Run {
   private readonly oracle: Oracle;
   private readonly dots: DotBinder;
   private world: World | null = null;
-  private maps: MapSessions | null = null;
+  private maps: MapWrites | null = null;
   private nemesis: Nemesis | null = null;
   private diskFaults: SharedDiskFaults | null = null;
   private invariants: Invariants | null = null;
@@ -241,13 +240,12 @@ class Run {
     const sometimes = (id: string, condition: boolean) => this.probe.sometimes(id, condition);
     const isOver = () => this.isOver;
     const { oracle, dots } = this;
-    const acknowledgedItems = new AcknowledgedItems();
     const shared = {
       world,
       plan,
       keys,
       oracle,
-      acknowledgedItems,
+      acknowledgedItems: new Map(),
       model,
       report,
       sometimes,
@@ -265,7 +263,7 @@ class Run {
       onWrongOpen: (message) => report('I6 identity', message),
       checksPeers: true,
     });
-    const maps = new MapSessions({ ...shared, random: this.split('maps'), log });
+    const maps = new MapWrites(shared, this.split('maps'));
     const invariants = new Invariants({
       ...shared,
       restartStopped: () => nemesis.restartStopped(),
@@ -287,11 +285,9 @@ class Run {
       this.playRound(world, nemesis, workload, maps);
       if (this.isOver || (round === plan.rounds && !hasRecovery)) break;
       invariants.checkAtRest();
+      if (model.needsRecovery) maps.exit();
+      model.recordRecovery();
       if (!this.isOver) maps.check(true);
-      if (this.isOver || !model.needsRecovery || mapSessionsOf(plan) === 0) continue;
-      finishRecovery(shared, maps);
-      // The restarted nodes distrust their partitions until anti-entropy has compared them.
-      if (!this.isOver) invariants.checkAtRest();
     }
     if (this.isOver) return;
     if (hasRecovery) {
@@ -318,7 +314,7 @@ class Run {
   }
 
   /** Runs one round of the workloads under fault injection, and then heals all faults. */
-  private playRound(world: World, nemesis: Nemesis, workload: Workload, maps: MapSessions): void {
+  private playRound(world: World, nemesis: Nemesis, workload: Workload, maps: MapWrites): void {
     const endMs = world.nowMs + this.plan.durationMs / this.plan.rounds;
     this.probe.isOn = this.plan.buggify;
     nemesis.start(endMs);
@@ -334,7 +330,6 @@ class Run {
     if (this.isOver) return;
     this.probe.isOn = false;
     workload.stop();
-    maps.stop();
     nemesis.heal();
     maps.check(false);
     if (this.isOver || !nemesis.acceptLosses()) return;
@@ -388,18 +383,9 @@ class Run {
           );
       }
     };
-    const { plan } = this;
-    if (!hasDisks(plan)) return new FaultModel({ isWithinModel, partitions, onModelExceeded });
-    const isDiskRedundant = (node: ActorAddress) =>
-      world.diskWatch!.cover.canLose(plannedDiskOf(plan, node)!);
-    const isOnAllDisks = keys.every(({ bucket }) => bucket.replication.n >= plan.disks!);
-    return new FaultModel({
-      isWithinModel,
-      partitions,
-      onModelExceeded,
-      isDiskRedundant,
-      isOnAllDisks,
-    });
+    const replicaCountMin = Math.min(...keys.map(({ bucket }) => bucket.replication.n));
+    const disks = diskModelOf(world, this.plan, replicaCountMin);
+    return new FaultModel({ isWithinModel, partitions, onModelExceeded, ...disks });
   }
 
   /**

@@ -6,10 +6,9 @@
 
 import { mapPrefix, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
-import { ItemHistory, type ItemOperation } from '../../../lib/sim/checkers/item-history.ts';
-import { WatchChecker } from '../../../lib/sim/checkers/watch-checker.ts';
 import { ListChecker, type Lists } from '../lists/list-checker.ts';
 import type { Report } from '../supervisor/report.ts';
+import { ItemHistory, type ItemOperation } from './item-history.ts';
 import {
   type Decision,
   type Found,
@@ -21,6 +20,7 @@ import {
   type Told,
   type Value,
 } from './item-notes.ts';
+import { WatchChecker } from './watch-checker.ts';
 import { orderWrites, STEP_US } from './write-order.ts';
 
 /** The lists and items at the end of a round. */
@@ -104,11 +104,11 @@ export class TableChecker {
       const isSure = note.type === 'read' || operation.outcome === 'done' || foundIds.has(note.id);
       if (isSure) operation.found = note.found?.map(foundOf) ?? null;
     }
-    const verdict = history.check(() => true);
-    if (verdict === null) return [];
-    const named = [...verdict.problem.matchAll(/\bo(\d+)/g)];
+    const problem = history.check();
+    if (problem === null) return [];
+    const named = [...problem.matchAll(/\bo(\d+)/g)];
     const stories = named.map(([name, at]) => `${name} is ${JSON.stringify(notes[Number(at)])}`);
-    return [[`${verdict.checker}: ${verdict.problem}`, ...stories].join('; ')];
+    return [[`not linearizable: ${problem}`, ...stories].join('; ')];
   }
 
   /**
@@ -145,8 +145,8 @@ export class TableChecker {
     if (this.told === null) return [];
     this.report.count('watch events checked', this.told.length);
     const problems: string[] = [];
-    const report = (checker: string, problem: string) => problems.push(`${checker}: ${problem}`);
-    const watch = new WatchChecker(report, { isExceeded: false, mayRevertItems: false });
+    const report = (problem: string) => problems.push(problem);
+    const watch = new WatchChecker(report);
     const tell = (key: string, sequenceNumber: number, value: Found, before: Found) => {
       const change = {
         item: itemOf(sequenceNumber, value),

@@ -12,7 +12,8 @@ import {
   BystanderWorkload,
 } from '../../../lib/sim/bulk/bystander-workload.ts';
 import {
-  playWorkload,
+  playRounds,
+  playSteps,
   runMsMaxOf,
   WORKLOADS,
   type WorkloadKind,
@@ -82,7 +83,8 @@ function runWorkload(
       onInjected,
       random: random.split('faults'),
     });
-    await playWorkload(workload, faults, scene);
+    await playRounds(workload, faults, scene);
+    await playSteps(workload.finalSteps(), faults, scene);
     workload.check();
   });
 }

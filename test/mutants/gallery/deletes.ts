@@ -38,7 +38,7 @@ export const deleteMutants: readonly Mutant[] = [
   {
     id: 'collected-by-time',
     bug: 'a tombstone is garbage collected because of its age, although some replicas have not received it',
-    checkers: ['I2', 'I1', 'I5', 'I19'],
+    checkers: ['I2', 'I1', 'I5'],
     changes: [
       {
         file: collector,
@@ -182,18 +182,5 @@ export const deleteMutants: readonly Mutant[] = [
       faultsPerSecond: 1,
       awaitsCollection: true,
     },
-  },
-  {
-    id: 'replayed-delete-counts-as-stale',
-    bug: 'the linearizability checker reports a stale read after a restart, although both reads found no item',
-    checkers: ['test'],
-    changes: [
-      {
-        file: 'lib/sim/checkers/item-history.ts',
-        replace: 'isAbsent && other.leavesNothingAt(key)',
-        by: 'isAbsent && other.deletes.includes(key)',
-      },
-    ],
-    test: { file: 'test/unit/sim/replayed-deletes.test.ts', title: 'both tombstones are read' },
   },
 ];

@@ -12,7 +12,8 @@ export const directWriteMutants: readonly Mutant[] = [
   {
     id: 'direct-write-needs-one-replica',
     bug: 'a direct write succeeds at its first acknowledgment instead of waiting for W replicas',
-    checkers: ['I19', 'I20', 'I22', 'I23'],
+    checkers: ['I34', 'I33'],
+    isBulk: true,
     changes: [
       {
         file: client,
@@ -26,7 +27,8 @@ export const directWriteMutants: readonly Mutant[] = [
   {
     id: 'direct-reply-before-fsync',
     bug: 'a replica node acknowledges a direct write before it is fsynced',
-    checkers: ['I19', 'I20', 'I22', 'I23'],
+    checkers: ['I34', 'I33'],
+    isBulk: true,
     changes: [
       {
         file: 'lib/core/protocol/send-rules.ts',
@@ -64,7 +66,8 @@ export const directWriteMutants: readonly Mutant[] = [
   {
     id: 'rejected-direct-write-counts',
     bug: 'a direct write that a node has rejected counts toward the quorum',
-    checkers: ['I19', 'I20', 'I22', 'I23'],
+    checkers: ['I34', 'I33'],
+    isBulk: true,
     changes: [
       {
         file: client,

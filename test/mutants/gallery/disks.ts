@@ -38,7 +38,7 @@ export const diskMutants: readonly Mutant[] = [
   {
     id: 'one-disk-is-enough',
     bug: 'a write is acknowledged although all of its W replicas are on one disk',
-    checkers: ['I24', 'I1', 'I8', 'I7', 'I19', 'I20', 'I22', 'I23'],
+    checkers: ['I24', 'I1', 'I8', 'I7'],
     changes: [
       {
         file: putCoordinator,
@@ -64,7 +64,7 @@ export const diskMutants: readonly Mutant[] = [
   {
     id: 'lone-disk-is-excused',
     bug: 'a disk is excluded from quorums although it holds the sole replica of some writes',
-    checkers: ['I8', 'I7', 'I2', 'I19', 'I20', 'I22', 'I23'],
+    checkers: ['I8', 'I7', 'I2'],
     changes: [
       {
         file: diskCover,

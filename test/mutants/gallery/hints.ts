@@ -23,7 +23,7 @@ export const hintMutants: readonly Mutant[] = [
   {
     id: 'strict-is-sloppy',
     bug: 'a fallback node counts toward a strict quorum, so read and write quorums may not overlap',
-    checkers: ['I8', 'I7', 'I19', 'I23', 'I20', 'I22'],
+    checkers: ['I8', 'I7'],
     changes: [
       {
         file: putTargets,

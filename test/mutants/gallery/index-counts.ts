@@ -29,7 +29,8 @@ export const indexCountMutants: readonly Mutant[] = [
   {
     id: 'count-adds-pending-entries',
     bug: 'a count includes an entry that is being removed',
-    checkers: ['I23'],
+    checkers: ['I34', 'I33'],
+    isBulk: true,
     changes: [{ file: overrides, replace: 'expiresMs: afterMs', by: 'expiresMs: Infinity' }],
     plan: { ...busyMap, syncMs: 1, mapSessions: 4, operationsPerSecond: 20_000, durationMs: 600 },
   },

@@ -40,7 +40,8 @@ export const listingMutants: readonly Mutant[] = [
   {
     id: 'count-summary-misses-a-write',
     bug: 'a write does not update the summary of its segment, so a repeated count is stale',
-    checkers: ['I19'],
+    checkers: ['I34', 'I33'],
+    isBulk: true,
     changes: [
       {
         file: 'actors/replica/own-records.ts',

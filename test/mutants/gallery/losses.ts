@@ -11,7 +11,7 @@ export const lossMutants: readonly Mutant[] = [
   {
     id: 'one-replica-is-enough',
     bug: 'a lost store is replaced as long as each partition has one other replica',
-    checkers: ['I1', 'I2', 'I19', 'I20', 'I22', 'I23'],
+    checkers: ['I1', 'I2'],
     changes: [
       {
         file: 'lib/core/runtime/loss-tolerance.ts',
@@ -47,7 +47,8 @@ export const lossMutants: readonly Mutant[] = [
   {
     id: 'recovery-keeps-indexes',
     bug: 'the indexes stay complete after their entries were removed for a loss',
-    checkers: ['I23'],
+    checkers: ['I33'],
+    isBulk: true,
     changes: [{ file: 'lib/recovery/map-metadata.ts', replace: '.map(asIncomplete)', by: '' }],
     plan: { ...busyMap, ...lostStores, nodes: 5, faultsPerSecond: 3, rounds: 4, durationMs: 4_000 },
   },

@@ -21,7 +21,8 @@ export const majorityMutants: readonly Mutant[] = [
   {
     id: 'call-keeps-old-majority',
     bug: 'A map call that began on a single node still writes to one replica after nodes have joined.',
-    checkers: ['I19', 'I20', 'I22', 'I23'],
+    checkers: ['I34', 'I33'],
+    isBulk: true,
     changes: [
       { file: 'lib/maps/contract/format/quorum.ts', replace: ' w: MAJORITY,', by: ' w: 1,' },
     ],

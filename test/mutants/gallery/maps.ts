@@ -54,18 +54,13 @@ export const mapMutants: readonly Mutant[] = [
   {
     id: 'batched-write-is-acknowledged-early',
     bug: 'batched changes are acknowledged before their write is durable',
-    checkers: ['I19', 'I20'],
+    checkers: ['I34', 'I33'],
+    isBulk: true,
     changes: [
       {
         file: pipeline,
         replace: 'if (isShared) onSharedCommit?.(writes.length);',
         by: "if (isShared) for (const change of changes) change.end('done');",
-      },
-      // Without a watch, only the loss of an acknowledged write can reveal the bug.
-      {
-        file: 'lib/sim/swarm/map-sessions.ts',
-        replace: 'UNWATCHED_RUNS = 3',
-        by: 'UNWATCHED_RUNS = 1',
       },
     ],
     plan: contended,
@@ -73,7 +68,8 @@ export const mapMutants: readonly Mutant[] = [
   {
     id: 'batch-reports-an-unstored-value',
     bug: 'a read or a failed condition in a batch returns a value that a power loss can still undo',
-    checkers: ['I19', 'I20'],
+    checkers: ['I34', 'I33'],
+    isBulk: true,
     changes: [
       {
         file: 'lib/maps/sequencer/pipeline/change-runner.ts',
@@ -102,7 +98,8 @@ export const mapMutants: readonly Mutant[] = [
   {
     id: 'write-in-doubt-is-forgotten',
     bug: 'the next change of an item starts without completing an in-doubt write to it',
-    checkers: ['I19', 'I22'],
+    checkers: ['I34', 'I33'],
+    isBulk: true,
     changes: [
       {
         file: unfinished,
@@ -115,7 +112,8 @@ export const mapMutants: readonly Mutant[] = [
   {
     id: 'read-recalls-a-replaced-write',
     bug: 'a read returns the cached write that an earlier read found, although the item has changed since',
-    checkers: ['I19'],
+    checkers: ['I34', 'I33'],
+    isBulk: true,
     changes: [
       {
         file: reads,
@@ -133,7 +131,8 @@ export const mapMutants: readonly Mutant[] = [
   {
     id: 'change-in-doubt-is-not-told',
     bug: 'watches are not notified of an in-doubt write that is completed after its caller gave up',
-    checkers: ['I22'],
+    checkers: ['I34', 'I33'],
+    isBulk: true,
     changes: [
       {
         file: writer,
@@ -146,7 +145,8 @@ export const mapMutants: readonly Mutant[] = [
   {
     id: 'change-is-told-too-soon',
     bug: 'watches are notified of a write before it is stored, although it can still fail',
-    checkers: ['I22'],
+    checkers: ['I34', 'I33'],
+    isBulk: true,
     changes: [
       {
         file: writer,
@@ -164,7 +164,8 @@ export const mapMutants: readonly Mutant[] = [
   {
     id: 'entry-is-not-awaited',
     bug: 'an item is written without waiting until its index entry is stored',
-    checkers: ['I23'],
+    checkers: ['I34', 'I33'],
+    isBulk: true,
     changes: [
       {
         file: indexes,
@@ -178,7 +179,8 @@ export const mapMutants: readonly Mutant[] = [
   {
     id: 'later-index-counts-as-whole',
     bug: 'an index that is declared during the backfill of another one is marked complete with it',
-    checkers: ['I23'],
+    checkers: ['I29'],
+    isBulk: true,
     changes: [
       {
         file: 'lib/maps/contract/format/map-index.ts',
@@ -207,7 +209,8 @@ export const mapMutants: readonly Mutant[] = [
   {
     id: 'second-queue-for-a-key',
     bug: 'a key counts as unlocked once the last waiter in its queue has started, so two changes run concurrently',
-    checkers: ['I19', 'I22', 'assertion'],
+    checkers: ['I34', 'I33'],
+    isBulk: true,
     changes: [
       {
         file: queue,
@@ -226,7 +229,8 @@ export const mapMutants: readonly Mutant[] = [
   {
     id: 'old-write-replaces-newer',
     bug: 'a retried write overwrites newer writes, for example when a transaction is replayed',
-    checkers: ['I19', 'I22'],
+    checkers: ['I34', 'I33'],
+    isBulk: true,
     changes: [
       {
         file: requests,
@@ -240,7 +244,8 @@ export const mapMutants: readonly Mutant[] = [
   {
     id: 'transaction-without-intent',
     bug: 'a transaction writes its items without an intent, so a crash leaves it partly applied',
-    checkers: ['I19', 'I22'],
+    checkers: ['I34', 'I33'],
+    isBulk: true,
     changes: [
       {
         file: transaction,

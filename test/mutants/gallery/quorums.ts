@@ -27,7 +27,7 @@ export const quorumMutants: readonly Mutant[] = [
   {
     id: 'one-copy-short',
     bug: 'a write is acknowledged with only W - 1 replicas',
-    checkers: ['I8', 'I7', 'I1', 'I19', 'I20', 'I22'],
+    checkers: ['I8', 'I7', 'I1'],
     changes: [
       {
         file: putCore,
@@ -68,7 +68,7 @@ export const quorumMutants: readonly Mutant[] = [
   {
     id: 'reply-counts-twice',
     bug: 'a reply that the network duplicates counts twice toward the quorum',
-    checkers: ['I8', 'I7', 'I1', 'I19', 'I22'],
+    checkers: ['I8', 'I7', 'I1'],
     changes: [
       {
         file: quorum,
@@ -109,7 +109,7 @@ export const quorumMutants: readonly Mutant[] = [
   {
     id: 'refusal-counts-as-copy',
     bug: 'a replica node that rejects a write counts toward the write quorum',
-    checkers: ['I8', 'I7', 'I1', 'I17', 'I19', 'I23', 'I22'],
+    checkers: ['I8', 'I7', 'I1', 'I17'],
     changes: [
       {
         file: putCoordinator,
@@ -282,7 +282,7 @@ export const quorumMutants: readonly Mutant[] = [
   {
     id: 'any-digest-confirmed',
     bug: 'a replica confirms the digest of a record that differs from its own',
-    checkers: ['I8', 'I7', 'I2', 'I22', 'I19'],
+    checkers: ['I8', 'I7', 'I2'],
     changes: [
       {
         file: 'actors/replica/replica.ts',
@@ -295,7 +295,7 @@ export const quorumMutants: readonly Mutant[] = [
   {
     id: 'direct-read-of-one-copy',
     bug: 'a direct read does not compare the cached replicas',
-    checkers: ['I8', 'I7', 'I2', 'I22', 'I19'],
+    checkers: ['I8', 'I7', 'I2'],
     changes: [
       {
         file: directReads,

@@ -39,7 +39,7 @@ export const requestMutants: readonly Mutant[] = [
   {
     id: 'unmet-is-definite',
     bug: 'a write that some replicas stored fails with a definite error',
-    checkers: ['I3', 'I18', 'I19'],
+    checkers: ['I3', 'I18'],
     changes: [
       {
         file: putCore,

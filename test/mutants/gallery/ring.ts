@@ -95,7 +95,7 @@ export const ringMutants: readonly Mutant[] = [
   {
     id: 'owner-without-records',
     bug: 'a new replica node serves reads before its transfer is complete',
-    checkers: ['I8', 'I7', 'I1', 'I19'],
+    checkers: ['I8', 'I7', 'I1'],
     changes: [{ file: intake, replace: 'return this.lacking.length === 0 &&', by: 'return' }],
     plan: slowTransfers,
   },
@@ -115,7 +115,7 @@ export const ringMutants: readonly Mutant[] = [
   {
     id: 'records-lost-in-release',
     bug: 'a former replica node deletes its records after a ring change, although the new ones lack them',
-    checkers: ['I1', 'I8', 'I7', 'I4', 'I19', 'I22'],
+    checkers: ['I1', 'I8', 'I7', 'I4'],
     changes: [
       { file: intake, replace: 'return this.lacking.length === 0 &&', by: 'return' },
       {

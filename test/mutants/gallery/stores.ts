@@ -303,7 +303,7 @@ export const storeMutants: readonly Mutant[] = [
   {
     id: 'restored-copy-is-kept',
     bug: 'a store that was restored from an old backup keeps records that have since been garbage collected',
-    checkers: ['I2', 'I5', 'I19'],
+    checkers: ['I2', 'I5'],
     changes: [
       {
         file: replica,

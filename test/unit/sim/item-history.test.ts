@@ -1,7 +1,7 @@
 /** Tests the linearizability checker for maps with minimal valid and invalid histories. */
 import test from 'ava';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
-import { ItemHistory, type ItemOperation } from '../../../lib/sim/checkers/item-history.ts';
+import { ItemHistory, type ItemOperation } from '../../faults/table/item-history.ts';
 
 const tea = 'tea' as RecordKey;
 const milk = 'milk' as RecordKey;
@@ -16,8 +16,6 @@ interface Told {
   readonly sequenceNumber?: number;
   readonly ms: readonly [began: number, ended: number];
   readonly outcome?: ItemOperation['outcome'];
-  /** How many processes there were before. */
-  readonly life?: number;
 }
 
 /** Adds an operation to a history. */
@@ -31,7 +29,7 @@ function tell(history: ItemHistory, told: Told): ItemOperation {
     ms,
     outcome = 'done',
   } = told;
-  const operation = history.begin(keys, ms[0], told.life);
+  const operation = history.begin(keys, ms[0]);
   operation.found =
     found?.map((one) =>
       one === null ? nothing : { sequenceNumber: one.sequenceNumber, writer: one.id },
@@ -42,7 +40,7 @@ function tell(history: ItemHistory, told: Told): ItemOperation {
   return operation;
 }
 
-const judged = (history: ItemHistory) => history.check(() => true, true)?.problem ?? null;
+const judged = (history: ItemHistory) => history.check();
 
 test('the linearizability checker accepts updates that each read the previous write', (t) => {
   const history = new ItemHistory();
@@ -136,36 +134,4 @@ test('the linearizability checker accepts separate writes during a multi-key rea
     tell(history, { keys, found: [before, last], ms: [12, 19] });
     t.is(judged(history), isTogether ? 'o4 read only part of the transaction o2' : null);
   }
-});
-
-test("the linearizability checker rejects a crashed process's write that appears only after the first read", (t) => {
-  for (const firstFinds of [true, false]) {
-    const history = new ItemHistory();
-    const old = tell(history, { writes: [tea], sequenceNumber: 1, ms: [0, 10] });
-    const cutOff = { writes: [tea], ms: [11, 20], outcome: 'open' } as const;
-    const lost = tell(history, { ...cutOff, found: [old], sequenceNumber: 2 });
-    tell(history, { found: [firstFinds ? lost : old], ms: [21, 22], life: 1 });
-    tell(history, { found: [lost], ms: [23, 24], life: 1 });
-    const problem = 'o3 read o1 and o2 did not, although there was no write in between';
-    t.is(judged(history), firstFinds ? null : problem);
-  }
-});
-
-test("the linearizability checker rejects a crashed process's delete that applies only after the first read", (t) => {
-  const history = new ItemHistory();
-  const old = tell(history, { writes: [tea], sequenceNumber: 1, ms: [0, 10] });
-  tell(history, { found: [old], writes: [tea], deletes: [tea], ms: [11, 20], outcome: 'open' });
-  tell(history, { found: [old], ms: [21, 22], life: 1 });
-  tell(history, { found: [null], ms: [23, 24], life: 1 });
-  t.is(judged(history), 'o3 read nothing and o2 did not, although there was no write in between');
-});
-
-test('the linearizability checker lets an in-doubt write take effect while its process is alive', (t) => {
-  const history = new ItemHistory();
-  const old = tell(history, { writes: [tea], sequenceNumber: 1, ms: [0, 10] });
-  const cutOff = { writes: [tea], ms: [11, 20], outcome: 'open' } as const;
-  const late = tell(history, { ...cutOff, found: [old], sequenceNumber: 2 });
-  tell(history, { found: [old], ms: [21, 22] });
-  tell(history, { found: [late], ms: [23, 24] });
-  t.is(judged(history), null);
 });

@@ -11,7 +11,7 @@ import { run } from '../../../core/base/steps.ts';
 import { isRingletError, problemOf } from '../../../core/errors.ts';
 import type { SharedRun } from '../../checkers/checked-run.ts';
 import { World } from '../../world/world.ts';
-import { MapProcess } from '../map-process.ts';
+import { openSequencer } from '../open-sequencer.ts';
 import { type Operation, Operations } from './operations.ts';
 import { Outage } from './outage.ts';
 
@@ -44,7 +44,7 @@ class AvailabilityCheck {
     this.checked = checked;
     this.random = new Prng(plan.seed).split('availability');
     this.world = drawWorld(plan.seed, this.random);
-    const { sequencer } = new MapProcess({
+    const sequencer = openSequencer({
       world: this.world,
       plan,
       sometimes,

@@ -1,17 +1,14 @@
 /**
- * Checks that a map watch delivers every change exactly once and in order (I22). The checker
+ * Checks that a map watch delivers every change exactly once and in order. The checker
  * watches all items. The previous value in each change must equal the result of the last delivered
  * change, so a missed or duplicated change is detected by the next change or the next read.
  */
 
-import type { RecordKey } from '../../core/base/address.ts';
-import { equalBytes, NO_BYTES } from '../../core/base/bytes.ts';
-import { describeKey } from '../../core/protocol/describe.ts';
-import type { Item, ItemLocation } from '../../maps/contract/format/item.ts';
-import type { StoredChange } from '../../maps/contract/store/change-source.ts';
-import type { FaultModel } from '../faults/fault-model.ts';
-
-type Losses = Pick<FaultModel, 'isExceeded' | 'mayRevertItems'>;
+import type { RecordKey } from '../../../lib/core/base/address.ts';
+import { equalBytes, NO_BYTES } from '../../../lib/core/base/bytes.ts';
+import { describeKey } from '../../../lib/core/protocol/describe.ts';
+import type { Item, ItemLocation } from '../../../lib/maps/contract/format/item.ts';
+import type { StoredChange } from '../../../lib/maps/contract/store/change-source.ts';
 
 interface DeliveredChanges {
   readonly sequenceNumbers: Set<number>;
@@ -22,19 +19,15 @@ interface DeliveredChanges {
 export class WatchChecker {
   private readonly delivered = new Map<RecordKey, DeliveredChanges>();
   private readonly report: (problem: string) => void;
-  private readonly losses: Losses;
 
-  constructor(report: (checker: string, problem: string) => void, losses: Losses) {
-    this.report = (problem) => report('I22 told changes', problem);
-    this.losses = losses;
+  constructor(report: (problem: string) => void) {
+    this.report = report;
   }
 
   readonly onChange = ({ recordKey, item, before }: StoredChange): void => {
     const last = this.delivered.get(recordKey);
-    if (last === undefined || this.losses.mayRevertItems) {
-      // Earlier numbers are kept, because batched changes are all delivered before any completes.
-      const sequenceNumbers = (last?.sequenceNumbers ?? new Set<number>()).add(item.ticket);
-      this.delivered.set(recordKey, { sequenceNumbers, item });
+    if (last === undefined) {
+      this.delivered.set(recordKey, { sequenceNumbers: new Set([item.ticket]), item });
       return;
     }
     const name = describeKey(recordKey);
@@ -42,9 +35,7 @@ export class WatchChecker {
       this.report(`a change to ${name} was delivered to watchers twice`);
     if (item.ticket < last.item.ticket)
       this.report(`changes to ${name} were delivered to watchers out of order`);
-    // A write that replaces an unreadable item cannot report the previous value.
-    const isUnknown = before === null && this.losses.isExceeded;
-    if (!isUnknown && !isSame(before, last.item.value))
+    if (!isSame(before, last.item.value))
       this.report(`a change to ${name} was not delivered to watchers`);
     last.sequenceNumbers.add(item.ticket);
     last.item = item;
@@ -61,7 +52,7 @@ export class WatchChecker {
    */
   onRead({ recordKey }: ItemLocation, { value }: Item): void {
     const last = this.delivered.get(recordKey);
-    if (last === undefined || isSame(value, last.item.value) || this.losses.mayRevertItems) return;
+    if (last === undefined || isSame(value, last.item.value)) return;
     this.report(
       `the value of ${describeKey(recordKey)} differs from the last change delivered to watchers`,
     );

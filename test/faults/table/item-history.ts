@@ -1,5 +1,5 @@
 /**
- * The linearizability checker for maps (I19). It records what each operation read and wrote, and
+ * The linearizability checker for maps on a table. It records what each operation read and wrote, and
  * verifies that one total order explains all results. No search is needed, because the sequence
  * numbers of the writes determine the only possible order. It checks four rules:
  *
@@ -10,19 +10,15 @@
  * 4. No fractured reads: an operation that reads several items sees all of a transaction or none of
  *    it.
  *
- * It also checks that reads are stable (I20): the value of an item changes only through a write. A
- * write that a process crash interrupted may take effect only until the next process first returns
- * the item.
- *
  * An in-doubt write counts as applied if any operation has read it. The values that an update read
  * count only if the update was applied, because its callback may see a value from a single node
  * that is confirmed only at the end. A deleted item loses its sequence number when its tombstone is
  * garbage collected.
  */
 
-import type { RecordKey } from '../../core/base/address.ts';
-import { firstIndexOf } from '../../core/base/search.ts';
-import type { ItemWrite } from '../../maps/contract/format/item.ts';
+import type { RecordKey } from '../../../lib/core/base/address.ts';
+import { firstIndexOf } from '../../../lib/core/base/search.ts';
+import type { ItemWrite } from '../../../lib/maps/contract/format/item.ts';
 
 /** The version of an item that an operation read. */
 export type FoundValue = Pick<ItemWrite, 'sequenceNumber'> & {
@@ -34,11 +30,6 @@ export class ItemOperation {
   readonly id: number;
   readonly keys: readonly RecordKey[];
   readonly beganMs: number;
-  /**
-   * The index of the simulated process that ran the operation. It starts at 0 and increases each
-   * time that process crashes and is replaced.
-   */
-  readonly processIndex: number;
   /** The values that the operation read, in the order of its keys, or `null` if it read nothing. */
   found: readonly FoundValue[] | null = null;
   /** The keys that the operation writes. The array is empty until its callback has run. */
@@ -48,18 +39,17 @@ export class ItemOperation {
   /** The sequence number of the operation's writes, or 0 while it is unknown. */
   sequenceNumber = 0;
   endedMs = Number.POSITIVE_INFINITY;
-  outcome: 'open' | 'done' | 'failed' | 'scanned' = 'open';
+  outcome: 'open' | 'done' | 'failed' = 'open';
   /**
    * True if the operation is known to have been applied, which also confirms the values that it
    * read.
    */
   isCertain = false;
 
-  constructor(id: number, keys: readonly RecordKey[], beganMs: number, processIndex: number) {
+  constructor(id: number, keys: readonly RecordKey[], beganMs: number) {
     this.id = id;
     this.keys = keys;
     this.beganMs = beganMs;
-    this.processIndex = processIndex;
   }
 
   /** Returns the sequence number that this operation read for the key, or 0 if there is none. */
@@ -73,22 +63,6 @@ export class ItemOperation {
   }
 
   /**
-   * Identifies the value that the key had after this operation. Returns the ID of the operation
-   * that wrote the value, or -1 if the key had no value.
-   */
-  writerAt(key: RecordKey): number {
-    if (this.deletes.includes(key)) return -1;
-    return this.writes.includes(key) ? this.id : this.found![this.keys.indexOf(key)]!.writer;
-  }
-
-  /** Returns true if this operation may have modified the key after the operation `after` began. */
-  mayChange(key: RecordKey, after: ItemOperation): boolean {
-    if (this === after || this.outcome === 'failed' || !this.writes.includes(key)) return false;
-    if (this.processIndex < after.processIndex) return false;
-    return this.outcome === 'open' || this.endedMs >= after.beganMs;
-  }
-
-  /**
    * Returns true if this operation must be ordered before `other`, because it missed what `other`
    * wrote or read.
    * @param all All operations on the key.
@@ -98,21 +72,10 @@ export class ItemOperation {
     if (this.sequenceNumber > 0 && this.writes.includes(key) && this.sequenceNumber <= known)
       return true;
     if (this.found === null || this.foundAt(key) >= known) return false;
-    if (this.mayReadReplayedDelete(other, key)) return false;
     if (this.foundAt(key) > 0) return true;
     // This operation found no item. That is not a stale read if the item may have been deleted and
     // garbage collected. The delete may even have happened while this operation was in flight.
     return !other.leavesNothingAt(key) && !all.some((one) => this.mayFollowDelete(one, key, known));
-  }
-
-  /**
-   * Returns true if the key was absent both after `other` and when this operation read it in a later
-   * process. Their sequence numbers are then not comparable: once a tombstone is garbage collected,
-   * crash recovery may replay an older delete. Applications see version 0 for either tombstone.
-   */
-  mayReadReplayedDelete(other: ItemOperation, key: RecordKey): boolean {
-    const isAbsent = this.found?.[this.keys.indexOf(key)]?.writer === -1;
-    return isAbsent && other.leavesNothingAt(key) && this.processIndex > other.processIndex;
   }
 
   /**
@@ -137,20 +100,13 @@ export class ItemOperation {
   /**
    * Records the result of the operation.
    * @param outcome `open` means that the operation is in doubt: it may or may not have been
-   * applied. `scanned` marks a scan, which must not be stale. It may see a write that is still in
-   * flight, so later operations are not compared with it.
+   * applied.
    */
   end(outcome: ItemOperation['outcome'], nowMs: number, sequenceNumber = 0): void {
     this.outcome = outcome;
     this.endedMs = nowMs;
     if (sequenceNumber > 0 && this.writes.length > 0) this.sequenceNumber = sequenceNumber;
   }
-}
-
-/** A violation found in the history of a map, with the name of the violated invariant. */
-export interface ItemProblem {
-  readonly checker: string;
-  readonly problem: string;
 }
 
 export class ItemHistory {
@@ -162,58 +118,24 @@ export class ItemHistory {
   private readonly newest = new Map<RecordKey, ItemOperation>();
   private count = 0;
 
-  /**
-   * Records the start of an operation.
-   * @param processIndex The index of the simulated process that runs the operation.
-   */
-  begin(keys: readonly RecordKey[], nowMs: number, processIndex = 0): ItemOperation {
-    const operation = new ItemOperation(this.count++, keys, nowMs, processIndex);
+  begin(keys: readonly RecordKey[], nowMs: number): ItemOperation {
+    const operation = new ItemOperation(this.count++, keys, nowMs);
     this.operations.push(operation);
     return operation;
   }
 
-  /**
-   * Checks all operations since the last call for linearizability (I19), and discards those that
-   * have completed.
-   * @param isChecked Returns false for keys that are skipped because they have lost replicas.
-   * @param checksStableReads If true, it also checks that values change only through writes (I20).
-   * @param earlierMaxima For each process, the highest sequence number of all earlier processes.
-   * @returns the first violation, or `null` if there is none
-   */
-  check(
-    isChecked: (key: RecordKey) => boolean,
-    checksStableReads = false,
-    earlierMaxima: readonly number[] = [],
-  ): ItemProblem | null {
+  /** Returns the first violation since the last call, or `null`. It discards the operations that have completed. */
+  check(): string | null {
     const { operations } = this;
-    const problem = this.checkLinearizability(isChecked, earlierMaxima);
-    if (problem !== null) return { checker: 'I19 one step', problem };
-    if (!checksStableReads) return null;
-    for (const key of new Set(operations.flatMap(({ keys }) => keys))) {
-      const changed = isChecked(key) ? findUnstableRead(key, operations) : null;
-      if (changed !== null) return { checker: 'I20 steady answers', problem: changed };
-    }
-    return null;
-  }
-
-  private checkLinearizability(
-    isChecked: (key: RecordKey) => boolean,
-    earlierMaxima: readonly number[],
-  ): string | null {
-    const { operations } = this;
-    const problem = bindSequenceNumbers(operations, earlierMaxima);
+    const problem = bindSequenceNumbers(operations);
     this.operations = operations.filter(({ endedMs }) => endedMs === Number.POSITIVE_INFINITY);
     if (problem !== null) return problem;
     for (const key of new Set(operations.flatMap((operation) => operation.keys))) {
-      if (!isChecked(key)) {
-        this.newest.delete(key);
-        continue;
-      }
       const own = operations.filter((operation) => operation.keys.includes(key));
       const found = findLostUpdate(key, own) ?? this.findStaleOperation(key, own);
       if (found !== null) return found;
     }
-    return findFracturedRead(operations, isChecked);
+    return findFracturedRead(operations);
   }
 
   /**
@@ -238,8 +160,7 @@ export class ItemHistory {
     for (const operation of operations.toSorted((a, b) => a.beganMs - b.beganMs)) {
       end(operation.beganMs);
       if (newest !== null && operation.isBefore(newest, key, operations)) {
-        const kind = operation.outcome === 'scanned' ? 'the scan ' : '';
-        return `${kind}o${operation.id} started after ${nameOf(newest)} had completed, but is ordered before it`;
+        return `o${operation.id} started after ${nameOf(newest)} had completed, but is ordered before it`;
       }
     }
     end(Number.POSITIVE_INFINITY);
@@ -249,44 +170,10 @@ export class ItemHistory {
 }
 
 /**
- * Checks that the value of a key changed only through writes (I20). The key must not have lost a
- * replica.
- * @returns a description of the violation, or `null` if there is none
- */
-function findUnstableRead(key: RecordKey, operations: readonly ItemOperation[]): string | null {
-  const own = operations.filter(({ keys }) => keys.includes(key));
-  const completed = own
-    .filter(({ outcome, writes, found }) => {
-      return outcome === 'done' && (found !== null || writes.includes(key));
-    })
-    .sort((a, b) => a.endedMs - b.endedMs);
-  const writers = own.filter(({ writes }) => writes.includes(key));
-  let next = 0;
-  let before: ItemOperation | null = null;
-  for (const reader of completed.toSorted((a, b) => a.beganMs - b.beganMs)) {
-    while (completed[next]!.endedMs < reader.beganMs) before = completed[next++]!;
-    if (before === null || reader.found === null) continue;
-    const { writer } = reader.found[reader.keys.indexOf(key)]!;
-    if (writer === before.writerAt(key)) continue;
-    const since = before;
-    const mayChange = (one: ItemOperation) =>
-      one !== reader && one.beganMs <= reader.endedMs && one.mayChange(key, since);
-    if (writers.some(mayChange)) continue;
-    const found = writer < 0 ? 'nothing' : `o${writer}`;
-    return `o${reader.id} read ${found} and o${before.id} did not, although there was no write in between`;
-  }
-  return null;
-}
-
-/**
- * Infers from the reads which in-doubt writes were applied, and their sequence numbers. If a later
- * process rewrote a value under its own sequence number, the original number remains unknown.
+ * Infers from the reads which in-doubt writes were applied, and their sequence numbers.
  * @returns a description of a violation, or `null` if there is none
  */
-function bindSequenceNumbers(
-  operations: readonly ItemOperation[],
-  earlierMaxima: readonly number[],
-): string | null {
+function bindSequenceNumbers(operations: readonly ItemOperation[]): string | null {
   const byId = new Map(operations.map((operation) => [operation.id, operation]));
   const certain = operations.filter(({ outcome }) => outcome === 'done');
   for (const operation of certain) operation.isCertain = true;
@@ -300,12 +187,6 @@ function bindSequenceNumbers(
       }
       if (!written.isCertain) certain.push(written);
       written.isCertain = true;
-      if (
-        earlierMaxima.some(
-          (last, processIndex) => processIndex > written.processIndex && sequenceNumber > last,
-        )
-      )
-        continue;
       if (written.sequenceNumber === 0) written.sequenceNumber = sequenceNumber;
       if (written.sequenceNumber !== sequenceNumber)
         return `o${writer} was observed with two different versions`;
@@ -337,7 +218,6 @@ function findLostUpdate(key: RecordKey, operations: readonly ItemOperation[]): s
     const found = writer.foundAt(key);
     if (before === undefined || before === found) continue;
     const last = writers.find(({ sequenceNumber }) => sequenceNumber === before);
-    if (last !== undefined && writer.mayReadReplayedDelete(last, key)) continue;
     const isDeleted = (one: ItemOperation) => writer.mayFollowDelete(one, key, before);
     if (found === 0 && (last === undefined || last.deletes.includes(key))) continue;
     if (found === 0 && operations.some(isDeleted)) continue;
@@ -354,11 +234,8 @@ function findLostUpdate(key: RecordKey, operations: readonly ItemOperation[]): s
  * read, only the transactions whose sequence numbers lie between those of the two items are
  * examined.
  */
-function findFracturedRead(
-  operations: readonly ItemOperation[],
-  isChecked: (key: RecordKey) => boolean,
-): string | null {
-  const transactions = transactionsByPair(operations, isChecked);
+function findFracturedRead(operations: readonly ItemOperation[]): string | null {
+  const transactions = transactionsByPair(operations);
   for (const reader of operations) {
     const { found, keys } = reader;
     if (found === null || keys.length < 2) continue;
@@ -384,18 +261,16 @@ function findFracturedRead(
 /** Returns the transactions that wrote both keys of each pair, sorted by sequence number. */
 function transactionsByPair(
   operations: readonly ItemOperation[],
-  isChecked: (key: RecordKey) => boolean,
 ): ReadonlyMap<RecordKey, ReadonlyMap<RecordKey, readonly ItemOperation[]>> {
   const byPair = new Map<RecordKey, Map<RecordKey, ItemOperation[]>>();
   const transactions = operations.filter(
     ({ sequenceNumber, writes }) => sequenceNumber > 0 && writes.length > 1,
   );
   for (const transaction of transactions.sort((a, b) => a.sequenceNumber - b.sequenceNumber)) {
-    const checked = transaction.writes.filter(isChecked);
-    for (const first of checked) {
+    for (const first of transaction.writes) {
       const bySecond = byPair.get(first) ?? new Map<RecordKey, ItemOperation[]>();
       byPair.set(first, bySecond);
-      for (const second of checked) {
+      for (const second of transaction.writes) {
         const both = bySecond.get(second);
         if (both === undefined) bySecond.set(second, [transaction]);
         else both.push(transaction);
