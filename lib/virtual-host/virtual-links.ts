@@ -29,10 +29,12 @@ class LinkEnd extends EventEmitter {
     this.owner = owner;
     this.event = event;
     this.drawDelayMs = drawDelayMs;
-    this.on('newListener', (name) => {
-      for (; name === event && this.earlyCount > 0; this.earlyCount--)
-        loop.schedule(0, this.deliver, owner);
-    });
+    this.on('newListener', this.onListener);
+  }
+
+  private onListener(event: string): void {
+    for (; event === this.event && this.earlyCount > 0; this.earlyCount--)
+      this.loop.schedule(0, this.deliver, this.owner);
   }
 
   protected accept(message: unknown): void {
@@ -85,6 +87,14 @@ export class VirtualPort extends LinkEnd {
 
   close(): void {
     this.end();
+  }
+
+  /** Call this when the loop has stopped. Comlink retains an open port forever, and with it the whole simulation. */
+  dispose(): void {
+    this.destroyed = true;
+    this.inbox.length = 0;
+    this.removeAllListeners();
+    Object.assign(this, { loop: null, owner: null, drawDelayMs: null });
   }
 }
 

@@ -50,6 +50,7 @@ export class VirtualMachine implements VirtualHost {
   private readonly main = new VirtualProcess(this.loop, 'main');
   /** The disks, by the path of their store. */
   private readonly disks = new Map<string, SimulatedDisk>();
+  private readonly ports: VirtualPort[] = [];
   private bootCount = 0;
 
   constructor(options: MachineOptions) {
@@ -106,6 +107,7 @@ export class VirtualMachine implements VirtualHost {
       return await work();
     } finally {
       loop.stop();
+      for (const port of this.ports) port.dispose();
       setVirtualHost(null);
       restoreClocks();
       restoreGlobals();
@@ -120,6 +122,7 @@ export class VirtualMachine implements VirtualHost {
 
   createChannel(): MessageChannel {
     const [port1, port2] = VirtualPort.createPair(this.loop, () => this.drawMs('port'));
+    this.ports.push(port1, port2);
     return { port1, port2 } as unknown as MessageChannel;
   }
 
