@@ -48,6 +48,7 @@ export { CORRUPT, type StoredRecord } from '../core/store/partition-store.ts';
 export { BULK_CHECKER } from './bulk/play-workload.ts';
 export { isBulkChecker, runBulkSeed } from './bulk/run-bulk-seed.ts';
 export type { Write, WriteOutcome } from './checkers/oracle.ts';
+export { ReadChecker } from './checkers/read-checker.ts';
 export { SimulatedDisk } from './disk/disk.ts';
 export type { CommittedPut } from './disk/disk-file.ts';
 export { createInstantBudget } from './instant-budget.ts';

@@ -143,3 +143,11 @@ test.serial('the story says that a callback with a side effect has run twice', a
     /cluster.transaction\(…\) at .*mail.mts:\d, which ran its callback 2 times/,
   );
 });
+
+test.serial(
+  'the reads of maps keep their guarantees, although the module checks nothing',
+  async (t) => {
+    const words = ['sim', '--workload', bugOf('every-read'), '--seeds', '2', '--duration', '6'];
+    t.like(await run(words), { status: 0, failure: null });
+  },
+);

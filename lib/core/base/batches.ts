@@ -23,7 +23,7 @@ export async function* mapBatches<Value, Result>(
   for await (const batch of batches) yield mapValues(batch, convert);
 }
 
-function* mapValues<Value, Result>(
+export function* mapValues<Value, Result>(
   values: Iterable<Value>,
   convert: (value: Value) => Result,
 ): Iterable<Result> {

@@ -27,6 +27,7 @@ import type {
   MapServices,
   StoreEnvironment,
 } from '../contract/store/map-environment.ts';
+import type { ReadObserver } from '../contract/store/read-observer.ts';
 import type { Service } from '../contract/store/services.ts';
 import { MapFormat } from './format/map-format.ts';
 import type { ItemOptions } from './options/options.ts';
@@ -80,6 +81,16 @@ export type Environment = Pick<
  */
 export function environmentOf<T>(map: ClusterMap<T, MapKey>): Environment {
   return environmentOfMap(map);
+}
+
+/** Reports the reads of all maps that share this one's client. */
+export function observeReads<T>(map: ClusterMap<T>, observer: ReadObserver): void {
+  environmentOfMap(map).readObserver = observer;
+}
+
+/** Returns the latest expiry time of an item that a node of a cluster has garbage-collected. */
+export function collectedExpiryMsOf<T>(map: ClusterMap<T>): number {
+  return (environmentOfMap(map) as MapEnvironment).client.collectedExpiryMs ?? 0;
 }
 
 /** Returns the read counts of the client that a cluster's map shares with all its maps and buckets. */

@@ -1,4 +1,8 @@
-/** Checks Ringlet's own guarantees after a module's run, by the rule with which `explain` finds stale reads. */
+/**
+ * Checks Ringlet's own guarantees in a module's run. The requests that reach the nodes are judged by the rule with which
+ * `explain` finds stale reads, and the reads of maps by the order of the commits.
+ */
+
 import {
   contentOf,
   hostOf,
@@ -7,17 +11,33 @@ import {
   missedWriteOf,
   mustSee,
   type RequestHistory,
+  type ThreadHost,
 } from '../../../../workers/internal.ts';
+import { hostTime } from '../../../../workers/system/host-time.ts';
 import type { Cluster } from '../../../index.ts';
-import { describeKey, type TimedEvent } from '../../../sim/internal.ts';
+import { collectedExpiryMsOf, observeReads } from '../../../maps/api/internal.ts';
+import { describeKey, ReadChecker, type TimedEvent } from '../../../sim/internal.ts';
 
 const EXPECTED_STOPS = ['killed', 'wiped', 'removed', 'has left'];
+
+/** Checks the reads of all maps from now on. The cluster must not have any items yet. */
+export function checkReadsOf(cluster: Cluster): ReadChecker {
+  const map = cluster.map('any');
+  const checker = new ReadChecker({
+    time: hostTime,
+    collectedExpiryMs: () => collectedExpiryMsOf(map),
+  });
+  (hostOf(cluster) as ThreadHost).clients.items!.observeWrites(checker.onWrite);
+  observeReads(map, checker);
+  return checker;
+}
 
 /** Resolves to the first guarantee that is broken, or to `null`. Call it once the replicas have converged. */
 export async function brokenGuaranteeOf(
   cluster: Cluster,
   history: RequestHistory,
   events: readonly TimedEvent[],
+  reads: ReadChecker,
 ): Promise<string | null> {
   for (const event of events) {
     if (event.type === 'down' && !EXPECTED_STOPS.includes(event.reason))
@@ -27,6 +47,7 @@ export async function brokenGuaranteeOf(
   const isLossy = ({ type, ...rest }: TimedEvent): boolean =>
     type === 'wipe' || ('reason' in rest && rest.reason === 'removed');
   if (events.some(isLossy)) return null;
+  if (reads.problem !== null) return reads.problem;
   const host = hostOf(cluster);
   const nodes = host.nodes.filter(({ address }) => host.isUp(address));
   for (const [key, requests] of [...history.byKey]) {

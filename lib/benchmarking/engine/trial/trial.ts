@@ -25,7 +25,7 @@ import { simulation } from '../simulation/current.ts';
 import { failuresOf } from '../timeline/results.ts';
 import { Timeline } from '../timeline/timeline.ts';
 import { CallLog } from './call-log.ts';
-import { brokenGuaranteeOf } from './guarantees.ts';
+import { brokenGuaranteeOf, checkReadsOf } from './guarantees.ts';
 import { storyOf } from './trial-story.ts';
 
 export interface Trial {
@@ -78,6 +78,7 @@ async function judge(session: Session, tellsStory: boolean): Promise<TrialOutcom
   (hostOf(cluster) as ThreadHost).clients.record(
     new RequestLog(hostTime, options, (one) => history.add(one)),
   );
+  const reads = checkReadsOf(cluster);
   const events: TimedEvent[] = [];
   cluster.events.follow((event) => events.push(event));
   const log = new CallLog(plan.module!.source);
@@ -107,7 +108,7 @@ async function judge(session: Session, tellsStory: boolean): Promise<TrialOutcom
     const message = await session.verify();
     const broken =
       failuresOf({ ...results, events: [] })[0] ??
-      (await brokenGuaranteeOf(cluster, history, events));
+      (await brokenGuaranteeOf(cluster, history, events, reads));
     problem = broken
       ? { kind: 'guarantee', message: broken }
       : message

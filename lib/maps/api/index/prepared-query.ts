@@ -354,10 +354,12 @@ export class PreparedQuery {
   }
 
   private list(slice: Slice, content: Content, use: ListingUse): Batches<IndexedRecord> {
-    const { admission } = this.plan;
-    return this.mayReadNow
+    const { admission, reader } = this.plan;
+    const rows = this.mayReadNow
       ? this.listNow(slice, content, use, admission)
       : admission!.listing(this.query, () => this.listNow(slice, content, use));
+    if (admission === undefined || reader.mayBeStale || content !== 'items') return rows;
+    return this.map.environment.readObserver?.onListing(null, rows) ?? rows;
   }
 
   /** @param admission Admits the listing if it cannot be read at once. */

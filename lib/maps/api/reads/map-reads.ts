@@ -128,7 +128,7 @@ export class MapReads {
     );
   }
 
-  private admitted<Found>(
+  private admitted<Found extends Row>(
     scan: ItemScan,
     start: string,
     slice: Slice,
@@ -136,7 +136,7 @@ export class MapReads {
     { mayBeStale }: ItemReader,
     open: () => Batches<Found>,
   ): Batches<Found> {
-    const { items } = this.environment;
+    const { items, readObserver } = this.environment;
     const isCached = (): boolean => {
       const countMax = slice.limit > LISTED_COUNT_MAX ? SHORT_COUNT_MAX : LOOKUP_COUNT_MAX;
       const listing = items.host?.listCached(
@@ -145,12 +145,10 @@ export class MapReads {
       );
       return !!listing && (listing.hasEnded || slice.offset + slice.limit <= countMax);
     };
-    return (
-      items.admission?.listing(
-        this.queryOf('scan', scan, { settings, mayBeStale }, isCached),
-        open,
-      ) ?? open()
-    );
+    const query = this.queryOf('scan', scan, { settings, mayBeStale }, isCached);
+    const rows = items.admission?.listing(query, open) ?? open();
+    if (readObserver === undefined || items.admission === undefined || mayBeStale) return rows;
+    return readObserver.onListing({ ...rangeAfter(scan, start, slice.after), ...slice }, rows);
   }
 
   private queryOf(
@@ -219,14 +217,15 @@ export class MapReads {
     const { group, timeoutMs, signal, ...bounds } = given;
     const settings = this.querySettingsOf({ timeoutMs, signal });
     const scan = this.withHome(this.rangeOf(group, bounds));
-    const { items } = this.environment;
+    const { items, readObserver } = this.environment;
     const isCached = () => items.host?.hasCount(countedRangeOf(scan), settings) === true;
     const count = () => this.store.count(scan, settings);
     try {
-      const total = await (items.admission?.query(
-        this.queryOf('count', scan, { settings, mayBeStale: false }, isCached),
-        count,
-      ) ?? count());
+      const query = this.queryOf('count', scan, { settings, mayBeStale: false }, isCached);
+      const admitted = items.admission?.query(query, count);
+      const total = await (admitted
+        ? (readObserver?.onCount(scan, admitted) ?? admitted)
+        : count());
       // A count reads no keys, so the first one with bounds checks that the `keyType` is right.
       if (!this.hasCheckedKey && !this.format.keys.arePlain && total > 0 && hasBounds(bounds)) {
         const found = await runUncounted(() => this.listing(given).first());
@@ -319,7 +318,8 @@ export class MapReads {
     if (admission === undefined || reader !== items) return reader.read(location, settings);
     const read = (own: RequestSettings) => items.read(location, own).then((item) => [item]);
     const request = { caller: 'get', map: this.format.name, settings };
-    return readInOrder(items, request, [location], read).then(firstOf);
+    const found = readInOrder(items, request, [location], read).then(firstOf);
+    return this.environment.readObserver?.onGet([location], found) ?? found;
   }
 
   /** Returns whether an item exists. */
@@ -350,9 +350,9 @@ export class MapReads {
       );
     if (admission === undefined || locations.length === 0) return read();
     const query = { caller: 'getMany', map: this.format.name, settings };
-    return given.copy === undefined
-      ? readInOrder(items, query, locations, read)
-      : admission.query(query, read);
+    if (given.copy !== undefined) return admission.query(query, read);
+    const found = readInOrder(items, query, locations, read);
+    return this.environment.readObserver?.onGet(locations, found) ?? found;
   }
 
   private readerFor({ copy, coordinator }: ReadOptions, settings: RequestSettings): ItemReader {

@@ -11,6 +11,7 @@ import type { ChangeListener } from './change-source.ts';
 import type { ItemAccess } from './item-access.ts';
 import type { ItemReads } from './item-reads.ts';
 import type { BulkWindow } from './many-writes.ts';
+import type { ReadObserver } from './read-observer.ts';
 import type { OpenSnapshot } from './snapshot-source.ts';
 
 /**
@@ -54,6 +55,8 @@ export interface MapServices {
   readonly changes?: Readonly<Record<'add' | 'remove', (listener: ChangeListener) => void>>;
   /** Aborts when the application closes the store, which ends the calls that wait for a stream. */
   readonly closed?: AbortSignal;
+  /** A simulation sets this while it checks the client's reads. */
+  readObserver?: ReadObserver | undefined;
   readonly random: Prng;
   readonly time: HostTime;
 }
@@ -63,7 +66,17 @@ export interface MapEnvironment extends MapServices {
   /** If set, scans and index queries report and skip the items that are lost to corruption. */
   readonly onLostItem?: (key: RecordKey) => void;
   readonly client: Pick<Client, 'get' | 'scan' | 'ring'> &
-    Partial<Pick<Client, 'readCounts' | 'lostKeys' | 'shareItems' | 'hasSlowLinks' | 'slowDiskMs'>>;
+    Partial<
+      Pick<
+        Client,
+        | 'readCounts'
+        | 'lostKeys'
+        | 'shareItems'
+        | 'hasSlowLinks'
+        | 'collectedExpiryMs'
+        | 'slowDiskMs'
+      >
+    >;
   readonly replication: Replication;
   readonly requestTimeoutMs: number;
   /** The client's default location. @default none */

@@ -1,0 +1,81 @@
+/** The recent versions of each item of a cluster's maps, in the order in which the sequencer has committed them. */
+import type { RecordKey } from '../../core/base/address.ts';
+import { hashBytes } from '../../core/base/hash.ts';
+import { firstIndexOf } from '../../core/base/search.ts';
+import type { LocatedWrite } from '../../maps/contract/format/item.ts';
+import type { KeyRange } from '../../maps/contract/format/key-ranges.ts';
+
+export interface Version {
+  readonly sequenceNumber: number;
+  /** The hash of the value, or `null` if the item is absent. */
+  readonly hash: number | null;
+  readonly expiresMs: number;
+  /** The logical times of its commit, and of the next one. */
+  readonly from: number;
+  until: number;
+}
+
+/** A read that has outlasted this many writes of an item is not checked. */
+const VERSION_COUNT_MAX = 64;
+
+const ABSENT = { sequenceNumber: 0, hash: null, expiresMs: 0, from: 0 } as const;
+
+export function hashOf(value: Uint8Array | null): number | null {
+  return value && hashBytes(value, 0);
+}
+
+export class CommittedItems {
+  private readonly versions = new Map<RecordKey, Version[]>();
+  /** For each key, the logical time at which its last write has ended. It is infinite during a write. */
+  private readonly busyUntil = new Map<RecordKey, number>();
+  private readonly sortedKeys: RecordKey[] = [];
+  private time = 0;
+
+  /** Returns a logical time, which also orders the events of one virtual instant. */
+  tick(): number {
+    return ++this.time;
+  }
+
+  record({ location, write }: LocatedWrite, state: 'pending' | 'committed' | 'failed'): void {
+    const key = location.recordKey;
+    const now = this.tick();
+    if (!this.versions.has(key)) {
+      this.versions.set(key, [{ ...ABSENT, until: Number.POSITIVE_INFINITY }]);
+      this.sortedKeys.splice(this.indexOf(key), 0, key);
+    }
+    this.busyUntil.set(key, state === 'pending' ? Number.POSITIVE_INFINITY : now);
+    if (state !== 'committed') return;
+    const versions = this.versions.get(key)!;
+    const { sequenceNumber, value, expiresMs } = write;
+    versions.at(-1)!.until = now;
+    versions.push({
+      sequenceNumber,
+      hash: hashOf(value),
+      expiresMs,
+      from: now,
+      until: Number.POSITIVE_INFINITY,
+    });
+    if (versions.length > VERSION_COUNT_MAX) versions.shift();
+  }
+
+  /** Returns the versions that have been current since a logical time, or `null` if some are forgotten. */
+  since(key: RecordKey, began: number): readonly Version[] | null {
+    const versions = this.versions.get(key) ?? [{ ...ABSENT, until: Number.POSITIVE_INFINITY }];
+    return versions[0]!.from > began ? null : versions.filter(({ until }) => until > began);
+  }
+
+  /** Returns the version of an item, or `null` if a write of it has been in flight since a logical time. */
+  steadySince(key: RecordKey, began: number): Version | null {
+    return (this.busyUntil.get(key) ?? 0) > began ? null : this.since(key, began)![0]!;
+  }
+
+  /** Returns the keys in a range that have ever been written, or `null` if there are more than `countMax`. */
+  keysIn({ from, to }: KeyRange, countMax: number): readonly RecordKey[] | null {
+    const [start, end] = [this.indexOf(from), this.indexOf(to)];
+    return end - start > countMax ? null : this.sortedKeys.slice(start, end);
+  }
+
+  private indexOf(key: RecordKey): number {
+    return firstIndexOf(this.sortedKeys, (other) => other >= key);
+  }
+}
