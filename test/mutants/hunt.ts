@@ -15,6 +15,8 @@ import { runTest } from './run-test.ts';
  * mutant, it survives this many once in a million changes.
  */
 export const SEED_COUNT = 20;
+/** A bug in the real host usually needs a process to fail at a certain moment, so it gets more seeds. */
+const HOST_SEED_FACTOR = 10;
 
 /** The seeds to run against each mutant. */
 export interface Search {
@@ -33,6 +35,7 @@ export interface HuntRun {
   readonly isTwice: boolean;
   /** The invariants whose workloads of the bulk run replace the main run, or `null`. */
   readonly bulkInvariants: readonly string[] | null;
+  readonly hostPlan: Mutant['hostPlan'];
 }
 
 /**
@@ -93,7 +96,8 @@ export async function huntMutants(
 ): Promise<Outcome[]> {
   return huntEach(mutants, jobs, async (mutant) => {
     const { changes, scenario = null, powerCuts = null, test = null } = mutant;
-    const runs = Array.from({ length: seedCount }, (_, index) => runOf(mutant, firstSeed + index));
+    const length = mutant.hostPlan === undefined ? seedCount : HOST_SEED_FACTOR * seedCount;
+    const runs = Array.from({ length }, (_, index) => runOf(mutant, firstSeed + index));
     const checkers = isExhaustive ? [] : mutant.checkers;
     const result = await hunt({ changes, runs, checkers, scenario, powerCuts, test });
     const detections = result.findings.filter(({ checker }) =>
@@ -133,12 +137,16 @@ export async function huntSound(outcomes: readonly Outcome[], jobs: number): Pro
   return results.flatMap(({ findings }) => findings);
 }
 
-function runOf({ plan, checkers, isRunTwice = false, isBulk }: Mutant, seed: number): HuntRun {
+function runOf(
+  { plan, checkers, isRunTwice = false, isBulk, hostPlan }: Mutant,
+  seed: number,
+): HuntRun {
   return {
     seed,
     plan: { ...short, ...plan },
     isTwice: isRunTwice,
-    bulkInvariants: isBulk ? checkers : null,
+    bulkInvariants: isBulk || hostPlan ? checkers : null,
+    hostPlan,
   };
 }
 

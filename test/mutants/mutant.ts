@@ -2,6 +2,7 @@
 
 import type { Change } from '../../bench/harness/source-changes.ts';
 import type { Plan } from '../../lib/sim/plan/plan.ts';
+import type { HostPlan } from '../helpers/real-host/host-plan.ts';
 
 /** Selects the AVA tests of one file whose titles contain `title`. */
 export interface NamedTest {
@@ -25,6 +26,8 @@ export interface Mutant {
   readonly isRunTwice?: boolean;
   /** If true, the bulk run of each seed must detect the bug, instead of its main run. */
   readonly isBulk?: boolean;
+  /** If this is set, the sweep on the real host must detect the bug, with these overrides of its plans. */
+  readonly hostPlan?: Partial<HostPlan>;
   /**
    * The script in `test/scenario/` whose output the bug changes. It is for bugs that random faults
    * rarely or never trigger.

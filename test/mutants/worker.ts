@@ -33,17 +33,26 @@ function findingsOf(checker: string, message: string | null, step = 0): Found[] 
   return message === null ? [] : [{ seed: null, checker, message, step }];
 }
 
-async function simulate({ seed, plan, isTwice, bulkInvariants }: HuntRun): Promise<Found[]> {
+async function simulate(run: HuntRun): Promise<Found[]> {
+  const { violation } = await (run.hostPlan === undefined ? runInWorld(run) : runOnHost(run));
+  if (violation === null) return [];
+  const { checker, message, step } = violation;
+  return [{ seed: run.seed, checker, message, step }];
+}
+
+async function runInWorld({ seed, plan, isTwice, bulkInvariants }: HuntRun) {
   const { drawPlan, runSeed } = await import('../../lib/simulator.ts');
   const { runSeedTwice } = await import('../../lib/sim/swarm/determinism.ts');
   const { runBulkSeed } = await import('../../lib/sim/bulk/run-bulk-seed.ts');
   const run = isTwice ? runSeedTwice : runSeed;
   // A mutant runs with zones only if its plan asks for them.
   const drawn = drawPlan(seed, { zones: 0, ...plan });
-  const { violation } = bulkInvariants ? await runBulkSeed(drawn, {}, bulkInvariants) : run(drawn);
-  if (violation === null) return [];
-  const { checker, message, step } = violation;
-  return [{ seed, checker, message, step }];
+  return bulkInvariants ? runBulkSeed(drawn, {}, bulkInvariants) : run(drawn);
+}
+
+async function runOnHost({ seed, hostPlan, bulkInvariants }: HuntRun) {
+  const { runHostSeed } = await import('../helpers/real-host/run-host-seed.ts');
+  return runHostSeed(seed, { plan: hostPlan! }, bulkInvariants!);
 }
 
 async function cutPower({ seed }: HuntRun, durability: 'full' | 'normal'): Promise<Found[]> {
