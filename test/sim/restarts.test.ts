@@ -1,5 +1,6 @@
 /** Tests the hints that a clean close saves, and the comparison of replicas that a close finishes after a crash. */
 import test from 'ava';
+import { InDoubtFixture } from '../helpers/cluster/in-doubt-fixture.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
 import { VirtualFixture } from '../helpers/cluster/virtual-fixture.ts';
 import { listOf } from '../helpers/runner/list-of.ts';
@@ -87,4 +88,41 @@ test('a close does not record a clean shutdown while a node that may have an in-
   await cluster.run(10_000);
   t.false(third.items.isSettled);
   t.is((await cluster.settle(listOf(cluster.map('m').keys()))).length, ITEM_COUNT);
+});
+
+test('watches report the expiry of an in-doubt write that appears after their scan', async (t) => {
+  const fixture = new InDoubtFixture();
+  const { cluster } = fixture;
+  await fixture.crashDuring('c', (map) => [map.set('brief', 1, { ttlMs: 300_000 })]);
+  const seen: unknown[] = [];
+  void fixture.map
+    .watch()
+    .next()
+    .then(({ value }) => seen.push(value?.key));
+  await cluster.run(5000);
+  await fixture.heal();
+  t.is(await fixture.get('brief'), 1);
+  await cluster.run(300_000);
+  t.deepEqual(seen, ['brief']);
+});
+
+test('a watch scans a range again for expiry times after a possible data loss', async (t) => {
+  const { fixture, cluster, first } = await open();
+  first.crash();
+  replaceSequencer(cluster);
+  await cluster.settle(cluster.map('m').get('k'));
+  await cluster.run(10_000);
+  const scans = async (): Promise<boolean> => {
+    fixture.forget();
+    const watch = cluster.map('m').watch({ lt: 'k1010' });
+    void watch.next();
+    await cluster.run(1000);
+    await watch.return();
+    return fixture.sentOf('ClientScan').length > 0;
+  };
+  t.deepEqual([await scans(), await scans()], [true, false]);
+  for (const id of 'ab') cluster.node(id).crash();
+  for (const id of 'ab') cluster.node(id).restart();
+  await cluster.run(5000);
+  t.true(await scans());
 });

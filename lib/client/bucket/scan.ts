@@ -11,6 +11,7 @@
  */
 
 import {
+  FENCE_PREFIX,
   INTENT_PREFIX,
   type KeyOrder,
   keyAfter,
@@ -140,10 +141,11 @@ const ALL: Omit<Scan, 'from' | 'to'> = {
   keysOnly: false,
 };
 
-/** The key ranges of all buckets, of all maps, and of the intents of unfinished transactions. */
-export const allKeys: Readonly<Record<'buckets' | 'maps' | 'transactions', Scan>> = {
+/** The key ranges of all buckets, of all maps, of fences, and of the intents of unfinished transactions. */
+export const allKeys: Readonly<Record<'buckets' | 'maps' | 'fences' | 'transactions', Scan>> = {
   buckets: { ...ALL, from: '\x01' as RecordKey, to: MAP_START as RecordKey },
   maps: { ...ALL, from: MAP_START as RecordKey, to: INTENT_PREFIX as RecordKey },
+  fences: { ...ALL, from: FENCE_PREFIX as RecordKey, to: SEQUENCE_KEY },
   transactions: {
     ...ALL,
     from: keyAfter(SEQUENCE_KEY),

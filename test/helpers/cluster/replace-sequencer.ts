@@ -5,6 +5,7 @@ import type { RecordKey } from '../../../lib/core/base/address.ts';
 import { withAdmission } from '../../../lib/maps/contract/store/admitted-items.ts';
 import type { MapEnvironment } from '../../../lib/maps/contract/store/map-environment.ts';
 import { openItems } from '../../../lib/maps/sequencer/access/open-items.ts';
+import type { SequencerEnvironment } from '../../../lib/maps/sequencer/sequencer-parts.ts';
 import type { SimulatedCluster } from '../../../lib/simulator.ts';
 
 /** Returns the delay in milliseconds to inject into the writes of a record. */
@@ -15,14 +16,16 @@ type Delay = (key: RecordKey) => number;
  * one.
  * @param limits Overrides for the cluster's limits.
  * @param clock The offset of the process's wall clock, which the test may change at any time.
+ * @param own Further settings of the sequencer.
  */
 export function replaceSequencer(
   cluster: SimulatedCluster,
   limits: object = {},
   clock = { skewMs: 0 },
+  own: Partial<SequencerEnvironment> = {},
 ) {
   const before = Reflect.get(cluster, 'mapEnvironment') as MapEnvironment;
-  const own = Reflect.get(cluster, 'createClient').call(cluster, 0, false, null) as Client;
+  const real = Reflect.get(cluster, 'createClient').call(cluster, 0, false, null) as Client;
   const none: Delay = () => 0;
   const delays = { request: none, answer: none, pageMs: 0 };
   const counts = { put: 0, scan: 0 };
@@ -35,21 +38,21 @@ export function replaceSequencer(
     const answerMs = delays.answer(key);
     const answer: typeof onDone = (result) => after(answerMs, () => onDone(result));
     after(delays.request(key), () =>
-      own.startPut(partition, key, write, settings, answer, onFailed),
+      real.startPut(partition, key, write, settings, answer, onFailed),
     );
   };
   const scan: Client['scan'] = async (...asked) => {
     counts.scan++;
     const { pageMs } = delays;
-    const page = await own.scan(...asked);
+    const page = await real.scan(...asked);
     if (pageMs > 0) await cluster.sleep(pageMs);
     return page;
   };
-  const client = Object.assign(Object.create(own) as Client, { startPut, scan });
+  const client = Object.assign(Object.create(real) as Client, { startPut, scan });
   const wallMs = { get: () => before.time.wallMs + clock.skewMs };
   const time: MapEnvironment['time'] = Object.create(before.time, { wallMs });
   const shared = { ...before, client, time, limits: { ...before.limits, ...limits } };
-  const items = openItems(shared);
+  const items = openItems({ ...own, ...shared });
   const environment = { ...withAdmission({ ...shared, items }), client };
   Reflect.set(cluster, 'mapEnvironment', environment);
   Reflect.set(cluster, 'items', items);

@@ -3,6 +3,9 @@ import { detectedIn, type Mutant } from '../mutant.ts';
 
 const simulated = detectedIn('sim/restarts');
 const hints = detectedIn('threads/files/shutdown-hints');
+const leases = detectedIn('sim/backfill-leases');
+const lease = 'lib/maps/api/index/backfill-lease.ts';
+const watches = 'lib/maps/sequencer/watch/item-watches.ts';
 const scans = detectedIn('unit/maintenance/restart');
 
 export const restartMutants: readonly Mutant[] = [
@@ -76,6 +79,52 @@ export const restartMutants: readonly Mutant[] = [
       'lib/maps/sequencer/index/backfill-leases.ts',
       'held !== undefined && held.id !== own.id && nowMs < held.endMs',
       'held !== undefined && false',
+    ],
+  ),
+  leases(
+    'stalled-builder-keeps-lease',
+    'a builder renews its lease without any progress',
+    'does not advance',
+    [lease, 'rate > 0 && '],
+  ),
+  leases(
+    'busy-builder-keeps-lease',
+    'a builder renews its lease however slow its thread makes it',
+    'its thread is busy loses',
+    [lease, 'time.nowMs - probeMs > BUSY_MS', 'false'],
+  ),
+  leases(
+    'slow-nodes-cost-the-lease',
+    'further builders start because the nodes are slow',
+    'only the nodes are slow',
+    [lease, 'time.nowMs - probeMs > BUSY_MS', 'true'],
+  ),
+  hints(
+    'lost-reservation-means-new',
+    'a cluster counts as new because its reservation is missing',
+    'look new',
+    ['lib/maps/sequencer/requests/sequence-numbers.ts', 'mayBeLost ? NONE : none', 'none'],
+  ),
+  simulated(
+    'in-doubt-expiry-is-missed',
+    'a watch does not look for the expiry times of in-doubt writes',
+    'appears after their scan',
+    [watches, 'if (!wasSettled) void this.rescanExpiries(open);'],
+  ),
+  simulated(
+    'unsettled-scan-proves-no-expiry',
+    'a scan that may have missed writes shows that a range has no expiring items',
+    'appears after their scan',
+    [watches, 'hasNoExpiry = isSettled;', 'hasNoExpiry = true;'],
+  ),
+  simulated(
+    'no-expiry-survives-loss',
+    'a range counts as free of expiring items after a data loss',
+    'after a possible data loss',
+    [
+      'lib/maps/sequencer/tracking/expiring-items.ts',
+      "if (cause === 'ring-change') return;",
+      'return;',
     ],
   ),
 ];

@@ -4,6 +4,7 @@ import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { countWork, emptyWorkCounts } from '../../../lib/core/base/work-counts.ts';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
+import { ExpiringItems } from '../../../lib/maps/sequencer/tracking/expiring-items.ts';
 import { runCommand } from '../../helpers/command/command.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import test from '../../helpers/runner/serial.ts';
@@ -110,3 +111,32 @@ for (const lost of ['abc', 'bcd', 'cde', 'ace']) {
     await checkLoss(t, options);
   });
 }
+
+test('a wipe that loses the record of sequence numbers does not make the cluster look new [slow]', async (t) => {
+  for (const id of 'abc') {
+    const options = await prepare(t, { replication: { n: 1 }, seed: 1, threads: 0 });
+    {
+      await using cluster = await Cluster.open(options);
+      await cluster.node(id).wipe();
+      await cluster.node(id).restart();
+      await cluster.repair();
+    }
+    // A watch would skip its scan for expiry times if the hints said that no map has any.
+    await using cluster = await Cluster.open(options);
+    await cluster.map('m').get('k0');
+    const hasNoneIn = ExpiringItems.prototype.hasNoneIn;
+    const results: boolean[] = [];
+    ExpiringItems.prototype.hasNoneIn = function (range) {
+      results.push(hasNoneIn.call(this, range));
+      return results.at(-1)!;
+    };
+    try {
+      const watch = cluster.map('m').watch();
+      await watch.ready;
+      await watch.return();
+    } finally {
+      ExpiringItems.prototype.hasNoneIn = hasNoneIn;
+    }
+    t.false(results[0], `node ${id}`);
+  }
+});

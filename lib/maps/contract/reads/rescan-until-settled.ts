@@ -1,7 +1,7 @@
 /**
  * Closes a gap between a scan and the change feed. After a crash, an in-doubt write may have created
- * an item on a single node (`in-doubt-writes.ts`). A scan misses the item while that node is down,
- * and the item appears without a change when the node returns. Code that keeps the result of a scan
+ * an item on a single node (`in-doubt-writes.ts`). A scan that stores no fence misses the item while that
+ * node is down, and the item appears without a change when the node returns. Code that keeps the result of a scan
  * current with changes must therefore scan again.
  *
  * Invariant: the last scan starts after all in-doubt writes have been resolved.

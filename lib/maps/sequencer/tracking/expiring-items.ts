@@ -8,7 +8,7 @@ import { allKeys } from '../../../client/bucket/scan.ts';
 import { type PartitionId, type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { isInRange, type KeyRange } from '../../contract/format/key-ranges.ts';
-import type { Commit, WriteObserver } from './write-tracker.ts';
+import type { Commit, Loss, WriteObserver } from './write-tracker.ts';
 
 /** A key range in one partition or, if that is `null`, in all. */
 export interface WatchedRange extends KeyRange {
@@ -47,6 +47,13 @@ export class ExpiringItems implements WriteObserver {
       this.rangesWithout = this.rangesWithout.filter(isElsewhere);
       this.beingScanned = this.beingScanned.filter(isElsewhere);
     }
+  }
+
+  /** An item can revert to an older write that has an expiry time, and a repair can restore one that a scan has missed. */
+  onLoss({ cause }: Loss): void {
+    if (cause === 'ring-change') return;
+    this.rangesWithout = [];
+    this.beingScanned = [];
   }
 
   hasNoneIn(range: WatchedRange): boolean {

@@ -8,8 +8,6 @@
 import type { Client } from '../../../../client/client.ts';
 import type { PartitionId } from '../../../../core/base/address.ts';
 import type { Steps } from '../../../../core/base/steps.ts';
-import { decodeVersionSet } from '../../../../core/clock/version-set.ts';
-import { counterOf, SEQUENCER } from '../../../../core/clock/version-vector.ts';
 import { isRingletError } from '../../../../core/errors.ts';
 import type { FoundItem } from '../../../contract/format/item.ts';
 import { forEachInGroups } from '../../requests/grouped-reads.ts';
@@ -17,7 +15,7 @@ import type { ItemRequests } from '../../requests/item-requests.ts';
 import type { TimedSettings } from '../../requests/timed-settings.ts';
 import { boundOf, type Fence } from './fence.ts';
 import type { FenceTable } from './fence-table.ts';
-import { type ListedKey, listKeys } from './key-pages.ts';
+import { type ListedKey, listKeys, mayBeVoid } from './key-pages.ts';
 
 export interface SweepOptions {
   readonly client: Pick<Client, 'startScan'>;
@@ -47,20 +45,13 @@ export function* sweepFences(options: SweepOptions, equal: ReadonlySet<Partition
         { partitions, from, to, order: 'ascending' },
         settingsOf,
       );
-      const suspects = page.keys.filter((key) => mayBeVoid(fence, key));
+      const suspects = page.keys.filter((key) => mayBeVoid(key, boundOf(fence, key)));
       yield* forEachInGroups(suspects, (key) => deleteIfVoid(options, fence, key));
       from = page.range.to;
     }
     if (partitions.length === unswept.size) yield* table.removeRecord(entry);
     for (const partition of partitions) unswept.delete(partition);
   }
-}
-
-/** The version vector of a record has its newest sequence number, unless an early release has written it. */
-function mayBeVoid(fence: Fence, key: ListedKey): boolean {
-  const bound = boundOf(fence, key);
-  if (bound === 0 || key.record === null) return bound > 0;
-  return counterOf(decodeVersionSet(key.record).vector, SEQUENCER) < bound;
 }
 
 function* deleteIfVoid(

@@ -10,7 +10,8 @@
  *
  * 1. Every process since the one that built a valid fence has known that fence.
  * 2. A fence stays in memory until its record is removed.
- * 3. No write of this process is below the bound of a fence.
+ * 3. No write of this process is below the bound of a fence, even if the record of sequence numbers is outdated. A fence's
+ *    own record has a higher number than its bound, and recovery continues above that.
  */
 import { FENCE_PREFIX, type PartitionId, type RecordKey } from '../../../../core/base/address.ts';
 import { runInBackground, type Steps } from '../../../../core/base/steps.ts';
@@ -174,12 +175,11 @@ export class FenceTable {
     }
     const { value, sequenceNumber } = found;
     if (value === null) return;
-    const { isClean, isIntact, resolvedUpTo, earlierMax } = sequenceNumbers;
+    const { isClean, isIntact, resolvedUpTo } = sequenceNumbers;
     const fence = decodeFence(value);
     // A clean shutdown follows the deletion of all void writes.
     const isCurrent = !isClean && isIntact && sequenceNumber > resolvedUpTo;
-    if (fence !== null && isCurrent && fence.bound <= earlierMax)
-      this.set(location, fence, sequenceNumber);
+    if (fence !== null && isCurrent) this.set(location, fence, sequenceNumber);
     else runInBackground(this.removeRecord({ location, sequenceNumber }));
   }
 

@@ -16,19 +16,11 @@ export interface Area extends KeyRange {
   readonly partitions: ReadonlySet<PartitionId>;
 }
 
-/** Keys for which a fence has a lower bound than its own. */
-interface Exceptions {
-  /** It is 0, unless an older fence has voided writes of these keys. */
-  readonly bound: number;
-  /** The hashes of the keys in ascending order. */
-  readonly hashes: Uint32Array;
-}
-
 export interface Fence extends Area {
   /** Writes with lower sequence numbers are void. It separates the fence's process from the earlier ones. */
   readonly bound: number;
-  /** Sorted by ascending bound. */
-  readonly exceptions: readonly Exceptions[];
+  /** The hashes of the keys that it spares, in ascending order. */
+  readonly spared: Uint32Array;
 }
 
 /** Earlier releases read a fence as an intent with this many writes, and remove it. */
@@ -41,37 +33,27 @@ export function isInArea(area: Area, { partition, recordKey }: ItemLocation): bo
   return isInRange(area, recordKey) && area.partitions.has(partition);
 }
 
-/** @param kept The keys to spare, each with the bound that older fences have for it. */
 export function createFence(
   { from, to, partitions }: Area,
   bound: number,
-  kept: ReadonlyMap<RecordKey, number>,
+  spared: readonly RecordKey[],
 ): Fence {
-  const exceptions = Array.from(
-    Map.groupBy(kept, ([, own]) => own),
-    ([own, keys]) => ({
-      bound: own,
-      hashes: Uint32Array.from(keys, ([key]) => hashOf(key)).sort(),
-    }),
-  );
-  exceptions.sort((one, other) => one.bound - other.bound);
-  return { from, to, partitions, bound, exceptions };
+  return { from, to, partitions, bound, spared: Uint32Array.from(spared, hashOf).sort() };
 }
 
 /** Returns the sequence number below which a fence voids the writes of an item, or 0. */
 export function boundOf(fence: Fence, location: ItemLocation): number {
   if (!isInArea(fence, location)) return 0;
   const hash = hashOf(location.recordKey);
-  const hasKey = ({ hashes }: Exceptions): boolean =>
-    hashes[firstIndexWhere(hashes.length, (at) => hashes[at]! >= hash)] === hash;
-  return (fence.exceptions.find(hasKey) ?? fence).bound;
+  const { spared, bound } = fence;
+  return spared[firstIndexWhere(spared.length, (at) => spared[at]! >= hash)] === hash ? 0 : bound;
 }
 
 function hashOf(key: RecordKey): number {
   return hashString(key, HASH_SEED);
 }
 
-export function encodeFence({ from, to, partitions, bound, exceptions }: Fence): Uint8Array {
+export function encodeFence({ from, to, partitions, bound, spared }: Fence): Uint8Array {
   const writer = new ByteWriter();
   writer.varint(WRITE_COUNT);
   writer.uint8(FORMAT);
@@ -80,12 +62,8 @@ export function encodeFence({ from, to, partitions, bound, exceptions }: Fence):
   writer.binaryString(to);
   writer.varint(partitions.size);
   for (const partition of partitions) writer.varint(partition);
-  writer.varint(exceptions.length);
-  for (const { bound: own, hashes } of exceptions) {
-    writer.varint(own);
-    writer.varint(hashes.length);
-    for (const hash of hashes) writer.uint32(hash);
-  }
+  writer.varint(spared.length);
+  for (const hash of spared) writer.uint32(hash);
   return writer.take();
 }
 
@@ -104,9 +82,6 @@ export function decodeFence(bytes: Uint8Array): Fence | null {
     from: reader.binaryString() as RecordKey,
     to: reader.binaryString() as RecordKey,
     partitions: new Set(list(() => reader.varint() as PartitionId)),
-    exceptions: list(() => ({
-      bound: reader.varint(),
-      hashes: Uint32Array.from(list(() => reader.uint32())),
-    })),
+    spared: Uint32Array.from(list(() => reader.uint32())),
   };
 }

@@ -2,6 +2,8 @@
 import type { Client, RequestSettings, ScanResult } from '../../../../client/client.ts';
 import { keyAfter } from '../../../../core/base/address.ts';
 import { all, type Steps, wait } from '../../../../core/base/steps.ts';
+import { decodeVersionSet } from '../../../../core/clock/version-set.ts';
+import { counterOf, SEQUENCER } from '../../../../core/clock/version-vector.ts';
 import type { ItemLocation } from '../../../contract/format/item.ts';
 import { isInRange, type KeyRange } from '../../../contract/format/key-ranges.ts';
 import type { FencedPage } from '../../../contract/store/item-access.ts';
@@ -49,6 +51,15 @@ export function* listKeys(
     record: page.records[at]!,
   }));
   return { range, keys, isWhole: isWhole === true };
+}
+
+/**
+ * False if the newest write of a key is not below a bound. A record without values has that write's sequence number in
+ * its version vector, unless an early release has written it.
+ */
+export function mayBeVoid({ record }: ListedKey, bound: number): boolean {
+  if (bound === 0) return false;
+  return record === null || counterOf(decodeVersionSet(record).vector, SEQUENCER) < bound;
 }
 
 function merge(pages: readonly KeyPage[]): KeyPage {

@@ -39,7 +39,7 @@ import { SharedTask, type SharedWork } from '../../requests/shared-work.ts';
 import type { TimedSettings } from '../../requests/timed-settings.ts';
 import { type Area, createFence, isInArea } from './fence.ts';
 import { removalBelow, type SweepOptions } from './fence-sweep.ts';
-import { type KeyPage, listKeys } from './key-pages.ts';
+import { type KeyPage, listKeys, mayBeVoid } from './key-pages.ts';
 
 interface RangeFencesOptions extends Omit<SweepOptions, 'settings'> {
   readonly client: Pick<Client, 'startScan' | 'outageCount'>;
@@ -72,14 +72,21 @@ export class RangeFences {
    */
   admit<Found extends ItemWrite>(location: ItemLocation, found: Found): Found | FoundItem {
     if (found.value === null) return found;
-    const bound = this.admitKey(location);
+    const bound = this.admitKey(location, found.sequenceNumber);
     return found.sequenceNumber < bound ? removalBelow(bound) : found;
   }
 
-  /** Works like {@link admit}, but returns the sequence number below which the writes of the item are void. */
-  admitKey(location: ItemLocation): number {
-    for (const kept of this.kept) kept.set(location.recordKey, location);
-    return this.options.table.boundOf(location);
+  /**
+   * Works like {@link admit}, but returns the sequence number below which the writes of the item are void.
+   *
+   * @param sequenceNumber The number of the write that was found. If it is unknown, the write counts as void.
+   */
+  admitKey(location: ItemLocation, sequenceNumber = 0): number {
+    const bound = this.options.table.boundOf(location);
+    // A new fence must not spare a void write, because it may replace the fence that voids it.
+    if (sequenceNumber >= bound)
+      for (const kept of this.kept) kept.set(location.recordKey, location);
+    return bound;
   }
 
   /**
@@ -161,17 +168,19 @@ export class RangeFences {
     try {
       const page = yield* this.listAround(wanted, scope, settings);
       if (!page.isWhole) return false;
-      for (const key of page.keys) if (key.record !== null) kept.set(key.recordKey, key);
-      const disputed = page.keys.filter(({ record }) => record === null);
+      const disputed: ItemLocation[] = [];
+      for (const key of page.keys) {
+        if (key.record === null || mayBeVoid(key, table.boundOf(key))) disputed.push(key);
+        else kept.set(key.recordKey, key);
+      }
       yield* forEachInGroups(disputed, (location) => this.settle(location, settings));
       // A node that has restarted may have lost a disputed write before it was read again.
       if (client.outageCount !== outageCount) return true;
       const area = { ...page.range, partitions: new Set(wanted.partitions.filter(mayHideKeys)) };
       if (area.partitions.size === 0) return true;
-      const bounds = new Map<RecordKey, number>();
-      for (const [key, location] of kept)
-        if (isInArea(area, location)) bounds.set(key, table.boundOf(location));
-      table.add(createFence(area, sequenceNumbers.earlierMax, bounds));
+      const spared = [...kept.values()].filter((location) => isInArea(area, location));
+      const keys = spared.map(({ recordKey }) => recordKey);
+      table.add(createFence(area, sequenceNumbers.earlierMax, keys));
       return true;
     } finally {
       this.kept.delete(kept);
@@ -201,7 +210,7 @@ export class RangeFences {
     };
   }
 
-  /** Stores the newest write of a key on which the replicas differ on a majority. */
+  /** Stores the newest write of a key on a majority, or deletes it if it is void. */
   private *settle(location: ItemLocation, settings: TimedSettings): Steps<void> {
     const { requests } = this.options;
     try {
@@ -209,7 +218,7 @@ export class RangeFences {
       yield* this.confirm(location, found, requests.writeBack(location, found, settings));
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
-      this.admitKey(location);
+      this.admitKey(location, Number.POSITIVE_INFINITY);
     }
   }
 }
