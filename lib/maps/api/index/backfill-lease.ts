@@ -1,4 +1,9 @@
-/** The client's side of the lease that lets one client at a time backfill a map (`backfill-leases.ts`). */
+/**
+ * The client's side of the lease that lets one client at a time backfill a map (`backfill-leases.ts`).
+ *
+ * Invariant: a builder renews its lease only if it has advanced, and not if other work on its thread makes it slow. It
+ * keeps the lease if the nodes are slow, because further builders would only add to their load.
+ */
 
 import type { RequestSettings } from '../../../client/client.ts';
 import { type Backoff, backoffMs } from '../../../core/base/backoff.ts';
@@ -8,6 +13,9 @@ import type { BackfillReporter } from './backfill-reporter.ts';
 
 const POLL_BACKOFF: Backoff = { firstMs: 5, maxMs: 100 };
 const RENEWAL_MS = FILL_LEASE_MS / 8;
+/** A builder is slow below this number of items per second, and its thread is busy if a timer is this late. */
+const RATE_MIN = 2000;
+const BUSY_MS = 20;
 
 /** Waits while another client builds, and then calls `build`, which normally finds nothing left to do. */
 export async function withBackfillLease(
@@ -28,12 +36,11 @@ export async function withBackfillLease(
   }
   let isBuilding = true;
   const renew = async (): Promise<void> => {
-    for (await time.sleep(RENEWAL_MS, true); isBuilding; await time.sleep(RENEWAL_MS, true))
-      await indexes.leaseFill!(
-        map,
-        { id, completedCount: reporter.completedCount },
-        settings,
-      ).catch(() => {});
+    while (isBuilding) {
+      if (!(await keepsPace(time, reporter)) || !isBuilding) continue;
+      const { completedCount } = reporter;
+      await indexes.leaseFill!(map, { id, completedCount }, settings).catch(() => {});
+    }
   };
   void renew();
   try {
@@ -42,4 +49,16 @@ export async function withBackfillLease(
     isBuilding = false;
     indexes.releaseFill!(map, id, settings).catch(() => {});
   }
+}
+
+/** Observes the backfill until the next renewal is due, and returns true if it has earned that renewal. */
+async function keepsPace(time: MapServices['time'], reporter: BackfillReporter): Promise<boolean> {
+  const [startMs, startCount] = [time.nowMs, reporter.stepCount];
+  await time.sleep(RENEWAL_MS, true);
+  // A short timer waits for one whole task of a busy thread, whereas a long one may happen to be on time.
+  const probeMs = time.nowMs;
+  await time.sleep(1, true);
+  const isBusy = time.nowMs - probeMs > BUSY_MS;
+  const rate = (1000 * (reporter.stepCount - startCount)) / (time.nowMs - startMs);
+  return rate > 0 && (rate >= RATE_MIN || !isBusy);
 }

@@ -16,6 +16,8 @@ export class BackfillReporter {
   private readonly host: Pick<HostTime, 'warn'>;
   private readonly listeners = new Map<BackfillListener, BackfillListener>();
   completedCount = 0;
+  /** The number of items and index entries that this client has processed, in all passes. */
+  stepCount = 0;
 
   constructor(host: Pick<HostTime, 'warn'>) {
     this.host = host;
@@ -39,6 +41,7 @@ export class BackfillReporter {
   }
 
   onItem(): void {
+    this.stepCount++;
     if (++this.completedCount % REPORT_COUNT === 0) this.report(false);
   }
 

@@ -86,7 +86,7 @@ export async function backfillIndexes(
     const fill = await indexes.beginFill(map, settings);
     if (fill === null) return reporter.report(true);
     reporter.start();
-    for (const id of fill.replacedIds) await purgeIndex(target, id);
+    for (const id of fill.replacedIds) await purgeIndex(target, id, reporter);
     let isNeeded = true;
     written = (await environment.items.host?.trackScan(mapPrefix(map), settings)) ?? null;
     try {
@@ -101,7 +101,7 @@ export async function backfillIndexes(
       written?.close();
     }
     if (!isNeeded) continue;
-    const duplicates = await findDuplicates(target, fill.uniqueIndexes, bound);
+    const duplicates = await findDuplicates(target, fill.uniqueIndexes, bound, reporter);
     if (hasCodec) await indexes.endFill(map, fill, duplicates, settings);
   }
 }
@@ -110,6 +110,7 @@ async function findDuplicates(
   { environment, map, partitionOf, reader, settings }: BulkTarget,
   uniqueIndexes: readonly MapIndex[],
   indexer: LocalIndexer,
+  reporter: BackfillReporter,
 ): Promise<Duplicate[]> {
   const { indexes } = environment.items;
   const duplicates: Duplicate[] = [];
@@ -117,7 +118,10 @@ async function findDuplicates(
     const { id } = index;
     const holds: HoldsValues = (key, values) =>
       indexes.holds({ partition: partitionOf(key), recordKey: key }, id, values, indexer, settings);
-    const entries = reader.keys(scanOf(indexPrefix(map, id)));
+    const entries = mapBatches(reader.keys(scanOf(indexPrefix(map, id))), (entry) => {
+      reporter.stepCount++;
+      return entry;
+    });
     const failure = await findDuplicate(map, index, entries, holds);
     if (failure === null) continue;
     duplicates.push({ id, failure });
@@ -155,13 +159,18 @@ async function* tasksOf(
 }
 
 /** Deletes the entries of a dropped index, and then its definition. */
-export async function purgeIndex(target: BulkTarget, id: number): Promise<void> {
+export async function purgeIndex(
+  target: BulkTarget,
+  id: number,
+  reporter?: BackfillReporter,
+): Promise<void> {
   const { environment, map, reader, settings } = target;
   const { items } = environment;
   const entries = flatten(reader.keys(scanOf(indexPrefix(map, id))));
   await runInWindow(entries, bulkWindowOf(environment), async ({ key, partition }) => {
     const location = { partition, recordKey: key };
     await items.set('removeIndex', location, REMOVAL, { ...settings, priority: 'underway' });
+    if (reporter !== undefined) reporter.stepCount++;
   });
   await items.indexes.forget(map, id, settings);
 }

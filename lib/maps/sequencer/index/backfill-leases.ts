@@ -1,6 +1,7 @@
 /**
  * Lets one client at a time backfill the indexes of a map, however many threads and processes declare them. The
- * builder renews its lease regularly. If it disconnects, or stalls until the lease expires, another client takes over.
+ * builder renews its lease while it makes progress (`backfill-lease.ts`). If it disconnects, or the lease expires,
+ * another client takes over.
  *
  * Invariant: a lease only saves work. Concurrent backfills are safe, so a builder that has lost it continues.
  */
