@@ -51,7 +51,7 @@ Main fields in the output of --seeds with --json:
   lostWrites             Acknowledged writes lost in violation of a guarantee.
   lostWritesNotPromised  Acknowledged writes lost to last-writer-wins, or to
                          more faults than the guarantees cover.
-  itemChanges            Number of writes to maps that were checked.
+  itemChanges            Number of writes to maps in the main runs.
   itemTransactions       Number of multi-item transactions among those writes.
   messagesPerSecond      Simulated messages per second on one thread.
   neverSeen              Rare code paths that no seed reached. With ${FULL_SWEEP_SEED_COUNT} or more

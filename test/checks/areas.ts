@@ -29,7 +29,7 @@ export const areas: Readonly<Record<string, Area>> = {
   maps: {
     paths: 'lib/maps/ lib/core/scan/ test/stores/ test/helpers/isolation/',
     checks: `unit/map/ property/values/ sim/ stores/ threads/requests/ threads/shared/
-      bulk-sweep simulator:more-1 shared-kills job-kills schema-kills blog-kills`,
+      bulk-sweep host-sweep:more simulator:more-1 shared-kills job-kills schema-kills blog-kills`,
   },
   storage: {
     paths: `workers/store/ workers/wal/ workers/inspect/ workers/recover/ lib/core/store/
@@ -41,7 +41,7 @@ export const areas: Readonly<Record<string, Area>> = {
   hosts: {
     paths: 'workers/ test/helpers/disks/',
     checks: `unit/directory/ unit/host/ unit/thread/ threads/nodes/ threads/disks/ threads/files/
-      disk-faults soak`,
+      disk-faults soak host-sweep:more`,
   },
   processes: {
     paths: 'workers/shared/ workers/transport/ test/helpers/shared/',
@@ -79,8 +79,8 @@ export const areas: Readonly<Record<string, Area>> = {
     checks: 'unit/cli/ cli/try cli/documents:docs/tutorial-testing try-table',
   },
   simulator: {
-    paths: 'lib/sim lib/cli/sim lib/cli/seed-runner/ test/sim/',
-    checks: 'unit/sim/ sim/ property/cluster/ cli/sim simulator: bulk-sweep',
+    paths: 'lib/sim lib/cli/sim lib/cli/seed-runner/ test/sim/ test/helpers/real-host/',
+    checks: 'unit/sim/ sim/ property/cluster/ cli/sim simulator: bulk-sweep host-sweep:more',
   },
   'REPL and web UI': {
     paths: 'lib/local-cluster/ test/helpers/browser/',
@@ -88,7 +88,7 @@ export const areas: Readonly<Record<string, Area>> = {
       'unit/page/ unit/cli/ threads/programs/page cli/repl cli/ctl cli/start cli/background threads/programs/explain cli/fault-record',
   },
   'ringlet bench': {
-    paths: 'lib/benchmarking/ lib/cli/bench lib/cli/paper test/helpers/load/',
+    paths: 'lib/benchmarking/ lib/virtual-host/ lib/cli/bench lib/cli/paper test/helpers/load/',
     checks: 'unit/bench/ unit/cli/ cli/bench cli/sim-workload cli/paper bench/timelines',
   },
   commands: { paths: 'lib/cli/ lib/terminal/ test/helpers/command/', checks: 'unit/cli/ cli/' },

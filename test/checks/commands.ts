@@ -70,6 +70,7 @@ export function commandChecks(round: number): CommandCheck[] {
     released('ci', 'released:data', 'data', sample),
     released('ci', 'released:programs', 'programs', sample),
     sweep('ci', 'simulator:short', seed, '--seeds 10', sample),
+    verify('ci', 'host-sweep:short', `--from ${seed} --seeds 12`),
     suite('ci', 'kills', '--rounds 5'),
     suite('ci', 'damage:short', '--rounds 6'),
 
@@ -77,6 +78,7 @@ export function commandChecks(round: number): CommandCheck[] {
     sweep('rotating', 'simulator:more-2', seed + 25, '--seeds 15', sample),
     sweep('rotating', 'simulator:disks', seed, '--seeds 10 --set disks=2'),
     verify('rotating', 'bulk-sweep', `--from ${seed + 40} --seeds 20`),
+    verify('rotating', 'host-sweep:more', `--from ${seed + 12} --seeds 30`),
     verify('rotating', 'job-sweep', `--from ${seed} --seeds 30`),
     verify('rotating', 'package:tarball', '--no-git', { ...packed, ...sample }),
     verify('rotating', 'redis', '', { readsAll: true }),
@@ -110,6 +112,7 @@ export function commandChecks(round: number): CommandCheck[] {
     verify('release', 'package:versions', '--node 22,24,26', { needs: [PACK, 'committed'] }),
     verify('release', 'windows', '', { needs: ['committed'] }),
     verify('release', 'flips', `--seed ${seed} --count 100`),
+    verify('release', 'host-sweep:many', '--from 1000 --seeds 200'),
     verify('release', 'overload'),
     verify('release', 'ring-crashes'),
     sweep('release', 'churn', seed, '--seeds 10'),

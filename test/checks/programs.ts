@@ -48,6 +48,12 @@ const rows: readonly (readonly [name: string, description: string, ...program: s
     'simulate only bulk calls, range reads and transactions under all faults',
     'test/sim/bulk-sweep.ts',
   ],
+  [
+    'host-sweep',
+    'run the same workloads on the real host, with processes that crash',
+    'test/sim/bulk-sweep.ts',
+    '--real-host',
+  ],
   ['simulator', 'simulate a cluster under all faults', RINGLET, 'sim'],
   [
     'rare-conditions',

@@ -147,7 +147,10 @@ test.serial('the story says that a callback with a side effect has run twice', a
 test.serial(
   'the reads of maps keep their guarantees, although the module checks nothing',
   async (t) => {
-    const words = ['sim', '--workload', bugOf('every-read'), '--seeds', '2', '--duration', '6'];
-    t.like(await run(words), { status: 0, failure: null });
+    const words = ['sim', '--workload', bugOf('every-read'), '--seeds', '6'];
+    t.like(await run(words, { RINGLET_NODE_OPTIONS: process.env.NODE_OPTIONS ?? '' }), {
+      status: 0,
+      failure: null,
+    });
   },
 );

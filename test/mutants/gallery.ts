@@ -38,6 +38,7 @@ import { pageMutants } from './gallery/pages.ts';
 import { passMutants } from './gallery/passes.ts';
 import { pipelineMutants } from './gallery/pipeline.ts';
 import { quorumMutants } from './gallery/quorums.ts';
+import { realHostMutants } from './gallery/real-host.ts';
 import { requestMutants } from './gallery/requests.ts';
 import { restartMutants } from './gallery/restarts.ts';
 import { ringMutants } from './gallery/ring.ts';
@@ -113,4 +114,5 @@ export const gallery: readonly Mutant[] = [
   ...jobMutants,
   ...tableMutants,
   ...slipMutants,
+  ...realHostMutants,
 ].map(withoutAssertions);

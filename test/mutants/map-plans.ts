@@ -1,14 +1,13 @@
 /**
- * Narrow simulator plans for the mutants that the map workload detects.
+ * Narrow simulator plans for the mutants that the workloads of maps detect.
  *
- * The seed's number, rather than the plan, decides whether the map has indexes (half of the seeds) or a
- * watch (two thirds), and whether the nodes crash with the sequencer (half). A mutant that needs one of
- * these is detected by at most that fraction of the seeds.
+ * The seed, rather than the plan, decides whether the map has indexes or a watch. A mutant that needs one
+ * of these is detected by about half of the seeds at most.
  */
 import type { Plan } from '../../lib/sim/plan/plan.ts';
 import { healthy, quorums } from './bucket-plans.ts';
 
-/** Many sessions share a few items. The only faults are the workload's own process crashes. */
+/** The only faults are the workload's own process crashes. */
 export const busyMap: Partial<Plan> = {
   ...healthy,
   threads: 3,
@@ -29,10 +28,7 @@ export const unreplicatedMap: Partial<Plan> = {
   threads: 1,
 };
 
-/**
- * Nodes with full disks reject writes but still serve reads, so partial writes become visible. The request
- * rate is low, because the process crashes after a number of operations, and some nodes then stay down.
- */
+/** Nodes with full disks reject writes but still serve reads, so partial writes become visible. */
 export const fullDisks: Partial<Plan> = {
   ...busyMap,
   faults: ['disk-full'],

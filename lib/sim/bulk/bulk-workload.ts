@@ -1,3 +1,21 @@
+/**
+ * The workload of a bulk run. In each round, one `updateMany` or `drop` call runs while several
+ * sessions read and write the same items. The call may be interrupted by its signal, by its callback,
+ * by a crash of the process or by the injected faults, and the next round then continues it.
+ *
+ * The workload records all calls in a {@link RegisterHistory}, which checks these guarantees (I29):
+ *
+ * 1. Each item changes atomically, no concurrent write is lost, and a deleted item does not return.
+ * 2. A completed `updateMany` has visited every item that existed throughout, even if it was resumed
+ *    from a cursor.
+ * 3. No earlier item remains after a completed `drop`.
+ * 4. An index query finds every item that matches it throughout.
+ *
+ * The workload itself checks that items keep their expiry, that a resumed call does not return to a
+ * finished item, that a completed `drop` leaves no index and no index entry, and that an index count
+ * between the rounds equals the number of items.
+ */
+
 import { problemOf } from '../../core/errors.ts';
 import { describeKey } from '../../core/protocol/describe.ts';
 import { withExpiry } from '../../maps/api/options/expiry.ts';

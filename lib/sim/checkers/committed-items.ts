@@ -1,14 +1,13 @@
 /** The recent versions of each item of a cluster's maps, in the order in which the sequencer has committed them. */
 import type { RecordKey } from '../../core/base/address.ts';
-import { hashBytes } from '../../core/base/hash.ts';
+import { copyBytes } from '../../core/base/bytes.ts';
 import { firstIndexOf } from '../../core/base/search.ts';
 import type { LocatedWrite } from '../../maps/contract/format/item.ts';
 import type { KeyRange } from '../../maps/contract/format/key-ranges.ts';
 
 export interface Version {
   readonly sequenceNumber: number;
-  /** The hash of the value, or `null` if the item is absent. */
-  readonly hash: number | null;
+  readonly value: Uint8Array | null;
   readonly expiresMs: number;
   /** The logical times of its commit, and of the next one. */
   readonly from: number;
@@ -16,13 +15,9 @@ export interface Version {
 }
 
 /** A read that has outlasted this many writes of an item is not checked. */
-const VERSION_COUNT_MAX = 64;
+const VERSION_COUNT_MAX = 32;
 
-const ABSENT = { sequenceNumber: 0, hash: null, expiresMs: 0, from: 0 } as const;
-
-export function hashOf(value: Uint8Array | null): number | null {
-  return value && hashBytes(value, 0);
-}
+const ABSENT = { sequenceNumber: 0, value: null, expiresMs: 0, from: 0 } as const;
 
 export class CommittedItems {
   private readonly versions = new Map<RecordKey, Version[]>();
@@ -50,7 +45,7 @@ export class CommittedItems {
     versions.at(-1)!.until = now;
     versions.push({
       sequenceNumber,
-      hash: hashOf(value),
+      value: value && copyBytes(value),
       expiresMs,
       from: now,
       until: Number.POSITIVE_INFINITY,

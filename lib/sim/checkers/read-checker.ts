@@ -4,22 +4,26 @@
  * 1. A `get` or `getMany` returns its items as they all were at one moment during the call.
  * 2. A listing or an index query returns no value that was replaced before it began.
  * 3. A write that reads its item, such as an `update`, replaces the value that it has read.
- * 4. A listing or a count includes exactly the existing items, apart from those whose writes overlap it.
+ * 4. A listing or a count includes exactly the existing items, and an index query all matching ones. Items whose
+ *    writes overlap the call are exempt.
  *
  * Invariant: checking a read adds no step to it, so the run stays the same.
  */
+
 import { keyAfter, type RecordKey } from '../../core/base/address.ts';
 import { type Batches, mapValues } from '../../core/base/batches.ts';
+import { equalBytes } from '../../core/base/bytes.ts';
 import { describeKey } from '../../core/protocol/describe.ts';
 import type { Item, ItemLocation } from '../../maps/contract/format/item.ts';
 import type { KeyRange } from '../../maps/contract/format/key-ranges.ts';
 import type {
+  ObservedQuery,
   ObservedRow,
   ObservedScan,
   ReadObserver,
   WriteListener,
 } from '../../maps/contract/store/read-observer.ts';
-import { CommittedItems, hashOf, type Version } from './committed-items.ts';
+import { CommittedItems, type Version } from './committed-items.ts';
 
 interface ReadCheckerOptions {
   readonly time: { readonly wallMs: number };
@@ -35,6 +39,8 @@ interface Start {
 
 /** A larger count, or a larger gap in a listing, is not checked. */
 const KEY_COUNT_MAX = 2000;
+/** In a larger map, an index query is not checked for missing items, because that decodes all others. */
+const QUERIED_COUNT_MAX = 256;
 /** A `getMany` of more items need not see one state. */
 const ONE_STATE_COUNT_MAX = 256;
 
@@ -53,8 +59,7 @@ export class ReadChecker implements ReadObserver {
   readonly onWrite: WriteListener = (written, state) => {
     const { location, before } = written;
     const last = this.commits.since(location.recordKey, Number.MAX_SAFE_INTEGER)![0]!;
-    const isCurrent =
-      before === null || this.mayBeAbsent(last) || last.hash === hashOf(before.value);
+    const isCurrent = before === null || this.mayBeAbsent(last) || hasValue(last, before.value);
     if (state === 'committed' && !isCurrent)
       this.problem ??= `A write of ${describeKey(location.recordKey)} was based on a value that had already been replaced.`;
     this.commits.record(written, state);
@@ -76,14 +81,14 @@ export class ReadChecker implements ReadObserver {
   ): void {
     const matches: (readonly Version[])[] = [];
     for (const [at, { recordKey }] of locations.entries()) {
-      const hash = hashOf(items[at]!.value);
+      const { value } = items[at]!;
       const own = this.commits
         .since(recordKey, start.tick)
         ?.filter((one) =>
-          hash === null ? this.mayBeAbsent(one) : one.hash === hash && mayExist(one, start),
+          value === null ? this.mayBeAbsent(one) : hasValue(one, value) && mayExist(one, start),
         );
       if (own?.length === 0) {
-        this.problem ??= `A get of ${describeKey(recordKey)} ${hash === null ? 'found nothing, although the item existed throughout the call' : 'returned a value that the item did not have at any time during the call'}.`;
+        this.problem ??= `A get of ${describeKey(recordKey)} ${value === null ? 'found nothing, although the item existed throughout the call' : 'returned a value that the item did not have at any time during the call'}.`;
         return;
       }
       if (own !== undefined) matches.push(own);
@@ -110,26 +115,45 @@ export class ReadChecker implements ReadObserver {
     return count;
   }
 
-  onListing<Row extends ObservedRow>(scan: ObservedScan | null, rows: Batches<Row>): Batches<Row> {
+  onListing<Row extends ObservedRow>(scan: ObservedScan, rows: Batches<Row>): Batches<Row> {
     const start = this.now();
-    let rest: KeyRange | null = scan;
+    let rest: KeyRange = scan;
     let count = 0;
     const check = (row: Row): Row => {
       const isFirst = count++ === 0;
       this.checkRow(row, start);
-      if (scan === null) return row;
-      const lower = { from: rest!.from, to: row.key };
-      const upper = { from: keyAfter(row.key), to: rest!.to };
+      const lower = { from: rest.from, to: row.key };
+      const upper = { from: keyAfter(row.key), to: rest.to };
       const [passed, left] = scan.order === 'ascending' ? [lower, upper] : [upper, lower];
       if (!isFirst || scan.offset === 0) this.checkGap(passed, start);
       rest = left;
       return row;
     };
     const onEnd = (): void => {
-      if (scan !== null && count < scan.limit && (count > 0 || scan.offset === 0))
-        this.checkGap(rest!, start);
+      if (count < scan.limit && (count > 0 || scan.offset === 0)) this.checkGap(rest, start);
     };
     return tapped(rows, check, onEnd);
+  }
+
+  onQuery<Row extends ObservedRow>(query: ObservedQuery, rows: Batches<Row>): Batches<Row> {
+    const start = this.now();
+    const returned: RecordKey[] = [];
+    const check = (row: Row): Row => {
+      this.checkRow(row, start);
+      returned.push(row.key);
+      return row;
+    };
+    const isMissed = (key: RecordKey): boolean => {
+      const steady = this.commits.steadySince(key, start.tick);
+      if (steady === null || this.mayBeAbsent(steady) || returned.includes(key)) return false;
+      return query.matches(key, { ...steady, ticket: steady.sequenceNumber });
+    };
+    return tapped(rows, check, () => {
+      if (query.items === null || returned.length >= query.limit) return;
+      const missed = this.commits.keysIn(query.items, QUERIED_COUNT_MAX)?.find(isMissed);
+      if (missed !== undefined)
+        this.problem ??= `An index query missed ${describeKey(missed)}, although the item matched throughout the call.`;
+    });
   }
 
   private checkRow({ key, item }: ObservedRow, start: Start): void {
@@ -152,9 +176,9 @@ export class ReadChecker implements ReadObserver {
       this.problem ??= `A listing missed ${describeKey(missed)}, although the item existed throughout the call.`;
   }
 
-  private mayBeAbsent({ hash, expiresMs }: Version): boolean {
+  private mayBeAbsent({ value, expiresMs }: Version): boolean {
     const { time, collectedExpiryMs } = this.options;
-    return hash === null || expiresMs <= Math.max(time.wallMs, collectedExpiryMs());
+    return value === null || expiresMs <= Math.max(time.wallMs, collectedExpiryMs());
   }
 
   private now(): Start {
@@ -162,8 +186,12 @@ export class ReadChecker implements ReadObserver {
   }
 }
 
-function mayExist({ hash, expiresMs }: Version, start: Start): boolean {
-  return hash !== null && expiresMs > start.wallMs;
+function hasValue(version: Version, value: Uint8Array | null): boolean {
+  return version.value !== null && value !== null && equalBytes(version.value, value);
+}
+
+function mayExist({ value, expiresMs }: Version, start: Start): boolean {
+  return value !== null && expiresMs > start.wallMs;
 }
 
 /** Passes each row through `see`. Unlike a generator, it hands on the promises of the stream itself. */

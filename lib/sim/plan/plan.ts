@@ -203,8 +203,7 @@ export interface Plan
    */
   readonly burstMs: number;
   /**
-   * The number of additional simulated users that read and write the items of a map instead of a
-   * bucket.
+   * The number of additional simulated users that write the items of a map instead of a bucket.
    *
    * @default 0
    */
@@ -217,7 +216,7 @@ export interface Plan
    */
   readonly directWriteShare?: number;
   /**
-   * The fraction of operations that scan a bucket or map. A scan must either fail or agree with what
+   * The fraction of operations that scan a bucket. A scan must either fail or agree with what
    * a get may return.
    *
    * @default 0

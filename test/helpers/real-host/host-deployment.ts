@@ -83,7 +83,7 @@ export class HostDeployment extends Deployment {
     this.machine = new VirtualMachine({
       seed: plan.cluster.seed!,
       hasDirectory: true,
-      drawMs: (kind) => plan.maxMs[kind] * (plan.hasTinyLimits ? 0.1 + 0.9 * delays.float() : 1),
+      drawMs: (kind) => plan.maxMs[kind] * (plan.isCalm ? 1 : 0.1 + 0.9 * delays.float()),
       onOpenStore: (id) => {
         if (this.unavailableDisks.has(id))
           throw new RingletError('RINGLET_STORE_FAILED', `The disk of ${id} is unavailable`);
@@ -306,7 +306,7 @@ export class HostDeployment extends Deployment {
       name,
       environment: {
         ...mapEnvironment,
-        ...(plan.hasTinyLimits && drawPaging(random, mapEnvironment.limits)),
+        ...(!plan.isCalm && drawPaging(random, mapEnvironment.limits)),
       },
       close: () => void store.close(),
       awaitSequencer: (error) => this.awaitSequencer(error),

@@ -26,8 +26,8 @@ export interface HostPlan {
   readonly cacheBytes: number;
   /** True if the sequencer uses its caches even during the faults that normally rule them out. */
   readonly ignoresFaults: boolean;
-  /** True if clients page and send in tiny parts. */
-  readonly hasTinyLimits: boolean;
+  /** True if all delays are constant, and clients have their default page sizes and windows. */
+  readonly isCalm: boolean;
 }
 
 export function drawHostPlan(random: Prng, seed: number, timeoutFactor: number): HostPlan {
@@ -54,6 +54,18 @@ export function drawHostPlan(random: Prng, seed: number, timeoutFactor: number):
     faultIntervalMs: random.pick([200, 400, 1000]),
     cacheBytes,
     ignoresFaults: random.chance(0.5),
-    hasTinyLimits: true,
+    isCalm: false,
+  };
+}
+
+/** Returns a plan with two processes and no random faults. */
+export function calmPlanOf(options: ClusterOptions, syncMs: number): HostPlan {
+  return {
+    cluster: { requestTimeoutMs: 5000, ...options } as HostPlan['cluster'],
+    processCount: 2,
+    hasThreadClient: false,
+    maxMs: { port: 0.05, socket: 0.1, fsync: syncMs },
+    cacheBytes: options.readCache === false ? 0 : 2 ** 25,
+    ...{ faults: [], faultIntervalMs: 0, ignoresFaults: false, isCalm: true },
   };
 }

@@ -3,8 +3,10 @@
  *
  * Invariant: a run depends only on its seed.
  */
+
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { messageOf } from '../../../lib/core/errors.ts';
+import type { ClusterOptions } from '../../../lib/index.ts';
 import { drawScenario } from '../../../lib/sim/bulk/bystander-scenario.ts';
 import {
   BYSTANDER_CHECKER,
@@ -27,7 +29,7 @@ import { loadInlineHost } from '../../../workers/internal.ts';
 import { preloadServices } from '../../../workers/transport/load-service.ts';
 import { HostDeployment } from './host-deployment.ts';
 import { HostFaults } from './host-faults.ts';
-import { drawHostPlan, type HostPlan } from './host-plan.ts';
+import { calmPlanOf, drawHostPlan, type HostPlan } from './host-plan.ts';
 
 export interface HostHooks {
   /** Called with one line of text for each fault and each call. */
@@ -44,17 +46,11 @@ type Scene = Omit<WorkloadOptions, 'deployment'> & {
 const LINE_COUNT_MAX = 40;
 
 /** @param invariants Selects workloads by their invariants, such as `I34`. By default, all of them run. */
-export async function runHostSeed(
+export function runHostSeed(
   seed: number,
   hooks: HostHooks = {},
   invariants?: readonly string[],
 ): Promise<BulkReport> {
-  // A module that is loaded during a run would need real I/O.
-  await Promise.all([
-    loadInlineHost(),
-    preloadServices(),
-    import('../../../workers/shared/open-shared.ts'),
-  ]);
   return runSelected(
     [
       ...WORKLOADS.map((kind) => [kind.checker, () => runWorkload(kind, seed, hooks)] as const),
@@ -95,18 +91,24 @@ function runBystanders(seed: number, hooks: HostHooks): Promise<BulkReport> {
   const { nodes, partitions, syncMs, readCache, isRemote } = scenario;
   const random = new Prng(seed).split(`real host: ${BYSTANDER_CHECKER}`);
   const plan: HostPlan = {
-    cluster: { seed, nodes, partitions, readCache, threads: random.int(2), requestTimeoutMs: 5000 },
-    processCount: 2,
+    ...calmPlanOf({ seed, nodes, partitions, readCache, threads: random.int(2) }, syncMs),
     hasThreadClient: random.chance(0.5),
-    maxMs: { port: 0.05, socket: 0.1, fsync: syncMs },
-    cacheBytes: readCache ? 2 ** 25 : 0,
-    ...{ faults: [], faultIntervalMs: 0, ignoresFaults: false, hasTinyLimits: false },
   };
   return run(BYSTANDER_CHECKER, plan, random, BYSTANDER_MS_MAX, hooks, async (scene) => {
     scene.deployment.mayReserve = (_, isHost) => !(isRemote && isHost);
     const problem = await new BystanderWorkload(scenario, scene).play();
     if (problem !== null) scene.report(problem);
   });
+}
+
+/** Plays a test's own steps without random faults. Resolves to their first problem, or to `null`. */
+export async function playOnHost(
+  options: ClusterOptions,
+  play: (scene: Scene) => Promise<void>,
+): Promise<string | null> {
+  const plan = calmPlanOf({ seed: 1, nodes: 3, partitions: 8, threads: 1, ...options }, 1);
+  const { violation } = await run('test', plan, new Prng(1), runMsMaxOf(0), {}, play);
+  return violation && [violation.message, ...violation.story].join('\n');
 }
 
 async function run(
@@ -117,6 +119,12 @@ async function run(
   { trace }: HostHooks,
   play: (scene: Scene) => Promise<void>,
 ): Promise<BulkReport> {
+  // A module that is loaded during a run would need real I/O.
+  await Promise.all([
+    loadInlineHost(),
+    preloadServices(),
+    import('../../../workers/shared/open-shared.ts'),
+  ]);
   const lines: string[] = [];
   const over = Promise.withResolvers<Violation | null>();
   const log = (line: string): void => {

@@ -358,8 +358,12 @@ export class PreparedQuery {
     const rows = this.mayReadNow
       ? this.listNow(slice, content, use, admission)
       : admission!.listing(this.query, () => this.listNow(slice, content, use));
-    if (admission === undefined || reader.mayBeStale || content !== 'items') return rows;
-    return this.map.environment.readObserver?.onListing(null, rows) ?? rows;
+    const { readObserver } = this.map.environment;
+    if (readObserver === undefined || admission === undefined || reader.mayBeStale) return rows;
+    const { after, offset, limit } = slice;
+    const items =
+      after === null && offset === 0 ? mapRangeOf(mapPrefix(this.map.name) as RecordKey) : null;
+    return readObserver.onQuery({ items, limit, matches: this.matches.bind(this) }, rows);
   }
 
   /** @param admission Admits the listing if it cannot be read at once. */

@@ -20,6 +20,12 @@ export interface ObservedScan extends KeyRange {
   readonly limit: number;
 }
 
+export interface ObservedQuery extends Pick<ObservedScan, 'limit'> {
+  /** The keys of the map, or `null` if the query skips its first items. */
+  readonly items: KeyRange | null;
+  matches(key: RecordKey, item: Item): boolean;
+}
+
 /** Receives the writes against which the reads are checked. `before` is the value that a write has read, if any. */
 export type WriteListener = (
   written: LocatedWrite & { readonly before: FoundItem | null },
@@ -33,6 +39,6 @@ export interface ReadObserver {
     found: Promise<Found>,
   ): Promise<Found>;
   onCount(range: KeyRange, count: Promise<number>): Promise<number>;
-  /** @param scan It is `null` for an index query. */
-  onListing<Row extends ObservedRow>(scan: ObservedScan | null, rows: Batches<Row>): Batches<Row>;
+  onListing<Row extends ObservedRow>(scan: ObservedScan, rows: Batches<Row>): Batches<Row>;
+  onQuery<Row extends ObservedRow>(query: ObservedQuery, rows: Batches<Row>): Batches<Row>;
 }

@@ -1,0 +1,49 @@
+/** Mutants of the bugs that the sweep on the real host has found, and of the checks of a module's maps. */
+import { detectedIn, type Mutant } from '../mutant.ts';
+
+const onHost = detectedIn('sim/real-host');
+const inSearch = detectedIn('cli/sim-workload');
+const sharedItems = 'workers/shared/shared-items.ts';
+const reads = 'lib/maps/sequencer/reads/linearizable-reads.ts';
+const everyRead = 'the reads of maps keep their guarantees';
+
+export const realHostMutants: readonly Mutant[] = [
+  onHost(
+    'overtaken-read-is-retried',
+    'after a failover, a read is repeated although it can then see a later write of its client',
+    'sees no later write of its client',
+    [sharedItems, 'if (read?.isOvertaken) throw stoppedError(operation, true);'],
+  ),
+  onHost(
+    'closing-host-starts-callbacks',
+    "the callback of an update starts after close() in the host's process",
+    'starts no callback while it hands over',
+    [sharedItems, 'if (this.closing.signal.aborted) throw closedError(operation);'],
+  ),
+  onHost(
+    'ended-thread-starts-nodes',
+    'an inline thread still handles control calls after it has been ended',
+    'a thread that has been ended starts no node',
+    ['workers/host/inline-thread.ts', "this.task.controlPort.removeAllListeners('message');"],
+  ),
+  inSearch(
+    'search-meets-stale-get',
+    'a get returns the first value that the cache has had for its item',
+    everyRead,
+    [
+      reads,
+      'export class LinearizableReads {',
+      'export class LinearizableReads {\n  private readonly firstReads: Record<string, FoundItem | null> = {};',
+    ],
+    [
+      reads,
+      'rows.get(location.recordKey, this.lookupOf(settings));',
+      '(this.firstReads[location.recordKey] ??= rows.get(location.recordKey, this.lookupOf(settings)));',
+    ],
+  ),
+  inSearch('search-meets-stale-index', 'a cached index range misses an inserted entry', everyRead, [
+    'lib/maps/sequencer/cache/row-cache.ts',
+    'this.invalidate(location, isBulk, entry === null ? items[0]!.write : NO_ITEM);',
+    'if (entry === null) this.invalidate(location, isBulk, items[0]!.write);',
+  ]),
+];
