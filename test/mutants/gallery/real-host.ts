@@ -1,8 +1,10 @@
-/** Mutants of the bugs that the sweep on the real host has found, and of the checks of a module's maps. */
+/** Mutants of the bugs that the sweeps of maps have found, and of the checks of a module's maps. */
 import { detectedIn, type Mutant } from '../mutant.ts';
 
 const onHost = detectedIn('sim/real-host');
 const inSearch = detectedIn('cli/sim-workload');
+const onWatch = detectedIn('sim/watch-interruptions');
+const watches = 'lib/maps/sequencer/watch/item-watches.ts';
 const sharedItems = 'workers/shared/shared-items.ts';
 const reads = 'lib/maps/sequencer/reads/linearizable-reads.ts';
 const everyRead = 'the reads of maps keep their guarantees';
@@ -25,6 +27,18 @@ export const realHostMutants: readonly Mutant[] = [
     'an inline thread still handles control calls after it has been ended',
     'a thread that has been ended starts no node',
     ['workers/host/inline-thread.ts', "this.task.controlPort.removeAllListeners('message');"],
+  ),
+  onWatch(
+    'initial-listing-postpones-expiry',
+    "the initial listing of a watch replaces an item's expiry time with an outdated one",
+    'with initial: true',
+    [watches, 'scheduleIfEarlier(location, item.expiresMs)', 'schedule(location, item.expiresMs)'],
+  ),
+  onWatch(
+    'expiry-scan-postpones-expiry',
+    "the scan for expiry times replaces an item's expiry time with an outdated one",
+    'with initial: false',
+    [watches, 'scheduleIfEarlier({ partition,', 'schedule({ partition,'],
   ),
   inSearch(
     'search-meets-stale-get',
