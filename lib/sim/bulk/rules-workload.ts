@@ -28,7 +28,7 @@ const KEYS = ['a', 'b', 'c', 'd'];
 const LOOSE_KEY = 'loose';
 const KINDS = [
   ...['get', 'get', 'getMany', 'set', 'update', 'update', 'delete', 'transact', 'setMany'],
-  ...['snapshot', 'transaction', 'loose get'],
+  ...['snapshot', 'transaction', 'loose get', 'loose set'],
 ] as const;
 const CALL_COUNT = 24;
 const IMPATIENT_RATE = 0.25;
@@ -165,7 +165,7 @@ export class RulesWorkload implements Workload {
     const { log, report, sometimes } = this.options;
     const number = this.calls.length + 1;
     const steps: ItemStep[] = [];
-    const isLoose = ['snapshot', 'transaction', 'loose get'].includes(name);
+    const isLoose = ['snapshot', 'transaction', 'loose get', 'loose set'].includes(name);
     const call: OrderedCall = { number, name, steps, isLoose, status: 'pending' };
     const isPatient = given.signal === undefined && given.timeoutMs === undefined;
     let runCount = 0;
@@ -194,6 +194,14 @@ export class RulesWorkload implements Workload {
     return status === 'completed';
   }
 
+  /** Checks that the commit of a callback transaction has followed the client's earlier writes of its item. */
+  private async checkCommitOrder(map: ClusterMap<Value>, number: number): Promise<void> {
+    const { result } = await this.process.endOf(map.get(LOOSE_KEY));
+    const found = result && this.calls[result.number - 1]!;
+    if (found?.name === 'loose set' && found.number < number)
+      this.options.report(`the commit of call ${number} has overtaken call ${found.number} (set)`);
+  }
+
   /** Makes a call synchronously, and adds its steps. */
   private async run(
     { name, number }: OrderedCall,
@@ -207,7 +215,7 @@ export class RulesWorkload implements Workload {
     const map: ClusterMap<Value> = this.process.map(
       this.hasIndex ? { indexes: { byNumber: 'number' } } : {},
     );
-    const key = name === 'loose get' ? LOOSE_KEY : keys[0]!;
+    const key = name.startsWith('loose') ? LOOSE_KEY : keys[0]!;
     const value = { number };
     const willWrite = (own: readonly string[], written = number) =>
       steps.push(...own.map((one) => ({ key: one, written })));
@@ -221,6 +229,7 @@ export class RulesWorkload implements Workload {
       case 'getMany':
         return see(keys, await map.getMany(keys, given));
       case 'set':
+      case 'loose set':
         willWrite([key]);
         return void (await map.set(key, value, given));
       case 'delete':
@@ -261,7 +270,7 @@ export class RulesWorkload implements Workload {
           given,
         );
       case 'transaction':
-        return await runTransaction(
+        await runTransaction(
           environment,
           async (tx) => {
             onCallback();
@@ -269,6 +278,7 @@ export class RulesWorkload implements Workload {
           },
           given,
         );
+        return void this.checkCommitOrder(map, number);
       default:
         return see([key], [await map.get(key, given)]);
     }

@@ -4,6 +4,7 @@
  * 1. The previous value of each change is the one that the watch has reported last.
  * 2. If a transaction has seen an item and replaced it, the watch reports no expiry in between.
  * 3. Once the writes have ended, a watch reports the expiry of its items, and ends up with the values that a read finds.
+ * 4. A watch of an open cluster ends only with an error.
  */
 
 import type { ClusterMap } from '../../maps/api/public/cluster-map.ts';
@@ -41,7 +42,9 @@ export class WatchCheck {
       }
     };
     this.running.add(items);
-    await own.endOf(follow());
+    const { status } = await own.endOf(follow());
+    if (status === 'completed' && !own.isClosed)
+      this.problem ??= `a watch in ${own.name} has ended without an error`;
     this.running.delete(items);
   }
 
@@ -70,7 +73,7 @@ export class WatchCheck {
     return null;
   }
 
-  /** Returns the first violation of rules 1 and 2, or `null`. */
+  /** Returns the first violation of the other rules, or `null`. */
   check(): string | null {
     if (this.problem !== null) return this.problem;
     const found = this.reported.find(

@@ -237,6 +237,7 @@ export class HostDeployment extends Deployment {
     const { process, cluster, callers } = application;
     if (callers.length === 0) return;
     application.callers = [];
+    for (const caller of callers) caller.isClosed = true;
     await sleepIn(this.machine.loop, process, 0);
     const closed = cluster!.close();
     const killed = new Promise<void>((resolve) => process.hold(resolve));

@@ -28,6 +28,7 @@ const CRASHES = ['kill host', 'kill host', 'close host', 'lose power'] as const;
 const FAULT_MS_MAX = 1500;
 /** The fraction of new hosts that start with a node down or frozen. */
 const IMPAIRED_RATE = 0.5;
+const PAUSED_CLIENT_RATE = 0.25;
 
 export class HostFaults implements Faults {
   readonly durationMs = 6000;
@@ -76,8 +77,11 @@ export class HostFaults implements Faults {
   beforeRetry(): void {}
 
   private inject(kind: FaultKind, missing?: ActorAddress | null): void {
-    if (!this.isOn) return;
-    const ended: Promise<void> = this.run(kind, missing).finally(() => this.active.delete(ended));
+    if (this.isOn) this.track(this.run(kind, missing));
+  }
+
+  private track(fault: Promise<void>): void {
+    const ended: Promise<void> = fault.finally(() => this.active.delete(ended));
     this.active.add(ended);
   }
 
@@ -138,6 +142,9 @@ export class HostFaults implements Faults {
         return client && this.end(kind, client);
       case 'kill host':
       case 'close host':
+        // A paused client notices the failover late.
+        if (host && client && random.chance(PAUSED_CLIENT_RATE))
+          this.track(this.pause(client, durationMs));
         return host && this.impair(node, durationMs, rate, () => this.end(kind, host));
       case 'hand over':
         return host && this.idle(host, durationMs);
