@@ -17,6 +17,7 @@ import { directReadMutants } from './gallery/direct-reads.ts';
 import { directWriteMutants } from './gallery/direct-writes.ts';
 import { diskMutants } from './gallery/disks.ts';
 import { explanationMutants } from './gallery/explanations.ts';
+import { fenceMutants } from './gallery/fences.ts';
 import { fsyncMutants } from './gallery/fsyncs.ts';
 import { gapMutants } from './gallery/gaps.ts';
 import { gossipMutants } from './gallery/gossip.ts';
@@ -100,6 +101,7 @@ export const gallery: readonly Mutant[] = [
   ...benchmarkMutants,
   ...explanationMutants,
   ...restartMutants,
+  ...fenceMutants,
   ...bulkMutants,
   ...cacheMutants,
   ...rowCacheMutants,

@@ -1,0 +1,309 @@
+/** Mutants of range reads that meet in-doubt writes: fences after a crash, and the pending writes of a running process. */
+import { detectedIn, type Mutant } from '../mutant.ts';
+
+const safety = detectedIn('sim/fences/safety');
+const absence = detectedIn('sim/fences/absence');
+const unique = detectedIn('sim/fences/unique');
+const pending = detectedIn('sim/pending-writes');
+const files = detectedIn('threads/files/fences');
+
+const fences = 'lib/maps/sequencer/recovery/fences/range-fences.ts';
+const table = 'lib/maps/sequencer/recovery/fences/fence-table.ts';
+const sweep = 'lib/maps/sequencer/recovery/fences/fence-sweep.ts';
+const format = 'lib/maps/sequencer/recovery/fences/fence.ts';
+const inDoubt = 'lib/maps/sequencer/recovery/in-doubt-writes.ts';
+const recovery = 'lib/maps/sequencer/recovery/recovery.ts';
+const fullDisk = 'lib/maps/sequencer/recovery/full-disk-reads.ts';
+const keys = 'lib/maps/contract/reads/unsettled-keys.ts';
+const holders = 'lib/maps/sequencer/unique/value-holders.ts';
+const blind = 'lib/maps/sequencer/isolation/blind-writes.ts';
+const committed = 'lib/maps/api/reads/committed-rows.ts';
+
+/** Each of these deletes a write that was acknowledged or has been read. */
+const deleting: readonly Mutant[] = [
+  safety(
+    'fence-spares-nothing',
+    'a fence voids the keys that it has listed',
+    'although nothing has read',
+    [fences, 'else kept.set(key.recordKey, key);'],
+  ),
+  safety(
+    'fence-skips-disputed-keys',
+    'a fence voids an item that one running node lacks',
+    'only one of the running nodes',
+    [fences, 'disputed.push(key);', 'continue;'],
+  ),
+  safety(
+    'fence-voids-corrupt-item',
+    'a fence voids an item that it cannot read',
+    'corrupt on the running nodes',
+    [fences, 'this.admitKey(location, Number.POSITIVE_INFINITY);'],
+  ),
+  safety(
+    'fence-voids-later-writes',
+    'a fence voids writes whatever their numbers are',
+    'does not void the later writes',
+    [fences, 'found.sequenceNumber < bound ?', 'bound > 0 ?'],
+  ),
+  safety(
+    'fence-trusts-lossy-page',
+    'a fence is built from nodes that have lost data',
+    'does not vouch for',
+    [fences, 'if (!page.isWhole) return false;'],
+  ),
+  safety(
+    'fence-ignores-restart',
+    'a fence is built although a node has restarted since its listing',
+    'built again',
+    [fences, 'if (client.outageCount !== outageCount) return true;'],
+  ),
+  safety(
+    'fence-voids-concurrent-get',
+    'a fence voids a write that a get has shown during its listing',
+    'during its listing',
+    [fences, 'this.kept.add(kept);'],
+  ),
+  safety(
+    'fence-voids-earlier-get',
+    'a fence voids a write that a get is still copying',
+    'still copying',
+    [fences, 'for (const [key, { location }] of this.unconfirmed) kept.set(key, location);'],
+  ),
+  safety(
+    'fence-in-cleared-partition',
+    'a fence is added to a partition whose reads no longer consult it',
+    'have become equal',
+    [fences, 'new Set(wanted.partitions.filter(mayHideKeys))', 'new Set(wanted.partitions)'],
+  ),
+  safety(
+    'missed-fence-returns',
+    'a fence applies although an earlier process has missed it',
+    'has missed is invalid',
+    [table, ' && sequenceNumber > resolvedUpTo'],
+  ),
+  safety(
+    'fence-outlives-sequence-record',
+    'fences apply although the record that invalidates them is lost',
+    'sequence numbers is lost',
+    [table, ' && isIntact'],
+  ),
+  safety(
+    'fence-above-new-numbers',
+    'new writes get numbers below the bound of a fence',
+    'below its bound',
+    [table, 'sequenceNumbers.take(entry.sequenceNumber)', 'sequenceNumbers.take(0)'],
+  ),
+  safety(
+    'fence-dropped-before-record',
+    'a fence ends in memory while its record is still valid',
+    'beyond the limit',
+    [
+      table,
+      '    yield* this.removeRecord(entry);\n    this.entries.delete(entry.location.recordKey);',
+      '    this.entries.delete(entry.location.recordKey);\n    yield* this.removeRecord(entry);',
+    ],
+  ),
+  safety(
+    'sweep-deletes-newer-write',
+    'the deletion of a void write replaces a concurrent write',
+    'does not replace a concurrent',
+    [sweep, 'removalBelow(boundOf(fence, key))', 'removalBelow(2 * boundOf(fence, key))'],
+  ),
+  safety(
+    'sweep-overwrites-corruption',
+    'the deletion of void writes hides a lost record',
+    'overwrite a corrupt record',
+    [sweep, 'requests.ensureStored(', 'requests.store('],
+  ),
+  files(
+    'fence-hash-changes',
+    'stored fences no longer match the keys that they spare',
+    'format 1',
+    [format, 'HASH_SEED = 0', 'HASH_SEED = 1'],
+  ),
+];
+
+/** Each of these lets a write appear after a read has shown its key as absent, or the reverse. */
+const revealing: readonly Mutant[] = [
+  absence(
+    'scan-builds-no-fence',
+    'a scan lists a range from a majority without a fence',
+    'returns to ordinary reads',
+    [keys, 'return this.scanFenced(wanted, settings);', 'return client.scan(wanted, settings);'],
+  ),
+  absence(
+    'scan-omits-disputed-delete',
+    'a scan trusts a delete that only one replica has',
+    'in-doubt delete',
+    [keys, 'listsDisputed: true', 'listsDisputed: false'],
+  ),
+  absence(
+    'scan-passes-its-fence',
+    'a page continues beyond the end of its fence',
+    'several fences is complete in reverse',
+    [keys, '(fenced.from === from && fenced.to === to)', 'true'],
+  ),
+  absence(
+    'scan-shows-agreed-void',
+    'a scan shows a void write because all replicas have it',
+    'this call: listing',
+    [keys, 'if (!bounds[at]) this', 'if (bounds) this'],
+  ),
+  absence(
+    'get-shows-agreed-void',
+    'a get shows a void write because all replicas have it',
+    'this call: get',
+    [
+      'lib/maps/sequencer/reads/linearizable-reads.ts',
+      'stored && fences.admit(location, stored)',
+      'stored',
+    ],
+  ),
+  absence(
+    'full-disk-get-shows-void',
+    'a get shows a void write on a full disk',
+    'full disk after recovery',
+    [fullDisk, 'if (found.sequenceNumber < bound) return NO_ITEM;'],
+  ),
+  absence(
+    'unrecovered-reads-lack-fences',
+    'reads ignore fences while a full disk postpones recovery',
+    'full disk before recovery',
+    [fullDisk, 'fenceTable.load(left.fences, settings)', 'fenceTable.load([], settings)'],
+  ),
+  absence(
+    'full-disk-scan-shows-void',
+    'a listing shows a void write on a full disk',
+    'full disk after recovery',
+    [
+      'lib/maps/contract/reads/item-scan.ts',
+      'newestSequenceNumber(record) < bound! ? null : record',
+      'record',
+    ],
+  ),
+  absence(
+    'partition-cleared-unswept',
+    'a partition returns to ordinary reads with its void writes',
+    'returns to ordinary reads',
+    [inDoubt, 'options.table.hasUnswept(equal)', 'false'],
+  ),
+  absence(
+    'fence-is-not-renewed',
+    'a second recovery invalidates a fence',
+    'survives further crashes',
+    [recovery, 'yield* fenceTable.renew(own);'],
+  ),
+  absence(
+    'fence-is-not-awaited',
+    'a scan relies on a fence that is not stored yet',
+    'until its fence is stored',
+    [
+      fences,
+      'yield* forEachInGroups([...cover.entries], (entry) => table.store(entry, settings));',
+      'for (const entry of cover.entries) table.store(entry, settings).next();',
+    ],
+  ),
+  absence(
+    'restore-skips-fences',
+    'a restore with equal replicas ignores the fences',
+    'after a restore',
+    [recovery, ' && fenceTable.entries.size === 0'],
+  ),
+  absence(
+    'new-fence-spares-void',
+    'a new fence spares a write that an older one voids',
+    'because of a write that an older',
+    [fences, ' || mayBeVoid(key, table.boundOf(key))'],
+  ),
+  absence(
+    'fence-dropped-uncovered',
+    'an older fence is dropped although new ones cover only a part',
+    'only a part of it',
+    [table, ' &&\n      this.isCovered(fence)'],
+  ),
+  absence(
+    'spared-write-stays-on-minority',
+    'a fence spares a write without copying it to a majority',
+    'even outside the listed range',
+    [
+      fences,
+      'yield* this.confirm(location, found, requests.writeBack(location, found, settings));',
+    ],
+  ),
+  absence(
+    'failed-rewrite-is-forgotten',
+    'a listing misses the rewrite of a failed get',
+    'a failed get has left',
+    [inDoubt, 'found.isOnMajority ? store : fences.confirm(location, rewritten, store)', 'store'],
+  ),
+  absence(
+    'scan-waits-for-frozen-node',
+    'each page of a scan waits half its timeout for a frozen node',
+    'only once for a frozen',
+    [keys, 'Math.min(patienceMs, settings.timeoutMs / 2)', 'settings.timeoutMs / 2'],
+    [keys, "health !== 'unresponsive' && !this.incomplete.has(partitions[0]!)", 'true'],
+  ),
+  files(
+    'export-shows-void',
+    'an export with its own quorum includes a void write',
+    'an export with its own',
+    ['lib/cluster/export.ts', 'hasFences ? scanUnvoided : scanRecords', 'scanRecords'],
+  ),
+  unique(
+    'search-trusts-majority',
+    'the search for a unique value ignores in-doubt writes',
+    'does not duplicate',
+    ['lib/maps/sequencer/unique/unique-claims.ts', 'options.scanResolved(', 'options.scanRecords('],
+  ),
+  unique(
+    'search-waits-for-its-writer',
+    'the search for a unique value needs the lock of its own write',
+    'from all replicas',
+    [inDoubt, ' || this.resolvedWhileLocked.has(recordKey)'],
+  ),
+  unique(
+    'busy-holder-is-unresolved',
+    'a locked item counts as having a value although its delete is in doubt',
+    'reported as taken',
+    [holders, "if (!isResolved && !inDoubtWrites.isSuperseding(found)) return 'busy';"],
+  ),
+  pending(
+    'long-listing-shows-pending',
+    'a long listing shows a write that one replica has',
+    'long listing omits',
+    [
+      'lib/maps/api/reads/pinned-listing.ts',
+      'this.committed.list(after, limit)',
+      'source.list(after, limit)',
+    ],
+  ),
+  pending(
+    'corrected-listing-ends-early',
+    'a listing with a limit ends early after it has omitted a pending write',
+    'reads on',
+    [committed, 'if (unreadCount > 0)', 'if (true)'],
+  ),
+  pending(
+    'stalled-write-is-not-undone',
+    'a count shows a stalled unconditional write',
+    'a count omits',
+    [blind, 'history.setReplaced(commit, state);', 'return;'],
+  ),
+  pending(
+    'unknown-write-is-shown',
+    'a listing shows a write whose state is unknown',
+    'neither state',
+    [blind, 'else if (!isDiskFull()) {', 'else if (false) {'],
+  ),
+  pending(
+    'snapshot-undoes-adopted-write',
+    'a snapshot shows an adopted write only after it has committed',
+    'has adopted',
+    [
+      'lib/maps/sequencer/isolation/snapshot-session.ts',
+      ' || (isOpen && state !== adopted.items[0]!.write)',
+    ],
+  ),
+];
+
+export const fenceMutants: readonly Mutant[] = [...deleting, ...revealing];
