@@ -238,6 +238,11 @@ export class SimulatedDisk {
     return this.files.file?.rotRecord(random, space) ?? null;
   }
 
+  /** Makes all commits so far durable, as the operating system's writeback eventually does. */
+  sync(): void {
+    this.files.file?.sync();
+  }
+
   // ------------------------------------------------------- Injecting faults while no store is open
 
   /**
