@@ -24,6 +24,7 @@ class Run {
   constructor(seed: number, durability: 'full' | 'normal') {
     this.random = new Prng(seed);
     this.losesWrites = durability === 'normal';
+    // With more nodes than replicas, a power loss after a GC round can empty a partition (`Replica.observeEpochs`).
     const nodes = this.losesWrites ? 3 : this.random.pick([3, 5]);
     const readsDirectly = this.random.chance(0.5);
     this.fixture = new InDoubtFixture({ seed, nodes, durability, readsDirectly, syncMs: 1 });
@@ -35,6 +36,7 @@ class Run {
     const { cluster } = fixture;
     for (const key of KEYS) if (random.chance(0.5)) await cluster.settle(this.write(key, true));
     await cluster.run(60_000);
+    for (const node of cluster.world.nodes) cluster.world.disk(node).sync();
     for (const key of KEYS) this.recent.set(key, new Set(this.allowed.get(key)));
     await this.crash();
     for (let round = 0; round < ROUND_COUNT; round++) {
