@@ -6,7 +6,6 @@
 
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { messageOf } from '../../../lib/core/errors.ts';
-import type { ClusterOptions } from '../../../lib/index.ts';
 import { drawScenario } from '../../../lib/sim/bulk/bystander-scenario.ts';
 import {
   BYSTANDER_CHECKER,
@@ -103,10 +102,10 @@ function runBystanders(seed: number, hooks: HostHooks): Promise<BulkReport> {
 
 /** Plays a test's own steps without random faults. Resolves to their first problem, or to `null`. */
 export async function playOnHost(
-  options: ClusterOptions,
+  overrides: Partial<HostPlan>,
   play: (scene: Scene) => Promise<void>,
 ): Promise<string | null> {
-  const plan = calmPlanOf({ seed: 1, nodes: 3, partitions: 8, threads: 1, ...options }, 1);
+  const plan = { ...calmPlanOf({ seed: 1, nodes: 3, partitions: 8, threads: 1 }, 1), ...overrides };
   const { violation } = await run('test', plan, new Prng(1), runMsMaxOf(0), {}, play);
   return violation && [violation.message, ...violation.story].join('\n');
 }

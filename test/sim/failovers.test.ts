@@ -1,0 +1,104 @@
+/** Forces the orders of events between processes that a random sweep rarely reaches, on the real host in virtual time. */
+import test, { type ExecutionContext } from 'ava';
+import { runSnapshot } from '../../lib/maps/api/transactions/run-snapshot.ts';
+import type { Application, HostDeployment } from '../helpers/real-host/host-deployment.ts';
+import type { HostProcess } from '../helpers/real-host/host-process.ts';
+import { playOnHost } from '../helpers/real-host/run-host-seed.ts';
+
+interface Processes {
+  readonly deployment: HostDeployment;
+  readonly host: Application;
+  readonly client: Application;
+  /** The process that takes over from the host. */
+  readonly successor: Application;
+}
+
+async function play(t: ExecutionContext, steps: (processes: Processes) => Promise<void>) {
+  const problem = await playOnHost({ processCount: 3 }, ({ deployment }) => {
+    const [host, client, successor] = deployment.applications;
+    return steps({ deployment, host: host!, client: client!, successor: successor! });
+  });
+  t.is(problem, null);
+}
+
+async function enter({ callers: [own] }: Application): Promise<HostProcess> {
+  await own!.enter();
+  return own!;
+}
+
+test.serial('a client that was paused during a failover does not read from its cache', (t) =>
+  play(t, async ({ deployment, host, client, successor }) => {
+    const map = (await enter(client)).map();
+    await map.set('k', 'old');
+    for (let count = 0; count < 4; count++) await map.get('k');
+    const startMs = deployment.clock.nowMs;
+    await map.get('k');
+    t.is(deployment.clock.nowMs, startMs, 'the item is cached');
+
+    await deployment.sleep(0);
+    client.process.pause();
+    // This call is due before the client learns that its socket has closed.
+    const read = enter(client).then(() => map.get('k'));
+    await deployment.sleep(0);
+    deployment.kill(host);
+    await deployment.sleep(1);
+    await (await enter(successor)).map().set('k', 'new');
+    await deployment.sleep(0);
+    client.process.resume();
+    t.is(await read, 'new');
+  }),
+);
+
+test.serial('a host that was paused does not start a write that has long timed out', (t) =>
+  play(t, async ({ deployment, host, client }) => {
+    const own = await enter(client);
+    const map = own.map();
+    await map.set('k', 'old');
+    host.process.pause();
+    const { error } = await own.endOf(map.set('k', 'late', { timeoutMs: 50 }));
+    t.is(error?.code, 'RINGLET_TIMEOUT');
+    await deployment.sleep(5000);
+    host.process.resume();
+    await deployment.sleep(1000);
+    t.is(await (await enter(host)).map().get('k'), 'old');
+  }),
+);
+
+test.serial('a call at the moment of a failover follows those that have waited for it', (t) =>
+  play(t, async ({ deployment, host, client }) => {
+    const map = (await enter(client)).map();
+    await map.set('k', 'old');
+    await deployment.sleep(0);
+    deployment.kill(host);
+    await deployment.sleep(5);
+    await enter(client);
+    const first = map.set('k', 'first');
+    const second = new Promise((resolve) =>
+      client.cluster!.events.follow(({ type }) => {
+        if (type === 'failover') resolve(map.set('k', 'second'));
+      }),
+    );
+    await Promise.all([first, second]);
+    t.is(await map.get('k'), 'second');
+  }),
+);
+
+test.serial('a snapshot that a handover delays sees no later write of its client', (t) =>
+  play(t, async ({ deployment, host, client }) => {
+    const own = await enter(client);
+    const map = own.map();
+    await map.set('k', 'old');
+    // The client stays connected to the closing host until this snapshot has ended.
+    const short = runSnapshot(own.environment, async (view) => {
+      await view.map(map).get('k');
+      await deployment.clock.sleep(200);
+    });
+    await deployment.sleep(10);
+    void deployment.close(host);
+    await deployment.sleep(50);
+    await enter(client);
+    const delayed = runSnapshot(own.environment, (view) => view.map(map).get('k'));
+    const [found] = await Promise.all([delayed, map.set('k', 'later'), short]);
+    t.is(found, 'old');
+  }),
+);
