@@ -58,6 +58,13 @@ export abstract class Deployment {
    */
   abstract crash(missing?: ActorAddress | null): void;
 
+  /**
+   * Ends the host, unless it is the reserved process, and lets another process take over.
+   *
+   * @param _onFailover Is called in the reserved process at the moment when that has found the next host.
+   */
+  failOver(_onFailover: () => void): void {}
+
   abstract setClockBack(setBackMs: number): void;
 
   /** Resolves when the faults are in effect. */

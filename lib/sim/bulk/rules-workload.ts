@@ -32,6 +32,9 @@ const KINDS = [
 ] as const;
 const CALL_COUNT = 24;
 const IMPATIENT_RATE = 0.25;
+/** The fraction of rounds in which the host exits during the calls, if it is another process. */
+const FAILOVER_RATE = 0.3;
+const LINGER_MS = 30;
 /** The duration of a slow fsync, and of a stall, as fractions of the timeout. */
 const SLOW_FRACTION = 1 / 40;
 const STALL_FRACTION = 1.5;
@@ -45,6 +48,8 @@ export class RulesWorkload implements Workload {
   /** While this is set, only the callers that give up may fail. */
   private isHealthy = false;
   private isClosed = false;
+  /** True while snapshots stay open for a moment after their reads. */
+  private lingers = false;
   /** The snapshots that have exceeded their documented share of a tiny memory budget. */
   private readonly overBudget = new Set<OrderedCall>();
 
@@ -54,7 +59,21 @@ export class RulesWorkload implements Workload {
   }
 
   async playRound(): Promise<void> {
-    await Promise.all(await this.startBurst(IMPATIENT_RATE));
+    const { deployment, random, time } = this.options;
+    const calls: Promise<boolean>[] = [];
+    let isRunning = true;
+    const onFailover = (): void => {
+      if (isRunning) calls.push(this.start('set', random.shuffle([...KEYS]), {}));
+    };
+    const failsOver = !this.isHealthy && random.chance(FAILOVER_RATE);
+    this.lingers = failsOver;
+    if (failsOver) void time.sleep(random.int(20)).then(() => deployment.failOver(onFailover));
+    for (let count = failsOver ? 2 : 1; count > 0; count--)
+      calls.push(...(await this.startBurst(IMPATIENT_RATE)));
+    await Promise.all(calls);
+    isRunning = false;
+    this.lingers = false;
+    await Promise.all(calls);
   }
 
   finalSteps(): readonly (() => Promise<boolean>)[] {
@@ -266,6 +285,8 @@ export class RulesWorkload implements Workload {
           async (view) => {
             onCallback();
             see([...keys, LOOSE_KEY], await view.map(map).getMany([...keys, LOOSE_KEY]));
+            // A handover waits for a snapshot that is still open, and delays the later ones.
+            if (this.lingers) await this.options.time.sleep(LINGER_MS);
           },
           given,
         );

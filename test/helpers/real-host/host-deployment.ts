@@ -220,6 +220,23 @@ export class HostDeployment extends Deployment {
     this.machine.loop.schedule(0, () => this.onCrash(missing), null);
   }
 
+  override failOver(onFailover: () => void): void {
+    const { cluster } =
+      [...this.applications].find(({ process }) => process === this.reserved) ?? {};
+    let isDue = this.host?.process !== this.reserved;
+    if (isDue) this.crash(null);
+    cluster?.events.follow(({ type }) => {
+      if (type === 'failover' && isDue) onFailover();
+      isDue &&= type !== 'failover';
+    });
+  }
+
+  /** Returns a client whose ring is older than the host's, if there is one. */
+  findOutdated(): HostProcess | undefined {
+    const callers = [...this.applications].flatMap((application) => application.callers);
+    return callers.find(({ environment }) => environment.client.ring.epoch < this.ring.epoch);
+  }
+
   setClockBack(setBackMs: number): void {
     this.machine.loop.setBackMs = setBackMs;
   }

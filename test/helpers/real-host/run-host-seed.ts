@@ -79,6 +79,12 @@ function runWorkload(
       random: random.split('faults'),
     });
     await playRounds(workload, faults, scene);
+    const isInformed = async () =>
+      deployment.isRingSettled && deployment.findOutdated() === undefined;
+    await playSteps([isInformed], faults, {
+      ...scene,
+      report: () => scene.report('the ring has not settled in all processes after the faults'),
+    });
     await playSteps(workload.finalSteps(), faults, scene);
     workload.check();
   });
