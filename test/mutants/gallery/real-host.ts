@@ -40,6 +40,12 @@ export const realHostMutants: readonly Mutant[] = [
     'with initial: false',
     [watches, 'scheduleIfEarlier({ partition,', 'schedule({ partition,'],
   ),
+  onWatch(
+    'watch-reports-expiry-of-unlisted-item',
+    'after a crash, a watch reports the expiry of an item that it has never listed',
+    'its initial listing has omitted',
+    [watches, 'if (item.value === null) open.watch.mayMiss(location);'],
+  ),
   inSearch(
     'search-meets-stale-get',
     'a get returns the first value that the cache has had for its item',
