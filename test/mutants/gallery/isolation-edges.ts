@@ -216,6 +216,12 @@ export const isolationEdgeMutants: readonly Mutant[] = [
     [pinned, 'this.isMixed = true;'],
   ),
   history(
+    'scan-misses-passed-write',
+    'a scan in flight misses a staged write whose history its transaction has given up',
+    'whose staged delete',
+    [session, '    this.hasPassedStaged = this.hasCaughtUp;\n'],
+  ),
+  history(
     'buffered-writes-are-unlimited',
     'open transactions buffer any amount of writes',
     'wait for the memory',

@@ -40,6 +40,32 @@ test('a small transaction commits although its own map is flooded in every attem
   });
 });
 
+test('a scan that overlaps a flood does not show an item whose staged delete its transaction has seen', async (t) => {
+  const { cluster, texts, delays, outside, attemptsOf, run } = openTuned({
+    historyBytesMax: 16_384,
+  });
+  const flood = () => texts.setMany(textsOf(20, 2000));
+  await run(async () => {
+    await Promise.all([flood(), texts.set('x', 'a')]);
+    const listings: unknown[][] = [];
+    await attemptsOf(async (tx, attempt) => {
+      const own = tx.map(texts);
+      await own.set('own', '');
+      if (attempt === 2) {
+        t.is(await own.get('x'), undefined);
+        delays.pageMs = 2000;
+        void cluster.sleep(1000).then(() => outside(flood));
+      }
+      listings.push(await listOf(own.keys({ gte: 'x' })));
+      if (attempt > 1) return;
+      delays.request = (key) => (key.endsWith('x') ? 500 : 0);
+      void outside(() => texts.delete('x'));
+      await cluster.sleep(50);
+    });
+    t.deepEqual(listings, [['x'], []]);
+  });
+});
+
 test('a pending write is charged once, however many snapshots overlap it', async (t) => {
   const { cluster, texts, delays, run } = openTuned({ historyBytesMax: 16_384 });
   await run(async () => {

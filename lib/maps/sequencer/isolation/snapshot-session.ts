@@ -72,6 +72,8 @@ export class SnapshotSession {
   private overdue: readonly ExpiryHold[] = [];
   /** The Unix time at which the transaction has moved to a later position, or 0. */
   private advancedMs = 0;
+  /** True if that move may have passed staged writes, which a scan in flight can then no longer be corrected for. */
+  private hasPassedStaged = false;
   private readBytes = 0;
 
   /** @param onEnd Called once, when the snapshot expires or is closed. */
@@ -126,6 +128,7 @@ export class SnapshotSession {
     if (this.conflicts.size > 0) return;
     this.reader!.position = this.context.history.position;
     this.advancedMs = this.context.time.wallMs;
+    this.hasPassedStaged = this.hasCaughtUp;
   }
 
   // -------------------------------------------------------------------------------------- Reads
@@ -232,6 +235,7 @@ export class SnapshotSession {
       this.addRead(range);
       if (
         history.isLost(reader, range.from) ||
+        this.hasPassedStaged ||
         (this.advancedMs > 0 && !this.reserved!.contains(range))
       )
         this.fail(range, 'memory');
