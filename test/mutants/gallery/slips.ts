@@ -38,8 +38,8 @@ export const slipMutants: readonly Mutant[] = [
     'a watch reports the expiry of an item that was written before',
     [
       'lib/maps/sequencer/watch/item-watches.ts',
-      '      this.trackExpiry(location, item);\n      if (item.value === null) continue;',
-      '      if (item.value === null) continue;',
+      '      this.expiries.scheduleIfEarlier(location, item.expiresMs);\n',
+      '',
     ],
   ),
   detectedIn('unit/replica/replica')(
