@@ -84,7 +84,17 @@ export const isolationEdgeMutants: readonly Mutant[] = [
     'ordered-read-revives-item',
     'a getMany shows a write together with an item that expired before it',
     'behind a slow write',
-    ['lib/maps/sequencer/reads/ordered-read.ts', 'item.expiresMs <= wallMs &&', 'false &&'],
+    ['lib/maps/sequencer/reads/ordered-read.ts', 'item.expiresMs <= byMs &&', 'false &&'],
+  ),
+  moments(
+    'ordered-read-reorders-expiries',
+    'a getMany shows an item together with the later expiry of another',
+    'without the earlier ones',
+    [
+      'lib/maps/sequencer/reads/ordered-read.ts',
+      'hasExpired(item, at, lastExpiryMs) ?',
+      'started.has(at) && hasExpired(item, at, lastExpiryMs) ?',
+    ],
   ),
   moments(
     'ordered-read-ignores-hold',

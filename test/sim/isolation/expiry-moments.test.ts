@@ -157,6 +157,18 @@ for (const isRenewed of [false, true]) {
   });
 }
 
+test('a getMany behind a slow write shows no expiry without the earlier ones', async (t) => {
+  const { cluster, numbers, delays, run } = openTuned();
+  await run(async () => {
+    await numbers.set('lease', 1, { ttlMs: 200 });
+    await cluster.transaction([[numbers, 'lease']]);
+    delays.request = () => 300;
+    const written = numbers.update('order', () => 1, { ttlMs: 100 });
+    t.deepEqual(await numbers.getMany(['order', 'lease']), [undefined, undefined]);
+    await written;
+  });
+});
+
 const heldReads: Record<string, (tuned: Tuned) => Promise<unknown>> = {
   'a page': async ({ rows }) => (await rows.page()).items.length,
   'a count': ({ rows }) => rows.count(),

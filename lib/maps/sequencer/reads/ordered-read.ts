@@ -7,6 +7,7 @@
  * 1. No write of an item is sent to the nodes while such a read of it is in flight.
  * 2. The change cannot hold the expiry of an item that it has not read yet. Such an item therefore counts as expired
  *    if it has expired by the time at which the change commits, unless another change holds it.
+ * 3. The items that were in memory then count as expired too, unless they expire later than all such items.
  */
 import type { RecordKey } from '../../../core/base/address.ts';
 import { InFlightMap } from '../../../core/base/in-flight-map.ts';
@@ -61,14 +62,20 @@ export class OrderedReads {
     const { time, holds } = this.options;
     const { wallMs } = time;
     const due = holds.due(undefined, keys);
+    const hasExpired = (item: Item, at: number, byMs: number): boolean =>
+      item.value !== null &&
+      item.expiresMs <= byMs &&
+      !due.some((hold) => holds.keepsLive(hold, keys[at]!, item));
+    let lastExpiryMs = 0;
     for (const [at, read] of started) {
       yield* this.awaitEnd(read, settings);
       const item = yield* read.join();
-      const hasExpired =
-        item.expiresMs <= wallMs && !due.some((hold) => holds.keepsLive(hold, keys[at]!, item));
-      found[at] = hasExpired ? { ...item, value: null } : item;
+      found[at] = item;
+      if (hasExpired(item, at, wallMs)) lastExpiryMs = Math.max(lastExpiryMs, item.expiresMs);
     }
-    return found;
+    return found.map((item, at) =>
+      hasExpired(item, at, lastExpiryMs) ? { ...item, value: null } : item,
+    );
   }
 
   /** Starts reading a locked item that has no staged, unfinished or in-doubt write, as it is at a Unix time. */
