@@ -22,6 +22,7 @@ import { fsyncMutants } from './gallery/fsyncs.ts';
 import { gapMutants } from './gallery/gaps.ts';
 import { gossipMutants } from './gallery/gossip.ts';
 import { hintMutants } from './gallery/hints.ts';
+import { hostMutants } from './gallery/hosts.ts';
 import { indexCountMutants } from './gallery/index-counts.ts';
 import { indexExpiryMutants } from './gallery/index-expiry.ts';
 import { indexQueryMutants } from './gallery/index-queries.ts';
@@ -116,5 +117,6 @@ export const gallery: readonly Mutant[] = [
   ...jobMutants,
   ...tableMutants,
   ...slipMutants,
+  ...hostMutants,
   ...realHostMutants,
 ].map(withoutAssertions);

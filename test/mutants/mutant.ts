@@ -59,3 +59,15 @@ export function detectedIn(name: string) {
     test: { file: `test/${name}.test.ts`, title },
   });
 }
+
+/** Defines a mutant that the workload of an invariant detects on the real host. */
+export function sweptOnHost(
+  id: string,
+  bug: string,
+  invariant: string,
+  hostPlan: Partial<HostPlan>,
+  ...changes: Replacement[]
+): Mutant {
+  const replacements = changes.map(([file, replace, by = '']) => ({ file, replace, by }));
+  return { id, bug, checkers: [invariant], hostPlan, changes: replacements };
+}

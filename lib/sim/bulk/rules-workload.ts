@@ -295,7 +295,8 @@ export class RulesWorkload implements Workload {
           environment,
           async (tx) => {
             onCallback();
-            await tx.map(map).set(LOOSE_KEY, value);
+            if (number % 2 === 0) await tx.map(map).delete(LOOSE_KEY);
+            else await tx.map(map).set(LOOSE_KEY, value);
           },
           given,
         );

@@ -20,7 +20,11 @@ export function locationOf(key: string): ItemLocation {
   return { partition: 1 as PartitionId, recordKey: recordKey(mapPrefix('m'), key) };
 }
 
-export function connectToItems(sequencer: Partial<OwnItems>, limits: Partial<Limits> = {}) {
+export function connectToItems(
+  sequencer: Partial<OwnItems>,
+  limits: Partial<Limits> = {},
+  thread: Partial<ConstructorParameters<typeof RemoteItems>[0]> = {},
+) {
   const [near, far] = createLocalLink();
   /** The batches that the client has sent. */
   const batches: Uint8Array[] = [];
@@ -35,6 +39,7 @@ export function connectToItems(sequencer: Partial<OwnItems>, limits: Partial<Lim
     partitionCount: PARTITION_COUNT,
     limits: { ...defaultLimits, ...limits },
     writeStamps: null,
+    ...thread,
   });
   near.on('message', (batch: Uint8Array) => items.receive(batch));
   near.once('close', () => items.close());

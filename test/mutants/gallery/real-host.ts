@@ -46,6 +46,12 @@ export const realHostMutants: readonly Mutant[] = [
     'its initial listing has omitted',
     [watches, 'if (item.value === null) open.watch.mayMiss(location);'],
   ),
+  detectedIn('sim/admission/own-items')(
+    'empty-delete-overtakes-write-in-doubt',
+    "a transaction's delete finds nothing, and its client's earlier write is then applied",
+    'creates after its timeout',
+    ['lib/maps/api/transactions/run-transaction.ts', ' && !mayOvertake'],
+  ),
   inSearch(
     'search-meets-stale-get',
     'a get returns the first value that the cache has had for its item',

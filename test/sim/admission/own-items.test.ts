@@ -302,6 +302,22 @@ test('a transaction deletes an item that an earlier, unfinished update creates',
   });
 });
 
+test('a transaction deletes an item that an earlier update creates after its timeout', async (t) => {
+  const { cluster, map, run } = open(UNCACHED);
+  await run(async () => {
+    await map.set('other', 0);
+    for (const id of cluster.nodeIds) cluster.node(id).slowDisk(300);
+    await Promise.all([
+      t.throwsAsync(
+        map.update('y', () => 1, { timeoutMs: 20 }),
+        { code: 'RINGLET_TIMEOUT' },
+      ),
+      cluster.transaction((tx) => tx.map(map).delete('y')),
+    ]);
+    t.false(await map.has('y'));
+  });
+});
+
 test('a snapshot shows a stuck set, and no read shows a later write without it', async (t) => {
   const { cluster, map, run, keysApart, control } = open({ ...UNCACHED, requestTimeoutMs: 60_000 });
   await run(async () => {

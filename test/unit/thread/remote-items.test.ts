@@ -1,4 +1,5 @@
 /** The map requests of a client in another thread or process, with a fake sequencer. */
+
 import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import type { RequestSettings } from '../../../lib/client/client.ts';
@@ -7,6 +8,11 @@ import type { Limits } from '../../../lib/core/config/limits.ts';
 import { defaultReplication } from '../../../lib/core/config/replication.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import type { Item } from '../../../lib/maps/contract/format/item.ts';
+import {
+  BEGUN,
+  createStampCounters,
+  slotOf,
+} from '../../../lib/maps/contract/format/stamp-counters.ts';
 import {
   type Decide,
   type NewValue,
@@ -206,4 +212,30 @@ test("a callback's error is not reported if the sequencer cannot confirm the val
   await Promise.allSettled([(received[0]!.argument as Decide)([itemOf(1, [0])])]);
   received[0]!.reject(new RingletError('RINGLET_UNAVAILABLE', 'No majority', { definite: true }));
   t.like(await failed, { code: 'RINGLET_UNAVAILABLE', definite: true });
+});
+
+/** Connects the client of a worker thread, which can read the nodes itself. They have no item, unlike the sequencer. */
+function connectThread(t: ExecutionContext, isSettled: boolean, duringGet = () => {}) {
+  const writeStamps = createStampCounters();
+  const get = async () => {
+    duringGet();
+    return { record: null, isAgreed: true };
+  };
+  const sequencer = { isSettled, read: async () => itemOf(1, [1]) };
+  const { items, port } = connectToItems(sequencer, {}, { writeStamps, client: { get } as never });
+  t.teardown(() => port.close());
+  return { writeStamps, read: async () => (await items.read(location, settings)).ticket };
+}
+
+test('a thread reads the nodes itself only once the sequencer has no write in doubt', async (t) => {
+  const [settled, unsettled] = [connectThread(t, true), connectThread(t, false)];
+  t.deepEqual([await settled.read(), await settled.read()], [1, 0]);
+  t.deepEqual([await unsettled.read(), await unsettled.read()], [1, 1]);
+});
+
+test('a thread asks the sequencer if a write has begun during its read of the nodes', async (t) => {
+  const { writeStamps, read } = connectThread(t, true, () => {
+    writeStamps[slotOf(location.recordKey) + BEGUN]!++;
+  });
+  t.deepEqual([await read(), await read()], [1, 1]);
 });

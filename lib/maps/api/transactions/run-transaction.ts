@@ -173,7 +173,9 @@ async function runAttempts<Result>(
       const step = stepSettingsOf(settings, leftMs, hasDeadline);
       const earlier = admitted && environment.items.admission!.beforeRetry(admitted, used, step);
       if (earlier) await earlier;
-      if (attempt.isUnconfirmed) {
+      // Durable state omits an earlier write that is still in doubt, which would then undo a delete that found nothing.
+      const mayOvertake = environment.items.admission?.order.isInDoubt(used.unchanged) === true;
+      if (attempt.isUnconfirmed && !mayOvertake) {
         maySeeStaged = false;
         reserved = [];
         continue;
@@ -183,7 +185,9 @@ async function runAttempts<Result>(
       const wanted = [
         ...reserved,
         ...conflicts,
-        ...used.written.map(({ recordKey }) => rangeOfKey(recordKey)),
+        ...[...used.written, ...(mayOvertake ? used.unchanged : [])].map(({ recordKey }) =>
+          rangeOfKey(recordKey),
+        ),
       ];
       reserved = widen(wanted, attemptCount >= NARROW_ATTEMPT_COUNT_MAX);
       const expiring = [...attempt.state.expiring.values()];
