@@ -46,6 +46,12 @@ export const realHostMutants: readonly Mutant[] = [
     'its initial listing has omitted',
     [watches, 'if (item.value === null) open.watch.mayMiss(location);'],
   ),
+  detectedIn('sim/isolation/expiry-moments')(
+    'watch-omits-held-item',
+    'a watch omits an expired item, and then reports that a transaction has replaced it',
+    'has seen an expired item as live',
+    [watches, 'if (holds.isAnyDue)', 'if (false)'],
+  ),
   detectedIn('sim/admission/own-items')(
     'empty-delete-overtakes-write-in-doubt',
     "a transaction's delete finds nothing, and its client's earlier write is then applied",

@@ -197,3 +197,21 @@ for (const [name, read] of Object.entries(heldReads)) {
     }
   });
 }
+
+test('the initial listing of a watch waits for a transaction that has seen an expired item as live', async (t) => {
+  const { cluster, delays, rows, run } = openTuned();
+  await run(async () => {
+    await rows.set('seat', { value: 1 }, { ttlMs: 100 });
+    const committed = cluster.transaction(async (tx) => {
+      const seen = await tx.map(rows).get('seat');
+      delays.request = () => 500;
+      await tx.map(rows).set('seat', { value: seen!.value + 1 });
+    });
+    await cluster.sleep(200);
+    delays.request = () => 0;
+    const changes = rows.watch({ initial: true });
+    const { value: first } = await changes.next();
+    await Promise.all([committed, changes.return()]);
+    t.like(first, { isInitial: true, value: { value: 2 } });
+  });
+});
