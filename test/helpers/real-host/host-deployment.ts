@@ -256,6 +256,7 @@ export class HostDeployment extends Deployment {
     application.callers = [];
     for (const caller of callers) caller.isClosed = true;
     await sleepIn(this.machine.loop, process, 0);
+    if (process.state === 'killed') return;
     const closed = cluster!.close();
     const killed = new Promise<void>((resolve) => process.hold(resolve));
     await Promise.race([closed, killed]);
