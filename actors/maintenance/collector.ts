@@ -16,8 +16,8 @@
  * 1. Precheck. The leader asks every member whether it is clear, which means that it holds no hint
  *    for the partition and that its replica is not behind. Without this step, a member that has
  *    lost data would see the epoch of a round that cannot succeed, and would discard its records
- *    (see {@link Replica.observeEpoch}). After a power loss, all other replica nodes could do so at
- *    once.
+ *    (see {@link Replica.observeEpoch}). If several stores were restored from a backup, all other
+ *    replica nodes could do so at once.
  * 2. Confirm. The leader sends the keys to every member, starting with itself. A member stores the
  *    epoch durably. In the same turn, it reports again whether it is clear, and confirms the keys
  *    for which it has either no record or exactly the leader's tombstone. A member that already

@@ -44,7 +44,7 @@ import {
   UNREPLICATED_KEY,
   WRITTEN_PREFIX,
 } from '../../lib/core/store/gaps.ts';
-import type { StoreLoss } from '../../lib/core/store/opening.ts';
+import { isAmnesia, type StoreLoss } from '../../lib/core/store/opening.ts';
 import {
   CORRUPT,
   type PartitionStore,
@@ -171,15 +171,19 @@ export class PartitionMetadata {
    * distrust their records at once and discard the only fsynced replica.
    */
   private get hasAmnesia(): boolean {
-    return this.options.loss === 'promises';
+    return isAmnesia(this.options.loss);
   }
 
   /**
    * Marks all existing data as suspect if the store may have lost commits, and saves the metadata.
    * Call this in the node's first turn.
+   *
+   * A power loss makes nothing suspect, because it hits all nodes at once. If only a node that is no
+   * replica node kept the epoch of a GC round, every replica node would discard the partition. The
+   * price is that a key can reappear if its delete was among the lost commits.
    */
   start(): void {
-    if (this.hasAmnesia) this.markAllSuspect();
+    if (this.options.loss === 'promises') this.markAllSuspect();
     this.save();
   }
 

@@ -9,7 +9,7 @@
  */
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { keyspaceIdOf } from '../../lib/core/store/keyspace-id.ts';
-import { lossOf, type OpenReport } from '../../lib/core/store/opening.ts';
+import { isAmnesia, lossOf, type OpenReport } from '../../lib/core/store/opening.ts';
 import type { DiskSteps } from '../wal/disk-steps.ts';
 import type { StoreDatabase } from './store-database.ts';
 import type { RecordTables, TableChange } from './tables/record-tables.ts';
@@ -46,8 +46,10 @@ export function withSavedLoss(
   tables: RecordTables,
   lastNumber: number,
 ): OpenReport {
-  if (lossOf(found, false) === 'promises') return found;
-  return readReport(tables, LOSS_REPORT_KEY, lastNumber) ?? found;
+  const loss = lossOf(found, false);
+  if (loss === 'promises') return found;
+  const saved = readReport(tables, LOSS_REPORT_KEY, lastNumber) ?? found;
+  return isAmnesia(loss) && lossOf(saved, false) !== 'promises' ? found : saved;
 }
 
 /** Saves a report durably. It can be retried after a failure. */

@@ -9,7 +9,7 @@ import { isRingletError } from '../../lib/core/errors.ts';
 import { decodeMembershipState } from '../../lib/core/ring/membership-codec.ts';
 import type { RingCache } from '../../lib/core/ring/ring-cache.ts';
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
-import { lossOf, mayBeCorrupt } from '../../lib/core/store/opening.ts';
+import { isAmnesia, lossOf, mayBeCorrupt } from '../../lib/core/store/opening.ts';
 import { type NodeStore, type NodeStoreOptions, openStoreSteps } from '../store/open-store.ts';
 import { performance } from '../system/host-time.ts';
 import { ioThreads } from '../system/io-threads.ts';
@@ -78,7 +78,7 @@ export function* openNode(
   const { down, isFounding, isOpening = false } = start;
   const membership = { state: decodeMembershipState(start.membership), plan: [] };
   const ownLoss = lossOf(store.openReport, isFounding);
-  const loss = ownLoss !== 'promises' && start.isBehind ? 'copies' : ownLoss;
+  const loss = !isAmnesia(ownLoss) && start.isBehind ? 'copies' : ownLoss;
   const found = { down, isOpening, loss, mayBeCorrupt: mayBeCorrupt(store.openReport) };
   const { config } = task;
   try {

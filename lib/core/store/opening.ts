@@ -285,12 +285,19 @@ function mayHaveLostData({ status }: OpenReport): boolean {
  *
  * - `promises`: Anything that it acknowledged, including its agreement to garbage-collect
  *   tombstones.
+ * - `latest`: Its latest commits, after a power loss with durability `normal`. All other stores may
+ *   have lost theirs at the same time.
  * - `gaps`: The records in its gaps, and any hints or metadata. Its other records are current.
  * - `copies`: Only replicas of records.
  * - `nothing`: No commits. This includes a `suspect` store, whose corrupt records the scrub
  *   repairs.
  */
-export type StoreLoss = 'promises' | 'gaps' | 'copies' | 'nothing';
+export type StoreLoss = 'promises' | 'latest' | 'gaps' | 'copies' | 'nothing';
+
+/** Returns true if a store may have lost any kind of change that it has acknowledged. */
+export function isAmnesia(loss: StoreLoss): boolean {
+  return loss === 'promises' || loss === 'latest';
+}
 
 /**
  * Returns what a store may have lost, given the condition in which it was opened.
@@ -303,7 +310,8 @@ export function lossOf(report: OpenReport, isNewCluster: boolean): StoreLoss {
   if (status === 'created') return isNewCluster ? 'nothing' : 'promises';
   if (status === 'salvaged') return 'gaps';
   if (!mayHaveLostData(report) || status === 'suspect') return 'nothing';
-  return durability === 'early' ? 'copies' : 'promises';
+  if (durability === 'early') return 'copies';
+  return durability === 'normal' ? 'latest' : 'promises';
 }
 
 /**

@@ -29,7 +29,7 @@ import type { Probe } from '../../core/runtime/actor.ts';
 import type { NodeCondition } from '../../core/runtime/disk-redundancy.ts';
 import { haveAllWrites } from '../../core/runtime/loss-tolerance.ts';
 import { NodeCell } from '../../core/runtime/node-cell.ts';
-import { lossOf, mayBeCorrupt, type OpenReport } from '../../core/store/opening.ts';
+import { isAmnesia, lossOf, mayBeCorrupt, type OpenReport } from '../../core/store/opening.ts';
 import { isDiskError } from '../disk/disk-failures.ts';
 import type { SimulatedStore } from '../disk/simulated-store.ts';
 import { DiskWatch } from './disk-watch.ts';
@@ -218,7 +218,7 @@ export class NodeHost {
     this.refreshMembership();
     const isFounding = !this.isBootstrapped;
     const loss = lossOf(store.openReport, isFounding);
-    const mustCatchUp = loss !== 'promises' && this.diskWatch?.mustCatchUp(address) === true;
+    const mustCatchUp = !isAmnesia(loss) && this.diskWatch?.mustCatchUp(address) === true;
     const actor = new Node({
       address,
       config,

@@ -35,6 +35,7 @@ const nodeCommands: Readonly<Record<string, Command>> = {
   empty: onNodes('any', ({ world }, node) => {
     world.disk(node).isFull = false;
   }),
+  fsync: onNodes('up', ({ world }, node) => world.disk(node).sync()),
   'lost-send': onNodes('up', ({ world }, node) => world.disk(node).failCommit(0, 'lost-send')),
   'fail-commit': onNodes('up', ({ world }, node) => world.disk(node).failCommit(0, 'io-error')),
   'fail-sync': onNodes('up', ({ world }, node) => world.disk(node).failCommit(0, 'sync-error')),

@@ -88,7 +88,20 @@ export const deleteMutants: readonly Mutant[] = [
         by: 'if (found !== null) this.beginRound(context, found);',
       },
     ],
-    scenario: 'deletes/collect-after-power-loss',
+    scenario: 'deletes/collect-after-restore',
+  },
+  {
+    id: 'power-loss-makes-records-suspect',
+    bug: 'after a power loss, all replica nodes discard a partition whose GC epoch only other nodes have kept',
+    checkers: ['scenario'],
+    changes: [
+      {
+        file: 'actors/replica/partition-metadata.ts',
+        replace: "if (this.options.loss === 'promises') this.markAllSuspect();",
+        by: 'if (this.hasAmnesia) this.markAllSuspect();',
+      },
+    ],
+    scenario: 'deletes/collect-before-power-loss',
   },
   {
     id: 'late-record-is-taken',

@@ -24,8 +24,7 @@ class Run {
   constructor(seed: number, durability: 'full' | 'normal') {
     this.random = new Prng(seed);
     this.losesWrites = durability === 'normal';
-    // With more nodes than replicas, a power loss after a GC round can empty a partition (`Replica.observeEpochs`).
-    const nodes = this.losesWrites ? 3 : this.random.pick([3, 5]);
+    const nodes = this.random.pick([3, 5]);
     const readsDirectly = this.random.chance(0.5);
     this.fixture = new InDoubtFixture({ seed, nodes, durability, readsDirectly, syncMs: 1 });
     this.down = this.random.pick(this.fixture.cluster.nodeIds);

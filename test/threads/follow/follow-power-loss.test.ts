@@ -46,7 +46,7 @@ for (const kind of ['new', 'resumed']) {
     for (const id of ['a', 'b', 'c']) openAndCrash(followed.dataDir, powerLoss, id);
     const follower = await followed.openFollower();
     await follower.pass();
-    t.is(lossAfterRestore(followed), 'promises');
+    t.is(lossAfterRestore(followed), 'latest');
     t.deepEqual(await followed.read(), { green: 1 });
 
     await followed.write({ black: 2 });
@@ -70,7 +70,7 @@ test('a power loss survives a checkpoint, and a start that ends before its first
   await follower.pass();
   openAndCrash(followed.dataDir);
   t.like(await follower.pass(), { status: 'advanced' });
-  t.is(lossAfterRestore(followed), 'promises');
+  t.is(lossAfterRestore(followed), 'latest');
 
   const copy = new BackupCopy(fs.realpathSync(followed.latest));
   await copy.checkpointLogs(1);
@@ -78,7 +78,7 @@ test('a power loss survives a checkpoint, and a start that ends before its first
     copy.nodes.find(({ id }) => id === 'a'),
     { logBytes: 0 },
   );
-  t.is(lossAfterRestore(followed), 'promises');
+  t.is(lossAfterRestore(followed), 'latest');
 });
 
 for (const [fault, nodes, session] of [

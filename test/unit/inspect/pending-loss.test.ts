@@ -41,6 +41,7 @@ async function damagedStore(t: ExecutionContext, fault: 'power loss' | 'missing 
 }
 
 for (const fault of ['power loss', 'missing mark'] as const) {
+  const expected = fault === 'power loss' ? 'latest' : 'promises';
   test(`inspect shows the saved report of a ${fault}, but does not give up the node`, async (t) => {
     const { survey, cluster, openAndCrash } = await damagedStore(t, fault);
     openAndCrash();
@@ -55,7 +56,7 @@ for (const fault of ['power loss', 'missing mark'] as const) {
     for (const evidence of ['the files', 'the saved report']) {
       const accepted = acceptLostRecords(survey.path, cluster, loss, queueOfMap, signal);
       await t.throwsAsync(accepted, { code: 'RINGLET_STORE_ROLLED_BACK' }, evidence);
-      t.is(openAndCrash(), 'promises');
+      t.is(openAndCrash(), expected);
     }
   });
 
@@ -65,7 +66,7 @@ for (const fault of ['power loss', 'missing mark'] as const) {
       const storePath = path.join(temporaryFolder(t), 'a.db');
       const copy = { storePath, markPath: `${storePath}.mark` };
       await copyClosedStore(files, copy);
-      t.is(openAndCrash(copy), 'promises', evidence);
+      t.is(openAndCrash(copy), expected, evidence);
       openAndCrash();
     }
   });

@@ -30,7 +30,11 @@ const afterReboot = { bootId: 'boot-2' };
 const scenarios: Record<string, Scenario> = {
   'a missing high-water mark': { damage: removeMark },
   'an accepted loss without peers': { damage: removeMark, opened: { hasPeers: false } },
-  'a power loss with normal durability': { written: { durability: 'normal' }, opened: afterReboot },
+  'a power loss with normal durability': {
+    written: { durability: 'normal' },
+    opened: afterReboot,
+    loss: 'latest',
+  },
   'a power loss after early acknowledgments': { opened: afterReboot, loss: 'copies' },
   'a missing file': { damage: (file) => fs.rmSync(file) },
   'a wiped store': {
