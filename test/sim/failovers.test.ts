@@ -1,6 +1,7 @@
 /** Forces the orders of events between processes that a random sweep rarely reaches, on the real host in virtual time. */
 import test, { type ExecutionContext } from 'ava';
 import { runSnapshot } from '../../lib/maps/api/transactions/run-snapshot.ts';
+import { transact } from '../../lib/maps/api/transactions/transact.ts';
 import type { Application, HostDeployment } from '../helpers/real-host/host-deployment.ts';
 import type { HostProcess } from '../helpers/real-host/host-process.ts';
 import { playOnHost } from '../helpers/real-host/run-host-seed.ts';
@@ -101,4 +102,28 @@ test.serial('a snapshot that a handover delays sees no later write of its client
     const [found] = await Promise.all([delayed, map.set('k', 'later'), short]);
     t.is(found, 'old');
   }),
+);
+
+test.serial(
+  'a count that the next host repeats includes the writes in doubt that later reads see',
+  async (t) => {
+    for (let delayMs = 0; delayMs < 4; delayMs += 0.25) {
+      await play(t, async ({ deployment, host, client }) => {
+        const map = (await enter(client)).map();
+        await map.set('old', 1);
+        const own = await enter(host);
+        const keys = ['a', 'b', 'c'];
+        const items = keys.map((key) => [own.map(), key] as const);
+        const write = own.endOf(transact(own.items, items, () => [1, 1, 1]));
+        await deployment.sleep(delayMs);
+        await enter(client);
+        const counted = map.count();
+        await deployment.sleep(0);
+        deployment.kill(host);
+        const [count] = await Promise.all([counted, write]);
+        await enter(client);
+        t.is(count, (await map.getMany(keys)).filter(Boolean).length + 1, `after ${delayMs} ms`);
+      });
+    }
+  },
 );

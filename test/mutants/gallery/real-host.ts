@@ -52,6 +52,15 @@ export const realHostMutants: readonly Mutant[] = [
     'has seen an expired item as live',
     [watches, 'if (holds.isAnyDue)', 'if (false)'],
   ),
+  detectedIn('sim/failovers')(
+    'repeated-count-ignores-writes-in-doubt',
+    'the next host counts on the nodes before it has resolved the writes of the crashed one',
+    'a count that the next host repeats',
+    [
+      'lib/maps/sequencer/access/isolation-host.ts',
+      'if (!sequencer.isSettled) return UNKNOWN_COUNT;',
+    ],
+  ),
   detectedIn('sim/admission/own-items')(
     'empty-delete-overtakes-write-in-doubt',
     "a transaction's delete finds nothing, and its client's earlier write is then applied",

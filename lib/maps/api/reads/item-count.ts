@@ -45,7 +45,10 @@ export async function countItems(
   if (known !== null) return known;
   const undisturbed =
     items.writeStamps && (await unlessWritten(items, [stampNameOf(scan)], countHere));
-  return undisturbed ? undisturbed.count : await countOnSequencer(isolation, range, settings);
+  const count = undisturbed
+    ? undisturbed.count
+    : await countOnSequencer(isolation, range, settings);
+  return count === UNKNOWN_COUNT ? countInDoubt(environment, scan, settings) : count;
 }
 
 /** Counts the committed items that are live at a recent time. Returns `null` if they must be listed. */

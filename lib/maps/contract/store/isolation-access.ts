@@ -19,7 +19,10 @@ export interface CountedRange extends KeyRange {
   readonly asOfMs?: number | undefined;
 }
 
-/** The result of a count that had to read items, which does not show what has expired since `asOfMs`. */
+/**
+ * The result of a count that the caller must replace with a listing. Either writes of a crashed process are in doubt, or
+ * the count had to read items, which does not show what has expired since `asOfMs`.
+ */
 export const UNKNOWN_COUNT = -1;
 
 /** The result of work that can outlast one call. While it is `null`, the caller must poll the session. */

@@ -221,6 +221,8 @@ export class IsolationHost implements IsolationAccess {
   ): Steps<number> {
     const { sequencer, time, environmentOf } = this.options;
     const { history, holds, cached, blindWrites } = sequencer;
+    // The caller may have asked the previous host whether writes are in doubt.
+    if (!sequencer.isSettled) return UNKNOWN_COUNT;
     if (cached !== undefined)
       yield* cached.counts.awaitMeasurement(range, time, settings.timeoutMs);
     const cachedMs = range.asOfMs ?? (yield* holds.timeToRead([range], settings));
