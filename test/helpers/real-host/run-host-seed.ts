@@ -4,6 +4,7 @@
  * Invariant: a run depends only on its seed.
  */
 
+import { UNRESPONSIVE_MS } from '../../../lib/client/node-health.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { messageOf } from '../../../lib/core/errors.ts';
 import { drawScenario } from '../../../lib/sim/bulk/bystander-scenario.ts';
@@ -43,6 +44,8 @@ type Scene = Omit<WorkloadOptions, 'deployment'> & {
 };
 
 const LINE_COUNT_MAX = 40;
+/** Another process may notice the two frozen nodes of an outage one after the other. */
+const DETECTION_MS = 2 * UNRESPONSIVE_MS;
 
 /** @param invariants Selects workloads by their invariants, such as `I34`. By default, all of them run. */
 export function runHostSeed(
@@ -92,7 +95,10 @@ function runWorkload(
 
 /** The two measurements must be comparable, so this run has default limits and constant delays. */
 function runBystanders(seed: number, hooks: HostHooks): Promise<BulkReport> {
-  const scenario = drawScenario(seed);
+  const drawn = drawScenario(seed);
+  const isFrozen = drawn.disturbances.some(({ outage }) => outage === 'frozen');
+  const delayMs = Math.max(drawn.delayMs, drawn.isRemote && isFrozen ? DETECTION_MS : 0);
+  const scenario = { ...drawn, delayMs };
   const { nodes, partitions, syncMs, readCache, isRemote } = scenario;
   const random = new Prng(seed).split(`real host: ${BYSTANDER_CHECKER}`);
   const plan: HostPlan = {
