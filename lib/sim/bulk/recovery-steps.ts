@@ -24,8 +24,11 @@ export function recoverySteps(
   const compare = async (): Promise<boolean> => {
     const own = await deployment.enter();
     const map = own.map<RangeValue>({ indexes: { byColor: 'color' } });
-    const listed = async (keys: AsyncIterable<MapKey>): Promise<string> =>
-      (await Array.fromAsync(keys, String)).sort().join(' ');
+    const listed = async (keys: AsyncIterable<MapKey>): Promise<string> => {
+      const names: string[] = [];
+      for await (const key of keys) names.push(String(key));
+      return names.sort().join(' ');
+    };
     const { result: stored } = await own.endOf(listed(map.keys()));
     const { result: indexed } = await own.endOf(listed(map.keys({ index: 'byColor', timeoutMs })));
     if (stored === undefined || indexed === undefined) return false;
