@@ -20,10 +20,11 @@ const hasSlowTests = /\[slow\]['"`]|['"`]\[slow\]|\/(store-contract|open-suite)\
  * Matches the source of files that cannot share a process. Changed environment variables and per-test
  * hooks would affect the tests of other files, and counts of timers and threads would include theirs.
  * `SyncedFiles` watches all files of a process. `runOverload` lowers the process's priority, which
- * only root could raise again. Coverage counters must start before the source is loaded.
+ * only root could raise again. Coverage counters must start before the source is loaded. The real host in
+ * virtual time would take over the timers of the clusters that other files have opened.
  */
 const needsOwnProcess =
-  /\bprocess\.env\.\w+ = |\btest\.(before|after)Each|\bgetActiveResourcesInfo\(|\bstartPreciseCoverage\b|\/(synced-files|power-losses|load\/overload)\.ts/;
+  /\bprocess\.env\.\w+ = |\btest\.(before|after)Each|\bgetActiveResourcesInfo\(|\bstartPreciseCoverage\b|\/(synced-files|power-losses|load\/overload|run-host-seed)\.ts/;
 
 const usesMounts = /\/(containers|mounted-disk|partitioned-disk|(shared|disks)\/suite)\.ts'/;
 
