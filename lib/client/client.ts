@@ -272,6 +272,11 @@ export class Client {
     return this.nodes.health.outageCount;
   }
 
+  /** True if the quorums exclude a node, because its disk has failed. */
+  get isAnyExcused(): boolean {
+    return this.nodes.health.isAnyExcused;
+  }
+
   /** Returns the value of {@link outageCount} after a node's last outage, or 0 if it had none. */
   lastOutageOf(node: ActorAddress): number {
     return this.nodes.health.of(node).lastOutage;

@@ -79,6 +79,7 @@ export interface ClusterEnvironment extends BucketEnvironment {
       | 'startRepair'
       | 'ring'
       | 'outageCount'
+      | 'isAnyExcused'
       | 'lastOutageOf'
       | 'minorityError'
       | 'replicaHealthOf'

@@ -103,6 +103,10 @@ export class RecordedClient {
     return this.client.outageCount;
   }
 
+  get isAnyExcused(): boolean {
+    return this.client.isAnyExcused;
+  }
+
   get collectedExpiryMs(): number {
     return this.client.collectedExpiryMs;
   }

@@ -51,6 +51,12 @@ const deleting: readonly Mutant[] = [
     'does not vouch for',
     [fences, 'if (!page.isWhole) return false;'],
   ),
+  detectedIn('threads/disks/running')(
+    'fence-trusts-one-of-two-disks',
+    'a fence is built from a disk that continues alone, although it may be outdated',
+    'deletes no item (disk 1)',
+    [fences, 'if (client.isAnyExcused) return false;'],
+  ),
   safety(
     'fence-ignores-restart',
     'a fence is built although a node has restarted since its listing',

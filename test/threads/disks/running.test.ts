@@ -214,3 +214,38 @@ test('disk redundancy is not reported as restored while the directories share a 
   t.like(verdict, { status: 'shared', folder: folders[1] });
   t.false(events.all.some(isNews('disks', 'two')));
 });
+
+for (const outdated of [0, 1]) {
+  test(`a listing on only the outdated one of two disks deletes no item (disk ${outdated}) [slow]`, async (t) => {
+    const { folders, options } = await fillFolders(t, ['ac', 'b']);
+    const keysOf = (cluster: Cluster) => Array.fromAsync(cluster.map('later').keys());
+    {
+      await using cluster = await Cluster.open(options);
+      const events = eventsOf(cluster);
+      await setItems(cluster, 2);
+      await cluster.repair();
+      const mount = unmount(folders[outdated]!);
+      await events.next(isNews('disks', 'one'));
+      await askUntil(() =>
+        cluster
+          .map('later')
+          .set('item', 1)
+          .then(
+            () => true,
+            () => false,
+          ),
+      );
+      await cluster.close();
+      mount();
+    }
+    const mount = unmount(folders[1 - outdated]!);
+    {
+      await using cluster = await Cluster.open(options);
+      t.deepEqual(await keysOf(cluster), []);
+    }
+    mount();
+    await using cluster = await Cluster.open(options);
+    await cluster.repair();
+    t.deepEqual(await keysOf(cluster), ['item']);
+  });
+}

@@ -47,6 +47,8 @@ export type AdoptedWrites = ReadonlyMap<RecordKey, Commit>;
 
 /** A read waits for this fraction of its timeout before it goes on without a write. */
 const WAIT_FRACTION = 1 / 4;
+/** A scan that cannot go on waits for this fraction, so that another process still gets the error in time. */
+const LAST_FRACTION = 0.9;
 const NONE: readonly Commit[] = [];
 
 export class BlindWrites {
@@ -145,18 +147,19 @@ export class BlindWrites {
    * @throws {RingletError} RINGLET_TIMEOUT if neither state of an item is known to be on a majority.
    */
   *awaitKnown(commits: readonly Commit[], settings: RequestSettings): Steps<void> {
-    const { history, isDiskFull } = this.options;
+    const { history, isDiskFull, time } = this.options;
     if (commits.length === 0) return;
+    const endMs = time.nowMs + LAST_FRACTION * settings.timeoutMs;
     yield* this.awaitBriefly(commits, settings);
     if (isDiskFull()) return;
     const stalled = commits.filter(
       (one) => history.tracker.pendingCommits.has(one) && !one.isShown,
     );
     const own = { ...settings, timeoutMs: WAIT_FRACTION * settings.timeoutMs };
-    yield* forEachInGroups(stalled, (commit) => this.examine(commit, own));
+    yield* forEachInGroups(stalled, (commit) => this.examine(commit, endMs, own));
   }
 
-  private *examine(commit: Commit, settings: RequestSettings): Steps<void> {
+  private *examine(commit: Commit, endMs: number, settings: RequestSettings): Steps<void> {
     const { history, examine, isDiskFull } = this.options;
     const { tracker } = history;
     const state = commit.items.length === 1 ? yield* examine(commit.items[0]!, settings) : null;
@@ -164,6 +167,8 @@ export class BlindWrites {
     if (state === 'stored') tracker.show(commit);
     else if (state !== null) history.setReplaced(commit, state);
     else if (!isDiskFull()) {
+      yield* this.awaitEnds([commit], endMs, settings.caller);
+      if (!tracker.pendingCommits.has(commit)) return;
       const problem = `${callName(settings.caller ?? 'scan')}: timed out waiting for a write in the range, whose outcome is unknown`;
       throw new RingletError('RINGLET_TIMEOUT', problem, {
         definite: true,

@@ -42,7 +42,7 @@ import { removalBelow, type SweepOptions } from './fence-sweep.ts';
 import { type KeyPage, listKeys, mayBeVoid } from './key-pages.ts';
 
 interface RangeFencesOptions extends Omit<SweepOptions, 'settings'> {
-  readonly client: Pick<Client, 'startScan' | 'outageCount'>;
+  readonly client: Pick<Client, 'startScan' | 'outageCount' | 'isAnyExcused'>;
   readonly work: SharedWork;
   readonly sequenceNumbers: SequenceNumbers;
   /** True if a replica node of a partition may have a key of an earlier process that a majority lacks. */
@@ -162,6 +162,8 @@ export class RangeFences {
   private *build(wanted: FencedPage, scope: KeyRange, settings: TimedSettings): Steps<boolean> {
     const { client, table, sequenceNumbers, mayHideKeys } = this.options;
     const { outageCount } = client;
+    // If one of two disks continues alone, it may be the outdated one.
+    if (client.isAnyExcused) return false;
     const kept: Kept = new Map();
     for (const [key, { location }] of this.unconfirmed) kept.set(key, location);
     this.kept.add(kept);
