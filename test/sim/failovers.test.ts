@@ -127,3 +127,20 @@ test.serial(
     }
   },
 );
+
+test.serial('a join that reaches the members after a failover is completed', async (t) => {
+  let acceptedCount = 0;
+  for (let delayMs = 0; delayMs < 6; delayMs += 0.5) {
+    await play(t, async ({ deployment, host, client }) => {
+      const own = await enter(client);
+      const committed = own.endOf(client.cluster!.plan().join('added').commit());
+      await deployment.sleep(delayMs);
+      deployment.kill(host);
+      await committed;
+      await deployment.sleep(20_000);
+      t.true(deployment.isRingSettled, `after ${delayMs} ms`);
+      acceptedCount += deployment.ring.members.length - 3;
+    });
+  }
+  t.true(acceptedCount > 0);
+});

@@ -42,6 +42,8 @@ export class HostRing {
   /** The lowest address that no node has ever had. */
   nextAddress: number;
   private readonly listeners = new Set<() => void>();
+  /** The nodes that {@link addMissingNodes} has tried to start. */
+  private readonly readded = new Set<ActorAddress>();
 
   constructor(options: HostRingOptions) {
     this.options = options;
@@ -161,7 +163,23 @@ export class HostRing {
    */
   onChanged(): void {
     this.retireFormerMembers();
-    if (this.options.phase.current === 'open') this.callListeners();
+    if (this.options.phase.current !== 'open') return;
+    this.addMissingNodes();
+    this.callListeners();
+  }
+
+  /** A join can reach the members after a failover, when this host has discarded the node that the previous one started. */
+  private addMissingNodes(): void {
+    const { latest, readded, options } = this;
+    for (const member of joiningMembers(latest.changes)) {
+      const { address, id } = member;
+      const exists = options.nodes.entries.some(([own, node]) => own === address || node.id === id);
+      if (exists || readded.has(address) || membershipOutcome(latest, address) !== null) continue;
+      readded.add(address);
+      this.addNode(member).catch((error: unknown) =>
+        options.onEvent({ type: 'down', member: address, reason: problemOf(error as Error) }),
+      );
+    }
   }
 
   private retireFormerMembers(): void {

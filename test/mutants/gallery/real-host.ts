@@ -61,6 +61,12 @@ export const realHostMutants: readonly Mutant[] = [
       'if (!sequencer.isSettled) return UNKNOWN_COUNT;',
     ],
   ),
+  detectedIn('sim/failovers')(
+    'late-join-has-no-node',
+    'a join that a failover has delayed waits forever for its node',
+    'a join that reaches the members after a failover',
+    ['workers/host/host-ring.ts', 'this.addMissingNodes();'],
+  ),
   detectedIn('sim/admission/own-items')(
     'empty-delete-overtakes-write-in-doubt',
     "a transaction's delete finds nothing, and its client's earlier write is then applied",
