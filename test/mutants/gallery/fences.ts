@@ -57,6 +57,12 @@ const deleting: readonly Mutant[] = [
     'deletes no item (disk 1)',
     [fences, 'if (client.isAnyExcused) return false;'],
   ),
+  detectedIn('sim/fences/absence')(
+    'index-entry-is-rewritten-after-crash',
+    'a query rewrites an index entry to override writes in doubt, and replaces a concurrent write',
+    'does not replace an index entry',
+    ['lib/maps/sequencer/recovery/in-doubt-writes.ts', ' || isIndexKey(location.recordKey)'],
+  ),
   safety(
     'fence-ignores-restart',
     'a fence is built although a node has restarted since its listing',

@@ -1,6 +1,6 @@
 /** After a crash, a key that a range read has shown as absent stays so, wherever its in-doubt write is copied. */
 import test from 'ava';
-import { FENCE_PREFIX } from '../../../lib/core/base/address.ts';
+import { FENCE_PREFIX, isIndexKey } from '../../../lib/core/base/address.ts';
 import { InDoubtFixture } from '../../helpers/cluster/in-doubt-fixture.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 
@@ -247,4 +247,37 @@ test('a new fence does not spare a key because of a write that an older one void
   cluster.node('c').restart();
   await fixture.heal();
   t.deepEqual(await fixture.keys(), ['kept']);
+});
+
+test('a query after a crash does not replace an index entry that a concurrent write extends', async (t) => {
+  const fixture = new InDoubtFixture();
+  const { cluster } = fixture;
+  const open = () => cluster.map<{ color: number }>('colors', { indexes: { color: 'color' } });
+  const query = () => listOf(open().keys({ index: 'color', equals: 1 }));
+  await cluster.settle(open().set('a', { color: 1 }, { ttlMs: 70_000 }).then(query));
+  await fixture.crashDuring('c', (map) => [map.set('ghost', 2)]);
+  const { client } = fixture;
+  const startGet = client.startGet.bind(client);
+  const held: (() => void)[] = [];
+  client.startGet = (partition, key, content, settings, onDone, onFailed) => {
+    const hold: typeof onDone = (result) => void held.push(() => onDone(result));
+    startGet(
+      partition,
+      key,
+      content,
+      settings,
+      isIndexKey(key) && key.endsWith('a') ? hold : onDone,
+      onFailed,
+    );
+  };
+  await cluster.settle(open().get('a'));
+  const queried = query();
+  await cluster.run(1000);
+  client.startGet = startGet;
+  t.is(held.length, 1);
+  await cluster.settle(open().set('a', { color: 1 }));
+  held[0]!();
+  await cluster.settle(queried);
+  await cluster.run(10_000);
+  t.deepEqual(await cluster.settle(query()), ['a']);
 });
