@@ -482,7 +482,7 @@ interface Decision {
 }
 
 function effectOf({ found, writes }: Decision): Effect {
-  return { finds: (id) => id === found, ...(writes !== undefined && { writes }) };
+  return { finds: (id) => id === found, replaces: found, ...(writes !== undefined && { writes }) };
 }
 
 function describeDecisions(decisions: readonly Decision[]): string {

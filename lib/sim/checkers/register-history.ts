@@ -1,11 +1,11 @@
 /**
- * A linearizability checker for items that bulk calls write (I29). These calls do not return the
- * sequence numbers on which `item-history.ts` relies, so this checker searches for an order of each
+ * A linearizability checker for items that bulk calls write (I29). These calls do not return
+ * sequence numbers, so this checker searches for an order of each
  * item's operations instead. A value is identified by a number that no other write uses.
  *
  * A write with an unknown outcome may take effect until a single-item operation that began later has
  * completed, or never. A scan may see a write that is still in flight, even if that write is never
- * applied.
+ * applied. It may also skip an item that expires while an update is replacing it.
  */
 
 /** The value of an item that does not exist. */
@@ -17,6 +17,8 @@ export interface Effect {
   readonly finds: (value: number) => boolean;
   /** The value that the operation then writes, if any. */
   readonly writes?: number;
+  /** The value that the operation has read, if there is only one. */
+  readonly replaces?: number;
 }
 
 /** The part of a call that concerns one item. Its times come from {@link RegisterHistory.tick}. */
@@ -72,11 +74,12 @@ export class RegisterHistory {
   /** Returns true if a concurrent write can explain why a scan left the item unchanged. */
   private maySeeInFlight(scan: RegisterOperation, all: readonly RegisterOperation[]): boolean {
     if (!scan.isScan) return false;
-    const isExplained = ({ writes: value }: Effect) =>
+    const leaves = (seen: number) =>
+      scan.effects.some(({ finds, writes = seen }) => finds(seen) && writes === seen);
+    const isExplained = ({ writes: value, replaces }: Effect) =>
       value !== undefined &&
-      this.viewsOf(value).some((seen) =>
-        scan.effects.some(({ finds, writes = seen }) => finds(seen) && writes === seen),
-      );
+      (this.viewsOf(value).some(leaves) ||
+        (replaces !== undefined && this.mayExpire(replaces) && leaves(ABSENT)));
     return all.some(
       (other) =>
         other !== scan &&

@@ -438,11 +438,12 @@ export interface WatchOptions extends Pick<ItemListOptions, 'gt' | 'gte' | 'lt' 
    */
   readonly prefix?: Key | undefined;
   /**
-   * Whether to yield the existing items first, marked with `isInitial`. No change is missed between
-   * those items and later changes.
+   * Whether to also yield the existing items, marked with `isInitial`. Each item
+   * precedes its own changes, and no change is missed. A change of one item can arrive before
+   * further existing items, so it does not mark the end of the listing.
    *
-   * Such a watch of up to 1,000,000 items also reports an item that appears when a node returns
-   * after a crash, because its unacknowledged write had reached only that node.
+   * Such a watch of up to 1,000,000 items also reports an unacknowledged write that appears when a
+   * node returns after a crash, which is possible if its fence could not be stored.
    *
    * @default false
    */

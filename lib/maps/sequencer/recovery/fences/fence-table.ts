@@ -224,7 +224,7 @@ export class FenceTable {
 
 const LIMIT_CODE = 'RINGLET_FENCE_LIMIT';
 const LIMIT_WARNING =
-  'Too many keys have been listed since a crash while a replica node was missing. An unacknowledged write that only this node has may appear when it returns. Restart or replace the node.';
+  'Too many keys or maps have been listed since a crash while a replica node was missing. An unacknowledged write that only this node has may appear when it returns. Restart or replace the node.';
 
 function isStored({ storing }: FenceEntry): boolean {
   return storing !== undefined && storing.outcome !== null && !storing.hasFailed;
