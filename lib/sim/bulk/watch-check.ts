@@ -10,12 +10,16 @@
 import type { ClusterMap } from '../../maps/api/public/cluster-map.ts';
 import type { Step } from '../checkers/serial-model.ts';
 import type { BulkProcess } from './bulk-process.ts';
+import type { Deployment } from './deployment.ts';
 import { KEYS, type RangeValue } from './range-queries.ts';
 
 /** What a watch has reported last for each key. */
-type WatchedItems = Map<string, { readonly id: number | undefined; readonly expires: boolean }>;
+type WatchedItems = Map<
+  string,
+  { readonly id: number | undefined; readonly expiresMs: number | null }
+>;
 
-const NOTHING = { id: undefined, expires: false } as const;
+const NOTHING = { id: undefined, expiresMs: null } as const;
 
 export class WatchCheck {
   /** The ID of the value that each write of a transaction has seen, by the ID of the new value. */
@@ -24,6 +28,11 @@ export class WatchCheck {
   private readonly reported: (readonly [number, number | undefined])[] = [];
   private readonly running = new Set<WatchedItems>();
   private problem: string | null = null;
+  private readonly deployment: Deployment;
+
+  constructor(deployment: Deployment) {
+    this.deployment = deployment;
+  }
 
   /** @param initial True if the watch first lists the existing items. */
   async watch(own: BulkProcess, map: ClusterMap<RangeValue>, initial: boolean): Promise<void> {
@@ -33,12 +42,16 @@ export class WatchCheck {
         const { value, before, expiresMs } = change;
         const key = [change.key].flat().join('/');
         const last = items.get(key);
-        if (last !== undefined && last.id !== before?.id)
+        // The nodes may have garbage-collected an expired item before the watch could read its value.
+        const isCollected =
+          before === undefined &&
+          (last?.expiresMs ?? Number.POSITIVE_INFINITY) <= this.deployment.collectedExpiryMs;
+        if (last !== undefined && last.id !== before?.id && !isCollected)
           this.problem ??= `a watch in ${own.name} reported a change of ${key} from ${nameOf(before?.id)} to ${nameOf(value?.id)} after ${nameOf(last.id)}`;
         // The initial listing does not say what an item has replaced.
         if (value !== undefined && (!initial || before !== undefined))
           this.reported.push([value.id, before?.id]);
-        items.set(key, { id: value?.id, expires: value !== undefined && expiresMs !== null });
+        items.set(key, { id: value?.id, expiresMs: value === undefined ? null : expiresMs });
       }
     };
     this.running.add(items);
@@ -65,8 +78,8 @@ export class WatchCheck {
 
   /** Describes how a running watch differs from the stored items (rule 3), or returns `null`. */
   compareWith(stored: ReadonlyMap<string, number>): string | null {
-    for (const [key, { id, expires }] of [...this.running].flatMap((items) => [...items])) {
-      if (expires) return `a watch reported value ${id}, but not its expiry`;
+    for (const [key, { id, expiresMs }] of [...this.running].flatMap((items) => [...items])) {
+      if (expiresMs !== null) return `a watch reported value ${id}, but not its expiry`;
       if (id !== stored.get(key))
         return `a watch reported ${nameOf(id)} for ${key}, but a read finds ${nameOf(stored.get(key))}`;
     }

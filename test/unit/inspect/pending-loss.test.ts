@@ -66,7 +66,8 @@ for (const fault of ['power loss', 'missing mark'] as const) {
       const storePath = path.join(temporaryFolder(t), 'a.db');
       const copy = { storePath, markPath: `${storePath}.mark` };
       await copyClosedStore(files, copy);
-      t.is(openAndCrash(copy), expected, evidence);
+      // A backup records a missing mark as a power loss.
+      t.is(openAndCrash(copy), evidence === 'the files' ? 'latest' : expected, evidence);
       openAndCrash();
     }
   });

@@ -16,7 +16,8 @@ export interface ItemChange<T, K extends MapKey = ItemKey> extends ItemEntry<T> 
   readonly key: K;
   /**
    * The item's previous value. It is `undefined` if the item did not exist, if that value was lost to
-   * corruption, or if the write was already in flight when the watch started.
+   * corruption or garbage-collected after its expiry, or if the write was already in flight when the
+   * watch started.
    */
   readonly before: T | undefined;
   /**

@@ -202,7 +202,8 @@ export class FenceTable {
       this.isCovered(fence);
     const replaced = entries.filter(isReplaced);
     const excess = replaced.length === 0 ? entries.slice(0, -countMax) : [];
-    if (excess.some(({ unswept }) => unswept.size > 0)) time.warn?.(LIMIT_CODE, LIMIT_WARNING);
+    if (excess.some(({ unswept }) => unswept.size > 0))
+      time.warn?.('RINGLET_FENCE_LIMIT', LIMIT_WARNING);
     for (const entry of [...replaced, ...excess]) runInBackground(this.drop(entry));
   }
 
@@ -222,7 +223,6 @@ export class FenceTable {
   }
 }
 
-const LIMIT_CODE = 'RINGLET_FENCE_LIMIT';
 const LIMIT_WARNING =
   'Too many keys or maps have been listed since a crash while a replica node was missing. An unacknowledged write that only this node has may appear when it returns. Restart or replace the node.';
 
