@@ -26,6 +26,8 @@ export class WatchCheck {
   private readonly seenIds = new Map<number, number>();
   /** The ID of each reported value, with that of the value before it. */
   private readonly reported: (readonly [number, number | undefined])[] = [];
+  /** The expiry time of each reported value that has one. */
+  private readonly expiries = new Map<number, number>();
   private readonly running = new Set<WatchedItems>();
   private problem: string | null = null;
   private readonly deployment: Deployment;
@@ -48,10 +50,14 @@ export class WatchCheck {
           (last?.expiresMs ?? Number.POSITIVE_INFINITY) <= this.deployment.collectedExpiryMs;
         if (last !== undefined && last.id !== before?.id && !isCollected)
           this.problem ??= `a watch in ${own.name} reported a change of ${key} from ${nameOf(before?.id)} to ${nameOf(value?.id)} after ${nameOf(last.id)}`;
+        if (value !== undefined && expiresMs != null) this.expiries.set(value.id, expiresMs);
         // The initial listing does not say what an item has replaced.
-        if (value !== undefined && (!initial || before !== undefined))
-          this.reported.push([value.id, before?.id]);
-        items.set(key, { id: value?.id, expiresMs: value === undefined ? null : expiresMs });
+        const hasBefore = before !== undefined || (!initial && !this.mayBeCollected(value?.id));
+        if (value !== undefined && hasBefore) this.reported.push([value.id, before?.id]);
+        items.set(key, {
+          id: value?.id,
+          expiresMs: value === undefined ? null : (expiresMs ?? null),
+        });
       }
     };
     this.running.add(items);
@@ -59,6 +65,12 @@ export class WatchCheck {
     if (status === 'completed' && !own.isClosed)
       this.problem ??= `a watch in ${own.name} has ended without an error`;
     this.running.delete(items);
+  }
+
+  /** True if the nodes may have garbage-collected the value that a transaction saw before it wrote another. */
+  private mayBeCollected(id = -1): boolean {
+    const expiresMs = this.expiries.get(this.seenIds.get(id) ?? -1);
+    return expiresMs !== undefined && expiresMs <= this.deployment.collectedExpiryMs;
   }
 
   /** Records one run of a transaction's callback, whose new values are unique. */
