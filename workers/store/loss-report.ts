@@ -9,7 +9,7 @@
  */
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { keyspaceIdOf } from '../../lib/core/store/keyspace-id.ts';
-import { isAmnesia, lossOf, type OpenReport } from '../../lib/core/store/opening.ts';
+import { lossOf, type OpenReport } from '../../lib/core/store/opening.ts';
 import type { DiskSteps } from '../wal/disk-steps.ts';
 import type { StoreDatabase } from './store-database.ts';
 import type { RecordTables, TableChange } from './tables/record-tables.ts';
@@ -49,7 +49,7 @@ export function withSavedLoss(
   const loss = lossOf(found, false);
   if (loss === 'promises') return found;
   const saved = readReport(tables, LOSS_REPORT_KEY, lastNumber) ?? found;
-  return isAmnesia(loss) && lossOf(saved, false) !== 'promises' ? found : saved;
+  return loss === 'latest' && lossOf(saved, false) !== 'promises' ? found : saved;
 }
 
 /** Saves a report durably. It can be retried after a failure. */

@@ -27,8 +27,8 @@ export interface UnsettledEnvironment extends ScanEnvironment {
   readonly items: Pick<ItemAccess, 'fence' | 'fenceBounds'>;
 }
 
-/** A scan waits this long for a silent replica node, and does not ask that node's partitions for all replicas again. */
-const PATIENCE_MS = 750;
+/** The first timeout of a read or a scan of all replicas. By then, its coordinator has reported a silent peer. */
+export const FIRST_ATTEMPT_MS = 750;
 
 /** @param agreed Receives the entries whose records are the same on all replicas, and are not void. */
 export async function* listUnsettledKeys(
@@ -55,7 +55,7 @@ export async function* listUnsettledKeys(
 class UnsettledPages implements PageClient {
   private readonly environment: UnsettledEnvironment;
   private readonly agreed: WeakSet<FoundRecord>;
-  /** The partitions in which a replica node has not responded to this scan. */
+  /** The partitions in which a replica node has not responded. This scan does not ask all their replicas again. */
   private readonly incomplete = new Set<PartitionId>();
 
   constructor(environment: UnsettledEnvironment, agreed: WeakSet<FoundRecord>) {
@@ -94,7 +94,7 @@ class UnsettledPages implements PageClient {
     const { partitions } = wanted;
     const health = client.replicaHealthOf?.(partitions[0]!, settings.replication.n);
     if (health !== 'unresponsive' && !this.incomplete.has(partitions[0]!)) {
-      const patienceMs = PATIENCE_MS + (client.zoneRoundTripMs ?? 0);
+      const patienceMs = FIRST_ATTEMPT_MS + (client.zoneRoundTripMs ?? 0);
       const timeoutMs = Math.min(patienceMs, settings.timeoutMs / 2);
       try {
         const all = { ...withAllReplicas(settings), timeoutMs, countsWaiting: false };
