@@ -178,9 +178,9 @@ export class PartitionMetadata {
    * Marks all existing data as suspect if the store may have lost commits, and saves the metadata.
    * Call this in the node's first turn.
    *
-   * A power loss makes nothing suspect, because it hits all nodes at once. If only a node that is no
-   * replica node kept the epoch of a GC round, every replica node would discard the partition. The
-   * price is that a key can reappear if its delete was among the lost commits.
+   * A power loss makes nothing suspect, because it hits all nodes at once. All replica nodes could
+   * lose the epoch of a GC round that another node has kept, and would then discard the partition.
+   * As a result, a key can reappear if its delete was among the lost commits.
    */
   start(): void {
     if (this.options.loss === 'promises') this.markAllSuspect();

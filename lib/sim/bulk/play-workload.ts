@@ -26,7 +26,7 @@ export interface WorkloadKind {
 export interface Faults {
   /** No round starts after faults have been injected for this long. */
   readonly durationMs: number;
-  /** True if the faults may leave items unreadable for good, so that calls need not recover. */
+  /** True if the faults may leave items permanently unreadable, so that calls need not recover. */
   readonly mayDestroyItems?: boolean;
   start(): void;
   heal(): void | Promise<void>;

@@ -13,7 +13,7 @@ import type { BulkProcess } from './bulk-process.ts';
 import type { Deployment } from './deployment.ts';
 import { KEYS, type RangeValue } from './range-queries.ts';
 
-/** What a watch has reported last for each key. */
+/** The ID and the expiry time of the last value that a watch has reported for each key. */
 type WatchedItems = Map<
   string,
   { readonly id: number | undefined; readonly expiresMs: number | null }

@@ -1,4 +1,4 @@
-/** What the limits and the zones of a plan mean for the calls of maps. */
+/** Derives the constraints on the calls of maps from the limits and the zones of a plan. */
 import type { Plan } from './plan.ts';
 
 /** The number of items that the main run writes. */

@@ -74,7 +74,7 @@ export class MapWrites {
     for (let index = 0; index < mapSessionsOf(this.shared.plan); index++) this.scheduleNext();
   }
 
-  /** Stops the application for good, as the user must before accepting a loss. */
+  /** Stops the application permanently, as the user must before accepting a loss. */
   exit(): void {
     this.sequencer?.close();
     this.sequencer = null;

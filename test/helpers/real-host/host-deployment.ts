@@ -270,7 +270,7 @@ export class HostDeployment extends Deployment {
     this.kill(application);
   }
 
-  /** Kills all processes for good. */
+  /** Kills all processes, and starts no replacements. */
   stop(): void {
     this.isStopped = true;
     for (const application of this.applications) this.kill(application);

@@ -51,7 +51,7 @@ export async function withBackfillLease(
   }
 }
 
-/** Observes the backfill until the next renewal is due, and returns true if it has earned that renewal. */
+/** Observes the backfill until the next renewal is due, and returns true if it has advanced enough to renew its lease. */
 async function keepsPace(time: MapServices['time'], reporter: BackfillReporter): Promise<boolean> {
   const [startMs, startCount] = [time.nowMs, reporter.stepCount];
   await time.sleep(RENEWAL_MS, true);
