@@ -21,8 +21,8 @@ import {
 import { GROUP_SEPARATOR, type Key, type KeyPart, type MapKey } from '../../../core/base/key.ts';
 import { RingletError } from '../../../core/errors.ts';
 import type { KeyRange } from '../../contract/format/key-ranges.ts';
+import { type TypedKeys, typeOfPart } from '../../contract/format/key-type.ts';
 import type { ItemRange } from '../../contract/store/change-source.ts';
-import { type TypedKeys, typeOfPart } from '../options/key-type.ts';
 import type { MapFormat } from './map-format.ts';
 
 export const RANGE_NAMES = ['gt', 'gte', 'lt', 'lte', 'prefix'] as const;

@@ -22,7 +22,7 @@ import { RingletError } from '../../../core/errors.ts';
 import { partitionOfItem } from '../../../core/ring/item-locations.ts';
 import { partitionOf, type Ring } from '../../../core/ring/ring.ts';
 import type { ItemLocation } from '../../contract/format/item.ts';
-import { type KeyType, PLAIN_KEYS, TypedKeys } from '../options/key-type.ts';
+import { type KeyType, PLAIN_KEYS, TypedKeys } from '../../contract/format/key-type.ts';
 
 interface FormatEnvironment {
   readonly ring: Ring;

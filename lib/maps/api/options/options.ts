@@ -10,9 +10,9 @@ import type { ItemKey, Key, MapKey } from '../../../core/base/key.ts';
 import type { IndexedValue } from '../../../core/base/ordered-value.ts';
 import type { UpdateProgress } from '../../../core/errors.ts';
 import type { IndexOptions } from '../../contract/format/index-options.ts';
+import type { KeyType } from '../../contract/format/key-type.ts';
 import type { CopyChoice } from '../../contract/store/item-reads.ts';
 import { type ExpiryOptions, expiryOptionNames } from './expiry.ts';
-import type { KeyType } from './key-type.ts';
 
 /** The options of `cluster.map()`. */
 export interface MapOptions<T> {

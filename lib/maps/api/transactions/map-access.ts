@@ -6,8 +6,8 @@
 import { startWrite } from '../../../client/bucket/nested-writes.ts';
 import type { ItemKey, MapKey, TupleKey } from '../../../core/base/key.ts';
 import { withYield } from '../../../core/base/yielding-calls.ts';
+import type { KeyPartType } from '../../contract/format/key-type.ts';
 import type { StoreEnvironment } from '../../contract/store/map-environment.ts';
-import type { KeyPartType } from '../options/key-type.ts';
 import type {
   EntryTransactionOptions,
   ItemOptions,
