@@ -11,6 +11,7 @@ import type { Indexer } from '../../lib/maps/contract/format/value-indexer.ts';
 import type { ItemAccess } from '../../lib/maps/contract/store/item-access.ts';
 import type { Decide, Decision, NewValue } from '../../lib/maps/contract/store/item-change.ts';
 import type { PlannedWrite } from '../../lib/maps/contract/store/many-writes.ts';
+import type { Suspicion } from '../../lib/maps/contract/store/suspicious-writes.ts';
 import { hostTime } from '../system/host-time.ts';
 import type { CallPort } from './call-port.ts';
 import type { ClientSessions } from './client-sessions.ts';
@@ -72,7 +73,8 @@ export class ReceivedRequest implements Receiver, CallOrigin {
         index,
         onMissing: (cause) => calls.call('reportMissing', { callbacks, at, cause }, this.waitOf()),
       })),
-      onSharedName: (shared) => calls.call('reportSharedName', shared, this.waitOf()),
+      onSuspicious: (suspicion) =>
+        calls.call('reportSuspicion', suspicion as Suspicion, this.waitOf()),
     };
   }
 
@@ -101,9 +103,17 @@ export class ReceivedRequest implements Receiver, CallOrigin {
       );
   }
 
-  newValueOf({ value, ttlMs, expiresMs, indexer: sent, isNew, ifConfirmed }: SentValue): NewValue {
+  newValueOf({
+    value,
+    ttlMs,
+    expiresMs,
+    indexer: sent,
+    keyType,
+    isNew,
+    ifConfirmed,
+  }: SentValue): NewValue {
     const indexer = sent === undefined ? undefined : this.indexerOf(sent);
-    return { value, ttlMs, expiresMs, indexer, isNew, ifConfirmed };
+    return { value, ttlMs, expiresMs, indexer, keyType, isNew, ifConfirmed };
   }
 
   decideOf(proposal: Proposal | null): Decide {

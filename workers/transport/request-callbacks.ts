@@ -55,7 +55,7 @@ export class RequestCallbacks {
   }
 
   /** Prepares a value to be sent. From then on, the request may write. */
-  send({ value, ttlMs, expiresMs, indexer, isNew, ifConfirmed }: NewValue): SentValue {
+  send({ value, ttlMs, expiresMs, indexer, keyType, isNew, ifConfirmed }: NewValue): SentValue {
     this.mayWrite = true;
     this.bytes += value?.length ?? 0;
     return {
@@ -64,6 +64,7 @@ export class RequestCallbacks {
       expiresMs,
       // A remote indexer costs two round trips while the item is locked.
       indexer: indexer && !isDefaultIndexer(indexer) ? this.numberOf(indexer) : undefined,
+      keyType,
       isNew,
       ifConfirmed,
     };

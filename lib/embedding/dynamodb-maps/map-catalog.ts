@@ -1,5 +1,5 @@
 /**
- * The catalog of a table's maps. Each map has a record with its index definitions and a flag for
+ * The catalog of a table's maps. Each map has a record with its index definitions, its key type and a flag for
  * whether any of its items has an expiry time. A store caches each record for
  * {@link MapCatalog.leaseMs}.
  *
@@ -17,6 +17,11 @@ import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { asDefinite } from '../../core/errors.ts';
 import { isQueueIndex } from '../../maps/contract/format/internal-indexes.ts';
 import type { ItemLocation } from '../../maps/contract/format/item.ts';
+import {
+  type KeySignature,
+  keyTypeOfSignature,
+  signatureOf,
+} from '../../maps/contract/format/key-type.ts';
 import {
   type DeclaredIndexes,
   hasUniqueIndex,
@@ -230,7 +235,7 @@ export class MapCatalog {
     const cached = this.known.get(name)?.map ?? NO_MAP;
     if (cached === NO_MAP || (found !== NO_MAP && found.origin === cached.origin)) return found;
     await this.onEmptied(call);
-    if (found === NO_MAP) return { ...cached, dropped: [] };
+    if (found === NO_MAP) return { ...cached, dropped: [], keyType: undefined };
     const merged = mergeRecords(found, cached);
     return cached.hasEnds && !merged.hasEnds ? { ...merged, hasEnds: true } : merged;
   }
@@ -284,6 +289,12 @@ export class MapCatalog {
     this.known.set(name, known);
     return known;
   }
+}
+
+/** Returns a record with this key type, or `map` itself if it has that type. */
+export function withKeyType(map: MapRecord, keyType: KeySignature | null): MapRecord {
+  if ((signatureOf(map.keyType) ?? null) === keyType) return map;
+  return { ...map, keyType: keyType === null ? undefined : keyTypeOfSignature(keyType) };
 }
 
 function encode(map: MapRecord): Uint8Array {

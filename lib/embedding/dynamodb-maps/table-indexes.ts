@@ -11,6 +11,7 @@ import type { RequestSettings } from '../../client/client.ts';
 import { splitRecordKey } from '../../core/base/address.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import type { ItemLocation } from '../../maps/contract/format/item.ts';
+import { signatureOf } from '../../maps/contract/format/key-type.ts';
 import {
   indexesNamed,
   listIndexes,
@@ -26,7 +27,7 @@ import {
 import type { IndexAccess } from '../../maps/contract/store/index-access.ts';
 import type { ClaimRecords } from './claim-records.ts';
 import type { IndexEntries } from './index-entries.ts';
-import { type MapCatalog, type MapRecord, NO_MAP } from './map-catalog.ts';
+import { type MapCatalog, type MapRecord, NO_MAP, withKeyType } from './map-catalog.ts';
 import { callOf, type TableRequests } from './table-requests.ts';
 import type { UniqueWrites } from './unique-writes.ts';
 
@@ -73,11 +74,19 @@ export function openTableIndexes(options: TableIndexesOptions): IndexAccess {
       return listIndexes(defined);
     },
     async drop(name, index, settings) {
-      const map = await change(name, settings, (found) => withoutIndex(found, index));
+      const map = await change(name, settings, (found) =>
+        withoutIndex(index === null ? withKeyType(found, null) : found, index),
+      );
       const dropped = indexesNamed(map.dropped, index);
       catalog.removals.add(name, index, dropped);
       if (dropped.length > 0) await awaitWriters(settings);
       return dropped;
+    },
+    async keyTypeOf(name, settings) {
+      return signatureOf((await catalog.read(name, callOf('map', settings))).map.keyType) ?? null;
+    },
+    async setKeyType(name, keyType, settings) {
+      await change(name, settings, (map) => withKeyType(map, keyType));
     },
     async rebuild(name, id, settings) {
       await change(name, settings, (map) => withRebuiltIndex(map, id));

@@ -38,6 +38,7 @@ import { checkQueueWrite, reportSharedName } from '../../maps/contract/store/que
 import { type IndexEntries, NO_ENTRIES } from './index-entries.ts';
 import type { CachedMap, MapCatalog } from './map-catalog.ts';
 import { checkFits, NO_RECORD, recordAt, type TableRecord } from './table-format.ts';
+import type { KeyCheck } from './table-key-types.ts';
 import {
   type FoundRecord,
   isWithinLimits,
@@ -57,6 +58,7 @@ interface TableItemsOptions {
   readonly uniqueWrites: UniqueWrites;
   readonly archive: TombstoneArchive;
   readonly policy: CallPolicy;
+  readonly checkKey: KeyCheck;
   /** Called for each write that was applied. */
   readonly onWrite: (write: RecordWrite) => void;
   /** The memory limit for values that are queued behind other changes of their key. */
@@ -238,7 +240,7 @@ export class TableItems {
    * @returns The etags of the items, or `null` if the change must be retried.
    */
   private async attempt(change: Change): Promise<readonly number[] | null> {
-    const { records } = this.options;
+    const { records, checkKey } = this.options;
     const { locations, call, guess } = change;
     change.guess = undefined;
     const found = guess === undefined ? await records.getSnapshot(locations, call) : [guess];
@@ -258,6 +260,9 @@ export class TableItems {
     let decision: Decision;
     try {
       decision = await change.decide(found.map((record) => itemOf(record, wallMs)));
+      await Promise.all(
+        decision.map((next, at) => next && checkKey(locations[at]!.recordKey, next, call)),
+      );
     } catch (error) {
       if (await isConfirmed()) throw error;
       return null;

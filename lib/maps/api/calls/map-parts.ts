@@ -55,7 +55,7 @@ export class MapParts<T> {
     this.options = { codec, ttlMs, keyType, location, onBackfillProgress };
     this.format = new MapFormat(name, environment, given.keyType);
     this.reads = new MapReads(environment, this.format, given.location);
-    this.values = new MapValues(name, codec, ttlMs, environment);
+    this.values = new MapValues(this.format, codec, ttlMs, environment);
     this.wantedIndexes = checkIndexes(indexes, codec.name);
     if (given.onBackfillProgress !== undefined) {
       checkFunction('onBackfillProgress', given.onBackfillProgress);

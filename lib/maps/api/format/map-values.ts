@@ -31,6 +31,7 @@ import {
 } from '../options/expiry.ts';
 import type { ItemEntry } from '../options/options.ts';
 import { versionOf } from './item-version.ts';
+import type { MapFormat } from './map-format.ts';
 
 export class MapValues<T> {
   readonly codec: Codec<T>;
@@ -40,11 +41,18 @@ export class MapValues<T> {
   private readonly format: ValueFormat<T>;
   /** The default expiry of values that are written without one. */
   private readonly expiry: Expiry;
+  private readonly keyType: NewValue['keyType'];
 
   /** @throws {RingletError} RINGLET_OPTION_INVALID */
-  constructor(name: string, codec: Codec<T>, ttlMs: number, environment: MapServices) {
+  constructor(
+    { publicName: name, keys }: MapFormat,
+    codec: Codec<T>,
+    ttlMs: number,
+    environment: MapServices,
+  ) {
     const { limits, time, isTable } = environment;
     this.codec = codec;
+    this.keyType = keys.signature;
     this.environment = environment;
     this.format = new ValueFormat('map', name, codec, environment);
     this.expiry = { ttlMs: checkTtl(ttlMs), expiresMs: NO_EXPIRY };
@@ -87,7 +95,7 @@ export class MapValues<T> {
     const { value, expiry } = splitExpiry(written, given);
     const { ttlMs, expiresMs } =
       expiry === noOptions ? this.expiry : checkExpiry(expiry, this.expiry);
-    return { value: this.format.encode(value), ttlMs, expiresMs, indexer };
+    return { value: this.format.encode(value), ttlMs, expiresMs, indexer, keyType: this.keyType };
   }
 
   /** Returns the write that deletes an item together with its index entries. */

@@ -257,7 +257,7 @@ export class ViewState {
     this.checkWritable();
 
     this.settings = withConstraints(this.settings!, constraints);
-    const { value, ttlMs, expiresMs, indexer } = given;
+    const { value, ttlMs, expiresMs, indexer, keyType } = given;
     // Stored versions are far below this one, so a provisional version never matches after the commit.
     const version = Number.MAX_SAFE_INTEGER - writes.count;
     // An expiry time that the write keeps is compared with the snapshot's time, or the write could hide its item.
@@ -265,7 +265,12 @@ export class ViewState {
     const { wallMs } = isKept ? this.source : this.environment.time;
     const item = writeAsItem(writeOf(given, version, wallMs));
     try {
-      writes.add(location, { value, ttlMs, expiresMs, indexer }, item, this.environment.limits);
+      writes.add(
+        location,
+        { value, ttlMs, expiresMs, indexer, keyType },
+        item,
+        this.environment.limits,
+      );
     } catch (error) {
       if (isRingletError(error, 'RINGLET_VALUE_TOO_LARGE')) this.overflow ??= error;
       throw error;

@@ -1,15 +1,21 @@
 /**
- * The `keyType` option of a map. It is not stored. A stored key tells its numbers and its parts apart, but not
- * whether a plain key was written as a string or as bytes.
+ * The `keyType` option of a map. A stored key tells its numbers and its parts apart, but not whether a plain key was
+ * written as a string or as bytes. A store records a number or tuple type with the map (`key-type-guard.ts`).
  *
  * Invariant: a map object neither accepts nor returns a key of another type than its own. Without the option,
  * that is a plain key.
  */
 
 import { showKey } from '../../../client/bucket/value-format.ts';
+import { type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import { isBytes } from '../../../core/base/bytes.ts';
 import { invalidOption } from '../../../core/base/check.ts';
-import { isPlainKey, PART_COUNT_MAX, partsOfKey } from '../../../core/base/item-key.ts';
+import {
+  isPlainKey,
+  PART_COUNT_MAX,
+  partsOfKey,
+  publicItemKey,
+} from '../../../core/base/item-key.ts';
 import type { MapKey } from '../../../core/base/key.ts';
 import { RingletError, typeName } from '../../../core/errors.ts';
 
@@ -25,6 +31,9 @@ export type KeyType =
   | readonly [group: KeyPartType, second: KeyPartType, ...others: KeyPartType[]]
   | 'any';
 
+/** A number or tuple type as a store handles it: the types of its parts, joined by commas. */
+export type KeySignature = string & { readonly brand: 'KeySignature' };
+
 const PART_TYPES: readonly unknown[] = ['string', 'number', 'bytes'];
 const encoder = new TextEncoder();
 
@@ -37,8 +46,41 @@ export function typeOfPart(part: unknown): string {
   return isBytes(part) ? 'bytes' : typeof part;
 }
 
+/** Returns the signature of a number or tuple type, and `undefined` for any other value. */
+export function signatureOf(keyType: unknown): KeySignature | undefined {
+  const isTuple =
+    Array.isArray(keyType) &&
+    keyType.length >= 2 &&
+    keyType.length <= PART_COUNT_MAX &&
+    keyType.every((one) => PART_TYPES.includes(one));
+  return isTuple || keyType === 'number' ? (String(keyType) as KeySignature) : undefined;
+}
+
+export function keyTypeOfSignature(signature: KeySignature): KeyType {
+  return (signature.includes(',') ? signature.split(',') : signature) as KeyType;
+}
+
+/** True if a map object with this type can return a stored key. */
+export function canList(signature: KeySignature, key: RecordKey): boolean {
+  const stored = publicItemKey(splitRecordKey(key).key);
+  const [types, parts] = [signature.split(','), partsOfKey(stored)];
+  return (
+    parts.length === types.length &&
+    parts.every(
+      (part, at) => typeOfPart(part) === types[at] || isBytesAsText(types[at], stored, at),
+    )
+  );
+}
+
+/** True if a part of a stored key is a string that stands for bytes. Only the later parts of a key that is not plain have stored types. */
+function isBytesAsText(type: string | undefined, key: MapKey, at: number): boolean {
+  return (
+    type === 'bytes' && typeof partsOfKey(key)[at] === 'string' && (at === 0 || isPlainKey(key))
+  );
+}
+
 /** Formats the option as an application would write it. */
-function showKeyType(keyType: KeyType): string {
+export function showKeyType(keyType: KeyType): string {
   return `keyType: ${JSON.stringify(keyType).replaceAll('"', "'").replaceAll(',', ', ')}`;
 }
 
@@ -49,6 +91,8 @@ export class TypedKeys {
   readonly arePlain: boolean;
   /** The option as error messages quote it. */
   readonly option: string;
+  /** The type that a write records, if any. */
+  readonly signature: KeySignature | undefined;
 
   /** @throws {RingletError} RINGLET_OPTION_INVALID */
   constructor(keyType: KeyType | undefined) {
@@ -63,6 +107,7 @@ export class TypedKeys {
       throw invalidOption('part of keyType', wrong, "'string', 'number' or 'bytes'");
     }
     this.types = isValid ? types : null;
+    this.signature = signatureOf(keyType);
     this.arePlain = keyType !== 'any' && types.length <= 2 && !types.includes('number');
     this.option = keyType === undefined ? 'no `keyType`' : `\`${showKeyType(keyType)}\``;
   }
@@ -111,11 +156,8 @@ export class TypedKeys {
    */
   convert(key: MapKey): MapKey {
     if (this.matches(key)) return key;
-    // The later parts of a key that is not plain have stored types.
     const parts = partsOfKey(key).map((part, at) =>
-      this.types?.[at] === 'bytes' && typeof part === 'string' && (at === 0 || isPlainKey(key))
-        ? encoder.encode(part)
-        : part,
+      isBytesAsText(this.types?.[at], key, at) ? encoder.encode(part as string) : part,
     );
     const typed = (Array.isArray(key) ? parts : parts[0]) as MapKey;
     if (this.matches(typed)) return typed;

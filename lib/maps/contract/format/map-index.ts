@@ -11,6 +11,7 @@
 import { show } from '../../../core/base/check.ts';
 import { type ErrorCode, RingletError } from '../../../core/errors.ts';
 import { isInternalIndex } from './internal-indexes.ts';
+import type { KeyType } from './key-type.ts';
 
 /** The definition of an index. It is stored as JSON, so the property names must not change. */
 export interface MapIndex {
@@ -141,7 +142,7 @@ export function indexLevelOf({
   return indexes.some(({ unique }) => unique) ? IndexLevel.unique : IndexLevel.plain;
 }
 
-/** The index definitions of a map, in their stored form. */
+/** The index definitions and the key type of a map, in their stored form. */
 export interface DeclaredIndexes {
   /** The ID of the most recently added index. */
   readonly lastId: number;
@@ -150,6 +151,8 @@ export interface DeclaredIndexes {
   readonly dropped: readonly MapIndex[];
   /** Increases when an index needs another check for duplicates, which no running backfill completes. */
   readonly recheckCount?: number;
+  /** The map's number or tuple type. Earlier releases ignore this field. */
+  readonly keyType?: KeyType | undefined;
 }
 
 export function hasUniqueIndex({ indexes }: Pick<DeclaredIndexes, 'indexes'>): boolean {

@@ -1,7 +1,8 @@
-/** The interface through which maps manage and query secondary indexes. A *fill* is a backfill. */
+/** The interface through which maps manage and query their secondary indexes and their key type. A *fill* is a backfill. */
 import type { RequestSettings } from '../../../client/request.ts';
 import type { ItemLocation } from '../format/item.ts';
 import type { EntryRange } from '../format/key-ranges.ts';
+import type { KeySignature } from '../format/key-type.ts';
 import type { Duplicate, MapIndex, WantedIndex } from '../format/map-index.ts';
 import type { Indexer } from '../format/value-indexer.ts';
 import type { ScannedItem } from './item-change.ts';
@@ -25,10 +26,14 @@ export interface IndexAccess {
     asked?: string,
   ): Promise<readonly MapIndex[]>;
   /**
-   * Drops an index, or all indexes if `name` is `null`. Returns the matching dropped indexes whose
+   * Drops an index, or all indexes and the key type if `name` is `null`. Returns the matching dropped indexes whose
    * entries still have to be deleted.
    */
   drop(map: string, name: string | null, settings: RequestSettings): Promise<readonly MapIndex[]>;
+  /** Returns the key type that is recorded for a map (`key-type-guard.ts`). */
+  keyTypeOf(map: string, settings: RequestSettings): Promise<KeySignature | null>;
+  /** Replaces that type, whatever keys the map has. Only the tools that copy maps need this. */
+  setKeyType(map: string, keyType: KeySignature | null, settings: RequestSettings): Promise<void>;
   /** Declares a failed or imported index again, unless it has already been rebuilt or removed. */
   rebuild(map: string, id: number, settings: RequestSettings): Promise<void>;
   /** Removes the definition of a dropped index after all of its entries have been deleted. */

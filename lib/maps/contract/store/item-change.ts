@@ -4,6 +4,7 @@
  */
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { type Item, type ItemWrite, removalWith } from '../format/item.ts';
+import type { KeySignature } from '../format/key-type.ts';
 import type { Indexer } from '../format/value-indexer.ts';
 
 /** The new value and expiry that a change gives an item. */
@@ -12,6 +13,8 @@ export interface NewValue extends Expiry {
   readonly value: Uint8Array | null;
   /** Extracts the indexed fields from values. By default, the values are treated as raw bytes. */
   readonly indexer?: Indexer | undefined;
+  /** The number or tuple type that the writer has declared for the map's keys. @default none */
+  readonly keyType?: KeySignature | undefined;
   /**
    * True if the caller guarantees that the key has never been used. An unconditional write then
    * reads nothing, even if the map is watched or indexed. @default false

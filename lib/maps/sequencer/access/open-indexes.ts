@@ -45,6 +45,22 @@ export function openIndexes(
           return dropped;
         })(),
       ),
+    keyTypeOf: (map, settings) =>
+      promised(
+        (function* () {
+          if (sequencer.isClosed) throw closedError('map');
+          yield* sequencer.readyToRead(settings);
+          return indexes.keyTypeOf(map);
+        })(),
+      ),
+    setKeyType: (map, keyType, settings) =>
+      promised(
+        (function* () {
+          yield* sequencer.ready(settings);
+          indexes.changeKeyType(map, keyType);
+          yield* indexes.saveKeyType(map, sequencer.withDeadline('map', settings));
+        })(),
+      ),
     rebuild: (map, id, settings) =>
       promised(
         (function* () {

@@ -1,6 +1,6 @@
 /**
- * Stores the index definitions of a cluster's maps, and keeps them in the sequencer's memory. Each change
- * of a map's definitions runs under the lock of their record.
+ * Stores the index definitions and key types of a cluster's maps, and keeps them in the sequencer's memory. Each
+ * change of a map's definitions runs under the lock of their record, which also has its key type.
  *
  * After a crash, a backfill can miss an in-doubt item on a node that is down. Its result is then
  * provisional: it is kept only in memory, and is discarded when in-doubt writes are resolved.
@@ -19,6 +19,11 @@ import { asDefinite, isRingletError } from '../../../core/errors.ts';
 import { isQueueIndex } from '../../contract/format/internal-indexes.ts';
 import type { ItemLocation } from '../../contract/format/item.ts';
 import { type ItemWrite, removalWith } from '../../contract/format/item.ts';
+import {
+  type KeySignature,
+  keyTypeOfSignature,
+  signatureOf,
+} from '../../contract/format/key-type.ts';
 import {
   asIncomplete,
   type DeclaredIndexes,
@@ -45,6 +50,7 @@ import { decodeDefinitions, encodeDefinitions } from '../../contract/format/stor
 import { IndexRemovals, isInForce } from '../../contract/store/constraints.ts';
 import type { IndexBackfill } from '../../contract/store/index-access.ts';
 import { withoutQueueSuffix } from '../../contract/store/queue-maps.ts';
+import type { ListedRecord } from '../intents/intent-records.ts';
 import type { ItemRequests } from '../requests/item-requests.ts';
 import type { TimedSettings } from '../requests/timed-settings.ts';
 import { type CollectionSource, EarlyCollections } from './early-collections.ts';
@@ -82,7 +88,11 @@ interface IndexDefinitionsOptions extends CollectionSource {
 
 export class IndexDefinitions {
   private readonly options: IndexDefinitionsOptions;
+  /** The maps that have indexes. Their key types are in {@link keyTypes} instead. */
   private readonly maps = new Map<string, IndexedMap>();
+  private readonly keyTypes = new Map<string, KeySignature>();
+  /** The maps whose records may have another key type than {@link keyTypes}. */
+  private readonly unsaved = new Set<string>();
   /** The IDs of the indexes that are provisionally complete, by map. */
   private readonly provisional = new Map<string, readonly number[]>();
   /** The sequence numbers at which new indexes were declared, until their definitions change. */
@@ -114,6 +124,27 @@ export class IndexDefinitions {
     const map = this.maps.get(name);
     if (map !== undefined || !this.isQueue(withoutQueueSuffix(name))) return map ?? null;
     return { name, lastId: 0, indexes: [], dropped: [], unknownCount: 0 };
+  }
+
+  get hasKeyTypes(): boolean {
+    return this.keyTypes.size > 0;
+  }
+
+  keyTypeOf(map: string): KeySignature | null {
+    return this.keyTypes.get(map) ?? null;
+  }
+
+  /** Changes a key type in memory. Call {@link saveKeyType} next. */
+  changeKeyType(map: string, keyType: KeySignature | null): void {
+    if (keyType === this.keyTypeOf(map)) return;
+    if (keyType === null) this.keyTypes.delete(map);
+    else this.keyTypes.set(map, keyType);
+    this.unsaved.add(map);
+  }
+
+  *saveKeyType(map: string, settings: TimedSettings): Steps<void> {
+    if (this.unsaved.has(map))
+      yield* this.withLock(map, settings, () => this.save(this.presentOf(map, settings), settings));
   }
 
   isQueue(name: string | null): boolean {
@@ -172,7 +203,8 @@ export class IndexDefinitions {
   // ---------------------------------------------------- ------------------ Loading and storing
 
   /** Loads the index definitions that an earlier process stored for a map. */
-  *load(location: ItemLocation, settings: TimedSettings): Steps<void> {
+  *load(location: ListedRecord, settings: TimedSettings): Steps<void> {
+    if (this.loadKeyTypeOnly(location)) return;
     this.setLoaded(location, yield* this.readDefinitions(location, settings));
     const map = this.maps.get(location.recordKey.slice(INDEXED_PREFIX.length));
     // The format is behind if `cluster.json` was replaced by an older copy. Earlier releases cannot parse
@@ -201,7 +233,8 @@ export class IndexDefinitions {
   }
 
   /** Works like {@link load}, but never writes, and skips definitions that are corrupt. */
-  *loadIfIntact(location: ItemLocation, settings: TimedSettings): Steps<void> {
+  *loadIfIntact(location: ListedRecord, settings: TimedSettings): Steps<void> {
+    if (this.loadKeyTypeOnly(location)) return;
     try {
       this.setLoaded(location, yield* this.options.requests.read(location, settings));
     } catch (error) {
@@ -209,17 +242,29 @@ export class IndexDefinitions {
     }
   }
 
-  private setLoaded({ recordKey }: ItemLocation, { value }: ItemWrite): void {
+  /** A record without indexes is not read again, because an application can have thousands of such maps. */
+  private loadKeyTypeOnly(listed: ListedRecord): boolean {
+    if (listed.value === null || hasDefinitions(decodeDefinitions(listed.value))) return false;
+    this.setLoaded(listed, listed);
+    return true;
+  }
+
+  private setLoaded({ recordKey }: ItemLocation, { value }: Pick<ItemWrite, 'value'>): void {
     const name = recordKey.slice(INDEXED_PREFIX.length);
-    if (value === null) this.maps.delete(name);
-    else this.maps.set(name, decodeDefinitions<IndexedMap>(value));
+    const stored = value && decodeDefinitions<IndexedMap>(value);
+    const keyType = signatureOf(stored?.keyType);
+    if (keyType === undefined) this.keyTypes.delete(name);
+    else this.keyTypes.set(name, keyType);
+    if (stored === null || !hasDefinitions(stored)) this.maps.delete(name);
+    else this.maps.set(name, stored);
     this.tracker.onDefined(name, this.maps.get(name)?.indexes ?? [], []);
   }
 
   /** Forgets the definitions that an earlier attempt of recovery loaded from other records. */
   keepOnly(locations: readonly ItemLocation[]): void {
     const names = new Set(locations.map(({ recordKey }) => recordKey.slice(INDEXED_PREFIX.length)));
-    for (const name of this.maps.keys()) if (!names.has(name)) this.maps.delete(name);
+    for (const known of [this.maps, this.keyTypes])
+      for (const name of known.keys()) if (!names.has(name)) known.delete(name);
   }
 
   /** Returns true if {@link define} and {@link invalidateIfCollectedEarly} have nothing to write. */
@@ -253,8 +298,24 @@ export class IndexDefinitions {
    *
    * @throws {RingletError} RINGLET_OPTION_INVALID if an index of the same name has other fields.
    */
-  define(map: string, wanted: readonly WantedIndex[], settings: TimedSettings): Steps<void> {
-    return this.withLock(map, settings, () => this.defineLocked(map, wanted, settings));
+  *define(map: string, wanted: readonly WantedIndex[], settings: TimedSettings): Steps<void> {
+    // In an outage, the attempts to store a key type hold the lock for a long time.
+    if (this.unsaved.has(map) && this.isCurrent(map, wanted)) return;
+    yield* this.withLock(map, settings, () => this.defineLocked(map, wanted, settings));
+  }
+
+  private presentOf(map: string, settings: TimedSettings): IndexedMap {
+    return (
+      this.maps.get(map) ?? {
+        name: map,
+        // The map may have had indexes that were since removed, so index IDs start at an arbitrary
+        // point to avoid reusing an old ID.
+        lastId: nextId(this.options.nextSequenceNumber(0, settings)),
+        indexes: [],
+        dropped: [],
+        unknownCount: 0,
+      }
+    );
   }
 
   private *defineLocked(
@@ -262,15 +323,7 @@ export class IndexDefinitions {
     wanted: readonly WantedIndex[],
     settings: TimedSettings,
   ): Steps<void> {
-    const present = this.maps.get(map) ?? {
-      name: map,
-      // The map may have had indexes that were since removed, so index IDs start at an arbitrary
-      // point to avoid reusing an old ID.
-      lastId: nextId(this.options.nextSequenceNumber(0, settings)),
-      indexes: [],
-      dropped: [],
-      unknownCount: 0,
-    };
+    const present = this.presentOf(map, settings);
     const next = withIndexes(present, wanted);
     if (next === present) return;
     const { requireFormat } = this.options;
@@ -302,12 +355,16 @@ export class IndexDefinitions {
   }
 
   /**
-   * Drops an index, or all indexes if `name` is `null`. Returns the matching dropped indexes that may
+   * Drops an index, or all indexes and the key type if `name` is `null`. Returns the matching dropped indexes that may
    * still have entries.
    */
   *drop(map: string, name: string | null, settings: TimedSettings): Steps<readonly MapIndex[]> {
     this.removals.add(map, name, indexesNamed(this.indexesOf(map), name));
     yield* this.update(map, settings, (present) => withoutIndex(present, name));
+    if (name === null) {
+      this.changeKeyType(map, null);
+      yield* this.saveKeyType(map, settings);
+    }
     return indexesNamed(this.maps.get(map)?.dropped ?? [], name);
   }
 
@@ -424,16 +481,20 @@ export class IndexDefinitions {
     const location = this.definitionLocationOf(map.name);
     const { sequenceNumber } = yield* this.readDefinitions(location, settings);
     const next = nextSequenceNumber(sequenceNumber, settings);
-    if (map.indexes.length + map.dropped.length === 0) {
-      yield* requests.store(location, removalWith(next, time.wallMs), settings);
+    const keyType = this.keyTypeOf(map.name);
+    const stored = { ...map, keyType: keyType === null ? undefined : keyTypeOfSignature(keyType) };
+    const write =
+      hasDefinitions(map) || keyType !== null
+        ? { sequenceNumber: next, value: encodeDefinitions(stored), expiresMs: NO_EXPIRY }
+        : removalWith(next, time.wallMs);
+    yield* requests.store(location, write, settings);
+    if (keyType === this.keyTypeOf(map.name)) this.unsaved.delete(map.name);
+    if (!hasDefinitions(map)) {
       this.tracker.onDefined(map.name, [], []);
       this.maps.delete(map.name);
       this.provisional.delete(map.name);
       return next;
     }
-    const value = encodeDefinitions(map);
-    const write = { sequenceNumber: next, value, expiresMs: NO_EXPIRY };
-    yield* requests.store(location, write, settings);
     const added = indexesExcept(map.indexes, this.maps.get(map.name)?.indexes ?? []);
     this.tracker.onDefined(map.name, map.indexes, added);
     if (map.recheckCount !== this.maps.get(map.name)?.recheckCount)
@@ -445,4 +506,8 @@ export class IndexDefinitions {
   private definitionLocationOf(map: string): ItemLocation {
     return { partition: this.options.partition, recordKey: `${INDEXED_PREFIX}${map}` as RecordKey };
   }
+}
+
+function hasDefinitions({ indexes, dropped }: DeclaredIndexes): boolean {
+  return indexes.length + dropped.length > 0;
 }

@@ -82,7 +82,7 @@ interface ItemIndexesOptions {
   readonly time: Clocks;
   readonly nextSequenceNumber: (above: number, settings: TimedSettings) => number;
   /** Reports a write of this thread's client to a job queue's map. It may reject it by throwing. */
-  readonly onSharedName: (shared: SharedName) => void;
+  readonly report: (shared: SharedName, settings: TimedSettings) => Promise<void>;
 }
 
 export class ItemIndexes {
@@ -108,10 +108,7 @@ export class ItemIndexes {
     const queues = possibleQueuesOf(map.name).filter((name) => this.options.indexes.isQueue(name));
     const { wallMs } = this.options.time;
     const shared = checkQueueWrite(queues, location.recordKey, write.value, before, wallMs);
-    if (shared !== null) {
-      if (settings.onSharedName === undefined) this.options.onSharedName(shared);
-      else yield* awaited(settings.onSharedName(shared));
-    }
+    if (shared !== null) yield* awaited(this.options.report(shared, settings));
     let entries: ItemEntries | null;
     try {
       entries = yield* this.read(map, write.value, indexer);

@@ -27,16 +27,21 @@ import type { ItemRequests } from '../requests/item-requests.ts';
 import type { TimedSettings } from '../requests/timed-settings.ts';
 import type { Intent } from './transaction.ts';
 
+/** A record with the value that a scan has returned, or `null` if it must be read separately. */
+export interface ListedRecord extends ItemLocation {
+  readonly value: Uint8Array | null;
+}
+
 interface RemainingRecords {
   readonly intents: readonly ItemLocation[];
   /** See `FenceTable.load`. */
   readonly fences: readonly ItemLocation[];
   /** The records that hold the index definitions of maps. See `IndexDefinitions.load`. */
-  readonly indexed: readonly ItemLocation[];
+  readonly indexed: readonly ListedRecord[];
 }
 
 /** The page size of the recovery scan, in records. */
-const COUNT_MAX = 64;
+const COUNT_MAX = 1024;
 const BYTES_MAX = 1024 * 1024;
 
 export class IntentRecords {
@@ -69,7 +74,7 @@ export class IntentRecords {
    */
   *findRemaining(settings: TimedSettings): Steps<RemainingRecords> {
     const intents: ItemLocation[] = [];
-    const indexed: ItemLocation[] = [];
+    const indexed: ListedRecord[] = [];
     const fences: ItemLocation[] = [];
     const to = keyAfterPrefix(INDEXED_PREFIX) as RecordKey;
     for (let from: RecordKey | null = INTENT_PREFIX as RecordKey; from !== null; ) {
@@ -90,10 +95,12 @@ export class IntentRecords {
       );
       for (const [index, key] of page.keys.entries()) {
         const record = page.records[index]!;
-        const isLeft = record === null || findItem(record, false).value !== null;
-        if (!isLeft || key === SEQUENCE_KEY) continue;
-        if (key.startsWith(FENCE_PREFIX)) fences.push(this.locationOf(key));
-        else (key.startsWith(INDEXED_PREFIX) ? indexed : intents).push(this.locationOf(key));
+        const value = record && findItem(record, false).value;
+        if ((record !== null && value === null) || key === SEQUENCE_KEY) continue;
+        const location = this.locationOf(key);
+        if (key.startsWith(INDEXED_PREFIX))
+          indexed.push({ ...location, value: value && copyBytes(value) });
+        else (key.startsWith(FENCE_PREFIX) ? fences : intents).push(location);
       }
       from = page.through === null ? null : keyAfter(page.through);
     }

@@ -26,6 +26,7 @@ import { ownCopy } from '../../contract/reads/named-items.ts';
 import { type Decision, type NewValue, writeOf } from '../../contract/store/item-change.ts';
 import type { IndexDefinitions } from '../index/index-definitions.ts';
 import type { ItemIndexes } from '../index/item-indexes.ts';
+import type { KeyTypes } from '../index/key-types.ts';
 import type { UnfinishedChanges } from '../intents/unfinished-changes.ts';
 import type { LockedReads } from '../reads/locked-reads.ts';
 import { abandonedWaitError, SharedTask } from '../requests/shared-work.ts';
@@ -53,6 +54,7 @@ interface ChangeRunnerOptions
   readonly reservations: Reservations;
   readonly unfinished: UnfinishedChanges;
   readonly indexes: IndexDefinitions;
+  readonly keyTypes: KeyTypes;
   readonly itemIndexes: ItemIndexes;
   /** The indexer for writes that do not provide one, such as writes of raw bytes. */
   readonly bytesIndexer: Indexer;
@@ -84,7 +86,7 @@ export class ChangeRunner {
    * Without this, sets need 1.2 times the CPU time (ablation `stage-at-once`).
    */
   stageAtOnce(request: ChangeRequest): Change | null {
-    const { time, queue, pipeline, indexes, mayBeInDoubt } = this.options;
+    const { time, queue, pipeline, indexes, keyTypes, mayBeInDoubt } = this.options;
     const { locations, keys, action, settings } = request;
     if (
       typeof action === 'function' ||
@@ -94,6 +96,7 @@ export class ChangeRunner {
       mayBeInDoubt(locations[0]!) ||
       this.needsReplaced(locations[0]!) ||
       indexes.lacksConstraint(settings) ||
+      keyTypes.concerns(keys[0]!, action) ||
       pipeline.reruns.isBlocked(request) ||
       !queue.tryAcquire(keys)
     )
@@ -232,7 +235,7 @@ export class ChangeRunner {
     change: Change,
     held: ExpiryHold[],
   ): Steps<Outcome | null> {
-    const { time, pipeline, lockedReads, indexes, holds, reservations } = this.options;
+    const { time, pipeline, lockedReads, indexes, keyTypes, holds, reservations } = this.options;
     const { locations, keys, action, settings, transaction } = request;
     if (indexes.lacksConstraint(settings)) yield* indexes.restoreConstraints(settings);
     for (const earlier of (transaction?.seen ?? NONE) as Iterable<Change>) {
@@ -275,6 +278,11 @@ export class ChangeRunner {
       )
         decision = [action];
       else found = [null];
+      for (let at = 0; at < decision.length; at++) {
+        const next = decision[at]!;
+        if (next !== null && keyTypes.concerns(keys[at]!, next))
+          yield* keyTypes.check(keys[at]!, next, settings);
+      }
       this.prepareWrites(change, locations, decision, found, seenMs);
       if (!indexes.isEmpty) yield* this.prepareEntries(change, decision);
     } catch (error) {
