@@ -8,6 +8,7 @@ import {
   splitRecordKey,
 } from '../../../core/base/address.ts';
 import { isBytes } from '../../../core/base/bytes.ts';
+import { show } from '../../../core/base/check.ts';
 import {
   isPlainKey,
   MARKER,
@@ -17,6 +18,7 @@ import {
   storedItemKey,
 } from '../../../core/base/item-key.ts';
 import { GROUP_SEPARATOR, type KeyPart, type MapKey } from '../../../core/base/key.ts';
+import { type CallPolicy, reportSuspicious } from '../../../core/base/suspicious-call.ts';
 import type { Limits } from '../../../core/config/limits.ts';
 import { RingletError } from '../../../core/errors.ts';
 import { partitionOfItem } from '../../../core/ring/item-locations.ts';
@@ -27,6 +29,7 @@ import { type KeyType, PLAIN_KEYS, TypedKeys } from '../../contract/format/key-t
 interface FormatEnvironment {
   readonly ring: Ring;
   readonly limits: Pick<Limits, 'keyBytesMax'>;
+  readonly time?: CallPolicy;
 }
 
 export class MapFormat {
@@ -61,10 +64,24 @@ export class MapFormat {
     this.keys.check(key);
     const stored = storedItemKey(key, this.keyBytesMax);
     if (typeof key !== 'string') this.checkUnambiguous(key, stored);
+    if (!this.keys.arePlain) for (const part of partsOfKey(key)) this.checkExact(part);
     const full = recordKey(this.prefix, stored);
     const { ring } = this.environment;
     const partition = Array.isArray(key) ? this.partitionOf(full) : partitionOf(ring, full);
     return { partition, recordKey: full };
+  }
+
+  /** Reports an integer that also stands for its neighbors. `keyType: 'any'` accepts it, so that such keys can be converted. */
+  checkExact(part: KeyPart): void {
+    const { time } = this.environment;
+    if (!Number.isInteger(part) || Number.isSafeInteger(part)) return;
+    if (time === undefined || this.keys.types === null) return;
+    reportSuspicious(
+      time,
+      'RINGLET_KEY_ROUNDED',
+      `A key of the map ${show(this.publicName)} is an integer beyond ±(2^53 - 1), so it has probably been rounded, and several IDs can share its item`,
+      "Store 64-bit IDs as strings or bytes. If the number is exact, open the map with `keyType: 'any'`.",
+    );
   }
 
   /** Rejects bytes that a listing would take for a number or a tuple. */
