@@ -7,6 +7,7 @@
 import { show } from '../../core/base/check.ts';
 import { reportSuspicious } from '../../core/base/suspicious-call.ts';
 import type { HostTime } from '../../core/base/time.ts';
+import { typeName } from '../../core/errors.ts';
 
 const effects = {
   key: 'is not restricted to one item',
@@ -16,6 +17,20 @@ const effects = {
   ifContext: 'writes unconditionally',
   context: 'also deletes values that you have not read',
 } as const;
+
+/** The other options that narrow a listing. It is normal for them to be `undefined`. */
+const CONDITIONS = [
+  'equals',
+  'anyOf',
+  'gt',
+  'gte',
+  'lt',
+  'lte',
+  'limit',
+  'offset',
+  'cursor',
+  'reverse',
+];
 
 type Restriction = keyof typeof effects;
 
@@ -40,6 +55,29 @@ export function reportIfUndefined(
   reportSuspicious(host, 'RINGLET_OPTION_UNDEFINED', problem, advice);
 }
 
+/** True for an option that is ignored because it belongs to a prototype, other than a polluted `Object.prototype`. */
+export function isInherited(options: object, name: string): boolean {
+  return name in options && !Object.hasOwn(options, name) && !(name in {});
+}
+
+/** Reports the conditions that are inherited properties, such as the getters of a class. */
+export function reportIfInherited(
+  host: HostTime,
+  collection: string,
+  call: string,
+  options: object,
+  names: readonly string[] = CONDITIONS,
+): void {
+  const prototype: unknown = Object.getPrototypeOf(options ?? {});
+  if (prototype === Object.prototype || typeName(options) !== 'Object') return;
+  for (const name of names) {
+    if (!isInherited(options, name)) continue;
+    const problem = `${call}: \`${name}\` is an inherited property, so the call on ${show(collection)} ignores it`;
+    const advice = `Pass a value in a plain object, or omit \`${name}\` if that is intended.`;
+    reportSuspicious(host, 'RINGLET_OPTION_UNDEFINED', problem, advice);
+  }
+}
+
 /** Reports an undefined `key`, `group` or `prefix`, unless a key or group restricts the call. */
 export function reportIfUnrestricted(
   host: HostTime,
@@ -47,6 +85,7 @@ export function reportIfUnrestricted(
   call: string,
   options: object,
 ): void {
+  reportIfInherited(host, collection, call, options);
   // The options may not have been validated yet.
   const given: { readonly key?: unknown; readonly group?: unknown } = Object(options);
   if (given.key !== undefined && Object.hasOwn(given, 'key')) return;

@@ -1,4 +1,5 @@
 /** Protects a whole map from a bulk change whose bounds are missing by mistake. */
+import { isInherited } from '../../../client/bucket/undefined-options.ts';
 import { RingletError } from '../../../core/errors.ts';
 
 const RESTRICTIONS = [
@@ -22,10 +23,10 @@ export function checkBoundsDefined(
   options: { readonly [Name in (typeof RESTRICTIONS)[number]]?: unknown },
 ): void {
   const verb = method === 'clear' ? 'clear' : 'update';
-  for (const name of RESTRICTIONS) {
+  for (const name of [...RESTRICTIONS, 'filter'] as const) {
     const isOwn = Object.hasOwn(options, name);
-    // A property of a polluted `Object.prototype` is ignored, as in all options.
-    if (isOwn ? options[name] !== undefined : !(name in options) || name in {}) continue;
+    if (isOwn ? name === 'filter' || options[name] !== undefined : !isInherited(options, name))
+      continue;
     const problem = `${method}(): \`${name}\` is ${isOwn ? 'undefined' : 'an inherited property'}`;
     throw new RingletError('RINGLET_OPTION_INVALID', problem, {
       advice: `Pass a value${isOwn ? '' : ' in a plain object'}, or omit \`${name}\` to ${verb} items without that restriction.`,

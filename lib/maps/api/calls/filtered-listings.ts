@@ -2,15 +2,18 @@
  * Implements the listings of a map that have a `filter`. The store lists the items without `limit` and
  * `offset`, which {@link ItemFilter} applies to the matches.
  *
- * `first()`, `page()` and `count()` see one state, however many items they examine.
+ * Invariant: a filter changes no guarantee. A call sees one state if it would do so for the same result without a
+ * filter, however many items it examines.
  */
 
 import type { Listing, Page, PageOptions } from '../../../client/bucket/page.ts';
-import { reportIfUnrestricted } from '../../../client/bucket/undefined-options.ts';
+import { isInherited } from '../../../client/bucket/undefined-options.ts';
+import { checkFunction } from '../../../core/base/check.ts';
 import type { MapKey } from '../../../core/base/key.ts';
 import { countCall, currentMeter } from '../../../core/base/work-counts.ts';
 import { withCaller } from '../../../core/errors.ts';
 import type { ListedRecord } from '../../contract/store/item-reads.ts';
+import type { PreparedQuery } from '../index/prepared-query.ts';
 import {
   countOptionNames,
   type FilterOptions,
@@ -24,6 +27,7 @@ import {
 } from '../options/options.ts';
 import { readSelection } from '../options/selection-options.ts';
 import { countedListing } from '../reads/counted-reads.ts';
+import { LISTED_COUNT_MAX } from '../reads/row-source.ts';
 import { ItemFilter } from './item-filter.ts';
 import {
   checkLimit,
@@ -33,15 +37,20 @@ import {
   isQuery,
   listedItem,
   listRecords,
+  reportIgnored,
   runQuery,
 } from './listings.ts';
 import type { MapParts } from './map-parts.ts';
 
 type Selected = ItemListOptions | IndexQuery;
 
+/** Unlike other options, `filter` may be inherited, because a method of a class is. */
 export function hasFilter(options: object): boolean {
   const filter = (options as FilterOptions<unknown> | null)?.filter;
-  return filter !== undefined && Object.hasOwn(options, 'filter');
+  return (
+    filter !== undefined &&
+    (Object.hasOwn(options, 'filter') || isInherited(Object(options), 'filter'))
+  );
 }
 
 export async function* listMatches<T, K extends MapKey, Listed>(
@@ -53,7 +62,9 @@ export async function* listMatches<T, K extends MapKey, Listed>(
   const { filter, selected, limit } = prepare<T, K>(map, call, options, listOptionNames);
   if (checkLimit(limit) === 0) return;
   const meter = currentMeter();
-  const batches = countedListing(map.environment, selected, 'examined', listRecords(map, selected));
+  const use = checkLimit(limit) <= LISTED_COUNT_MAX ? 'filter' : filter;
+  const records = listRecords(map, selected, use);
+  const batches = countedListing(map.environment, selected, 'examined', records);
   for await (const { found, item } of filter.matches(batches, checkLimit(limit))) {
     meter?.addRows(0, 1);
     yield view(item.key, item.value, found.item);
@@ -68,7 +79,8 @@ export async function firstMatch<T, K extends MapKey>(
   const { filter, selected, limit } = prepare<T, K>(map, 'map.first()', options, listOptionNames);
   if (isQuery(selected)) checkLookup(selected);
   if (checkLimit(limit) === 0) return undefined;
-  return await withListing(map, selected, async ({ list }) => {
+  return await withListing(map, selected, async ({ list }, query) => {
+    query?.reportNullLookup();
     for await (const { item } of filter.matches(list(null, Number.POSITIVE_INFINITY), 1)) {
       meter?.addRows(0, 1);
       return item;
@@ -117,29 +129,42 @@ function prepare<T, K extends MapKey>(
   const given = isQuery(options)
     ? readSelection<object>('query option', options, queryNames)
     : readSelection('scan option', options, scanNames);
-  if (!isQuery(options)) reportIfUnrestricted(time, map.name, call, options);
-  const { filter, offset, limit, cursor, ...selected } = given as Selected &
-    PageOptions &
-    FilterOptions<T, K>;
+  reportIgnored(map, call, options);
+  const {
+    filter: own = (options as FilterOptions<T, K>).filter,
+    offset,
+    limit,
+    cursor,
+    ...selected
+  } = given as Selected & PageOptions & FilterOptions<T, K>;
   const decode = (found: ListedRecord) => decodeListed(map, found, listedItem<T, K>);
-  return { filter: new ItemFilter(filter!, offset, decode, time), selected, limit, cursor };
+  checkFunction('filter', own);
+  return {
+    filter: new ItemFilter(own!.bind(options), offset, decode, time),
+    selected,
+    limit,
+    cursor,
+  };
 }
 
 /** Calls `read` with a listing that sees one state, and is read in steps. */
 async function withListing<T, Result>(
   map: MapParts<T>,
   selected: Selected,
-  read: (listing: Listing<ListedRecord>) => Promise<Result>,
+  read: (listing: Listing<ListedRecord>, query?: PreparedQuery) => Promise<Result>,
 ): Promise<Result> {
-  const readCounted = (listing: Listing<ListedRecord>) =>
-    read({
-      ...listing,
-      list: (after, limit) =>
-        countedListing(map.environment, selected, 'examined', listing.list(after, limit)),
-    });
+  const readCounted = (listing: Listing<ListedRecord>, query?: PreparedQuery) =>
+    read(
+      {
+        ...listing,
+        list: (after, limit) =>
+          countedListing(map.environment, selected, 'examined', listing.list(after, limit)),
+      },
+      query,
+    );
   try {
     return await (isQuery(selected)
-      ? runQuery(map, selected, (query) => readCounted(query.listing('filter')))
+      ? runQuery(map, selected, (query) => readCounted(query.listing('filter'), query))
       : readCounted(map.reads.listing(selected, 'filter')));
   } catch (error) {
     throw withCaller(error);

@@ -2,7 +2,8 @@
  * Tests the items of a listing with the application's `filter`, and applies `limit` and `offset` to the matches.
  *
  * A page stops after a fixed number of items. Its cursor then holds the last item that it has examined,
- * followed by a period and the rest of the offset, if there is any.
+ * followed by a period and the rest of the offset, if there is any. A cursor may come from a URL, so it never
+ * raises that number.
  */
 
 import {
@@ -12,7 +13,6 @@ import {
   readPage,
 } from '../../../client/bucket/page.ts';
 import type { Batches } from '../../../core/base/batches.ts';
-import { checkFunction } from '../../../core/base/check.ts';
 import { encodeCursor } from '../../../core/base/cursor.ts';
 import type { MapKey } from '../../../core/base/key.ts';
 import type { HostTime } from '../../../core/base/time.ts';
@@ -20,6 +20,7 @@ import { RingletError } from '../../../core/errors.ts';
 import { checkOffset } from '../../contract/reads/slices.ts';
 import type { ListedRecord } from '../../contract/store/item-reads.ts';
 import type { ItemPredicate, ListedItem } from '../options/options.ts';
+import type { LongFilter } from '../reads/pinned-listing.ts';
 
 /** A page examines this many items, or this multiple of its limit and offset together if that is more. */
 const EXAMINED_COUNT_MIN = 1000;
@@ -32,7 +33,8 @@ export interface Match<T, K extends MapKey> {
 }
 
 /** Filters one listing. */
-export class ItemFilter<T, K extends MapKey> {
+export class ItemFilter<T, K extends MapKey> implements LongFilter {
+  returnedCount = 0;
   private readonly filter: ItemPredicate<T, K>;
   private readonly decode: (found: ListedRecord) => ListedItem<T, K>;
   private readonly time: HostTime;
@@ -46,7 +48,6 @@ export class ItemFilter<T, K extends MapKey> {
     decode: (found: ListedRecord) => ListedItem<T, K>,
     time: HostTime,
   ) {
-    checkFunction('filter', filter);
     this.filter = filter;
     this.offset = checkOffset(offset);
     this.decode = decode;
@@ -55,13 +56,12 @@ export class ItemFilter<T, K extends MapKey> {
 
   /** Yields up to `limit` matches. It calls the filter only when its consumer asks for the next one. */
   async *matches(batches: Batches<ListedRecord>, limit: number): AsyncGenerator<Match<T, K>> {
-    let count = 0;
     for await (const batch of batches) {
       for (const found of batch) {
         const item = this.test(found);
         if (item === null) continue;
         yield { found, item };
-        if (++count === limit) return;
+        if (++this.returnedCount === limit) return;
       }
     }
   }
@@ -71,8 +71,9 @@ export class ItemFilter<T, K extends MapKey> {
     { cursor = null, limit }: PageOptions,
   ): Promise<Page<ListedItem<T, K>>> {
     const resumed = typeof cursor === 'string' ? /^([\w-]+)\.(\d{1,16})$/.exec(cursor) : null;
-    if (cursor !== null) this.offset = Number(resumed?.[2] ?? 0);
-    const { offset } = this;
+    const restCount = cursor === null ? this.offset : Number(resumed?.[2] ?? 0);
+    const offset = Math.min(this.offset, restCount);
+    this.offset = restCount;
     let stop: ListedRecord | undefined;
     const test = (found: ListedRecord) => this.test(found);
     async function* listMatches(after: string | null, count: number): Batches<Match<T, K>> {

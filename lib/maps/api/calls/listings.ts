@@ -4,7 +4,10 @@
  */
 
 import { type Page, readPage } from '../../../client/bucket/page.ts';
-import { reportIfUnrestricted } from '../../../client/bucket/undefined-options.ts';
+import {
+  reportIfInherited,
+  reportIfUnrestricted,
+} from '../../../client/bucket/undefined-options.ts';
 import type { Batches } from '../../../core/base/batches.ts';
 import { checkInteger, noOptions, readOptions } from '../../../core/base/check.ts';
 import type { MapKey } from '../../../core/base/key.ts';
@@ -32,6 +35,7 @@ import {
 import { readSelection } from '../options/selection-options.ts';
 import { countedListing, countRows, countTotal } from '../reads/counted-reads.ts';
 import { recordsOf } from '../reads/map-reads.ts';
+import type { ListingUse } from '../reads/one-state.ts';
 import type { MapParts } from './map-parts.ts';
 
 /** Builds the result that a listing yields for an item. */
@@ -48,7 +52,7 @@ export async function* listItems<T, K extends MapKey, Listed>(
   options: ItemListOptions | IndexQuery,
   view: ItemView<T, K, Listed>,
 ): AsyncGenerator<Listed, void, void> {
-  if (!isQuery(options)) reportIfUnrestricted(map.environment.time, map.name, call, options);
+  reportIgnored(map, call, options);
   const batches = listRecords(map, options);
   for await (const batch of countedListing(map.environment, options, 'items', batches)) {
     for (const found of batch) {
@@ -61,16 +65,18 @@ export async function* listItems<T, K extends MapKey, Listed>(
 export function listRecords<T>(
   map: MapParts<T>,
   options: ItemListOptions | IndexQuery,
+  use?: ListingUse,
 ): Batches<ListedRecord> {
   return isQuery(options)
-    ? queried(map, options, (query, limit) => query.items(limit))
-    : map.reads.scan(options, scanItems, recordsOf);
+    ? queried(map, options, (query, limit) => query.items(limit, use))
+    : map.reads.scan(options, scanItems, recordsOf, use);
 }
 
 export async function* listKeys<T, K extends MapKey>(
   map: MapParts<T>,
   options: ItemListOptions | IndexQuery,
 ): AsyncGenerator<K, void, void> {
+  reportIgnored(map, 'map.keys()', options);
   if (isQuery(options)) {
     const batches = queried(map, options, (query, limit) => query.keys(limit));
     for await (const batch of countedListing(map.environment, options, 'keys', batches))
@@ -85,7 +91,6 @@ export async function* listKeys<T, K extends MapKey>(
     yield* listItems(map, 'map.keys()', options, (key: K) => key);
     return;
   }
-  reportIfUnrestricted(map.environment.time, map.name, 'map.keys()', options);
   const batches = map.reads.scan(options, scanKeys, keysOf);
   for await (const batch of countedListing(map.environment, options, 'keys', batches)) {
     for (const { key, isKnownToExist } of batch) {
@@ -103,6 +108,7 @@ export async function firstItem<T, K extends MapKey>(
 ): Promise<ListedItem<T, K> | undefined> {
   const meter = countCall();
   try {
+    reportIgnored(map, 'map.first()', options);
     const found = await (isQuery(options)
       ? firstQueried(map, options)
       : firstScanned(map, options));
@@ -135,7 +141,6 @@ async function firstScanned<T>(
   options: ItemListOptions,
 ): Promise<ListedRecord | undefined> {
   const { limit, ...scan } = readSelection('scan option', options, listOptionNames);
-  reportIfUnrestricted(map.environment.time, map.name, 'map.first()', options);
   const listing = map.reads.listing(scan);
   return checkLimit(limit) === 0 ? undefined : await listing.first();
 }
@@ -169,10 +174,8 @@ export function countItems<T>(
 }
 
 async function totalOf<T>(map: MapParts<T>, options: ClearOptions | IndexQuery): Promise<number> {
-  if (!isQuery(options)) {
-    reportIfUnrestricted(map.environment.time, map.name, 'map.count()', options);
-    return await map.reads.count(options);
-  }
+  reportIgnored(map, 'map.count()', options);
+  if (!isQuery(options)) return await map.reads.count(options);
   const { given, limit } = readQuery(options);
   try {
     return await runQuery(map, given, (query) => query.count(limit));
@@ -185,12 +188,12 @@ async function recordPage<T>(
   map: MapParts<T>,
   options: MapPageOptions,
 ): Promise<Page<ListedRecord>> {
+  reportIgnored(map, 'map.page()', options);
   if (isQuery(options)) {
     const given = readOptions('page option', options, queryPageOptionNames);
     return runQuery(map, given, (query) => readPage(query.listing('page'), given));
   }
   const { cursor, limit, ...scan } = readSelection('page option', options, listPageOptionNames);
-  reportIfUnrestricted(map.environment.time, map.name, 'map.page()', options);
   return readPage(map.reads.listing(scan), { cursor, limit });
 }
 
@@ -253,6 +256,16 @@ export function listedItem<T, K extends MapKey>(
 ): ListedItem<T, K> {
   const version = versionOf(ticket);
   return { key, value, version, expiresMs: expiresMs === NO_EXPIRY ? null : expiresMs };
+}
+
+/** Reports the restrictions of a listing that have no effect. */
+export function reportIgnored<T>(
+  { environment, name }: MapParts<T>,
+  call: string,
+  options: object,
+): void {
+  if (isQuery(options)) reportIfInherited(environment.time, name, call, options);
+  else reportIfUnrestricted(environment.time, name, call, options);
 }
 
 function readQuery(options: IndexQuery): { readonly given: IndexQuery; readonly limit: number } {

@@ -36,7 +36,7 @@ import type { ItemReader } from '../../contract/store/item-reads.ts';
 import type { ListRequest, ShortListing } from '../../contract/store/listing.ts';
 import type { MapServices } from '../../contract/store/map-environment.ts';
 import type { ListingUse } from '../reads/one-state.ts';
-import { listInOneState, untilAborted } from '../reads/one-state.ts';
+import { isLoop, listInOneState, untilAborted } from '../reads/one-state.ts';
 import {
   LISTED_COUNT_MAX,
   type RowSource,
@@ -110,8 +110,8 @@ export class PreparedQuery {
   }
 
   /** Yields up to `limit` items. */
-  items(limit: number): Batches<IndexedRecord> {
-    return this.list(this.sliceOf(null, limit), 'items', 'iterator');
+  items(limit: number, use: ListingUse = 'iterator'): Batches<IndexedRecord> {
+    return this.list(this.sliceOf(null, limit), 'items', use);
   }
 
   /** Yields the keys of up to `limit` items. */
@@ -121,7 +121,7 @@ export class PreparedQuery {
 
   /** @param limit 1, or 0 to read nothing. */
   first(limit: number): Promise<IndexedRecord | undefined> {
-    if (this.plan.index.unique && equalsNull(this.plan.conditions)) this.reportNullLookup();
+    this.reportNullLookup();
     const { reader, offset, order, selected } = this.plan;
     if (reader.first === undefined || offset > 0 || limit === 0)
       return this.firstOf(this.sliceOf(null, limit));
@@ -156,7 +156,9 @@ export class PreparedQuery {
     return first;
   }
 
-  private reportNullLookup(): void {
+  /** Reports a `first()` that looks up `null` in a unique index. */
+  reportNullLookup(): void {
+    if (!this.plan.index.unique || !equalsNull(this.plan.conditions)) return;
     const { environment, publicName } = this.map;
     reportSuspicious(
       environment.time,
@@ -454,7 +456,7 @@ export class PreparedQuery {
     const { reader, settings } = this.plan;
     const records = reading instanceof Promise ? await reading : reading;
     if (records === null) yield* this.read(slice, content, use);
-    else if (use === 'iterator' && mayExpireInLoop(reader, slice, records))
+    else if (isLoop(use) && mayExpireInLoop(reader, slice, records))
       yield* whileLive(this.map.environment, this.sourceOf(content), records, settings);
     else yield reader.whileActive?.(records) ?? untilAborted(records, settings.signal);
   }

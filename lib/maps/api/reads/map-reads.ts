@@ -57,7 +57,7 @@ import {
 import { readSelection } from '../options/selection-options.ts';
 import { countedRangeOf } from './item-count.ts';
 import { NodeReads } from './node-reads.ts';
-import { type ListingUse, listInOneState, untilAborted } from './one-state.ts';
+import { isLoop, type ListingUse, listInOneState, untilAborted } from './one-state.ts';
 import { readInOrder } from './ordered-reads.ts';
 import {
   LISTED_COUNT_MAX,
@@ -116,6 +116,7 @@ export class MapReads {
     options: ItemListOptions,
     list: ListRows<Found>,
     rowsOf?: RowSource<Found>['rowsOf'],
+    use: ListingUse = 'iterator',
   ): Batches<Found> {
     const given = readSelection('scan option', options, listOptionNames);
     const { group, timeoutMs, signal, copy, offset, ...bounds } = given;
@@ -124,7 +125,7 @@ export class MapReads {
     const slice = { after: null, offset: checkOffset(offset), limit: scan.limit };
     const reader = this.readerOf(copy, settings);
     return this.admitted(scan, '', slice, settings, reader, () =>
-      this.scanNow(reader, scan, slice, settings, list, rowsOf),
+      this.scanNow(reader, scan, slice, settings, list, rowsOf, use),
     );
   }
 
@@ -172,7 +173,8 @@ export class MapReads {
     slice: Slice,
     settings: RequestSettings,
     list: ListRows<Found>,
-    rowsOf?: RowSource<Found>['rowsOf'],
+    rowsOf: RowSource<Found>['rowsOf'] | undefined,
+    use: ListingUse,
   ): Batches<Found> {
     try {
       const seesOneState = rowsOf !== undefined && !reader.mayBeStale;
@@ -200,12 +202,12 @@ export class MapReads {
               rowsOf !== (recordsOf as unknown),
               pageCountMax,
             );
-      if (found !== null && mayExpireInLoop(reader, slice, found))
+      if (found !== null && isLoop(use) && mayExpireInLoop(reader, slice, found))
         yield* whileLive(this.environment, source, found, settings);
       else if (found !== null)
         yield reader.whileActive?.(found) ?? untilAborted(found, settings.signal);
       else if (!seesOneState) yield* listSlice(source, slice);
-      else yield* listInOneState(this.environment, source, slice, settings, 'iterator');
+      else yield* listInOneState(this.environment, source, slice, settings, use);
     } catch (error) {
       throw withCaller(error);
     }

@@ -27,7 +27,7 @@ import {
 } from '../../contract/reads/slices.ts';
 import type { FollowedCommits } from '../../contract/store/isolation-access.ts';
 import type { MapServices } from '../../contract/store/map-environment.ts';
-import { PinnedListing } from './pinned-listing.ts';
+import { type LongFilter, PinnedListing } from './pinned-listing.ts';
 import {
   applyStates,
   isSkipped,
@@ -52,7 +52,12 @@ type Environment = Pick<MapServices, 'items' | 'time' | 'limits' | 'ring' | 'pag
  * The kind of call that reads a listing. A page buffers all rows. A filter may stop at any row, so it always
  * reads in steps. The others do so above a size limit.
  */
-export type ListingUse = 'page' | 'iterator' | 'count' | 'filter';
+export type ListingUse = 'page' | 'iterator' | 'count' | 'filter' | LongFilter;
+
+/** True for an iterator that may be long, and therefore skips the items that expire during its loop. */
+export function isLoop(use: ListingUse): boolean {
+  return use === 'iterator' || typeof use === 'object';
+}
 
 /** Yields the rows of a slice as of one state. */
 export function listInOneState<Found extends Row>(
@@ -64,7 +69,8 @@ export function listInOneState<Found extends Row>(
 ): Batches<Found> {
   const { from, to } = source.items;
   const { offset, limit } = slice;
-  const isStreamed = use === 'iterator' && limit > LISTED_COUNT_MAX;
+  const isStreamed = isLoop(use) && limit > LISTED_COUNT_MAX;
+  const filter = typeof use === 'object' ? use : null;
   if (environment.items.isolation === undefined || limit === 0 || from >= to)
     return listSlice(source, slice);
   const bytesMax =
@@ -73,7 +79,7 @@ export function listInOneState<Found extends Row>(
       : LISTED_FRACTION_MAX * environment.limits.memoryBytesMax;
   const list = (own: Slice) =>
     isStreamed || use === 'filter'
-      ? new PinnedListing(environment, source, own, settings, isStreamed).batches()
+      ? new PinnedListing(environment, source, own, settings, isStreamed, filter).batches()
       : new OneStateListing(environment, source, own, settings, bytesMax).batches();
   if (offset <= SKIPPED_COUNT_MAX) return list(slice);
   return afterSkipping(source, slice.after, offset - SKIPPED_COUNT_MAX, (after) =>

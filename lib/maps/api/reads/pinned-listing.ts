@@ -3,7 +3,9 @@
  * range with a snapshot, reads growing pages of the current state, and undoes the later writes in each. Leaving the
  * loop early is therefore cheap, and large values are not buffered.
  *
- * A listing without a small limit releases the snapshot after 1,000 items, and streams the rest (`committed-rows.ts`).
+ * A listing without a small limit releases the snapshot once it has returned 1,000 items, and streams the rest
+ * (`committed-rows.ts`). The items that a filter rejects do not count.
+ *
  * If the snapshot is lost before the first item, the listing starts again. Later, it continues without it, and
  * warns if it has promised one state.
  */
@@ -41,12 +43,19 @@ const WINDOW_FRACTION = 0.75;
 const SHORT_PATIENCE_MS = 20;
 const LONG_PATIENCE_MS = 1000;
 
+/** The filter of an iterator without a small limit. */
+export interface LongFilter {
+  /** The number of items that the iterator has returned so far. */
+  readonly returnedCount: number;
+}
+
 export class PinnedListing<Found extends Row> {
   private readonly environment: Environment;
   private readonly source: RowSource<Found>;
   private readonly slice: Slice;
   private readonly settings: RequestSettings;
   private readonly isStreamed: boolean;
+  private readonly filter: LongFilter | null;
   private readonly committed: CommittedRows<Found>;
   private session: number | null = null;
   /** In a worker thread, the stamp of the range from before the snapshot, unless a write was pending. */
@@ -60,22 +69,24 @@ export class PinnedListing<Found extends Row> {
     slice: Slice,
     settings: RequestSettings,
     isStreamed: boolean,
+    filter: LongFilter | null = null,
   ) {
     this.environment = environment;
     this.source = source;
     this.slice = slice;
     this.settings = settings;
     this.isStreamed = isStreamed;
+    this.filter = filter;
     this.committed = new CommittedRows(environment, source, settings);
   }
 
   async *batches(restartCount = 0): Batches<Found> {
-    const { environment, source, settings } = this;
+    const { environment, source, settings, filter } = this;
     const { time, items, pageCountMax = PAGE_COUNT_MAX } = environment;
     const positionOf = (row: Found | SkippedRow) =>
       isSkipped(row) ? row.skippedAt : source.positionOf(row);
     let { after, offset, limit } = this.slice;
-    let pinnedCount = this.isStreamed ? LISTED_COUNT_MAX + 1 : limit;
+    let pinnedCount = this.isStreamed && filter === null ? LISTED_COUNT_MAX + 1 : limit;
     this.stamp = this.currentStamp();
     const pinning = items.isolation!.pin(source.items, settings);
     const release = releaseOf(environment, pinning, settings);
@@ -126,6 +137,7 @@ export class PinnedListing<Found extends Row> {
             this.slice,
             settings,
             this.isStreamed,
+            filter,
           ).batches(restartCount + 1);
         }
         const all = applyStates<Found, SkippedRow>(
@@ -151,6 +163,7 @@ export class PinnedListing<Found extends Row> {
             page as Found[],
             settings,
           );
+          if (filter !== null && filter.returnedCount > LISTED_COUNT_MAX) pinnedCount = 0;
         }
         if (after === null || limit === 0) return;
         if (typeof end !== 'boolean' && after === last) throw end.error;

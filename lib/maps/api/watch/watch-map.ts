@@ -1,6 +1,9 @@
 /** Implements `map.watch()`: it converts the options to a watch of the store, and decodes the changes. */
 
-import { reportIfUnrestricted } from '../../../client/bucket/undefined-options.ts';
+import {
+  reportIfInherited,
+  reportIfUnrestricted,
+} from '../../../client/bucket/undefined-options.ts';
 import { keyAfter } from '../../../core/base/address.ts';
 import { checkBoolean, conflictingOptions, readOptions } from '../../../core/base/check.ts';
 import type { MapKey } from '../../../core/base/key.ts';
@@ -16,6 +19,7 @@ export function watchMap<T, K extends MapKey>(
 ): ItemChanges<T, K> {
   const given = readOptions('watch option', options, watchOptionNames);
   reportIfUnrestricted(map.environment.time, map.name, 'map.watch()', options);
+  reportIfInherited(map.environment.time, map.name, 'map.watch()', options, ['filter']);
   const { key, group, initial = false, latestOnly = false, signal, ...bounds } = given;
   const isInitial = checkBoolean('initial', initial);
   const isLatestOnly = checkBoolean('latestOnly', latestOnly);
