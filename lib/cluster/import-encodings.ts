@@ -16,9 +16,13 @@ import {
   SAMPLE_COUNT,
 } from '../core/base/value-encoding.ts';
 import { runUncounted } from '../core/base/work-counts.ts';
-import { isRingletError, RingletError } from '../core/errors.ts';
+import { asSentence, isRingletError, problemOf, RingletError } from '../core/errors.ts';
 import { ClusterMap } from '../maps/api/public/cluster-map.ts';
-import { findKeyMismatch, sampleKey } from '../maps/api/public/key-sample.ts';
+import {
+  findKeyMismatch,
+  findKeyType,
+  type KnownKeys,
+} from '../maps/api/public/stored-key-type.ts';
 import type { MapEnvironment } from '../maps/contract/store/map-environment.ts';
 import { lineError } from './record-line.ts';
 
@@ -77,18 +81,25 @@ export function encodingCheckOf(
       else reportSuspicious(time, 'RINGLET_ENCODING_MISMATCH', warning, ADVICE);
     };
   };
-  let existingKey: ReturnType<typeof sampleKey> | undefined;
-  let firstKey: MapKey | undefined;
+  const reportUnknown = (error: unknown): KnownKeys => {
+    // An import must be able to replace the items of a map that is corrupt.
+    if (!isRingletError(error)) throw error;
+    const warning = `The key type of the map ${show(name)} could not be determined, so the imported keys were not compared with it. ${asSentence(problemOf(error))}`;
+    if (signal?.aborted !== true) environment.time.warn?.('RINGLET_KEY_TYPE_UNKNOWN', warning);
+    return { kind: 'mixed' };
+  };
+  let finding: Promise<KnownKeys> | undefined;
+  let firstKey: KnownKeys | undefined;
   return async (key, value) => {
-    firstKey ??= key;
-    existingKey ??= sampleKey(map, options);
-    const [existing, reportValue] = await Promise.all([existingKey, checkValue(value)]);
-    const problem = findKeyMismatch(existing === undefined ? firstKey : existing, key);
+    firstKey ??= { kind: 'sampled', key };
+    finding ??= findKeyType(map, options).catch(reportUnknown);
+    const [known, reportValue] = await Promise.all([finding, checkValue(value)]);
+    const problem = findKeyMismatch(map, known.kind === 'empty' ? firstKey : known, key);
     if (problem === null) return reportValue;
     return (old) => {
       reportValue?.(old);
       if (old !== null) return;
-      if (existing !== undefined)
+      if (known.kind !== 'empty')
         throw lineError(new RingletError('RINGLET_KEY_TYPE', problem, { advice: KEY_ADVICE }));
       // The export of a map with `keyType: 'any'` must be importable, even in strict mode.
       const warning = `The imported keys of the map ${show(name)} have several types, so only \`keyType: 'any'\` can list it.`;

@@ -1,5 +1,5 @@
 /**
- * Creates the indexes that the lines of an import define.
+ * Creates the indexes and key types that the lines of an import define.
  *
  * Invariant: indexes are created after all items are written. An item that cannot be indexed, or is a
  * duplicate in a unique index, is therefore still imported, and only the index fails.
@@ -10,6 +10,7 @@ import { show } from '../core/base/check.ts';
 import { adviceOf, isRingletError, problemOf, RingletError } from '../core/errors.ts';
 import { MapFormat } from '../maps/api/format/map-format.ts';
 import { ClusterMap } from '../maps/api/public/cluster-map.ts';
+import type { KeySignature } from '../maps/contract/format/key-type.ts';
 import type { WantedIndex } from '../maps/contract/format/map-index.ts';
 import type { MapEnvironment } from '../maps/contract/store/map-environment.ts';
 import { JSON_CODEC } from './metadata-line.ts';
@@ -19,6 +20,23 @@ export interface ImportedIndex {
   readonly index: WantedIndex;
   /** The number of the line that defines the index. */
   readonly line: number;
+}
+
+/**
+ * Records the key type of a map, unless it has one.
+ *
+ * @throws {RingletError} if a request fails
+ */
+export async function restoreKeyType(
+  environment: MapEnvironment,
+  map: string,
+  keyType: KeySignature,
+  settings: RequestSettings,
+): Promise<void> {
+  const { name } = new MapFormat(map, environment);
+  const { indexes } = environment.items;
+  // A retry finds the type of the failed attempt, and must store it again.
+  await indexes.setKeyType(name, (await indexes.keyTypeOf(name, settings)) ?? keyType, settings);
 }
 
 /**

@@ -18,7 +18,7 @@ import { createMembers, createRing, type Ring } from '../core/ring/ring.ts';
 import { MapFormat } from '../maps/api/format/map-format.ts';
 import type { ItemLocation } from '../maps/contract/format/item.ts';
 import { majorityOf } from '../maps/contract/format/quorum.ts';
-import type { BoundaryLine, IndexesLine } from './metadata-line.ts';
+import type { BoundaryLine, DefinitionsLine } from './metadata-line.ts';
 import { type LineRecord, lineError, oversizedValue, parseRecord } from './record-line.ts';
 
 /**
@@ -44,10 +44,10 @@ type LineLimits = Pick<BucketEnvironment, 'limits' | 'replication' | 'ring'>;
 export function readLine(
   text: string | Uint8Array,
   taker: LineLimits,
-): ImportedWrite | IndexesLine | BoundaryLine {
+): ImportedWrite | DefinitionsLine | BoundaryLine {
   try {
     const parsed = parseRecord(text, taker.limits.valueBytesMax);
-    if (parsed.kind === 'indexes') mapKeyPrefix(parsed.name);
+    if (parsed.kind === 'definitions') mapKeyPrefix(parsed.name);
     return 'key' in parsed ? checkRecord(parsed, taker) : parsed;
   } catch (cause) {
     throw isRingletError(cause, 'RINGLET_LINE_INVALID') ? cause : lineError(cause);

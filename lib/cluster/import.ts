@@ -47,13 +47,20 @@ import { MapFormat } from '../maps/api/format/map-format.ts';
 import { uniqueDeclarationsOf } from '../maps/api/index/unique-declarations.ts';
 import { EXPIRES_MS_MIN } from '../maps/api/options/expiry.ts';
 import { hasSameValue, type Item, itemAt } from '../maps/contract/format/item.ts';
+import type { KeySignature } from '../maps/contract/format/key-type.ts';
 import { majorityOf } from '../maps/contract/format/quorum.ts';
 import type { ItemAccess } from '../maps/contract/store/item-access.ts';
 import { bulkWindowOf } from '../maps/contract/store/many-writes.ts';
 import type { MapEnvironment } from '../maps/contract/store/map-environment.ts';
 import { type DeferredLine, DeferredLines } from './deferred-lines.ts';
 import { type EncodingCheck, encodingCheckOf, type MismatchReport } from './import-encodings.ts';
-import { buildIndex, declareIndex, type ImportedIndex, isRejectedValue } from './import-indexes.ts';
+import {
+  buildIndex,
+  declareIndex,
+  type ImportedIndex,
+  isRejectedValue,
+  restoreKeyType,
+} from './import-indexes.ts';
 import { type ImportedWrite, isBlank, readLine, withLine } from './import-line.ts';
 import { type LineValue, lineError, valuesOf } from './record-line.ts';
 import { TruncationCheck } from './truncation-check.ts';
@@ -146,6 +153,7 @@ class Importer {
   /** The last write of each key that is in flight. */
   private readonly inFlight = new Map<RecordKey, Promise<void>>();
   private readonly indexes = new Map<string, ImportedIndex>();
+  private readonly keyTypes = new Map<string, KeySignature>();
   private readonly checkEncoding: boolean | undefined;
   private readonly encodingChecks = new Map<string, EncodingCheck>();
   private readonly deferred: DeferredLines;
@@ -194,6 +202,11 @@ class Importer {
     const truncated = this.truncation.onEnd();
     if (truncated !== null) throw this.withDeferred(withLine(truncated, this.lineCount));
     await this.writeDeferred();
+    for (const [map, keyType] of this.keyTypes) {
+      await this.withRetries(majorityOf(this.environment.replication), (settings) =>
+        restoreKeyType(this.environment, map, keyType, settings),
+      );
+    }
     await this.restoreIndexes();
     const { expiredCount, ...counts } = this.counts;
     return expiredCount === 0 ? counts : { ...counts, expiredCount };
@@ -219,9 +232,11 @@ class Importer {
     }
     this.truncation.onLine();
     const map = parsed.name;
-    for (const index of parsed.indexes ?? [])
+    for (const index of parsed.definitions?.indexes ?? [])
       this.indexes.set(JSON.stringify([map, index]), { map, index, line });
-    return parsed.kind === 'indexes' ? null : parsed;
+    const keyType = parsed.definitions?.keyType;
+    if (keyType !== undefined) this.keyTypes.set(map, keyType);
+    return parsed.kind === 'definitions' ? null : parsed;
   }
 
   private reportIfDuration({ kind, name, values }: ImportedWrite): void {

@@ -1,9 +1,9 @@
 /**
- * The parts of an export that are not keys: the index definitions of a map, and the first and last
+ * The parts of an export that are not keys: the index definitions and the key type of a map, and the first and last
  * line of a full export.
  *
  * Invariant: only a full export has lines without a key. Programs that read a plain export may
- * assume that every line is a key, so index definitions are fields of a map's first line.
+ * assume that every line is a key, so a map's definitions are fields of a map's first line.
  */
 
 import { checkInteger, invalidOption, readOptions, show } from '../core/base/check.ts';
@@ -14,13 +14,19 @@ import {
   type IndexOptions,
   optionsOfIndexes,
 } from '../maps/contract/format/index-options.ts';
+import {
+  type KeySignature,
+  type KeyType,
+  keyTypeOfSignature,
+  signatureOf,
+} from '../maps/contract/format/key-type.ts';
 import { indexLevelOf, type WantedIndex } from '../maps/contract/format/map-index.ts';
 
 /**
  * The newest version of the format. Raise it if an earlier release would misread a full export. The version
- * of an export is 1 plus its `IndexLevel`.
+ * of an export is 4 if a map has a key type, and otherwise 1 plus its `IndexLevel`.
  */
-const EXPORT_FORMAT = 3;
+const EXPORT_FORMAT = 4;
 
 export const JSON_CODEC: string = json().name;
 
@@ -29,21 +35,29 @@ export type BoundaryLine =
   | { readonly kind: 'begin' }
   | { readonly kind: 'end'; readonly lineCount: number };
 
-/** The index definitions of a map that has no items. */
-export interface IndexesLine {
-  readonly kind: 'indexes';
-  readonly name: string;
+export interface MapDefinitions {
   readonly indexes: readonly WantedIndex[];
+  readonly keyType: KeySignature | undefined;
 }
 
-export interface IndexMembers {
+/** The definitions of a map that has no items. */
+export interface DefinitionsLine {
+  readonly kind: 'definitions';
+  readonly name: string;
+  readonly definitions: MapDefinitions;
+}
+
+export interface DefinitionMembers {
   readonly indexes?: IndexOptions | undefined;
   readonly codec?: string | undefined;
+  readonly keyType?: KeyType | undefined;
 }
 
-/** @param indexes The indexes of all exported maps. */
-export function formatBeginLine(indexes: readonly WantedIndex[]): string {
-  return `{"export":"begin","format":${1 + indexLevelOf({ indexes })}}`;
+/** @param maps The definitions of all exported maps. */
+export function formatBeginLine(maps: readonly MapDefinitions[]): string {
+  const level = indexLevelOf({ indexes: maps.flatMap(({ indexes }) => indexes) });
+  const format = maps.some(({ keyType }) => keyType !== undefined) ? EXPORT_FORMAT : 1 + level;
+  return `{"export":"begin","format":${format}}`;
 }
 
 const END_LINE_START = '{"export":"end",';
@@ -73,23 +87,35 @@ export function parseBoundary(members: Readonly<Record<string, unknown>>): Bound
   return { kind };
 }
 
-/** Formats the indexes of a map, which all have the same codec, as members of a JSON object. */
-export function formatIndexes(indexes: readonly WantedIndex[]): string {
-  const { codec } = indexes[0]!;
-  const members: IndexMembers = {
-    indexes: optionsOfIndexes(indexes),
+/** Formats the definitions of a map as members of a JSON object. All of its indexes have the same codec. */
+export function formatDefinitions({ indexes, keyType }: MapDefinitions): string {
+  const codec = indexes[0]?.codec ?? JSON_CODEC;
+  const members: DefinitionMembers = {
+    ...(indexes.length > 0 && { indexes: optionsOfIndexes(indexes) }),
     ...(codec !== JSON_CODEC && { codec }),
+    ...(keyType !== undefined && { keyType: keyTypeOfSignature(keyType) }),
   };
   return JSON.stringify(members).slice(1, -1);
 }
 
-/** Returns the index definitions of a line, or `null` if it has none. */
-export function parseIndexes({ indexes, codec }: IndexMembers): readonly WantedIndex[] | null {
-  if (indexes === undefined) {
-    if (codec === undefined) return null;
+/** Returns the definitions of a line, or `null` if it has none. */
+export function parseDefinitions({
+  indexes,
+  codec,
+  keyType,
+}: DefinitionMembers): MapDefinitions | null {
+  if (indexes === undefined && codec !== undefined)
     throw new Error('The field `codec` is only valid together with `indexes`');
-  }
+  if (indexes === undefined && keyType === undefined) return null;
   if (codec !== undefined && typeof codec !== 'string')
     throw invalidOption('codec', codec, 'the name of a codec');
-  return checkIndexes(indexes, codec ?? JSON_CODEC);
+  const signature = signatureOf(keyType);
+  if (keyType !== undefined && signature === undefined)
+    throw invalidOption(
+      'keyType',
+      keyType,
+      '"number", or an array of 2 to 8 of "string", "number" and "bytes"',
+    );
+  const checked = indexes === undefined ? [] : checkIndexes(indexes, codec ?? JSON_CODEC);
+  return { indexes: checked, keyType: signature };
 }

@@ -28,14 +28,14 @@ import type { MapKey } from '../core/base/key.ts';
 import { NO_EXPIRY, siblingsOf, type VersionSet } from '../core/clock/version-set.ts';
 import { adviceOf, messageOf, problemOf, RingletError, typeName } from '../core/errors.ts';
 import { EXPIRES_MS_MIN } from '../maps/api/options/expiry.ts';
-import type { WantedIndex } from '../maps/contract/format/map-index.ts';
 import {
   type BoundaryLine,
-  formatIndexes,
-  type IndexesLine,
-  type IndexMembers,
+  type DefinitionMembers,
+  type DefinitionsLine,
+  formatDefinitions,
+  type MapDefinitions,
   parseBoundary,
-  parseIndexes,
+  parseDefinitions,
 } from './metadata-line.ts';
 
 /** The parsed form of a line with a key. */
@@ -50,8 +50,8 @@ export interface LineRecord {
   readonly lastWriterWins: boolean;
   /** The key's value, or its siblings. A map item always has exactly one value. */
   readonly values: readonly LineValue[];
-  /** The indexes of the map. Only its first line has them. */
-  readonly indexes?: readonly WantedIndex[] | undefined;
+  /** The indexes and the key type of the map. Only its first line has them. */
+  readonly definitions?: MapDefinitions | undefined;
 }
 
 export interface LineValue {
@@ -64,7 +64,7 @@ interface ValueMembers extends ContentMembers {
   readonly expiresMs?: number | null;
 }
 
-interface LineMembers extends ValueMembers, IndexMembers {
+interface LineMembers extends ValueMembers, DefinitionMembers {
   readonly bucket?: string;
   readonly map?: string;
   readonly key?: unknown;
@@ -84,6 +84,7 @@ const lineNames = {
   siblings: true,
   indexes: true,
   codec: true,
+  keyType: true,
 } as const;
 
 /** A strict UTF-8 decoder, which also strips a leading byte order mark. */
@@ -98,7 +99,7 @@ export function valuesOf(set: VersionSet): LineValue[] {
 
 /** Formats a record as a line, without a line terminator. */
 export function formatRecord(record: LineRecord): string {
-  const { kind, name, key, n, lastWriterWins, values, indexes } = record;
+  const { kind, name, key, n, lastWriterWins, values, definitions } = record;
   return formatLine([
     `"${kind}":${JSON.stringify(name)}`,
     `"key":${formatItemKey(key)}`,
@@ -107,13 +108,13 @@ export function formatRecord(record: LineRecord): string {
     values.length === 1
       ? formatValue(values[0]!)
       : `"siblings":[${values.map((value) => `{${formatValue(value)}}`).join()}]`,
-    ...(indexes === undefined ? [] : [formatIndexes(indexes)]),
+    ...(definitions === undefined ? [] : [formatDefinitions(definitions)]),
   ]);
 }
 
-/** Formats the line of a map that has indexes but no items. */
-export function formatIndexesLine(map: string, indexes: readonly WantedIndex[]): string {
-  return formatLine([`"map":${JSON.stringify(map)}`, formatIndexes(indexes)]);
+/** Formats the line of a map that has definitions but no items. */
+export function formatDefinitionsLine(map: string, definitions: MapDefinitions): string {
+  return formatLine([`"map":${JSON.stringify(map)}`, formatDefinitions(definitions)]);
 }
 
 function formatLine(members: readonly string[]): string {
@@ -137,12 +138,12 @@ function formatValue({ bytes, expiresMs }: LineValue): string {
 export function parseRecord(
   line: string | Uint8Array,
   valueBytesMax: number = Number.POSITIVE_INFINITY,
-): LineRecord | IndexesLine | BoundaryLine {
+): LineRecord | DefinitionsLine | BoundaryLine {
   try {
     const parsed = parseJson(line, valueBytesMax);
     if ('export' in parsed) return parseBoundary({ ...parsed });
     const members = readOptions<LineMembers>('field', parsed, lineNames);
-    const { bucket, map, indexes: declared, codec, ...item } = members;
+    const { bucket, map, indexes, codec, keyType, ...item } = members;
     const { key, n = null, lastWriterWins = false, siblings, ...value } = item;
     const kind = map === undefined ? 'bucket' : 'map';
     const name = kind === 'map' ? map : bucket;
@@ -150,14 +151,23 @@ export function parseRecord(
       throw new Error(`Invalid ${kind}: got ${typeName(name)}, expected a string`);
     }
     if (kind === 'map') checkMapLine(members);
-    const indexes = parseIndexes({ indexes: declared, codec });
-    if (indexes !== null) {
-      if (kind === 'bucket') throw new Error('A bucket cannot have the field `indexes`');
-      if (Object.keys(item).length === 0) return { kind: 'indexes', name, indexes };
+    const definitions = parseDefinitions({ indexes, codec, keyType });
+    if (definitions !== null) {
+      if (kind === 'bucket')
+        throw new Error(`A bucket cannot have the field \`${indexes ? 'indexes' : 'keyType'}\``);
+      if (Object.keys(item).length === 0) return { kind: 'definitions', name, definitions };
     }
     const values = siblings === undefined ? [parseValue(value)] : parseSiblings(siblings, value);
     const itemKey = kind === 'map' ? parseItemKey(key) : parseKey(key);
-    return { kind, name, key: itemKey, n, lastWriterWins, values, ...(indexes && { indexes }) };
+    return {
+      kind,
+      name,
+      key: itemKey,
+      n,
+      lastWriterWins,
+      values,
+      ...(definitions && { definitions }),
+    };
   } catch (error) {
     throw lineError(error);
   }

@@ -1,4 +1,4 @@
-/** Creates the secondary indexes of a source map on the target map. */
+/** Creates the secondary indexes and the key type of a source map on the target map. */
 
 import { isRingletError, problemOf } from '../../core/errors.ts';
 import { type ClusterMap, json, type MapKey, type MapStore } from '../../index.ts';
@@ -9,6 +9,8 @@ import {
   indexesOf,
   isSameDefinition,
   type MapIndex,
+  recordedKeyTypeOf,
+  recordKeyType,
   type WantedIndex,
 } from '../../maps/api/internal.ts';
 import type { Sides } from './comparison.ts';
@@ -26,14 +28,28 @@ export interface CopiedIndexes {
   readonly missingConstraints: readonly string[];
 }
 
-/** Returns the names of the maps that have items or a unique index. */
+/** Returns the names of the maps that have items, a key type or a unique index. */
 export async function mapsToCopy(source: MapStore): Promise<string[]> {
   const names = new Set(await source.maps());
   for await (const name of definedMapsOf(source.map('any'))) {
-    if (!names.has(name) && (await indexesOf(source.map(name))).some(({ unique }) => unique))
+    if (names.has(name)) continue;
+    const map = source.map(name);
+    if (
+      (await recordedKeyTypeOf(map)) !== null ||
+      (await indexesOf(map)).some(({ unique }) => unique)
+    )
       names.add(name);
   }
   return [...names];
+}
+
+/** Gives the target the key type of the source, or none if the source has none. */
+export async function copyKeyType({
+  from,
+  to,
+}: Sides<ClusterMap<Uint8Array, MapKey>>): Promise<void> {
+  const [wanted, present] = await Promise.all([recordedKeyTypeOf(from), recordedKeyTypeOf(to)]);
+  if (wanted !== null || present !== null) await recordKeyType(to, wanted);
 }
 
 /**

@@ -21,7 +21,7 @@ import { type ErrorCode, isRingletError, problemOf, violationOf } from '../../co
 import { bytes, type ItemChanges, type MapStore } from '../../index.ts';
 import { keyTextsOf } from '../../maps/api/internal.ts';
 import type { Difference, Sides } from './comparison.ts';
-import { type CopiedIndexes, copyIndexes } from './copy-indexes.ts';
+import { type CopiedIndexes, copyIndexes, copyKeyType } from './copy-indexes.ts';
 import { type ByteItem, type ByteMap, type ItemPair, isEqual, listPairs } from './item-pairs.ts';
 import { MoveRejectedError } from './table-move.ts';
 import type { WrittenItems } from './written-items.ts';
@@ -174,6 +174,7 @@ export class MapMove {
 
   private async copyAll(): Promise<void> {
     const { maps } = this;
+    await copyKeyType(maps);
     await copyIndexes(this.context.stores(), this.name);
     this.close();
     this.changed.clear();
@@ -326,6 +327,7 @@ export class MapMove {
    */
   async compare(): Promise<MapResult> {
     const { maps } = this;
+    await copyKeyType(this.maps);
     const indexes = await copyIndexes(this.context.stores(), this.name, true);
     const differences: MapDifference[] = [];
     let isComplete = true;

@@ -13,7 +13,8 @@ import type { Cluster } from '../../index.ts';
 import { explainKey } from '../history/explain-key.ts';
 import { bucketEntries } from './bucket-entries.ts';
 import type { ClientSettings, CollectionRef, ReplTarget } from './command.ts';
-import { keyInMap, mapEntries } from './map-entries.ts';
+import { mapEntries } from './map-entries.ts';
+import { MapKeys } from './map-keys.ts';
 import { shownBytes, shownValue } from './map-values.ts';
 
 /**
@@ -34,6 +35,7 @@ export function replTargetOf(
       ? bucketEntries(cluster, name, settings)
       : mapEntries(
           cluster.map(name, { codec: bytes, keyType: 'any', location: settings.location }),
+          keysOf(cluster, name),
         );
   return {
     collection,
@@ -80,8 +82,11 @@ async function inspectedKeyOf(
   key: string,
 ): Promise<InspectedKey> {
   if (kind === 'bucket') return { kind, name, key };
-  const map = cluster.map(name, { codec: bytes, keyType: 'any', location: null });
-  return { kind, name, key: await keyInMap(map, key) };
+  return { kind, name, key: await keysOf(cluster, name).keyOf(key) };
+}
+
+function keysOf(cluster: Cluster, name: string): MapKeys {
+  return new MapKeys(cluster.map(name, { codec: bytes, keyType: 'any', location: null }));
 }
 
 async function readReplicas(

@@ -38,8 +38,8 @@ export interface Entries {
   keys(options: { readonly prefix: string; readonly limit: number }): AsyncIterable<Key>;
   /** Returns what `get` prints after `set` has stored this text. Only maps have this method. */
   normalize?(value: string): string;
-  /** Sends the requests that would otherwise precede the first write. Only maps have this method. */
-  prepareWrites?(): Promise<unknown>;
+  /** Sends the requests that would otherwise precede the next command on a key. Only maps have this method. */
+  prepare?(key: string, isWrite: boolean): Promise<void>;
   /** Lists keys by a secondary index. Only maps have this method. */
   find?(index: string, value: string | undefined, limit: number): AsyncIterable<Key>;
   /** Works like {@link find}, but also returns the values. Only maps have this method. */

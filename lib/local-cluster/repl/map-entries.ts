@@ -2,9 +2,7 @@
 
 import { indexConditionsOf } from '../../core/base/index-input.ts';
 import { isJson } from '../../core/base/json-editing.ts';
-import { formatItemKey, parseItemKey } from '../../core/base/json-form.ts';
-import { checkJsonLimits } from '../../core/base/json-limits.ts';
-import type { KeyPart, MapKey } from '../../core/base/key.ts';
+import type { MapKey } from '../../core/base/key.ts';
 import { reportSuspicious } from '../../core/base/suspicious-call.ts';
 import { type Encoding, inferEncoding, SAMPLE_COUNT } from '../../core/base/value-encoding.ts';
 import { isRingletError, quote } from '../../core/errors.ts';
@@ -12,29 +10,31 @@ import type { ClusterMap, IndexQuery } from '../../index.ts';
 import {
   environmentOf,
   findKeyMismatch,
-  sampleKey,
+  findKeyType,
+  type KnownKeys,
   setTypeAdvice,
 } from '../../maps/api/internal.ts';
 import { InputError } from '../../terminal/exit.ts';
 import type { Entries } from './command.ts';
+import { LOOKUP_TIMEOUT_MS, MapKeys, nameOfItem } from './map-keys.ts';
 import { checkReadable, keepTypes, shownValue, storedTextOf } from './map-values.ts';
-
-/** The timeout of a sample after one has failed. It is short, because it delays each write in an outage. */
-const RESAMPLE_TIMEOUT_MS = 1000;
-
-const NUMBER = /^-?\d+(\.\d+)?(e[+-]?\d+)?$/i;
 
 /**
  * Wraps a map for the REPL.
  * @param map A map that was opened with the `bytes` codec and `keyType: 'any'`.
  */
-export function mapEntries(map: ClusterMap<Uint8Array, MapKey>): Entries {
+export function mapEntries(
+  map: ClusterMap<Uint8Array, MapKey>,
+  keys: MapKeys = new MapKeys(map),
+): Entries {
   let sample: Promise<Encoding | null> | null = null;
-  let existingKey: MapKey | null | undefined;
+  let known: KnownKeys = { kind: 'mixed' };
   let timeoutMs: number | undefined;
   const detectEncoding = (): Promise<Encoding | null> => {
     sample ??= sampleEncoding(map, timeoutMs).then(async (encoding) => {
-      if (encoding !== null) existingKey = await sampleKey(map, { timeoutMs: RESAMPLE_TIMEOUT_MS });
+      if (encoding === null) return null;
+      known = await findKeyType(map, { timeoutMs: LOOKUP_TIMEOUT_MS }).catch(() => known);
+      keys.remember(known);
       return encoding;
     });
     return sample;
@@ -44,11 +44,12 @@ export function mapEntries(map: ClusterMap<Uint8Array, MapKey>): Entries {
     const encoding = await detectEncoding();
     if (encoding === null) {
       sample = null;
-      timeoutMs = RESAMPLE_TIMEOUT_MS;
+      timeoutMs = LOOKUP_TIMEOUT_MS;
     }
     const isPlain = encoding !== null && encoding !== 'json' && encoding !== 'literal';
     const { time } = environmentOf(map);
-    const problem = findKeyMismatch(existingKey, key);
+    // The store itself checks a recorded type.
+    const problem = known.kind === 'sampled' ? findKeyMismatch(map, known, key) : null;
     if (problem !== null) {
       const advice = "Delete the key, unless the application opens the map with `keyType: 'any'`.";
       reportSuspicious(time, 'RINGLET_ENCODING_MISMATCH', problem, advice);
@@ -73,20 +74,23 @@ export function mapEntries(map: ClusterMap<Uint8Array, MapKey>): Entries {
   };
   return {
     normalize: (text) => shownValue(Buffer.from(storedTextOf(text, false))),
-    prepareWrites: detectEncoding,
+    async prepare(word, isWrite) {
+      if (isWrite) await detectEncoding();
+      await keys.prepare(word);
+    },
     async get(name) {
-      const { value, version } = await map.entry(await keyInMap(map, name));
+      const { value, version } = await map.entry(await keys.keyOf(name));
       return { siblings: value === undefined ? [] : [shownValue(value)], context: version };
     },
     async set(name, text) {
-      return write(await keyInMap(map, name), text);
+      return write(await keys.keyOf(name), text);
     },
     /**
      * Writes with compare-and-set. A map has no siblings, so the write is rejected if it would
      * replace a value that this session has not read. The item keeps its expiry.
      */
     async put(name, text, { context }) {
-      const key = await keyInMap(map, name);
+      const key = await keys.keyOf(name);
       const { value: present, version, expiresMs } = await map.entry(key);
       if (context === undefined && present !== undefined) {
         throw new InputError(
@@ -96,10 +100,10 @@ export function mapEntries(map: ClusterMap<Uint8Array, MapKey>): Entries {
       return write(key, text, { ifVersion: context ?? version, expiresMs });
     },
     async delete(name) {
-      await map.delete(await keyInMap(map, name));
+      await map.delete(await keys.keyOf(name));
     },
     async *keys(options) {
-      const prefix = await prefixOf(map, options.prefix);
+      const prefix = await keys.prefixOf(options.prefix);
       for await (const key of map.keys({ ...options, prefix })) yield nameOfItem(key);
     },
     async *find(index, value, limit) {
@@ -119,19 +123,20 @@ export function mapEntries(map: ClusterMap<Uint8Array, MapKey>): Entries {
     },
     indexNames: () => map.indexNames(),
     async count(range) {
-      if ('prefix' in range) return map.count({ prefix: await prefixOf(map, range.prefix) });
-      const count = await map.count(range);
-      return count === 0 && NUMBER.test(range.group)
-        ? map.count({ group: Number(range.group) })
-        : count;
+      if ('prefix' in range) return map.count({ prefix: await keys.prefixOf(range.prefix) });
+      let count = 0;
+      for (const group of await keys.groupsOf(range.group)) count ||= await map.count({ group });
+      return count;
     },
     async drop() {
       const indexes = (await map.indexNames()).length;
-      return { items: await map.drop(), indexes };
+      const items = await map.drop();
+      [sample, known] = [null, { kind: 'mixed' }];
+      return { items, indexes };
     },
     async *watch(text) {
       // The watch must start before the next command, so only an array can wait for a lookup.
-      const prefix = text.startsWith('[') ? await prefixOf(map, text) : text;
+      const prefix = text.startsWith('[') ? await keys.prefixOf(text) : text;
       for await (const { key, value } of map.watch({ prefix, latestOnly: true })) {
         yield { key: nameOfItem(key), value: value === undefined ? null : shownValue(value) };
       }
@@ -149,55 +154,5 @@ async function sampleEncoding(
   } catch (error) {
     if (!isRingletError(error)) throw error;
     return null;
-  }
-}
-
-/**
- * Formats a key as one word: either its plain text, or JSON as in an export, such as
- * `7` for a number and `["ann",7]` for a key in a group.
- */
-export function nameOfItem(key: MapKey): string {
-  if (typeof key === 'string' && !/^[[{"]|\s/.test(key)) return key;
-  const escaped = (space: string) => `\\u${space.charCodeAt(0).toString(16).padStart(4, '0')}`;
-  return formatItemKey(key).replace(/\s/g, escaped);
-}
-
-/** Works like {@link itemOfName}, but a word such as `7` is a number if the map has a number as a key. */
-export async function keyInMap<T>(map: ClusterMap<T, MapKey>, name: string): Promise<MapKey> {
-  const number = Number(name);
-  if (!NUMBER.test(name) || !Number.isFinite(number)) return itemOfName(name);
-  const numbers = { gte: Number.NEGATIVE_INFINITY, lte: Number.POSITIVE_INFINITY };
-  try {
-    const first = await map.first({ ...numbers, copy: 'any', timeoutMs: RESAMPLE_TIMEOUT_MS });
-    return typeof first?.key === 'number' ? number : name;
-  } catch (error) {
-    // The scan needs every partition, whereas the command may need only one.
-    if (!isRingletError(error)) throw error;
-    return name;
-  }
-}
-
-/** Parses a prefix. A JSON array has the leading parts of tuples, unless a string key starts with it. */
-async function prefixOf(
-  map: ClusterMap<Uint8Array, MapKey>,
-  text: string,
-): Promise<string | readonly KeyPart[]> {
-  const parts: unknown[] = text.startsWith('[') && isJson(text) ? JSON.parse(text) : [];
-  const isPart = (part: unknown) =>
-    typeof part === 'number' || (typeof part === 'string' && part !== '');
-  const isTuple = isPart(parts[0]) && (await map.first({ prefix: text })) === undefined;
-  return isTuple ? (parts as KeyPart[]) : text;
-}
-
-/** Parses a key in the format of {@link nameOfItem}. */
-export function itemOfName(name: string): MapKey {
-  if (!/^[[{"]/.test(name)) return name;
-  try {
-    checkJsonLimits('The key', name);
-    return parseItemKey(JSON.parse(name));
-  } catch {
-    throw new InputError(
-      `The key \`${name}\` starts like JSON but is not a valid JSON key. Check for a missing quote or bracket, and put single quotes around a key that contains spaces.`,
-    );
   }
 }

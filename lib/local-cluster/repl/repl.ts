@@ -88,9 +88,10 @@ export function createRepl(
     usage: 'COMMAND',
     about: 'run set, get, put or delete, and show the requests that it sends between nodes',
     async run(line) {
-      // The scan that detects a map's codec is not part of the write, and would fill its trace.
-      if (['set', 'put'].includes(repl.parse(line!).name))
-        await selection.entries.prepareWrites?.();
+      // The scans that detect a map's codec and key type are not part of the command, and would fill its trace.
+      const { name, words } = repl.parse(line!);
+      if (['set', 'put', 'get', 'delete'].includes(name) && words[0] !== undefined)
+        await selection.entries.prepare?.(words[0], name === 'set' || name === 'put');
       const trace = await target.trace(await prepare(line!));
       // If the command sent no request, there is no trace to show, so its own output or error is
       // passed on.

@@ -17,7 +17,7 @@ import type { Cluster } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import type { Output } from '../../terminal/output.ts';
 import type { CollectionRef, ReplTarget } from './command.ts';
-import { itemOfName } from './map-entries.ts';
+import { possibleKeysOf } from './map-keys.ts';
 import { checkReadable, storedTextOf } from './map-values.ts';
 
 export const DEFAULT_NAME = 'entries';
@@ -138,13 +138,16 @@ function isDocument(value: Uint8Array): boolean {
   return /^\s*[[{]/.test(text) && isJson(text);
 }
 
-function valuesOf(
+async function valuesOf(
   cluster: Cluster,
   { kind, name }: CollectionRef,
-  key: string,
+  word: string,
 ): ReturnType<typeof storedValuesOf> {
-  const wanted = kind === 'map' ? { kind, name, key: itemOfName(key) } : { kind, name, key };
-  return storedValuesOf(cluster, wanted, Date.now());
+  const wanted =
+    kind === 'map'
+      ? possibleKeysOf(word).map((key) => ({ kind, name, key }))
+      : [{ kind, name, key: word }];
+  return (await Promise.all(wanted.map((key) => storedValuesOf(cluster, key, Date.now())))).flat();
 }
 
 /** Describes what a command would have found in the map, or returns `null` if there is nothing. */

@@ -8,7 +8,7 @@ import { LIST_LENGTH_MAX } from '../../core/base/short-list.ts';
 import type { RepairResult } from '../../index.ts';
 import { formatTable, plural, round } from '../../terminal/output.ts';
 import type { ReplCommand, ReplCommands, ReplTarget } from './command.ts';
-import { nameOfItem } from './map-entries.ts';
+import { nameOfItem } from './map-keys.ts';
 import { topologyOf } from './node-selection.ts';
 import { formatDown, summarizeStats } from './summaries.ts';
 

@@ -45,7 +45,7 @@ export {
 } from '../../client/bucket/page.ts';
 export type { RequestSettings } from '../../client/client.ts';
 export { QUEUE_INDEX, TABLE_ITEM_CODEC } from '../contract/format/internal-indexes.ts';
-export { type KeyType, keyTypeOf, typeOfPart } from '../contract/format/key-type.ts';
+export type { KeyPartType, KeyType } from '../contract/format/key-type.ts';
 export { declarationOf, isSameDefinition } from '../contract/format/map-index.ts';
 export { rescanUntilSettled } from '../contract/reads/rescan-until-settled.ts';
 export {
@@ -58,7 +58,14 @@ export {
 } from '../contract/store/queue-maps.ts';
 export { withExpiry } from './options/expiry.ts';
 export type { WatchOptions } from './options/options.ts';
-export { findKeyMismatch, sampleKey } from './public/key-sample.ts';
+export {
+  findKeyMismatch,
+  findKeyType,
+  type KnownKeys,
+  partTypesOf,
+  recordedKeyTypeOf,
+  recordKeyType,
+} from './public/stored-key-type.ts';
 export type { ItemOf } from './transactions/transact.ts';
 export {
   type OpenInTransaction,

@@ -19,6 +19,7 @@ import type {
   ItemPage,
   ItemRequest,
   ItemView,
+  KeyTypes,
   ListRequest,
   ReadModeRequest,
   RemoveRequest,
@@ -35,6 +36,8 @@ export interface ItemCalls {
    */
   listStores(request: ReadModeRequest | null): Promise<readonly StoreName[]>;
   listItems(request: ListRequest): Promise<ItemPage>;
+  /** Fails if the type cannot be determined. */
+  readKeyTypes(request: Pick<ItemRequest, 'store'>): Promise<KeyTypes>;
   readItem(request: ItemRequest & ReadModeRequest): Promise<ItemView | null>;
   saveItem(request: SaveRequest): Promise<void>;
   /** Deletes an item, and returns an ID with which {@link restoreItem} can undo the deletion. */
@@ -145,6 +148,7 @@ export function createItemCalls(cluster: ItemTarget, time: Clocks, served = none
       }
       return opened.list(filter, after ?? null, { name, value });
     },
+    readKeyTypes: async (request) => (await open(checked(request).store).keyTypes?.()) ?? null,
     async readItem(request) {
       const { store, key } = checked(request);
       const copy = readModeOf(request);

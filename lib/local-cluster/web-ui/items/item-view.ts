@@ -14,6 +14,9 @@ export interface StoreName {
 /** The JSON form of an item's key, which depends on the kind of store. */
 export type ItemKeyJson = unknown;
 
+/** The types of the parts of a map's keys, or `null` if a key is a string with an optional group. */
+export type KeyTypes = readonly ('string' | 'number' | 'bytes')[] | null;
+
 /** An item as it appears in the list. */
 export interface ItemSummary {
   readonly key: ItemKeyJson;
@@ -110,7 +113,7 @@ export interface SaveRequest extends ItemRequest {
    * Tables use their TTL attribute instead.
    */
   readonly ttlMs?: number | null;
-  /** True to save the value even if its encoding differs from that of the existing values. */
+  /** True to save the value even if its encoding or its key type differs from that of the existing items. */
   readonly isConfirmed?: boolean;
 }
 
@@ -118,6 +121,6 @@ export interface RemoveRequest extends ItemRequest {
   readonly version: string;
 }
 
-/** Ends the error for a value that is saved only if the user confirms it. */
+/** Ends the error for an item that is saved only if the user confirms it. */
 export const UNREADABLE_NOTE =
   'It was not saved, because your application may be unable to read it.';

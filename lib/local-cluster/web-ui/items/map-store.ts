@@ -1,14 +1,29 @@
 /** The Keys panel's adapter for a map, whatever the type of its keys. */
 import { bytesOfText } from '../../../core/base/bytes.ts';
 import { indexConditionsOf } from '../../../core/base/index-input.ts';
-import { isPlainKey, partsOfKey } from '../../../core/base/item-key.ts';
+import { partsOfKey } from '../../../core/base/item-key.ts';
 import type { MapKey } from '../../../core/base/key.ts';
 import { SAMPLE_COUNT } from '../../../core/base/value-encoding.ts';
-import { type KeyType, keyTypeOf, typeOfPart } from '../../../maps/api/internal.ts';
+import { isRingletError, problemOf, reworded } from '../../../core/errors.ts';
+import {
+  findKeyMismatch,
+  findKeyType,
+  type KeyType,
+  type KnownKeys,
+  partTypesOf,
+} from '../../../maps/api/internal.ts';
 import type { ClusterMap, ListedItem } from '../../../simulator.ts';
 import { checkEncoding } from './encoding-check.ts';
-import type { ItemSummary, WantedByIndex } from './item-view.ts';
-import { PAGE_COUNT, type ReadMode, type Store, stale, takePage, unlessChanged } from './store.ts';
+import { type ItemSummary, UNREADABLE_NOTE, type WantedByIndex } from './item-view.ts';
+import {
+  invalidInput,
+  PAGE_COUNT,
+  type ReadMode,
+  type Store,
+  stale,
+  takePage,
+  unlessChanged,
+} from './store.ts';
 import { bytesOfValue, keyOfJson, readOnlyReasonOf, summarize, valueTextOf } from './value-text.ts';
 
 const KEY_NAMES = ['Key or group', 'Key in group'];
@@ -24,6 +39,26 @@ export function openMapStore(
 ): Store {
   const map = open('any');
 
+  const findKeys = (): Promise<KnownKeys> =>
+    findKeyType(map, { copy: 'any' }).catch((error: unknown) => {
+      if (!isRingletError(error)) throw error;
+      throw reworded(
+        error,
+        `The key type of the map cannot be determined now. ${problemOf(error)}`,
+      );
+    });
+
+  /** Rejects a new key that the application could not list, or that the browser may have rounded. */
+  async function checkNewKey(key: MapKey): Promise<void> {
+    const isRounded = partsOfKey(key).some(
+      (part) => Number.isInteger(part) && !Number.isSafeInteger(part),
+    );
+    const problem = isRounded
+      ? 'The key has an integer beyond ±(2^53 - 1), which has probably been rounded'
+      : findKeyMismatch(map, await findKeys(), key);
+    if (problem !== null) throw invalidInput(problem, UNREADABLE_NOTE);
+  }
+
   /**
    * Lists the keys and groups that start with the first filter. If both filters are set, lists the
    * keys in that group that start with the second. A number must match as a whole.
@@ -31,12 +66,11 @@ export function openMapStore(
   async function* list([start = '', second = '']: readonly string[], after: MapKey | null) {
     const options = { gt: after ?? undefined, limit: PAGE_COUNT + 1, copy };
     const isInGroup = start !== '' && second !== '';
-    const first = start === '' ? undefined : await map.first({ copy: 'any' }).catch(() => {});
-    if (first === undefined || isPlainKey(first.key)) {
+    const types = start === '' ? null : partTypesOf(await findKeys());
+    if (types === null) {
       const range = isInGroup ? { group: start, prefix: second } : { prefix: start };
       return yield* map.items({ ...range, ...options });
     }
-    const types = partsOfKey(first.key).map(typeOfPart);
     const parts = (isInGroup ? [start, second] : [start]).map((text, at) =>
       types[at] === 'number' ? Number(text) : types[at] === 'bytes' ? bytesOfText(text) : text,
     );
@@ -44,7 +78,7 @@ export function openMapStore(
     const last = parts.at(-1)!;
     const prefix = typeof last === 'number' ? [last] : last;
     const range = isInGroup ? { group: parts[0], prefix } : { prefix };
-    yield* open(keyTypeOf(first.key)).items({ ...range, ...options });
+    yield* open((types.length > 1 ? types : types[0]) as KeyType).items({ ...range, ...options });
   }
 
   const sample = () => map.values({ limit: SAMPLE_COUNT, copy: 'any' });
@@ -82,6 +116,7 @@ export function openMapStore(
       // Index names need a quorum read, so they are omitted when reading from a single replica.
       return { ...page, indexes: copy === undefined ? await map.indexNames() : [] };
     },
+    keyTypes: async () => partTypesOf(await findKeys()),
     async read(json) {
       const key = keyOfJson(json);
       const { value, version, expiresMs = null } = await map.entry(key, { copy });
@@ -97,7 +132,7 @@ export function openMapStore(
       const key = keyOfJson(json);
       if (version === null) {
         const value = bytesOfValue(text);
-        if (!isConfirmed) await checkEncoding(value, [], sample);
+        if (!isConfirmed) await checkNewKey(key).then(() => checkEncoding(value, [], sample));
         if (!(await map.add(key, value, { ttlMs }))) throw stale('exists');
         return;
       }

@@ -8,6 +8,7 @@ import type {
   ItemPage,
   ItemSummary,
   ItemView,
+  KeyTypes,
   ValueText,
   WantedByIndex,
 } from './item-view.ts';
@@ -24,7 +25,7 @@ export interface ItemWrite {
   readonly value: ValueText;
   /** The TTL in milliseconds, or `undefined` to keep the current expiry time. */
   readonly ttlMs: number | undefined;
-  /** True to save the value even if its encoding differs from that of the existing values. */
+  /** True to save the value even if its encoding or its key type differs from that of the existing items. */
   readonly isConfirmed?: boolean;
 }
 
@@ -37,6 +38,8 @@ export interface ItemWrite {
 export interface Store {
   /** Returns one page of items. {@link ListRequest} describes the parameters. */
   list(filter: readonly string[], after: unknown, index?: WantedByIndex): Promise<ItemPage>;
+  /** Returns the type that a new key must have. Only maps have this method. */
+  keyTypes?(): Promise<KeyTypes>;
   /** Returns an item, or `null` if it does not exist. */
   read(key: ItemKeyJson): Promise<ItemView | null>;
   save(key: ItemKeyJson, write: ItemWrite): Promise<void>;

@@ -4,6 +4,7 @@ import { codeOfChange } from '../../items/change-code.ts';
 import { convertValue } from '../../items/convert-value.ts';
 import type {
   ItemView,
+  KeyTypes,
   StoreKind,
   StoreName,
   ValueFormat,
@@ -44,8 +45,8 @@ interface EditorOptions {
   readonly keyNames: readonly string[];
   /** The initial format of a new item's value. */
   readonly format?: ValueFormat;
-  /** An existing key, whose numbers and number of parts a new key must share. */
-  readonly likeKey?: unknown;
+  /** The type of a new key. */
+  readonly keyTypes?: KeyTypes;
   readonly close: () => void;
   readonly onSaved: () => void;
   /**
@@ -64,7 +65,9 @@ export function createItemEditor(
 ): HTMLElement {
   const values = item?.values ?? [emptyValue(store.kind, keyNames, given.format)];
   const keyInputs =
-    item === null && store.kind !== 'table' ? createKeyInputs(store.kind, given.likeKey) : [];
+    item === null && store.kind !== 'table'
+      ? createKeyInputs(store.kind, given.keyTypes ?? null)
+      : [];
   const text = html('textarea', {
     'aria-label': 'Value',
     placeholder: 'Value',
@@ -92,9 +95,7 @@ export function createItemEditor(
 
   const keyNow = (): unknown => {
     if (item !== null) return item.key;
-    const parts = keyInputs
-      .filter(({ value }) => value !== '')
-      .map((input) => (input.type === 'number' ? input.valueAsNumber : input.value));
+    const parts = keyInputs.filter(({ value }) => value !== '').map(keyPartOf);
     return parts.length > 1 ? parts : (parts[0] ?? null);
   };
   const ttlNow = () => (ttl.value === '' ? null : Number(ttl.value) * 1000);
@@ -235,18 +236,22 @@ function createSiblings(
   return html('div', { class: 'buttons' }, ...buttons, note);
 }
 
-function createKeyInputs(kind: StoreKind, likeKey: unknown): HTMLInputElement[] {
-  const create = (name: string, isNumber = false) => {
-    const input = html('input', { placeholder: name, 'aria-label': name });
-    const type = isNumber ? { type: 'number', step: 'any' } : {};
-    return Object.assign(input, { required: name !== OPTIONAL_GROUP }, type);
+function createKeyInputs(kind: StoreKind, types: KeyTypes): HTMLInputElement[] {
+  const create = (name: string, type = 'string') => {
+    const input = html('input', { placeholder: name, 'aria-label': name, 'data-type': type });
+    const numeric = type === 'number' ? { type, step: 'any' } : {};
+    return Object.assign(input, { required: name !== OPTIONAL_GROUP }, numeric);
   };
-  const areNumbers = [likeKey].flat().map((part) => typeof part === 'number');
   if (kind !== 'map') return [create('Key')];
-  if (areNumbers.length <= 2 && !areNumbers.includes(true))
-    return [create(OPTIONAL_GROUP), create('Key')];
-  if (areNumbers.length === 1) return [create('Key', true)];
-  return areNumbers.map((isNumber, at) => create(at === 0 ? 'Group' : `Part ${at + 1}`, isNumber));
+  if (types === null) return [create(OPTIONAL_GROUP), create('Key')];
+  if (types.length === 1) return [create('Key', types[0])];
+  return types.map((type, at) => create(at === 0 ? 'Group' : `Part ${at + 1}`, type));
+}
+
+/** Returns the JSON form of a part of a key. Text stands for its UTF-8 bytes in a binary part. */
+function keyPartOf({ value, valueAsNumber, dataset: { type } }: HTMLInputElement): unknown {
+  if (type !== 'bytes') return type === 'number' ? valueAsNumber : value;
+  return { base64: btoa(String.fromCharCode(...new TextEncoder().encode(value))) };
 }
 
 function emptyValue(

@@ -6,7 +6,7 @@
  * user action or after the read quorum was lost or regained.
  */
 import { messageOf } from '../../../../core/errors.ts';
-import type { StoreKind, StoreName } from '../../items/item-view.ts';
+import type { KeyTypes, StoreKind, StoreName } from '../../items/item-view.ts';
 import type { ClusterView, ViewSource } from '../../view.ts';
 import { html, setText } from '../dom.ts';
 import { stateOf } from '../ring/node-mark.ts';
@@ -178,6 +178,12 @@ export function createKeysPanel(
       close();
       void readItems(null);
     };
+    let keyTypes: KeyTypes;
+    try {
+      keyTypes = await call('readKeyTypes', { store });
+    } catch (error) {
+      return adding.replaceChildren(html('p', { role: 'alert' }, messageOf(error)));
+    }
     // A new value defaults to the format of the first listed item.
     const like = await list.readFirst().catch(() => null);
     // JSON is the default codec of maps, so it is the default format for an empty map.
@@ -187,7 +193,7 @@ export function createKeysPanel(
       item: null,
       keyNames,
       format,
-      likeKey: like?.key,
+      keyTypes,
       close,
       onSaved,
     });
