@@ -7,15 +7,14 @@ import type { Prng } from '../../core/base/prng.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import type { SnapshotMap, TransactionMap } from '../../maps/api/transactions/views.ts';
 import type { ReadStep, SetStep, Step } from '../checkers/serial-model.ts';
-import { drawOffset, variedListOf, withAlternatives } from './query-variants.ts';
+import { drawOffset, variedListOf, withAlternatives, withFilter } from './query-variants.ts';
+import { itemKeyOf, KEYS, optionsFor } from './range-keys.ts';
 import {
   COLOR_COUNT,
   countOf,
   drawSelection,
   getManyOf,
   getOf,
-  itemKeyOf,
-  KEYS,
   pageOf,
   type RangeQuery,
   type RangeValue,
@@ -63,7 +62,8 @@ export class IsolationCalls {
     const kind = random.pick(['get', 'get', 'getMany', 'list', 'page', 'count', 'count']);
     if (kind === 'get') return getOf(this.drawKey());
     if (kind === 'getMany') return getManyOf(this.drawKeys(8));
-    const selection = withAlternatives(this.drawSelection(this.hasIndex), variants);
+    const drawn = withAlternatives(this.drawSelection(this.hasIndex), variants);
+    const selection = withFilter(drawn, variants);
     if (kind === 'count') return countOf(selection);
     const limit = random.pick([1, 2, 5, LIMIT_MAX, LIMIT_MAX]);
     if (kind === 'page') return pageOf(selection, limit, random.chance(0.5), drawOffset(variants));
@@ -116,18 +116,18 @@ export class IsolationCalls {
     if (random.chance(0.1)) {
       const selection = this.drawSelection(this.hasIndex && variants !== null);
       const { options, keys, selects } = withAlternatives(selection, variants);
-      return deletionOf(keys, await map.clear(options), selects);
+      return deletionOf(keys, await map.clear(optionsFor(map, options)), selects);
     }
     const key = this.drawKey();
     if (foundCount > random.int(KEYS.length))
-      return deletionOf([key], Number(await map.delete(itemKeyOf(key))));
+      return deletionOf([key], Number(await map.delete(itemKeyOf(map, key))));
     const step = this.drawSet(key);
     const { expiresMs } = step.value;
     const startMs = this.time.wallMs;
-    await map.set(itemKeyOf(key), ...storedValueOf(step));
+    await map.set(itemKeyOf(map, key), ...storedValueOf(step));
     // A write whose expiry time has already passed is a delete. If it passes during the call, both outcomes are valid.
     const isStored =
-      expiresMs > this.time.wallMs || (expiresMs > startMs && (await map.has(itemKeyOf(key))));
+      expiresMs > this.time.wallMs || (expiresMs > startMs && (await map.has(itemKeyOf(map, key))));
     return [isStored ? step : { kind: 'delete', keys: [key] }];
   }
 }

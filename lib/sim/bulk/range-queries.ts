@@ -1,11 +1,11 @@
 /**
- * The keys of the range workload, and the reads that it draws. Reads often repeat, so that the
+ * The reads that the range workload draws. Reads often repeat, so that the
  * sequencer's caches serve them. To add a kind of read, return another {@link RangeQuery}.
  */
 
-import type { ItemKey } from '../../core/base/key.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import type { SnapshotMap } from '../../maps/api/transactions/views.ts';
+import { GROUPS, itemKeyOf, KEYS, nameOfKey, optionsFor, UNGROUPED_KEYS } from './range-keys.ts';
 
 export interface RangeValue {
   readonly id: number;
@@ -29,19 +29,6 @@ export interface RangeQuery {
 }
 
 export const COLOR_COUNT = 2;
-/** The keys in ascending order. A slash separates a group from its key. */
-export const KEYS: readonly string[] = 'a b c/1 c/2 c/3 c/4 d e f g/1 g/2 g/3 h i'.split(' ');
-const GROUPS = ['c', 'g'];
-const PLAIN_KEYS = KEYS.filter((key) => !key.includes('/'));
-
-export function itemKeyOf(key: string): ItemKey {
-  const [group, own] = key.split('/') as [string, string?];
-  return own === undefined ? group : [group, own];
-}
-
-function nameOf(key: unknown): string {
-  return Array.isArray(key) ? key.join('/') : String(key);
-}
 
 const anything = (): boolean => true;
 const unlimited = Number.POSITIVE_INFINITY;
@@ -66,14 +53,14 @@ export function drawSelection(random: Prng): Selection {
     const keys = KEYS.filter((key) => key.startsWith(group));
     return { options: { group }, keys, selects: anything };
   }
-  const [gte, lt] = random.shuffle(PLAIN_KEYS).slice(0, 2).sort() as [string, string];
+  const [gte, lt] = random.shuffle(UNGROUPED_KEYS).slice(0, 2).sort() as [string, string];
   const keys = KEYS.filter((key) => gte <= key && key < lt);
   return { options: { gte, lt }, keys, selects: anything };
 }
 
 export function getOf(key: string): RangeQuery {
   const run: RangeQuery['run'] = async (map) => {
-    const value = await map.get(itemKeyOf(key));
+    const value = await map.get(itemKeyOf(map, key));
     return value === undefined ? [] : [[key, value.id]];
   };
   return { kind: 'get', description: `get ${key}`, keys: [key], limit: 1, selects: anything, run };
@@ -81,7 +68,7 @@ export function getOf(key: string): RangeQuery {
 
 export function getManyOf(keys: readonly string[]): RangeQuery {
   const run: RangeQuery['run'] = async (map) => {
-    const values = await map.getMany(keys.map(itemKeyOf));
+    const values = await map.getMany(keys.map((key) => itemKeyOf(map, key)));
     return values.flatMap((value, at) => (value ? [[keys[at]!, value.id]] : []));
   };
   const description = `getMany ${keys.join(', ')}`;
@@ -91,7 +78,14 @@ export function getManyOf(keys: readonly string[]): RangeQuery {
 export function countOf({ options, keys, selects }: Selection = entireMap): RangeQuery {
   const kind = 'index' in options ? 'index count' : 'count';
   const description = `count ${JSON.stringify(options)}`;
-  return { kind, description, keys, limit: unlimited, selects, run: (map) => map.count(options) };
+  return {
+    kind,
+    description,
+    keys,
+    limit: unlimited,
+    selects,
+    run: (map) => map.count(optionsFor(map, options)),
+  };
 }
 
 export function pageOf(
@@ -102,7 +96,10 @@ export function pageOf(
 ): RangeQuery {
   const options = { ...selection.options, reverse, limit, ...(offset > 0 && { offset }) };
   const run: RangeQuery['run'] = async (map) =>
-    (await map.page(options)).items.map(({ key, value }) => [nameOf(key), value.id]);
+    (await map.page(optionsFor(map, options))).items.map(({ key, value }) => [
+      nameOfKey(key),
+      value.id,
+    ]);
   const description = `page ${JSON.stringify(options)}`;
   return { ...listOf(selection, limit, reverse, false, offset), description, run };
 }
@@ -110,8 +107,8 @@ export function pageOf(
 export function firstOf(selection: Selection, reverse: boolean, offset: number): RangeQuery {
   const options = { ...selection.options, reverse, offset };
   const run: RangeQuery['run'] = async (map) => {
-    const item = await map.first(options);
-    return item === undefined ? [] : [[nameOf(item.key), item.value.id]];
+    const item = await map.first(optionsFor(map, options));
+    return item === undefined ? [] : [[nameOfKey(item.key), item.value.id]];
   };
   const description = `first ${JSON.stringify(options)}`;
   return { ...listOf(selection, 1, reverse, false, offset), description, run };
@@ -132,8 +129,12 @@ export function listOf(
   };
   const run: RangeQuery['run'] = async (map) => {
     const found: [string, number | null][] = [];
-    if (keysOnly) for await (const key of map.keys(options)) found.push([nameOf(key), null]);
-    else for await (const [key, { id }] of map.entries(options)) found.push([nameOf(key), id]);
+    if (keysOnly)
+      for await (const key of map.keys(optionsFor(map, options)))
+        found.push([nameOfKey(key), null]);
+    else
+      for await (const [key, { id }] of map.entries(optionsFor(map, options)))
+        found.push([nameOfKey(key), id]);
     return found;
   };
   return {

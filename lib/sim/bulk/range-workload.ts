@@ -14,15 +14,14 @@ import type { ClusterMap } from '../../maps/api/public/cluster-map.ts';
 import { transact } from '../../maps/api/transactions/transact.ts';
 import { RangeHistory, type WrittenValue } from '../checkers/range-history.ts';
 import type { BulkProcess, Outcome } from './bulk-process.ts';
-import { variedListOf, withAlternatives } from './query-variants.ts';
+import { variedListOf, withAlternatives, withFilter } from './query-variants.ts';
+import { itemKeyOf, KEYS } from './range-keys.ts';
 import {
   COLOR_COUNT,
   countOf,
   drawSelection,
   getManyOf,
   getOf,
-  itemKeyOf,
-  KEYS,
   listOf,
   type RangeQuery,
   type RangeValue,
@@ -120,12 +119,12 @@ export class RangeWorkload implements Workload {
     const stored = values.map((value) => value && this.storedValueOf(value));
     const names = keys.map((key, at) => `${key}=${values[at] ? `v${values[at].id}` : 'nothing'}`);
     const description = `${kind} ${names.join(', ')}`;
-    const map = mapOf(own);
+    const map = this.map(own);
     const start = (): Promise<unknown> => {
-      const key = itemKeyOf(keys[0]!);
+      const key = itemKeyOf(map, keys[0]!);
       if (kind === 'delete') return map.delete(key);
       if (kind === 'transaction') {
-        const items = keys.map((one) => [map, itemKeyOf(one)] as const);
+        const items = keys.map((one) => [map, itemKeyOf(map, one)] as const);
         return transact(own.items, items, () =>
           stored.map((one) => (one === null ? undefined : withExpiry(...one))),
         );
@@ -173,7 +172,7 @@ export class RangeWorkload implements Workload {
     const kind = random.pick(['get', 'get', 'getMany', 'list', 'list', 'list', 'count', 'count']);
     if (kind === 'get') return getOf(random.pick(KEYS));
     if (kind === 'getMany') return getManyOf(random.shuffle(KEYS).slice(0, 1 + random.int(6)));
-    const selection = withAlternatives(drawSelection(random), variants);
+    const selection = withFilter(withAlternatives(drawSelection(random), variants), variants);
     if (kind === 'count') return countOf(selection);
     // An item that moves to another alternative counts as deleted and added again, unless the listing has
     // a limit and therefore sees one state.
@@ -183,7 +182,7 @@ export class RangeWorkload implements Workload {
   }
 
   /** Records a read. Returns its result, or `undefined` if it has failed. */
-  private async read(query: RangeQuery, open = mapOf) {
+  private async read(query: RangeQuery, open = (own: BulkProcess) => this.map(own)) {
     const { time, deployment, report } = this.options;
     const { kind, keys, limit, offset = 0, selects } = query;
     const own = await deployment.enter();
@@ -234,7 +233,7 @@ export class RangeWorkload implements Workload {
     await time.sleep(SHORT_TTL_MS + 1);
     for (const query of [listOf(), countOf()]) {
       const cached = await this.read(query);
-      const stored = await this.read(query, (own) => own.uncachedMap());
+      const stored = await this.read(query, (own) => own.uncachedMap(this.options.keyType));
       if (cached === undefined || stored === undefined) return false;
       if (String(cached) !== String(stored))
         report(`"${query.description}" returned ${cached}, but the nodes have ${stored}`);
@@ -258,8 +257,8 @@ export class RangeWorkload implements Workload {
     );
     return { ...outcome, description, began, ended };
   }
-}
 
-function mapOf(own: BulkProcess): ClusterMap<RangeValue> {
-  return own.map<RangeValue>({ indexes: { byColor: 'color' } });
+  private map(own: BulkProcess): ClusterMap<RangeValue> {
+    return own.map<RangeValue>({ indexes: { byColor: 'color' }, keyType: this.options.keyType });
+  }
 }

@@ -13,7 +13,7 @@ const EXPIRY_MS = 1000;
 
 export function recoverySteps(
   deployment: WorldDeployment,
-  { time, report, sometimes, requestTimeoutMs: timeoutMs }: WorkloadOptions,
+  { time, report, sometimes, keyType, requestTimeoutMs: timeoutMs }: WorkloadOptions,
 ): ReturnType<Workload['finalSteps']> {
   const recover = async (): Promise<boolean> => {
     if (!deployment.areReplicasEqual) return false;
@@ -23,7 +23,7 @@ export function recoverySteps(
   };
   const compare = async (): Promise<boolean> => {
     const own = await deployment.enter();
-    const map = own.map<RangeValue>({ indexes: { byColor: 'color' } });
+    const map = own.map<RangeValue>({ indexes: { byColor: 'color' }, keyType });
     const listed = async (keys: AsyncIterable<MapKey>): Promise<string> => {
       const names: string[] = [];
       for await (const key of keys) names.push(String(key));

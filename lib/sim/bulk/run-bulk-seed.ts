@@ -43,7 +43,7 @@ import {
   WORKLOADS,
   type WorkloadKind,
 } from './play-workload.ts';
-import { variantsOf } from './query-variants.ts';
+import { keyTypeOfSeed, variantsOf } from './query-variants.ts';
 import { recoverySteps } from './recovery-steps.ts';
 import { runBystanders } from './run-bystanders.ts';
 import type { WorkloadOptions } from './workload.ts';
@@ -160,6 +160,7 @@ async function runWorkload(
     ...shared,
     deployment,
     variants: variantsOf(plan.seed, random),
+    keyType: keyTypeOfSeed(plan.seed),
     cacheBytes: cache.itemCache!.bytesMax,
     report,
     sometimes: (id, condition) => probe.sometimes(id, condition),

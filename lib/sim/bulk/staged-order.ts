@@ -8,6 +8,7 @@ import { json } from '../../core/base/json.ts';
 import type { StagedChange } from '../../maps/sequencer/tracking/write-tracker.ts';
 import type { WrittenValue } from '../checkers/range-history.ts';
 import type { StagedWrites } from '../checkers/serial-model.ts';
+import { nameOfKey } from './range-keys.ts';
 import type { RangeValue } from './range-queries.ts';
 
 interface StagedEntry {
@@ -25,7 +26,7 @@ export class StagedOrder {
     if (entry !== undefined) entry.withdrawn = Math.min(entry.withdrawn, tick);
     if (isWithdrawn) return;
     const writes = change.writes.map(({ location, write: { value, expiresMs } }) => {
-      const key = [publicItemKey(splitRecordKey(location.recordKey).key)].flat().join('/');
+      const key = nameOfKey(publicItemKey(splitRecordKey(location.recordKey).key));
       return [key, value && { id: json<RangeValue>().decode(value).id, expiresMs }] as const;
     });
     this.entries.set(change, { writes, staged: tick, withdrawn: Number.POSITIVE_INFINITY });

@@ -11,7 +11,8 @@ import type { ClusterMap } from '../../maps/api/public/cluster-map.ts';
 import type { Step } from '../checkers/serial-model.ts';
 import type { BulkProcess } from './bulk-process.ts';
 import type { Deployment } from './deployment.ts';
-import { KEYS, type RangeValue } from './range-queries.ts';
+import { KEYS, nameOfKey } from './range-keys.ts';
+import type { RangeValue } from './range-queries.ts';
 
 /** The ID and the expiry time of the last value that a watch has reported for each key. */
 type WatchedItems = Map<
@@ -42,7 +43,7 @@ export class WatchCheck {
     const follow = async (): Promise<void> => {
       for await (const change of map.watch({ initial })) {
         const { value, before, expiresMs } = change;
-        const key = [change.key].flat().join('/');
+        const key = nameOfKey(change.key);
         const last = items.get(key);
         // The nodes may have garbage-collected an expired item before the watch could read its value.
         const isCollected =

@@ -2,6 +2,7 @@
 import type { Prng } from '../../core/base/prng.ts';
 import type { HostTime } from '../../core/base/time.ts';
 import type { Probe } from '../../core/runtime/actor.ts';
+import type { KeyType } from '../../maps/contract/format/key-type.ts';
 import type { Deployment } from './deployment.ts';
 
 export interface WorkloadOptions {
@@ -16,6 +17,8 @@ export interface WorkloadOptions {
   readonly report: (problem: string, timeline?: readonly string[]) => void;
   /** Draws the variants of the queries (`query-variants.ts`), or is `null` if the run has none. */
   readonly variants: Prng | null;
+  /** The key type of the range and isolation workloads. */
+  readonly keyType: KeyType | undefined;
   readonly log: (line: string) => void;
 }
 

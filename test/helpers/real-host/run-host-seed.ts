@@ -20,7 +20,7 @@ import {
   WORKLOADS,
   type WorkloadKind,
 } from '../../../lib/sim/bulk/play-workload.ts';
-import { variantsOf } from '../../../lib/sim/bulk/query-variants.ts';
+import { keyTypeOfSeed, variantsOf } from '../../../lib/sim/bulk/query-variants.ts';
 import { type BulkReport, runSelected } from '../../../lib/sim/bulk/run-bulk-seed.ts';
 import type { WorkloadOptions } from '../../../lib/sim/bulk/workload.ts';
 import type { Violation } from '../../../lib/sim/swarm/run-seed.ts';
@@ -166,6 +166,7 @@ async function run(
     requestTimeoutMs: plan.cluster.requestTimeoutMs,
     cacheBytes: plan.cacheBytes,
     variants: variantsOf(plan.cluster.seed!, random),
+    keyType: keyTypeOfSeed(plan.cluster.seed!),
     sometimes: (id, condition) => probe.sometimes(id, condition),
   };
   const { emitWarning } = process;
