@@ -10,5 +10,6 @@ openSuite({
   traits: traitsOf.cluster,
   one: cluster,
   other: await connect(await cluster.client()),
+  hasSeparateSpares: true,
   openSpare: (own) => Cluster.open({ ...clusterOptions, ...own, nodes: 1 }),
 });

@@ -5,6 +5,7 @@ import { drawPlan } from '../../../lib/simulator.ts';
 import {
   keyAt,
   openTuned,
+  type Row,
   readPaths,
   rowsUpTo,
   upTo,
@@ -47,6 +48,44 @@ for (const [path, tuning] of readPaths) {
       });
     });
   }
+}
+
+for (const [by, query] of Object.entries({ key: {}, index: { index: 'value' as const } })) {
+  test(`a filtered listing by ${by} sees one state until it has returned 1,000 items [slow]`, async (t) => {
+    const { rows, warnings, run } = openTuned({ hasAssertions: false });
+    const last = keyAt(2999);
+    /** Returns whether the listing has seen a delete that followed its first item. */
+    const seesDelete = async (everyCount: number, limit?: number): Promise<boolean> => {
+      await rows.set(last, { value: 2999 });
+      const filter = ({ value }: Row) => (value + 1) % everyCount === 0;
+      const seen = [];
+      for await (const key of rows.keys({ ...query, filter, limit }))
+        if (seen.push(key) === 1) await rows.delete(last);
+      return seen.at(-1) !== last;
+    };
+    await run(async () => {
+      await rows.setMany(rowsUpTo(3000));
+      const results = [await seesDelete(500, 10), await seesDelete(3), await seesDelete(1)];
+      t.deepEqual([results, warnings], [[false, false, true], []]);
+    });
+  });
+
+  test(`a filtered listing by ${by} skips the items that expire during its loop, unless it has a small limit`, async (t) => {
+    const { cluster, rows, run } = openTuned();
+    await run(async () => {
+      const counts = [];
+      for (const limit of [undefined, 10]) {
+        await rows.setMany(rowsUpTo(4), { ttlMs: 500 });
+        let count = 0;
+        for await (const _ of rows.keys({ ...query, limit, filter: () => true })) {
+          count++;
+          await cluster.sleep(600);
+        }
+        counts.push(count);
+      }
+      t.deepEqual(counts, [1, 4]);
+    });
+  });
 }
 
 test('a listing of 1,000 items sees one state, and leaving it early reads little [slow]', async (t) => {

@@ -1,7 +1,7 @@
 /** Tests the limits and the errors of `filter`. `sqlite-model.ts` compares its results with SQLite. */
 import type { Cluster, ListedItem, Page } from '../../../lib/index.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
-import { invalid, numbered, type Suite, upTo } from './fixture.ts';
+import { invalid, numbered, openStrict, type Suite, suspicious, upTo } from './fixture.ts';
 
 export function testFilters(test: Suite): void {
   test('a page examines 1,000 items, and its cursor keeps the rest of the offset [slow]', async (t, {
@@ -37,6 +37,10 @@ export function testFilters(test: Suite): void {
       items: { length: 6 },
       cursor: null,
     });
+    const { cursor: valid } = await map.page({ group: 'g', filter, limit: 1 });
+    callCount = 0;
+    await map.page({ group: 'g', filter, limit: 1, cursor: `${valid}.99999999` });
+    t.is(callCount, 1000);
     t.is(await map.count({ group: 'g', filter }), 6);
     t.is((await map.first({ group: 'g', filter, offset: 5 }))?.value, 2250);
   });
@@ -83,6 +87,44 @@ export function testFilters(test: Suite): void {
     }
     await t.throwsAsync(map.clear({ filter: () => false } as never), { message: /updateMany/ });
     t.is(await map.count(), 1);
+  });
+
+  test('a filter may be a method of a class, and other inherited conditions are suspicious', async (t, stores) => {
+    class Above {
+      readonly #min = 1;
+      filter(value: number): boolean {
+        return value > this.#min;
+      }
+    }
+    const map = (await openStrict(t, stores)).map<number>(stores.name, { indexes: { v: 'v' } });
+    await stores.one.map<number>(`${stores.name}n`).setMany(numbered(4));
+    const numbers = stores.one.map<number>(`${stores.name}n`);
+    t.deepEqual(await listOf(numbers.values(new Above())), [2, 3]);
+    t.deepEqual(await listOf(numbers.keys(new Above())), ['k002', 'k003']);
+    t.like(await numbers.page(new Above()), { items: { length: 2 } });
+    t.like([await numbers.first(new Above()), await numbers.count(new Above())], [{ value: 2 }, 2]);
+    await t.throwsAsync(numbers.clear(new Above() as never), invalid);
+    await t.throwsAsync(
+      numbers.updateMany(() => 0, new Above() as never),
+      invalid,
+    );
+    t.throws(() => map.watch(new Above() as never), suspicious);
+    const query = Object.assign(Object.create({ equals: 1 }), { index: 'v' });
+    for (const options of [query, Object.create({ lt: 'k' })]) {
+      await t.throwsAsync(map.page(options), suspicious);
+      await t.throwsAsync(listOf(map.keys(options)), suspicious);
+      await t.throwsAsync(map.count(options), suspicious);
+    }
+  });
+
+  test('first() with a filter also reports `null` in a unique index', async (t, stores) => {
+    if (!stores.traits.hasNodes) return void t.pass('Not every table has unique indexes.');
+    const indexes = { email: { fields: 'email', unique: true } };
+    const map = (await openStrict(t, stores)).map(stores.name, { indexes });
+    await t.throwsAsync(
+      map.first({ index: 'email', equals: null, filter: () => true }),
+      suspicious,
+    );
   });
 
   test('a transaction conflicts with a write that makes an item match', async (t, stores) => {

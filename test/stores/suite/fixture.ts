@@ -16,6 +16,8 @@ export interface Fixture {
   readonly other: MapStore;
   /** Opens a store of the same kind, for a test that closes it. */
   openSpare(options?: { readonly strictMode?: boolean }): Promise<MapStore>;
+  /** True if each spare store has its own items. */
+  readonly hasSeparateSpares?: true;
   /** Called after the last test, when both stores are closed. */
   end?(): PromiseLike<void>;
 }
@@ -53,6 +55,15 @@ export const clusterOptions = {
 export const HOUR_MS = 3_600_000;
 
 export const invalid = { code: 'RINGLET_OPTION_INVALID' };
+
+export const suspicious = { code: 'RINGLET_SUSPICIOUS_CALL' };
+
+/** Opens another store in strict mode, until the test ends. */
+export async function openStrict(t: ExecutionContext, { openSpare }: Stores): Promise<MapStore> {
+  const store = await openSpare({ strictMode: true });
+  t.teardown(async () => store.close());
+  return store;
+}
 
 /** Returns the first `count` integers, starting at 0. */
 export function upTo(count: number): number[] {

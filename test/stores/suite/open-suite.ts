@@ -24,6 +24,7 @@ import { testPages } from './pages.ts';
 import { testPartialIndexes } from './partial-indexes.ts';
 import { testQueryModel } from './query-model.ts';
 import { testQueueNames } from './queue-names.ts';
+import { testRecordedKeyTypes } from './recorded-key-types.ts';
 import { testSqliteModel } from './sqlite-model.ts';
 import { testStrictMode } from './strict-mode.ts';
 import { testTransactions } from './transactions.ts';
@@ -44,6 +45,7 @@ const topics = [
   testLists,
   testKeyTypes,
   testOrderedKeys,
+  testRecordedKeyTypes,
   testTypedIndexes,
   testManyItems,
   testBulkUpdates,

@@ -1,17 +1,9 @@
 /** Tests the suspicious calls whose checks depend on the store, with and without `strictMode`. */
-import type { ExecutionContext } from 'ava';
 import { type IndexQuery, type MapStore, withExpiry } from '../../../lib/index.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
-import { HOUR_MS, keyAt, type Stores, type Suite, upTo } from './fixture.ts';
+import { HOUR_MS, keyAt, openStrict, type Suite, suspicious, upTo } from './fixture.ts';
 
-const suspicious = { code: 'RINGLET_SUSPICIOUS_CALL' };
 const increment = (count = 0): number => count + 1;
-
-async function openStrict(t: ExecutionContext, { openSpare }: Stores): Promise<MapStore> {
-  const store = await openSpare({ strictMode: true });
-  t.teardown(async () => store.close());
-  return store;
-}
 
 export function testStrictMode(test: Suite): void {
   test('strict mode rejects an undefined restriction only for its own client', async (t, stores) => {

@@ -5,6 +5,7 @@ import { PageServer } from '../../../lib/local-cluster/web-ui/server.ts';
 import { DynamoService } from '../../../lib/testing/serve/dynamo/service.ts';
 import { noFaults } from '../../../lib/testing/serve/faults.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
+import { listOf } from '../../helpers/runner/list-of.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 
 const command = findBrowser();
@@ -123,3 +124,48 @@ testWithBrowser('web UI: a user edits and deletes items of a bucket and of a tab
   await browser.until(`${rowCount} === 1 && ${find('.item b')}.textContent === 'b'`);
   t.true(await browser.evaluate(`${find('.filters input')}.disabled`));
 });
+
+testWithBrowser(
+  'web UI: a new item gets the key type of its map after a search without hits',
+  async (t) => {
+    await using cluster = await Cluster.open({ nodes: 1, threads: 1, durability: 'memory' });
+    const stock = cluster.map<number>('stock', { keyType: 'number' });
+    const parts = cluster.map<number>('the parts', { keyType: ['string', 'number', 'bytes'] });
+    const tea = new TextEncoder().encode('té');
+    await Promise.all([stock.set(1, 10), parts.set(['ann', 1, tea], 10)]);
+    await using page = await PageServer.open(cluster);
+    const browser = await TestBrowser.open(command!);
+    t.teardown(() => browser.close());
+    const find = (selector: string) => `document.querySelector(${JSON.stringify(selector)})`;
+    const rowCount = `document.querySelectorAll('.item').length`;
+    const type = async (selector: string, text: string) => {
+      await browser.evaluate(`${find(selector)}.focus()`);
+      await browser.type(text);
+    };
+    const add = async (fields: Record<string, string>) => {
+      await browser.evaluate(`${find('#add-item')}.click()`);
+      await browser.until(find('.new .editor'));
+      for (const [label, text] of Object.entries({ ...fields, Value: '20' }))
+        await type(`.new [aria-label="${label}"]`, text);
+      await browser.evaluate(`${find('.new .buttons button')}.click()`);
+      await browser.until(`${find('.new .editor')} === null`);
+    };
+
+    await browser.goTo(`${page.url}#keys`);
+    await browser.until(`${rowCount} === 1`);
+    await type('.filters input', '3');
+    await browser.until(`${rowCount} === 0`);
+    await add({ Key: '3' });
+    t.deepEqual(await listOf(stock.entries()), [
+      [1, 10],
+      [3, 20],
+    ]);
+
+    await browser.evaluate(`${find('#store')}.value = 'map the parts'`);
+    await browser.evaluate(
+      `${find('#store')}.dispatchEvent(new Event('change', { bubbles: true }))`,
+    );
+    await add({ Group: 'bob', 'Part 2': '7', 'Part 3': 'té' });
+    t.is(await parts.get(['bob', 7, tea]), 20);
+  },
+);

@@ -17,7 +17,11 @@ const indexes = {
 } as const;
 
 test('the REPL shows and accepts numbers and tuples', async (t) => {
-  const { cluster, run } = await openReplCluster(t, { nodes: 1 }, { kind: 'map', name: 'm' });
+  const { cluster, run, rejects } = await openReplCluster(
+    t,
+    { nodes: 1 },
+    { kind: 'map', name: 'm' },
+  );
   await run('set 7 text');
   t.is(await cluster.map('m').get('7'), 'text');
   await cluster.map('m').set('[2024]-report', 1);
@@ -26,14 +30,58 @@ test('the REPL shows and accepts numbers and tuples', async (t) => {
   const numbers = cluster.map('m', { keyType: 'number' });
   await numbers.set(10, 'ten');
   await run('set 2.0 two');
-  await cluster.map('m', tuples).set(['ann', 7, 2], 'ink');
-  await run('set ["ann",7,2] pen');
-  t.deepEqual(await run('keys ["ann",7]'), ['["ann",7,2]']);
   t.is(await numbers.get(2), 'two');
-  t.is(await cluster.map('m', tuples).get(['ann', 7, 2]), 'pen');
-  t.deepEqual(await run('keys'), ['["ann",7,2]', '2', '10']);
+  t.deepEqual(await run('keys'), ['2', '10']);
   t.regex((await run('replicas 10')).join(), /ten/);
+  await rejects('set 1300000000000000001 x', /without loss/);
+  await rejects('set ten 10', /have `keyType: 'number'`/);
+  await numbers.clear();
+  await run('set 3 three');
+  t.is(await numbers.get(3), 'three');
+  await numbers.drop();
+  const lines = cluster.map('m', { keyType: ['number', 'string', 'number'] });
+  await lines.set([7, 'ann', 2], 'ink');
+  await run('set [7,"ann",2] pen');
+  t.is(await lines.get([7, 'ann', 2]), 'pen');
+  for (const prefix of ['7', '[7,"ann"]'])
+    t.deepEqual(await run(`keys ${prefix}`), ['[7,"ann",2]']);
+  t.deepEqual(await run('count-group 7'), ['1']);
 });
+
+test('the trace of a command has no lookup of the key type', async (t) => {
+  const { run } = await openReplCluster(t, { nodes: 3 }, { kind: 'map', name: 'm' });
+  for (const command of ['set 42 1', 'get 42', 'put 42 2', 'delete 42'])
+    t.notRegex((await run(`trace ${command}`)).join('\n'), /scan/, command);
+});
+
+for (const keyType of ['number', 'any'] as const) {
+  const source = keyType === 'any' ? 'a map without a record' : 'a recorded type';
+  test(`the REPL never takes a number for a string in an outage, with ${source} [slow]`, async (t) => {
+    const selected = { kind: 'map', name: 'm' } as const;
+    const { cluster, run, rejects } = await openReplCluster(
+      t,
+      { nodes: 6, requestTimeoutMs: 2000 },
+      selected,
+    );
+    const map = cluster.map<number, number>('m', { keyType: keyType as 'number' });
+    const lost = cluster.preferenceList(map, 0);
+    const [stored, absent] = Array.from({ length: 500 }, (_, key) => key).filter((key) =>
+      [key, String(key)].every(
+        (one) =>
+          cluster
+            .preferenceList(cluster.map('m', { keyType: 'any' }), one)
+            .filter((id) => lost.includes(id)).length < 2,
+      ),
+    ) as [number, number];
+    await map.set(stored, 1);
+    for (const id of lost) await cluster.node(id).kill();
+    if (keyType === 'any')
+      await rejects(`set ${absent} 1`, /key type of the map "m" cannot be determined/);
+    else await run(`set ${absent} 1`);
+    await run(`set ${stored} 2`);
+    t.deepEqual([await map.get(stored), await cluster.map('m').has(String(absent))], [2, false]);
+  });
+}
 
 test('the web UI lists, filters and edits them', async (t) => {
   const { cluster } = await openReplCluster(t, { nodes: 1 });
@@ -49,6 +97,10 @@ test('the web UI lists, filters and edits them', async (t) => {
   t.deepEqual(await labels(['a']), ['ann/7/2', 'ann/10/1']);
   t.deepEqual(await labels(['ann', '7']), ['ann/7/2']);
   t.deepEqual(await labels(['ann', 'x']), []);
+  t.deepEqual(await store.keyTypes!(), tuples.keyType);
+  const write = { version: null, value: { format: 'json', text: '1' }, ttlMs: undefined } as const;
+  await t.throwsAsync(store.save('7', write), { message: /does not match the map's `keyType/ });
+  await t.throwsAsync(store.save(['ann', 2 ** 60, 1], write), { message: /rounded/ });
   const key = ['bob', 7, 1];
   await store.remove(key, (await store.read(key))!.version);
   t.is(await cluster.map('m').count(), 2);
@@ -80,6 +132,8 @@ test('they survive a backup and a migration, which raise the formats [slow]', as
     t.is(formatOf(dataDir), 5);
     await cluster.map('lines', { indexes }).count({ index: 'bySku' });
     await cluster.map('users', { indexes: { id: { fields: 'id', unique: true } } }).set('a', {});
+    await cluster.map('ids', { keyType: 'number' }).set(1, 1);
+    await cluster.map('ids').clear();
     await cluster.backup(backup);
   }
   await Cluster.restore(backup, restored);
@@ -95,7 +149,9 @@ test('they survive a backup and a migration, which raise the formats [slow]', as
     path.join(folder, 'progress.json'),
   ];
   await runCommand(['move', '--maps', ...route, '--quiet', '0']);
-  await using table = await storeOn(server, 'moved', { indexDelayMs: undefined });
+  await using table = await storeOn(server, 'moved', { indexDelayMs: undefined, strictMode: true });
+  for (const name of ['lines', 'ids'])
+    await t.throwsAsync(table.map(name).set('a', {}), { code: 'RINGLET_SUSPICIOUS_CALL' });
   const lines = table.map('lines', tuples);
   t.is(await lines.count({ prefix: ['ann', 7] }), 2);
   t.deepEqual(await listOf(lines.keys({ index: 'bySku', equals: 'INK' })), [['ann', 7, 2]]);
@@ -111,4 +167,25 @@ test('an import rejects a key of another type than the existing keys', async (t)
   t.deepEqual(rejected.sort(), [2, 3]);
   t.deepEqual(await listOf(cluster.map('m').keys()), ['1', '2']);
   t.like(await cluster.import(lines, { checkEncoding: false }), { writtenCount: 2 });
+});
+
+test('a plain export carries the key type, which an import into an empty map obeys', async (t) => {
+  const [{ cluster: source }, { cluster }] = [
+    await openReplCluster(t, { nodes: 1 }),
+    await openReplCluster(t, { nodes: 1 }),
+  ];
+  await source.map('m', { keyType: 'number' }).set(1, 1);
+  await cluster.import(source.export());
+  await cluster.map('m').clear();
+  const lines = [JSON.stringify({ map: 'm', key: '2', json: 1 })];
+  await t.throwsAsync(cluster.import(lines), {
+    message: /does not match the map's `keyType: 'number'`/,
+  });
+  t.like(await cluster.import(lines, { checkEncoding: false }), { writtenCount: 1 });
+  for (const line of [
+    { map: 'n', keyType: 'any' },
+    { map: 'n', keyType: ['number'] },
+    { bucket: 'n', keyType: 'number' },
+  ])
+    await t.throwsAsync(cluster.import([JSON.stringify(line)]), { message: /keyType/ });
 });

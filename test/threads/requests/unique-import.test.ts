@@ -34,7 +34,7 @@ function archived(format: number): string[] {
   return fs.readFileSync(file, 'utf8').trimEnd().split('\n');
 }
 
-for (const format of [1, 2, 3]) {
+for (const format of [1, 2, 3, 4]) {
   test(`a full export of format ${format} is imported and exported unchanged`, async (t) => {
     const cluster = await open(t);
     await cluster.import(archived(format));
