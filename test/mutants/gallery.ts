@@ -30,6 +30,7 @@ import { isolationMutants } from './gallery/isolation.ts';
 import { isolationEdgeMutants } from './gallery/isolation-edges.ts';
 import { isolationRuleMutants } from './gallery/isolation-rules.ts';
 import { jobMutants } from './gallery/jobs.ts';
+import { keyTypeMutants } from './gallery/key-types.ts';
 import { keyMutants } from './gallery/keys.ts';
 import { listingMutants } from './gallery/listings.ts';
 import { locationMutants } from './gallery/locations.ts';
@@ -98,6 +99,7 @@ export const gallery: readonly Mutant[] = [
   ...indexQueryMutants,
   ...indexExpiryMutants,
   ...keyMutants,
+  ...keyTypeMutants,
   ...passMutants,
   ...benchmarkMutants,
   ...explanationMutants,

@@ -125,7 +125,9 @@ test('recovery needs few round trips for 1,500 maps with a key type [slow]', asy
   await run(async () => {
     await Promise.all(upTo(1500).map((at) => cluster.map(`m${at}`, numbers).set(1, 1)));
     sequencer.crash();
-    await cluster.network.link('*', '*').set({ latencyMs: 20 });
+    for (const from of 'abc')
+      for (const to of 'abc'.replace(from, ''))
+        await cluster.network.link(from, to).set({ latencyMs: 20 });
     replaceSequencer(cluster);
     const startMs = cluster.nowMs;
     t.is(await recorded('m999'), 'number');

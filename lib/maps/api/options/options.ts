@@ -21,9 +21,10 @@ export interface MapOptions<T> {
   /**
    * The type of the keys that this map object accepts and returns: `'string'`, `'number'`, `'bytes'`, or an
    * array of two to eight of these for [tuples](maps.md#keys), whose first part is the group. Using or listing a
-   * key of another type fails with RINGLET_KEY_TYPE. The option is not stored with the map.
+   * key of another type fails with RINGLET_KEY_TYPE. The first write with a number or tuple type records it with
+   * the map, and a later write of a key that this type cannot list is a [suspicious call](configuration.md#strict-mode).
    *
-   * `'any'` is for tools and for maps with keys of several types. Its bounds must be entire keys.
+   * `'any'` is for tools, for repairs and for maps with keys of several types. It records no type, and its bounds must be entire keys.
    *
    * @default strings, bytes and pairs of these, which are returned as strings if they are valid UTF-8
    */
@@ -346,7 +347,8 @@ export interface FilterOptions<T, K extends MapKey = ItemKey> {
   /**
    * A synchronous callback that returns whether to include an item. `limit` and `offset` count only the
    * items that it accepts. It receives each item that the other options select, so narrow those first.
-   * If it throws, the call fails with its error.
+   * If it throws, the call fails with its error. A listing that returns up to 1,000 items sees one state, however many
+   * it examines.
    *
    * @default all items
    */
