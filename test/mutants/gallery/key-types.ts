@@ -23,7 +23,7 @@ export const keyTypeMutants: readonly Mutant[] = [
     'transaction-drops-key-type',
     'a callback transaction records no key type',
     'each kind of write records',
-    ['lib/maps/api/transactions/view-state.ts', 'indexer, keyType }, item', 'indexer }, item'],
+    ['lib/maps/api/transactions/view-state.ts', 'indexer, keyType },', 'indexer },'],
   ),
   clients(
     'client-drops-key-type',
