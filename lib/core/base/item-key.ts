@@ -19,7 +19,7 @@
 
 import { RingletError, typeName } from '../errors.ts';
 import { type RecordKey, splitRecordKey } from './address.ts';
-import { isBytes } from './bytes.ts';
+import { bytesOfBinaryString, isBytes } from './bytes.ts';
 import {
   binaryKey,
   checkKeySize,
@@ -72,6 +72,11 @@ export function storedItemKey(key: MapKey, bytesMax: number): string {
 export function storedFirstPart(part: KeyPart, bytesMax: number): string {
   if (typeof part !== 'number') return escapeZeros(binaryKey(part, bytesMax));
   return escapeZeros(checkKeySize(MARKER + orderedPart(part, bytesMax), bytesMax));
+}
+
+/** Returns the binary key that is stored as the same bytes as a number key. */
+export function bytesOfNumberKey(key: number): Uint8Array {
+  return bytesOfBinaryString(MARKER + orderedPart(key, Number.POSITIVE_INFINITY));
 }
 
 /**

@@ -3,8 +3,12 @@
  * `map` option names. All other databases share a second map, in which each key is prefixed with
  * its database number. Listing all keys therefore takes two scans, however many databases are in
  * use.
+ *
+ * A Redis key can have any bytes, including those that encode a number as a map key. The maps therefore have
+ * `keyType: 'any'`, and a number in a listing is converted back to its bytes.
  */
 
+import { bytesOfNumberKey } from '../../../core/base/item-key.ts';
 import {
   bytes,
   type Cluster,
@@ -13,6 +17,7 @@ import {
   type ItemListOptions,
   type ItemOf,
   type Key,
+  type MapKey,
   type ReadOptions,
 } from '../../../index.ts';
 import { BACK_REFERENCE, DATABASE_COUNT, databaseOf, keyIn, keyName } from './key-names.ts';
@@ -50,17 +55,17 @@ export function otherMapOf(name: string): string {
 }
 
 export class Databases {
-  private readonly first: ClusterMap<Uint8Array>;
-  private readonly others: ClusterMap<Uint8Array>;
+  private readonly first: ClusterMap<Uint8Array, MapKey>;
+  private readonly others: ClusterMap<Uint8Array, MapKey>;
 
   /** @param name The name of the map that holds database 0. */
   constructor(cluster: MapSource, name: string) {
-    this.first = cluster.map(name, { codec: bytes });
-    this.others = cluster.map(otherMapOf(name), { codec: bytes });
+    this.first = cluster.map(name, { codec: bytes, keyType: 'any' });
+    this.others = cluster.map(otherMapOf(name), { codec: bytes, keyType: 'any' });
   }
 
   /** Returns the map and the map key for a Redis key, or for a part of a large hash. */
-  itemOf(name: string): ItemOf<Uint8Array> {
+  itemOf(name: string): ItemOf<Uint8Array, MapKey> {
     if (name === EMPTY_NAME) return [this.first, EMPTY_KEY];
     const isFirst = databaseOf(name) === 0;
     const key = isFirst ? name.slice(1) : name;
@@ -191,12 +196,12 @@ function listOptionsOf(database: number | undefined, bounds: KeyBounds): ItemLis
  * True unless the map key is the stand-in for the empty Redis key and a prefix is given. The
  * stand-in could match the prefix, although the empty key does not.
  */
-function isWithin(key: ItemKey, { prefix }: KeyBounds): boolean {
+function isWithin(key: MapKey, { prefix }: KeyBounds): boolean {
   return !Array.isArray(key) || !prefix?.length;
 }
 
-function nameOf(key: ItemKey, database: number | undefined): string {
+function nameOf(key: MapKey, database: number | undefined): string {
   if (Array.isArray(key)) return EMPTY_NAME;
-  const bytesOfKey = Buffer.from(key as Key as string);
+  const bytesOfKey = Buffer.from(typeof key === 'number' ? bytesOfNumberKey(key) : (key as Key));
   return database === 0 ? keyName(0, bytesOfKey) : bytesOfKey.toString('latin1');
 }

@@ -12,7 +12,7 @@
 
 import { randomBytes, randomUUID } from 'node:crypto';
 import { hostTime } from '../../../../../workers/system/host-time.ts';
-import type { ClusterMap } from '../../../../index.ts';
+import type { ClusterMap, MapKey } from '../../../../index.ts';
 import { runPeriodically, tryOnce } from '../../background.ts';
 import { DynamoError, invalidParameter } from '../errors.ts';
 import type {
@@ -25,7 +25,7 @@ import type {
 import { arnOf, tableNameOf } from '../tables/arns.ts';
 import type { Catalog } from '../tables/catalog.ts';
 import { itemCodec } from '../tables/item-codec.ts';
-import { itemKeyOf } from '../tables/key-layout.ts';
+import { ANY_BYTES, itemKeyOf } from '../tables/key-layout.ts';
 import { keyOfItem } from '../tables/key-schema.ts';
 import type { SecondaryIndex } from '../tables/secondary-index.ts';
 import { mapName, type Table } from '../tables/table.ts';
@@ -64,8 +64,8 @@ function recordsOf({ cluster }: Catalog): ClusterMap<Backup> {
   return cluster.map('dynamodb backups');
 }
 
-function itemsOf({ cluster }: Catalog, { id }: Pick<Backup, 'id'>): ClusterMap<Item> {
-  return cluster.map(mapName(id, ''), { codec: itemCodec });
+function itemsOf({ cluster }: Catalog, { id }: Pick<Backup, 'id'>): ClusterMap<Item, MapKey> {
+  return cluster.map(mapName(id, ''), { ...ANY_BYTES, codec: itemCodec });
 }
 
 function backupArnOf({ table, id }: Backup): string {

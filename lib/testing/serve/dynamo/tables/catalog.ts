@@ -18,6 +18,7 @@ import { DynamoError } from '../errors.ts';
 import { tableNameOf } from './arns.ts';
 import type { DynamoCluster } from './dynamo-cluster.ts';
 import { itemCodec } from './item-codec.ts';
+import { ANY_BYTES } from './key-layout.ts';
 import type { SecondaryIndex } from './secondary-index.ts';
 import { LOG, mapName, partsOf, Table, type TablesEnvironment } from './table.ts';
 import type { TableRecord, TableSettings } from './table-record.ts';
@@ -404,7 +405,8 @@ export class Catalog {
     parts: readonly string[],
     signal: AbortSignal,
   ): Promise<void> {
-    const itemsOf = (part: string) => this.cluster.map(mapName(id, part), { codec: itemCodec });
+    const itemsOf = (part: string) =>
+      this.cluster.map(mapName(id, part), { ...ANY_BYTES, codec: itemCodec });
     // The indexes are removed first, because a map without indexes is cleared faster.
     const indexes = parts.filter((part) => part !== '' && part !== LOG);
     for (const index of indexes) await itemsOf('').removeIndex(index, { signal });

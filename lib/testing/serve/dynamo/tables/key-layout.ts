@@ -24,6 +24,12 @@ export interface Segment {
 /** The bounds of the sort keys that a Query returns. */
 export type SortRange = Pick<ListOptions, 'gt' | 'gte' | 'lt' | 'lte' | 'prefix'>;
 
+/**
+ * The options of a map that stores items. A binary key can have the bytes that encode a number or a tuple, which
+ * a map rejects unless it accepts keys of any type.
+ */
+export const ANY_BYTES = { keyType: 'any' } as const;
+
 const HASH_COUNT = 2 ** 24;
 
 export function itemKeyOf({ partition, sort }: PrimaryKey): ItemKey {

@@ -9,6 +9,7 @@ import type {
   IndexQuery,
   ItemOf,
   ListOptions,
+  MapKey,
 } from '../../../../index.ts';
 import type { Sender } from '../../sender.ts';
 import { type ChangeLog, changeOf, claimOrder, type PendingChange } from '../changes/change-log.ts';
@@ -17,7 +18,14 @@ import { RecentChanges, type ReplicationLag } from '../changes/recent-changes.ts
 import type { Item } from '../values/attribute-value.ts';
 import type { DynamoCluster } from './dynamo-cluster.ts';
 import { itemCodec, textCodec } from './item-codec.ts';
-import { itemKeyOf, type Segment, type SortRange, segmentRange, withHash } from './key-layout.ts';
+import {
+  ANY_BYTES,
+  itemKeyOf,
+  type Segment,
+  type SortRange,
+  segmentRange,
+  withHash,
+} from './key-layout.ts';
 import { nameOfKey, type PrimaryKey } from './key-schema.ts';
 
 /** The objects that all tables of a cluster share. */
@@ -62,11 +70,11 @@ export class TableItems {
   /** Incremented when a write starts, and again when it finishes. */
   writeCount = 0;
   readonly environment: TableEnvironment;
-  map: ClusterMap<Item>;
+  map: ClusterMap<Item, MapKey>;
   /** The name that opens the map. In a table namespace, `map.name` also has a prefix. */
   private readonly mapName: string;
   /** The same map with a codec that returns each item's stored JSON without parsing it. */
-  private readonly texts: ClusterMap<string>;
+  private readonly texts: ClusterMap<string, MapKey>;
   /** The change log that receives all writes, or `null` if the table has no enabled stream. */
   private log: ChangeLog | null = null;
   /** The recent changes that stale reads may miss. */
@@ -85,13 +93,17 @@ export class TableItems {
     this.environment = environment;
     this.mapName = mapName;
     this.recentChanges = new RecentChanges(environment.lagMs);
-    this.map = environment.cluster.map(mapName, { codec: itemCodec });
-    this.texts = environment.cluster.map(mapName, { codec: textCodec });
+    this.map = environment.cluster.map(mapName, { ...ANY_BYTES, codec: itemCodec });
+    this.texts = environment.cluster.map(mapName, { ...ANY_BYTES, codec: textCodec });
   }
 
   /** Sets the map's indexes. New indexes are backfilled with entries for the existing items. */
   setIndexes(indexes: IndexOptions): void {
-    this.map = this.environment.cluster.map(this.mapName, { codec: itemCodec, indexes });
+    this.map = this.environment.cluster.map(this.mapName, {
+      ...ANY_BYTES,
+      codec: itemCodec,
+      indexes,
+    });
   }
 
   /** Starts logging changes. Resolves when all earlier, unlogged writes have finished. */
@@ -327,7 +339,7 @@ export async function areNew(refs: readonly ItemRef[]): Promise<boolean> {
   return (await readItems(refs)).every((item) => item === undefined);
 }
 
-function mapItemOf({ items, key }: ItemRef): ItemOf<Item> {
+function mapItemOf({ items, key }: ItemRef): ItemOf<Item, MapKey> {
   return [items.map, itemKeyOf(key)];
 }
 
