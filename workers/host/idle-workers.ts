@@ -4,11 +4,12 @@
  *
  * Invariants:
  * 1. A worker is kept only after it has reported that it has no cluster and no state (`thread-entry.ts`).
- * 2. An idle worker never keeps the process alive.
+ * 2. An idle worker never keeps the process alive, even while it terminates.
  */
 import type { Worker } from 'node:worker_threads';
 import { runDetached } from '../../lib/core/base/async-context.ts';
 import { clearTimeout, setTimeout } from '../system/host-time.ts';
+import { terminateInBackground } from '../system/terminate-in-background.ts';
 
 const IDLE_MS = 5000;
 const COUNT_MAX = 8;
@@ -33,7 +34,8 @@ export function keepWorker(worker: Worker, kind: string): void {
   const end = (): void => {
     remove();
     // The error of a worker that has no cluster affects nothing.
-    void worker.on('error', () => {}).terminate();
+    worker.on('error', () => {});
+    terminateInBackground(worker);
   };
   const entry = { worker, kind, remove, end };
   const timer = runDetached(() => setTimeout(end, IDLE_MS)).unref();

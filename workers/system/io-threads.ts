@@ -10,6 +10,7 @@ import { Worker } from 'node:worker_threads';
 import { type ClusterConfig, threadCountOf } from '../../lib/core/config/cluster-config.ts';
 import { clearTimeout, type HostTimer, setDeadline, setTimeout } from './host-time.ts';
 import { countAvailableFiles } from './open-files.ts';
+import { terminateInBackground } from './terminate-in-background.ts';
 
 /** With two threads, one long call, such as the fsync of a checkpoint, does not delay all others. */
 const THREAD_COUNT_MIN = 2;
@@ -152,7 +153,7 @@ class IoThreads {
     this.threads.push(thread);
     const remove = (): void => {
       this.threads = this.threads.filter((other) => other !== thread);
-      void worker.terminate();
+      terminateInBackground(worker);
     };
     worker.on('message', ({ result, error }: { result?: unknown; error?: Error }) => {
       if (error === undefined) thread.call?.resolve(result);
