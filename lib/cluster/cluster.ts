@@ -34,7 +34,6 @@ import type {
   RestoredBackup,
 } from '../core/runtime/host.ts';
 import { restoreIndexEntry } from '../maps/api/index/map-indexes.ts';
-import { ClusterMap, handleOf } from '../maps/api/public/cluster-map.ts';
 import { NodeReads } from '../maps/api/reads/node-reads.ts';
 import { MapAccess } from '../maps/api/transactions/map-access.ts';
 import type { ItemLocation } from '../maps/contract/format/item.ts';
@@ -49,6 +48,7 @@ import { ClusterEvents, underReplicationListener } from './events.ts';
 import { type ExportOptions, exportLines, type HintStats } from './export.ts';
 import { faultEventOf } from './fault-events.ts';
 import { type ImportOptions, type ImportResult, importLines } from './import.ts';
+import { type BucketOrMap, isMap, type KeyOfBucketOrMap, partitionOfKey } from './key-partition.ts';
 import { NodeNames } from './node-names.ts';
 import { type RepairOptions, type RepairResult, repairPartitions } from './repair.ts';
 import { type ReplicaView, viewRecord } from './replica-view.ts';
@@ -419,7 +419,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
   async replicas<T>(bucket: Bucket<T>, key: Key): Promise<ReplicaView<T>[]> {
     const { host } = this;
     if (host.isClosed) throw closedError('replicas');
-    if (bucket instanceof ClusterMap) throw invalidOption('bucket', bucket, 'a bucket, not a map');
+    if (isMap(bucket)) throw invalidOption('bucket', bucket, 'a bucket, not a map');
     const { partition, recordKey } = this.locate(bucket, key);
     const read = async ({ address, id }: HostNode): Promise<ReplicaView<T>> => {
       const record = host.isUp(address)
@@ -440,14 +440,14 @@ export class RunningCluster<NodeStats> extends MapAccess {
    * invalid key.
    * @example const [first] = cluster.preferenceList(carts, 'cart:42');
    */
-  preferenceList(
-    bucket: { readonly name: string },
-    key: Key,
+  preferenceList<K = never>(
+    bucket: BucketOrMap<K>,
+    key: KeyOfBucketOrMap<K>,
     n = Math.min(this.config.replication.n, this.nodeIds.length),
   ): string[] {
     checkInteger('n', n, 1, this.nodeIds.length);
-    const { partition } =
-      bucket instanceof ClusterMap ? handleOf(bucket, key).location : this.locate(bucket, key);
+    const { limits } = this.config;
+    const partition = partitionOfKey(bucket, key, { ring: this.host.membership.ring, limits });
     const owners = preferenceList(this.host.membership.ring, partition, n);
     return owners.map((node) => this.names.idOf(node));
   }

@@ -15,6 +15,12 @@ import { Session } from '../client/session.ts';
 import { WriteQueue } from '../client/write-queue.ts';
 import { ClusterNetwork, type NetworkHost } from '../cluster/cluster-network.ts';
 import { type ClusterEvent, ClusterEvents, underReplicationListener } from '../cluster/events.ts';
+import {
+  type BucketOrMap,
+  isMap,
+  type KeyOfBucketOrMap,
+  partitionOfKey,
+} from '../cluster/key-partition.ts';
 import { NodeNames } from '../cluster/node-names.ts';
 import { type ReplicaView, viewRecord } from '../cluster/replica-view.ts';
 import type { Trace as RequestTrace } from '../cluster/trace.ts';
@@ -23,7 +29,7 @@ import { nodeFaults, zoneHandle } from '../cluster/zone-handle.ts';
 import { type ActorAddress, nodeAddress } from '../core/base/address.ts';
 import { unreachable } from '../core/base/assert.ts';
 import { bindContext } from '../core/base/async-context.ts';
-import { checkInteger, checkNumber } from '../core/base/check.ts';
+import { checkInteger, checkNumber, invalidOption } from '../core/base/check.ts';
 import { inspect } from '../core/base/console.ts';
 import type { Key } from '../core/base/key.ts';
 import { Prng } from '../core/base/prng.ts';
@@ -36,7 +42,6 @@ import { resolveLocation } from '../core/config/location.ts';
 import { clusterQuorums } from '../core/config/replication.ts';
 import { messageOf } from '../core/errors.ts';
 import type { LinkSettings, NetworkCommandOptions } from '../core/network/rules.ts';
-import { ClusterMap, handleOf } from '../maps/api/public/cluster-map.ts';
 import { MapAccess, type MapStore } from '../maps/api/transactions/map-access.ts';
 import { withAdmission } from '../maps/contract/store/admitted-items.ts';
 import type { OwnItems } from '../maps/contract/store/item-access.ts';
@@ -610,12 +615,13 @@ export class SimulatedCluster extends MapAccess implements MapStore {
    *
    * @param bucket A bucket of this cluster, or of another cluster with the same options. Only its
    * name and codec are used.
-   * @throws {RingletError} the same errors as `bucket.get` for an invalid key, and any error that
-   * the codec throws
+   * @throws {RingletError} RINGLET_OPTION_INVALID for a map, the same errors as `bucket.get` for an
+   * invalid key, and any error that the codec throws
    * @example
    * cluster.replicas(carts, 'cart:42').map(({ siblings }) => siblings.map(({ value }) => value));
    */
   replicas<T>(bucket: Bucket<T>, key: Key): ReplicaView<T>[] {
+    if (isMap(bucket)) throw invalidOption('bucket', bucket, 'a bucket, not a map');
     const { partition, recordKey } = this.locate(bucket, key);
     return this.world.nodes.map((address, index) => {
       const isUp = this.world.isUp(address);
@@ -627,16 +633,17 @@ export class SimulatedCluster extends MapAccess implements MapStore {
   /**
    * Returns the ids of a key's replica nodes, in the order of its preference list (Dynamo §4.3).
    *
+   * @param bucket The bucket or map that holds the key.
    * @param n The number of nodes to return. The default is the cluster's replication factor.
    */
-  preferenceList(
-    bucket: { readonly name: string },
-    key: Key,
+  preferenceList<K = never>(
+    bucket: BucketOrMap<K>,
+    key: KeyOfBucketOrMap<K>,
     n = Math.min(this.config.replication.n, this.nodeIds.length),
   ): string[] {
     checkInteger('n', n, 1, this.nodeIds.length);
-    const { partition } =
-      bucket instanceof ClusterMap ? handleOf(bucket, key).location : this.locate(bucket, key);
+    const { limits } = this.config;
+    const partition = partitionOfKey(bucket, key, { ring: this.world.ring, limits });
     return this.world.preferenceLists.of(partition, n).map((node) => this.names.idOf(node));
   }
 
