@@ -35,6 +35,7 @@ export const typeCheck: PackageCheck = {
       'commonjs.cts',
       'index-types.mts',
       'key-types.mts',
+      'generic-types.mts',
       'condition-types.mts',
       'wrapper-types.mts',
     ];

@@ -93,6 +93,11 @@ export async function checkIndexes(cluster: Cluster): Promise<void> {
   await cluster.snapshot((view) =>
     view.map(users).count({ filter: ({ role }) => role === 'admin' }),
   );
+  const pairs = cluster.map<User>('pairs', { keyType: ['string', 'string'] });
+  const checked = pairs.withIndexes({ byRole: 'role' }, { checkConditions: true });
+  await checked.page({ group: 'ann', gt: ['a'] });
+  // @ts-expect-error The second part is a string.
+  await checked.page({ group: 'ann', gt: 1 });
   // @ts-expect-error The handle is a string.
   await users.count({ index: 'byHandle', equals: 1 });
   // @ts-expect-error The value has no such field.

@@ -1,8 +1,19 @@
 /**
- * Type tests of an application's own stores and wrappers, which have `transaction()` only in the form
- * that lists its items. This file is only compiled.
+ * Type tests of an application's own stores, stubs and wrappers. Its stores have `transaction()` only in the
+ * form that lists its items. This file is only compiled.
  */
-import type { Cluster, ClusterMap, ItemChanges, ItemOf, MapStore } from 'ringlet';
+import type {
+  Cluster,
+  ClusterMap,
+  ItemChanges,
+  ItemKey,
+  ItemOf,
+  Key,
+  MapPageOptions,
+  MapStore,
+  RemoteClient,
+  WatchOptions,
+} from 'ringlet';
 import { JobQueue, type JobSource } from 'ringlet/jobs';
 import type { SimulatedCluster } from 'ringlet/simulator';
 
@@ -62,4 +73,51 @@ export async function checkUntypedItems(cluster: Cluster): Promise<unknown[]> {
   const [first] = await cluster.transaction(items);
   const [second] = await cluster.transaction(items, (values) => values);
   return [first, second];
+}
+
+export function checkPairWrappers(
+  map: ClusterMap<number, readonly [string, string]>,
+): Pick<typeof map, 'page' | 'count' | 'watch'> {
+  const page = (options: Parameters<typeof map.page>[0]) => {
+    options satisfies MapPageOptions | undefined;
+    options?.prefix satisfies Key | undefined;
+    return map.page({ ...options, limit: 20 });
+  };
+  page({ prefix: ['ann'] });
+  page({ group: 'ann', lte: ['x'] });
+  // @ts-expect-error The bound is not a number.
+  page({ gt: 1 });
+  // @ts-expect-error The parts are strings.
+  page({ prefix: [1] });
+  // @ts-expect-error A key has two parts.
+  page({ prefix: ['a', 'b', 'c'] });
+  return {
+    page,
+    count: (options) => map.count(options satisfies MapPageOptions | undefined),
+    watch: (options) => map.watch(options?.key ? (options satisfies WatchOptions) : {}),
+  };
+}
+
+export function checkGenericWrappers<K extends ItemKey>(
+  map: ClusterMap<number, K>,
+  // biome-ignore lint/suspicious/noExplicitAny: applications use `any` for a map with any keys.
+  untyped: ClusterMap<number, any>,
+): unknown[] {
+  return [
+    (options: Parameters<typeof map.page>[0]): MapPageOptions | undefined => options,
+    (options: Parameters<typeof untyped.page>[0]): MapPageOptions | undefined => options,
+    (options: Parameters<typeof map.page>[0]) => map.page({ ...options, limit: 20 }),
+  ];
+}
+
+export function checkStubs(cluster: Cluster, client: RemoteClient): unknown[] {
+  client.close({ drain: true }) satisfies Promise<void>;
+  return [
+    { close() {} } satisfies Pick<RemoteClient, 'close'>,
+    { preferenceList: (bucket, key) => cluster.preferenceList(bucket, key) } satisfies Pick<
+      Cluster,
+      'preferenceList'
+    >,
+    (key: Parameters<Cluster['preferenceList']>[1]): Key => key,
+  ];
 }

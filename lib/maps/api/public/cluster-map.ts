@@ -45,13 +45,7 @@ import { MapParts } from '../calls/map-parts.ts';
 import type { CheckedConditions } from '../options/checked-conditions.ts';
 import type { CheckedIndexes } from '../options/checked-indexes.ts';
 import type { ValueWithExpiry } from '../options/expiry.ts';
-import type {
-  ForPlainKeys,
-  KeyInGroup,
-  KeyOptions,
-  Selection,
-  WatchedKey,
-} from '../options/key-options.ts';
+import type { ForPlainKeys, KeyInGroup, KeyOptions, Selection } from '../options/key-options.ts';
 import type {
   ChangeOptions,
   ClearOptions,
@@ -443,7 +437,7 @@ export class ClusterMap<
    * @throws {RingletError} The iterator throws the same errors as {@link get}.
    */
   entries(
-    options?: Selection<ItemListOptions, IndexQuery, K, I, Q> & FilterOptions<T, K>,
+    options?: Selection<ItemListOptions, IndexQuery, K, I, Q, FilterOptions<T, K>>,
   ): AsyncGenerator<[K, T], void, void>;
   entries(options: object = noOptions): AsyncGenerator<[K, T], void, void> {
     countCall();
@@ -465,8 +459,14 @@ export class ClusterMap<
    * }
    */
   items(
-    options: Selection<ItemListOptions, IndexQuery, K, I, Q> &
-      FilterOptions<T, K> = noOptions as never,
+    options: Selection<
+      ItemListOptions,
+      IndexQuery,
+      K,
+      I,
+      Q,
+      FilterOptions<T, K>
+    > = noOptions as never,
   ): AsyncGenerator<ListedItem<T, K>, void, void> {
     countCall();
     return (hasFilter(options) ? listMatches : listItems)(
@@ -487,8 +487,14 @@ export class ClusterMap<
    * @example const user = await users.first({ index: 'byEmail', equals: 'ann@example.com' });
    */
   first(
-    options: Selection<ItemListOptions, IndexQuery, K, I, Q> &
-      FilterOptions<T, K> = noOptions as never,
+    options: Selection<
+      ItemListOptions,
+      IndexQuery,
+      K,
+      I,
+      Q,
+      FilterOptions<T, K>
+    > = noOptions as never,
   ): Promise<ListedItem<T, K> | undefined> {
     return (hasFilter(options) ? firstMatch : firstItem)(this.parts, options as ItemListOptions);
   }
@@ -516,8 +522,14 @@ export class ClusterMap<
    * const second = await orders.page({ index: 'byStatus', equals: 'open', cursor: first.cursor });
    */
   page(
-    options: Selection<ItemListOptions & PageOptions, IndexQuery & PageOptions, K, I, Q> &
-      FilterOptions<T, K> = noOptions as never,
+    options: Selection<
+      ItemListOptions & PageOptions,
+      IndexQuery & PageOptions,
+      K,
+      I,
+      Q,
+      FilterOptions<T, K>
+    > = noOptions as never,
   ): Promise<Page<ListedItem<T, K>>> {
     return (hasFilter(options) ? pageOfMatches : listPage)(this.parts, options as MapPageOptions);
   }
@@ -540,7 +552,7 @@ export class ClusterMap<
    * @example for await (const key of users.keys({ prefix: 'a' })) console.log(key);
    */
   keys(
-    options?: Selection<ItemListOptions, IndexQuery, K, I, Q> & FilterOptions<T, K>,
+    options?: Selection<ItemListOptions, IndexQuery, K, I, Q, FilterOptions<T, K>>,
   ): AsyncGenerator<K, void, void>;
   keys(options: object = noOptions): AsyncGenerator<K, void, void> {
     countCall();
@@ -555,8 +567,14 @@ export class ClusterMap<
    * @example for await (const order of orders.values({ group: 'ann' })) console.log(order);
    */
   values(
-    options: Selection<ItemListOptions, IndexQuery, K, I, Q> &
-      FilterOptions<T, K> = noOptions as never,
+    options: Selection<
+      ItemListOptions,
+      IndexQuery,
+      K,
+      I,
+      Q,
+      FilterOptions<T, K>
+    > = noOptions as never,
   ): AsyncGenerator<T, void, void> {
     countCall();
     return (hasFilter(options) ? listMatches : listItems)(
@@ -590,8 +608,7 @@ export class ClusterMap<
    * @example const waiting = await jobs.count({ group: 'open' });
    */
   count(
-    options: Selection<ClearOptions, IndexQuery, K, I, Q> &
-      FilterOptions<T, K> = noOptions as never,
+    options: Selection<ClearOptions, IndexQuery, K, I, Q, FilterOptions<T, K>> = noOptions as never,
   ): Promise<number> {
     return (hasFilter(options) ? countMatches : countItems)(this.parts, options as ClearOptions);
   }
@@ -685,9 +702,7 @@ export class ClusterMap<
    *   console.log(key, before, value);
    * }
    */
-  watch(
-    options: KeyOptions<WatchOptions, K> | WatchedKey<WatchOptions, K> = noOptions as never,
-  ): ItemChanges<T, K> {
+  watch(options: KeyOptions<WatchOptions, K> = noOptions as never): ItemChanges<T, K> {
     countCall();
     return runUncounted(() => watchMap(this.parts, options as WatchOptions));
   }

@@ -62,18 +62,27 @@ export type AnyItemOf =
         | ItemOf<unknown, number>
         | ItemOf<unknown, TupleKey>
         | readonly [map: { readonly get: (key: MapKey) => unknown }, key: MapKey]
+        | readonly [map: GenericMap, key: MapKey]
       ));
+
+/** A map whose key type is a type parameter that allows strings and numbers. `watch()` accepts both then. */
+type GenericMap = {
+  readonly watch: ((options: { key: string }) => unknown) & ((options: { key: number }) => unknown);
+};
+
+// biome-ignore lint/suspicious/noExplicitAny: with `MapKey`, a generic key type would leave a condition unresolved.
+type ItemWithValue<T> = readonly [map: ClusterMap<T, any>, key: unknown];
 
 /** The values of a transaction's items, in the same order, with `undefined` for missing items. */
 export type ValuesOf<Items extends readonly AnyItemOf[]> = {
-  -readonly [Index in keyof Items]: Items[Index] extends ItemOf<infer T, MapKey>
+  -readonly [Index in keyof Items]: Items[Index] extends ItemWithValue<infer T>
     ? T | undefined
     : never;
 };
 
 /** The entries of a transaction's items, in the same order, as `map.entry()` returns them. */
 export type EntriesOf<Items extends readonly AnyItemOf[]> = {
-  -readonly [Index in keyof Items]: Items[Index] extends ItemOf<infer T, MapKey>
+  -readonly [Index in keyof Items]: Items[Index] extends ItemWithValue<infer T>
     ? ItemEntry<T>
     : never;
 };
@@ -89,7 +98,7 @@ type Fixed<T> = { readonly [Name in keyof T]: Fixed<T[Name]> };
  * `undefined` deletes an item, and `withExpiry()` sets its expiry.
  */
 export type ChangedValuesOf<Items extends readonly AnyItemOf[]> = {
-  -readonly [Index in keyof Items]: Items[Index] extends ItemOf<infer T, MapKey>
+  -readonly [Index in keyof Items]: Items[Index] extends ItemWithValue<infer T>
     ? T | Fixed<T> | undefined | ValueWithExpiry<T>
     : never;
 };
