@@ -62,7 +62,8 @@ export const areas: Readonly<Record<string, Area>> = {
   },
   'adapters and examples': {
     paths: 'lib/embedding/adapters/ examples/',
-    checks: 'threads/programs/ cli/documents:docs/recipes package/ bench/blog blog-kills',
+    checks: `threads/programs/ threads/recipes/ cli/documents:docs/recipes package/ bench/blog
+      blog-kills`,
   },
   'maps on DynamoDB': {
     paths: `lib/embedding/dynamodb-maps/ lib/embedding/move/ lib/cli/move test/helpers/table/
@@ -95,7 +96,7 @@ export const areas: Readonly<Record<string, Area>> = {
   benchmarks: { paths: 'bench/ test/bench/', checks: 'bench/' },
   package: {
     paths: 'build.js tsconfig.build.json test/package/ test/helpers/docs/',
-    checks: 'package cli/documents',
+    checks: 'package cli/documents threads/recipes/',
   },
   'covered by every run': {
     paths: '.ci/ docs/ LICENSE biome.json test/checks/ test/helpers/project/',

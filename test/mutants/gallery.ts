@@ -42,6 +42,7 @@ import { passMutants } from './gallery/passes.ts';
 import { pipelineMutants } from './gallery/pipeline.ts';
 import { quorumMutants } from './gallery/quorums.ts';
 import { realHostMutants } from './gallery/real-host.ts';
+import { recipeMutants } from './gallery/recipes.ts';
 import { requestMutants } from './gallery/requests.ts';
 import { restartMutants } from './gallery/restarts.ts';
 import { ringMutants } from './gallery/ring.ts';
@@ -100,6 +101,7 @@ export const gallery: readonly Mutant[] = [
   ...indexExpiryMutants,
   ...keyMutants,
   ...keyTypeMutants,
+  ...recipeMutants,
   ...passMutants,
   ...benchmarkMutants,
   ...explanationMutants,
