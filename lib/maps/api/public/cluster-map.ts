@@ -667,7 +667,7 @@ export class ClusterMap<
   }
 
   /**
-   * Deletes the map's secondary indexes, their definitions and all items. It is not atomic, so stop
+   * Deletes the map's secondary indexes, their definitions, its recorded key type and all items. It is not atomic, so stop
    * the map's writers first. Map objects that are already open then see an empty map without indexes.
    * As an exception, those that declare a unique index create their indexes again at their next write or
    * index query, in any process.
