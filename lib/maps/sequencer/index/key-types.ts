@@ -12,9 +12,8 @@ import { isTransient } from '../../../core/base/transient.ts';
 import type { NewValue } from '../../contract/store/item-change.ts';
 import { KeyTypeGuard } from '../../contract/store/key-type-guard.ts';
 import type { KeyMismatch } from '../../contract/store/suspicious-writes.ts';
-import type { ItemRequests } from '../requests/item-requests.ts';
+import type { ItemRequests, ScanRecords } from '../requests/item-requests.ts';
 import type { TimedSettings } from '../requests/timed-settings.ts';
-import type { ScanRecords } from '../unique/value-search.ts';
 import type { IndexDefinitions } from './index-definitions.ts';
 
 const RETRY_MS = 2000;

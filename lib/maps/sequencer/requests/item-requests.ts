@@ -8,7 +8,8 @@
  * 2. A write that fails with a definite error is not stored, and never will be.
  */
 
-import { countRequest } from '../../../client/bucket/scan.ts';
+import type { ScannedRecord } from '../../../client/bucket/live-records.ts';
+import { countRequest, type Scan } from '../../../client/bucket/scan.ts';
 import type {
   Client,
   ClientPutResult,
@@ -20,6 +21,7 @@ import { LostKeys } from '../../../client/lost-keys.ts';
 import type { SequencedWrite } from '../../../client/request.ts';
 import { keyAfter } from '../../../core/base/address.ts';
 import { type Backoff, backoffMs } from '../../../core/base/backoff.ts';
+import type { Batches } from '../../../core/base/batches.ts';
 import { ALL_REPLICAS, type Quorum } from '../../../core/base/quorum-size.ts';
 import { type Begin, run, type Steps, sleep, wait } from '../../../core/base/steps.ts';
 import type { StepTime } from '../../../core/base/time.ts';
@@ -36,6 +38,9 @@ import {
 } from '../../contract/format/item.ts';
 import { Semaphore } from './semaphore.ts';
 import type { TimedSettings } from './timed-settings.ts';
+
+/** Scans the records on a majority of the nodes. It uses no cache, and waits for no lock. */
+export type ScanRecords = (scan: Scan, settings: RequestSettings) => Batches<ScannedRecord>;
 
 /** The backoff between retries of a failed write. */
 const BACKOFF: Backoff = { firstMs: 2, maxMs: 250 };

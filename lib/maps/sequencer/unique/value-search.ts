@@ -1,14 +1,4 @@
-/**
- * Finds the items that have a value while its unique index may still lack their entries. A write cannot
- * wait for the backfill, which needs the lock of the write's item, and may have been abandoned. It scans
- * the map instead, and never waits for a lock. The writes that arrive during one pass share the next one.
- *
- * Invariant: a write gets the result of a pass that started after its request. That pass sees every item
- * that has had the value since before the index was declared. All other items have their entries.
- */
-import type { ScannedRecord } from '../../../client/bucket/live-records.ts';
 import { keyAfterPrefix, type Scan } from '../../../client/bucket/scan.ts';
-import type { RequestSettings } from '../../../client/client.ts';
 import { mapPrefix, type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import type { Batches } from '../../../core/base/batches.ts';
 import { callName, show } from '../../../core/base/check.ts';
@@ -20,9 +10,6 @@ import type { MapIndex } from '../../contract/format/map-index.ts';
 import type { Claim } from '../../contract/format/unique-values.ts';
 import type { Indexer, ItemEntries } from '../../contract/format/value-indexer.ts';
 import type { TimedSettings } from '../requests/timed-settings.ts';
-
-/** Scans the records on a majority of the nodes. It uses no cache, and waits for no lock. */
-export type ScanRecords = (scan: Scan, settings: RequestSettings) => Batches<ScannedRecord>;
 
 type WantedValue = Claim & { readonly indexer: Indexer };
 
