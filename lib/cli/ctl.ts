@@ -8,12 +8,12 @@ import { replTargetOf } from '../local-cluster/repl/cluster-target.ts';
 import type { CollectionRef } from '../local-cluster/repl/command.ts';
 import { parseCommand } from '../local-cluster/repl/repl.ts';
 import { runLiveCommand, runSession } from '../local-cluster/repl/session.ts';
-import { lineOfArguments } from '../local-cluster/repl/shell-arguments.ts';
 import { commandCheck, DEFAULT_NAME } from '../local-cluster/repl/suspicious-commands.ts';
 import { type ExitStatus, InputError } from '../terminal/exit.ts';
 import { scriptOf } from '../terminal/input/script.ts';
 import type { Output } from '../terminal/output.ts';
 import { connectToHost, isHostStrict } from '../terminal/running-host.ts';
+import { lineOfArguments } from '../terminal/shell-arguments.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
 
 /** The options of `ringlet ctl`, as parsed by Commander. */

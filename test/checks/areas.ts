@@ -80,7 +80,8 @@ export const areas: Readonly<Record<string, Area>> = {
     checks: 'unit/cli/ cli/try cli/documents:docs/tutorial-testing try-table',
   },
   simulator: {
-    paths: 'lib/sim lib/cli/sim lib/cli/seed-runner/ test/sim/ test/helpers/real-host/',
+    paths:
+      'lib/sim lib/scenarios/ lib/cli/sim lib/cli/seed-runner/ test/sim/ test/helpers/real-host/',
     checks: 'unit/sim/ sim/ property/cluster/ cli/sim simulator: bulk-sweep host-sweep:more',
   },
   'REPL and web UI': {

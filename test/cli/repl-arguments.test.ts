@@ -2,7 +2,7 @@
 import path from 'node:path';
 import { JobQueue } from '../../lib/embedding/adapters/jobs.ts';
 import { parseCommand } from '../../lib/local-cluster/repl/repl.ts';
-import { lineOfArguments } from '../../lib/local-cluster/repl/shell-arguments.ts';
+import { lineOfArguments } from '../../lib/terminal/shell-arguments.ts';
 import { runBriefly } from '../helpers/command/command.ts';
 import { openReplCluster } from '../helpers/command/repl-cluster.ts';
 import test from '../helpers/runner/serial.ts';

@@ -5,10 +5,10 @@ import { givenZoneFlags, quoteWord } from '../../benchmarking/engine/report/comm
 import type { Problem, TrialOutcome } from '../../benchmarking/engine/trial/trial.ts';
 import type { Shrunk } from '../../core/base/shrink.ts';
 import { failureLink } from '../../local-cluster/web-ui/story-link.ts';
+import type { RunCase } from '../../scenarios/timeline-moves.ts';
 import { formatStory } from '../../sim/internal.ts';
 import { type Output, plural, printable } from '../../terminal/output.ts';
 import { writeOutputFile } from '../../terminal/output-file.ts';
-import type { RunCase } from './timeline-moves.ts';
 
 export interface SearchOptions {
   /** The options of each run, except for its seed. */

@@ -8,6 +8,7 @@ import fs from 'node:fs';
 import { acceptStopRequests, isHostProcess, isServed } from '../../../workers/internal.ts';
 import { asSentence, quote } from '../../core/errors.ts';
 import type { Cluster } from '../../index.ts';
+import { FaultTimeline } from '../../scenarios/fault-timeline.ts';
 import {
   continueWithoutStdout,
   ExitStatus,
@@ -20,7 +21,6 @@ import { clusterLine, clusterOptionsOf } from '../../terminal/options.ts';
 import type { Output } from '../../terminal/output.ts';
 import { type Terminal, withCluster } from '../../terminal/with-cluster.ts';
 import { recordRequests } from '../history/explain-key.ts';
-import { FaultTimeline } from '../history/fault-timeline.ts';
 import { openPage } from '../servers/open-page.ts';
 import { openServers, serverOptionsOf } from '../servers/open-servers.ts';
 import { describeEvent } from '../web-ui/event-text.ts';

@@ -6,8 +6,8 @@
  */
 import { show } from '../../core/base/check.ts';
 import { InputError } from '../../terminal/exit.ts';
+import type { Word, WordReader } from '../../terminal/words.ts';
 import { usageError } from './command.ts';
-import type { Word, WordReader } from './words.ts';
 
 /** The parameter that selects jobs. Its words reach the command as `id=…` or `state=…`. */
 export const JOB_SELECTION = 'IDS|state=STATE';

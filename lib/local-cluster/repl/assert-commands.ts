@@ -8,8 +8,10 @@ import { shorten, show } from '../../core/base/check.ts';
 import { shortList } from '../../core/base/short-list.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import { type ErrorCode, isRingletError, messageOf, problemOf } from '../../core/errors.ts';
+import { topologyOf } from '../../scenarios/topology.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { plural } from '../../terminal/output.ts';
+import { shownLine } from '../../terminal/shell-arguments.ts';
 import {
   CheckError,
   type CommandOutput,
@@ -19,9 +21,7 @@ import {
   type ReplTarget,
 } from './command.ts';
 import type { ConvergenceCheck } from './convergence.ts';
-import { topologyOf } from './node-selection.ts';
 import type { Selection } from './selection.ts';
-import { shownLine } from './shell-arguments.ts';
 import { readNodes, shownState } from './status-command.ts';
 
 /** The maximum length of a value in the message of a failed assertion. */

@@ -1,9 +1,10 @@
 /** The REPL's `chaos` command, which injects random faults for a while. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CHAOS_SECONDS, drawChaos, inject, parseChaos } from './chaos.ts';
+import { applyFault } from '../../scenarios/apply-fault.ts';
+import { CHAOS_SECONDS, drawChaos, parseChaos } from '../../scenarios/chaos.ts';
+import { Player } from '../../scenarios/player.ts';
+import { topologyOf } from '../../scenarios/topology.ts';
 import type { ReplCommand, ReplTarget, Screen } from './command.ts';
-import { topologyOf } from './node-selection.ts';
-import { Player } from './player.ts';
 
 /** The live view shows this many of the latest events. */
 const SHOWN_COUNT = 10;
@@ -13,7 +14,6 @@ export function chaosCommand(
   target: ReplTarget,
   screen: Screen | null,
   interrupt: AbortSignal,
-  execute: (line: string) => Promise<unknown>,
 ): ReplCommand {
   return {
     usage: '[OPTIONS]',
@@ -38,7 +38,7 @@ export function chaosCommand(
           nowSeconds: () => (performance.now() - startMs) / 1000,
           hasEnded: () => signal.aborted,
           sleep: (seconds) => sleep(1000 * seconds, undefined, { signal }).catch(() => {}),
-          execute: (event) => inject(event, target, execute),
+          execute: ({ fault }) => applyFault(fault, target),
         })
         .finally(() => stop.abort());
       const played = () => player.reports.filter(({ startedSeconds }) => startedSeconds !== null);
@@ -58,7 +58,7 @@ export function chaosCommand(
       const undos = events
         .slice(begun.length)
         .filter(({ undoes }) => undoes && begun.includes(undoes));
-      for (const { command } of undos) await execute(command);
+      for (const { fault } of undos) await applyFault(fault, target);
       const seed = request.seed ?? config.seed;
       const error = played().find((report) => report.error !== null)?.error;
       return {

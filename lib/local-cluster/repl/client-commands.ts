@@ -2,9 +2,9 @@
 import { show } from '../../core/base/check.ts';
 import { currentQuorums, resolveReplication } from '../../core/config/replication.ts';
 import { InputError } from '../../terminal/exit.ts';
+import { parseSettings } from '../../terminal/settings.ts';
 import type { Quorums, ReplCommands, ReplTarget } from './command.ts';
 import type { Selection } from './selection.ts';
-import { parseSettings } from './settings.ts';
 
 /** N is not among these, because it determines where existing keys are stored. */
 const QUORUM_NAMES: readonly string[] = ['r', 'w', 'pr', 'pw', 'dw', 'strict', 'local'];

@@ -1,13 +1,13 @@
 /** The REPL commands that print the event log: `events`, and `corrupt` for the repair that it causes. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LIST_LENGTH_MAX } from '../../core/base/short-list.ts';
+import { FaultTimeline } from '../../scenarios/fault-timeline.ts';
+import { topologyOf } from '../../scenarios/topology.ts';
 import type { LoggedEvent, TimedEvent } from '../../sim/internal.ts';
 import { clockTimeOf } from '../history/explanation.ts';
-import { FaultTimeline } from '../history/fault-timeline.ts';
 import { describeEvent, describeEvents } from '../web-ui/event-text.ts';
 import { listZones } from '../web-ui/topology.ts';
 import { type ReplCommand, type ReplTarget, usageError } from './command.ts';
-import { topologyOf } from './node-selection.ts';
 
 const SHOWN_COUNT_MAX = 50;
 

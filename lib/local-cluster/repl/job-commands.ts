@@ -1,5 +1,6 @@
 /** The REPL commands for job queues. */
 import type { JobChange } from '../../jobs/job-text.ts';
+import { parseSettings } from '../../terminal/settings.ts';
 import { JOB_SELECTION } from './arguments.ts';
 import { type ReplCommand, type ReplCommands, type ReplTarget, usageError } from './command.ts';
 import {
@@ -11,7 +12,6 @@ import {
   showState,
 } from './job-handlers.ts';
 import type { Selection } from './selection.ts';
-import { parseSettings } from './settings.ts';
 
 const CHANGE_USAGE = `QUEUE ${JOB_SELECTION}`;
 

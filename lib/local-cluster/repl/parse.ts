@@ -1,14 +1,12 @@
 /** Splits a REPL input line into a command and its arguments, according to the command's usage. */
 
-import { shorten } from '../../core/base/check.ts';
+import { faultNameIn } from '../../core/base/fault-names.ts';
 import { suggestion } from '../../core/base/suggestion.ts';
-import { DISK_DELAY_MS_MAX } from '../../core/config/disk-delay.ts';
-import { parseDurationMs } from '../../terminal/duration.ts';
 import { InputError } from '../../terminal/exit.ts';
+import { argumentsOfLine } from '../../terminal/shell-arguments.ts';
+import { ArgumentReader, LineReader } from '../../terminal/words.ts';
 import { readArguments } from './arguments.ts';
 import { type ReplCommands, usageError } from './command.ts';
-import { argumentsOfLine } from './shell-arguments.ts';
-import { ArgumentReader, LineReader } from './words.ts';
 
 export interface ParsedCommand {
   readonly name: string;
@@ -27,12 +25,13 @@ export function parseLine(
   hasJsonKeys = false,
 ): ParsedCommand {
   const args = argumentsOfLine(line);
-  const { name, rest } = splitCommand(args?.join(' ') ?? line, commands);
+  const { name: typed, rest } = splitCommand(args?.join(' ') ?? line, commands);
+  const name = Object.hasOwn(commands, typed) ? typed : faultNameIn('command', typed);
   if (!Object.hasOwn(commands, name)) throw unknownCommandError(name, commands);
   const { usage = '' } = commands[name]!;
   const nameLength = name.split(' ').length;
   // In `ctl 'set tea' green`, the first argument has more than the command's name.
-  if (args !== null && args.slice(0, nameLength).join(' ') !== name) throw usageError(name, usage);
+  if (args !== null && args.slice(0, nameLength).join(' ') !== typed) throw usageError(name, usage);
   const reader = args === null ? new LineReader(rest) : new ArgumentReader(args.slice(nameLength));
   return { name, words: readArguments(name, usage, reader, hasJsonKeys) };
 }
@@ -71,16 +70,4 @@ export function unknownCommandError(name: string, commands: ReplCommands): Input
   if (subcommands.length > 0) return usageError(name, `${subcommands.join('|')} …`);
   const advice = suggestion(name, topLevelNames(commands)) || 'Type `help` to list the commands.';
   return new InputError(`Unknown command \`${name}\`. ${advice}`);
-}
-
-/**
- * Parses the delay of `slow-disk` into milliseconds, which are also the unit of a plain number.
- * @throws {InputError} if the text is not a duration, or exceeds the limit
- */
-export function parseDiskDelay(text: string): number {
-  const delayMs = parseDurationMs(text, 'ms');
-  if (delayMs <= DISK_DELAY_MS_MAX) return delayMs;
-  throw new InputError(
-    `Invalid delay ${JSON.stringify(shorten(text))}. Use a duration of at most ${DISK_DELAY_MS_MAX / 1000}s, such as 200ms, or 0 to remove the delay.`,
-  );
 }

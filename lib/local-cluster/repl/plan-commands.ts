@@ -5,8 +5,10 @@
 
 import { LIST_LENGTH_MAX, shortList } from '../../core/base/short-list.ts';
 import type { JoinOptions, RingPlan, RingPreview, RingTransition } from '../../index.ts';
+import { placedNodesOf, splitNames, Topology } from '../../scenarios/topology.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { formatTable, plural, round } from '../../terminal/output.ts';
+import { parseSettings, parseValue } from '../../terminal/settings.ts';
 import {
   type CommandOutput,
   done,
@@ -14,8 +16,6 @@ import {
   type ReplCommands,
   type ReplTarget,
 } from './command.ts';
-import { placedNodesOf, splitNames, Topology } from './node-selection.ts';
-import { parseSettings, parseValue } from './settings.ts';
 import { parseAll, summarizeMoves } from './summaries.ts';
 
 /** The change of one node. */

@@ -4,6 +4,7 @@
  */
 import { isRingletError, messageOf } from '../../core/errors.ts';
 import type { RingTransition } from '../../index.ts';
+import { topologyOf } from '../../scenarios/topology.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { assertCommands } from './assert-commands.ts';
 import { chaosCommand } from './chaos-command.ts';
@@ -21,10 +22,9 @@ import { ConvergenceCheck } from './convergence.ts';
 import { entryCommands } from './entry-commands.ts';
 import { corruptCommand, eventsCommand } from './event-commands.ts';
 import { explainCommand } from './explain-command.ts';
-import { faultCommands, freezeCommands } from './fault-commands.ts';
+import { faultCommands } from './fault-commands.ts';
 import { formatCommandHelp, formatHelp } from './help.ts';
 import { jobCommands } from './job-commands.ts';
-import { topologyOf } from './node-selection.ts';
 import { type ParsedCommand, parseLine } from './parse.ts';
 import { planCommands } from './plan-commands.ts';
 import { replicasCommand } from './replicas-command.ts';
@@ -136,9 +136,8 @@ export function createRepl(
     'Job queues': jobCommands(target, selection),
     'Fault injection': {
       ...faultCommands(target),
-      ...freezeCommands(target),
       corrupt: corruptCommand(target),
-      chaos: chaosCommand(target, screen, signal, (line) => repl.execute(line)),
+      chaos: chaosCommand(target, screen, signal),
     },
     'Add and remove nodes (ring changes)': planner.commands,
     'Monitor and control ring changes': changeCommands(target, screen, lastChange),

@@ -3,6 +3,7 @@ import { setTimeout } from 'node:timers/promises';
 import { LIST_LENGTH_MAX, shortList } from '../../core/base/short-list.ts';
 import { zoneNameOf } from '../../core/config/zones.ts';
 import type { ClusterRing, RingTransfer, RingTransition } from '../../index.ts';
+import { topologyOf } from '../../scenarios/topology.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { formatTable, plural } from '../../terminal/output.ts';
 import {
@@ -13,8 +14,7 @@ import {
   type Screen,
   usageError,
 } from './command.ts';
-import { freezeCommands } from './fault-commands.ts';
-import { topologyOf } from './node-selection.ts';
+import { faultCommands } from './fault-commands.ts';
 import { hasFaults } from './resolve-collection.ts';
 import { summarizeMembers } from './summaries.ts';
 
@@ -106,7 +106,7 @@ export function changeCommands(
       async run(id, partition) {
         if (id === undefined) return controlLast('paused', (change) => change.pause());
         if (partition !== undefined) return control(id, partition, 'paused', (t) => t.pause());
-        return freezeCommands(target).freeze.run(id);
+        return faultCommands(target).freeze!.run(id);
       },
     },
     resume: {
@@ -115,7 +115,7 @@ export function changeCommands(
       async run(id, partition) {
         if (id === undefined) return controlLast('resumed', (change) => change.resume());
         if (partition !== undefined) return control(id, partition, 'resumed', (t) => t.resume());
-        return freezeCommands(target).thaw.run(id);
+        return faultCommands(target).thaw!.run(id);
       },
     },
     cancel: {

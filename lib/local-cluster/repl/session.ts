@@ -8,12 +8,12 @@ import { adviceOf, isRingletError, messageOf } from '../../core/errors.ts';
 import { ExitStatus } from '../../terminal/exit.ts';
 import { openScript, type Script } from '../../terminal/input/script.ts';
 import { plural, printable } from '../../terminal/output.ts';
+import { shownLine } from '../../terminal/shell-arguments.ts';
 import type { Terminal } from '../../terminal/with-cluster.ts';
 import type { ReplTarget } from './command.ts';
 import { LineScreen } from './line-screen.ts';
 import { withoutComment } from './parse.ts';
 import { createRepl, type Repl } from './repl.ts';
-import { shownLine } from './shell-arguments.ts';
 
 /** Replaces the library's advice after a timeout, which names calls that the REPL does not have. */
 const TIMEOUT_ADVICE = 'Type `status` to see the nodes that are down and the network faults.';

@@ -6,10 +6,10 @@
 import { describeMemoryUse } from '../../core/base/memory-use.ts';
 import { LIST_LENGTH_MAX } from '../../core/base/short-list.ts';
 import type { RepairResult } from '../../index.ts';
+import { topologyOf } from '../../scenarios/topology.ts';
 import { formatTable, plural, round } from '../../terminal/output.ts';
 import type { ReplCommand, ReplCommands, ReplTarget } from './command.ts';
 import { nameOfItem } from './map-keys.ts';
-import { topologyOf } from './node-selection.ts';
 import { formatDown, summarizeStats } from './summaries.ts';
 
 /** The maximum number of corrupt keys that `repair` lists. The rest are only counted. */

@@ -5,6 +5,7 @@
  * Invariant: the results of {@link reproduceCommand} and {@link storyAddress} reproduce the given
  * plan exactly.
  */
+import { faultNameIn } from '../../core/base/fault-names.ts';
 import { suggestion } from '../../core/base/suggestion.ts';
 import { RingletError } from '../../core/errors.ts';
 import { drawPlan } from './draw-plan.ts';
@@ -74,7 +75,7 @@ function parseFaultKinds(option: string, text: string): FaultKind[] {
   if (text === '' || text === 'none') return [];
   if (text === 'all') return [...faultKinds];
   return text.split(',').map((name) => {
-    const kind = faultKinds.find((candidate) => candidate === name.trim());
+    const kind = faultKinds.find((candidate) => candidate === faultNameIn('plan', name.trim()));
     if (kind !== undefined) return kind;
     const advice =
       suggestion(name.trim(), faultKinds) || 'Run `ringlet sim --help` for the valid kinds.';

@@ -88,6 +88,7 @@ const ranks: readonly (readonly string[])[] = [
   ['lib/virtual-host/'],
   ['lib/terminal/'],
   ['lib/terminal/input/'],
+  ['lib/scenarios/'],
   ['lib/embedding/adapters/', 'lib/embedding/dynamodb-maps/', 'lib/embedding/move/'],
   ['lib/embedding/move/command/'],
   ['lib/testing/serve/'],
@@ -243,6 +244,7 @@ const guests = [
   'lib/benchmarking/',
   'lib/testing/',
   'lib/terminal/',
+  'lib/scenarios/',
   'lib/cli/',
 ];
 

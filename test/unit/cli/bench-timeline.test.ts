@@ -18,7 +18,7 @@ import {
   readTimeline,
 } from '../../../lib/benchmarking/engine/timeline/events.ts';
 import { Series } from '../../../lib/benchmarking/engine/timeline/series.ts';
-import { delayOf, Player } from '../../../lib/local-cluster/repl/player.ts';
+import { delayOf, Player } from '../../../lib/scenarios/player.ts';
 import '../../helpers/runner/same-cases.ts';
 
 interface Write {

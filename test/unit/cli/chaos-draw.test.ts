@@ -4,11 +4,14 @@ import {
   ClusterState,
   selectedIdsOf,
 } from '../../../lib/benchmarking/engine/timeline/cluster-state.ts';
-import { type RunCase, timelineMoves } from '../../../lib/cli/seed-runner/timeline-moves.ts';
+import { parseEvent } from '../../../lib/benchmarking/engine/timeline/events.ts';
 import { shrink } from '../../../lib/core/base/shrink.ts';
-import { drawChaos, parseChaos } from '../../../lib/local-cluster/repl/chaos.ts';
-import { Topology } from '../../../lib/local-cluster/repl/node-selection.ts';
 import { parseCommand } from '../../../lib/local-cluster/repl/repl.ts';
+import { drawChaos, parseChaos } from '../../../lib/scenarios/chaos.ts';
+import { parseFault } from '../../../lib/scenarios/fault.ts';
+import { type RunCase, timelineMoves } from '../../../lib/scenarios/timeline-moves.ts';
+import { Topology } from '../../../lib/scenarios/topology.ts';
+import { parseChanges } from '../../../lib/sim/internal.ts';
 
 const nodesOf = (count: number, zoneCount = 0) =>
   Array.from({ length: count }, (_, index) => ({
@@ -27,23 +30,28 @@ test('every drawn command is valid at its time, and no fault remains', (t) => {
     const nodes = [nodesOf(1), nodesOf(2), nodesOf(5), nodesOf(9, 3), nodesOf(60)][seed % 5]!;
     const events = draw(seed % 3 ? 'for 20s' : 'kill,wipe,stall for 0.5s', seed, nodes);
     const state = new ClusterState(nodes);
-    for (const { command, atSeconds, undoes } of events) {
-      const parsed = parseCommand(command);
+    for (const { command, atSeconds, undoes, ...parsed } of events) {
+      t.deepEqual(parseFault(parseCommand(command)), parsed.fault);
       const ids = selectedIdsOf(parsed, state.topology);
       const isBusy = (id: string) =>
-        [state.down, state.frozen, state.slowDisks].some((set) => set.has(id));
+        [state.faults.down, state.faults.frozen, state.faults.slowDisks].some((set) => set.has(id));
       t.true(
         ids.every((id) => isBusy(id) === (undoes !== undefined)),
         `seed ${seed}: ${command}`,
       );
-      if (parsed.name === 'wipe') t.is(state.down.size, 0);
-      if (parsed.name === 'isolate') state.topology.selectIsolated(parsed.words[0]!);
+      if (parsed.name === 'wipe') t.is(state.faults.down.size, 0);
+      if (parsed.name === 'isolate') state.topology.selectIsolated(parsed.words[0]!.split(','));
       t.true(atSeconds < (seed % 3 ? 20 : 0.5));
       state.apply(parsed, ids);
     }
     t.true(events.length > 0);
     t.deepEqual(
-      [state.down.size, state.frozen.size, state.slowDisks.size, state.hasNetworkFaults],
+      [
+        state.faults.down.size,
+        state.faults.frozen.size,
+        state.faults.slowDisks.size,
+        state.faults.hasNetworkFaults,
+      ],
       [0, 0, 0, false],
     );
   }
@@ -86,4 +94,12 @@ test('a timeline shrinks to the fault, the clients and the time that its failure
   t.true(fails(state.best));
   t.deepEqual([state.best.faults.length, state.best.clients], [1, 3]);
   t.true(state.best.seconds <= 2.15, `${state.best.seconds} s`);
+});
+
+test('commands, chaos and the plans of the simulator accept the names of each other', (t) => {
+  t.deepEqual(parseFault(parseCommand('crash a')), { type: 'kill', names: ['a'] });
+  t.deepEqual(parseEvent('1s pause a', '').fault, { type: 'freeze', names: ['a'] });
+  t.is(parseEvent('1s pause', '').fault, undefined);
+  t.deepEqual(parseChaos('crash,pause').kinds, ['kill', 'freeze']);
+  t.deepEqual(parseChanges(['kill,freeze'], []).off, ['crash', 'pause']);
 });

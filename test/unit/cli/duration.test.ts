@@ -2,8 +2,8 @@
 import test from 'ava';
 import { parseSlo } from '../../../lib/benchmarking/engine/slo/objective.ts';
 import { readTimeline } from '../../../lib/benchmarking/engine/timeline/events.ts';
-import { parseSettings } from '../../../lib/local-cluster/repl/settings.ts';
 import { durationMs, durationSeconds, parseDurationMs } from '../../../lib/terminal/duration.ts';
+import { parseSettings } from '../../../lib/terminal/settings.ts';
 
 test('command-line options, SLOs, timelines and the REPL parse durations identically', async (t) => {
   for (const text of [

@@ -6,6 +6,8 @@ interface RunningSimulation {
   readonly clock: Timing;
   readonly fingerprint: string;
   readonly isOutside: boolean;
+  /** The instance of a workload module whose code is running, if any. */
+  readonly instance: string | null;
   onRealIo: () => void;
   begin(): Promise<void>;
   hold<T>(io: Promise<T>): Promise<T>;

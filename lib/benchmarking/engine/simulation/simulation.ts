@@ -32,6 +32,11 @@ export class Simulation {
     return this.machine.isOutside;
   }
 
+  get instance(): string | null {
+    const { name } = this.machine.process;
+    return name.startsWith('app-') ? name : null;
+  }
+
   /** Resolves in the first task. From then on, only {@link hold} may wait for real I/O. */
   async begin(): Promise<void> {
     await this.hold(loadInlineHost());

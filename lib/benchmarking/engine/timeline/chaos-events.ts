@@ -1,16 +1,16 @@
 /** Expands the `chaos` events of a timeline into ordinary ones, once the nodes and the seed are known. */
 import type { Cluster } from '../../../index.ts';
-import { CHAOS_SECONDS, drawChaos } from '../../../local-cluster/repl/chaos.ts';
-import { replTargetOf } from '../../../local-cluster/repl/cluster-target.ts';
-import { splitNames, topologyOf } from '../../../local-cluster/repl/node-selection.ts';
+import { CHAOS_SECONDS, drawChaos } from '../../../scenarios/chaos.ts';
+import { isOfNetwork, victimsOf } from '../../../scenarios/fault.ts';
+import { faultAt } from '../../../scenarios/player.ts';
+import { splitNames, topologyOf } from '../../../scenarios/topology.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { round } from '../../../terminal/output.ts';
 import type { BenchPlan } from '../plan.ts';
-import { eventError, parseEvent, type TimelineEvent } from './events.ts';
+import { eventError, type TimelineEvent } from './events.ts';
 
-/** The commands whose first argument names the nodes that they stop, slow down or move. */
-const NODE_COMMANDS =
-  /^(kill|restart|wipe|freeze|thaw|pause|resume|slow-disk|leave|replace|remove|rack)$/;
+/** The ring changes whose first argument names the nodes that they move. */
+const NODE_COMMANDS = /^(pause|resume|leave|replace|remove|rack)$/;
 
 /**
  * Returns the plan's events with the drawn ones added. Without a duration of its own, chaos lasts until the end of
@@ -18,19 +18,18 @@ const NODE_COMMANDS =
  * @throws {InputError} if two chaos events overlap, or the cluster cannot have their faults
  */
 export function withDrawnEvents(
-  { events, workload, api }: BenchPlan,
+  { events, workload }: BenchPlan,
   cluster: Cluster,
   hasOwnLength: boolean,
 ): readonly TimelineEvent[] | null {
   if (!events?.some(({ chaos }) => chaos)) return events;
-  const topology = topologyOf(replTargetOf(cluster, { kind: api, name: workload.table }));
+  const topology = topologyOf(cluster);
   const reserved = events
-    .filter(({ name, words }) => NODE_COMMANDS.test(name) && words.length > 0)
-    .flatMap(({ words }) => splitNames(words[0]!))
+    .flatMap(({ name, words: [first], fault }) =>
+      fault ? victimsOf(fault) : NODE_COMMANDS.test(name) && first ? splitNames(first) : [],
+    )
     .flatMap((name) => topology.zones.get(name) ?? name);
-  const isNetworkReserved = events.some(({ name }) =>
-    ['partition', 'isolate', 'link'].includes(name),
-  );
+  const isNetworkReserved = events.some(({ fault }) => fault && isOfNetwork(fault));
   const target = { config: cluster.config, topology, reserved, isNetworkReserved };
   let endSeconds = 0;
   const drawn = events.flatMap(({ chaos, atSeconds, origin }, index) => {
@@ -49,7 +48,8 @@ export function withDrawnEvents(
         );
       endSeconds = atSeconds + seconds;
       return drawChaos({ ...chaos, seconds, seed }, target).map((one) => ({
-        ...parseEvent(`${round(atSeconds + one.atSeconds, 3)}s ${one.command}`, origin),
+        ...faultAt(round(atSeconds + one.atSeconds, 3), one.fault),
+        origin,
         isDrawn: true,
       }));
     } catch (error) {

@@ -7,21 +7,19 @@ import {
   smallestZone,
   type PlacedNode as WeightedNode,
 } from '../../../core/config/zones.ts';
-import {
-  type PlacedNode,
-  splitNames,
-  Topology,
-} from '../../../local-cluster/repl/node-selection.ts';
-import { type ParsedCommand, parseDiskDelay } from '../../../local-cluster/repl/parse.ts';
 import { parseJoinOptions, parseRack } from '../../../local-cluster/repl/plan-commands.ts';
+import { ActiveFaults } from '../../../scenarios/active-faults.ts';
+import { victimsOf } from '../../../scenarios/fault.ts';
+import { type PlacedNode, splitNames, Topology } from '../../../scenarios/topology.ts';
+
+import type { TimelineEvent } from './events.ts';
+
+type Command = Pick<TimelineEvent, 'name' | 'words' | 'fault'>;
 
 export class ClusterState {
   /** The nodes that later commands may name. A node that is leaving still counts. */
   private readonly nodes: Map<string, PlacedNode>;
-  readonly down = new Set<string>();
-  readonly frozen = new Set<string>();
-  readonly slowDisks = new Set<string>();
-  hasNetworkFaults = false;
+  readonly faults = new ActiveFaults();
   hasRingChange = false;
   isRingChangePaused = false;
   isPlanOpen = false;
@@ -48,8 +46,9 @@ export class ClusterState {
   }
 
   /** @param ids The existing nodes that the command acts on, from {@link selectedIdsOf}. */
-  apply(command: ParsedCommand, ids: readonly string[]): void {
-    const name = actionOf(command);
+  apply(command: Command, ids: readonly string[]): void {
+    const { name, fault } = command;
+    if (fault !== undefined) return this.faults.add(fault, ids);
     if (!this.isPlanOpen) this.membersBeforePlan = this.members;
     const [, argument = ''] = command.words;
     for (const [index, id] of newIdsOf(command).entries()) {
@@ -58,9 +57,7 @@ export class ClusterState {
     }
     for (const id of ids) this.applyToNode(name, id, argument);
     if (isRingChange(command) || name === 'commit') this.hasRingChange = true;
-    if (['partition', 'isolate', 'link'].includes(name)) this.hasNetworkFaults = true;
-    else if (name === 'heal') this.hasNetworkFaults = false;
-    else if (name === 'pause') this.isRingChangePaused = true;
+    if (name === 'pause') this.isRingChangePaused = true;
     else if (name === 'resume' || name === 'cancel') this.isRingChangePaused = false;
     else if (name === 'plan' || name === 'commit') this.isPlanOpen = name === 'plan';
   }
@@ -72,32 +69,19 @@ export class ClusterState {
   private add(id: string, given: string | null | undefined): void {
     const rack = given === undefined ? smallestZone(this.members) : this.rackNamed(given);
     this.nodes.set(id, { id, rack, isLeaving: false });
-    this.down.delete(id);
-    this.slowDisks.delete(id);
+    this.faults.forget(id);
   }
 
   private applyToNode(name: string, id: string, argument: string): void {
     const update = (change: Partial<PlacedNode>) =>
       this.nodes.set(id, { ...this.nodes.get(id)!, ...change });
-    if (['kill', 'wipe', 'restart', 'thaw'].includes(name)) this.frozen.delete(id);
-    if (name === 'kill' || name === 'wipe') this.down.add(id);
-    else if (name === 'restart') this.down.delete(id);
-    else if (name === 'freeze') this.frozen.add(id);
-    else if (name === 'slow-disk' && parseDiskDelay(argument) > 0) this.slowDisks.add(id);
-    else if (name === 'slow-disk') this.slowDisks.delete(id);
-    else if (name === 'leave' || name === 'replace') update({ isLeaving: true });
+    if (name === 'leave' || name === 'replace') update({ isLeaving: true });
     else if (name === 'remove') update({ isLeaving: true, rack: null });
     else if (name === 'rack') update({ rack: this.rackNamed(parseRack(argument)) });
   }
 }
 
-/** Returns the name of a command, except that `pause NODE` is `freeze` and `resume NODE` is `thaw`. */
-export function actionOf({ name, words }: ParsedCommand): string {
-  if (words.length !== 1) return name;
-  return name === 'pause' ? 'freeze' : name === 'resume' ? 'thaw' : name;
-}
-
-export function isRingChange({ name }: ParsedCommand): boolean {
+export function isRingChange({ name }: Command): boolean {
   return ['join', 'leave', 'replace', 'remove', 'weight', 'rack'].includes(name);
 }
 
@@ -105,17 +89,16 @@ export function isRingChange({ name }: ParsedCommand): boolean {
  * Returns the existing nodes whose state a command changes.
  * @throws {InputError} if the command names an unknown node or zone
  */
-export function selectedIdsOf(command: ParsedCommand, topology: Topology): string[] {
-  const [name, nodes] = [actionOf(command), command.words[0]!];
-  if (['leave', 'replace', 'weight', 'rack'].includes(name)) return topology.selectStaying(nodes);
-  const hasNodes = ['kill', 'restart', 'wipe', 'freeze', 'thaw', 'slow-disk', 'remove'].includes(
-    name,
-  );
-  return hasNodes ? topology.select(nodes) : [];
+export function selectedIdsOf(command: Command, topology: Topology): string[] {
+  const { name, words, fault } = command;
+  if (fault !== undefined) return topology.select(victimsOf(fault));
+  if (['leave', 'replace', 'weight', 'rack'].includes(name))
+    return topology.selectStaying(words[0]!);
+  return name === 'remove' ? topology.select(words[0]!) : [];
 }
 
 /** Returns the IDs of the nodes that `join` or `replace` adds. */
-export function newIdsOf({ name, words }: ParsedCommand): string[] {
+export function newIdsOf({ name, words }: Command): string[] {
   if (name === 'join') return splitNames(words[0]!);
   return name === 'replace' ? splitNames(words[1]!) : [];
 }

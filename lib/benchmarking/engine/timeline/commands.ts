@@ -1,19 +1,19 @@
-/** Executes a timeline's REPL commands on a cluster, and afterward removes the faults that remain. */
+/** Executes a timeline's faults and other commands on a cluster, and afterward removes the faults that remain. */
 import type { Cluster } from '../../../index.ts';
 import { replTargetOf } from '../../../local-cluster/repl/cluster-target.ts';
-import type { ReplTarget } from '../../../local-cluster/repl/command.ts';
-import { placedNodesOf, topologyOf } from '../../../local-cluster/repl/node-selection.ts';
 import { createRepl, type Repl } from '../../../local-cluster/repl/repl.ts';
+import { applyFault } from '../../../scenarios/apply-fault.ts';
+import { formatFault } from '../../../scenarios/fault.ts';
+import { placedNodesOf, topologyOf } from '../../../scenarios/topology.ts';
 import type { Session } from '../run/session.ts';
 import { storeOf } from '../targets/store.ts';
 import { ClusterState, isRingChange, selectedIdsOf } from './cluster-state.ts';
 import type { TimelineEvent } from './events.ts';
-import { recoveryCommandsOf } from './recovery.ts';
+import { undosOf } from './recovery.ts';
 
 export class Commands {
   readonly cluster: Cluster;
   private readonly session: Session;
-  private readonly target: ReplTarget;
   private readonly repl: Repl;
   private readonly state: ClusterState;
 
@@ -21,16 +21,15 @@ export class Commands {
     const { api, workload } = session.plan;
     this.session = session;
     this.cluster = cluster;
-    this.target = replTargetOf(cluster, { kind: api, name: workload.table });
-    this.repl = createRepl(this.target);
-    this.state = new ClusterState(placedNodesOf(this.target));
+    this.repl = createRepl(replTargetOf(cluster, { kind: api, name: workload.table }));
+    this.state = new ClusterState(placedNodesOf(cluster));
   }
 
   /** Resolves to true if the event has started a change of the ring. */
   async execute(event: TimelineEvent): Promise<boolean> {
     const { cluster, repl, state } = this;
-    const ids = selectedIdsOf(event, topologyOf(this.target));
-    await repl.execute(event.command);
+    const ids = selectedIdsOf(event, topologyOf(cluster));
+    await (event.fault ? applyFault(event.fault, cluster) : repl.execute(event.command));
     state.apply(event, ids);
     if (event.name === 'quorum') {
       const { plan, ycsb } = this.session;
@@ -42,9 +41,13 @@ export class Commands {
 
   /** @param executed Receives each command that has succeeded. */
   async removeFaults(executed: string[]): Promise<void> {
-    for (const command of recoveryCommandsOf(this.cluster, this.state)) {
-      await this.repl.execute(command);
-      executed.push(command);
+    const { cluster, state } = this;
+    for (const fault of undosOf(cluster, state.faults)) {
+      await applyFault(fault, cluster);
+      executed.push(formatFault(fault));
     }
+    if (!state.isRingChangePaused || cluster.transition() === null) return;
+    await this.repl.execute('resume');
+    executed.push('resume');
   }
 }

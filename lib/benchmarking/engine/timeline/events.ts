@@ -1,10 +1,12 @@
 /** Reads the events of a timeline from `--at` and `--timeline`, and checks their syntax. */
 import { shorten } from '../../../core/base/check.ts';
+import { faultNameIn } from '../../../core/base/fault-names.ts';
 import { suggestion } from '../../../core/base/suggestion.ts';
 import { messageOf, quote } from '../../../core/errors.ts';
-import { CHAOS_SECONDS, type ChaosRequest, parseChaos } from '../../../local-cluster/repl/chaos.ts';
 import { type ParsedCommand, withoutComment } from '../../../local-cluster/repl/parse.ts';
 import { parseCommand } from '../../../local-cluster/repl/repl.ts';
+import { CHAOS_SECONDS, type ChaosRequest, parseChaos } from '../../../scenarios/chaos.ts';
+import { type Fault, parseFault } from '../../../scenarios/fault.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { readText, type TextFormat } from '../../../terminal/input/text-input.ts';
 import { formatCount } from '../../../terminal/output.ts';
@@ -20,7 +22,8 @@ export interface TimelineEvent extends ParsedCommand {
   readonly origin: string;
   /** The change of the load, if the event is `rate`. */
   readonly rate?: RateChange;
-  /** The request of the event `chaos`. Every event without this or a rate is played as a REPL command. */
+  readonly fault?: Fault | undefined;
+  /** The request of the event `chaos`. Every event without this, a fault or a rate is played as a REPL command. */
   readonly chaos?: ChaosRequest;
   /** True if `chaos` has drawn the event. */
   readonly isDrawn?: boolean;
@@ -123,7 +126,7 @@ export function parseEvent(text: string, origin: string): TimelineEvent {
       command: [parsed.name, ...parsed.words].join(' '),
       origin,
     };
-    if (parsed.name !== 'chaos') return event;
+    if (parsed.name !== 'chaos') return { ...event, fault: parseFault(parsed) };
     const chaos = parseChaos(parsed.words[0] ?? '');
     if (chaos.kinds?.includes('corrupt'))
       throw new InputError('A timeline cannot corrupt files. Use `wipe`.');
@@ -144,7 +147,7 @@ function parseTime(text: string): number {
 }
 
 function checkName(name: string): void {
-  if (COMMAND_NAMES.includes(name)) return;
+  if (COMMAND_NAMES.includes(faultNameIn('command', name))) return;
   const advice = suggestion(name, COMMAND_NAMES) || `Use one of ${COMMAND_NAMES.join(', ')}.`;
   throw new InputError(`A timeline has no command \`${shorten(name)}\`. ${advice}`);
 }

@@ -4,12 +4,13 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { bytes, type Cluster } from '../../../index.ts';
+import type { ActiveFaults } from '../../../scenarios/active-faults.ts';
+import type { Fault } from '../../../scenarios/fault.ts';
 import { round } from '../../../terminal/output.ts';
 import { isRepaired, waitUntilRepaired } from '../../../terminal/repair.ts';
 import type { StoredRecord } from '../consistency/write-tracker.ts';
 import type { BenchPlan } from '../plan.ts';
 import type { BenchStore } from '../targets/store.ts';
-import type { ClusterState } from './cluster-state.ts';
 
 const CONVERGENCE_MS_MAX = 300_000;
 
@@ -27,17 +28,24 @@ export interface Convergence {
   readonly isRingChanging: boolean;
 }
 
-/** Returns the REPL commands that remove the remaining faults. */
-export function recoveryCommandsOf(cluster: Cluster, state: ClusterState): string[] {
-  const ids = cluster.nodeIds;
+/** Returns the events that remove the remaining faults of a cluster. */
+export function undosOf(
+  cluster: Cluster,
+  { hasNetworkFaults, slowDisks, frozen }: ActiveFaults,
+): Fault[] {
   const { members } = cluster.ring();
   const isNeeded = (id: string) => members.some((m) => m.id === id && m.status !== 'removed');
+  const namesOf = (test: (id: string) => boolean) => cluster.nodeIds.filter(test).map((id) => [id]);
+  const isUp = (id: string) => cluster.node(id).isUp;
   return [
-    ...(state.hasNetworkFaults ? ['heal'] : []),
-    ...ids.filter((id) => state.slowDisks.has(id)).map((id) => `slow-disk ${id} 0`),
-    ...ids.filter((id) => state.frozen.has(id) && cluster.node(id).isUp).map((id) => `thaw ${id}`),
-    ...ids.filter((id) => !cluster.node(id).isUp && isNeeded(id)).map((id) => `restart ${id}`),
-    ...(state.isRingChangePaused && cluster.transition() !== null ? ['resume'] : []),
+    ...(hasNetworkFaults ? [{ type: 'heal' } as const] : []),
+    ...namesOf((id) => slowDisks.has(id)).map(
+      (names): Fault => ({ type: 'slow-disk', names, ms: 0 }),
+    ),
+    ...namesOf((id) => frozen.has(id) && isUp(id)).map((names): Fault => ({ type: 'thaw', names })),
+    ...namesOf((id) => !isUp(id) && isNeeded(id)).map(
+      (names): Fault => ({ type: 'restart', names }),
+    ),
   ];
 }
 

@@ -1,6 +1,6 @@
 /** The answer, the charts and the tables of a timeline. */
 
-import type { EventReport } from '../../../local-cluster/repl/player.ts';
+import type { EventReport } from '../../../scenarios/player.ts';
 import { summaryHead, summaryRow } from '../../../terminal/latencies.ts';
 import { formatCount, formatMs, plural } from '../../../terminal/output.ts';
 import { type Markup, markup } from '../../charts/markup.ts';

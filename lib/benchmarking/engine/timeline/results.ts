@@ -1,6 +1,6 @@
 /** The results of a timeline, and the texts that the terminal and the HTML report share. */
 
-import { delayOf, type EventReport } from '../../../local-cluster/repl/player.ts';
+import { delayOf, type EventReport } from '../../../scenarios/player.ts';
 import { formatCount, formatMs, plural } from '../../../terminal/output.ts';
 import type { LossReport } from '../consistency/write-tracker.ts';
 import type { Rebalancing, TimelinePhase } from './phases.ts';

@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { untilAborted } from '../../../core/base/until-aborted.ts';
 import { isRingletError, messageOf } from '../../../core/errors.ts';
-import { type EventReport, Player, reportOf } from '../../../local-cluster/repl/player.ts';
+import { type EventReport, Player, reportOf } from '../../../scenarios/player.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { round } from '../../../terminal/output.ts';
 import { capacityOf, commandsOf } from '../plan.ts';

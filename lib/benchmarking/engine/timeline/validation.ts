@@ -9,14 +9,13 @@ import type { Cluster } from '../../../index.ts';
 import { MAP_QUORUM_PROBLEM } from '../../../local-cluster/repl/client-commands.ts';
 import { replTargetOf } from '../../../local-cluster/repl/cluster-target.ts';
 import type { ReplTarget } from '../../../local-cluster/repl/command.ts';
-import { placedNodesOf, type Topology } from '../../../local-cluster/repl/node-selection.ts';
-import { parseDiskDelay } from '../../../local-cluster/repl/parse.ts';
 import { createRepl, type Repl } from '../../../local-cluster/repl/repl.ts';
-import { parseSettings } from '../../../local-cluster/repl/settings.ts';
+import type { Fault } from '../../../scenarios/fault.ts';
+import { placedNodesOf, type Topology } from '../../../scenarios/topology.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { checkLocalPath } from '../../../terminal/local-paths.ts';
 import { type BenchPlan, commandsOf } from '../plan.ts';
-import { actionOf, ClusterState, isRingChange, newIdsOf, selectedIdsOf } from './cluster-state.ts';
+import { ClusterState, isRingChange, newIdsOf, selectedIdsOf } from './cluster-state.ts';
 import { eventError, type TimelineEvent } from './events.ts';
 
 /** @throws {InputError} if the plan's timeline cannot run on the cluster, or with the other options */
@@ -60,8 +59,7 @@ export async function checkEvents(
       checkOrder(event, ids, state);
       if (event.name === 'quorum') await checkQuorum(event, target, planner);
       if (event.name === 'backup') checkLocalPath(event.words[0]!);
-      if (event.name === 'slow-disk') checkDiskDelay(parseDiskDelay(event.words[1]!), durability);
-      checkNetworkFault(event, topology);
+      if (event.fault !== undefined) checkFault(event.fault, topology, durability);
       // The planner sees the cluster as it is now, so it would reject removing a node that an
       // earlier event kills, or adding a node again after it has left.
       const isRejoin = newIdsOf(event).some((id) => state.isDeparting(id));
@@ -96,14 +94,14 @@ async function checkQuorum(event: TimelineEvent, target: ReplTarget, planner: Re
 
 /** Rejects a command that depends on an earlier event which the timeline does not have. */
 function checkOrder(event: TimelineEvent, ids: readonly string[], state: ClusterState): void {
-  const name = actionOf(event);
+  const name = event.fault?.type ?? event.name;
   const [nodes] = event.words;
-  if ((name === 'freeze' || name === 'thaw') && ids.every((id) => state.down.has(id))) {
+  if ((name === 'freeze' || name === 'thaw') && ids.every((id) => state.faults.down.has(id))) {
     throw new InputError(
       `Node ${ids[0]} is down at that time. Add an earlier \`restart ${nodes}\`.`,
     );
   }
-  const running = ids.find((id) => !state.down.has(id));
+  const running = ids.find((id) => !state.faults.down.has(id));
   if (name === 'remove' && running !== undefined) {
     throw new InputError(
       `Node ${running} is running at that time. Add an earlier \`kill ${nodes}\`, or use \`leave ${nodes}\`.`,
@@ -125,15 +123,15 @@ function checkOrder(event: TimelineEvent, ids: readonly string[], state: Cluster
   }
 }
 
-function checkNetworkFault({ name, words }: TimelineEvent, topology: Topology): void {
-  if (name === 'partition') topology.selectGroups(words[0]!);
-  else if (name === 'isolate') topology.selectIsolated(words[0]!);
-  else if (name === 'link') {
+function checkFault(fault: Fault, topology: Topology, durability: Durability): void {
+  if (fault.type === 'slow-disk') checkDiskDelay(fault.ms, durability);
+  else if (fault.type === 'partition') topology.selectGroups(fault.groups);
+  else if (fault.type === 'isolate') topology.selectIsolated(fault.names);
+  else if (fault.type === 'link') {
     const { nodeIds } = topology;
     const addressOf = (id: string) => nodeIds.indexOf(id) as ActorAddress;
-    const [from, to] = topology.selectLinks(words[0]!, words[1]!)[0]!;
+    const [from, to] = topology.selectLinks(fault.from, fault.to)[0]!;
     const [source, target] = [addressOf(from), addressOf(to)];
-    const settings = parseSettings(words[2]!);
-    resolveCommand({ type: 'set-link', source, target, settings }, nodeIds.length);
+    resolveCommand({ type: 'set-link', source, target, settings: fault.settings }, nodeIds.length);
   }
 }

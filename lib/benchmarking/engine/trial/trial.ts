@@ -12,6 +12,7 @@ import {
 } from '../../../../workers/internal.ts';
 import { hostTime } from '../../../../workers/system/host-time.ts';
 import { messageOf } from '../../../core/errors.ts';
+import type { Fault } from '../../../scenarios/fault.ts';
 import type { Story, TimedEvent } from '../../../sim/internal.ts';
 import { ExitStatus, InputError } from '../../../terminal/exit.ts';
 import type { Output } from '../../../terminal/output.ts';
@@ -43,7 +44,11 @@ export interface Problem {
 export interface TrialOutcome {
   readonly problem: Problem | null;
   /** The timeline, with the faults that chaos has drawn in its place. */
-  readonly events: readonly { readonly atSeconds: number; readonly command: string }[];
+  readonly events: readonly {
+    readonly atSeconds: number;
+    readonly command: string;
+    readonly fault?: Fault | undefined;
+  }[];
   readonly seconds: number;
   readonly operations: number;
   /** The number of operations that failed with a `RingletError`. */
@@ -127,8 +132,8 @@ async function judge(session: Session, tellsStory: boolean): Promise<TrialOutcom
   const evidence = { cluster, startMs, timeline, events, calls: log.calls, history };
   return {
     ...{ problem, seconds: plan.workload.secondsMax!, operations, errors },
-    events: plan.events!.flatMap(({ atSeconds, command, chaos }) =>
-      chaos ? [] : { atSeconds, command },
+    events: plan.events!.flatMap(({ atSeconds, command, fault, chaos }) =>
+      chaos ? [] : { atSeconds, command, fault },
     ),
     fingerprint: simulation!.fingerprint,
     story: tellsStory && problem ? storyOf(evidence, problem.message) : null,

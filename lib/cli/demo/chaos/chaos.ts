@@ -8,16 +8,10 @@
  */
 import { hostTime } from '../../../../workers/system/host-time.ts';
 import type { Cluster, ClusterConfig } from '../../../index.ts';
-import {
-  type ChaosEvent,
-  type ChaosKind,
-  drawChaos,
-  inject,
-} from '../../../local-cluster/repl/chaos.ts';
-import { replTargetOf } from '../../../local-cluster/repl/cluster-target.ts';
-import { topologyOf } from '../../../local-cluster/repl/node-selection.ts';
-import { Player } from '../../../local-cluster/repl/player.ts';
-import { createRepl } from '../../../local-cluster/repl/repl.ts';
+import { applyFault } from '../../../scenarios/apply-fault.ts';
+import { type ChaosEvent, type ChaosKind, drawChaos } from '../../../scenarios/chaos.ts';
+import { Player } from '../../../scenarios/player.ts';
+import { topologyOf } from '../../../scenarios/topology.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { isRepaired, waitUntilRepaired } from '../../../terminal/repair.ts';
 
@@ -138,8 +132,6 @@ export class Chaos {
 
   private async play(): Promise<void> {
     const { cluster, signal } = this.options;
-    const target = replTargetOf(cluster, { kind: 'bucket', name: 'carts' });
-    const repl = createRepl(target, null, signal);
     for (let round = 0; (this.hasInput || round < FILE_FAULTS.length) && !signal.aborted; round++) {
       if (round === 1) this.repairing = this.repair();
       await this.repairing;
@@ -153,7 +145,7 @@ export class Chaos {
       const player = new Player(
         drawChaos(request, {
           config: cluster.config,
-          topology: topologyOf(target),
+          topology: topologyOf(cluster),
           isGentle: true,
         }),
       );
@@ -162,7 +154,7 @@ export class Chaos {
         nowSeconds: () => (hostTime.nowMs - startMs) / 1000,
         hasEnded: () => signal.aborted,
         sleep: (seconds) => hostTime.sleep(1000 * seconds),
-        execute: (event) => inject(event, target, repl.execute).then(() => this.report(event)),
+        execute: (event) => applyFault(event.fault, cluster).then(() => this.report(event)),
       });
       const failed = player.reports.find(({ error }) => error !== null);
       if (failed && !signal.aborted)
@@ -170,7 +162,7 @@ export class Chaos {
     }
   }
 
-  private report({ name, command }: ChaosEvent): void {
+  private report({ name, command, words }: ChaosEvent): void {
     const { counts } = this;
     const done = { kill: 'killed', wipe: 'wiped', corrupt: 'corrupted', restart: 'restarted' }[
       name
@@ -180,7 +172,7 @@ export class Chaos {
     counts.wipes += Number(name === 'wipe');
     counts.damages += Number(name === 'corrupt');
     const cut = name === 'heal' ? 'links healed' : `links cut: ${command}`;
-    this.options.onEvent(done === undefined ? cut : `node ${command.split(' ')[1]} ${done}`);
+    this.options.onEvent(done === undefined ? cut : `node ${words[0]} ${done}`);
   }
 
   private async repair(): Promise<void> {

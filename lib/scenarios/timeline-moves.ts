@@ -1,10 +1,12 @@
 /** The ways in which a module's failed run is shrunk: to fewer events, fewer clients and fewer seconds. */
-import { lowering, type Move, removing } from '../../core/base/shrink.ts';
-import { round } from '../../terminal/output.ts';
+import { lowering, type Move, removing } from '../core/base/shrink.ts';
+import { round } from '../terminal/output.ts';
+import { type Fault, formatFault, undoOf } from './fault.ts';
 
 interface Event {
   readonly atSeconds: number;
   readonly command: string;
+  readonly fault?: Fault | undefined;
 }
 
 export interface RunCase {
@@ -31,19 +33,16 @@ function endingAt(from: RunCase, seconds: number): RunCase {
   };
 }
 
-/** Returns the command that removes a fault, as `chaos` writes it. */
-function undoOf({ command }: Event): string {
-  const [name, nodes] = command.split(' ');
-  if (name === 'slow-disk') return `slow-disk ${nodes} 0`;
-  if (name === 'kill' || name === 'wipe') return `restart ${nodes}`;
-  return name === 'freeze' ? `thaw ${nodes}` : 'heal';
+function isUndoOf({ fault }: Event, { fault: later }: Event): boolean {
+  const undo = fault && undoOf(fault);
+  return !!undo && !!later && formatFault(undo) === formatFault(later);
 }
 
 /** Groups each fault with the event that removes it, so that dropping one leaves the others as long as they were. */
 function pairsOf({ faults }: RunCase): Event[][] {
   const pairs: Event[][] = [];
   for (const event of faults) {
-    const pair = pairs.findLast(([first, second]) => !second && undoOf(first!) === event.command);
+    const pair = pairs.findLast(([first, second]) => !second && isUndoOf(first!, event));
     if (pair === undefined) pairs.push([event]);
     else pair.push(event);
   }

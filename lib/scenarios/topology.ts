@@ -5,12 +5,15 @@
  * Invariants: a node ID takes precedence over a zone of the same name. A command resolves all of its
  * arguments before it acts, so an unknown name changes nothing.
  */
-import { show } from '../../core/base/check.ts';
-import { shortList } from '../../core/base/short-list.ts';
-import { suggestion } from '../../core/base/suggestion.ts';
-import { isZone, zonesOf } from '../../core/config/zones.ts';
-import { InputError } from '../../terminal/exit.ts';
-import type { ReplTarget } from './command.ts';
+import { show } from '../core/base/check.ts';
+import { shortList } from '../core/base/short-list.ts';
+import { suggestion } from '../core/base/suggestion.ts';
+import { isZone, zonesOf } from '../core/config/zones.ts';
+import type { Cluster } from '../index.ts';
+import { InputError } from '../terminal/exit.ts';
+
+/** The names of nodes and zones. */
+export type Names = readonly string[];
 
 export interface PlacedNode {
   readonly id: string;
@@ -42,11 +45,12 @@ export class Topology {
   }
 
   /**
-   * Resolves a comma-separated list of nodes and zones. The result is not empty and has no duplicates.
+   * Resolves nodes and zones, which may be separated by commas. The result is not empty and has no duplicates.
    * @throws {InputError} if a name is unknown
    */
-  select(text: string): string[] {
-    return [...new Set(splitNames(text).flatMap((name) => this.nodesNamed(name)))];
+  select(names: Names | string): string[] {
+    const list = typeof names === 'string' ? splitNames(names) : names;
+    return [...new Set(list.flatMap((name) => this.nodesNamed(name)))];
   }
 
   /**
@@ -61,14 +65,8 @@ export class Topology {
     return ids;
   }
 
-  /** Resolves the argument of `partition`, such as `zone-1|b,c`. */
-  selectGroups(text: string): string[][] {
-    const lists = text.split('|');
-    if (lists.some((list) => /[^\s,]\s+[^\s,]/.test(list))) {
-      throw new InputError(
-        'Separate the nodes of a group with commas and the groups with `|`, as in `partition a,b|c`.',
-      );
-    }
+  /** Resolves the groups of `partition`. */
+  selectGroups(lists: readonly Names[]): string[][] {
     const groups = lists.map((list) => this.select(list));
     const twice = groups.flat().find((id, index, all) => all.indexOf(id) !== index);
     if (twice === undefined) return groups;
@@ -76,8 +74,8 @@ export class Topology {
   }
 
   /** Resolves the argument of `isolate`, which must leave a node on the other side. */
-  selectIsolated(text: string): string[] {
-    const ids = this.select(text);
+  selectIsolated(names: Names): string[] {
+    const ids = this.select(names);
     if (ids.length < this.nodeIds.length) return ids;
     throw new InputError(
       'These are all nodes of the cluster, so there is nothing to isolate them from. To separate them from each other, use `partition`.',
@@ -85,7 +83,7 @@ export class Topology {
   }
 
   /** Returns the link from each node of `from` to each other node of `to`. */
-  selectLinks(from: string, to: string): (readonly [from: string, to: string])[] {
+  selectLinks(from: Names, to: Names): (readonly [from: string, to: string])[] {
     const [sources, targets] = [this.select(from), this.select(to)];
     const links = sources.flatMap((source) => targets.map((id) => [source, id] as const));
     // A single link from a node to itself is kept, so that the network rejects it.
@@ -108,7 +106,7 @@ export class Topology {
 }
 
 /** Returns the current nodes of a cluster with their racks. A removed node is in no rack. */
-export function placedNodesOf(target: ReplTarget): PlacedNode[] {
+export function placedNodesOf(target: Pick<Cluster, 'nodeIds' | 'ring'>): PlacedNode[] {
   const members = target.ring().members.filter(({ status }) => status !== 'removed');
   const byId = new Map(members.map((member) => [member.id, member]));
   return target.nodeIds.map((id) => {
@@ -117,7 +115,7 @@ export function placedNodesOf(target: ReplTarget): PlacedNode[] {
   });
 }
 
-export function topologyOf(target: ReplTarget): Topology {
+export function topologyOf(target: Pick<Cluster, 'nodeIds' | 'ring'>): Topology {
   return new Topology(placedNodesOf(target));
 }
 

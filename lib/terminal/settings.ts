@@ -1,6 +1,6 @@
 /** Parses the settings of REPL commands, such as `latencyMs=40 loss=0.01`. */
-import { parseDurationMs } from '../../terminal/duration.ts';
-import { InputError } from '../../terminal/exit.ts';
+import { parseDurationMs } from './duration.ts';
+import { InputError } from './exit.ts';
 import { LineReader } from './words.ts';
 
 /**

@@ -1,19 +1,21 @@
 /**
- * Draws random faults from a seed, as ordinary REPL commands with their times.
+ * Draws random faults and their times from a seed.
  *
  * Invariants:
  * 1. Each fault is undone before the time is up. A node or the network has one fault of a kind at a time.
  * 2. No default kind can lose an acknowledged write. The others strike once, while no other node is stopped.
  */
-import { show } from '../../core/base/check.ts';
-import { Prng } from '../../core/base/prng.ts';
-import { suggestion } from '../../core/base/suggestion.ts';
-import { DISK_DELAY_MS_MAX } from '../../core/config/disk-delay.ts';
-import { parseDurationMs } from '../../terminal/duration.ts';
-import { InputError } from '../../terminal/exit.ts';
-import type { ReplTarget } from './command.ts';
-import type { Topology } from './node-selection.ts';
-import type { TimedCommand } from './player.ts';
+import { show } from '../core/base/check.ts';
+import { faultNameIn } from '../core/base/fault-names.ts';
+import { Prng } from '../core/base/prng.ts';
+import { suggestion } from '../core/base/suggestion.ts';
+import { DISK_DELAY_MS_MAX } from '../core/config/disk-delay.ts';
+import type { ClusterConfig } from '../index.ts';
+import { parseDurationMs } from '../terminal/duration.ts';
+import { InputError } from '../terminal/exit.ts';
+import { type Fault, undoOf } from './fault.ts';
+import { faultAt, type TimedFault } from './player.ts';
+import type { Topology } from './topology.ts';
 
 /** What a fault occupies while it lasts. `all` waits for the end of the other faults of nodes, and they for its end. */
 const scopes = {
@@ -36,7 +38,7 @@ export interface ChaosRequest {
   readonly seed: number | null;
 }
 
-export interface ChaosEvent extends TimedCommand {
+export interface ChaosEvent extends TimedFault {
   /** For an event that undoes a fault, the event that began it. */
   readonly undoes?: ChaosEvent;
 }
@@ -65,16 +67,21 @@ export function parseChaos(text: string): ChaosRequest {
     );
   }
   const names = Object.keys(scopes);
-  const unknown = list?.split(',').find((name) => !names.includes(name));
+  const kinds = list?.split(',').map((name) => faultNameIn('command', name)) ?? null;
+  const unknown = kinds?.find((name) => !names.includes(name));
   if (unknown !== undefined) {
     const advice = suggestion(unknown, names) || `Use ${names.join(', ')}.`;
     throw new InputError(`Chaos has no fault ${show(unknown)}. ${advice}`);
   }
-  const kinds = list === undefined ? null : (list.split(',') as ChaosKind[]);
-  return { kinds, seconds, seed: seed === undefined ? null : Number(seed) };
+  return {
+    kinds: kinds as ChaosKind[] | null,
+    seconds,
+    seed: seed === undefined ? null : Number(seed),
+  };
 }
 
-interface ChaosTarget extends Pick<ReplTarget, 'config'> {
+interface ChaosTarget {
+  readonly config: Pick<ClusterConfig, 'seed' | 'durability' | 'requestTimeoutMs'>;
   readonly topology: Topology;
   /** The nodes that other commands or faults use, which get no faults of their own. @default none */
   readonly reserved?: readonly string[];
@@ -116,22 +123,11 @@ export function drawChaos(request: ChaosRequest, target: ChaosTarget): ChaosEven
     const wantedMs = kind === 'stall' ? stallMs : 100 + 10 * random.int(FAULT_MS_MAX / 10);
     const endMs = Math.min(startMs + wantedMs, Math.floor(0.95 * lengthMs));
     if (endMs <= startMs || victims.length === 0) continue;
-    const [begin, undo] = commandsOf(kind, victims, random, stallMs, target);
-    const event = eventOf(startMs, begin);
-    events.push(event, { ...eventOf(endMs, undo), undoes: event });
+    events.push(...eventsOf(faultOf(kind, victims, random, stallMs, target), startMs, endMs));
     for (const slot of slots) freeMs.set(slot, endMs + 10);
     if (scope === 'all') atMs = startMs;
   }
   return events.sort((a, b) => a.atSeconds - b.atSeconds);
-}
-
-/** Runs an event. The REPL's own `corrupt` would delay the later events until its repair has finished. */
-export async function inject(
-  { name, command }: ChaosEvent,
-  target: Pick<ReplTarget, 'node'>,
-  execute: (line: string) => Promise<unknown>,
-): Promise<void> {
-  await (name === 'corrupt' ? target.node(command.split(' ')[1]!).corrupt() : execute(command));
 }
 
 function isLossy(kind: ChaosKind): boolean {
@@ -176,33 +172,35 @@ function drawVictims(
     .sort();
 }
 
-function commandsOf(
+function faultOf(
   kind: ChaosKind,
   victims: readonly string[],
   random: Prng,
   stallMs: number,
   { config, topology }: ChaosTarget,
-): [begin: string, undo: string] {
+): Fault {
   const zone = [...topology.zones].find(([, ids]) => ids.length > 1 && `${ids}` === `${victims}`);
-  const list = zone?.[0] ?? victims.join(',');
+  const names = zone === undefined ? victims : [zone[0]];
   const others = random.shuffle(topology.nodeIds.filter((id) => !victims.includes(id)));
-  const rest = others.slice(0, VICTIM_COUNT_MAX).sort().join(',');
+  const rest = others.slice(0, VICTIM_COUNT_MAX).sort();
   // Only a write that waits for its fsync is stalled by a disk.
-  if (kind === 'freeze' || (kind === 'stall' && config.durability !== 'full'))
-    return [`freeze ${list}`, `thaw ${list}`];
+  if (kind === 'stall' && config.durability !== 'full') return { type: 'freeze', names };
   if (kind === 'stall' || kind === 'slow-disk') {
-    const delayMs = kind === 'stall' ? stallMs : random.pick([20, 100, 500, 2000]);
-    return [`slow-disk ${list} ${delayMs}ms`, `slow-disk ${list} 0`];
+    const ms = kind === 'stall' ? stallMs : random.pick([20, 100, 500, 2000]);
+    return { type: 'slow-disk', names, ms };
   }
   if (kind === 'partition') {
     const isThreeWay = others.length > 1 && random.chance(0.3);
-    return [isThreeWay ? `partition ${list}|${others[0]}` : `isolate ${list}`, 'heal'];
+    return isThreeWay ? { type: kind, groups: [names, [others[0]!]] } : { type: 'isolate', names };
   }
-  if (kind !== 'link') return [`${kind} ${list}`, `restart ${list}`];
-  const ends = random.chance(0.5) ? `${list} ${rest}` : `${rest} ${list}`;
-  return [`link ${ends} ${random.pick(['loss=1', 'loss=0.3', 'latencyMs=200'])}`, 'heal'];
+  if (kind !== 'link') return { type: kind, names };
+  const [from, to] = random.chance(0.5) ? [names, rest] : [rest, names];
+  const settings = random.pick([{ loss: 1 }, { loss: 0.3 }, { latencyMs: 200 }]);
+  return { type: kind, from, to, settings };
 }
 
-function eventOf(atMs: number, command: string): ChaosEvent {
-  return { atSeconds: atMs / 1000, command, name: command.split(' ', 1)[0]! };
+/** Returns the events that begin and end a fault. */
+function eventsOf(fault: Fault, startMs: number, endMs: number): ChaosEvent[] {
+  const event = faultAt(startMs / 1000, fault);
+  return [event, { ...faultAt(endMs / 1000, undoOf(fault)!), undoes: event }];
 }

@@ -2,8 +2,8 @@
  * Reads the words of a REPL command. Whitespace separates words. Double quotes enclose a JSON string,
  * and single quotes enclose literal text. A quote has this meaning only at the start of a word.
  */
-import { shorten } from '../../core/base/check.ts';
-import { InputError } from '../../terminal/exit.ts';
+import { shorten } from '../core/base/check.ts';
+import { InputError } from './exit.ts';
 import { lineOfArguments } from './shell-arguments.ts';
 
 export interface Word {

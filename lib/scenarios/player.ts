@@ -4,15 +4,24 @@
  * Invariant: commands run one at a time and in order, so `wipe b` finishes before `restart b` starts.
  * Only maintenance commands, which can take minutes, run in the background.
  */
-import { messageOf } from '../../core/errors.ts';
-import { round } from '../../terminal/output.ts';
+import { messageOf } from '../core/errors.ts';
+import { round } from '../terminal/output.ts';
+import { type Fault, formatFault, type Words, wordsOf } from './fault.ts';
 
-/** A REPL command with its time. */
+/** A fault or another command, with its time. */
 export interface TimedCommand {
   readonly atSeconds: number;
   readonly name: string;
   /** The command with its arguments. */
   readonly command: string;
+}
+
+export interface TimedFault extends TimedCommand, Words {
+  readonly fault: Fault;
+}
+
+export function faultAt(atSeconds: number, fault: Fault): TimedFault {
+  return { atSeconds, ...wordsOf(fault), command: formatFault(fault), fault };
 }
 
 const BACKGROUND_COMMANDS: readonly string[] = ['repair', 'backup'];
@@ -36,7 +45,7 @@ export interface PlayerHost<Event extends TimedCommand = TimedCommand> {
   /** Waits for at most the given time. It resolves early when the run ends. */
   sleep(seconds: number): Promise<void>;
   hasEnded(): boolean;
-  execute(event: Event): Promise<void>;
+  execute(event: Event): Promise<unknown>;
 }
 
 /** Returns the report of an event that has not started yet. */

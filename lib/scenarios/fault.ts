@@ -1,0 +1,140 @@
+/**
+ * A fault, or its removal, as a value. The REPL, timelines, chaos and shrinking all pass these, and only this file
+ * knows their text. A fault keeps the names of zones, which are resolved when it is applied (`apply-fault.ts`).
+ *
+ * Invariant: parsing the text of a fault returns an equal fault.
+ */
+import { shorten } from '../core/base/check.ts';
+import { faultNameIn } from '../core/base/fault-names.ts';
+import { DISK_DELAY_MS_MAX } from '../core/config/disk-delay.ts';
+import { parseDurationMs } from '../terminal/duration.ts';
+import { InputError } from '../terminal/exit.ts';
+import { parseSettings } from '../terminal/settings.ts';
+import { type Names, splitNames } from './topology.ts';
+
+type NamedType = 'kill' | 'restart' | 'wipe' | 'corrupt' | 'freeze' | 'thaw' | 'isolate';
+
+export type Fault =
+  | { readonly type: NamedType; readonly names: Names }
+  | { readonly type: 'slow-disk'; readonly names: Names; readonly ms: number }
+  | { readonly type: 'partition'; readonly groups: readonly Names[] }
+  | {
+      readonly type: 'link';
+      readonly from: Names;
+      readonly to: Names;
+      readonly settings: Readonly<Record<string, unknown>>;
+    }
+  | { readonly type: 'heal' };
+
+/** A command with its arguments, of which the last may have several words. */
+export interface Words {
+  readonly name: string;
+  readonly words: readonly string[];
+}
+
+/**
+ * Returns the fault that a command stands for, or `undefined` for any other command.
+ *
+ * @throws {InputError} if an argument is invalid
+ */
+export function parseFault({ name, words }: Words): Fault | undefined {
+  const [first = '', second = '', third = ''] = words;
+  // With one argument, `pause` and `resume` concern nodes instead of a ring change.
+  if ((name === 'pause' || name === 'resume') && words.length !== 1) return undefined;
+  const type = name === 'resume' ? 'thaw' : faultNameIn('command', name);
+  switch (type) {
+    case 'kill':
+    case 'restart':
+    case 'wipe':
+    case 'corrupt':
+    case 'freeze':
+    case 'thaw':
+    case 'isolate':
+      return { type, names: splitNames(first) };
+    case 'slow-disk':
+      return { type, names: splitNames(first), ms: parseDiskDelay(second) };
+    case 'partition':
+      return { type, groups: parseGroups(first) };
+    case 'link':
+      return {
+        type,
+        from: splitNames(first),
+        to: splitNames(second),
+        settings: parseSettings(third),
+      };
+    case 'heal':
+      return { type };
+    default:
+      return undefined;
+  }
+}
+
+export function wordsOf(fault: Fault): Words {
+  const name = fault.type;
+  switch (fault.type) {
+    case 'heal':
+      return { name, words: [] };
+    case 'partition':
+      return { name, words: [fault.groups.join('|')] };
+    case 'link': {
+      const settings = Object.entries(fault.settings).map((pair) => pair.join('='));
+      return { name, words: [`${fault.from}`, `${fault.to}`, settings.join(' ')] };
+    }
+    case 'slow-disk':
+      return { name, words: [`${fault.names}`, fault.ms === 0 ? '0' : `${fault.ms}ms`] };
+    default:
+      return { name, words: [`${fault.names}`] };
+  }
+}
+
+export function formatFault(fault: Fault): string {
+  const { name, words } = wordsOf(fault);
+  return [name, ...words].join(' ');
+}
+
+/** Returns the event that removes a fault, or `null` if the argument is itself such an event. */
+export function undoOf(fault: Fault): Fault | null {
+  switch (fault.type) {
+    case 'kill':
+    case 'wipe':
+    case 'corrupt':
+      return { type: 'restart', names: fault.names };
+    case 'freeze':
+      return { type: 'thaw', names: fault.names };
+    case 'slow-disk':
+      return fault.ms === 0 ? null : { ...fault, ms: 0 };
+    default:
+      return isOfNetwork(fault) ? { type: 'heal' } : null;
+  }
+}
+
+/** True for a fault that `heal` removes. */
+export function isOfNetwork({ type }: Fault): boolean {
+  return type === 'partition' || type === 'isolate' || type === 'link';
+}
+
+/** Returns the names whose own state a fault changes. A fault of the network has none. */
+export function victimsOf(fault: Fault): Names {
+  return 'names' in fault && !isOfNetwork(fault) ? fault.names : [];
+}
+
+/** Parses the argument of `partition`, such as `zone-1|b,c`. */
+function parseGroups(text: string): Names[] {
+  const lists = text.split('|');
+  if (lists.every((list) => !/[^\s,]\s+[^\s,]/.test(list))) return lists.map(splitNames);
+  throw new InputError(
+    'Separate the nodes of a group with commas and the groups with `|`, as in `partition a,b|c`.',
+  );
+}
+
+/**
+ * Parses the delay of `slow-disk` into milliseconds, which are also the unit of a plain number.
+ * @throws {InputError} if the text is not a duration, or exceeds the limit
+ */
+export function parseDiskDelay(text: string): number {
+  const delayMs = parseDurationMs(text, 'ms');
+  if (delayMs <= DISK_DELAY_MS_MAX) return delayMs;
+  throw new InputError(
+    `Invalid delay ${JSON.stringify(shorten(text))}. Use a duration of at most ${DISK_DELAY_MS_MAX / 1000}s, such as 200ms, or 0 to remove the delay.`,
+  );
+}
