@@ -1,3 +1,11 @@
+/**
+ * Finds the items that have a value while its unique index may still lack their entries. A write cannot
+ * wait for the backfill, which needs the lock of the write's item, and may have been abandoned. It scans
+ * the map instead, and never waits for a lock. The writes that arrive during one pass share the next one.
+ *
+ * Invariant: a write gets the result of a pass that started after its request. That pass sees every item
+ * that has had the value since before the index was declared. All other items have their entries.
+ */
 import { keyAfterPrefix, type Scan } from '../../../client/bucket/scan.ts';
 import { mapPrefix, type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import type { Batches } from '../../../core/base/batches.ts';
