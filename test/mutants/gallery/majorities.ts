@@ -1,8 +1,7 @@
 /** Mutants of quorums that must follow the ring while a cluster or its zones change size. */
 import type { Plan } from '../../../lib/sim/plan/plan.ts';
 import { healthy, quorums } from '../bucket-plans.ts';
-import { busyMap } from '../map-plans.ts';
-import type { Mutant } from '../mutant.ts';
+import { detectedIn, type Mutant } from '../mutant.ts';
 
 /** A single node grows to more than N nodes. Its links have delays, so replicas lag. */
 const growth: Partial<Plan> = {
@@ -18,25 +17,12 @@ const growth: Partial<Plan> = {
 };
 
 export const majorityMutants: readonly Mutant[] = [
-  {
-    id: 'call-keeps-old-majority',
-    bug: 'A map call that began on a single node still writes to one replica after nodes have joined.',
-    checkers: ['I34', 'I33'],
-    isBulk: true,
-    changes: [
-      { file: 'lib/maps/contract/format/quorum.ts', replace: ' w: MAJORITY,', by: ' w: 1,' },
-    ],
-    plan: {
-      ...busyMap,
-      ...growth,
-      scanShare: 0.5,
-      jitterMs: 40,
-      timeoutMs: 2_000,
-      operationsPerSecond: 100,
-      rounds: 4,
-      durationMs: 12_000,
-    },
-  },
+  detectedIn('sim/changing-majorities')(
+    'call-keeps-old-majority',
+    'A map call that began on a single node still writes to one replica after nodes have joined.',
+    'a setMany that began on one node',
+    ['lib/maps/contract/format/quorum.ts', ' w: MAJORITY,', ' w: 1,'],
+  ),
   {
     id: 'local-quorum-keeps-old-majority',
     bug: 'Default local quorums keep the size that they had when the bucket was opened.',
