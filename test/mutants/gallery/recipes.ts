@@ -1,22 +1,9 @@
-/** Mutants of the behavior on which the manual's recipes and the servers rely: the order of watches, and binary keys. */
+/** Mutants of the behavior on which the servers and other callers rely: binary keys, and the location of a key. */
 import { detectedIn, type Mutant } from '../mutant.ts';
 
 const binaryKeys = detectedIn('threads/serve/binary-keys');
-const watch = 'lib/maps/sequencer/watch/item-watch.ts';
 
 export const recipeMutants: readonly Mutant[] = [
-  detectedIn('sim/watch-order')(
-    'initial-items-overtake-reread',
-    'a watch reports later items while an earlier one waits to be reread',
-    'is being edited',
-    [watch, 'recordKey > this.firstChanging', 'false'],
-  ),
-  detectedIn('unit/map/change-queue')(
-    'rereads-follow-change-order',
-    'a watch rereads its initial items in the order of their changes',
-    'all arrive in key order',
-    [watch, 'one.recordKey < other.recordKey ? -1 : 1', '0'],
-  ),
   binaryKeys(
     'redis-rejects-encoded-numbers',
     'the Redis server rejects a key whose bytes encode a number',

@@ -1,5 +1,8 @@
-/** Mutants that make a watch miss a change. */
-import type { Mutant } from '../mutant.ts';
+/** Mutants that make a watch miss or delay a change. */
+import { detectedIn, type Mutant } from '../mutant.ts';
+
+const watchOrder = detectedIn('sim/watch-order');
+const watch = 'lib/maps/sequencer/watch/item-watch.ts';
 
 export const watchMutants: readonly Mutant[] = [
   {
@@ -44,4 +47,27 @@ export const watchMutants: readonly Mutant[] = [
     ],
     test: { file: 'test/sim/watch.test.ts', title: 'garbage-collected' },
   },
+  watchOrder(
+    'changes-wait-for-reread',
+    'a watch holds back the changes of greater keys while an initial item waits to be reread',
+    'delays no other item',
+    [watch, 'private isInStep = false;', 'private isInStep = false; held = [];'],
+    [
+      watch,
+      'this.queue.add(change);',
+      `this.held.push(change);
+      if (![...this.changing.keys()].some((key) => key < recordKey))
+        for (const held of this.held.splice(0)) this.queue.add(held);`,
+    ],
+  ),
+  watchOrder(
+    'listing-pauses-at-pending-write',
+    'the initial listing of a watch stops at an item until its write has completed',
+    'delays no other item',
+    [
+      'lib/maps/sequencer/watch/item-watches.ts',
+      'count === STEP_COUNT_MAX',
+      'count === STEP_COUNT_MAX || this.sequencer.tracker.isPending(key)',
+    ],
+  ),
 ];

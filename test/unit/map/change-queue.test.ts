@@ -117,13 +117,12 @@ test('watch: a change during the initial scan is reported, skipped or reread, de
   watch.show(changeOf('c', 1));
   watch.show(changeOf('d', null));
   change('d');
-  t.deepEqual(await takeKeys(), ['c', 'cc', 'd']);
+  t.deepEqual(await takeKeys(), ['cc', 'c', 'd']);
   watch.beginStep();
   change('f');
   t.deepEqual(watch.endStep(true), [locationOf('f')]);
   change('y');
-  watch.show(changeOf('f', 1));
-  t.deepEqual(await takeKeys(), ['f', 'y']);
+  t.deepEqual(await takeKeys(), ['y']);
 });
 
 test('a watch fails if more than 100,000 items have to be reread', async (t) => {
@@ -140,31 +139,4 @@ test('a watch fails if more than 100,000 items have to be reread', async (t) => 
   change(100_000);
   t.true(queue.hasEnded);
   await t.throwsAsync(queue.take(), BEHIND);
-});
-
-test('watch: the items after one that is reread wait for it, so that all arrive in key order', async (t) => {
-  const { watch, change, list, takeKeys } = openList();
-  list('b', false);
-  change('f');
-  list('c', true);
-  list('d', false);
-  list('g', false);
-  t.deepEqual(await takeKeys(), ['b']);
-  t.deepEqual(watch.endStep(true), ['c', 'f'].map(locationOf));
-  for (const key of ['h', 'e', 'd', 'b']) change(key);
-  watch.show(changeOf('c', 1));
-  t.deepEqual(await takeKeys(), ['b', 'c', 'd', 'd', 'e']);
-  watch.show(changeOf('f', null));
-  t.deepEqual(await takeKeys(), ['g', 'h']);
-});
-
-test('watch: held changes count toward the limit of the queue, and are coalesced with latestOnly', async (t) => {
-  const [all, latest] = [open(4 * EMPTY_BYTES), open(4 * EMPTY_BYTES, true)];
-  t.true(all.queue.hasRoomToHold);
-  for (const { queue } of [all, latest]) for (const key of 'babbb') queue.hold(changeOf(key, 0));
-  t.false(latest.queue.hasRoomToHold);
-  await t.throwsAsync(all.takeKeys, BEHIND);
-  latest.queue.release('z' as RecordKey);
-  t.deepEqual(await latest.takeKeys(), ['a', 'b']);
-  t.true(latest.queue.hasRoomToHold);
 });

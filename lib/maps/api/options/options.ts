@@ -443,7 +443,7 @@ export interface WatchOptions extends Pick<ItemListOptions, 'gt' | 'gte' | 'lt' 
    * Whether to also yield the existing items, marked with `isInitial`. Each item
    * precedes its own changes, and no change is missed. A change of one item can arrive before
    * further existing items, so it does not mark the end of the listing. In a cluster, the existing items
-   * arrive in key order.
+   * arrive in key order, except that one which is written during the listing can arrive after greater keys.
    *
    * Such a watch of up to 1,000,000 items also reports an unacknowledged write that appears when a
    * node returns after a crash, which is possible if its fence could not be stored.

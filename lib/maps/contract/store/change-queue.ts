@@ -1,9 +1,7 @@
 /**
  * The bounded buffer of changes that a watch's consumer has not read yet.
  *
- * A change can be held back, so that the changes of smaller keys precede it.
- *
- * Invariant: the buffered and held changes use at most `bytesMax` of memory. If the consumer falls further
+ * Invariant: the buffered changes use at most `bytesMax` of memory. If the consumer falls further
  * behind, the watch fails with RINGLET_WATCH_BEHIND.
  */
 import type { RecordKey } from '../../../core/base/address.ts';
@@ -28,9 +26,6 @@ export class ChangeQueue {
   /** The index of each item's change in `changes`. It is used only with `isLatestOnly`. */
   private readonly positions = new Map<RecordKey, number>();
   private bytes = 0;
-  /** The changes that are held back, in key order. Those of one item are in the order of their commits. */
-  private held: StoredChange[] = [];
-  private heldBytes = 0;
   /** The reason why the queue was closed, or `undefined` while it is open. */
   private end: { readonly error: unknown } | undefined;
   private waiting: (() => void) | null = null;
@@ -48,14 +43,9 @@ export class ChangeQueue {
     return this.bytes < this.options.bytesMax / 4;
   }
 
-  /** True if the held changes take less than a quarter of the queue, so that the initial scan may add more. */
-  get hasRoomToHold(): boolean {
-    return this.heldBytes < this.options.bytesMax / 4;
-  }
-
   add(change: StoredChange): void {
     if (this.end !== undefined) return;
-    const { isLatestOnly } = this.options;
+    const { isLatestOnly, bytesMax } = this.options;
     const position = isLatestOnly ? this.positions.get(change.recordKey) : undefined;
     if (position === undefined) {
       if (isLatestOnly) this.positions.set(change.recordKey, this.changes.length);
@@ -63,47 +53,17 @@ export class ChangeQueue {
       this.bytes += bytesOf(change);
     } else {
       const earlier = this.changes[position]!;
-      const joined = joinChanges(earlier, change);
+      const joined = { ...earlier, item: { ...change.item, value: own(change.item.value) } };
       this.changes[position] = joined;
       this.bytes += bytesOf(joined) - bytesOf(earlier);
     }
-    this.checkSize();
-    this.wake();
-  }
-
-  /** Keeps a change from the consumer until it is released. */
-  hold(change: StoredChange): void {
-    if (this.end !== undefined) return;
-    const { held } = this;
-    const at = held.findLastIndex(({ recordKey }) => recordKey <= change.recordKey) + 1;
-    const earlier = held[at - 1];
-    if (this.options.isLatestOnly && earlier?.recordKey === change.recordKey) {
-      held[at - 1] = joinChanges(earlier, change);
-      this.heldBytes += bytesOf(held[at - 1]!) - bytesOf(earlier);
-    } else {
-      held.splice(at, 0, withOwnBytes(change));
-      this.heldBytes += bytesOf(change);
-    }
-    this.checkSize();
-  }
-
-  /** Adds the held changes of all keys below `to`, in key order. */
-  release(to: RecordKey): void {
-    const count = this.held.findIndex(({ recordKey }) => recordKey >= to);
-    for (const change of this.held.splice(0, count < 0 ? this.held.length : count)) {
-      this.heldBytes -= bytesOf(change);
-      this.add(change);
-    }
-  }
-
-  private checkSize(): void {
-    const { bytesMax } = this.options;
-    if (this.bytes + this.heldBytes > bytesMax) {
-      const problem = `watch(): the consumer fell behind, and its ${this.changes.length + this.held.length} unread changes exceed \`limits.watchBytesMax\` (${bytesMax} bytes)`;
+    if (this.bytes > bytesMax) {
+      const problem = `watch(): the consumer fell behind, and its ${this.changes.length} unread changes exceed \`limits.watchBytesMax\` (${bytesMax} bytes)`;
       const advice =
         'Call watch() again with `initial: true` to catch up. Consume changes faster, or pass `latestOnly: true` to buffer fewer.';
       this.close(new RingletError('RINGLET_WATCH_BEHIND', problem, { advice }));
     }
+    this.wake();
   }
 
   /**
@@ -138,7 +98,6 @@ export class ChangeQueue {
   close(error: unknown): void {
     if (this.end !== undefined) return;
     this.end = { error };
-    this.held = [];
     this.changes = [];
     this.positions.clear();
     this.wake();
@@ -149,11 +108,6 @@ export class ChangeQueue {
     this.waiting?.();
     this.waiting = null;
   }
-}
-
-/** Coalesces two changes of one item. */
-function joinChanges(earlier: StoredChange, { item }: StoredChange): StoredChange {
-  return { ...earlier, item: { ...item, value: own(item.value) } };
 }
 
 function isChange({ before, item, isBeforeUnknown }: StoredChange): boolean {

@@ -6,10 +6,11 @@
  * step, and before the step has passed it, is reread under its lock at the end of that step. A change
  * beyond the step's last key is dropped, because a later step will include it.
  *
- * Invariants:
- * 1. Each item is reported in a state that it had at some point, followed by all of its later changes.
- * 2. While an item waits to be reread, everything with a greater key is held back. The initial items therefore
- *    arrive in key order, and a consumer that resumes after the last key that it has received skips none.
+ * Invariant: each item is reported in a state that it had at some point, followed by all of its
+ * later changes.
+ *
+ * A reread item can follow items with greater keys. They do not wait for it, because one slow write would then
+ * delay the rest of the range, and the changes that accumulate meanwhile could exceed `limits.watchBytesMax`.
  */
 import { keyAfter, type RecordKey } from '../../../core/base/address.ts';
 import { RingletError } from '../../../core/errors.ts';
@@ -34,8 +35,6 @@ export class ItemWatch {
   private isInStep = false;
   /** The keys that changed during the current step, and must be reread. */
   private readonly changing = new Map<RecordKey, ItemLocation>();
-  /** The smallest key in {@link changing}, or `to` if there is none. */
-  private firstChanging: RecordKey;
   /** The existing items that have been reported, or `null` if they are not tracked. */
   private reported: Set<RecordKey> | null = null;
 
@@ -51,7 +50,6 @@ export class ItemWatch {
   ) {
     this.sinceMs = sinceMs;
     this.to = to;
-    this.firstChanging = to;
     this.queue = queue;
     this.unlisted = isListed ? to : from;
   }
@@ -97,20 +95,16 @@ export class ItemWatch {
   }
 
   /**
-   * Ends a step, and returns the items that it has passed and that changed during it, in key order. The
-   * caller must reread each one in turn, and pass it to {@link show}.
+   * Ends a step, and returns the items that it has passed and that changed during it. The caller must
+   * reread each one and pass it to {@link show}.
    *
    * @param isLast True if the step has reached the end of the range.
    */
   endStep(isLast: boolean): readonly ItemLocation[] {
     this.isInStep = false;
     if (isLast) this.unlisted = this.to;
-    const passed = [...this.changing.values()].filter(({ recordKey }) => recordKey < this.unlisted);
-    passed.sort((one, other) => (one.recordKey < other.recordKey ? -1 : 1));
-    this.changing.clear();
-    for (const location of passed) this.changing.set(location.recordKey, location);
-    this.releaseUnchanged();
-    return passed;
+    for (const key of this.changing.keys()) if (key >= this.unlisted) this.changing.delete(key);
+    return [...this.changing.values()];
   }
 
   /**
@@ -120,13 +114,6 @@ export class ItemWatch {
   show(change: StoredChange): void {
     this.changing.delete(change.recordKey);
     if (change.item.value !== null) this.report(change);
-    this.releaseUnchanged();
-  }
-
-  /** Releases the changes that precede the next item to reread. Between steps, {@link changing} is sorted. */
-  private releaseUnchanged(): void {
-    this.firstChanging = this.changing.keys().next().value ?? this.to;
-    this.queue.release(this.firstChanging);
   }
 
   /** Starts or stops tracking the reported items, which {@link mayHaveMissed} needs. */
@@ -145,8 +132,7 @@ export class ItemWatch {
 
   private report(change: StoredChange): void {
     const { recordKey, item } = change;
-    if (recordKey > this.firstChanging) this.queue.hold(change);
-    else this.queue.add(change);
+    this.queue.add(change);
     if (item.value !== null && item.expiresMs <= this.sinceMs) this.overdue.add(recordKey);
     else if (this.overdue.size > 0) this.overdue.delete(recordKey);
     if (this.reported === null) return;
@@ -156,7 +142,6 @@ export class ItemWatch {
 
   private readAgain(location: ItemLocation): void {
     this.changing.set(location.recordKey, location);
-    if (location.recordKey < this.firstChanging) this.firstChanging = location.recordKey;
     if (this.changing.size <= CHANGING_COUNT_MAX) return;
     const problem = `watch(): the consumer fell behind, because ${this.changing.size} items changed while it was reading the initial items`;
     const advice =
