@@ -96,3 +96,9 @@ export type { StoreSettings } from './transport/thread-messages.ts';
 export function loadInlineHost(): Promise<unknown> {
   return Promise.all([import('./host/open-host.ts'), import('./thread/node-thread.ts')]);
 }
+
+/** Loads the further code that a shared cluster imports when it opens. */
+export async function loadSharedHost(): Promise<void> {
+  await import('./shared/open-shared.ts');
+  await (await import('./transport/load-service.ts')).preloadServices();
+}

@@ -30,14 +30,34 @@ export interface SetupContext {
   readonly signal: AbortSignal;
 }
 
-/** The argument of a workload's operations, and of `verify` and `teardown`. */
+/** The argument of a workload's `verify` and `teardown` functions. */
 export interface WorkloadContext<State> extends SetupContext {
   /** The value that `setup` returned for this cluster. */
   readonly state: State;
 }
 
+/** The argument of a workload's `start` function. Its `cluster` is the instance's own client. */
+export interface StartContext<State> extends WorkloadContext<State> {
+  /** The name of the instance, such as `app-1`. */
+  readonly name: string;
+  /**
+   * Imports a file, whose path is relative to the workload module. Each start of an instance gets new copies of
+   * that file and of your files that it imports. Packages are loaded only once. For a typed result, write
+   * `load<typeof import('./shop.ts')>('./shop.ts')`.
+   */
+  // biome-ignore lint/suspicious/noExplicitAny: TypeScript cannot infer the type of a module from its path.
+  readonly load: <Module = any>(file: string | URL) => Promise<Module>;
+}
+
+/**
+ * The argument of a workload's operations. If the workload has `start`, then `instance` is what that function has
+ * returned in the instance that runs the operation, and `cluster` is that instance's client.
+ */
+export type OperationContext<State, Instance = undefined> = WorkloadContext<State> &
+  (undefined extends Instance ? { readonly instance?: Instance } : { readonly instance: Instance });
+
 /** One kind of operation, whose throughput and latency are reported under its name. */
-export interface WorkloadOperation<State> {
+export interface WorkloadOperation<State, Instance = undefined> {
   /**
    * How often the operation runs, relative to the others. Zero disables it. With `--counts`, all enabled
    * operations run equally often. @default 1
@@ -49,7 +69,7 @@ export interface WorkloadOperation<State> {
    * benchmark. If it returns an iterator such as a scan, the benchmark reads it to its end, so do not
    * return a watch. Each operation also runs once before a warm-up, to detect a broken one.
    */
-  readonly run: (context: WorkloadContext<State>) => unknown;
+  readonly run: (context: OperationContext<State, Instance>) => unknown;
 }
 
 /**
@@ -57,11 +77,22 @@ export interface WorkloadOperation<State> {
  * load within 30 seconds, so put slow work into `setup`. Its imports of `ringlet` resolve to the
  * installation that runs the benchmark, and `console.log` writes to stderr.
  */
-export interface Workload<State> {
+export interface Workload<State, Instance = undefined> {
   /** Loads the data and returns the state. It runs once for each cluster. */
   readonly setup?: ((context: SetupContext) => State | Promise<State>) | undefined;
+  /** The number of instances in which `start` runs, up to 32. They are named `app-1`, `app-2` and so on. @default 1 */
+  readonly instances?: number | undefined;
+  /**
+   * Starts the application in one instance, and returns what the operations receive as `instance`. It runs after
+   * `setup`, and again after each crash of the instance. The state stands for the outside world, and survives crashes.
+   */
+  readonly start?:
+    | ((context: StartContext<NoInfer<State>>) => Instance | Promise<Instance>)
+    | undefined;
   /** Up to 64 operations, by name. */
-  readonly operations: Readonly<Record<string, WorkloadOperation<NoInfer<State>>>>;
+  readonly operations: Readonly<
+    Record<string, WorkloadOperation<NoInfer<State>, NoInfer<Instance>>>
+  >;
   /**
    * Checks the data after the run. The check fails if it throws, or returns `false` or a string
    * that describes the problem.
@@ -71,19 +102,22 @@ export interface Workload<State> {
   readonly teardown?: ((context: WorkloadContext<NoInfer<State>>) => unknown) | undefined;
   /**
    * The time after which an unfinished operation ends the benchmark. It counts from when all earlier
-   * operations have finished, so a long queue under overload is not mistaken for a hang.
+   * operations have finished, so a long queue under overload is not mistaken for a hang. Only time
+   * without injected faults counts.
    *
    * @default 30000
    */
   readonly operationTimeoutMs?: number | undefined;
-  /** The time limit for each of `setup`, `verify` and `teardown`. @default 120000 */
+  /** The time limit for each of `setup`, `start`, `verify` and `teardown`. @default 120000 */
   readonly hookTimeoutMs?: number | undefined;
 }
 
 /**
- * Returns `workload` unchanged, and lets TypeScript infer the type of its state. For the inference
- * to work, `setup` must precede the other functions.
+ * Returns `workload` unchanged, and lets TypeScript infer the types of its state and its instances. For the
+ * inference to work, `setup` must come first, and `start` must precede the operations.
  */
-export function defineWorkload<State = undefined>(workload: Workload<State>): Workload<State> {
+export function defineWorkload<State = undefined, Instance = undefined>(
+  workload: Workload<State, Instance>,
+): Workload<State, Instance> {
   return workload;
 }

@@ -153,7 +153,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .hook('preAction', (_, command) => checkPathArguments(command))
     .exitOverride();
 
-  program.commandsGroup('Run and benchmark a cluster:');
+  program.commandsGroup('Run, benchmark and test with a cluster:');
 
   const tour = addCommand(program, 'tour', help.tourHelp)
     .option('--seconds <seconds>', 'duration of the tour', durationSeconds('1s', '1h'), 18)
@@ -207,6 +207,47 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     run(async () => (await import('./bench.ts')).bench),
   );
   addClusterOptions(bench);
+
+  const sim = addCommand(program, 'sim', help.simHelp(simHelp))
+    .option(
+      '--off <kinds>',
+      'disable these comma-separated faults, such as loss,crash; repeatable',
+      addValue,
+      [],
+    )
+    .option(
+      '--set <name=value>',
+      "override a field of each seed's plan, such as nodes=3; repeatable",
+      addValue,
+      [],
+    )
+    .option('--json', JSON_DESCRIPTION)
+    .optionsGroup('Options for many seeds:')
+    .option(
+      '--seeds <count>',
+      `run this many consecutive seeds (default: ${help.DEFAULT_SEED_COUNT}, or ${simDefaults.seeds} with --workload)`,
+      integer(1, SEED_MAX),
+    )
+    .option('--from <seed>', 'first seed (default: 0)', seed)
+    .option('--jobs <count>', 'number of threads (default: one per core)', integer(1, 256))
+    .option(
+      '--last-writer-wins',
+      'also run each seed with last-writer-wins and skewed clocks, to show how many writes that mode loses',
+    )
+    .optionsGroup('Options for one seed:')
+    .option('--seed <number>', 'run this seed, and print its plan and results', seed)
+    .option(
+      '--trace [filter]',
+      'print messages, node activity, faults and requests; a filter such as get,crash keeps only the lines that contain one of its words',
+    )
+    .option(
+      '--break-at-step <number>',
+      'stop before this step (as numbered by --trace), print the state of every node, and break into an attached debugger',
+      integer(1, SEED_MAX),
+    )
+    .option('--shrink', 'search for the smallest run that fails in the same way')
+    .action(run(async () => (await import('./sim.ts')).sim));
+  addModuleSearchOptions(sim);
 
   addCommand(program, 'page', help.pageHelp)
     .option('--port <number>', 'port to listen on; 0 picks a free port', port, PAGE_PORT)
@@ -497,47 +538,6 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .action(run(async () => (await import('./recover.ts')).recover));
 
   program.commandsGroup('Verify Ringlet itself:');
-
-  const sim = addCommand(program, 'sim', help.simHelp(simHelp))
-    .option(
-      '--off <kinds>',
-      'disable these comma-separated faults, such as loss,crash; repeatable',
-      addValue,
-      [],
-    )
-    .option(
-      '--set <name=value>',
-      "override a field of each seed's plan, such as nodes=3; repeatable",
-      addValue,
-      [],
-    )
-    .option('--json', JSON_DESCRIPTION)
-    .optionsGroup('Options for many seeds:')
-    .option(
-      '--seeds <count>',
-      `run this many consecutive seeds (default: ${help.DEFAULT_SEED_COUNT}, or ${simDefaults.seeds} with --workload)`,
-      integer(1, SEED_MAX),
-    )
-    .option('--from <seed>', 'first seed (default: 0)', seed)
-    .option('--jobs <count>', 'number of threads (default: one per core)', integer(1, 256))
-    .option(
-      '--last-writer-wins',
-      'also run each seed with last-writer-wins and skewed clocks, to show how many writes that mode loses',
-    )
-    .optionsGroup('Options for one seed:')
-    .option('--seed <number>', 'run this seed, and print its plan and results', seed)
-    .option(
-      '--trace [filter]',
-      'print messages, node activity, faults and requests; a filter such as get,crash keeps only the lines that contain one of its words',
-    )
-    .option(
-      '--break-at-step <number>',
-      'stop before this step (as numbered by --trace), print the state of every node, and break into an attached debugger',
-      integer(1, SEED_MAX),
-    )
-    .option('--shrink', 'search for the smallest run that fails in the same way')
-    .action(run(async () => (await import('./sim.ts')).sim));
-  addModuleSearchOptions(sim);
 
   const replay = addCommand(program, 'replay', help.replayHelp).helpCommand(...HELP_COMMAND);
   const carts = addCommand(replay, 'carts', help.replayCartsHelp)

@@ -5,6 +5,7 @@ export class ActiveFaults {
   readonly down = new Set<string>();
   readonly frozen = new Set<string>();
   readonly slowDisks = new Set<string>();
+  readonly skewed = new Set<string>();
   hasNetworkFaults = false;
 
   /** @param ids The victims of the fault, with zones replaced by their nodes. */
@@ -15,6 +16,7 @@ export class ActiveFaults {
       for (const id of ids) set[isActive ? 'add' : 'delete'](id);
     };
     if (type === 'slow-disk') mark(this.slowDisks, fault.ms > 0);
+    else if (type === 'skew') mark(this.skewed, fault.ms !== 0);
     else mark(this.frozen, type === 'freeze');
     if (type === 'kill' || type === 'wipe' || type === 'restart')
       mark(this.down, type !== 'restart');
@@ -24,5 +26,12 @@ export class ActiveFaults {
   forget(id: string): void {
     this.down.delete(id);
     this.slowDisks.delete(id);
+    this.skewed.delete(id);
+  }
+
+  /** Forgets all faults. They end with the host, which keeps them in memory. */
+  clear(): void {
+    for (const set of [this.down, this.frozen, this.slowDisks, this.skewed]) set.clear();
+    this.hasNetworkFaults = false;
   }
 }

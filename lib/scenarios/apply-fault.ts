@@ -15,7 +15,7 @@ const NODE_METHODS = {
 type NodeMethod = (typeof NODE_METHODS)[keyof typeof NODE_METHODS];
 
 export interface FaultTarget extends Pick<Cluster, 'nodeIds' | 'ring'> {
-  node(id: string): Pick<ClusterNode<unknown>, NodeMethod | 'isUp' | 'slowDisk'>;
+  node(id: string): Pick<ClusterNode<unknown>, NodeMethod | 'isUp' | 'slowDisk' | 'skewClock'>;
   readonly network: Pick<ClusterNetwork, 'partition' | 'heal'> & {
     faults(): Promise<readonly NetworkFault[]>;
     link(from: string, to: string): Pick<ReturnType<ClusterNetwork['link']>, 'set'>;
@@ -45,6 +45,8 @@ export async function applyFault(fault: Fault, target: FaultTarget): Promise<rea
       return isolate(topology.selectIsolated(fault.names), target);
     case 'slow-disk':
       return applyToAll(topology.select(fault.names), (id) => target.node(id).slowDisk(fault.ms));
+    case 'skew':
+      return applyToAll(topology.select(fault.names), (id) => target.node(id).skewClock(fault.ms));
     default: {
       const { type } = fault;
       const ids = topology.select(fault.names);

@@ -4,6 +4,7 @@
  * Invariants:
  * 1. Each fault is undone before the time is up. A node or the network has one fault of a kind at a time.
  * 2. No default kind can lose an acknowledged write. The others strike once, while no other node is stopped.
+ * 3. The host is down only while no node and no link has a fault, because its faults would end with it.
  */
 import { show } from '../core/base/check.ts';
 import { faultNameIn } from '../core/base/fault-names.ts';
@@ -14,7 +15,9 @@ import type { ClusterConfig } from '../index.ts';
 import { parseDurationMs } from '../terminal/duration.ts';
 import { InputError } from '../terminal/exit.ts';
 import { type Fault, undoOf } from './fault.ts';
+import { drawInstanceFaults, drawSkewMs } from './instance-chaos.ts';
 import { faultAt, type TimedFault } from './player.ts';
+import { HOST } from './processes.ts';
 import type { Topology } from './topology.ts';
 
 /** What a fault occupies while it lasts. `all` waits for the end of the other faults of nodes, and they for its end. */
@@ -27,6 +30,7 @@ const scopes = {
   link: 'network',
   wipe: 'all',
   corrupt: 'all',
+  skew: 'node',
 } as const;
 
 export type ChaosKind = keyof typeof scopes;
@@ -49,6 +53,7 @@ const SECONDS_MAX = 3600;
 /** The longest time between the starts of two faults, and the longest time that an ordinary fault lasts. */
 const GAP_MS_MAX = 2000;
 const FAULT_MS_MAX = 3000;
+const HOST_DOWN_MS_MAX = 1000;
 
 /** A stall outlasts the request timeout by this much, so that the outcomes of writes are unknown. */
 const STALL_EXTRA_MS = 1000;
@@ -89,6 +94,8 @@ interface ChaosTarget {
   readonly isNetworkReserved?: boolean;
   /** True if at most one node has a fault at a time. @default false */
   readonly isGentle?: boolean;
+  /** The simulated processes that may have faults, which are instances and the host. @default none */
+  readonly processes?: readonly string[];
 }
 
 /**
@@ -96,7 +103,7 @@ interface ChaosTarget {
  * @throws {InputError} if the cluster cannot have a kind of fault that the request names
  */
 export function drawChaos(request: ChaosRequest, target: ChaosTarget): ChaosEvent[] {
-  const { config, topology, reserved = [], isGentle = false } = target;
+  const { config, topology, reserved = [], isGentle = false, processes = [] } = target;
   const random = new Prng(request.seed ?? config.seed).split('chaos');
   const lengthMs = 1000 * (request.seconds ?? CHAOS_SECONDS);
   const kinds = kindsOf(request, target);
@@ -104,12 +111,22 @@ export function drawChaos(request: ChaosRequest, target: ChaosTarget): ChaosEven
   const freeMs = new Map<string, number>();
   const events: ChaosEvent[] = [];
   // The kinds are dealt like cards, so that even a short run has most of them, and those that strike once.
-  const deck: ChaosKind[] = kinds.filter(isLossy);
+  const deck: (ChaosKind | typeof HOST)[] = kinds.filter(isLossy);
+  const cards: typeof deck = kinds.filter((kind) => !isLossy(kind));
+  if (processes.includes(HOST) && kinds.includes('kill')) cards.push(HOST);
   const gapMs = (): number => 10 + 10 * random.int(Math.min(GAP_MS_MAX, lengthMs / 4) / 10 + 1);
   for (let atMs = gapMs(); atMs < 0.9 * lengthMs; atMs += gapMs()) {
-    if (deck.length === 0) deck.push(...random.shuffle(kinds.filter((kind) => !isLossy(kind))));
+    if (deck.length === 0) deck.push(...random.shuffle(cards));
     const kind = deck.pop();
     if (kind === undefined) break;
+    if (kind === HOST) {
+      const startMs = Math.max(atMs, ...freeMs.values());
+      const endMs = startMs + 10 + 10 * random.int(HOST_DOWN_MS_MAX / 10);
+      if (endMs > 0.95 * lengthMs) continue;
+      events.push(...eventsOf({ type: 'kill', names: [HOST] }, startMs, endMs));
+      for (const slot of ['', ...nodes]) freeMs.set(slot, endMs + 10);
+      continue;
+    }
     const scope = scopes[kind];
     const victims = drawVictims(
       random,
@@ -127,6 +144,9 @@ export function drawChaos(request: ChaosRequest, target: ChaosTarget): ChaosEven
     for (const slot of slots) freeMs.set(slot, endMs + 10);
     if (scope === 'all') atMs = startMs;
   }
+  const instances = processes.filter((name) => name !== HOST);
+  for (const span of drawInstanceFaults(random, instances, kinds, lengthMs))
+    events.push(...eventsOf(span.fault, span.startMs, span.endMs));
   return events.sort((a, b) => a.atSeconds - b.atSeconds);
 }
 
@@ -148,7 +168,8 @@ function kindsOf(
   const impossible = kinds?.find((kind) => problemOf(kind) !== null);
   if (impossible) throw new InputError(`The fault ${impossible} needs ${problemOf(impossible)}.`);
   // A killed node loses the data that it keeps only in memory.
-  const isSafe = (kind: ChaosKind): boolean => !isLossy(kind) && !(isInMemory && kind === 'kill');
+  const isSafe = (kind: ChaosKind): boolean =>
+    !isLossy(kind) && kind !== 'skew' && !(isInMemory && kind === 'kill');
   const all = Object.keys(scopes) as ChaosKind[];
   return all.filter((kind) => kinds?.includes(kind) ?? (isSafe(kind) && !problemOf(kind)));
 }
@@ -193,6 +214,7 @@ function faultOf(
     const isThreeWay = others.length > 1 && random.chance(0.3);
     return isThreeWay ? { type: kind, groups: [names, [others[0]!]] } : { type: 'isolate', names };
   }
+  if (kind === 'skew') return { type: kind, names, ms: drawSkewMs(random) };
   if (kind !== 'link') return { type: kind, names };
   const [from, to] = random.chance(0.5) ? [names, rest] : [rest, names];
   const settings = random.pick([{ loss: 1 }, { loss: 0.3 }, { latencyMs: 200 }]);

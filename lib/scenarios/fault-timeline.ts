@@ -32,6 +32,8 @@ export class FaultTimeline {
         return [{ type: event.type === 'pause' ? 'freeze' : 'thaw', names: [event.node] }];
       case 'slow-disk':
         return [{ type: 'slow-disk', names: [event.node], ms: event.ms }];
+      case 'skew-clock':
+        return [{ type: 'skew', names: [event.node], ms: Math.round(event.ms) }];
       case 'partition':
         return event.groups.length === 0 ? [] : [{ type: 'partition', groups: event.groups }];
       case 'heal':

@@ -12,11 +12,21 @@ import { InputError } from '../terminal/exit.ts';
 import { parseSettings } from '../terminal/settings.ts';
 import { type Names, splitNames } from './topology.ts';
 
-type NamedType = 'kill' | 'restart' | 'wipe' | 'corrupt' | 'freeze' | 'thaw' | 'isolate';
+type NamedType = 'restart' | 'wipe' | 'corrupt' | 'thaw' | 'isolate';
+
+/** Delays the fault of an instance until one of its next calls of the cluster, of which the first is number 1. */
+export interface Trigger {
+  /** `before` means that the call is not sent, and `after` that the instance has not seen its result. */
+  readonly when: 'before' | 'after';
+  readonly call: number;
+}
+
+const SKEW_MS_MAX = 365 * 24 * 3600 * 1000;
 
 export type Fault =
   | { readonly type: NamedType; readonly names: Names }
-  | { readonly type: 'slow-disk'; readonly names: Names; readonly ms: number }
+  | { readonly type: 'kill' | 'freeze'; readonly names: Names; readonly trigger?: Trigger }
+  | { readonly type: 'slow-disk' | 'skew'; readonly names: Names; readonly ms: number }
   | { readonly type: 'partition'; readonly groups: readonly Names[] }
   | {
       readonly type: 'link';
@@ -44,10 +54,13 @@ export function parseFault({ name, words }: Words): Fault | undefined {
   const type = name === 'resume' ? 'thaw' : faultNameIn('command', name);
   switch (type) {
     case 'kill':
+    case 'freeze':
+      return { type, names: splitNames(first), ...(second && { trigger: parseTrigger(second) }) };
+    case 'skew':
+      return { type, names: splitNames(first), ms: parseSkew(second) };
     case 'restart':
     case 'wipe':
     case 'corrupt':
-    case 'freeze':
     case 'thaw':
     case 'isolate':
       return { type, names: splitNames(first) };
@@ -80,6 +93,15 @@ export function wordsOf(fault: Fault): Words {
       const settings = Object.entries(fault.settings).map((pair) => pair.join('='));
       return { name, words: [`${fault.from}`, `${fault.to}`, settings.join(' ')] };
     }
+    case 'kill':
+    case 'freeze': {
+      const { names, trigger } = fault;
+      return {
+        name,
+        words: [`${names}`, ...(trigger ? [`${trigger.when} call ${trigger.call}`] : [])],
+      };
+    }
+    case 'skew':
     case 'slow-disk':
       return { name, words: [`${fault.names}`, fault.ms === 0 ? '0' : `${fault.ms}ms`] };
     default:
@@ -101,6 +123,7 @@ export function undoOf(fault: Fault): Fault | null {
       return { type: 'restart', names: fault.names };
     case 'freeze':
       return { type: 'thaw', names: fault.names };
+    case 'skew':
     case 'slow-disk':
       return fault.ms === 0 ? null : { ...fault, ms: 0 };
     default:
@@ -116,6 +139,23 @@ export function isOfNetwork({ type }: Fault): boolean {
 /** Returns the names whose own state a fault changes. A fault of the network has none. */
 export function victimsOf(fault: Fault): Names {
   return 'names' in fault && !isOfNetwork(fault) ? fault.names : [];
+}
+
+function parseTrigger(text: string): Trigger {
+  const [, when, call] = /^(before|after)\s+call\s+([1-9]\d{0,8})$/.exec(text) ?? [];
+  if (when === 'before' || when === 'after') return { when, call: Number(call) };
+  throw new InputError(
+    `Expected \`before call\` or \`after call\` and a number from 1, as in "kill app-1 after call 2", but got ${JSON.stringify(shorten(text))}.`,
+  );
+}
+
+/** Parses the offset of `skew` into whole milliseconds, which are also the unit of a plain number. */
+export function parseSkew(text: string): number {
+  const ms = Math.round(parseDurationMs(text.replace(/^[+-]/, ''), 'ms'));
+  if (ms <= SKEW_MS_MAX) return text.startsWith('-') && ms > 0 ? -ms : ms;
+  throw new InputError(
+    `Invalid offset ${JSON.stringify(shorten(text))}. Use a duration of at most a year, such as 2s for a clock that is ahead, -2s for one that is behind, or 0 to reset it.`,
+  );
 }
 
 /** Parses the argument of `partition`, such as `zone-1|b,c`. */

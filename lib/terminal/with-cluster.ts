@@ -14,6 +14,9 @@ import { remarkOnMigration } from './migration-progress.ts';
 import type { Output } from './output.ts';
 import { remarkOnIgnoredZones } from './zones.ts';
 
+/** The original `Cluster.open`. A benchmark replaces the method for its workload module. */
+export const openCluster: typeof Cluster.open = Cluster.open.bind(Cluster);
+
 /** The environment of a command: its output, its memory budget, and the signal that interrupts it. */
 export interface Terminal extends MemoryArguments {
   readonly output: Output;
@@ -47,7 +50,7 @@ export async function withCluster<T>(
   // If an application hosts the shared directory, the command joins only as a client process. It
   // never takes over the nodes, even if the application exits first.
   const isClientProcess = shared && dataDir !== undefined && (await hasHostProcess(dataDir));
-  const cluster = await Cluster.open({
+  const cluster = await openCluster({
     ...remarkOnMigration(output),
     // A command gains nothing from a lower latency of its first requests.
     warmUpMs: 0,

@@ -5,7 +5,7 @@ import type { VirtualSocket } from './virtual-links.ts';
 import type { VirtualLoop } from './virtual-loop.ts';
 import type { VirtualProcess } from './virtual-process.ts';
 
-interface SharedDirectoryOptions {
+interface SharedDirectoryOptions extends Pick<VirtualDirectory, 'path' | 'onSequencer'> {
   readonly loop: VirtualLoop;
   readonly running: () => VirtualProcess;
   readonly createSockets: (
@@ -14,7 +14,8 @@ interface SharedDirectoryOptions {
 }
 
 export class SharedDirectory implements VirtualDirectory {
-  readonly path = '/simulated/data';
+  readonly path: string;
+  readonly onSequencer: VirtualDirectory['onSequencer'];
   clusterFile: object | null = null;
   /** The process that holds the lock. */
   owner: VirtualProcess | null = null;
@@ -25,6 +26,8 @@ export class SharedDirectory implements VirtualDirectory {
 
   constructor(options: SharedDirectoryOptions) {
     this.options = options;
+    this.path = options.path;
+    this.onSequencer = options.onSequencer;
   }
 
   get isLocked(): boolean {

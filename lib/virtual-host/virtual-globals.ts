@@ -11,7 +11,8 @@ import timerPromises from 'node:timers/promises';
 import { promisify } from 'node:util';
 import type { Prng } from '../core/base/prng.ts';
 import { ITERATION_MS } from './costs.ts';
-import { type VirtualLoop, VirtualTimer } from './virtual-loop.ts';
+import { FIRST_TIMER_ID, type VirtualLoop, VirtualTimer, WALL_START_MS } from './virtual-loop.ts';
+import type { VirtualProcess } from './virtual-process.ts';
 
 /** Node.js replaces any delay outside this range with its minimum. */
 const DELAY_MS = { min: 1, max: 2 ** 31 - 1 } as const;
@@ -25,23 +26,27 @@ export function replaceGlobals(
   loop: VirtualLoop,
   random: Prng,
   isVirtual: () => boolean,
+  running: () => VirtualProcess,
 ): () => void {
   const undos: (() => void)[] = [];
-  const set = (owner: object, name: string, value: unknown): void => {
+  const define = (owner: object, name: string, descriptor: PropertyDescriptor): void => {
     const own = Object.getOwnPropertyDescriptor(owner, name);
     undos.push(() =>
       own ? Object.defineProperty(owner, name, own) : Reflect.deleteProperty(owner, name),
     );
-    Object.defineProperty(owner, name, {
-      value,
-      writable: true,
-      configurable: true,
-      enumerable: own?.enumerable ?? false,
-    });
+    const enumerable = own?.enumerable ?? false;
+    Object.defineProperty(owner, name, { ...descriptor, configurable: true, enumerable });
+  };
+  const set = (owner: object, name: string, value: unknown): void =>
+    define(owner, name, { value, writable: true });
+  const replaceValue = (owner: object, name: string, virtual: () => unknown): void => {
+    const real: unknown = Reflect.get(owner, name);
+    define(owner, name, { get: () => (isVirtual() ? (virtual() ?? real) : real) });
   };
   const replace = (owner: object, functions: Functions): void => {
     for (const [name, virtual] of Object.entries(functions)) {
-      const real: AnyFunction = Reflect.get(owner, name);
+      const real: AnyFunction | undefined = Reflect.get(owner, name);
+      if (real === undefined) continue;
       const either: AnyFunction = (...args) =>
         isVirtual() ? virtual(...args) : real.apply(owner, args);
       set(owner, name, Object.assign(either, real));
@@ -59,23 +64,33 @@ export function replaceGlobals(
       Object.assign(owner[name], { [promisify.custom]: timerPromises[name] });
     for (const name of ['clearTimeout', 'clearInterval', 'clearImmediate'] as const) {
       const real: AnyFunction = owner[name];
-      set(owner, name, (timer: unknown) =>
-        timer instanceof VirtualTimer ? void timer.close() : real(timer),
-      );
+      set(owner, name, (given: unknown) => {
+        const isId = typeof given === 'number' || typeof given === 'string';
+        const timer = isId ? (loop.numberedTimers[Number(given) - FIRST_TIMER_ID] ?? given) : given;
+        return timer instanceof VirtualTimer ? void timer.close() : real(timer);
+      });
     }
   }
   replace(AbortSignal, { timeout: (delayMs) => timeoutSignalOf(loop, delayMs) });
-  replace(performance, { now: () => loop.nowMs });
+  const uptimeMs = (): number => loop.nowMs - running().startMs;
+  const wallMs = (): number => loop.wallMs + running().skewMs;
+  replace(performance, { now: uptimeMs });
+  replaceValue(
+    performance,
+    'timeOrigin',
+    () => WALL_START_MS + running().startMs + running().skewMs,
+  );
+  replaceValue(process, 'pid', () => running().pid);
   const nanoseconds = (): bigint => BigInt(Math.round(1e6 * loop.nowMs));
   replace(process.hrtime, { bigint: nanoseconds });
   replace(process, {
-    uptime: () => loop.nowMs / 1000,
+    uptime: () => uptimeMs() / 1000,
     hrtime([seconds, nanos] = [0, 0]) {
       const total = Number(nanoseconds()) - 1e9 * seconds - nanos;
       return [Math.floor(total / 1e9), total % 1e9];
     },
   });
-  replace(Date, { now: () => loop.wallMs });
+  replace(Date, { now: wallMs });
   const construct = (real: DateConstructor, args: unknown[], target: AnyFunction): object =>
     Reflect.construct(real, args.length === 0 ? [real.now()] : args, target);
   set(
@@ -83,9 +98,14 @@ export function replaceGlobals(
     'Date',
     new Proxy(Date, { construct, apply: (real) => new real(real.now()).toString() }),
   );
+  set(Date.prototype, 'constructor', Date);
   replace(Math, { random: () => random.float() });
   const { getRandomValues, randomUUID, ...others } = randomFunctionsOf(random);
-  replace(crypto, { randomUUID, ...others });
+  const randomUUIDv7 = (): string => {
+    const time = wallMs().toString(16).padStart(12, '0');
+    return `${time.slice(0, 8)}-${time.slice(8)}-7${randomUUID().slice(15)}`;
+  };
+  replace(crypto, { randomUUID, randomUUIDv7, ...others });
   replace(globalThis.crypto, { getRandomValues, randomUUID });
   syncBuiltinESMExports();
   return () => {
@@ -159,8 +179,25 @@ export function randomFunctionsOf(random: Prng) {
     if (typeof callback === 'function') process.nextTick(callback, null, result);
     return result;
   };
+  const randomFillSync = <Target extends ArrayBufferView | ArrayBuffer>(
+    target: Target,
+    ...args: unknown[]
+  ): Target => {
+    const view: ArrayBufferView = ArrayBuffer.isView(target) ? target : new Uint8Array(target);
+    // The offset and the size count elements.
+    const width: number = Reflect.get(view, 'BYTES_PER_ELEMENT') ?? 1;
+    const [offset = 0, size = view.byteLength / width - offset] = args.filter(
+      (one) => typeof one === 'number',
+    );
+    const bytes = new Uint8Array(view.buffer, view.byteOffset, view.byteLength);
+    getRandomValues(bytes.subarray(width * offset, width * (offset + size)));
+    return target;
+  };
   return {
     getRandomValues,
+    randomFillSync,
+    randomFill: (target: ArrayBufferView, ...args: unknown[]): void =>
+      void deliver(randomFillSync(target, ...args), args.at(-1)),
     randomBytes: (count: number, callback?: unknown): Buffer =>
       deliver(getRandomValues(Buffer.alloc(count)), callback),
     randomInt(...args: unknown[]): number {

@@ -6,7 +6,7 @@
  * Invariant: the order and the times of the tasks depend only on the tasks themselves, provided that no code
  * schedules one from a real callback ({@link VirtualLoop.isInside} is false there).
  */
-import { AsyncResource } from 'node:async_hooks';
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 import { DelayQueue } from '../core/base/delay-queue.ts';
 import { Fingerprint } from '../sim/internal.ts';
 
@@ -14,7 +14,10 @@ import { Fingerprint } from '../sim/internal.ts';
 const BATCH_COUNT = 128;
 
 /** The virtual wall clock starts at 2026-01-01T00:00:00Z. */
-const WALL_START_MS = 1_767_225_600_000;
+export const WALL_START_MS = 1_767_225_600_000;
+
+/** The IDs of virtual timers start far above those of real ones. */
+export const FIRST_TIMER_ID = 2 ** 30;
 
 const { setImmediate } = globalThis;
 
@@ -27,6 +30,8 @@ export class VirtualTimer extends AsyncResource {
   private readonly delayMs: number;
   private readonly repeats: boolean;
   private isReferenced = true;
+  private isClosed = false;
+  private id: number | null = null;
 
   constructor(loop: VirtualLoop, callback: () => void, delayMs: number, repeats = false) {
     super('VirtualTimer');
@@ -38,6 +43,7 @@ export class VirtualTimer extends AsyncResource {
   }
 
   refresh(): this {
+    if (this.isClosed) return this;
     const task = (): void => {
       if (this.task !== task) return;
       if (this.repeats) this.refresh();
@@ -49,8 +55,15 @@ export class VirtualTimer extends AsyncResource {
   }
 
   close(): this {
+    this.isClosed = true;
     this.task = null;
     return this;
+  }
+
+  /** Returns an ID that `clearTimeout` accepts. */
+  [Symbol.toPrimitive](): number {
+    this.id ??= FIRST_TIMER_ID + this.loop.numberedTimers.push(this) - 1;
+    return this.id;
   }
 
   ref(): this {
@@ -82,13 +95,22 @@ export class VirtualLoop {
   /** The time by which the wall clock has been set back. */
   setBackMs = 0;
   /** The owner of the running task and of its microtasks, or `null` if the task belongs to the simulation itself. */
-  owner: TaskOwner | null = null;
+  taskOwner: TaskOwner | null = null;
+  /** Code that is started in this scope keeps its owner, even if the task of another owner resumes it. */
+  readonly scope = new AsyncLocalStorage<TaskOwner | undefined>();
+  /** The timers whose IDs have been requested. */
+  readonly numberedTimers: VirtualTimer[] = [];
   /** True while a task or one of its microtasks runs. */
   isInside = false;
   private readonly tasks = new DelayQueue<() => void>();
   private readonly hash = new Fingerprint();
   private holdCount = 0;
   private isBatchPending = false;
+
+  /** The owner of the running code, and so of the tasks that it schedules. */
+  get owner(): TaskOwner | null {
+    return this.scope.getStore() ?? this.taskOwner;
+  }
 
   get wallMs(): number {
     return Math.floor(WALL_START_MS + this.nowMs - this.setBackMs);
@@ -111,10 +133,11 @@ export class VirtualLoop {
 
   /** Stops the clock until real I/O has finished, and then settles like it, in a task. */
   async hold<T>(io: Promise<T>): Promise<T> {
+    const { owner } = this;
     this.holdCount += 1;
     await io.catch(() => {});
     this.holdCount -= 1;
-    await new Promise<void>((resolve) => this.schedule(0, resolve));
+    await new Promise<void>((resolve) => this.schedule(0, resolve, owner));
     return io;
   }
 
@@ -122,6 +145,7 @@ export class VirtualLoop {
   stop(): void {
     this.holdCount = Number.POSITIVE_INFINITY;
     this.tasks.retain(() => false);
+    this.scope.disable();
   }
 
   private get canRun(): boolean {
@@ -130,6 +154,8 @@ export class VirtualLoop {
 
   private wake(): void {
     if (this.isBatchPending || !this.canRun) return;
+    // The immediates would inherit the scope.
+    if (this.scope.getStore() !== undefined) return this.scope.run(undefined, () => this.wake());
     this.isBatchPending = true;
     for (let count = 0; count < BATCH_COUNT; count++) setImmediate(this.runTask);
     setImmediate(this.endBatch);
@@ -138,7 +164,7 @@ export class VirtualLoop {
   private readonly runTask = (): void => {
     if (!this.canRun) return;
     this.isInside = true;
-    this.owner = null;
+    this.taskOwner = null;
     this.nowMs = this.tasks.dueMs;
     this.hash.number(this.nowMs);
     this.tasks.pop()();
@@ -146,6 +172,7 @@ export class VirtualLoop {
 
   private readonly endBatch = (): void => {
     this.isInside = false;
+    this.taskOwner = null;
     this.isBatchPending = false;
     this.wake();
   };

@@ -7,6 +7,7 @@ import type { MessageChannel, MessagePort } from 'node:worker_threads';
 import {
   perProcess,
   setVirtualHost,
+  type VirtualDirectory,
   type VirtualHost,
   type VirtualStoreOptions,
 } from '../../workers/internal.ts';
@@ -20,10 +21,8 @@ import { VirtualPort, VirtualSocket } from './virtual-links.ts';
 import { VirtualLoop, type VirtualTimer } from './virtual-loop.ts';
 import { VirtualProcess } from './virtual-process.ts';
 
-export interface MachineOptions extends Pick<VirtualHost, 'onSequencer'> {
+export interface MachineOptions {
   readonly seed: number;
-  /** True if the machine has a data directory that processes can share. */
-  readonly hasDirectory?: boolean;
   /** Returns the duration of the next message or fsync. By default, it is constant. */
   readonly drawMs?: (kind: 'port' | 'socket' | 'fsync') => number;
   /** Is called before a node's store opens, and may throw the error of its disk. */
@@ -37,10 +36,9 @@ const SPLIT_RATE = 0.1;
 
 export class VirtualMachine implements VirtualHost {
   readonly loop = new VirtualLoop();
-  readonly directory: SharedDirectory | null;
+  readonly directories = new Map<string, SharedDirectory>();
   readonly sharedFiles = new Map<string, Uint8Array>();
   readonly randomBytes: VirtualHost['randomBytes'];
-  readonly onSequencer: VirtualHost['onSequencer'];
   /** Until this is set, files are still being read and imported, and no cluster is open. */
   hasBegun = false;
   private readonly options: MachineOptions;
@@ -54,22 +52,27 @@ export class VirtualMachine implements VirtualHost {
   private bootCount = 0;
 
   constructor(options: MachineOptions) {
-    const { loop } = this;
     this.options = options;
     this.random = new Prng(options.seed).split('simulation');
     this.randomBytes = randomFunctionsOf(this.random.split('host')).randomBytes;
-    this.onSequencer = options.onSequencer;
     this.drawMs = options.drawMs ?? ((kind) => (kind === 'fsync' ? FSYNC_MS : ITERATION_MS));
+  }
+
+  /** Creates a data directory that processes can share. */
+  createDirectory(onSequencer: VirtualDirectory['onSequencer']): SharedDirectory {
+    const { loop, directories } = this;
     const cuts = this.random.split('sockets');
     const drawCut = (length: number): number => (cuts.chance(SPLIT_RATE) ? cuts.int(length) : 0);
-    this.directory = options.hasDirectory
-      ? new SharedDirectory({
-          loop,
-          running: () => this.process,
-          createSockets: (owners) =>
-            VirtualSocket.createPair(loop, owners, () => this.drawMs('socket'), drawCut),
-        })
-      : null;
+    const directory = new SharedDirectory({
+      path: `/simulated/data${directories.size || ''}`,
+      loop,
+      onSequencer,
+      running: () => this.process,
+      createSockets: (owners) =>
+        VirtualSocket.createPair(loop, owners, () => this.drawMs('socket'), drawCut),
+    });
+    directories.set(directory.path, directory);
+    return directory;
   }
 
   get process(): VirtualProcess {
@@ -90,6 +93,7 @@ export class VirtualMachine implements VirtualHost {
       loop,
       this.random.split('globals'),
       () => !this.isOutside,
+      () => this.process,
     );
     const restoreClocks = replaceClocks({
       now: () => {

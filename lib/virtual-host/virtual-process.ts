@@ -13,7 +13,13 @@ export class VirtualProcess implements TaskOwner {
   state: 'running' | 'paused' | 'killed' = 'running';
   /** True if nothing but a cluster keeps the process alive, so that it hands on the role of the host. */
   isIdle = false;
-  private readonly loop: VirtualLoop;
+  /** The offset of the `Date` that application code sees. Ringlet's own code reads the machine's clock. */
+  skewMs = 0;
+  /** The value of `process.pid`, or `null` for the real one. */
+  pid: number | null = null;
+  /** The origin of `performance.now()`. */
+  readonly startMs: number;
+  protected readonly loop: VirtualLoop;
   /** The tasks that became due during a pause. */
   private readonly held: (() => void)[] = [];
   private readonly releases = new Set<() => void>();
@@ -21,13 +27,38 @@ export class VirtualProcess implements TaskOwner {
   constructor(loop: VirtualLoop, name: string) {
     this.loop = loop;
     this.name = name;
+    this.startMs = loop.nowMs;
   }
 
   run(task: () => void): void {
     if (this.state === 'paused') this.held.push(task);
     if (this.state !== 'running') return;
-    this.loop.owner = this;
+    this.loop.taskOwner = this;
     task();
+  }
+
+  /**
+   * Runs `work` in this process, and settles like it in a task of the caller's process.
+   * @param errorOfKill Returns the error to reject with if this process is killed first.
+   */
+  call<T>(work: () => T, errorOfKill: () => Error): Promise<Awaited<T>> {
+    const { loop } = this;
+    const caller = loop.owner;
+    const { promise, resolve, reject } = Promise.withResolvers<Awaited<T>>();
+    let settle = (): void => reject(errorOfKill());
+    const finish = this.hold(() => loop.schedule(0, settle, caller));
+    const start = async (): Promise<void> => {
+      try {
+        const result = await work();
+        settle = () => resolve(result);
+      } catch (error) {
+        settle = () => reject(error);
+      }
+      finish();
+    };
+    if (this.state === 'killed') finish();
+    else loop.schedule(0, () => loop.scope.run(this, start), this);
+    return promise;
   }
 
   /** Registers the release of a resource. The returned function releases it now. It never runs twice. */

@@ -13,8 +13,9 @@ import type { ShapeOptions } from './matching-cluster.ts';
  */
 export function findVirtualDirectory(name: string): VirtualDirectory | null {
   if (virtualHost === null) return null;
-  if (virtualHost.directory?.path !== name) throw simulatedFilesError();
-  return virtualHost.directory;
+  const directory = virtualHost.directories.get(name);
+  if (directory === undefined) throw simulatedFilesError();
+  return directory;
 }
 
 /** Locks the directory, and creates its cluster if it has none. @throws {RingletError} RINGLET_DATADIR_LOCKED */

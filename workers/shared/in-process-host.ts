@@ -16,7 +16,7 @@ import { watchForIdleness } from '../host/forgotten-close.ts';
 import { environmentOf, type StartedHost, shapeOptionsOf, startHost } from '../host/open-host.ts';
 import type { ThreadHost } from '../host/thread-host.ts';
 import { endWorkers, startWorkers } from '../host/thread-worker.ts';
-import { perProcess, virtualHost } from '../system/virtual-host.ts';
+import { perProcess } from '../system/virtual-host.ts';
 import type { ClientEndpoint } from '../transport/client-endpoint.ts';
 import { ProcessServer } from './process-server.ts';
 import { SequencerTracers, traceScope } from './sequencer-tracers.ts';
@@ -198,7 +198,7 @@ export class InProcessHost {
       requireFormat: (level) => host.requireFormat(level),
       ...cacheSettingsOf(config),
       openEvents: started.openEvents,
-      ...virtualHost?.onSequencer?.(client, host),
+      ...findVirtualDirectory(directory)?.onSequencer(client, host),
     });
     host.clients.items = this.items;
   }

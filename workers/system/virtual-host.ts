@@ -37,13 +37,15 @@ export interface VirtualDirectory {
   listen(accept: (socket: Socket) => void): () => void;
   /** Resolves to `null` if no process is listening. */
   connect(): Promise<Socket | null>;
+  /** Is called before the sequencer of each host starts. Returns the hooks through which a checker observes it. */
+  readonly onSequencer: (client: Client, host: object) => SequencerHooks;
 }
 
 export interface VirtualHost {
   /** The process whose code is running. */
   readonly process: { readonly isIdle: boolean };
-  /** The directory that processes can share, or `null` if only temporary clusters may open. */
-  readonly directory: VirtualDirectory | null;
+  /** The directories that processes can share, by their paths. */
+  readonly directories: ReadonlyMap<string, VirtualDirectory>;
   /** The files through which processes share memory, by name. */
   readonly sharedFiles: Map<string, Uint8Array>;
   randomBytes(count: number): Buffer;
@@ -53,8 +55,6 @@ export interface VirtualHost {
   takeMessage(port: MessagePort): { message: unknown } | undefined;
   openStore(options: VirtualStoreOptions): PartitionStore & { readonly openReport: OpenReport };
   removeStore(path: string): void;
-  /** Is called before the sequencer of a shared cluster starts. Returns the hooks through which a checker observes it. */
-  readonly onSequencer?: ((client: Client, host: object) => SequencerHooks) | undefined;
 }
 
 type SequencerHooks = Pick<SequencerEnvironment, 'onStaged' | 'probe' | 'itemCache'>;

@@ -2,9 +2,11 @@
 import type { BenchArguments } from '../../benchmarking/engine/arguments.ts';
 import { settingText } from '../../benchmarking/engine/comparison/compared-settings.ts';
 import { givenZoneFlags, quoteWord } from '../../benchmarking/engine/report/command.ts';
-import type { Problem, TrialOutcome } from '../../benchmarking/engine/trial/trial.ts';
+import { hungPartOf, type Problem } from '../../benchmarking/engine/trial/same-failure.ts';
+import type { TrialOutcome } from '../../benchmarking/engine/trial/trial.ts';
 import type { Shrunk } from '../../core/base/shrink.ts';
 import { failureLink } from '../../local-cluster/web-ui/story-link.ts';
+import { splitFault } from '../../scenarios/processes.ts';
 import type { RunCase } from '../../scenarios/timeline-moves.ts';
 import { formatStory } from '../../sim/internal.ts';
 import { type Output, plural, printable } from '../../terminal/output.ts';
@@ -44,7 +46,10 @@ const causes: Readonly<Record<Problem['kind'], string>> = {
 };
 
 const UNREPEATABLE =
-  'Warning: a second run of this case differed. The module depends on something other than the seed, such as a file or the state of a package.';
+  'Warning: a second run of this case differed. The module depends on something other than the seed, such as a file.';
+
+const NOT_REPEATED =
+  'Warning: this failure did not repeat in a new thread, so the command above may pass. The module depends on something other than the seed, such as a file or an object that an earlier seed has changed.';
 
 function linesOf({ rates, faults }: RunCase): string[] {
   const events = [...rates, ...faults].sort((a, b) => a.atSeconds - b.atSeconds);
@@ -89,13 +94,17 @@ export function reportFailure(
   ]
     .map((word) => quoteWord(String(word)))
     .join(' ');
+  // Only a simulation has processes that can fail alone.
+  const needsSimulation =
+    found.hasInstances &&
+    best.faults.some(({ fault }) => fault && splitFault(fault, []).ofProcesses);
   const [command, benchCommand] = [
     `npx ringlet sim ${flags}`,
-    `npx ringlet bench ${flags} --arrivals bursts --warmup 0`,
+    `npx ringlet bench ${flags} --arrivals bursts --warmup 0${needsSimulation ? ' --simulated' : ''}`,
   ];
   const sizeOf = ({ faults, clients, seconds }: RunCase): string =>
     `${plural(faults.length, 'event')}, ${plural(clients, 'client')} and ${seconds} s`;
-  const title = `Seed ${seed} failed: ${/ did not finish within /.test(message) ? 'the module hung' : causes[kind]}.`;
+  const title = `Seed ${seed} failed${told.problem === null ? ' once, but not in a new thread' : ''}: ${hungPartOf(found.problem!) ? 'the module hung' : causes[kind]}.`;
   const story = told.story ?? { sections: [], observations: [], problem: message };
   const isReproducible = told.fingerprint === found.fingerprint && told.problem !== null;
   const link = failureLink({ title, story, command });
@@ -105,8 +114,10 @@ export function reportFailure(
     `${title} ${tried > 0 ? `The run was shrunk from ${sizeOf(first)} to` : 'The run had'} ${sizeOf(best)}.\n`,
   );
   for (const line of formatStory(story)) output.say(printable(line));
-  output.say(`\nRepeat it exactly:\n  ${command}\nPlay it on threads:\n  ${benchCommand}`);
-  if (!isReproducible) output.remark(UNREPEATABLE);
+  output.say(
+    `\nRepeat it exactly:\n  ${command}\n${needsSimulation ? 'Measure it in virtual time' : 'Play it on threads'}:\n  ${benchCommand}`,
+  );
+  if (!isReproducible) output.remark(told.problem === null ? NOT_REPEATED : UNREPEATABLE);
   const run = {
     clients: best.clients,
     seconds: best.seconds,

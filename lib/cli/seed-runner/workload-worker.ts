@@ -1,4 +1,5 @@
 /** The worker file that Piscina loads in each thread of `ringlet sim --workload`. Each call runs one trial. */
+import { getHeapStatistics } from 'node:v8';
 import { runTrial, type Trial, type TrialOutcome } from '../../benchmarking/engine/trial/trial.ts';
 import { messageOf } from '../../core/errors.ts';
 import { ExitStatus, exitStatusOf } from '../../terminal/exit.ts';
@@ -10,13 +11,27 @@ export interface TrialTask extends Trial {
 
 const { write } = process.stderr;
 
-/** Resolves to a message if the input is invalid, because an error would lose its class between threads. */
-export default async function run(task: TrialTask): Promise<TrialOutcome | string> {
+/** The files of a module stay in memory, and with them its cluster. A thread with a larger heap is replaced. */
+const HEAP_BYTES_MAX = 512 * 2 ** 20;
+
+export interface TrialReply {
+  /** It is a message if the input is invalid, because an error would lose its class between threads. */
+  readonly outcome: TrialOutcome | string;
+  /** False if the trial may have left something in the thread that would change the next one. */
+  readonly isReusable: boolean;
+}
+
+const sharedState = (): string => JSON.stringify([Object.keys(globalThis), process.env]);
+
+export default async function run(task: TrialTask): Promise<TrialReply> {
   process.stderr.write = task.isHeard ? write : () => true;
+  const before = sharedState();
   try {
-    return await runTrial(task);
+    const outcome = await runTrial(task);
+    const isSmall = getHeapStatistics().used_heap_size < HEAP_BYTES_MAX;
+    return { outcome, isReusable: isSmall && !outcome.hasPackages && sharedState() === before };
   } catch (error) {
     if (exitStatusOf(error) !== ExitStatus.BadInput) throw error;
-    return messageOf(error);
+    return { outcome: messageOf(error), isReusable: false };
   }
 }

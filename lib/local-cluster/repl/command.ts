@@ -146,6 +146,7 @@ export interface ReplTarget {
     pause(): Promise<void>;
     resume(): Promise<void>;
     slowDisk(delayMs: number): Promise<void>;
+    skewClock(skewMs: number): Promise<void>;
     diskDelayMs(): Promise<number>;
   };
   plan(): RingPlan;

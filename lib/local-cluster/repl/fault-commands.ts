@@ -5,7 +5,7 @@
 
 import { shortList } from '../../core/base/short-list.ts';
 import { applyFault } from '../../scenarios/apply-fault.ts';
-import { parseDiskDelay, parseFault } from '../../scenarios/fault.ts';
+import { parseDiskDelay, parseFault, parseSkew } from '../../scenarios/fault.ts';
 import { splitNames, topologyOf } from '../../scenarios/topology.ts';
 import {
   type CommandOutput,
@@ -76,6 +76,12 @@ export function faultCommands(target: ReplTarget): ReplCommands {
       reportSlowDisks,
     ),
     command(
+      'skew',
+      'NODES OFFSET',
+      "set the nodes' clocks ahead or behind, such as by 2s or -2s; 0 resets them",
+      reportSkews,
+    ),
+    command(
       'partition',
       'a,b|c,d',
       'partition the network into groups of nodes or zones that cannot reach each other',
@@ -110,4 +116,11 @@ function reportSlowDisks(ids: readonly string[], nodes = '', delay = ''): Comman
   const slow = `Each fsync of ${shortList(ids)} now takes ${delayMs} ms longer. Use \`slow-disk ${nodes} 0\` to reset it.`;
   const result = nodes === ids[0] ? { id: nodes, delayMs } : { ids, delayMs };
   return { text: [delayMs === 0 ? normal : slow], result };
+}
+
+function reportSkews(ids: readonly string[], nodes = '', offset = ''): CommandOutput {
+  const skewMs = parseSkew(offset);
+  const clocks = ids.length === 1 ? `clock of ${ids[0]} is` : `clocks of ${shortList(ids)} are`;
+  const skewed = `${Math.abs(skewMs)} ms ${skewMs > 0 ? 'ahead' : 'behind'}. Use \`skew ${nodes} 0\` to undo that`;
+  return { text: [`The ${clocks} ${skewMs === 0 ? 'correct' : skewed}.`], result: { ids, skewMs } };
 }

@@ -23,6 +23,8 @@ export class CommittedItems {
   private readonly versions = new Map<RecordKey, Version[]>();
   /** For each key, the logical time at which its last write has ended. It is infinite during a write. */
   private readonly busyUntil = new Map<RecordKey, number>();
+  /** The keys whose last write has not been committed, but may be stored. */
+  private readonly inDoubt = new Set<RecordKey>();
   private readonly sortedKeys: RecordKey[] = [];
   private time = 0;
 
@@ -39,6 +41,7 @@ export class CommittedItems {
       this.sortedKeys.splice(this.indexOf(key), 0, key);
     }
     this.busyUntil.set(key, state === 'pending' ? Number.POSITIVE_INFINITY : now);
+    this.inDoubt[state === 'committed' ? 'delete' : 'add'](key);
     if (state !== 'committed') return;
     const versions = this.versions.get(key)!;
     const { sequenceNumber, value, expiresMs } = write;
@@ -50,7 +53,15 @@ export class CommittedItems {
       from: now,
       until: Number.POSITIVE_INFINITY,
     });
-    if (versions.length > VERSION_COUNT_MAX) versions.shift();
+    if (versions.length > VERSION_COUNT_MAX || versions[0]!.from > now) versions.shift();
+  }
+
+  /** Call this when a new sequencer starts. It may find the writes in doubt, so their items are unknown until their next commits. */
+  forgetWritesInDoubt(): void {
+    const never = Number.POSITIVE_INFINITY;
+    for (const key of this.inDoubt)
+      this.versions.set(key, [{ ...ABSENT, from: never, until: never }]);
+    this.inDoubt.clear();
   }
 
   /** Returns the versions that have been current since a logical time, or `null` if some are forgotten. */
@@ -61,7 +72,7 @@ export class CommittedItems {
 
   /** Returns the version of an item, or `null` if a write of it has been in flight since a logical time. */
   steadySince(key: RecordKey, began: number): Version | null {
-    return (this.busyUntil.get(key) ?? 0) > began ? null : this.since(key, began)![0]!;
+    return (this.busyUntil.get(key) ?? 0) > began ? null : (this.since(key, began)?.[0] ?? null);
   }
 
   /** Returns the keys in a range that have ever been written, or `null` if there are more than `countMax`. */

@@ -58,12 +58,21 @@ export class ReadChecker implements ReadObserver {
 
   readonly onWrite: WriteListener = (written, state) => {
     const { location, before } = written;
-    const last = this.commits.since(location.recordKey, Number.MAX_SAFE_INTEGER)![0]!;
-    const isCurrent = before === null || this.mayBeAbsent(last) || hasValue(last, before.value);
+    const last = this.commits.since(location.recordKey, Number.MAX_SAFE_INTEGER)?.[0];
+    const isCurrent =
+      before === null ||
+      last === undefined ||
+      this.mayBeAbsent(last) ||
+      hasValue(last, before.value);
     if (state === 'committed' && !isCurrent)
       this.problem ??= `A write of ${describeKey(location.recordKey)} was based on a value that had already been replaced.`;
     this.commits.record(written, state);
   };
+
+  /** Call this when a new sequencer takes over. */
+  onFailover(): void {
+    this.commits.forgetWritesInDoubt();
+  }
 
   onGet<Found extends Item | readonly Item[]>(
     locations: readonly ItemLocation[],

@@ -55,6 +55,7 @@ export function createTarget({
     pause: async () => {},
     resume: async () => {},
     slowDisk: async () => {},
+    skewClock: async () => {},
     diskDelayMs: async () => 0,
   });
   return {

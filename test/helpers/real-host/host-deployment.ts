@@ -13,6 +13,7 @@ import { Cluster } from '../../../lib/index.ts';
 import type { MapEnvironment } from '../../../lib/maps/contract/store/map-environment.ts';
 import { drawPaging } from '../../../lib/sim/bulk/client-limits.ts';
 import { Deployment, type NodeFaults } from '../../../lib/sim/bulk/deployment.ts';
+import type { SharedDirectory } from '../../../lib/virtual-host/shared-directory.ts';
 import { VirtualMachine } from '../../../lib/virtual-host/virtual-machine.ts';
 import { VirtualProcess } from '../../../lib/virtual-host/virtual-process.ts';
 import type { ThreadHost } from '../../../workers/internal.ts';
@@ -52,6 +53,7 @@ const PAUSED_RATE = 0.3;
 
 export class HostDeployment extends Deployment {
   readonly machine: VirtualMachine;
+  readonly directory: SharedDirectory;
   readonly clock: HostTime;
   /** The calls that a closing host has started continue while it hands over. */
   readonly closeMsMax = CLOSE_MS_MAX;
@@ -82,15 +84,16 @@ export class HostDeployment extends Deployment {
     this.options = options;
     this.machine = new VirtualMachine({
       seed: plan.cluster.seed!,
-      hasDirectory: true,
       drawMs: (kind) => plan.maxMs[kind] * (plan.isCalm ? 1 : 0.1 + 0.9 * delays.float()),
       onOpenStore: (id) => {
         if (this.unavailableDisks.has(id))
           throw new RingletError('RINGLET_STORE_FAILED', `The disk of ${id} is unavailable`);
       },
-      onSequencer: (client, host) => this.onSequencer(client, host as ThreadHost),
     });
-    const { loop, directory } = this.machine;
+    this.directory = this.machine.createDirectory((client, host) =>
+      this.onSequencer(client, host as ThreadHost),
+    );
+    const { loop } = this.machine;
     this.clock = {
       get nowMs() {
         return loop.nowMs;
@@ -100,7 +103,7 @@ export class HostDeployment extends Deployment {
       },
       sleep: (durationMs) => sleepIn(loop, loop.owner as VirtualProcess | null, durationMs),
     };
-    directory!.onUnlocked = () => {
+    this.directory.onUnlocked = () => {
       options.log(`${this.host?.process.name ?? 'a process'} has released the directory`);
       this.host = null;
       this.onSequencerExit();
@@ -292,10 +295,10 @@ export class HostDeployment extends Deployment {
 
   private async open(application: Application): Promise<void> {
     const { plan, log } = this.options;
-    const dataDir = this.machine.directory!.path;
+    const dataDir = this.directory.path;
     const { nodes, ...others } = plan.cluster;
     // The nodes of an existing cluster may have changed.
-    const isNew = this.machine.directory!.clusterFile === null;
+    const isNew = this.directory.clusterFile === null;
     const cluster = await Cluster.open({
       ...others,
       ...(isNew && { nodes }),

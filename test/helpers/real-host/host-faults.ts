@@ -93,7 +93,7 @@ export class HostFaults implements Faults {
     const rate = missing === undefined ? IMPAIRED_RATE : Number(missing !== null);
     const all = [...deployment.applications];
     const mortal = all.filter(({ process }) => process !== deployment.reserved);
-    const { owner } = deployment.machine.directory!;
+    const { owner } = deployment.directory;
     const host = mortal.find(({ process }) => process === owner);
     const client = random.shuffle(mortal).find((one) => one !== host);
     const onNodes = async (begin: (host: ThreadHost) => unknown, end: typeof begin) => {

@@ -22,7 +22,7 @@ export function sleepIn(
 ): Promise<void> {
   return new Promise((resolve) => {
     const resume = (): void => {
-      loop.owner = process;
+      loop.taskOwner = process;
       resolve();
     };
     const onDue = (): void => {

@@ -169,6 +169,9 @@ const clusterCounters: Record<string, Counter> = {
 
 let isInstrumented = false;
 
+/** The number of calls of the API that this thread has started since it was instrumented. */
+export let startedCallCount = 0;
+
 /** Sees each call of the API before it starts, and may return a function that then receives its promise. */
 export type CallObserver = (call: {
   readonly calls: Calls | undefined;
@@ -213,6 +216,7 @@ function instrument(prototype: object, counters: Record<string, Counter>): void 
     const method: Method = Reflect.get(prototype, name);
     const value: Method = function (...args) {
       const calls = current.getStore();
+      startedCallCount += 1;
       const onStarted = observer?.({ calls, collection: this, method: name, args });
       const returned =
         calls === undefined

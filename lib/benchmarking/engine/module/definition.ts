@@ -2,23 +2,27 @@
 import { inspect } from 'node:util';
 import { suggestion } from '../../../core/base/suggestion.ts';
 import { quote } from '../../../core/errors.ts';
+import { instanceNamesOf } from '../../../scenarios/processes.ts';
 import type { Workload, WorkloadOperation } from '../../define-workload.ts';
 
 const OPERATION_COUNT_MAX = 64;
+const INSTANCE_COUNT_MAX = 32;
 const NAME_LENGTH_MAX = 64;
-const hookNames = ['setup', 'verify', 'teardown'] as const;
+const hookNames = ['setup', 'start', 'verify', 'teardown'] as const;
 
 export const defaultTimeouts = { operationTimeoutMs: 30_000, hookTimeoutMs: 120_000 };
 
-interface NamedOperation extends WorkloadOperation<unknown> {
+interface NamedOperation extends WorkloadOperation<unknown, unknown> {
   readonly name: string;
   readonly weight: number;
 }
 
 export interface Definition {
-  readonly hooks: Pick<Workload<unknown>, (typeof hookNames)[number]>;
+  readonly hooks: Pick<Workload<unknown, unknown>, (typeof hookNames)[number]>;
   /** The enabled operations, whose weights add up to 1. */
   readonly operations: readonly NamedOperation[];
+  /** The names of the instances. A module without `start` has none. */
+  readonly instances: readonly string[];
   readonly timeouts: typeof defaultTimeouts;
 }
 
@@ -29,7 +33,7 @@ export function definitionOf(exported: unknown): Definition {
   }
   const timeouts = { ...defaultTimeouts };
   const timeoutNames = Object.keys(timeouts) as (keyof typeof timeouts)[];
-  const known = ['operations', ...hookNames, ...timeoutNames];
+  const known = ['operations', ...hookNames, 'instances', ...timeoutNames];
   const workload = membersOf('the default export', exported, known);
   for (const name of hookNames) {
     const hook = workload[name];
@@ -40,7 +44,23 @@ export function definitionOf(exported: unknown): Definition {
     if (typeof ms !== 'number' || !(ms > 0)) reject(`\`${name}\``, 'a positive number', ms);
     timeouts[name] = ms;
   }
-  return { hooks: workload, operations: operationsOf(workload.operations), timeouts };
+  const operations = operationsOf(workload.operations);
+  return { hooks: workload, operations, instances: instancesOf(workload), timeouts };
+}
+
+function instancesOf({ start, instances }: Record<string, unknown>): string[] {
+  if (start === undefined && instances === undefined) return [];
+  if (start === undefined)
+    throw new Error('it has `instances`, but no `start` function that runs in each of them');
+  const count = instances ?? 1;
+  if (
+    typeof count !== 'number' ||
+    !Number.isInteger(count) ||
+    count < 1 ||
+    count > INSTANCE_COUNT_MAX
+  )
+    reject('`instances`', `an integer from 1 to ${INSTANCE_COUNT_MAX}`, count);
+  return instanceNamesOf(count);
 }
 
 function operationsOf(value: unknown): NamedOperation[] {

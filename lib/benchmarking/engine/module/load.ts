@@ -15,6 +15,8 @@ export interface WorkloadModule {
   readonly name: string;
   /** The fraction of the operations that each name gets. The fractions add up to 1. */
   readonly shares: ReadonlyMap<string, number>;
+  /** The names of its instances. A module without `start` has none. */
+  readonly instances: readonly string[];
   readonly source: WorkloadSource;
   /** Sets the workload up on a cluster. Each call creates its own state. */
   start(cluster: Cluster, options: StartOptions): Promise<RunningWorkload>;
@@ -46,6 +48,7 @@ export async function loadWorkloadModule(
   return {
     name,
     source,
+    instances: definition.instances,
     shares: new Map(definition.operations.map((operation) => [operation.name, operation.weight])),
     start: (cluster, options) => startWorkload(definition, supervisor, cluster, options),
   };

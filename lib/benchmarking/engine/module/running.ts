@@ -10,9 +10,11 @@ import { untilAborted } from '../../../core/base/until-aborted.ts';
 import { asSentence, quote } from '../../../core/errors.ts';
 import type { Cluster } from '../../../index.ts';
 import { untilInterrupted } from '../../../terminal/with-cluster.ts';
-import type { WorkloadContext } from '../../define-workload.ts';
+import type { StartContext, WorkloadContext } from '../../define-workload.ts';
+import { type InstancesOptions, instancesOnThreads } from '../instances/instances.ts';
 import type { Task } from '../run/task.ts';
-import { CallSampler, Calls, instrumentApi } from './calls.ts';
+import { simulation } from '../simulation/current.ts';
+import { CallSampler, Calls, instrumentApi, startedCallCount } from './calls.ts';
 import { complete, IdleDetector, ringletErrorIn } from './completion.ts';
 import type { Definition } from './definition.ts';
 import type { Step, Supervisor } from './supervisor.ts';
@@ -40,15 +42,19 @@ export interface RunningWorkload {
   taskOf(name: string, random: Prng): Task;
   /** Returns the names of the operations that have never waited for a request. */
   idleOperations(): string[];
-  /** The module's check after the run, if it has one. It resolves to the problem, or to `null`. */
-  readonly verify: (() => Promise<string | null>) | null;
+  /** Returns the number of calls of the API since `setup`. */
+  callCount(): number;
+  /** Sets {@link Supervisor.excusesHang}. */
+  excuseHangs(excuses: Supervisor['excusesHang']): void;
+  /** Runs the module's check, if it has one, once all instances are up. It resolves to the problem, or to `null`. */
+  verify(): Promise<string | null>;
   /** Runs `teardown`. Call it before the cluster closes. */
   close(): Promise<void>;
 }
 
-/** Runs `setup`, and then the trials of the operations. */
+/** Runs `setup`, starts the instances, and then runs the trials of the operations. */
 export async function startWorkload(
-  { hooks, operations }: Definition,
+  { hooks, operations, instances: names }: Definition,
   supervisor: Supervisor,
   cluster: Cluster,
   { seed, records, isLoaded, hasTrials, signal }: StartOptions,
@@ -70,13 +76,32 @@ export async function startWorkload(
     throw error;
   });
   const context: WorkloadContext<unknown> = { ...base, state, random };
+  const setupCallCount = startedCallCount;
+  let startCount = 0;
+  const options: InstancesOptions = {
+    names,
+    supervisor,
+    start(name, resources) {
+      const load = supervisor.source.createLoader() as StartContext<unknown>['load'];
+      const own = new Prng(seed).split(`start ${startCount++}`);
+      return hooks.start!({ ...context, ...resources, random: own, name, load });
+    },
+  };
+  const instances =
+    names.length === 0
+      ? null
+      : (simulation?.hosted.get(cluster)?.createInstances(options) ??
+        instancesOnThreads(options, { cluster, signal: stop.signal }));
+  /** Runs `work` with the context of the next instance, if the module has any. */
+  const dispatch = (own: typeof context, work: (own: typeof context) => Promise<void>) =>
+    instances?.run((started) => work({ ...own, ...started })) ?? work(own);
 
   let weightSum = 0;
   const choices = operations.map(({ name, weight, run }) => {
     const step: Step = { label: `operation ${quote(name)}`, limit: 'operationTimeoutMs' };
     const detector = new IdleDetector();
     const sampler = new CallSampler();
-    const work = () => detector.observe(complete(run(context)));
+    const work = () => detector.observe(dispatch(context, (own) => complete(run(own))));
     weightSum += weight;
     return {
       kind: name,
@@ -87,8 +112,9 @@ export async function startWorkload(
       next(own = context): Task {
         const [calls, isCounted] = [new Calls(), sampler.isNextCounted()];
         calls.name = name;
-        const start = () => complete(run(own), calls);
-        const counted = () => detector.observe(isCounted ? calls.record(start) : start());
+        const start = (given: typeof context): Promise<void> =>
+          isCounted ? calls.record(() => complete(run(given), calls)) : complete(run(given), calls);
+        const counted = () => detector.observe(dispatch(own, start));
         return {
           kind: name,
           work: isCounted ? calls : undefined,
@@ -117,6 +143,7 @@ export async function startWorkload(
   async function close(): Promise<void> {
     if (stop.signal.aborted) return;
     stop.abort();
+    await instances?.abort();
     const { isFailureReported } = supervisor;
     const teardown = supervisor.call(hookStep('teardown'), () => hooks.teardown?.(context));
     // The supervisor records an error of the teardown as its failure.
@@ -125,6 +152,7 @@ export async function startWorkload(
   }
 
   try {
+    if (instances !== null) await untilAborted(instances.start(), signal);
     for (const { detector, trial } of hasTrials ? choices : [])
       await detector.observeAlone(cluster, trial);
     // Node.js reports unhandled rejections before the next turn of the event loop.
@@ -142,7 +170,14 @@ export async function startWorkload(
     taskOf: (name, own) =>
       choices.find(({ kind }) => kind === name)!.next({ ...context, random: own }),
     idleOperations: () => choices.filter(({ detector }) => detector.isIdle).map(({ kind }) => kind),
-    verify: hooks.verify === undefined ? null : async () => call(hookStep('verify'), check),
+    callCount: () => startedCallCount - setupCallCount,
+    excuseHangs(excuses) {
+      supervisor.excusesHang = excuses;
+    },
+    async verify() {
+      if (instances !== null) await untilAborted(instances.ready(), signal);
+      return hooks.verify === undefined ? null : call(hookStep('verify'), check);
+    },
     close,
   };
 }

@@ -8,19 +8,34 @@ import { inspect } from 'node:util';
 import { childProcessOptions } from '../../../../workers/system/node-options.ts';
 import { isError, messageOf, quote, stacksOf } from '../../../core/errors.ts';
 import { asInput, InputError } from '../../../terminal/exit.ts';
+import { simulation } from '../simulation/current.ts';
 
 const isCheckout = import.meta.url.endsWith('.ts');
 const libraryUrl = new URL('../../../', import.meta.url);
 const packageUrl = new URL(isCheckout ? '../' : '../../', libraryUrl);
 
+/** A module that fails when it is evaluated. The modules that are imported after it are only read and linked. */
+const STOP_URL = 'data:text/javascript,throw%20null';
+
 let loadCount = 0;
 
+/** Returns the query of a URL with which Node.js creates new copies of the user's files. */
+function newQuery(): string {
+  return loadCount++ === 0 ? '' : `?load=${loadCount}`;
+}
+
+const withoutQuery = (url: string): string => url.split('?')[0]!;
+
 export class WorkloadSource {
-  /** A search runs many seeds in one thread, and each gets new instances of the user's files. */
-  private readonly query = loadCount++ === 0 ? '' : `?load=${loadCount}`;
+  /** True if a file of the user has imported a package, which Node.js loads only once in each thread. */
+  hasPackages = false;
+  /** A search runs many seeds in one thread, and each gets new copies of the user's files. */
+  private readonly query = newQuery();
   private hooks: ModuleHooks | null = null;
   private readonly url: string;
-  /** The URLs of the module and of the files that it imports, except for packages. */
+  /** The URLs with which the module and the files of `load` are imported. */
+  private readonly entryUrls = new Set<string>();
+  /** The URLs of those files and of the files that they import, except for packages. They have no query. */
   private readonly userUrls = new Set<string>();
   /** The JavaScript files among them that are ES modules. */
   private readonly scriptUrls = new Set<string>();
@@ -38,16 +53,64 @@ export class WorkloadSource {
   async import(): Promise<unknown> {
     // The hook stays registered, because the module may import other files later.
     this.hooks = registerHooks({ resolve: this.resolve });
-    const { default: exported } = await import(this.url).catch((error: unknown) => {
-      if (error instanceof SyntaxError && this.positionOf(error) === '') this.locate(error);
-      throw error;
-    });
+    const { default: exported } = await this.importEntry(this.url + this.query);
     // A module that was compiled to CommonJS wraps its default export.
     return exported?.__esModule === true ? exported.default : exported;
   }
 
+  /** Returns the `load` function for one start of an instance. All its calls share one new copy of each file. */
+  createLoader(): (file: string | URL) => Promise<unknown> {
+    const query = newQuery();
+    let isFirst = true;
+    return async (file) => {
+      const url = this.urlOf(file);
+      if (isFirst) this.forgetCommonJs();
+      isFirst = false;
+      this.entryUrls.add(url + query);
+      if (!isEsModule(url)) {
+        this.userUrls.add(url);
+        const exported = createRequire(this.url)(fileURLToPath(url));
+        return { default: exported, ...exported };
+      }
+      // Reading the files is real I/O, for which the clock stops. Their code may then wait for the cluster.
+      const linking = `import '${STOP_URL}'; import ${JSON.stringify(url + query)};`;
+      await simulation
+        ?.hold(import(`data:text/javascript,${encodeURIComponent(linking)}`))
+        .catch(() => {});
+      return this.importEntry(url + query);
+    };
+  }
+
+  private urlOf(file: string | URL): string {
+    const isUrl = file instanceof URL || (typeof file === 'string' && file.startsWith('file:'));
+    if (!isUrl && typeof file !== 'string')
+      throw new TypeError(
+        `load() needs the path of a file, but got ${inspect(file, { depth: 0 })}`,
+      );
+    const directory = path.dirname(fileURLToPath(this.url));
+    const absolute = isUrl ? fileURLToPath(file) : path.resolve(directory, file as string);
+    if (fs.statSync(absolute, { throwIfNoEntry: false })?.isFile())
+      return pathToFileURL(fs.realpathSync(absolute)).href;
+    throw new Error(
+      `load() cannot find the file ${quote(absolute)}. Give its path from the workload module, with its extension`,
+    );
+  }
+
+  private importEntry(url: string) {
+    this.entryUrls.add(url);
+    return import(url).catch((error: unknown) => {
+      if (error instanceof SyntaxError && this.positionOf(error) === '') this.locate(error);
+      throw error;
+    });
+  }
+
   close(): void {
     this.hooks?.deregister();
+    this.forgetCommonJs();
+  }
+
+  /** CommonJS modules are cached by their paths, so a query does not renew them. */
+  private forgetCommonJs(): void {
     const { cache } = createRequire(this.url);
     for (const url of this.userUrls) delete cache[fileURLToPath(url)];
   }
@@ -64,10 +127,11 @@ export class WorkloadSource {
     for (const frame of stacksOf(error).split('\n')) {
       for (const url of this.userUrls) {
         const file = fileURLToPath(url);
-        const line = (frame.split(`${url}:`)[1] ?? frame.split(`${file}:`)[1])?.match(/^\d+/);
+        const rest = frame.split(url)[1] ?? frame.split(file)[1];
+        const line = rest?.match(/^(?:\?[^:]*)?:(\d+)/);
         if (!line) continue;
         const relative = path.relative('.', file);
-        return ` at ${relative.startsWith('..') ? file : relative}:${line[0]}`;
+        return ` at ${relative.startsWith('..') ? file : relative}:${line[1]}`;
       }
     }
     return '';
@@ -78,17 +142,22 @@ export class WorkloadSource {
     if (entryUrl !== null) return { url: entryUrl, shortCircuit: true };
     const resolved = next(specifier, context);
     const { url } = resolved;
-    const isUserImport =
-      this.userUrls.has(context.parentURL ?? '') &&
+    const parentUrl = context.parentURL ?? '';
+    const isImported =
+      this.userUrls.has(withoutQuery(parentUrl)) &&
       url.startsWith('file:') &&
-      !url.includes('/node_modules/') &&
       !url.startsWith(libraryUrl.href);
-    if (specifier !== this.url && !isUserImport) return resolved;
-    const own = { ...resolved, url: url.includes('?') ? url : url + this.query };
-    this.userUrls.add(own.url);
-    if (!isEsModule(url)) return own;
-    if (url.endsWith('js')) this.scriptUrls.add(url);
-    return { ...own, format: url.endsWith('js') ? 'module' : 'module-typescript' };
+    const isPackage = isImported && url.includes('/node_modules/');
+    this.hasPackages ||= isPackage;
+    if (!this.entryUrls.has(specifier) && (!isImported || isPackage)) return resolved;
+    const query = /\?load=\d+$/.exec(parentUrl)?.[0] ?? this.query;
+    const isNamed = url.includes('?') || this.entryUrls.has(specifier);
+    const own = { ...resolved, url: isNamed ? url : url + query };
+    this.userUrls.add(withoutQuery(url));
+    const fileUrl = withoutQuery(url);
+    if (!isEsModule(fileUrl)) return own;
+    if (fileUrl.endsWith('js')) this.scriptUrls.add(fileUrl);
+    return { ...own, format: fileUrl.endsWith('js') ? 'module' : 'module-typescript' };
   };
 
   /** Adds the position to a syntax error in an ES module, which Node.js prints but does not expose. */

@@ -43,6 +43,8 @@ export class Supervisor {
   failure: InputError | null = null;
   /** True once a call has been rejected with {@link failure}. */
   isFailureReported = false;
+  /** Returns true if a fault of the last `limitMs` may explain a call that has not finished. The call then gets more time. */
+  excusesHang: ((limitMs: number) => boolean) | null = null;
   readonly source: WorkloadSource;
   private readonly name: string;
   /** The calls in flight. A `Set` would keep finished calls alive until the next full GC. */
@@ -123,7 +125,7 @@ export class Supervisor {
   /** @param label The part that has failed, unless the module is simply invalid. */
   private fail(problem: string, label?: string): InputError {
     const error = this.errorOf(problem);
-    const isInRun = label !== undefined && !['the import', 'setup()'].includes(label);
+    const isInRun = label !== undefined && !['the import', 'setup()', 'start()'].includes(label);
     this.failure ??= isInRun ? new OperationError(error.message) : error;
     this.isFailureReported ||= this.calls.count > 0;
     for (const call of this.calls.all()) call.reject(this.failure);
@@ -142,6 +144,10 @@ export class Supervisor {
     const { label, limit } = call.step;
     const limitMs = this.limitMsOf(limit);
     if (call.tickCount++ * TICK_MS < limitMs) return;
+    if (this.excusesHang?.(limitMs)) {
+      call.tickCount = 0;
+      return;
+    }
     const problem = `${label} did not finish within ${limitMs} ms. ${adviceFor(limit)}`;
     if (simulation === null || limit === null) this.fail(problem);
     // Virtual time can pass faster than a file is read.

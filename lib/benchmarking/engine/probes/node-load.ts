@@ -53,7 +53,8 @@ export async function setNodeCapacity(
   isRemote = true,
 ): Promise<void> {
   const host = hostOf(cluster);
-  if (host instanceof ThreadHost) return host.setNodeCapacity(opsPerSecond, isRemote);
+  const owner = host instanceof ThreadHost ? host : simulation?.hosted.get(cluster);
+  if (owner !== undefined) return owner.setNodeCapacity(opsPerSecond, isRemote);
   if (opsPerSecond === null) return;
   throw new RingletError('RINGLET_OPTION_INVALID', 'A shared cluster cannot have a node capacity', {
     definite: true,

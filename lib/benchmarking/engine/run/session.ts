@@ -84,7 +84,7 @@ export class Session {
   private readonly seed: number;
   private readonly arrivalRandom: Prng | null;
   private readonly replay: Replay | null = null;
-  private module: RunningWorkload | null = null;
+  module: RunningWorkload | null = null;
   private nodeCapacity: number | null = null;
 
   constructor(plan: BenchPlan, target: Target, seed: number, signal: AbortSignal) {
@@ -209,7 +209,7 @@ export class Session {
   /** Runs the check of a workload module, and returns the problem that it found, or `null`. */
   async verify(): Promise<string | null> {
     await this.setCapacity(null);
-    return this.signal.aborted ? null : ((await this.module?.verify?.()) ?? null);
+    return this.signal.aborted ? null : ((await this.module?.verify()) ?? null);
   }
 
   /** Stops a workload module, and closes the file of recorded requests. The target stays open. */

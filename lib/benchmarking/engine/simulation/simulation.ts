@@ -1,9 +1,12 @@
 /** Runs a benchmark in virtual time. The engine, the client and the nodes are the same code as on threads. */
 import { addAbortListener } from 'node:events';
-import { loadInlineHost } from '../../../../workers/internal.ts';
+import { loadInlineHost, loadSharedHost } from '../../../../workers/internal.ts';
 import type { Timing } from '../../../core/base/time.ts';
+import type { Cluster, ClusterOptions } from '../../../index.ts';
 import { VirtualMachine } from '../../../virtual-host/virtual-machine.ts';
 import { setSimulation } from './current.ts';
+import { HostedCluster } from './hosted-cluster.ts';
+import { InstanceProcess } from './instance-process.ts';
 
 const REAL_IO_MS = 250;
 
@@ -12,6 +15,7 @@ const setRealTimeout = setTimeout;
 export class Simulation {
   /** Called when the cluster is used by code that real I/O has resumed. */
   onRealIo: () => void = () => {};
+  readonly hosted = new Map<object, HostedCluster>();
   private readonly machine: VirtualMachine;
 
   constructor(seed: number) {
@@ -32,9 +36,28 @@ export class Simulation {
     return this.machine.isOutside;
   }
 
+  get process(): object {
+    return this.machine.process;
+  }
+
   get instance(): string | null {
-    const { name } = this.machine.process;
-    return name.startsWith('app-') ? name : null;
+    return InstanceProcess.running()?.name ?? null;
+  }
+
+  /** Opens a cluster whose nodes run in a process of their own, runs `work` with a client of it, and closes it. */
+  async withHostedCluster<T>(
+    options: ClusterOptions,
+    work: (cluster: Cluster) => Promise<T>,
+  ): Promise<T> {
+    const hosted = new HostedCluster(this.machine, options);
+    await this.hold(loadSharedHost());
+    try {
+      await hosted.open();
+      this.hosted.set(hosted.cluster, hosted);
+      return await work(hosted.cluster);
+    } finally {
+      await hosted.close();
+    }
   }
 
   /** Resolves in the first task. From then on, only {@link hold} may wait for real I/O. */
@@ -58,7 +81,7 @@ export class Simulation {
     const { loop } = this.machine;
     const follower = new AbortController();
     using _listener = addAbortListener(signal, () =>
-      loop.schedule(0, () => follower.abort(signal.reason)),
+      loop.schedule(0, () => follower.abort(signal.reason), null),
     );
     setSimulation(this);
     try {

@@ -8,6 +8,7 @@ import { join, resolve } from 'node:path';
 import { quote } from '../../../core/errors.ts';
 import type { Cluster, ClusterOptions, Durability } from '../../../index.ts';
 import { InputError } from '../../../terminal/exit.ts';
+import { withMemoryBudget } from '../../../terminal/memory-option.ts';
 import { clusterOptionsOf, replicationText } from '../../../terminal/options.ts';
 import { plural } from '../../../terminal/output.ts';
 import type { Terminal } from '../../../terminal/with-cluster.ts';
@@ -23,6 +24,7 @@ import { type BenchPlan, quorumsOf } from '../plan.ts';
 import { uncachedOptions } from '../probes/read-cache.ts';
 import { describeNodes, describeZones } from '../report/descriptions.ts';
 import { Session } from '../run/session.ts';
+import { simulation } from '../simulation/current.ts';
 import { storeOf } from './store.ts';
 import type { Target } from './target.ts';
 import { ALL_ZONES, NO_LOCATION } from './zone-clients.ts';
@@ -139,10 +141,13 @@ export async function withRingletTargets<T>(
       await session.prepare().finally(() => session.close());
     };
     const data = { tables, isDisposable: given.disposable === true, load };
-    return withProtectedCluster(options, side, data, { ...terminal, memoryBudget }, (opened) => {
+    const use = (opened: Cluster): Promise<T> => {
       clusters.set(key, opened);
       return openRest();
-    });
+    };
+    if (simulation === null || !side.module?.instances.length)
+      return withProtectedCluster(options, side, data, { ...terminal, memoryBudget }, use);
+    return simulation.withHostedCluster(withMemoryBudget(options, { memoryBudget }), use);
   };
   return openRest();
 }

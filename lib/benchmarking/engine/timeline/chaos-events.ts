@@ -3,10 +3,11 @@ import type { Cluster } from '../../../index.ts';
 import { CHAOS_SECONDS, drawChaos } from '../../../scenarios/chaos.ts';
 import { isOfNetwork, victimsOf } from '../../../scenarios/fault.ts';
 import { faultAt } from '../../../scenarios/player.ts';
+import { HOST, splitFault } from '../../../scenarios/processes.ts';
 import { splitNames, topologyOf } from '../../../scenarios/topology.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { round } from '../../../terminal/output.ts';
-import type { BenchPlan } from '../plan.ts';
+import { type BenchPlan, commandsOf } from '../plan.ts';
 import { eventError, type TimelineEvent } from './events.ts';
 
 /** The ring changes whose first argument names the nodes that they move. */
@@ -18,7 +19,7 @@ const NODE_COMMANDS = /^(pause|resume|leave|replace|remove|rack)$/;
  * @throws {InputError} if two chaos events overlap, or the cluster cannot have their faults
  */
 export function withDrawnEvents(
-  { events, workload }: BenchPlan,
+  { events, workload, module, isSimulated }: BenchPlan,
   cluster: Cluster,
   hasOwnLength: boolean,
 ): readonly TimelineEvent[] | null {
@@ -30,7 +31,19 @@ export function withDrawnEvents(
     )
     .flatMap((name) => topology.zones.get(name) ?? name);
   const isNetworkReserved = events.some(({ fault }) => fault && isOfNetwork(fault));
-  const target = { config: cluster.config, topology, reserved, isNetworkReserved };
+  const instances = (isSimulated && module?.instances) || [];
+  // No command can reach the nodes while the host is down.
+  const isHostFree =
+    instances.length > 0 &&
+    commandsOf({ events }).every(
+      ({ fault }) => fault && !splitFault(fault, topology.names).ofCluster,
+    );
+  const processes = [...instances, ...(isHostFree ? [HOST] : [])].filter(
+    (name) => !reserved.includes(name),
+  );
+  // The user's own events stop the host, so the nodes and the network get no drawn faults.
+  const isHostReserved = instances.length > 0 && reserved.includes(HOST);
+  const target = { config: cluster.config, topology, reserved, isNetworkReserved, processes };
   let endSeconds = 0;
   const drawn = events.flatMap(({ chaos, atSeconds, origin }, index) => {
     if (chaos === undefined) return [];
@@ -47,11 +60,13 @@ export function withDrawnEvents(
           'An earlier chaos event has not ended yet. Give it a duration, as in "chaos for 10s".',
         );
       endSeconds = atSeconds + seconds;
-      return drawChaos({ ...chaos, seconds, seed }, target).map((one) => ({
-        ...faultAt(round(atSeconds + one.atSeconds, 3), one.fault),
-        origin,
-        isDrawn: true,
-      }));
+      return drawChaos({ ...chaos, seconds, seed }, target)
+        .filter(({ fault }) => !isHostReserved || !splitFault(fault, topology.names).ofCluster)
+        .map((one) => ({
+          ...faultAt(round(atSeconds + one.atSeconds, 3), one.fault),
+          origin,
+          isDrawn: true,
+        }));
     } catch (error) {
       throw eventError(origin, error);
     }

@@ -3,9 +3,11 @@ import type { Cluster } from '../../../index.ts';
 import { replTargetOf } from '../../../local-cluster/repl/cluster-target.ts';
 import { createRepl, type Repl } from '../../../local-cluster/repl/repl.ts';
 import { applyFault } from '../../../scenarios/apply-fault.ts';
-import { formatFault } from '../../../scenarios/fault.ts';
+import { type Fault, formatFault, victimsOf } from '../../../scenarios/fault.ts';
+import { HOST, splitFault } from '../../../scenarios/processes.ts';
 import { placedNodesOf, topologyOf } from '../../../scenarios/topology.ts';
 import type { Session } from '../run/session.ts';
+import { simulation } from '../simulation/current.ts';
 import { storeOf } from '../targets/store.ts';
 import { ClusterState, isRingChange, selectedIdsOf } from './cluster-state.ts';
 import type { TimelineEvent } from './events.ts';
@@ -16,6 +18,7 @@ export class Commands {
   private readonly session: Session;
   private readonly repl: Repl;
   private readonly state: ClusterState;
+  private lastChangeMs = Number.NEGATIVE_INFINITY;
 
   constructor(session: Session, cluster: Cluster) {
     const { api, workload } = session.plan;
@@ -28,8 +31,9 @@ export class Commands {
   /** Resolves to true if the event has started a change of the ring. */
   async execute(event: TimelineEvent): Promise<boolean> {
     const { cluster, repl, state } = this;
+    if (event.fault !== undefined) return this.inject(event.fault).then(() => false);
     const ids = selectedIdsOf(event, topologyOf(cluster));
-    await (event.fault ? applyFault(event.fault, cluster) : repl.execute(event.command));
+    await repl.execute(event.command);
     state.apply(event, ids);
     if (event.name === 'quorum') {
       const { plan, ycsb } = this.session;
@@ -39,12 +43,40 @@ export class Commands {
     return event.name === 'commit' || (isRingChange(event) && !state.isPlanOpen);
   }
 
+  private async inject(fault: Fault): Promise<void> {
+    const { cluster, state } = this;
+    const topology = topologyOf(cluster);
+    const { ofProcesses, ofCluster } = splitFault(fault, topology.names);
+    this.lastChangeMs = performance.now();
+    if (ofProcesses !== null) {
+      await this.hosted!.apply(ofProcesses, fault);
+      const hasStopped = fault.type === 'kill' || fault.type === 'restart';
+      if (hasStopped && ofProcesses.names.includes(HOST)) state.faults.clear();
+    }
+    if (ofCluster === null) return;
+    await applyFault(ofCluster, cluster);
+    state.faults.add(ofCluster, topology.select(victimsOf(ofCluster)));
+  }
+
+  private get hosted() {
+    return simulation?.hosted.get(this.cluster);
+  }
+
+  /** True if a fault is active, or has been within the given time. */
+  hadFaultsWithin(durationMs: number): boolean {
+    const undos = [...(this.hosted?.undos() ?? []), ...undosOf(this.cluster, this.state.faults)];
+    return undos.length > 0 || performance.now() - this.lastChangeMs < durationMs;
+  }
+
   /** @param executed Receives each command that has succeeded. */
   async removeFaults(executed: string[]): Promise<void> {
     const { cluster, state } = this;
-    for (const fault of undosOf(cluster, state.faults)) {
-      await applyFault(fault, cluster);
-      executed.push(formatFault(fault));
+    // The processes come first, because the nodes need their host.
+    for (const undos of [() => this.hosted?.undos() ?? [], () => undosOf(cluster, state.faults)]) {
+      for (const fault of undos()) {
+        await this.inject(fault);
+        executed.push(formatFault(fault));
+      }
     }
     if (!state.isRingChangePaused || cluster.transition() === null) return;
     await this.repl.execute('resume');

@@ -36,7 +36,7 @@ interface TimelineArguments {
 
 /** The commands of a timeline. The REPL's other commands only read state or need a user. */
 const COMMAND_NAMES: readonly string[] = [
-  ...['kill', 'restart', 'wipe', 'freeze', 'thaw', 'slow-disk'],
+  ...['kill', 'restart', 'wipe', 'freeze', 'thaw', 'slow-disk', 'skew'],
   ...['partition', 'isolate', 'link', 'heal', 'quorum'],
   ...['join', 'leave', 'replace', 'remove', 'weight', 'rack', 'plan', 'commit'],
   ...['pause', 'resume', 'cancel', 'repair', 'backup', 'rate', 'chaos'],
@@ -119,7 +119,7 @@ export function parseEvent(text: string, origin: string): TimelineEvent {
         rate: parseRate(command),
       };
     }
-    const parsed = parseCommand(command);
+    const parsed = parseWithTrigger(command);
     const event = {
       ...parsed,
       atSeconds,
@@ -134,6 +134,14 @@ export function parseEvent(text: string, origin: string): TimelineEvent {
   } catch (error) {
     throw eventError(origin, error);
   }
+}
+
+/** Parses a REPL command. In a timeline, `kill` and `freeze` can also wait for a call of an instance. */
+function parseWithTrigger(command: string): ParsedCommand {
+  const [, own, trigger] =
+    /^((?:kill|crash|freeze|pause)\s+\S+)\s+((?:before|after)\b.*)$/s.exec(command) ?? [];
+  const { name, words } = parseCommand(own ?? command);
+  return { name, words: trigger === undefined ? words : [...words, trigger] };
 }
 
 function parseTime(text: string): number {

@@ -31,7 +31,7 @@ export interface Convergence {
 /** Returns the events that remove the remaining faults of a cluster. */
 export function undosOf(
   cluster: Cluster,
-  { hasNetworkFaults, slowDisks, frozen }: ActiveFaults,
+  { hasNetworkFaults, slowDisks, frozen, skewed }: ActiveFaults,
 ): Fault[] {
   const { members } = cluster.ring();
   const isNeeded = (id: string) => members.some((m) => m.id === id && m.status !== 'removed');
@@ -42,6 +42,7 @@ export function undosOf(
     ...namesOf((id) => slowDisks.has(id)).map(
       (names): Fault => ({ type: 'slow-disk', names, ms: 0 }),
     ),
+    ...namesOf((id) => skewed.has(id)).map((names): Fault => ({ type: 'skew', names, ms: 0 })),
     ...namesOf((id) => frozen.has(id) && isUp(id)).map((names): Fault => ({ type: 'thaw', names })),
     ...namesOf((id) => !isUp(id) && isNeeded(id)).map(
       (names): Fault => ({ type: 'restart', names }),

@@ -70,6 +70,11 @@ export class Timeline {
   private readonly durationSeconds: number;
   private phases: readonly TimelinePhase[] = [];
   private startMs = performance.now();
+  /** The commands that have removed the remaining faults. */
+  private readonly recovery: string[] = [];
+  /** The removal of the faults, if an operation has waited for it. */
+  private earlyRecovery: Promise<void> | undefined;
+  private recoveredMs = Number.POSITIVE_INFINITY;
 
   /** @param onRow Receives the cells of each second when it ends. */
   constructor(session: Session, onRow: (cells: readonly string[]) => void = () => {}) {
@@ -106,6 +111,7 @@ export class Timeline {
     const ended = new AbortController();
     let playing = Promise.resolve();
     let timer: NodeJS.Timeout | undefined;
+    session.module?.excuseHangs((limitMs) => this.excusesHang(limitMs, playing));
     const running = session.measure({
       ...changes,
       curve: plan.curve,
@@ -127,6 +133,7 @@ export class Timeline {
     });
     const measurement = await running.finally(() => {
       clearInterval(timer);
+      session.module?.excuseHangs(null);
       ended.abort();
     });
     series.finish(measurement.seconds);
@@ -137,6 +144,23 @@ export class Timeline {
     // Only an interrupt rejects here, and the partial results must still be reported.
     await untilAborted(playing, session.signal).catch(() => {});
     return measurement;
+  }
+
+  /** An operation has hung only if it has had its whole time limit without faults. After the run, that requires removing them. */
+  private excusesHang(limitMs: number, playing: Promise<void>): boolean {
+    const commands = this.commands!;
+    const isExcused =
+      commands.hadFaultsWithin(limitMs) && performance.now() < this.recoveredMs + limitMs;
+    if (isExcused && this.nowSeconds() >= this.durationSeconds) {
+      this.earlyRecovery ??= playing
+        .then(() => commands.removeFaults(this.recovery))
+        .finally(() => {
+          this.recoveredMs = performance.now();
+        });
+      // The error is reported after the run.
+      this.earlyRecovery.catch(() => {});
+    }
+    return isExcused;
   }
 
   /** Records the changes of the rate and the seconds that have passed, and returns the time. */
@@ -193,7 +217,7 @@ export class Timeline {
   private async recoverAndCheck(): Promise<Aftermath> {
     const { commands, session } = this;
     const { plan, ycsb, signal } = session;
-    const recovery: string[] = [];
+    const { recovery } = this;
     let result: Aftermath = { recovery, convergence: null, loss: null, error: null };
     const startMs = performance.now();
     try {
@@ -203,6 +227,7 @@ export class Timeline {
       }
       const { cluster } = commands;
       // These commands also run after an interrupt, so that the cluster can close normally.
+      await this.earlyRecovery;
       await session.setCapacity(null);
       await commands.removeFaults(recovery);
       signal.throwIfAborted();

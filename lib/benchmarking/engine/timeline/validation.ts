@@ -10,8 +10,10 @@ import { MAP_QUORUM_PROBLEM } from '../../../local-cluster/repl/client-commands.
 import { replTargetOf } from '../../../local-cluster/repl/cluster-target.ts';
 import type { ReplTarget } from '../../../local-cluster/repl/command.ts';
 import { createRepl, type Repl } from '../../../local-cluster/repl/repl.ts';
+import { ActiveFaults } from '../../../scenarios/active-faults.ts';
 import type { Fault } from '../../../scenarios/fault.ts';
-import { placedNodesOf, type Topology } from '../../../scenarios/topology.ts';
+import { checkProcessFault, HOST, splitFault } from '../../../scenarios/processes.ts';
+import { placedNodesOf, type Topology, topologyOf } from '../../../scenarios/topology.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { checkLocalPath } from '../../../terminal/local-paths.ts';
 import { type BenchPlan, commandsOf } from '../plan.ts';
@@ -38,7 +40,36 @@ export async function checkTimeline(plan: BenchPlan, cluster: Cluster): Promise<
     }
   }
   const target = replTargetOf(cluster, { kind: plan.api, name: plan.workload.table });
-  await checkEvents(commandsOf(plan), target, cluster.config.durability);
+  await checkEvents(checkProcessEvents(plan, cluster), target, cluster.config.durability);
+}
+
+/** Checks the faults of instances and of the host, and returns the events that concern the cluster. */
+function checkProcessEvents(plan: BenchPlan, cluster: Cluster): TimelineEvent[] {
+  const events = commandsOf(plan);
+  const names = [...topologyOf(cluster).names, ...events.flatMap(newIdsOf)];
+  const host = new ActiveFaults();
+  return events.flatMap((event) => {
+    const { fault, origin } = event;
+    const { ofProcesses = null, ofCluster } = fault ? splitFault(fault, names) : {};
+    try {
+      if (ofProcesses)
+        checkProcessFault(ofProcesses, plan.module?.instances ?? [], plan.isSimulated);
+      const isOfHost = ofProcesses?.names.includes(HOST) === true;
+      if (fault && 'trigger' in fault && (ofCluster || isOfHost))
+        throw new InputError(
+          'Only the fault of an instance can wait for a call, as in "kill app-1 after call 2".',
+        );
+      if (isOfHost) host.add(fault!, [HOST]);
+      if (ofCluster === null) return [];
+      if (host.down.size + host.frozen.size > 0)
+        throw new InputError(
+          'The event needs the host, which is not running at that time. Add an earlier `restart host` or `thaw host`.',
+        );
+      return { ...event, fault: ofCluster };
+    } catch (error) {
+      throw eventError(origin, error);
+    }
+  });
 }
 
 /** @throws {InputError} if an event names an unknown node, has invalid settings, or cannot succeed */

@@ -11,24 +11,45 @@ import {
   missedWriteOf,
   mustSee,
   type RequestHistory,
+  type RequestLog,
   type ThreadHost,
 } from '../../../../workers/internal.ts';
 import { hostTime } from '../../../../workers/system/host-time.ts';
+import type { Client } from '../../../client/client.ts';
 import type { Cluster } from '../../../index.ts';
-import { collectedExpiryMsOf, observeReads } from '../../../maps/api/internal.ts';
+import { collectedExpiryMsOf, environmentOf, observeReads } from '../../../maps/api/internal.ts';
 import { describeKey, ReadChecker, type TimedEvent } from '../../../sim/internal.ts';
+import { simulation } from '../simulation/current.ts';
 
 const EXPECTED_STOPS = ['killed', 'wiped', 'removed', 'has left'];
 
-/** Checks the reads of all maps from now on. The cluster must not have any items yet. */
-export function checkReadsOf(cluster: Cluster): ReadChecker {
+/**
+ * Records the requests of all processes, and checks the reads of all their maps from now on. The cluster must not
+ * have any items yet.
+ */
+export function observeCluster(cluster: Cluster, log: RequestLog): ReadChecker {
+  const hosted = simulation!.hosted.get(cluster);
   const map = cluster.map('any');
   const checker = new ReadChecker({
     time: hostTime,
-    collectedExpiryMs: () => collectedExpiryMsOf(map),
+    collectedExpiryMs: () => Math.max(collectedExpiryMsOf(map), hosted?.collectedExpiryMs ?? 0),
   });
-  (hostOf(cluster) as ThreadHost).clients.items!.observeWrites(checker.onWrite);
-  observeReads(map, checker);
+  const onHost = ({ clients }: ThreadHost): void => {
+    checker.onFailover();
+    clients.record(log);
+    clients.items!.observeWrites(checker.onWrite);
+  };
+  const onClient = (own: Cluster): void => {
+    observeReads(own.map('any'), checker);
+    if (hosted === undefined) return;
+    // A client process normally takes its log from each host that it connects to.
+    const { client } = environmentOf(own.map('any')) as unknown as { client: Client };
+    client.record(log);
+    client.record = () => {};
+  };
+  onHost(hosted?.host ?? (hostOf(cluster) as ThreadHost));
+  onClient(cluster);
+  if (hosted !== undefined) Object.assign(hosted, { onHost, onClient });
   return checker;
 }
 

@@ -4,41 +4,33 @@
  * Invariant: a trial is the run of `ringlet bench --simulated` with the same options. Recording it adds no
  * message and takes no virtual time.
  */
-import {
-  hostOf,
-  RequestHistory,
-  RequestLog,
-  type ThreadHost,
-} from '../../../../workers/internal.ts';
+import { RequestHistory, RequestLog } from '../../../../workers/internal.ts';
 import { hostTime } from '../../../../workers/system/host-time.ts';
 import { messageOf } from '../../../core/errors.ts';
 import type { Fault } from '../../../scenarios/fault.ts';
-import type { Story, TimedEvent } from '../../../sim/internal.ts';
+import { describeKey, type Story, type TimedEvent } from '../../../sim/internal.ts';
 import { ExitStatus, InputError } from '../../../terminal/exit.ts';
 import type { Output } from '../../../terminal/output.ts';
 import type { BenchArguments } from '../arguments.ts';
 import { runBenchmark } from '../benchmark.ts';
+import { forbidOpening } from '../instances/cluster-opening.ts';
 import { observeCalls } from '../module/calls.ts';
 import { OperationError } from '../module/supervisor.ts';
 import { commandsOf } from '../plan.ts';
 import { PART_COUNT, type Session } from '../run/session.ts';
 import { simulation } from '../simulation/current.ts';
+import type { TimelineEvent } from '../timeline/events.ts';
 import { failuresOf } from '../timeline/results.ts';
 import { Timeline } from '../timeline/timeline.ts';
 import { CallLog } from './call-log.ts';
-import { brokenGuaranteeOf, checkReadsOf } from './guarantees.ts';
+import { brokenGuaranteeOf, observeCluster } from './guarantees.ts';
+import { type Problem, wordsIn } from './same-failure.ts';
 import { storyOf } from './trial-story.ts';
 
 export interface Trial {
   readonly given: BenchArguments;
   /** True to record the module's calls, and to tell the story if the run fails. */
   readonly tellsStory: boolean;
-}
-
-export interface Problem {
-  /** `verify` has failed, the module has thrown an error or hung, or Ringlet has broken a guarantee. */
-  readonly kind: 'verify' | 'error' | 'guarantee';
-  readonly message: string;
 }
 
 export interface TrialOutcome {
@@ -53,6 +45,12 @@ export interface TrialOutcome {
   readonly operations: number;
   /** The number of operations that failed with a `RingletError`. */
   readonly errors: number;
+  /** False if neither the operations nor the instances have used the cluster. */
+  readonly hasRequests: boolean;
+  /** True if the module has imported a package, whose state stays in the thread. */
+  readonly hasPackages: boolean;
+  /** True if the module has `start`. */
+  readonly hasInstances: boolean;
   readonly fingerprint: string;
   readonly story: Story | null;
 }
@@ -65,6 +63,7 @@ const silent: Output = { isJson: true, say() {}, remark() {}, result() {} };
 export async function runTrial({ given, tellsStory }: Trial): Promise<TrialOutcome> {
   let outcome: TrialOutcome | undefined;
   const terminal = { output: silent, signal: new AbortController().signal };
+  forbidOpening();
   await runBenchmark(given, terminal, async ({ sessions }) => {
     outcome = await judge(sessions[0]!, tellsStory);
     return ExitStatus.Ok;
@@ -80,18 +79,24 @@ async function judge(session: Session, tellsStory: boolean): Promise<TrialOutcom
   const cluster = session.target.ringlet!;
   const history = new RequestHistory(HISTORY_LIMITS);
   const options = { isTraced: false, perSecondMax: Number.POSITIVE_INFINITY };
-  (hostOf(cluster) as ThreadHost).clients.record(
-    new RequestLog(hostTime, options, (one) => history.add(one)),
+  let requestCount = 0;
+  const reads = observeCluster(
+    cluster,
+    new RequestLog(hostTime, options, (one) => {
+      requestCount += 1;
+      history.add(one);
+    }),
   );
-  const reads = checkReadsOf(cluster);
   const events: TimedEvent[] = [];
   cluster.events.follow((event) => events.push(event));
   const log = new CallLog(plan.module!.source);
   let [startMs, operations, errors] = [log.nowMs, 0, 0];
+  let hasRequests = false;
   let problem: Problem | null;
   try {
     if (tellsStory) observeCalls(log.observe);
     await session.prepare();
+    requestCount = 0;
     const timeline = new Timeline(session);
     await timeline.measure({
       partCount: PART_COUNT,
@@ -103,6 +108,7 @@ async function judge(session: Session, tellsStory: boolean): Promise<TrialOutcom
         if (errorCode !== null) errors += 1;
       },
     });
+    hasRequests = requestCount + session.module!.callCount() > 0;
     const results = await timeline.finish();
     observeCalls(null);
     const failed = results.events.find(({ error }) => error !== null);
@@ -117,7 +123,7 @@ async function judge(session: Session, tellsStory: boolean): Promise<TrialOutcom
     problem = broken
       ? { kind: 'guarantee', message: broken }
       : message
-        ? { kind: 'verify', message }
+        ? { kind: 'verify', message, keyWords: keyWordsIn(message, history) }
         : null;
   } catch (error) {
     if (error instanceof InputError && !(error instanceof OperationError)) throw error;
@@ -126,16 +132,40 @@ async function judge(session: Session, tellsStory: boolean): Promise<TrialOutcom
   } finally {
     observeCalls(null);
   }
-  const timeline = commandsOf(plan).filter(
-    ({ atSeconds }) => startMs + 1000 * atSeconds <= log.nowMs,
-  );
+  const timeline = struckEventsOf(session, startMs, log.nowMs);
   const evidence = { cluster, startMs, timeline, events, calls: log.calls, history };
   return {
     ...{ problem, seconds: plan.workload.secondsMax!, operations, errors },
     events: plan.events!.flatMap(({ atSeconds, command, fault, chaos }) =>
       chaos ? [] : { atSeconds, command, fault },
     ),
+    hasRequests,
+    hasPackages: plan.module!.source.hasPackages,
+    hasInstances: plan.module!.instances.length > 0,
     fingerprint: simulation!.fingerprint,
     story: tellsStory && problem ? storyOf(evidence, problem.message) : null,
   };
+}
+
+/** Returns the events that have occurred. The fault of a process has the time at which it struck, if it did. */
+function struckEventsOf(
+  { plan, target }: Session,
+  startMs: number,
+  endMs: number,
+): TimelineEvent[] {
+  const cluster = target.ringlet!;
+  const struckMs = simulation!.hosted.get(cluster)?.struckMs;
+  return commandsOf(plan)
+    .flatMap((event) => {
+      const atMs = event.fault && struckMs?.get(event.fault);
+      if (atMs !== undefined) return { ...event, atSeconds: (atMs - startMs) / 1000 };
+      const isWaiting = event.fault !== undefined && 'trigger' in event.fault;
+      return isWaiting || startMs + 1000 * event.atSeconds > endMs ? [] : event;
+    })
+    .sort((a, b) => a.atSeconds - b.atSeconds);
+}
+
+function keyWordsIn(message: string, history: RequestHistory): string[] {
+  const known = new Set([...history.byKey.keys()].flatMap((key) => wordsIn(describeKey(key))));
+  return wordsIn(message).filter((word) => known.has(word));
 }

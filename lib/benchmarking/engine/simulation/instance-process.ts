@@ -1,0 +1,152 @@
+/**
+ * One start of an instance. It sees its calls of the cluster, so that a fault can strike just before or after one.
+ *
+ * Invariants:
+ * 1. A call that a fault delays keeps its place among the calls of its process.
+ * 2. A map or a bucket is used only by the process that has opened it. Otherwise, a killed process would take
+ *    the calls of another one with it.
+ */
+import { isPromise } from 'node:util/types';
+import { Cluster, type ClusterOptions } from '../../../index.ts';
+import type { Trigger } from '../../../scenarios/fault.ts';
+import type { VirtualLoop } from '../../../virtual-host/virtual-loop.ts';
+import { VirtualProcess } from '../../../virtual-host/virtual-process.ts';
+import { apiOf } from '../module/calls.ts';
+import { simulation } from './current.ts';
+
+type Method = (this: object, ...args: unknown[]) => unknown;
+
+interface PendingFault extends Trigger {
+  strike(): void;
+}
+
+/** These methods return an iterator at once, and send their requests later. */
+const LAZY_METHODS = ['entries', 'items', 'keys', 'values', 'list'];
+
+/** The instance that has opened each cluster, map and bucket. It is `null` for the maps and buckets of the benchmark. */
+const openers = new WeakMap<object, InstanceProcess | null>();
+
+let isInstrumented = false;
+/** The depth of the calls on the stack. Those that Ringlet makes itself do not count. */
+let depth = 0;
+
+export class InstanceProcess extends VirtualProcess {
+  private readonly connect: (options: ClusterOptions) => Promise<Cluster>;
+  private pending: PendingFault | undefined;
+  private callCount = 0;
+  /** It is set from the moment that a fault is due until the process runs again. */
+  private gate: Promise<void> | null = null;
+
+  /** Returns the instance whose code is running, if there is one. */
+  static running(): InstanceProcess | undefined {
+    const process = simulation?.process;
+    return process instanceof InstanceProcess ? process : undefined;
+  }
+
+  constructor(loop: VirtualLoop, name: string, connect: InstanceProcess['connect']) {
+    super(loop, name);
+    this.connect = connect;
+  }
+
+  get hasTrigger(): boolean {
+    return this.pending !== undefined;
+  }
+
+  setTrigger(fault: PendingFault | undefined): void {
+    this.pending = fault;
+    this.callCount = 0;
+  }
+
+  async open(options: ClusterOptions): Promise<Cluster> {
+    const cluster = await this.connect(options);
+    openers.set(cluster, this);
+    return cluster;
+  }
+
+  intercept(call: () => unknown): unknown {
+    const { pending } = this;
+    const isDue = pending !== undefined && ++this.callCount === pending.call;
+    if (isDue && pending.when === 'before') void this.strike(pending);
+    const result = this.gate === null ? call() : this.gate.then(call);
+    const strikesAfter = isDue && pending.when === 'after' && isPromise(result);
+    return strikesAfter ? result.finally(() => this.strike(pending)) : result;
+  }
+
+  /** Strikes in a task of its own, and resolves when the process runs again, which a killed one never does. */
+  private strike(fault: PendingFault): Promise<void> {
+    const { loop } = this;
+    const strikeUnlessCanceled = (): void => {
+      if (this.pending !== fault) return;
+      this.pending = undefined;
+      fault.strike();
+    };
+    loop.schedule(0, strikeUnlessCanceled, null);
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const open = (): void => {
+      this.gate = null;
+      resolve();
+    };
+    loop.schedule(0, open, this);
+    this.gate = promise;
+    return promise;
+  }
+}
+
+/** Passes the calls of the API through the running instance, for the rest of the process. Call it before `setup`. */
+export function interceptApi(cluster: Cluster): void {
+  if (isInstrumented) return;
+  isInstrumented = true;
+  for (const [prototype, methods] of apiOf(cluster)) {
+    for (const name of Object.keys(methods)) {
+      wrap(prototype, name, (target, call) => {
+        const running = InstanceProcess.running();
+        checkOpener(target, running);
+        const counted = (): unknown => {
+          depth++;
+          try {
+            return call();
+          } finally {
+            depth--;
+          }
+        };
+        const isOwn = running !== undefined && depth === 0 && !LAZY_METHODS.includes(name);
+        return isOwn ? running.intercept(counted) : counted();
+      });
+    }
+  }
+  for (const name of ['map', 'bucket']) {
+    wrap(Cluster.prototype, name, (target, open) => {
+      const collection = open() as object;
+      openers.set(collection, openers.get(target) ?? null);
+      return collection;
+    });
+  }
+}
+
+function checkOpener(target: object, running: InstanceProcess | undefined): void {
+  const opener =
+    openers.get(target) ?? (target instanceof Cluster || openers.has(target) ? null : undefined);
+  if (opener === undefined || opener === (running ?? null)) return;
+  const user = running === undefined ? 'Code outside the instances' : `Instance ${running.name}`;
+  const origin =
+    opener === null
+      ? 'outside the instances'
+      : opener.name === running?.name
+        ? 'before its restart'
+        : `by ${opener.name}`;
+  throw new Error(
+    `${user} used a cluster, map, bucket or queue that was opened ${origin}. Each process needs its own, so open it in \`start\`, in a file from \`load()\`, or from the \`cluster\` that the function receives.`,
+  );
+}
+
+function wrap(
+  prototype: object,
+  name: string,
+  around: (target: object, call: () => unknown) => unknown,
+): void {
+  const method: Method = Reflect.get(prototype, name);
+  const value: Method = function (...args) {
+    return around(this, () => method.apply(this, args));
+  };
+  Object.defineProperty(prototype, name, { value, writable: true, configurable: true });
+}

@@ -1,0 +1,69 @@
+/**
+ * Draws the faults of an application's instances. The gap between two calls lasts only microseconds, so most of
+ * these faults wait for a call instead of striking at their time.
+ *
+ * Invariant: an instance has one fault at a time, which is undone before the time is up.
+ */
+import type { Prng } from '../core/base/prng.ts';
+import type { Fault, Trigger } from './fault.ts';
+
+interface FaultSpan {
+  readonly fault: Fault;
+  readonly startMs: number;
+  readonly endMs: number;
+}
+
+const GAP_MS_MAX = 1500;
+const DOWN_MS = { min: 200, max: 1200 } as const;
+const TRIGGER_RATE = 0.85;
+/** An operation may make a few calls or many, so each trigger first draws its range. */
+const CALL_COUNTS = [4, 8, 32] as const;
+/** A pause must outlast a lease of unknown length, so some last for a large share of the run. */
+const PAUSE_SHARES = [0.05, 0.1, 0.3, 0.75] as const;
+const SKEWS_MS = [100, 2000, 30_000] as const;
+
+export function drawSkewMs(random: Prng): number {
+  return random.pick(SKEWS_MS) * random.pick([1, -1]);
+}
+
+/** @param kinds The kinds of faults, of which only `kill`, `freeze` and `skew` apply to instances. */
+export function drawInstanceFaults(
+  parent: Prng,
+  instances: readonly string[],
+  kinds: readonly string[],
+  lengthMs: number,
+): FaultSpan[] {
+  const types = (['kill', 'kill', 'freeze', 'skew'] as const).filter((one) => kinds.includes(one));
+  if (instances.length === 0 || types.length === 0) return [];
+  const random = parent.split('instances');
+  const freeMs = new Map<string, number>();
+  const spans: FaultSpan[] = [];
+  const between = (minMs: number, maxMs: number): number =>
+    10 * Math.ceil((minMs + random.float() * (maxMs - minMs)) / 10);
+  const gapMs = (): number => between(10, Math.min(GAP_MS_MAX, lengthMs / 4));
+  for (let startMs = gapMs(); startMs < 0.9 * lengthMs; startMs += gapMs()) {
+    const free = instances.filter((name) => (freeMs.get(name) ?? 0) < startMs);
+    if (free.length === 0) continue;
+    const [type, name] = [random.pick(types), random.pick(free)];
+    const longestMs = random.pick(PAUSE_SHARES) * lengthMs;
+    const wantedMs =
+      type === 'kill' ? between(DOWN_MS.min, DOWN_MS.max) : between(longestMs / 2, longestMs);
+    const endMs = Math.min(startMs + wantedMs, Math.floor(0.95 * lengthMs));
+    const fault: Fault =
+      type === 'skew'
+        ? { type, names: [name], ms: drawSkewMs(random) }
+        : {
+            type,
+            names: [name],
+            ...(random.chance(TRIGGER_RATE) && { trigger: drawTrigger(random) }),
+          };
+    if (endMs > startMs) spans.push({ fault, startMs, endMs });
+    freeMs.set(name, endMs);
+  }
+  return spans;
+}
+
+function drawTrigger(random: Prng): Trigger {
+  const when = random.pick(['before', 'after'] as const);
+  return { when, call: 1 + random.int(random.pick(CALL_COUNTS)) };
+}
