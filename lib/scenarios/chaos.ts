@@ -15,7 +15,7 @@ import type { ClusterConfig } from '../index.ts';
 import { parseDurationMs } from '../terminal/duration.ts';
 import { InputError } from '../terminal/exit.ts';
 import { type Fault, undoOf } from './fault.ts';
-import { drawInstanceFaults, drawSkewMs } from './instance-chaos.ts';
+import { drawInstanceFaults, drawSkewMs, mixOf } from './instance-chaos.ts';
 import { faultAt, type TimedFault } from './player.ts';
 import { HOST } from './processes.ts';
 import type { Topology } from './topology.ts';
@@ -104,10 +104,13 @@ interface ChaosTarget {
  */
 export function drawChaos(request: ChaosRequest, target: ChaosTarget): ChaosEvent[] {
   const { config, topology, reserved = [], isGentle = false, processes = [] } = target;
-  const random = new Prng(request.seed ?? config.seed).split('chaos');
+  const seed = request.seed ?? config.seed;
+  const random = new Prng(seed).split('chaos');
   const lengthMs = 1000 * (request.seconds ?? CHAOS_SECONDS);
   const kinds = kindsOf(request, target);
   const nodes = topology.nodeIds.filter((id) => !reserved.includes(id));
+  const instances = processes.filter((name) => name !== HOST);
+  const mix = request.kinds === null && instances.length > 0 ? mixOf(seed) : null;
   const freeMs = new Map<string, number>();
   const events: ChaosEvent[] = [];
   // The kinds are dealt like cards, so that even a short run has most of them, and those that strike once.
@@ -115,7 +118,7 @@ export function drawChaos(request: ChaosRequest, target: ChaosTarget): ChaosEven
   const cards: typeof deck = kinds.filter((kind) => !isLossy(kind));
   if (processes.includes(HOST) && kinds.includes('kill')) cards.push(HOST);
   const gapMs = (): number => 10 + 10 * random.int(Math.min(GAP_MS_MAX, lengthMs / 4) / 10 + 1);
-  for (let atMs = gapMs(); atMs < 0.9 * lengthMs; atMs += gapMs()) {
+  for (let atMs = gapMs(); mix?.ofCluster !== false && atMs < 0.9 * lengthMs; atMs += gapMs()) {
     if (deck.length === 0) deck.push(...random.shuffle(cards));
     const kind = deck.pop();
     if (kind === undefined) break;
@@ -144,8 +147,7 @@ export function drawChaos(request: ChaosRequest, target: ChaosTarget): ChaosEven
     for (const slot of slots) freeMs.set(slot, endMs + 10);
     if (scope === 'all') atMs = startMs;
   }
-  const instances = processes.filter((name) => name !== HOST);
-  for (const span of drawInstanceFaults(random, instances, kinds, lengthMs))
+  for (const span of drawInstanceFaults(random, instances, mix?.ofInstances ?? kinds, lengthMs))
     events.push(...eventsOf(span.fault, span.startMs, span.endMs));
   return events.sort((a, b) => a.atSeconds - b.atSeconds);
 }

@@ -3,7 +3,9 @@
  * and the instances are client processes that never take over, so each of them can fail alone.
  */
 import type { ThreadHost } from '../../../../workers/internal.ts';
+import { hostTime } from '../../../../workers/system/host-time.ts';
 import type { Client } from '../../../client/client.ts';
+import { preciseWallMsOf } from '../../../core/base/time.ts';
 import { resolveConfig } from '../../../core/config/resolve-config.ts';
 import { type Cluster, type ClusterOptions, RingletError } from '../../../index.ts';
 import type { Fault } from '../../../scenarios/fault.ts';
@@ -20,7 +22,7 @@ import { SimulatedInstances } from './simulated-instances.ts';
 const hostKilled = (): Error => new RingletError('RINGLET_INTERRUPTED', 'The host was killed');
 
 export class HostedCluster {
-  /** The time at which each fault of a process has struck, which can be later than its event. */
+  /** The Unix time at which each fault of a process has struck, which can be later than its event. */
   readonly struckMs = new Map<Fault, number>();
   /** Is called with each new host, before its sequencer has served a request. */
   onHost: (host: ThreadHost) => void = () => {};
@@ -95,7 +97,7 @@ export class HostedCluster {
 
   /** @param whole The fault of the event, which may also name nodes. */
   async apply(fault: NamedFault, whole: Fault): Promise<void> {
-    const onStrike = (): void => void this.struckMs.set(whole, this.machine.loop.nowMs);
+    const onStrike = (): void => void this.struckMs.set(whole, preciseWallMsOf(hostTime));
     for (const name of fault.names) {
       if (name !== HOST) this.instances!.apply(fault, name, onStrike);
     }

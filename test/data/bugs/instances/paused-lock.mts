@@ -23,7 +23,8 @@ export default defineWorkload({
         return isWritten ? last + 1 : current;
       });
       if (isWritten) state.issued.push(last + 1);
-      await locks.update('invoices', (holder) => (holder === owner ? undefined : holder));
+      const { value, version } = await locks.entry('invoices');
+      if (value === owner) await locks.delete('invoices', { ifVersion: version });
     };
   },
   operations: { issue: { run: ({ instance }) => instance() } },
