@@ -91,7 +91,7 @@ export const areas: Readonly<Record<string, Area>> = {
   },
   'ringlet bench': {
     paths: 'lib/benchmarking/ lib/virtual-host/ lib/cli/bench lib/cli/paper test/helpers/load/',
-    checks: 'unit/bench/ unit/cli/ cli/bench cli/sim-workload cli/paper bench/timelines',
+    checks: 'unit/bench/ unit/cli/ cli/bench cli/sim- cli/paper bench/timelines',
   },
   commands: { paths: 'lib/cli/ lib/terminal/ test/helpers/command/', checks: 'unit/cli/ cli/' },
   benchmarks: { paths: 'bench/ test/bench/', checks: 'bench/' },

@@ -1,28 +1,10 @@
 /** `ringlet sim --workload` finds five ordinary bugs, shrinks them, and names their lines. */
-import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { runCommand } from '../helpers/command/command.ts';
+import { bugOf, filesOf, run, wordsOf } from '../helpers/command/search.ts';
 import { temporaryFolder } from '../helpers/store/store-fixture.ts';
 
-const bugOf = (name: string) => path.join(import.meta.dirname, '../data/bugs', `${name}.mts`);
-
-async function run(words: readonly string[], env = {}) {
-  const { status, stdout, stderr } = await runCommand([...words, '--json'], { env });
-  return { status, stderr, ...JSON.parse(stdout || '{}') };
-}
-
-const wordsOf = (command: string) =>
-  command
-    .match(/"[^"]*"|\S+/g)!
-    .slice(2)
-    .map((word) => word.replaceAll('"', ''));
-
-function fileOf(t: ExecutionContext, name: string, text: string): string {
-  const file = path.join(temporaryFolder(t), name);
-  fs.writeFileSync(file, text);
-  return file;
-}
+const fileOf = (t: ExecutionContext, name: string, text: string) => filesOf(t, { [name]: text });
 
 const bugs = {
   retry: [

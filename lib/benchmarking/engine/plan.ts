@@ -360,6 +360,11 @@ export function capacityOf({ nodeCapacity, isSimulated }: BenchPlan): number | n
   return nodeCapacity ?? (isSimulated ? simulationModel.nodeCapacity : null);
 }
 
+/** Returns true if the nodes run in a simulated process of their own, whose work and load are not measured. */
+export function hasOwnHost({ isSimulated, module }: BenchPlan): boolean {
+  return isSimulated && module !== null && module.instances.length > 0;
+}
+
 /** Returns the events that are REPL commands, which are all but `rate` and `chaos`. */
 export function commandsOf({ events }: Pick<BenchPlan, 'events'>): TimelineEvent[] {
   return (events ?? []).filter(({ rate, chaos }) => (rate ?? chaos) === undefined);

@@ -28,7 +28,8 @@ export default async function run(task: TrialTask): Promise<TrialReply> {
   const before = sharedState();
   try {
     const outcome = await runTrial(task);
-    const isSmall = getHeapStatistics().used_heap_size < HEAP_BYTES_MAX;
+    const heap = getHeapStatistics();
+    const isSmall = heap.used_heap_size + heap.external_memory < HEAP_BYTES_MAX;
     return { outcome, isReusable: isSmall && !outcome.hasPackages && sharedState() === before };
   } catch (error) {
     if (exitStatusOf(error) !== ExitStatus.BadInput) throw error;

@@ -103,3 +103,33 @@ test('commands, chaos and the plans of the simulator accept the names of each ot
   t.deepEqual(parseChaos('crash,pause').kinds, ['kill', 'freeze']);
   t.deepEqual(parseChanges(['kill,freeze'], []).off, ['crash', 'pause']);
 });
+
+const processes = ['app-1', 'app-2', 'host'];
+
+test('chaos kills and pauses instances, and stops the host only while the cluster has no fault', (t) => {
+  const seen = new Set<string>();
+  for (let seed = 0; seed < 60; seed++) {
+    const active = new Set<unknown>();
+    let isHostDown = false;
+    for (const event of draw('for 20s', seed, nodesOf(5), { processes })) {
+      const { name, words, command, fault, undoes } = event;
+      t.deepEqual(parseEvent(`1s ${command}`, 'chaos').fault, fault);
+      seen.add(`${name} ${words[0]}`);
+      if (words[0]?.startsWith('app-')) continue;
+      if (words[0] === 'host') isHostDown = name === 'kill';
+      else if (undoes === undefined) active.add(event);
+      else active.delete(undoes);
+      t.false(isHostDown && active.size > 0, `seed ${seed}: ${command}`);
+    }
+  }
+  for (const one of ['kill app-1', 'freeze app-2', 'kill host', 'kill n0'])
+    t.true(seen.has(one), one);
+  t.false([...seen].some((one) => one.startsWith('skew')));
+});
+
+test('chaos skews the clocks of nodes and instances if it is asked to', (t) => {
+  const commands = draw('skew for 20s', 1, nodesOf(5), { processes }).map(({ command }) => command);
+  t.true(commands.every((command) => command.startsWith('skew ')));
+  t.regex(commands.join('\n'), /^skew app-\d -?\d+ms$/m);
+  t.regex(commands.join('\n'), /^skew n\d\S* -?\d+ms$/m);
+});

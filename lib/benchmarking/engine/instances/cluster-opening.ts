@@ -4,6 +4,7 @@
  */
 import { Cluster, type ClusterOptions } from '../../../index.ts';
 import { openCluster } from '../../../terminal/with-cluster.ts';
+import { misuseError } from '../simulation/current.ts';
 
 /** Returns `undefined` unless an instance is running. */
 type Redirection = (options: ClusterOptions) => Promise<Cluster> | undefined;
@@ -29,6 +30,5 @@ async function open(options: ClusterOptions = {}): Promise<Cluster> {
     'Cluster.open() was called outside an instance, but a search injects faults only into its own cluster';
   const advice =
     'Use the `cluster` that the workload receives, or import the application with `load()` in `start`.';
-  // A RingletError would count as the failure of one operation, and the search could pass.
-  throw new Error(`${problem}. ${advice}`);
+  throw misuseError(`${problem}. ${advice}`);
 }

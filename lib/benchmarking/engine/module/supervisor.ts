@@ -76,6 +76,7 @@ export class Supervisor {
     clearInterval(this.timer);
     this.timer = setInterval(() => this.tick(), TICK_MS);
     simulation.onRealIo = () => this.failForRealIo('the code');
+    simulation.onMisuse = (error) => this.fail(`the code failed${this.source.describe(error)}`);
   }
 
   private failForRealIo(label: string): void {

@@ -1,6 +1,6 @@
 /** The tables that every mode reports: work, cache hits, stale reads, siblings and the load of the nodes. */
 import { formatCount, formatMs } from '../../../terminal/output.ts';
-import { type BenchPlan, hasCapacity } from '../plan.ts';
+import { type BenchPlan, hasCapacity, hasOwnHost } from '../plan.ts';
 import type { NodeLoadReport } from '../probes/node-load.ts';
 import type { SideRun } from '../results.ts';
 import type { Observations } from '../run/measurement.ts';
@@ -13,7 +13,9 @@ export function observationsOf(plan: BenchPlan, runs: readonly SideRun[]): Table
   return [
     ...workSectionsOf(plan, runs),
     readSection(plan, runs),
-    ...(hasCapacity(plan) || plan.isSimulated ? [loadSection(plan, runs)] : []),
+    ...((hasCapacity(plan) || plan.isSimulated) && !hasOwnHost(plan)
+      ? [loadSection(plan, runs)]
+      : []),
   ];
 }
 

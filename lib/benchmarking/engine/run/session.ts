@@ -8,7 +8,7 @@ import { asSentence, messageOf } from '../../../core/errors.ts';
 import { plural } from '../../../terminal/output.ts';
 import { WriteTracker } from '../consistency/write-tracker.ts';
 import type { RunningWorkload } from '../module/load.ts';
-import { type BenchPlan, capacityOf } from '../plan.ts';
+import { type BenchPlan, capacityOf, hasOwnHost } from '../plan.ts';
 import { setNodeCapacity } from '../probes/node-load.ts';
 import { Replay } from '../requests/replay.ts';
 import { simulation } from '../simulation/current.ts';
@@ -167,7 +167,7 @@ export class Session {
     const { ringlet } = target;
     await this.setCapacity(capacityOf(plan));
     const before = ringlet && (await sampleCluster(ringlet));
-    const sampler = ringlet && new WorkSampler();
+    const sampler = ringlet && !hasOwnHost(plan) ? new WorkSampler() : undefined;
     const nextTask = (nowMs: number) => sampler?.select(tasks.next(), nowMs) ?? tasks.next();
     const loopBefore = performance.eventLoopUtilization();
     const measurement = await runPhase(phase, nextTask, signal);

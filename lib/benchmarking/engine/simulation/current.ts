@@ -14,6 +14,7 @@ interface RunningSimulation {
   /** The clusters of modules with instances, by the benchmark's client. */
   readonly hosted: ReadonlyMap<object, HostedCluster>;
   onRealIo: () => void;
+  onMisuse: (error: Error) => void;
   withHostedCluster<T>(options: ClusterOptions, work: (cluster: Cluster) => Promise<T>): Promise<T>;
   begin(): Promise<void>;
   hold<T>(io: Promise<T>): Promise<T>;
@@ -25,6 +26,13 @@ export let simulation: RunningSimulation | null = null;
 
 export function setSimulation(current: RunningSimulation | null): void {
   simulation = current;
+}
+
+/** Returns an error to throw. It also ends the benchmark, because a retry loop of the module could swallow it. */
+export function misuseError(message: string): Error {
+  const error = new Error(message);
+  simulation?.onMisuse(error);
+  return error;
 }
 
 const { now } = Date;

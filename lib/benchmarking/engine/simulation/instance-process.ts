@@ -12,7 +12,7 @@ import type { Trigger } from '../../../scenarios/fault.ts';
 import type { VirtualLoop } from '../../../virtual-host/virtual-loop.ts';
 import { VirtualProcess } from '../../../virtual-host/virtual-process.ts';
 import { apiOf } from '../module/calls.ts';
-import { simulation } from './current.ts';
+import { misuseError, simulation } from './current.ts';
 
 type Method = (this: object, ...args: unknown[]) => unknown;
 
@@ -134,7 +134,7 @@ function checkOpener(target: object, running: InstanceProcess | undefined): void
       : opener.name === running?.name
         ? 'before its restart'
         : `by ${opener.name}`;
-  throw new Error(
+  throw misuseError(
     `${user} used a cluster, map, bucket or queue that was opened ${origin}. Each process needs its own, so open it in \`start\`, in a file from \`load()\`, or from the \`cluster\` that the function receives.`,
   );
 }

@@ -15,6 +15,8 @@ const setRealTimeout = setTimeout;
 export class Simulation {
   /** Called when the cluster is used by code that real I/O has resumed. */
   onRealIo: () => void = () => {};
+  /** Called when a module does something that a simulation does not support. */
+  onMisuse: (error: Error) => void = () => {};
   readonly hosted = new Map<object, HostedCluster>();
   private readonly machine: VirtualMachine;
 

@@ -20,7 +20,7 @@ import {
   sideArguments,
 } from '../comparison/compared-settings.ts';
 import { withProtectedCluster } from '../data/protected-cluster.ts';
-import { type BenchPlan, quorumsOf } from '../plan.ts';
+import { type BenchPlan, hasOwnHost, quorumsOf } from '../plan.ts';
 import { uncachedOptions } from '../probes/read-cache.ts';
 import { describeNodes, describeZones } from '../report/descriptions.ts';
 import { Session } from '../run/session.ts';
@@ -145,9 +145,9 @@ export async function withRingletTargets<T>(
       clusters.set(key, opened);
       return openRest();
     };
-    if (simulation === null || !side.module?.instances.length)
+    if (!hasOwnHost(side))
       return withProtectedCluster(options, side, data, { ...terminal, memoryBudget }, use);
-    return simulation.withHostedCluster(withMemoryBudget(options, { memoryBudget }), use);
+    return simulation!.withHostedCluster(withMemoryBudget(options, { memoryBudget }), use);
   };
   return openRest();
 }

@@ -4,7 +4,7 @@ import type { EventReport } from '../../../scenarios/player.ts';
 import { summaryHead, summaryRow } from '../../../terminal/latencies.ts';
 import { formatCount, formatMs, plural } from '../../../terminal/output.ts';
 import { type Markup, markup } from '../../charts/markup.ts';
-import { type BenchPlan, commandsOf } from '../plan.ts';
+import { type BenchPlan, commandsOf, hasOwnHost } from '../plan.ts';
 import { formatList, UNKNOWN } from '../report/descriptions.ts';
 import { formatStaleShare, nodeLoadTable } from '../report/observations.ts';
 import { type Condition, drawTables, drawTerms, type ReportTable } from '../report/page.ts';
@@ -40,7 +40,7 @@ export function phaseTablesOf(plan: BenchPlan, { phases }: TimelineResults): Rep
   );
   return [
     [withOffered([...summaryHead('phase'), 'stale'], 'offered'), ...rows],
-    ...(plan.nodeCapacity === null ? [] : [nodeLoadTable(runs)]),
+    ...(plan.nodeCapacity === null || hasOwnHost(plan) ? [] : [nodeLoadTable(runs)]),
   ];
 }
 
