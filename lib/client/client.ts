@@ -332,7 +332,10 @@ export class Client {
     onFailed: (error: RingletError) => void,
   ): void {
     const { log } = this.sender;
-    if (log !== null) [settings, onDone, onFailed] = log.read(key, settings, onDone, onFailed);
+    if (log !== null) {
+      const replicas = this.nodes.lists.of(partition, settings.replication.n);
+      [settings, onDone, onFailed] = log.read({ key, replicas }, settings, onDone, onFailed);
+    }
     if (fanout === 'all' || !this.gets.start(partition, key, settings, onDone, onFailed))
       this.requests.open(new GetRequest(partition, key, fanout, settings, onDone, onFailed));
   }
@@ -453,8 +456,10 @@ export class Client {
     onFailed: (error: RingletError) => void,
   ): RequestId {
     const { log } = this.sender;
-    if (log !== null)
-      [settings, onDone, onFailed] = log.write(key, write, settings, onDone, onFailed);
+    if (log !== null) {
+      const target = { key, replicas: this.nodes.lists.of(partition, settings.replication.n) };
+      [settings, onDone, onFailed] = log.write(target, write, settings, onDone, onFailed);
+    }
     return this.requests.open(new PutRequest(partition, key, write, settings, onDone, onFailed));
   }
 

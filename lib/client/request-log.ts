@@ -50,6 +50,12 @@ const NAME_SHARE_MAX = 1 / 2;
 /** Separates the events of one instant, as in virtual time. */
 const TICK_MS = 0.001;
 
+/** A key, with the replica nodes that it has now. */
+interface Target {
+  readonly key: RecordKey;
+  readonly replicas: readonly ActorAddress[];
+}
+
 type Callbacks<Result> = [
   settings: RequestSettings,
   onDone: (result: Result) => void,
@@ -57,10 +63,13 @@ type Callbacks<Result> = [
 ];
 
 export class RequestLog {
+  readonly inFlight = new Set<LoggedRequest>();
   private readonly time: Clocks;
   private readonly options: RequestLogOptions;
   private readonly onEnded: (request: LoggedRequest) => void;
   private readonly countsByName = new Map<string, number>();
+  /** The types and names of which this second has dropped a request. */
+  private readonly dropped = new Set<string>();
   private second = 0;
   private count = 0;
   private lastMs = 0;
@@ -72,19 +81,21 @@ export class RequestLog {
   }
 
   /** Returns the arguments with which to start a read. */
-  read(key: RecordKey, ...given: Callbacks<GetResult>): Callbacks<GetResult> {
-    return this.follow(this.begin('read', key, given[0]), given, (logged, { record, isCached }) => {
-      Object.assign(logged, contentOf(record), { isCached: isCached === true });
+  read({ key, replicas }: Target, ...given: Callbacks<GetResult>): Callbacks<GetResult> {
+    return this.follow(this.begin('read', key, given[0], replicas), given, (logged, result) => {
+      Object.assign(logged, contentOf(result.record), { isCached: result.isCached === true });
+      logged.responder = result.preferred;
+      logged.replyCount = result.replicaCount ?? null;
     });
   }
 
   /** Returns the arguments with which to start a write. */
   write(
-    key: RecordKey,
+    { key, replicas }: Target,
     write: ClientWrite | SequencedWrite,
     ...given: Callbacks<ClientPutResult>
   ): Callbacks<ClientPutResult> {
-    const begun = this.begin('write', key, given[0]);
+    const begun = this.begin('write', key, given[0], replicas);
     if (begun === null) return given;
     if ('record' in write)
       return this.follow(Object.assign(begun, contentOf(write.record)), given, () => {});
@@ -125,17 +136,23 @@ export class RequestLog {
     const logged = request.settings.logged!;
     const { partition, replicationFactor: n, isStrict, zone } = request;
     const size = request.kind === MessageKind.ClientGet ? request.readQuorum : request.writeQuorum;
-    logged.quorum = { partition, n, size, isStrict, isLocal: zone !== null };
+    logged.quorum = { partition, n, size, isStrict, zone };
     logged.coordinator = coordinator;
     if (!this.options.isTraced || coordinator === null) return message;
     logged.traceId = traceIdOfRequest(request.requestId);
     return tracedRequest({ traceId: logged.traceId, request });
   }
 
+  /** Notes a node's reply to a write that needed no coordinator. */
+  onReply({ logged }: Partial<RequestSettings>, node: ActorAddress, status: string): void {
+    logged?.replies.push([node, status, preciseWallMsOf(this.time)]);
+  }
+
   private begin(
     type: LoggedRequest['type'],
     key: RecordKey,
     { location, caller }: Partial<RequestSettings>,
+    replicas: readonly ActorAddress[] = [],
   ): LoggedRequest | null {
     const { kind, name } = splitRecordKey(key);
     if (kind !== 'bucket' && kind !== 'map') return null;
@@ -143,18 +160,27 @@ export class RequestLog {
     if (second !== this.second) {
       [this.second, this.count] = [second, 0];
       this.countsByName.clear();
+      this.dropped.clear();
     }
     const { perSecondMax } = this.options;
     const count = this.countsByName.get(name) ?? 0;
-    if (this.count >= perSecondMax || count >= NAME_SHARE_MAX * perSecondMax) return null;
-    this.count += 1;
-    this.countsByName.set(name, count + 1);
-    return {
+    const isDropped = this.count >= perSecondMax || count >= NAME_SHARE_MAX * perSecondMax;
+    if (isDropped && this.dropped.has(`${type} ${kind} ${name}`)) return null;
+    const logged: LoggedRequest = {
       ...{ key, type, startMs: this.now(), endMs: 0, location: location ?? null },
       ...{ caller: caller ?? null, quorum: null, coordinator: null, traceId: null, replies: [] },
       ...{ error: null, isCached: false, isCall: false, siblings: null, lastWriterWins: false },
       ...{ vector: EMPTY_VECTOR, seen: EMPTY_VECTOR },
+      ...{ replicas, responder: null, replyCount: null, isDropped },
     };
+    if (isDropped) {
+      this.dropped.add(`${type} ${kind} ${name}`);
+      this.end(logged, null);
+      return null;
+    }
+    this.count += 1;
+    this.countsByName.set(name, count + 1);
+    return logged;
   }
 
   private follow<Result>(
@@ -164,6 +190,7 @@ export class RequestLog {
   ): Callbacks<Result> {
     if (logged === null) return given;
     const [settings, onDone, onFailed] = given;
+    this.inFlight.add(logged);
     return [
       { ...settings, logged },
       (result) => {
@@ -179,6 +206,7 @@ export class RequestLog {
   }
 
   private end(logged: LoggedRequest, error: RingletError | null): void {
+    this.inFlight.delete(logged);
     logged.endMs = this.now();
     logged.error = error && {
       code: error.code,

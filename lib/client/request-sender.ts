@@ -42,7 +42,7 @@ export class RequestSender {
       address: () => this.address,
       onReply: ({ requestId, settings }, node, status) => {
         this.tracer?.onDirectReply(requestId, node, status);
-        if (this.log !== null) settings.logged?.replies.push([node, status]);
+        this.log?.onReply(settings, node, status);
       },
     });
   }

@@ -3,6 +3,7 @@
  * so the web UI can use it inside an application. Nothing here is a stable API.
  */
 export { hostOf } from './cluster.ts';
+export { RECENT_COUNT_MAX } from './events.ts';
 export {
   describeFailedIndex,
   type FailedIndexReport,
@@ -11,7 +12,8 @@ export {
 } from './failed-indexes.ts';
 export { conclusionsOf } from './history/conclusions.ts';
 export { describeSpans, faultSpansOf, faultsDuring } from './history/fault-spans.ts';
-export { type PastRequest, RequestHistory } from './history/request-history.ts';
+export { faultsHitBy } from './history/obstacles.ts';
+export { type KeyHistory, type PastRequest, RequestHistory } from './history/request-history.ts';
 export { describePath, describeResult, labelOf } from './history/request-text.ts';
 export { isAcknowledged, missedWriteOf, mustSee } from './history/versions.ts';
 export { beginsFullExport, isBlank, problemOfLine } from './import-line.ts';
@@ -21,6 +23,7 @@ export {
   type KeyHolder,
   type KeyReport,
   recordKeyOf,
+  replicaNodesOf,
   storedValuesOf,
 } from './key-inspection.ts';
 export { kindOfExportedLine } from './metadata-line.ts';

@@ -164,6 +164,16 @@ export function recordKeyOf(cluster: RunningCluster<unknown>, wanted: InspectedK
   return readerOf(cluster, wanted, 0).location.recordKey;
 }
 
+/** Returns the IDs of the nodes that store a key with the cluster's replication factor. */
+export function replicaNodesOf(cluster: RunningCluster<unknown>, wanted: InspectedKey): string[] {
+  const host = hostOf(cluster);
+  const { ring } = host.membership;
+  const n = Math.min(cluster.config.replication.n, ring.members.length);
+  return preferenceList(ring, readerOf(cluster, wanted, 0).location.partition, n).map(
+    nodeNames(host),
+  );
+}
+
 function readerOf(
   cluster: RunningCluster<unknown>,
   wanted: InspectedKey,

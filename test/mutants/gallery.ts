@@ -16,6 +16,7 @@ import { deleteMutants } from './gallery/deletes.ts';
 import { directReadMutants } from './gallery/direct-reads.ts';
 import { directWriteMutants } from './gallery/direct-writes.ts';
 import { diskMutants } from './gallery/disks.ts';
+import { evidenceMutants } from './gallery/evidence.ts';
 import { explanationMutants } from './gallery/explanations.ts';
 import { fenceMutants } from './gallery/fences.ts';
 import { fsyncMutants } from './gallery/fsyncs.ts';
@@ -105,6 +106,7 @@ export const gallery: readonly Mutant[] = [
   ...passMutants,
   ...benchmarkMutants,
   ...explanationMutants,
+  ...evidenceMutants,
   ...restartMutants,
   ...fenceMutants,
   ...bulkMutants,

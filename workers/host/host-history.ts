@@ -2,7 +2,7 @@
 
 import type { LoggedRequest } from '../../lib/client/logged-request.ts';
 import { RequestLog } from '../../lib/client/request-log.ts';
-import type { PastRequest, RequestHistory } from '../../lib/cluster/history/request-history.ts';
+import type { KeyHistory, RequestHistory } from '../../lib/cluster/history/request-history.ts';
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import { wallOffsetMsOf } from '../../lib/core/base/time.ts';
 import { hostTime } from '../system/host-time.ts';
@@ -24,6 +24,7 @@ export class HostHistory {
   private readonly clients: HostClients;
   private readonly network: HostNetwork;
   private history: RequestHistory | null = null;
+  private log: RequestLog | null = null;
   private userCount = 0;
   private observation!: Promise<Stop>;
 
@@ -50,7 +51,8 @@ export class HostHistory {
           timeMs: event.timeMs + wallOffsetMsOf(hostTime),
         }),
       );
-      this.clients.record(new RequestLog(hostTime, LOG_OPTIONS, (one) => history.add(one)));
+      this.log = new RequestLog(hostTime, LOG_OPTIONS, (one) => history.add(one));
+      this.clients.record(this.log);
       this.onChanged();
     }
     const stopObserving = await this.observation;
@@ -69,7 +71,7 @@ export class HostHistory {
   }
 
   /** Returns `null` if this host has never recorded requests. */
-  of(key: RecordKey): readonly PastRequest[] | null {
-    return this.history && [...(this.history.byKey.get(key) ?? [])];
+  of(key: RecordKey): KeyHistory | null {
+    return this.history?.of(key, this.log?.inFlight) ?? null;
   }
 }

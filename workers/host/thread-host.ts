@@ -24,7 +24,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import { HostReadCaches } from '../../lib/client/host-read-caches.ts';
 import type { NodeStatus } from '../../lib/client/node-health.ts';
-import type { PastRequest } from '../../lib/cluster/history/request-history.ts';
+import type { KeyHistory } from '../../lib/cluster/history/request-history.ts';
 import { CommitQueue } from '../../lib/cluster/ring/ring-commit.ts';
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { invalidOption, isNumber } from '../../lib/core/base/check.ts';
@@ -677,7 +677,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   }
 
   /** Resolves to the recorded requests of a key, or to `null` if nothing has ever been recorded. */
-  async readRequests(key: RecordKey): Promise<readonly PastRequest[] | null> {
+  async readRequests(key: RecordKey): Promise<KeyHistory | null> {
     return this.history.of(key);
   }
 

@@ -28,6 +28,20 @@ export function describeVersion(vector: VersionVector, nameOf: NameOf): string {
   return entries.sort().join(',');
 }
 
+/** Returns the label of a request for the start of a sentence. */
+export function subjectOf(request: PastRequest): string {
+  return capitalized(labelOf(request));
+}
+
+export function capitalized(text: string): string {
+  return text.replace(/./, (first) => first.toUpperCase());
+}
+
+/** Returns a phrase such as "node a" or "nodes a, b". */
+export function describeNodes(nodes: readonly string[]): string {
+  return `${nodes.length > 1 ? 'nodes' : 'node'} ${shortList(nodes.toSorted())}`;
+}
+
 export function isOfMap({ key }: PastRequest): boolean {
   return splitRecordKey(key).kind === 'map';
 }
@@ -35,7 +49,8 @@ export function isOfMap({ key }: PastRequest): boolean {
 export function describeValue(request: PastRequest, { value, expiresMs }: DottedSibling): string {
   const reader = value && isOfMap(request) ? new ByteReader(value) : null;
   if (value === null || (reader && reader.uint8() !== ItemTag.held)) return '(deleted)';
-  if (expiresMs <= request.endMs) return '(expired)';
+  if (expiresMs <= (Number.isFinite(request.endMs) ? request.endMs : request.startMs))
+    return '(expired)';
   reader?.varint();
   const binary = binaryStringOf(reader ? reader.raw(reader.remaining) : value);
   const isCut = value.length === VALUE_BYTES_MAX;
@@ -62,7 +77,7 @@ export function describeResult(request: PastRequest, nameOf: NameOf): string {
 }
 
 /** Returns the messages between nodes, and those of a write that needed no coordinator. */
-export function spansOf(
+function spansOf(
   { messages, replies }: PastRequest,
   nameOf: NameOf,
 ): Pick<TraceSpan, 'type' | 'to' | 'about' | 'status' | 'hasFailed' | 'endMs'>[] {
@@ -89,7 +104,7 @@ export function describePath(request: PastRequest, nameOf: NameOf): string {
     const isPlain = !hasFailed && status !== 'missing';
     return `${step ?? `read from ${to}`}${isPlain ? '' : ` (${status === 'no answer' ? 'no reply recorded' : status})`}`;
   });
-  const kind = `${quorum?.isLocal ? 'local ' : ''}${type === 'read' ? 'R' : 'W'}`;
+  const kind = `${(quorum?.zone ?? null) !== null ? 'local ' : ''}${type === 'read' ? 'R' : 'W'}`;
   return [
     ...(type === 'read' && caller?.includes('while reading') ? ['before a write'] : []),
     ...(location === null ? [] : [`client at ${location}`]),

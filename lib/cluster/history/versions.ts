@@ -50,19 +50,19 @@ export function missedWriteOf<Write extends LoggedRequest>(
 
 /** True if Ringlet guarantees that a read sees a write, because their strict quorums overlap. */
 export function mustSee({ quorum: r }: LoggedRequest, { quorum: w }: LoggedRequest): boolean {
-  const areStrict = [r, w].every((quorum) => quorum?.isStrict && !quorum.isLocal);
+  const areStrict = [r, w].every((quorum) => quorum?.isStrict && quorum.zone === null);
   return areStrict && r!.n === w!.n && r!.size + w!.size > r!.n;
 }
 
 /**
  * Returns the write to which last-writer-wins has lost an acknowledged one. That write must not have seen it,
  * and must be concurrent or based on an outdated read. A plain overwrite loses nothing.
- * @param isAcrossFault Says whether a fault may have separated the coordinators of two writes.
+ * @param wasUnaware Says whether the records show that a later write's coordinator had not received the first one.
  */
 export function winnerOver<Write extends LoggedRequest>(
   lost: Write,
   requests: readonly Write[],
-  isAcrossFault: (later: Write) => boolean,
+  wasUnaware: (later: Write) => boolean,
 ): Write | undefined {
   if (!isAcknowledged(lost) || !lost.lastWriterWins) return undefined;
   const compare = ({ siblings: a }: Write, { siblings: b }: Write): number =>
@@ -71,6 +71,6 @@ export function winnerOver<Write extends LoggedRequest>(
   if (later.some(({ seen }) => includes(seen, lost))) return undefined;
   const [next] = later.sort(compare);
   const isConcurrent =
-    next && (next.startMs < lost.endMs || next.seen.length > 0 || isAcrossFault(next));
+    next && (next.startMs < lost.endMs || next.seen.length > 0 || wasUnaware(next));
   return isConcurrent ? next : undefined;
 }

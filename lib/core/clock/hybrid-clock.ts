@@ -49,6 +49,11 @@ export class HybridClock {
   }
 }
 
+/** Returns the Unix time of a timestamp, in whole milliseconds. */
+export function wallMsOfTimestamp(timestamp: number): number {
+  return Math.floor(timestamp / TICKS_PER_MS);
+}
+
 /** Returns the first timestamp of a wall-clock millisecond. */
 function ticksOf(wallMs: number): number {
   return Math.floor(wallMs) * TICKS_PER_MS;

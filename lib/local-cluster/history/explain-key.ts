@@ -8,14 +8,18 @@ import {
   describeSpans,
   faultSpansOf,
   faultsDuring,
+  faultsHitBy,
   hostOf,
   type InspectedKey,
   labelOf,
   nodeNames,
+  type PastRequest,
   recordKeyOf,
+  replicaNodesOf,
 } from '../../cluster/internal.ts';
 import type { Cluster } from '../../index.ts';
 import type { Explanation } from './explanation.ts';
+import { missingRecordsOf } from './missing-records.ts';
 
 /** The latest conclusions and requests are shown, and the requests that those conclusions name. */
 const SHOWN = { conclusionCount: 5, requestCount: 12 } as const;
@@ -45,31 +49,41 @@ export async function explainKey(cluster: Cluster, wanted: InspectedKey): Promis
   const host = hostOf(cluster) as HostHandle;
   // This round trip lets the threads report the messages of a request that has only just finished.
   await host.networkCounters().catch(() => {});
-  const requests = await host.readRequests(recordKeyOf(cluster, wanted));
-  if (requests === null || requests.length === 0) {
-    const note = requests
-      ? `No read or write of this key in the ${wanted.kind} ${JSON.stringify(wanted.name)} is recorded.`
-      : NOT_RECORDING;
-    return { requests: [], conclusions: [], notes: [note] };
-  }
+  const history = await host.readRequests(recordKeyOf(cluster, wanted));
+  if (history === null) return { requests: [], conclusions: [], notes: [NOT_RECORDING] };
   const { earlier, stop } = cluster.events.follow(() => {});
   stop();
-  const [faults, nameOf] = [faultSpansOf(earlier), nodeNames(host)];
-  const all = conclusionsOf({ requests, faults, nameOf });
+  const { requests, inFlight } = history;
+  const missing = missingRecordsOf(history, wanted.kind, earlier);
+  if (requests.length === 0) {
+    const note = `No read or write of this key in the ${wanted.kind} ${JSON.stringify(wanted.name)} is recorded.`;
+    return { requests: [], conclusions: [], notes: [note, ...missing] };
+  }
+  const nameOf = nodeNames(host);
+  const evidence = {
+    ...{ requests, inFlight, nameOf, faults: faultSpansOf(earlier) },
+    members: host.membership.ring.members,
+    replicas: replicaNodesOf(cluster, wanted),
+  };
+  const all = conclusionsOf(evidence);
   const conclusions = all.slice(-SHOWN.conclusionCount);
   const named = [
     ...conclusions.flatMap((one) => one.requests),
     ...requests.slice(-SHOWN.requestCount),
   ];
   const shown = requests.filter((request) => named.includes(request));
-  const [first, last] = [requests[0]!.number, requests.at(-1)!.number];
+  const faultsOf = (request: PastRequest): string => {
+    const causes = conclusions.flatMap((one) => (one.requests.includes(request) ? one.faults : []));
+    const active = faultsDuring(causes, request.startMs, request.endMs);
+    return describeSpans([...faultsHitBy(request, evidence), ...active]);
+  };
   return {
     requests: shown.map((request) => ({
       label: labelOf(request),
       atMs: Math.floor(request.startMs),
       result: describeResult(request, nameOf),
       path: describePath(request, nameOf),
-      faults: describeSpans(faultsDuring(faults, request.startMs, request.endMs)),
+      faults: faultsOf(request),
     })),
     conclusions: conclusions.map(({ kind, text }) => ({ kind, text })),
     notes: [
@@ -82,11 +96,7 @@ export async function explainKey(cluster: Cluster, wanted: InspectedKey): Promis
       ...(shown.length < requests.length
         ? [`${shown.length} of the ${requests.length} recorded requests are shown.`]
         : []),
-      ...(first > 1
-        ? [
-            `Only requests ${first} to ${last} are still recorded, so nothing is known about earlier ones.`,
-          ]
-        : []),
+      ...missing,
     ],
   };
 }

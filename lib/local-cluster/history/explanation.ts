@@ -6,7 +6,7 @@ export interface ExplainedRequest {
   readonly atMs: number;
   readonly result: string;
   readonly path: string;
-  /** The faults that were active during the request, or an empty string. */
+  /** The faults that affected the request, or an empty string. */
   readonly faults: string;
 }
 

@@ -4,7 +4,7 @@ import type { Mutant } from '../mutant.ts';
 const versions = 'lib/cluster/history/versions.ts';
 const explain = 'test/threads/programs/explain.test.ts';
 
-function tested(
+export function tested(
   id: string,
   bug: string,
   [file, replace, by]: readonly [string, string, string],
@@ -24,7 +24,7 @@ export const explanationMutants: readonly Mutant[] = [
     'explain-blames-overwrite',
     'a plain overwrite counts as a write that last-writer-wins has lost',
     [versions, 'isConcurrent ? next : undefined', 'next'],
-    { file: explain, title: 'last-writer-wins loses' },
+    { file: explain, title: 'a plain overwrite' },
   ),
   tested(
     'history-omits-failed-call',

@@ -1,9 +1,11 @@
 /** `explain`, on real threads: what it concludes from recorded requests, and what it admits that it does not know. */
 import test, { type ExecutionContext } from 'ava';
+import { RequestLog } from '../../../lib/client/request-log.ts';
 import { conclusionsOf } from '../../../lib/cluster/history/conclusions.ts';
 import { type PastRequest, RequestHistory } from '../../../lib/cluster/history/request-history.ts';
 import { Cluster, type ClusterOptions, string } from '../../../lib/index.ts';
 import { explainKey, recordRequests } from '../../../lib/local-cluster/history/explain-key.ts';
+import { missingRecordsOf } from '../../../lib/local-cluster/history/missing-records.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 
 async function open(t: ExecutionContext, options: ClusterOptions = {}) {
@@ -71,9 +73,7 @@ test.serial('siblings name their writes, and hints show their delivery', async (
   await at().put('k', 'both', { context: (await at().get('k')).context, w: 3 });
   t.regex(
     await said(),
-    new RegExp(
-      `^Read 3 returned 2 siblings.*write 1 and write 2 were concurrent.*node ${owner} was down\\. Write 4 replaced them with "both"`,
-    ),
+    /^Read 3 returned 2 siblings.*write 1 and write 2 were concurrent.*Write 2 had an empty context, or none\. Write 4 replaced them with "both"/,
   );
   await cluster.node(owner!).restart();
   await askUntil(async () =>
@@ -82,21 +82,14 @@ test.serial('siblings name their writes, and hints show their delivery', async (
 });
 
 test.serial(
-  'last-writer-wins loses a concurrent write, but a plain overwrite loses nothing',
+  'a plain overwrite loses nothing to last-writer-wins, even on slow links',
   async (t) => {
     const { cluster, said, at } = await open(t);
-    const own = { lastWriterWins: true, replication: { r: 1, w: 1 } };
+    const own = { lastWriterWins: true };
+    await cluster.network.link('c', 'a').set({ latencyMs: 5 });
     await at('a', own).put('k', 'one', { w: 3 });
-    await at('a', own).put('k', 'two', { w: 3 });
+    await at('b', own).put('k', 'two', { w: 3 });
     t.regex(await said(), /^The recorded requests show no/);
-    await cluster.node('a').skewClock(60_000);
-    await cluster.network.partition([['a']]);
-    await at('a', own).put('k', 'early');
-    await at('b', own).put('k', 'late');
-    t.regex(
-      await said(),
-      /^Write 4 was lost to last-writer-wins: write 3 had not seen it, .* although it had finished earlier\. At that time, node a was 60000 ms ahead/,
-    );
   },
 );
 
@@ -139,19 +132,39 @@ test.serial("a map's requests have versions, and a rejected one is explained", a
   );
 });
 
-test.serial(
-  'a map call that times out in a stall is explained, although its write is stored',
-  async (t) => {
-    const { cluster, said } = await open(t);
-    await cluster.map('b').set('k', 1);
-    await Promise.all(cluster.nodeIds.map((id) => cluster.node(id).slowDisk(1500)));
-    await t.throwsAsync(cluster.map('b').set('k', 2, { timeoutMs: 500 }));
-    t.regex(
-      await said('k', 'map'),
-      /failed while nodes a, b, c were slowed by 1500 ms per fsync\. .*(unknown whether|was stored)/,
-    );
-  },
-);
+test.serial('a map call that times out is explained, and so is its later write', async (t) => {
+  const { cluster, said } = await open(t);
+  await cluster.map('b').set('k', 1);
+  await Promise.all(cluster.nodeIds.map((id) => cluster.node(id).slowDisk(10_000)));
+  await t.throwsAsync(cluster.map('b').set('k', 4711, { timeoutMs: 500 }));
+  t.regex(await said('k', 'map'), /failed while nodes a, b, c were slowed .*unknown whether/);
+  await Promise.all(cluster.nodeIds.map((id) => cluster.node(id).slowDisk(0)));
+  t.is(await cluster.map('b').get('k'), 4711);
+  t.regex(await said('k', 'map'), /unknown to the caller, but \w+ \d later \w+ the value 4711/);
+});
+
+test('the history says that it has dropped requests, and for which bucket', (t) => {
+  const history = new RequestHistory({ perKeyMax: 50, countMax: 100 });
+  const options = { isTraced: false, perSecondMax: 4 };
+  const time = { nowMs: 0, wallMs: 0 };
+  const log = new RequestLog(time, options, (one) => history.add(one));
+  const notesOf = (key: string) => missingRecordsOf(history.of(key as never), 'bucket', []).join();
+  for (const key of ['\x01bx', '\x01by']) log.addCached(key as never, {});
+  t.is(notesOf('\x01bk'), '');
+  log.addCached('\x01bk' as never, {});
+  t.regex(notesOf('\x01bk'), /^The history is incomplete: it dropped some reads of this bucket/);
+  t.is(notesOf('\x01ck'), '');
+});
+
+test.serial('a value whose write preceded the recording is reported as such', async (t) => {
+  await using cluster = await Cluster.open({ nodes: 3, threads: 0, durability: 'memory' });
+  const bucket = cluster.bucket('b', { codec: string });
+  await bucket.put('k', 'one');
+  await using _ = await recordRequests(cluster);
+  await bucket.get('k');
+  const { notes } = await explainKey(cluster, { kind: 'bucket', name: 'b', key: 'k' });
+  t.is(notes.at(-1), 'The write whose value read 1 returned is not recorded.');
+});
 
 test.serial(
   'the history is bounded, says what it lacks, and is off unless a tool asks for it',
@@ -175,15 +188,18 @@ test.serial(
 
 test('the history forgets the keys that were used least recently', (t) => {
   const history = new RequestHistory({ perKeyMax: 2, countMax: 10 });
-  for (const key of 'aaabcdefgabhi') history.add({ key, traceId: null } as never);
+  for (const key of 'aaabcdefgabhi') history.add({ key, traceId: null, endMs: 1 } as never);
   t.is([...history.byKey.keys()].join(''), 'fgabhi');
+  t.regex(missingRecordsOf(history.of('c' as never), 'map', []).join(), /has discarded/);
 });
 
 function requestOf(number: number, atMs: number, fields: Partial<PastRequest>): PastRequest {
-  const quorum = { n: 3, size: 2, isStrict: false, isLocal: false };
+  const quorum = { n: 3, size: 2, isStrict: false, zone: null };
   const empty = {
     messages: [],
     replies: [],
+    replicas: [],
+    responder: null,
     vector: [],
     seen: [],
     siblings: [],
@@ -214,7 +230,7 @@ const textOf = (...requests: PastRequest[]) =>
 
 test('a value that is gone long after its write has an unknown cause, because the history can lack a delete', (t) => {
   const text = textOf(requestOf(1, 0, writeOf(1)), requestOf(2, 20_000, { type: 'read' }));
-  t.regex(text, /^Read 2 found no value, although write 1 had stored one\. The cause is unknown/);
+  t.regex(text, /^Read 2 missed write 1\. The cause is unknown.* A delete that was not recorded/);
 });
 
 test('of two concurrent writes with the same timestamp, one is lost', (t) => {

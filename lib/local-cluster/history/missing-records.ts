@@ -1,0 +1,60 @@
+/** Says what the history of a key lacks, so that a reader knows what the conclusions cannot show. */
+import { type KeyHistory, labelOf, RECENT_COUNT_MAX } from '../../cluster/internal.ts';
+import type { TimedEvent } from '../../sim/internal.ts';
+import { clockTimeOf } from './explanation.ts';
+
+export function missingRecordsOf(
+  { requests, inFlight, gaps, mayBeForgotten }: KeyHistory,
+  kind: 'map' | 'bucket',
+  events: readonly TimedEvent[],
+): string[] {
+  const notes: string[] = [];
+  const [first, last] = [requests[0], requests.at(-1)];
+  for (const { type, fromMs, lastMs } of gaps) {
+    const [from, to] = [fromMs, lastMs].map(clockTimeOf);
+    const time = from === to ? `at ${from}` : `between ${from} and ${to}`;
+    notes.push(
+      `The history is incomplete: it dropped some ${type}s of this ${kind} ${time}, because the request rate exceeded its limit.`,
+    );
+  }
+  if (first !== undefined && first.number > 1)
+    notes.push(
+      `Only requests ${first.number} to ${last!.number} are still recorded, so nothing is known about earlier ones.`,
+    );
+  else if (mayBeForgotten)
+    notes.push(
+      'The history has discarded its least recently used keys, so earlier requests of this key may be missing.',
+    );
+  else {
+    const read = readOfUnrecordedWrite([...requests, ...inFlight]);
+    if (read !== undefined)
+      notes.push(`The write whose value ${labelOf(read)} returned is not recorded.`);
+  }
+  const failover = events.findLast(({ type }) => type === 'failover');
+  if (failover !== undefined)
+    notes.push(
+      `The requests before the failover at ${clockTimeOf(failover.atMs)} are no longer recorded.`,
+    );
+  if (events.length >= RECENT_COUNT_MAX)
+    notes.push(`Faults that began before ${clockTimeOf(events[0]!.atMs)} are no longer recorded.`);
+  if (inFlight.length > 0) notes.push('Requests that are still in flight are not shown.');
+  return notes;
+}
+
+function readOfUnrecordedWrite(
+  requests: KeyHistory['requests'],
+): KeyHistory['requests'][number] | undefined {
+  const written = requests.flatMap(({ type, siblings, error }) =>
+    type === 'write' && error?.definite !== true ? (siblings ?? []) : [],
+  );
+  // A write whose dot is unknown can be the origin of any version.
+  if (written.some(({ counter }) => counter === 0)) return undefined;
+  return requests.findLast(
+    ({ type, siblings }) =>
+      type === 'read' &&
+      siblings?.some(
+        ({ actor, counter }) =>
+          !written.some((one) => one.actor === actor && one.counter === counter),
+      ),
+  );
+}
