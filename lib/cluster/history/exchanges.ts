@@ -18,8 +18,7 @@ export interface Exchange {
   /** The sender, or `null` for a write that the client has sent directly. */
   readonly from: string | null;
   readonly to: string;
-  /** The replica node for which a hint is stored. */
-  readonly hintFor: string | null;
+  readonly isHandoff: boolean;
   readonly sent: Transmission[];
   readonly replies: (Transmission & { readonly status: string })[];
 }
@@ -39,7 +38,7 @@ export function exchangesOf(request: PastRequest, nameOf: NameOf): Exchange[] {
   const exchanges = new Map<string, Exchange>();
   const messages = request.messages.filter(({ verdict }) => verdict.type !== 'duplicate');
   for (const { source, target, kind, timeMs, verdict, traced } of messages) {
-    const { requestId, hintFor, status } = traced!;
+    const { requestId, hintFor, isHandoff, status } = traced!;
     if (status !== null) continue;
     const name = `${source} ${target} ${requestId}`;
     const writeType = requestId < 0 ? 'repair' : hintFor === null ? 'write' : 'hint';
@@ -47,7 +46,7 @@ export function exchangesOf(request: PastRequest, nameOf: NameOf): Exchange[] {
     const exchange: Exchange = exchanges.get(name) ?? {
       type: kind === MessageKind.ReplicaPut ? writeType : otherType,
       ...{ from: nameOf(source), to: nameOf(target), sent: [], replies: [] },
-      hintFor: hintFor === null ? null : nameOf(hintFor),
+      isHandoff,
     };
     exchange.sent.push(transmissionOf(timeMs, verdict));
     exchanges.set(name, exchange);
@@ -61,7 +60,7 @@ export function exchangesOf(request: PastRequest, nameOf: NameOf): Exchange[] {
   }
   const direct = request.replies.map(
     ([node, status, atMs]): Exchange => ({
-      ...{ type: 'write', from: null, to: nameOf(node), hintFor: null },
+      ...{ type: 'write', from: null, to: nameOf(node), isHandoff: false },
       sent: [transmissionOf(request.startMs)],
       replies: status === 'lost' ? [] : [{ ...transmissionOf(atMs), status }],
     }),

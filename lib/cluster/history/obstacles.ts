@@ -175,9 +175,10 @@ export function obstacleOf(
     ({ to, type, sent }) => to === node && type !== 'repair' && sent[0]!.sentMs <= deadlineMs,
   );
   if (exchanges.some((one) => completedMsOf(one) <= deadlineMs)) return null;
-  if (exchanges.length > 0)
-    return exchanges.flatMap((one) => obstacleIn(evidence, one, deadlineMs) ?? [])[0] ?? null;
   const from = coordinatorOf(request, evidence.nameOf);
+  const [recorded = null] = exchanges.flatMap((one) => obstacleIn(evidence, one, deadlineMs) ?? []);
+  // A hinted handoff comes later, so it does not explain why the node missed the write in the first place.
+  if (exchanges.some(({ isHandoff }) => !isHandoff)) return recorded;
   // A coordinator sends its first messages at once, so a fault that began later does not explain their absence.
   const period = { fromMs: request.startMs, toMs: Math.min(request.endMs, deadlineMs) };
   const faults = barriersOf(evidence, from, node, period).filter(
@@ -187,7 +188,7 @@ export function obstacleOf(
     from === null || from === node
       ? `node ${node} had not replied`
       : `node ${node} was unreachable from the coordinator ${from}`;
-  return faults.length === 0 ? null : { node, observed, faults };
+  return faults.length === 0 ? recorded : { node, observed, faults };
 }
 
 /** Returns the faults that have stopped or delayed a request's messages, or kept a write from a replica node. */
