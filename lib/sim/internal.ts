@@ -66,8 +66,11 @@ export {
   type FailurePage,
   formatSeconds,
   formatStory,
+  headingOf,
   STORY_LIMITS,
   type Story,
+  type StoryLane,
+  type StoryRow,
   sectionOf,
 } from './story.ts';
 export { runSeedTwice } from './swarm/determinism.ts';

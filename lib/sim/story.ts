@@ -3,9 +3,21 @@
 export interface StoryRow {
   /** The time since the start of the run. */
   readonly atMs: number;
-  /** The end of a call. A fault has none, because another row removes it. */
+  /** The end of a call. In a section, a fault has none, because another row removes it. */
   readonly endMs?: number;
   readonly text: string;
+  /** The lane of a call, which is the instance that has made it. */
+  readonly lane?: string;
+  /** True for a call that has failed or never returned. */
+  readonly hasFailed?: boolean;
+  /** True for a row that only the web UI shows. */
+  readonly isFolded?: boolean;
+}
+
+/** An instance, or the cluster. Its faults have an end if they were removed. */
+export interface StoryLane {
+  readonly name: string;
+  readonly faults: readonly StoryRow[];
 }
 
 export interface StorySection {
@@ -20,6 +32,9 @@ export interface Story {
   /** Patterns in the recorded calls that often explain a problem, from the earliest to the latest. */
   readonly observations: readonly string[];
   readonly problem: string;
+  /** Says which keys the story follows and why, and what it does not know. */
+  readonly notes?: readonly string[];
+  readonly lanes?: readonly StoryLane[];
 }
 
 /** What the web UI shows of a failure. */
@@ -29,8 +44,14 @@ export interface FailurePage {
   readonly command: string;
 }
 
-/** The numbers of rows and observations that fit on one screen. */
-export const STORY_LIMITS = { faults: 10, failures: 5, calls: 8, observations: 3 } as const;
+/** The numbers of rows and observations that fit on one screen, and of the calls that fit in a link. */
+export const STORY_LIMITS = {
+  faults: 10,
+  failures: 5,
+  calls: 12,
+  callsOnPage: 60,
+  observations: 3,
+} as const;
 
 /** Returns a section with the latest of its rows. */
 export function sectionOf(
@@ -46,12 +67,23 @@ export function formatSeconds(ms: number): string {
   return `${(Math.max(0, ms) / 1000).toFixed(3)} s`;
 }
 
-export function formatStory({ sections, observations, problem }: Story): string[] {
+export function headingOf({ heading, rows, omittedCount }: StorySection): string {
+  return `${heading}${omittedCount > 0 ? ` (after ${omittedCount} earlier ones)` : ''}${rows.length === 0 ? ': none' : ''}`;
+}
+
+export function formatStory({ sections, observations, problem, notes = [] }: Story): string[] {
   return [
-    ...sections.flatMap(({ heading, rows, omittedCount }) => [
-      `${heading}${omittedCount > 0 ? ` (after ${omittedCount} earlier ones)` : ''}${rows.length === 0 ? ': none' : ''}`,
-      ...rows.map(({ atMs, text }) => `${formatSeconds(atMs).padStart(10)}  ${text}`),
-    ]),
+    ...sections.flatMap((section) => {
+      const rows = section.rows.filter(({ isFolded }) => !isFolded);
+      const foldedCount = section.rows.length - rows.length;
+      return [
+        foldedCount === 0
+          ? headingOf(section)
+          : `${section.heading} (${rows.length} of ${section.rows.length + section.omittedCount}; the web UI shows ${foldedCount} more)`,
+        ...rows.map(({ atMs, text }) => `${formatSeconds(atMs).padStart(10)}  ${text}`),
+      ];
+    }),
+    ...notes,
     ...(observations.length > 0
       ? ['Observations', ...observations.map((text) => `  - ${text}`)]
       : []),

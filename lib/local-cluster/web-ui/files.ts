@@ -23,6 +23,7 @@ const entryPoints = {
   simulator: 'browser/simulator/main.ts',
 } as const;
 
+const storyPage = fileOf('text/html', 'story/story.html');
 const clusterPage = fileOf('text/html', 'index.html');
 /**
  * The main page with an in-browser simulated cluster. It uses a classic script, because browsers do
@@ -42,8 +43,9 @@ const simulatorPage: PageFile = {
 export const staticFiles: PageFiles = new Map([
   ['/', simulatorPage],
   ['/index.html', simulatorPage],
-  ['/story.html', fileOf('text/html', 'story/story.html')],
-  ['/failure.html', fileOf('text/html', 'story/failure.html')],
+  ['/story.html', storyPage],
+  // The links of Ringlet 0.10.0 use this path for the story of a module's failure.
+  ['/failure.html', storyPage],
   ['/simulator.js', scriptOf('simulator')],
   ['/style.css', fileOf('text/css', 'style.css')],
   ['/ring.css', fileOf('text/css', 'ring/ring.css')],

@@ -14,5 +14,5 @@ export function failureLink(page: FailurePage): string {
   const json = JSON.stringify(page, (_, value) =>
     typeof value === 'number' ? Math.round(value) : value,
   );
-  return `http://localhost:${PAGE_PORT}/failure.html#${deflateRawSync(json).toString('base64url')}`;
+  return `http://localhost:${PAGE_PORT}/story.html#story=${deflateRawSync(json).toString('base64url')}`;
 }

@@ -3,6 +3,7 @@ import type { Mutant } from '../mutant.ts';
 import { tested } from './explanations.ts';
 
 const history = 'lib/cluster/history';
+const trial = 'lib/benchmarking/engine/trial';
 const causes = 'test/threads/programs/explain-causes.test.ts';
 const explain = 'test/threads/programs/explain.test.ts';
 
@@ -36,5 +37,17 @@ export const evidenceMutants: readonly Mutant[] = [
     'the history drops requests without saying so',
     [`${history}/request-history.ts`, 'this.addGap(request);', ''],
     { file: explain, title: 'it has dropped requests' },
+  ),
+  tested(
+    'story-hides-transaction-keys',
+    'a story omits the keys that the callback of a transaction uses',
+    [`${trial}/call-keys.ts`, 'followViews(touched, given[0], followed);', ''],
+    { file: 'test/cli/sim-story.test.ts', title: 'through every kind of call' },
+  ),
+  tested(
+    'story-blames-other-instance',
+    "an operation counts as interrupted by another instance's kill",
+    [`${trial}/interruptions.ts`, 'victim === first.instance &&', ''],
+    { file: 'test/unit/cli/interruptions.test.ts', title: 'of other instances' },
   ),
 ];

@@ -1,8 +1,7 @@
-/** Tests in a real browser how the web UI explains a key, marks faults, and shows the story of a failure. */
+/** Tests in a real browser how the web UI explains a key and marks faults. */
 import test from 'ava';
 import { Cluster } from '../../../lib/index.ts';
 import { PageServer } from '../../../lib/local-cluster/web-ui/server.ts';
-import { failureLink } from '../../../lib/local-cluster/web-ui/story-link.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 
@@ -64,22 +63,5 @@ testWithBrowser(
     await browser.until(`${textOf('.editor button')}.includes('Explain')`);
     await press('.editor', 'Explain');
     await browser.until(`${textOf('.editor .explanation')}.includes('missed write 2')`);
-
-    const rows = [{ atMs: 500, endMs: 1000, text: '<img src=x>' }];
-    const story = {
-      sections: [{ heading: 'Failed calls', rows, omittedCount: 2 }],
-      observations: ['It was retried.'],
-      problem: 'größer',
-    };
-    const { hash } = new URL(
-      failureLink({ title: 'Seed 1 failed', story, command: 'npx ringlet sim' }),
-    );
-    await browser.goTo(`${page.url}failure.html${hash}`);
-    await browser.until(
-      `/größer.*retried.*after 2 earlier.*0.500 s<img src=x>.*ringlet sim/.test(${textOf('#failure')})`,
-    );
-    t.is(await browser.evaluate(`document.querySelector('.bar').style.width`), '50%');
-    await browser.evaluate(`location.hash = '${hash.slice(0, 30)}'`);
-    await browser.until(`${textOf('#summary')}.includes('This link is incomplete')`);
   },
 );

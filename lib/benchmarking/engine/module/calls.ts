@@ -30,6 +30,8 @@ export class Calls implements Work {
   reads = 0;
   writes = 0;
   items = 0;
+  /** The observer of calls may set this. It receives the operation's error, if there is one. */
+  onEnded: ((...errors: unknown[]) => void) | null = null;
   /** The errors that calls reported in their results, by the bucket and key that they concern. */
   private failures: Map<string, RingletError> | null = null;
 
@@ -40,7 +42,13 @@ export class Calls implements Work {
 
   /** Runs `operation`, and records its calls here. */
   record<T>(operation: () => T): T {
-    return current.run(this, operation);
+    const returned = current.run(this, operation);
+    if (observer !== null && returned instanceof Promise)
+      returned.then(
+        () => this.onEnded?.(),
+        (error) => this.onEnded?.(error),
+      );
+    return returned;
   }
 
   addWrite({ name }: Collection, key: Key, error?: RingletError): void {
@@ -192,6 +200,12 @@ export function instrumentApi(cluster: Cluster): void {
   if (isInstrumented) return;
   isInstrumented = true;
   for (const [prototype, counters] of apiOf(cluster)) instrument(prototype, counters);
+  // A worker is not counted, but the observer follows its handler.
+  const { work } = JobQueue.prototype;
+  JobQueue.prototype.work = function (...args) {
+    observer?.({ calls: undefined, collection: this, method: 'work', args });
+    return work.apply(this, args);
+  };
 }
 
 /** Returns the prototypes of the API's classes, each with the counters of its methods. */

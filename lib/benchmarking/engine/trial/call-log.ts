@@ -1,23 +1,35 @@
-/** Records the calls that a workload module makes, each with its operation, its line and its outcome. */
-import { inspect, types } from 'node:util';
+/** Records the calls that a workload module makes, each with its instance, its operation, its line and its outcome. */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { types } from 'node:util';
 import { hostTime } from '../../../../workers/system/host-time.ts';
 import { preciseWallMsOf } from '../../../core/base/time.ts';
 import { isRingletError, messageOf } from '../../../core/errors.ts';
-import { Bucket } from '../../../index.ts';
 import type { CallObserver, Calls } from '../module/calls.ts';
 import type { WorkloadSource } from '../module/source.ts';
+import { simulation } from '../simulation/current.ts';
+import { type Collection, collectionOf, followKeys, itemKeyOf, type Touched } from './call-keys.ts';
+import { resultOf, shown } from './value-text.ts';
 
-export interface ModuleCall {
-  /** The execution of an operation that made the call, such as `deposit #12`, or `null` for background work. */
-  readonly operation: string | null;
+/** One execution of an operation, or one attempt of a job. */
+export interface Execution {
+  /** Its name in a story, such as `deposit #12`. */
+  readonly label: string;
+  /** It is infinite while the execution runs, and if its instance was killed. */
+  endMs: number;
+  /** The message of the error with which it has ended. */
+  error: string | null;
+}
+
+export interface ModuleCall extends Touched {
+  /** The execution that made the call, or `null` for other background work. */
+  readonly operation: Execution | null;
+  /** The instance that made the call, or `null` outside of instances. */
+  readonly instance: string | null;
   /** The file and the line, as in `app.mts:14`. */
   readonly position: string;
+  /** The name of the method, or `attempt` for a run of a job's handler. */
   readonly method: string;
-  readonly target: {
-    readonly kind: 'map' | 'bucket';
-    readonly name: string;
-    readonly key: unknown;
-  };
+  readonly target: Collection & { readonly key: unknown };
   /** The collection and the first argument, as in `accounts 'ann'`. */
   readonly subject: string;
   /** The call as it was made, as in `accounts.set('ann', 5)`. */
@@ -31,18 +43,25 @@ export interface ModuleCall {
   result: string;
   /** How often the call has run a function among its arguments. */
   callbackCount: number;
-  error: { readonly code: string; readonly isUnknown: boolean } | null;
+  /** The skew of the instance's clock if the call has passed or stored a reading of that clock, and otherwise 0. */
+  skewMs: number;
+  error: { readonly code: string; readonly message: string; readonly isUnknown: boolean } | null;
 }
 
-const TEXT_LENGTH_MAX = 36;
+type Start = Pick<ModuleCall, 'operation' | 'position' | 'method' | 'target' | 'subject' | 'text'>;
 
 /** The frames between the observer and the code that has made a call. */
 const OWN_FRAME_COUNT = 2;
 
+/** A smaller skew cannot be told from the time that a call takes. */
+const SKEW_MS_MIN = 10;
+
 export class CallLog {
   readonly calls: ModuleCall[] = [];
   private readonly source: WorkloadSource;
-  private readonly labels = new Map<Calls, string>();
+  private readonly executions = new Map<Calls, Execution>();
+  private readonly attempt = new AsyncLocalStorage<Execution>();
+  private attemptCount = 0;
   private rank = 0;
 
   constructor(source: WorkloadSource) {
@@ -53,7 +72,7 @@ export class CallLog {
     return preciseWallMsOf(hostTime);
   }
 
-  readonly observe: CallObserver = ({ calls, collection, method, args }) => {
+  readonly observe: CallObserver = ({ calls, collection: object, method, args }) => {
     const frames = new Error().stack!.split('\n').slice(1 + OWN_FRAME_COUNT);
     // Outside an operation, only the direct caller tells a module's calls from those of Ringlet itself.
     const stack = (calls === undefined ? frames.slice(0, 1) : frames).join('\n');
@@ -61,62 +80,142 @@ export class CallLog {
       .positionOf(Object.assign(new Error(), { stack }))
       .replace(' at ', '');
     if (calls === undefined && position === '') return null;
-    if (calls !== undefined && !this.labels.has(calls))
-      this.labels.set(calls, `${calls.name} #${this.labels.size + 1}`);
-    const { name = 'cluster' } = collection;
-    const call: ModuleCall = {
-      operation: calls === undefined ? null : this.labels.get(calls)!,
-      position,
-      method,
-      callbackCount: 0,
-      target: { kind: collection instanceof Bucket ? 'bucket' : 'map', name, key: args[0] },
-      subject:
-        typeof args[0] === 'function' || args.length === 0 ? name : `${name} ${shown(args[0])}`,
-      text: `${name}.${method}(${args.map(shown).join(', ')})`,
-      ...{ startMs: this.nowMs, endMs: Number.POSITIVE_INFINITY },
-      ...{ startRank: this.rank++, endRank: Number.POSITIVE_INFINITY, result: '', error: null },
-    };
-    this.calls.push(call);
+    const collection = collectionOf(object);
+    if (method === 'work') {
+      if (typeof args[0] === 'function')
+        args[0] = this.followHandler(args[0], collection, position);
+      return null;
+    }
+    const { name } = collection;
+    const texts = args.map((one) => shown(one));
+    if (method === 'transaction' && Array.isArray(args[0])) texts[0] = describeItems(args[0]);
+    const call = this.begin({
+      operation: this.attempt.getStore() ?? (calls === undefined ? null : this.executionOf(calls)),
+      ...{ position, method, target: { ...collection, key: args[0] } },
+      subject: typeof args[0] === 'function' || args.length === 0 ? name : `${name} ${texts[0]}`,
+      text: `${name}.${method}(${texts.join(', ')})`,
+    });
+    this.noteClockReading(call, args);
     for (const [index, callback] of args.entries()) {
       if (typeof callback !== 'function' || !['transaction', 'update'].includes(method)) continue;
       args[index] = new Proxy(callback, {
-        apply(...given) {
+        apply: (...given) => {
           call.callbackCount += 1;
-          return Reflect.apply(...given);
+          const value: unknown = Reflect.apply(...given);
+          this.noteClockReading(call, [value]);
+          return value;
         },
       });
     }
-    const end = (outcome: Partial<ModuleCall>): void =>
-      void Object.assign(call, outcome, { endMs: this.nowMs, endRank: this.rank++ });
+    const onReturned = followKeys(call, collection, method, args);
     return (returned) => {
-      if (!types.isPromise(returned)) return end({});
-      returned.then(
-        (result) => end({ result: resultOf(result, method) }),
-        (error: unknown) =>
-          end({
-            error: isRingletError(error)
-              ? { code: error.code, isUnknown: !error.definite }
-              : { code: shown(messageOf(error)), isUnknown: false },
-          }),
-      );
+      onReturned(returned);
+      this.endWith(call, returned);
     };
   };
+
+  private executionOf(calls: Calls): Execution {
+    const { executions } = this;
+    if (executions.has(calls)) return executions.get(calls)!;
+    const execution = createExecution(`${calls.name} #${executions.size + 1}`);
+    calls.onEnded = (...errors) => this.endExecution(execution, errors);
+    executions.set(calls, execution);
+    return execution;
+  }
+
+  private endExecution(execution: Execution, errors: readonly unknown[]): void {
+    execution.endMs = this.nowMs;
+    execution.error = errors.length === 0 ? null : messageOf(errors[0]);
+  }
+
+  /** Records each run of a job's handler as a call, and as the execution to which its own calls belong. */
+  private followHandler(handle: object, queue: Collection, position: string): unknown {
+    return new Proxy(handle as () => unknown, {
+      apply: (handler, self, given) => {
+        const [task, { id }] = given;
+        const operation = createExecution(`${queue.name} job #${++this.attemptCount}`);
+        const item = itemKeyOf(queue, id);
+        const call = this.begin({
+          ...{ operation, position, method: 'attempt', target: item, subject: item.subject },
+          text: `the handler of job ${shown(id)} with ${shown(task)}`,
+        });
+        call.touches.push({ ...item, isWrite: false, detail: '' });
+        const end = (...errors: unknown[]): void => {
+          this.endExecution(operation, errors);
+          this.end(call, errors.length === 0 ? {} : { error: errorOf(errors[0]) });
+        };
+        try {
+          const returned = this.attempt.run(operation, () => Reflect.apply(handler, self, given));
+          if (types.isPromise(returned)) returned.then(() => end(), end);
+          else end();
+          return returned;
+        } catch (error) {
+          end(error);
+          throw error;
+        }
+      },
+    });
+  }
+
+  private begin(start: Start): ModuleCall {
+    const call: ModuleCall = {
+      ...start,
+      ...{ instance: simulation?.instance ?? null, touches: [], ranges: [] },
+      ...{ startMs: this.nowMs, endMs: Number.POSITIVE_INFINITY, callbackCount: 0, skewMs: 0 },
+      ...{ startRank: this.rank++, endRank: Number.POSITIVE_INFINITY, result: '', error: null },
+    };
+    this.calls.push(call);
+    return call;
+  }
+
+  private endWith(call: ModuleCall, returned: unknown): void {
+    if (!types.isPromise(returned)) this.end(call, {});
+    else
+      returned.then(
+        (result) => this.end(call, { result: resultOf(result, call.method) }),
+        (error: unknown) => this.end(call, { error: errorOf(error) }),
+      );
+  }
+
+  private end(call: ModuleCall, outcome: Partial<ModuleCall>): void {
+    Object.assign(call, outcome, { endMs: this.nowMs, endRank: this.rank++ });
+  }
+
+  private noteClockReading(call: ModuleCall, values: readonly unknown[]): void {
+    const clockMs = Date.now();
+    const skewMs = clockMs - Math.floor(this.nowMs);
+    if (Math.abs(skewMs) < SKEW_MS_MIN) return;
+    if (timesIn(values, 3).some((ms) => Math.abs(ms - clockMs) < Math.abs(skewMs) / 2))
+      call.skewMs = skewMs;
+  }
 }
 
-function resultOf(result: unknown, method: string): string {
-  const { siblings, context } = Object(result);
-  if (method === 'set' || (result === undefined && method !== 'get')) return '';
-  if (context === undefined) return shown(result);
-  if (!Array.isArray(siblings)) return '';
-  return siblings.length > 1 ? `${siblings.length} siblings` : shown(siblings[0]);
+function createExecution(label: string): Execution {
+  return { label, endMs: Number.POSITIVE_INFINITY, error: null };
 }
 
-function shown(value: unknown): string {
-  if (typeof value === 'function') return '…';
-  const text = inspect(value, {
-    depth: 1,
-    breakLength: Number.POSITIVE_INFINITY,
-    compact: true,
-  }).replace(/context: '[^']*'/, 'context');
-  return text.length > TEXT_LENGTH_MAX ? `${text.slice(0, TEXT_LENGTH_MAX)}…` : text;
+function errorOf(error: unknown): ModuleCall['error'] {
+  const message = messageOf(error);
+  return isRingletError(error)
+    ? { code: error.code, message, isUnknown: !error.definite }
+    : { code: shown(message), message, isUnknown: false };
+}
+
+/** Returns the items of a transaction, as in `[stock 'pen', sales 'pen']`. */
+function describeItems(items: readonly unknown[]): string {
+  const texts = items
+    .slice(0, 3)
+    .map((item) => (Array.isArray(item) ? `${item[0]?.name} ${shown(item[1])}` : shown(item)));
+  return `[${[...texts, ...(items.length > texts.length ? ['…'] : [])].join(', ')}]`;
+}
+
+/** Returns the numbers and dates in a value, which may be Unix times. It runs no getters. */
+function timesIn(value: unknown, depth: number): number[] {
+  if (typeof value === 'number' || types.isDate(value)) return [Number(value)];
+  if (typeof value === 'string') return /^\d{4}-\d\d-\d\dT/.test(value) ? [Date.parse(value)] : [];
+  if (typeof value !== 'object' || value === null || depth === 0 || ArrayBuffer.isView(value))
+    return [];
+  return Object.values(Object.getOwnPropertyDescriptors(value)).flatMap((property) =>
+    timesIn(property.value, depth - 1),
+  );
 }

@@ -1,6 +1,7 @@
 /**
  * Finds the patterns in a module's calls that most often explain a wrong result: a retry after an unknown
- * outcome, a write that is based on an outdated read, a callback that runs again, and an item that expires while its writer still works.
+ * outcome, a write that is based on an outdated read, a callback or job that runs again, an item that expires
+ * while its writer still works, and a timestamp from a skewed clock.
  */
 import { formatSeconds } from '../../../sim/internal.ts';
 import type { ModuleCall } from './call-log.ts';
@@ -30,15 +31,25 @@ const WRITES = [
   'batch',
 ];
 
-const isWrite = ({ method }: ModuleCall): boolean => WRITES.includes(method);
-const hasWritten = (call: ModuleCall): boolean =>
+export const isWrite = ({ method }: ModuleCall): boolean => WRITES.includes(method);
+export const hasWritten = (call: ModuleCall): boolean =>
   isWrite(call) && (call.error?.isUnknown ?? call.result !== 'false');
 const at = ({ position }: ModuleCall): string => position && ` at ${position}`;
+
+/** Returns a phrase such as `deposit #12`, or `deposit #12 on app-1`. */
+export function callerOf({ operation, instance }: ModuleCall): string {
+  return `${operation?.label ?? 'background work'}${instance === null ? '' : ` on ${instance}`}`;
+}
+
+export function withPosition(call: ModuleCall): string {
+  return `${call.text}${at(call)}`;
+}
 
 export function patternsOf(calls: readonly ModuleCall[], context: Context): Observation[] {
   const byOperation = Map.groupBy(calls, ({ operation }) => operation);
   const bySubject = Map.groupBy(calls, ({ subject }) => subject);
   return calls.flatMap((call) => {
+    if (call.method === 'attempt') return repeatedJob(call, bySubject.get(call.subject)!) ?? [];
     if (call.operation === null || !isWrite(call)) return [];
     const [own, all] = [byOperation.get(call.operation)!, bySubject.get(call.subject)!];
     const previous = own.findLast(
@@ -50,6 +61,7 @@ export function patternsOf(calls: readonly ModuleCall[], context: Context): Obse
       rerun(call) ??
       lostUpdate(call, previous, others) ??
       expiry(call, own, others, context) ??
+      skewedTimestamp(call) ??
       []
     );
   });
@@ -64,13 +76,27 @@ function retry(call: ModuleCall, own: readonly ModuleCall[]): Observation | null
       one.error?.isUnknown,
   );
   if (first === undefined || !hasWritten(call)) return null;
-  const text = `${call.operation} repeated ${call.text}${at(call)} after an attempt whose outcome was unknown. Both attempts can have been applied, which is safe only if the write is idempotent.`;
+  const text = `${callerOf(call)} repeated ${call.text}${at(call)} after an attempt whose outcome was unknown. Both attempts can have been applied, which is safe only if the write is idempotent.`;
   return { atMs: call.startMs, text, calls: [first, call] };
 }
 
 function rerun(call: ModuleCall): Observation | null {
   if (call.callbackCount < 2) return null;
-  const text = `${call.operation} called ${call.text}${at(call)}, which ran its callback ${call.callbackCount} times. That happens after a conflict, so the callback must have no side effects.`;
+  const text = `${callerOf(call)} called ${call.text}${at(call)}, which ran its callback ${call.callbackCount} times. That happens after a conflict, so the callback must have no side effects.`;
+  return { atMs: call.startMs, text, calls: [call] };
+}
+
+function repeatedJob(call: ModuleCall, all: readonly ModuleCall[]): Observation | null {
+  const earlier = all.findLast((one) => one.method === 'attempt' && one.startRank < call.startRank);
+  if (earlier === undefined) return null;
+  const text = `The job ${call.subject} ran as ${callerOf(earlier)}, and again as ${callerOf(call)}. A job can run more than once, so its handler must be idempotent.`;
+  return { atMs: call.startMs, text, calls: [earlier, call] };
+}
+
+function skewedTimestamp(call: ModuleCall): Observation | null {
+  const { skewMs } = call;
+  if (skewMs === 0) return null;
+  const text = `${callerOf(call)} stored a time from its own clock with ${withPosition(call)}, while that clock was ${formatSeconds(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead' : 'behind'}. The timestamps of different machines do not order their writes.`;
   return { atMs: call.startMs, text, calls: [call] };
 }
 
@@ -90,7 +116,7 @@ function lostUpdate(
     call.target.kind === 'map'
       ? 'A transaction or update() would have seen that write.'
       : 'A bucket cannot prevent that between processes, even with update(), so use a map.';
-  const text = `${call.operation} read ${call.subject}${at(read!)} and overwrote it${at(call)}, but ${other.operation ?? 'background work'} wrote it in between. ${advice}`;
+  const text = `${callerOf(call)} read ${call.subject}${at(read!)} and overwrote it${at(call)}, but ${callerOf(other)} wrote it in between. ${advice}`;
   return { atMs: call.startMs, text, calls: [read!, other, call] };
 }
 
@@ -100,12 +126,15 @@ function expiry(
   others: readonly ModuleCall[],
   { startMs, expiryOf }: Context,
 ): Observation | null {
-  const { endMs } = own.at(-1)!;
+  // An execution that never ends was killed or has hung, so only its calls show how long it worked.
+  const { endMs: finishedMs } = call.operation!;
+  const last = own.at(-1)!;
+  const endMs = [finishedMs, last.endMs, last.startMs].find(Number.isFinite)!;
   const expiresMs = hasWritten(call) ? expiryOf(call) : Number.POSITIVE_INFINITY;
   const next = others.find(
     (one) => one.method === call.method && one.endMs >= expiresMs && one.startMs < endMs,
   );
   if (next === undefined || expiresMs >= endMs) return null;
-  const text = `${call.operation} wrote ${call.subject}${at(call)} with a TTL, which expired at ${formatSeconds(expiresMs - startMs)}, before that operation had finished. Then ${next.operation ?? 'background work'} wrote it too. If it is a lease, both held it at once.`;
-  return { atMs: next.endMs, text, calls: [call, next, own.at(-1)!] };
+  const text = `${callerOf(call)} wrote ${call.subject}${at(call)} with a TTL, which expired at ${formatSeconds(expiresMs - startMs)}, before that operation had finished. Then ${callerOf(next)} wrote it too. If it is a lease, both held it at once.`;
+  return { atMs: next.endMs, text, calls: [call, next, last] };
 }

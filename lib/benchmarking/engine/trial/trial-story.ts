@@ -1,164 +1,172 @@
-/** Tells the story of a module's failed run, from its faults, its calls and their requests. */
-import {
-  conclusionsOf,
-  faultSpansOf,
-  hostOf,
-  type InspectedKey,
-  nodeNames,
-  type PastRequest,
-  type RequestHistory,
-  recordKeyOf,
-} from '../../../../workers/internal.ts';
-import type { RecordKey } from '../../../core/base/address.ts';
-import type { Cluster } from '../../../index.ts';
+/** Tells the story of a module's failed run: its faults, and the calls that touched the failing keys. */
 import {
   formatSeconds,
   STORY_LIMITS,
   type Story,
+  type StoryRow,
   sectionOf,
-  type TimedEvent,
 } from '../../../sim/internal.ts';
-import type { TimelineEvent } from '../timeline/events.ts';
+import type { Collection, ItemKey } from './call-keys.ts';
 import type { ModuleCall } from './call-log.ts';
 import { type Observation, patternsOf } from './call-patterns.ts';
+import { type Focus, focusOf } from './failing-keys.ts';
+import {
+  type Interruption,
+  interruptionsOf,
+  type PlayedEvent,
+  periodsOf,
+} from './interruptions.ts';
+import { type RequestEvidence, RequestPatterns } from './request-patterns.ts';
 
-export interface Evidence {
-  readonly cluster: Cluster;
-  /** The Unix time from which the timeline counts. */
-  readonly startMs: number;
-  readonly timeline: readonly TimelineEvent[];
-  readonly events: readonly TimedEvent[];
-  readonly calls: readonly ModuleCall[];
-  readonly history: RequestHistory;
+export interface Evidence extends RequestEvidence {
+  readonly timeline: readonly PlayedEvent[];
+  /** The names of the instances. A module without `start` has none. */
+  readonly instances: readonly string[];
 }
 
-/** The log of requests moves events of the same instant apart, and expiry times are whole milliseconds. */
-const CLOCK_ERROR_MS = 1;
+/** The lane of the calls that no instance has made, and that of the faults of nodes, links and the host. */
+const [MODULE_LANE, CLUSTER_LANE] = ['module', 'cluster'];
 
-/** The number of last calls that are shown besides those of the observations. */
+/** The number of last calls that are shown before those of the observations. */
 const LAST_CALL_COUNT = 2;
 
-const MERGE_ADVICE =
-  " The bucket's resolver, or the reader, must keep the changes of every sibling.";
-
 export function storyOf(evidence: Evidence, problem: string): Story {
-  const { cluster, startMs, timeline, calls, history } = evidence;
-  const keys = new Map(calls.map((call) => [call, keyOf(cluster, call)]));
-  const isPartOf = (request: PastRequest, call: ModuleCall): boolean =>
-    keys.get(call) === request.key &&
-    call.startMs - CLOCK_ERROR_MS <= request.startMs &&
-    request.startMs <= call.endMs + CLOCK_ERROR_MS;
-  const expiryOf = (call: ModuleCall): number => {
-    const writes = (history.byKey.get(keys.get(call)!) ?? []).filter(
-      (one) => one.type === 'write' && isPartOf(one, call),
-    );
-    // The removal of a map item is a value that expires at once.
-    const [expiresMs = Number.POSITIVE_INFINITY] = writes
-      .flatMap(({ siblings }) => (siblings ?? []).map((one) => one.expiresMs))
-      .filter((ms) => ms > call.startMs + CLOCK_ERROR_MS);
-    return call.method === 'delete' ? Number.POSITIVE_INFINITY : expiresMs;
-  };
-  const observations = [
-    ...patternsOf(calls, { startMs, expiryOf }),
-    ...requestPatternsOf(evidence, isPartOf),
-  ]
-    .sort((a, b) => a.atMs - b.atMs)
-    .slice(-STORY_LIMITS.observations);
-  const rowOf = (call: ModuleCall) => ({
-    atMs: call.startMs - startMs,
-    endMs: (Number.isFinite(call.endMs) ? call.endMs : call.startMs) - startMs,
-    text: describeCall(call, startMs),
-  });
-  const failed = calls.filter(({ error }) => error !== null);
-  // The latest observation and the last calls come first, because a shrunk run ends soon after its bug.
-  const last = calls.slice(observations.length > 0 ? -LAST_CALL_COUNT : 0).reverse();
-  const notable = new Set([...observations.toReversed().flatMap((one) => one.calls), ...last]);
-  const shown = [...notable].slice(0, STORY_LIMITS.calls).sort((a, b) => a.startRank - b.startRank);
+  const { startMs, timeline, calls, instances } = evidence;
+  const requests = new RequestPatterns(evidence);
+  const periods = periodsOf(timeline, startMs);
+  const interruptions = interruptionsOf(calls, periods, startMs);
+  const patterns = [
+    ...patternsOf(calls, { startMs, expiryOf: (call) => requests.expiryOf(call) }),
+    ...requests.observations(),
+  ].sort((a, b) => a.atMs - b.atMs);
+  const focus = focusOf(problem, calls, interruptions, patterns);
+  const keys = focus?.keys ?? [];
+  const followed = focus === null ? calls : calls.filter((call) => uses(call, keys));
+  const observations = observationsOf(interruptions, patterns, focus);
+  // A shrunk run ends soon after its bug, so the later calls take precedence.
+  const notable = new Set([
+    ...followed.slice(-LAST_CALL_COUNT),
+    ...observations.toReversed().flatMap((one) => one.calls),
+    ...(focus?.calls.toReversed() ?? []),
+    ...followed.toReversed(),
+  ]);
+  const rowOf = (call: ModuleCall): StoryRow => describeCall(call, startMs, keys, interruptions);
+  const rows = [...notable]
+    .slice(0, STORY_LIMITS.callsOnPage)
+    .map((call, index) => ({ call, isFolded: index >= STORY_LIMITS.calls }))
+    .sort((a, b) => a.call.startRank - b.call.startRank)
+    .map(({ call, isFolded }) => ({ ...rowOf(call), ...(isFolded && { isFolded }) }));
+  const subjects = keys.map(({ subject }) => subject).join(', ');
   const faults = timeline.map(({ atSeconds, command }) => ({
     atMs: 1000 * atSeconds,
     text: command,
   }));
-  return {
-    sections: [
-      sectionOf('Faults', faults, STORY_LIMITS.faults),
-      sectionOf('Failed calls', failed.map(rowOf), STORY_LIMITS.failures),
-      sectionOf(
-        shown.length < calls.length ? `Notable calls (${calls.length} were made)` : 'Calls',
-        shown.map(rowOf),
-        STORY_LIMITS.calls,
-      ),
-    ],
-    observations: observations.map(({ text }) => text),
-    problem,
-  };
-}
-
-function keyOf(cluster: Cluster, { target }: ModuleCall): RecordKey | null {
-  try {
-    return recordKeyOf(cluster, target as InspectedKey);
-  } catch {
-    // The first argument of this call is no key.
-    return null;
-  }
-}
-
-/** Returns the conclusions of `explain`, with each request named by its time and its line. */
-function requestPatternsOf(
-  { cluster, startMs, events, calls, history }: Evidence,
-  isPartOf: (request: PastRequest, call: ModuleCall) => boolean,
-): Observation[] {
-  const [faults, nameOf] = [faultSpansOf(events), nodeNames(hostOf(cluster))];
-  return [...history.byKey.values()].flatMap((all) => {
-    const callOf = new Map<number, ModuleCall>();
-    const requests = all.map((request) => {
-      // Concurrent calls of one key start their requests in their own order.
-      const candidates = calls.filter(
-        (call) => isPartOf(request, call) && (request.type === 'read' || call.method !== 'get'),
-      );
-      const taken = all
-        .filter(({ type }) => type === request.type)
-        .map(({ number }) => callOf.get(number));
-      const distanceOf = ({ endMs }: ModuleCall): number => Math.abs(endMs - request.endMs);
-      const [call] = candidates
-        .filter((one) => !taken.includes(one))
-        .sort((a, b) => distanceOf(a) - distanceOf(b));
-      if (call === undefined)
-        return {
-          ...request,
-          label: `the ${request.type} at ${formatSeconds(request.startMs - startMs)}`,
-        };
-      callOf.set(request.number, call);
-      return {
-        ...request,
-        label: `the ${request.type} of ${call.operation ?? 'background work'} (${call.position})`,
-      };
-    });
-    return conclusionsOf({ requests, faults, nameOf }).flatMap(
-      ({ kind, text, requests: named }) => {
-        const own = named.flatMap(({ number }) => callOf.get(number) ?? []);
-        if (kind === 'failure' || own.length === 0) return [];
-        return {
-          atMs: named[0]!.endMs,
-          text: `${own[0]!.subject}: ${text}${kind === 'siblings' ? MERGE_ADVICE : ''}`,
-          calls: own,
-        };
-      },
-    );
+  const failed = calls.filter(({ error }) => error !== null);
+  const sections = [
+    sectionOf('Faults', faults, STORY_LIMITS.faults),
+    sectionOf('Failed calls', failed.map(rowOf), STORY_LIMITS.failures),
+    {
+      heading: focus ? `Calls on ${subjects}` : 'Calls',
+      rows,
+      omittedCount: notable.size - rows.length,
+    },
+  ];
+  const hasOwnLane =
+    instances.length === 0 ||
+    sections.some((one) => one.rows.some((row: StoryRow) => row.lane === MODULE_LANE));
+  const laneOf = (victim: string | null) =>
+    instances.find((name) => name === victim) ?? CLUSTER_LANE;
+  const lanes = [...instances, ...(hasOwnLane ? [MODULE_LANE] : []), CLUSTER_LANE].map((name) => {
+    const own = periods
+      .filter(({ victim }) => laneOf(victim) === name)
+      .map(({ command, startMs: fromMs, endMs }) => ({
+        ...{ atMs: fromMs - startMs, text: command },
+        ...(Number.isFinite(endMs) && { endMs: endMs - startMs }),
+      }));
+    // One fault can have several victims in the lane of the cluster.
+    return { name, faults: [...new Map(own.map((one) => [JSON.stringify(one), one])).values()] };
   });
+  const isTruncated = followed.some((call) => (requests.requestsOf(call)[0]?.number ?? 1) > 1);
+  const notes = [
+    focus === null
+      ? 'The story follows no key, because neither the problem nor an observation points to one.'
+      : `The story follows ${subjects}, because ${focus.reason}.`,
+    ...(observations.length === 0
+      ? ['The recorded calls show no known pattern, so the cause is unknown.']
+      : []),
+    ...(isTruncated
+      ? [
+          'Only the latest requests were recorded, so earlier stale reads and conflicts are not shown.',
+        ]
+      : []),
+  ];
+  return { sections, observations: observations.map(({ text }) => text), problem, notes, lanes };
+}
+
+/** Returns the observations that concern the keys, in their order. Interruptions take precedence. */
+function observationsOf(
+  interruptions: readonly Interruption[],
+  patterns: readonly Observation[],
+  focus: Focus | null,
+): Observation[] {
+  const isRelevant = ({ calls }: Observation): boolean =>
+    focus === null ||
+    calls.some((call) => focus.calls.includes(call) || touchesOf(call, focus.keys).length > 0);
+  const others = patterns.filter(isRelevant);
+  const stops = interruptions
+    .filter(isRelevant)
+    .sort((a, b) => a.weight - b.weight || a.atMs - b.atMs)
+    .slice(-(STORY_LIMITS.observations - Math.min(1, others.length)));
+  const rest = others.slice(Math.max(0, others.length - STORY_LIMITS.observations + stops.length));
+  return [...stops, ...rest].sort((a, b) => a.atMs - b.atMs);
+}
+
+function touchesOf({ touches }: ModuleCall, keys: readonly ItemKey[]): ModuleCall['touches'] {
+  return touches.filter((one) =>
+    keys.some((key) => key.kind === one.kind && key.subject === one.subject),
+  );
+}
+
+function uses(call: ModuleCall, keys: readonly ItemKey[]): boolean {
+  const holds = ({ kind, name }: Collection) =>
+    keys.some((key) => key.kind === kind && key.name === name);
+  return touchesOf(call, keys).length > 0 || call.ranges.some(holds);
 }
 
 function describeCall(
-  { operation, position, text, result, error, startMs, endMs }: ModuleCall,
+  call: ModuleCall,
   runStartMs: number,
-): string {
-  const end =
-    endMs - startMs >= 100 && Number.isFinite(endMs)
-      ? ` at ${formatSeconds(endMs - runStartMs)}`
-      : '';
-  const outcome = !Number.isFinite(endMs)
-    ? ' was still in flight'
+  keys: readonly ItemKey[],
+  interruptions: readonly Interruption[],
+): StoryRow {
+  const { instance, operation, position, text, error, startMs, endMs } = call;
+  const stops = interruptions
+    .filter(({ during }) => during.includes(call))
+    .map(({ period }) => period);
+  const kill = stops.find(({ fault }) => fault.type === 'kill');
+  const touched = touchesOf(call, keys).filter(({ detail }) => detail !== '');
+  const details = [...Map.groupBy(touched, ({ subject }) => subject)].map(
+    ([subject, own]) => `${subject}: ${own.map(({ detail }) => detail).join(', ')}`,
+  );
+  // The result of a call on several keys mostly concerns the others.
+  const result = details.length > 0 ? '' : call.result;
+  const isOver = Number.isFinite(endMs);
+  const end = endMs - startMs >= 100 && isOver ? ` at ${formatSeconds(endMs - runStartMs)}` : '';
+  const outcome = !isOver
+    ? kill
+      ? ` never returned, because ${instance} was killed`
+      : ' was still in flight'
     : error === null
       ? `${result && ` returned ${result}`}${end && !result ? ' finished' : ''}${end}`
       : ` failed${end} with ${error.code}${error.isUnknown ? ', outcome unknown' : ''}`;
-  return `${operation ?? (startMs < runStartMs ? 'before the run' : 'background')}  ${position}  ${text}${outcome}`;
+  const pause = stops.some((one) => one !== kill) ? `, after a pause of ${instance}` : '';
+  const caller = operation?.label ?? (startMs < runStartMs ? 'before the run' : 'background');
+  const parts = [instance, caller, position, `${text}${outcome}${pause}`];
+  return {
+    atMs: startMs - runStartMs,
+    endMs: (isOver ? endMs : Math.max(startMs, kill?.startMs ?? startMs)) - runStartMs,
+    text: `${parts.filter(Boolean).join('  ')}${details.length > 0 ? ` (${details.join('; ')})` : ''}`,
+    lane: instance ?? MODULE_LANE,
+    ...((error !== null || !isOver) && { hasFailed: true }),
+  };
 }

@@ -133,7 +133,8 @@ async function judge(session: Session, tellsStory: boolean): Promise<TrialOutcom
     observeCalls(null);
   }
   const timeline = struckEventsOf(session, startMs, log.nowMs);
-  const evidence = { cluster, startMs, timeline, events, calls: log.calls, history };
+  const { instances } = plan.module!;
+  const evidence = { cluster, startMs, timeline, events, calls: log.calls, history, instances };
   return {
     ...{ problem, seconds: plan.workload.secondsMax!, operations, errors },
     events: plan.events!.flatMap(({ atSeconds, command, fault, chaos }) =>

@@ -1,11 +1,10 @@
 /**
- * The browser entry point of the pages that run the simulator: the timeline of a seed
- * (`story.html`), the story of a module's failure (`failure.html`) and the interactive simulated cluster. The timeline page also loads this script in
+ * The browser entry point of the pages that run the simulator: the timeline of a seed or of a module's
+ * failure (`story.html`), and the interactive simulated cluster. The timeline page also loads this script in
  * a web worker to run the seed.
  */
 import { setText } from '../dom.ts';
 import { showCluster } from '../page.ts';
-import { openFailure } from '../story/failure-page.ts';
 import { openStory, serveRecordings } from '../story/open-story.ts';
 import { openSimulatedSource } from './simulated-source.ts';
 
@@ -24,8 +23,6 @@ if (typeof document === 'undefined') {
   serveRecordings();
 } else if (document.getElementById('timeline') !== null) {
   openStory((document.currentScript as HTMLScriptElement).src);
-} else if (document.getElementById('failure') !== null) {
-  openFailure();
 } else {
   setText(document.querySelector('h1')!, 'Ringlet: simulated cluster');
   showCluster(openSimulatedSource());

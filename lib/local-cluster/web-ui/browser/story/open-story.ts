@@ -1,13 +1,14 @@
 /**
  * Opens the timeline (story) of a simulator seed. The URL holds the seed and any overrides of its
  * plan, so a link is enough to share a run. The seed runs in the browser, in a web worker if one is
- * available.
+ * available. The URL can instead hold the story of a module's failure (`module-story.ts`).
  */
 import { messageOf } from '../../../../core/errors.ts';
 import { readStoryAddress, storyAddress } from '../../../../sim/internal.ts';
 import type { Plan } from '../../../../simulator.ts';
 import { drawPlan, faultKinds } from '../../../../simulator.ts';
 import { byId, createButton, setText } from '../dom.ts';
+import { encodedStoryOf, readFailure, showFailure } from './module-story.ts';
 import { type Recording, recordSeed } from './recording.ts';
 import { showStory } from './story-page.ts';
 
@@ -33,8 +34,16 @@ export function openStory(script: string): void {
   const open = async (): Promise<void> => {
     const run = ++runCount;
     shown?.stop();
+    const story = encodedStoryOf(location);
+    document.body.classList.toggle('of-module', story !== null);
+    byId('failure').replaceChildren();
     document.body.classList.add('busy');
     try {
+      if (story !== null) {
+        const failure = await readFailure(story);
+        if (run === runCount) showFailure(failure);
+        return;
+      }
       const hash = location.hash.slice(1) || DEFAULT_ADDRESS;
       const { plan, version } = readStoryAddress(hash);
       const at = new URLSearchParams(hash).get('at');
@@ -47,9 +56,10 @@ export function openStory(script: string): void {
       const updateUrl = createUrlUpdater(hashOf(plan, version ?? RINGLET_VERSION));
       shown = showStory(recording, at === null ? null : Number(at), updateUrl);
     } catch (error) {
-      setText(byId('summary'), messageOf(error));
+      if (run === runCount) setText(byId('summary'), messageOf(error));
+    } finally {
+      if (run === runCount) document.body.classList.remove('busy');
     }
-    if (run === runCount) document.body.classList.remove('busy');
   };
 
   byId('choice').addEventListener('submit', (event) => {

@@ -1,0 +1,119 @@
+/** Finds the periods in which a fault was active, and the executions that the kill or pause of an instance has interrupted. */
+import { type Fault, undoOf, victimsOf } from '../../../scenarios/fault.ts';
+import { formatSeconds } from '../../../sim/internal.ts';
+import type { ModuleCall } from './call-log.ts';
+import { callerOf, hasWritten, isWrite, type Observation, withPosition } from './call-patterns.ts';
+
+/** An event of the timeline, at the time when it took effect. */
+export interface PlayedEvent {
+  readonly atSeconds: number;
+  readonly command: string;
+  /** It is absent for an event that is not a fault, such as a change of the rate. */
+  readonly fault?: Fault | undefined;
+}
+
+export interface FaultPeriod {
+  readonly fault: Fault;
+  readonly command: string;
+  /** The instance or node, or `null` for a fault of the network. */
+  readonly victim: string | null;
+  /** These are Unix times. The end is infinite if the fault was never removed. */
+  readonly startMs: number;
+  readonly endMs: number;
+}
+
+export interface Interruption extends Observation {
+  readonly period: FaultPeriod;
+  /** The calls that were in flight. */
+  readonly during: readonly ModuleCall[];
+  /** 2 if the execution had completed a write, 1 if it has any other write, and otherwise 0. */
+  readonly weight: number;
+}
+
+/** Times that are computed from seconds have rounding errors. */
+const TOLERANCE_MS = 0.01;
+
+export function periodsOf(timeline: readonly PlayedEvent[], runStartMs: number): FaultPeriod[] {
+  return timeline.flatMap(({ atSeconds, command, fault }, index) => {
+    const undo = fault && undoOf(fault);
+    if (!fault || !undo) return [];
+    const victims = victimsOf(fault);
+    return (victims.length === 0 ? [null] : victims).map((victim) => {
+      const end = timeline.slice(index + 1).find(({ fault: later }) => {
+        const isKilled = fault.type === 'freeze' && later?.type === 'kill';
+        if (later === undefined || (later.type !== undo.type && !isKilled)) return false;
+        return victim === null || victimsOf(later).includes(victim);
+      });
+      const endMs = runStartMs + 1000 * (end?.atSeconds ?? Number.POSITIVE_INFINITY);
+      return { fault, command, victim, startMs: runStartMs + 1000 * atSeconds, endMs };
+    });
+  });
+}
+
+export function interruptionsOf(
+  calls: readonly ModuleCall[],
+  periods: readonly FaultPeriod[],
+  runStartMs: number,
+): Interruption[] {
+  const executions = [...Map.groupBy(calls, (call) => call.operation ?? call).values()];
+  const stops = periods.filter(({ fault }) => fault.type === 'kill' || fault.type === 'freeze');
+  return executions.flatMap((own) => {
+    const [first] = own as [ModuleCall];
+    const endMs = (first.operation ?? first).endMs;
+    const hits = stops.filter(
+      ({ victim, startMs }) =>
+        victim !== null &&
+        victim === first.instance &&
+        first.startMs <= startMs + TOLERANCE_MS &&
+        endMs > startMs + TOLERANCE_MS,
+    );
+    // An execution never ends after a kill, but later faults concern another process.
+    const killIndex = hits.findIndex(({ fault }) => fault.type === 'kill');
+    return hits
+      .slice(0, killIndex === -1 ? undefined : killIndex + 1)
+      .map((period) => interruptionOf(own, period, runStartMs));
+  });
+}
+
+function interruptionOf(
+  own: readonly ModuleCall[],
+  period: FaultPeriod,
+  runStartMs: number,
+): Interruption {
+  const atMs = period.startMs + TOLERANCE_MS;
+  const steps = own.filter(({ method }) => method !== 'attempt');
+  const during = own.filter(({ startMs, endMs }) => startMs <= atMs && endMs > atMs);
+  const done = steps.filter(({ endMs }) => endMs <= atMs);
+  const previous = done.findLast(hasWritten) ?? done.at(-1);
+  const current = during.findLast((call) => steps.includes(call));
+  const next = steps.find(({ startMs }) => startMs > atMs);
+  const isKill = period.fault.type === 'kill';
+  const caller = callerOf({ ...own[0]!, instance: null });
+  const length = Number.isFinite(period.endMs)
+    ? ` for ${formatSeconds(period.endMs - period.startMs)}`
+    : '';
+  const start = `${period.victim} was ${isKill ? 'killed' : `paused${length}`} at ${formatSeconds(period.startMs - runStartMs)}`;
+  // A fault that waits for a call strikes before the call is sent.
+  const { when } = Object(Reflect.get(period.fault, 'trigger'));
+  const isUnsent =
+    when === 'before' && current !== undefined && current.startMs > atMs - 2 * TOLERANCE_MS;
+  const following = isUnsent ? current : current === undefined ? next : undefined;
+  const after = previous === undefined ? '' : `after ${withPosition(previous)}`;
+  const place =
+    following !== undefined
+      ? `${after ? `between two calls of ${caller}: ${after}, and` : `in ${caller},`} before ${withPosition(following)}`
+      : current !== undefined
+        ? `during the call ${withPosition(current)} of ${caller}${after && `, ${after}`}`
+        : `in ${caller}, ${after || `during ${withPosition(own[0]!)}`}, and before any further call`;
+  const isInDoubt = current !== undefined && !isUnsent && isWrite(current);
+  const consequence = isKill
+    ? ` The rest of ${caller} never ran${isInDoubt ? ', and the write in flight may have been applied' : ''}.`
+    : '';
+  return {
+    ...{ period, during, atMs: period.startMs, text: `${start}, ${place}.${consequence}` },
+    calls: [...new Set([previous, current, following, own[0]])].filter(
+      (call) => call !== undefined,
+    ),
+    weight: done.some(hasWritten) ? 2 : Number(own.some(isWrite)),
+  };
+}

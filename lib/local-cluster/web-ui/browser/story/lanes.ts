@@ -1,0 +1,98 @@
+/** Draws the calls and faults of a story on one time axis, with a lane for each instance and one for the cluster. */
+import type { Story, StoryLane, StoryRow } from '../../../../sim/internal.ts';
+import { html } from '../dom.ts';
+
+/** The fraction of the axis that the narrowest bar covers. Bars that would overlap get different levels. */
+const BAR_SHARE_MIN = 0.006;
+const LEVEL_COUNT_MAX = 6;
+const TICK_COUNT_MAX = 6;
+
+type Bar = readonly [row: StoryRow, element: HTMLElement];
+
+export function createLanes(
+  story: Story,
+  onSelect: (row: StoryRow) => void,
+): { element: HTMLElement; bars: Bar[] } {
+  const rows = story.sections.flatMap((section) => section.rows);
+  // A failed call can be in two sections.
+  const calls = [
+    ...new Map(
+      rows
+        .filter(({ endMs }) => endMs !== undefined)
+        .map((row) => [`${row.atMs} ${row.text}`, row]),
+    ).values(),
+  ];
+  const lanes = story.lanes ?? lanesOfEarlierRelease(rows);
+  const times = [...calls, ...lanes.flatMap(({ faults }) => faults)].flatMap(
+    ({ atMs, endMs = atMs }) => [Math.max(0, atMs), Math.max(0, endMs)],
+  );
+  const [firstMs, lastMs] = [Math.min(...times, Math.max(0, ...times)), Math.max(0, ...times)];
+  const stepMs = stepOf(Math.max(1, lastMs - firstMs) / TICK_COUNT_MAX);
+  const fromMs = Math.floor(firstMs / stepMs) * stepMs;
+  const toMs = (Math.floor(lastMs / stepMs) + 1) * stepMs;
+  const shareOf = (ms: number): number => (Math.max(fromMs, ms) - fromMs) / (toMs - fromMs);
+
+  const levelsOf = (own: readonly Bar[]): HTMLElement[] => {
+    const levels: { end: number; element: HTMLElement }[] = [];
+    for (const [{ atMs, endMs = toMs }, element] of own.toSorted(([a], [b]) => a.atMs - b.atMs)) {
+      const [start, end] = [shareOf(atMs), shareOf(endMs)];
+      Object.assign(element.style, { left: `${100 * start}%`, width: `${100 * (end - start)}%` });
+      const isFull = levels.every((one) => one.end > start);
+      if (isFull && levels.length < LEVEL_COUNT_MAX)
+        levels.push({ end: 0, element: html('div', { class: 'level' }) });
+      const level = levels.find((one) => one.end <= start) ?? levels.at(-1)!;
+      level.end = Math.max(level.end, end, start + BAR_SHARE_MIN);
+      level.element.append(element);
+    }
+    return levels.map(({ element }) => element);
+  };
+  const bars = calls.map((row): Bar => {
+    const style = `call${row.hasFailed ? ' failed' : ''}${row.isFolded ? ' minor' : ''}`;
+    const bar = html('button', {
+      type: 'button',
+      class: style,
+      title: row.text,
+      'aria-label': row.text,
+    });
+    for (const type of ['click', 'focus']) bar.addEventListener(type, () => onSelect(row));
+    return [row, bar];
+  });
+  const drawn = lanes.map(({ name, faults }) => {
+    const marks = faults.map(
+      (row): Bar => [row, html('div', { class: 'fault', title: row.text }, row.text)],
+    );
+    const own = bars.filter(([{ lane = lanes[0]!.name }]) => lane === name);
+    return html(
+      'div',
+      { class: 'lane', role: 'group', 'aria-label': name },
+      html('div', { class: 'name' }, name),
+      html('div', { class: 'track' }, ...levelsOf(marks), ...levelsOf(own)),
+    );
+  });
+  const ticks = Array.from({ length: Math.round((toMs - fromMs) / stepMs) + 1 }, (_, index) => {
+    const ms = fromMs + index * stepMs;
+    const tick = html('span', {}, `${ms / 1000} s`);
+    tick.style.left = `${100 * shareOf(ms)}%`;
+    return tick;
+  });
+  const axis = html('div', { class: 'axis' }, ...ticks);
+  return {
+    element: html('section', { id: 'lanes', 'aria-label': 'Calls and faults' }, ...drawn, axis),
+    bars,
+  };
+}
+
+/** A story of Ringlet 0.10.0 has no instances, and does not say how long its faults lasted. */
+function lanesOfEarlierRelease(rows: readonly StoryRow[]): StoryLane[] {
+  const events = rows.filter(({ endMs }) => endMs === undefined);
+  return [
+    { name: 'module', faults: [] },
+    { name: 'cluster', faults: events.map((row) => ({ ...row, endMs: row.atMs })) },
+  ];
+}
+
+/** Returns the next whole number of milliseconds that is 1, 2 or 5 times a power of ten. */
+function stepOf(ms: number): number {
+  const power = 10 ** Math.max(0, Math.floor(Math.log10(ms)));
+  return [1, 2, 5, 10].map((factor) => factor * power).find((step) => step >= ms)!;
+}

@@ -1,0 +1,117 @@
+/** The story of `ringlet sim --workload` chooses a key by its rules, and follows it through every kind of call. */
+import fs from 'node:fs';
+import path from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import type { Story } from '../../lib/sim/internal.ts';
+import { runCommand } from '../helpers/command/command.ts';
+import { temporaryFolder } from '../helpers/store/store-fixture.ts';
+
+async function storyOf(t: ExecutionContext, text: string, events: readonly string[] = []) {
+  const file = path.join(temporaryFolder(t), 'app.mts');
+  fs.writeFileSync(file, text);
+  const { stdout, stderr } = await runCommand([
+    ...['sim', '--workload', file, '--seed', '0', '--clients', '1', '--duration', '1s'],
+    ...['0s rate 10', ...events].flatMap((event) => ['--at', event]),
+    ...['--json'],
+  ]);
+  const { failure } = JSON.parse(stdout || '{}');
+  t.true(failure?.isReproducible, `the recording does not change the run ${stderr}`);
+  const story: Story = failure.story;
+  const calls = story.sections.at(-1)!.rows.map((row) => row.text.replace(/\S*app.mts/, ''));
+  return { story, calls: calls.join('\n'), note: story.notes![0]! };
+}
+
+test.serial('a key that the problem names is followed through every kind of call', async (t) => {
+  const { calls, note } = await storyOf(
+    t,
+    `let isFirst = true;
+    export default {
+      operations: { all: { async run({ cluster }) {
+        const stock = cluster.map('stock');
+        if (!isFirst) return void (await stock.set('pen', 0));
+        isFirst = false;
+        await stock.setMany([['pen', 1], ['lamp', 2]]);
+        await stock.setMany((function* () { yield ['lamp', 3]; })());
+        await stock.getMany(['pen', 'lamp']);
+        await cluster.transaction([[stock, 'pen'], [stock, 'lamp']], ([pen, lamp]) => [pen, lamp + 1]);
+        await cluster.transaction(async (tx) => {
+          await tx.map(stock).set('lamp', (await tx.map(stock).get('lamp')) + 1);
+        });
+        for await (const _ of stock.entries({ prefix: 'l' }));
+        for await (const _ of stock.keys({ prefix: 'p' }));
+        await stock.page({ limit: 5 });
+        await stock.count();
+      } } },
+      verify: () => 'the lamp is wrong, as are 2 others',
+    };`,
+  );
+  t.is(note, "The story follows stock 'lamp', because the problem names it.");
+  t.deepEqual(
+    calls
+      .split('\n')
+      .map((row) => /\.(\w+)\(/.exec(row)![1] + (/ \(stock 'lamp'(.*)\)$/.exec(row)?.[1] ?? '')),
+    [
+      ...['setMany: set 2', 'setMany: set 3', 'getMany: read 3', 'transaction: read 3, wrote 4'],
+      ...['transaction: get returned 4, set 5', 'entries: listed 5', 'page: listed 5', 'count'],
+    ],
+  );
+});
+
+test.serial('a job is followed from its transaction through its attempts', async (t) => {
+  const { story, calls, note } = await storyOf(
+    t,
+    `import { JobQueue } from 'ringlet/jobs';
+    export default {
+      setup({ cluster, signal }) {
+        const mail = new JobQueue(cluster, 'mail');
+        mail.work(async (task, { id }) => {
+          await cluster.map('sent').set(id, task);
+          if (id === 'order:2' && !failed) throw new Error(failed = 'no');
+        }, { signal });
+        let failed;
+        return { mail, count: 0 };
+      },
+      operations: { order: { run: ({ cluster, state }) => cluster.transaction(async (transaction) => {
+        await state.mail.add('hello', { id: 'order:' + state.count++, transaction });
+      }) } },
+      async verify({ state }) { return 'order 2 was sent twice'; },
+    };`,
+    ['0.5s rate 1'],
+  );
+  t.regex(note, /^The story follows .*mail 'order:2'.*, because the problem names them/);
+  t.regex(
+    calls,
+    /mail.add\('hello'.*the handler of job 'order:2'.* failed.*mail job #\d.*sent.set/s,
+  );
+  t.notRegex(calls, /order:[13]/);
+  t.deepEqual(
+    story.lanes!.map(({ name }) => name),
+    ['module', 'cluster'],
+  );
+});
+
+test.serial('otherwise, the keys of the operation that threw or hung are followed', async (t) => {
+  const moduleOf = (end: string) => `let count = 0;
+    export default { operationTimeoutMs: 2000, operations: { a: { async run({ cluster }) {
+      const number = count++;
+      await cluster.map('m', { keyType: 'number' }).set(number, 0);
+      if (number === 3) ${end};
+    } } } };`;
+  const thrown = await storyOf(t, moduleOf(`throw new Error('2 were expected')`));
+  t.regex(thrown.note, /^The story follows m 3, because a #\d threw the error/);
+  const hung = await storyOf(t, moduleOf('await new Promise(() => {})'));
+  t.regex(hung.note, /^The story follows m 3, because a #\d hung/);
+});
+
+test.serial('a story without a key or a pattern says that the cause is unknown', async (t) => {
+  const { story } = await storyOf(
+    t,
+    `export default {
+      operations: { a: { run: ({ cluster }) => cluster.map('m').set('a', 0) } },
+      verify: () => 'a total is wrong',
+    };`,
+    ['0.2s kill b', '0.5s restart b'],
+  );
+  t.regex(story.notes!.join(' '), /follows no key.* the cause is unknown/);
+  t.like(story.lanes![1]!.faults, [{ text: 'kill b' }]);
+});
