@@ -115,3 +115,44 @@ test.serial('a story without a key or a pattern says that the cause is unknown',
   t.regex(story.notes!.join(' '), /follows no key.* the cause is unknown/);
   t.like(story.lanes![1]!.faults, [{ text: 'kill b' }]);
 });
+
+const SHOP = `export default {
+    instances: 1,
+    setup: () => ({ count: 0 }),
+    start({ cluster, state }) {
+      const [orders, parcels] = [cluster.map('orders'), cluster.map('parcels')];
+      return async () => {
+        const id = 'id' + state.count++;
+        await orders.set(id, 1);
+        await parcels.set(id, 1);
+      };
+    },
+    operations: { order: { run: ({ instance }) => instance() } },
+    verify: () => 'The counts differ.',
+  };`;
+
+test.serial('the story says where a kill or a pause has interrupted an operation', async (t) => {
+  const cases = [
+    [
+      ['0.25s kill app-1 after call 1'],
+      /killed .* after orders.set.*:\d+, and before any further call/,
+    ],
+    [
+      ['0.25s kill app-1 before call 2'],
+      /killed .* between two calls .* before parcels.set.*:\d+\./,
+    ],
+    [
+      ['0.25s freeze app-1 after call 1', '0.8s thaw app-1'],
+      /paused for .* between two calls .*: after orders.set.*:\d+, and before parcels.set.*:\d+\./,
+    ],
+  ] as const;
+  for (const [events, observation] of cases) {
+    const { story, note } = await storyOf(t, SHOP, events);
+    t.regex(story.observations.join('\n'), observation);
+    t.regex(
+      note,
+      /^The story follows orders 'id\d'.* on app-1 was using \w+ when it was interrupted/,
+    );
+    t.like(story.lanes, [{ name: 'app-1', faults: [{ text: events[0].slice(6) }] }]);
+  }
+});

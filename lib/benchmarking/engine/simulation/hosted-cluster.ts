@@ -64,8 +64,9 @@ export class HostedCluster {
   async open(): Promise<void> {
     await this.startHost();
     this.cluster = await this.connect({});
-    instrumentApi(this.cluster);
+    // The observer of calls wraps the faults, so that it sees each call when and where the module makes it.
     interceptApi(this.cluster);
+    instrumentApi(this.cluster);
   }
 
   /** Opens a client. Only those of the application's options apply that concern the client alone. */

@@ -30,6 +30,12 @@ export interface Interruption extends Observation {
   readonly weight: number;
 }
 
+/** A fault strikes before such a call is sent, or after it has finished and before the instance sees its result. */
+interface TriggeringCall {
+  readonly call: ModuleCall;
+  readonly when: 'before' | 'after';
+}
+
 /** Times that are computed from seconds have rounding errors. */
 const TOLERANCE_MS = 0.01;
 
@@ -57,6 +63,7 @@ export function interruptionsOf(
 ): Interruption[] {
   const executions = [...Map.groupBy(calls, (call) => call.operation ?? call).values()];
   const stops = periods.filter(({ fault }) => fault.type === 'kill' || fault.type === 'freeze');
+  const triggers = new Map(stops.map((period) => [period, triggerOf(period, calls, stops)]));
   return executions.flatMap((own) => {
     const [first] = own as [ModuleCall];
     const endMs = (first.operation ?? first).endMs;
@@ -71,21 +78,50 @@ export function interruptionsOf(
     const killIndex = hits.findIndex(({ fault }) => fault.type === 'kill');
     return hits
       .slice(0, killIndex === -1 ? undefined : killIndex + 1)
-      .map((period) => interruptionOf(own, period, runStartMs));
+      .map((period) => interruptionOf(own, period, triggers.get(period)!, runStartMs));
   });
+}
+
+/** Returns the call for which a fault has waited, or `null` if there is none or the records fit several. */
+function triggerOf(
+  { fault, victim, startMs: struckMs }: FaultPeriod,
+  calls: readonly ModuleCall[],
+  stops: readonly FaultPeriod[],
+): TriggeringCall | null {
+  if (!('trigger' in fault) || fault.trigger === undefined) return null;
+  const { when } = fault.trigger;
+  const killedMs = stops.findLast(
+    (one) => one.victim === victim && one.fault.type === 'kill' && one.startMs < struckMs,
+  )?.startMs;
+  const fromMs = (when === 'before' ? struckMs - TOLERANCE_MS : killedMs) ?? 0;
+  const [call, other] = calls.filter(
+    ({ instance, method, startMs, endMs }) =>
+      instance === victim &&
+      method !== 'attempt' &&
+      startMs > fromMs &&
+      startMs <= struckMs + TOLERANCE_MS &&
+      endMs > struckMs + TOLERANCE_MS,
+  );
+  return call === undefined || other !== undefined ? null : { call, when };
 }
 
 function interruptionOf(
   own: readonly ModuleCall[],
   period: FaultPeriod,
+  trigger: TriggeringCall | null,
   runStartMs: number,
 ): Interruption {
   const atMs = period.startMs + TOLERANCE_MS;
   const steps = own.filter(({ method }) => method !== 'attempt');
   const during = own.filter(({ startMs, endMs }) => startMs <= atMs && endMs > atMs);
-  const done = steps.filter(({ endMs }) => endMs <= atMs);
-  const previous = done.findLast(hasWritten) ?? done.at(-1);
-  const current = during.findLast((call) => steps.includes(call));
+  const [unsent, finished] = (['before', 'after'] as const).map((when) =>
+    steps.find((call) => trigger?.when === when && trigger.call === call),
+  );
+  const done = steps.filter((call) => call.endMs <= atMs || call === finished);
+  const previous = finished ?? done.findLast(hasWritten) ?? done.at(-1);
+  const current = steps.findLast(
+    (call) => during.includes(call) && call !== unsent && call !== finished,
+  );
   const next = steps.find(({ startMs }) => startMs > atMs);
   const isKill = period.fault.type === 'kill';
   const caller = callerOf({ ...own[0]!, instance: null });
@@ -93,11 +129,7 @@ function interruptionOf(
     ? ` for ${formatSeconds(period.endMs - period.startMs)}`
     : '';
   const start = `${period.victim} was ${isKill ? 'killed' : `paused${length}`} at ${formatSeconds(period.startMs - runStartMs)}`;
-  // A fault that waits for a call strikes before the call is sent.
-  const { when } = Object(Reflect.get(period.fault, 'trigger'));
-  const isUnsent =
-    when === 'before' && current !== undefined && current.startMs > atMs - 2 * TOLERANCE_MS;
-  const following = isUnsent ? current : current === undefined ? next : undefined;
+  const following = unsent ?? (current === undefined ? next : undefined);
   const after = previous === undefined ? '' : `after ${withPosition(previous)}`;
   const place =
     following !== undefined
@@ -105,7 +137,7 @@ function interruptionOf(
       : current !== undefined
         ? `during the call ${withPosition(current)} of ${caller}${after && `, ${after}`}`
         : `in ${caller}, ${after || `during ${withPosition(own[0]!)}`}, and before any further call`;
-  const isInDoubt = current !== undefined && !isUnsent && isWrite(current);
+  const isInDoubt = current !== undefined && isWrite(current);
   const consequence = isKill
     ? ` The rest of ${caller} never ran${isInDoubt ? ', and the write in flight may have been applied' : ''}.`
     : '';
