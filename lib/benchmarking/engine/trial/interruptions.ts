@@ -118,7 +118,10 @@ function interruptionOf(
     steps.find((call) => trigger?.when === when && trigger.call === call),
   );
   const done = steps.filter((call) => call.endMs <= atMs || call === finished);
-  const previous = finished ?? done.findLast(hasWritten) ?? done.at(-1);
+  // The last write matters most, even if reads have followed it.
+  const previous = [...new Set([done.findLast(hasWritten), done.at(-1)])].filter(
+    (call) => call !== undefined,
+  );
   const current = steps.findLast(
     (call) => during.includes(call) && call !== unsent && call !== finished,
   );
@@ -130,7 +133,8 @@ function interruptionOf(
     : '';
   const start = `${period.victim} was ${isKill ? 'killed' : `paused${length}`} at ${formatSeconds(period.startMs - runStartMs)}`;
   const following = unsent ?? (current === undefined ? next : undefined);
-  const after = previous === undefined ? '' : `after ${withPosition(previous)}`;
+  const after =
+    previous.length === 0 ? '' : `after ${previous.map(withPosition).join(' and then ')}`;
   const place =
     following !== undefined
       ? `${after ? `between two calls of ${caller}: ${after}, and` : `in ${caller},`} before ${withPosition(following)}`
@@ -143,7 +147,7 @@ function interruptionOf(
     : '';
   return {
     ...{ period, during, atMs: period.startMs, text: `${start}, ${place}.${consequence}` },
-    calls: [...new Set([previous, current, following, own[0]])].filter(
+    calls: [...new Set([...previous, current, following, own[0]])].filter(
       (call) => call !== undefined,
     ),
     weight: done.some(hasWritten) ? 2 : Number(own.some(isWrite)),
