@@ -15,12 +15,12 @@ function textOf(times: [number, number][], endMs: number, events: [number, strin
   const calls = times.map(([startMs, endMs], index) => ({
     ...{ operation, instance: 'app-1', startMs, endMs, method: 'set', error: null },
     ...{ text: `set${index}`, position: '', result: '' },
-  }));
+  })) as unknown as ModuleCall[];
   const timeline = events.map(([atMs, command]) => {
     const [name, ...words] = command.split(' ');
     return { atSeconds: atMs / 1000, command, fault: parseFault({ name: name!, words }) };
   });
-  return interruptionsOf(calls as unknown as ModuleCall[], periodsOf(timeline, 0), 0)
+  return interruptionsOf(calls, periodsOf(timeline, calls, 0), 0)
     .map(({ text }) => text)
     .join('\n');
 }
@@ -63,6 +63,10 @@ test('a pause between two calls names both, and its length', (t) => {
     ),
     'app-1 was paused for 2.000 s at 0.007 s, between two calls of pay #1: after set0, and before set1.',
   );
+});
+
+test('a pause without a thaw lasts until the instance runs again', (t) => {
+  t.regex(textOf([[0, 3007]], 3007, [[7, 'freeze app-1']]), /^app-1 was paused for 3.000 s/);
 });
 
 test('the faults of other instances and of nodes interrupt nothing', (t) => {

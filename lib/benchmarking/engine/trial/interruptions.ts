@@ -39,7 +39,11 @@ interface TriggeringCall {
 /** Times that are computed from seconds have rounding errors. */
 const TOLERANCE_MS = 0.01;
 
-export function periodsOf(timeline: readonly PlayedEvent[], runStartMs: number): FaultPeriod[] {
+export function periodsOf(
+  timeline: readonly PlayedEvent[],
+  calls: readonly ModuleCall[],
+  runStartMs: number,
+): FaultPeriod[] {
   return timeline.flatMap(({ atSeconds, command, fault }, index) => {
     const undo = fault && undoOf(fault);
     if (!fault || !undo) return [];
@@ -50,8 +54,17 @@ export function periodsOf(timeline: readonly PlayedEvent[], runStartMs: number):
         if (later === undefined || (later.type !== undo.type && !isKilled)) return false;
         return victim === null || victimsOf(later).includes(victim);
       });
-      const endMs = runStartMs + 1000 * (end?.atSeconds ?? Number.POSITIVE_INFINITY);
-      return { fault, command, victim, startMs: runStartMs + 1000 * atSeconds, endMs };
+      const startMs = runStartMs + 1000 * atSeconds;
+      // The end of a run removes the remaining faults without an event, so the instance's next activity shows it.
+      const isStop = fault.type === 'freeze' || fault.type === 'kill';
+      const resumedMs = calls
+        .flatMap((call) => (isStop && call.instance === victim ? [call.startMs, call.endMs] : []))
+        .reduce(
+          (first, ms) => (ms > startMs + TOLERANCE_MS ? Math.min(first, ms) : first),
+          Number.POSITIVE_INFINITY,
+        );
+      const endMs = end === undefined ? resumedMs : runStartMs + 1000 * end.atSeconds;
+      return { fault, command, victim, startMs, endMs };
     });
   });
 }

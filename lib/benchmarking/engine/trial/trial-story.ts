@@ -33,7 +33,7 @@ const LAST_CALL_COUNT = 2;
 export function storyOf(evidence: Evidence, problem: string): Story {
   const { startMs, timeline, calls, instances } = evidence;
   const requests = new RequestPatterns(evidence);
-  const periods = periodsOf(timeline, startMs);
+  const periods = periodsOf(timeline, calls, startMs);
   const interruptions = interruptionsOf(calls, periods, startMs);
   const patterns = [
     ...patternsOf(calls, { startMs, expiryOf: (call) => requests.expiryOf(call) }),

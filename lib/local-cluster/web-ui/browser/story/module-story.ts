@@ -21,9 +21,10 @@ export async function readFailure(text: string): Promise<FailurePage> {
     return await new Response(
       compressed.stream().pipeThrough(new DecompressionStream('deflate-raw')),
     ).json();
-  } catch {
+  } catch (cause) {
     throw new Error(
       'This link is incomplete. Copy all of it from the output of `ringlet sim --workload`.',
+      { cause },
     );
   }
 }
