@@ -1,7 +1,9 @@
 /** Says what the history of a key lacks, so that a reader knows what the conclusions cannot show. */
 import { type KeyHistory, labelOf, RECENT_COUNT_MAX } from '../../cluster/internal.ts';
 import type { TimedEvent } from '../../sim/internal.ts';
-import { clockTimeOf } from './explanation.ts';
+
+/** A log that drops a request may drop others for the rest of that second. */
+const GAP_MS_MAX = 1000;
 
 export function missingRecordsOf(
   { requests, inFlight, gaps, mayBeForgotten }: KeyHistory,
@@ -11,10 +13,11 @@ export function missingRecordsOf(
   const notes: string[] = [];
   const [first, last] = [requests[0], requests.at(-1)];
   for (const { type, fromMs, lastMs } of gaps) {
-    const [from, to] = [fromMs, lastMs].map(clockTimeOf);
-    const time = from === to ? `at ${from}` : `between ${from} and ${to}`;
+    const before = requests.findLast(({ endMs }) => endMs <= fromMs);
+    const after = requests.find(({ startMs }) => startMs >= lastMs + GAP_MS_MAX);
+    const time = `${before ? ` after ${labelOf(before)}` : ''}${before && after ? ' and' : ''}${after ? ` before ${labelOf(after)}` : ''}`;
     notes.push(
-      `The history is incomplete: it dropped some ${type}s of this ${kind} ${time}, because the request rate exceeded its limit.`,
+      `The history is incomplete: it dropped some ${type}s of this ${kind}${time}, because the request rate exceeded its limit.`,
     );
   }
   if (first !== undefined && first.number > 1)
@@ -30,13 +33,12 @@ export function missingRecordsOf(
     if (read !== undefined)
       notes.push(`The write whose value ${labelOf(read)} returned is not recorded.`);
   }
-  const failover = events.findLast(({ type }) => type === 'failover');
-  if (failover !== undefined)
-    notes.push(
-      `The requests before the failover at ${clockTimeOf(failover.atMs)} are no longer recorded.`,
-    );
+  if (events.some(({ type }) => type === 'failover'))
+    notes.push('The requests before the last failover are no longer recorded.');
   if (events.length >= RECENT_COUNT_MAX)
-    notes.push(`Faults that began before ${clockTimeOf(events[0]!.atMs)} are no longer recorded.`);
+    notes.push(
+      `Only the last ${RECENT_COUNT_MAX} events are recorded, so earlier faults are unknown.`,
+    );
   if (inFlight.length > 0) notes.push('Requests that are still in flight are not shown.');
   return notes;
 }
