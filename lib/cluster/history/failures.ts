@@ -97,11 +97,15 @@ function obstaclesOfSent(
   const own = coordinator === null ? [] : stalled(coordinator);
   const isStopped = faultsIn(own).some(({ effects }) => !effects.includes('slow disk'));
   const hasSent = exchanges.some(({ from }) => from === coordinator);
-  // A coordinator that has stopped, or has sent nothing, is the cause whatever the state of the other nodes.
-  if (isStopped) return own;
   const replicas = request.replicas.map(nameOf);
   const local = zone === null ? replicas : nodesAt(zone, members).map(({ id }) => id);
   const voters = replicas.filter((node) => local.includes(node));
+  if (isStopped) {
+    // A client without a location can choose another coordinator, unless too few replica nodes are left.
+    const stopped = voters.filter((node) => node !== coordinator).flatMap(stalled);
+    const runningCount = voters.filter((node) => node !== coordinator).length - stopped.length;
+    return request.location === null && runningCount < size ? [...own, ...stopped] : own;
+  }
   const others = exchanges
     .filter(({ type }) => !isStrict || type === 'forward')
     .map(({ to }) => to);

@@ -270,7 +270,7 @@ const situations: Record<string, Situation> = {
       for (const id of [B, C, X]) await node(id).pause();
       await fails(map.update('k', () => 2, SHORT));
     },
-    says: /^Write \d failed while nodes? [BC](, [BC])? (was|were) frozen\./,
+    says: /^Write \d failed while nodes [BC], [BC] were frozen\./,
   },
   'a map call over lossy links': {
     kind: 'map',
