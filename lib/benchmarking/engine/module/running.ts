@@ -13,7 +13,7 @@ import { untilInterrupted } from '../../../terminal/with-cluster.ts';
 import type { StartContext, WorkloadContext } from '../../define-workload.ts';
 import { type InstancesOptions, instancesOnThreads } from '../instances/instances.ts';
 import type { Task } from '../run/task.ts';
-import { simulation } from '../simulation/current.ts';
+import { hostedClusters } from '../simulation/hosted-clusters.ts';
 import { CallSampler, Calls, instrumentApi, startedCallCount } from './calls.ts';
 import { complete, IdleDetector, ringletErrorIn } from './completion.ts';
 import type { Definition } from './definition.ts';
@@ -90,7 +90,7 @@ export async function startWorkload(
   const instances =
     names.length === 0
       ? null
-      : (simulation?.hosted.get(cluster)?.createInstances(options) ??
+      : (hostedClusters.get(cluster)?.createInstances(options) ??
         instancesOnThreads(options, { cluster, signal: stop.signal }));
   /** Runs `work` with the context of the next instance, if the module has any. */
   const dispatch = (own: typeof context, work: (own: typeof context) => Promise<void>) =>

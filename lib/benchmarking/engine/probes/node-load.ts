@@ -6,6 +6,7 @@ import { performance } from 'node:perf_hooks';
 import { hostOf, ThreadHost, type ThreadLoadSample } from '../../../../workers/internal.ts';
 import { type Cluster as OwnCluster, RingletError } from '../../../index.ts';
 import { simulation } from '../simulation/current.ts';
+import { hostedClusters } from '../simulation/hosted-clusters.ts';
 
 type Cluster = Parameters<typeof hostOf>[0];
 
@@ -53,7 +54,7 @@ export async function setNodeCapacity(
   isRemote = true,
 ): Promise<void> {
   const host = hostOf(cluster);
-  const owner = host instanceof ThreadHost ? host : simulation?.hosted.get(cluster);
+  const owner = host instanceof ThreadHost ? host : hostedClusters.get(cluster);
   if (owner !== undefined) return owner.setNodeCapacity(opsPerSecond, isRemote);
   if (opsPerSecond === null) return;
   throw new RingletError('RINGLET_OPTION_INVALID', 'A shared cluster cannot have a node capacity', {

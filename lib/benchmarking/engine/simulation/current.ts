@@ -1,7 +1,6 @@
 /** The simulation that this process is running. It is separate, so that other runs do not load the simulator. */
 import type { Timing } from '../../../core/base/time.ts';
 import type { Cluster, ClusterOptions } from '../../../index.ts';
-import type { HostedCluster } from './hosted-cluster.ts';
 
 /** See `simulation.ts`. */
 interface RunningSimulation {
@@ -11,8 +10,6 @@ interface RunningSimulation {
   /** The instance of a workload module whose code is running, if any. */
   readonly instance: string | null;
   readonly process: object;
-  /** The clusters of modules with instances, by the benchmark's client. */
-  readonly hosted: ReadonlyMap<object, HostedCluster>;
   onRealIo: () => void;
   onMisuse: (error: Error) => void;
   withHostedCluster<T>(options: ClusterOptions, work: (cluster: Cluster) => Promise<T>): Promise<T>;

@@ -4,7 +4,6 @@
  */
 import type { ThreadHost } from '../../../../workers/internal.ts';
 import { hostTime } from '../../../../workers/system/host-time.ts';
-import type { Client } from '../../../client/client.ts';
 import { preciseWallMsOf } from '../../../core/base/time.ts';
 import { resolveConfig } from '../../../core/config/resolve-config.ts';
 import { type Cluster, type ClusterOptions, RingletError } from '../../../index.ts';
@@ -34,7 +33,7 @@ export class HostedCluster {
   cluster!: Cluster;
   private readonly machine: VirtualMachine;
   private readonly options: ClusterOptions;
-  private readonly sequencerClients: Client[] = [];
+  private readonly sequencerClients: { readonly collectedExpiryMs: number }[] = [];
   private process!: VirtualProcess;
   private instances: SimulatedInstances | null = null;
   private limitCapacity: (host: ThreadHost) => Promise<void> = async () => {};

@@ -6,6 +6,7 @@ import type { Cluster, ClusterOptions } from '../../../index.ts';
 import { VirtualMachine } from '../../../virtual-host/virtual-machine.ts';
 import { setSimulation } from './current.ts';
 import { HostedCluster } from './hosted-cluster.ts';
+import { hostedClusters } from './hosted-clusters.ts';
 import { InstanceProcess } from './instance-process.ts';
 
 const REAL_IO_MS = 250;
@@ -17,7 +18,6 @@ export class Simulation {
   onRealIo: () => void = () => {};
   /** Called when a module does something that a simulation does not support. */
   onMisuse: (error: Error) => void = () => {};
-  readonly hosted = new Map<object, HostedCluster>();
   private readonly machine: VirtualMachine;
 
   constructor(seed: number) {
@@ -55,7 +55,7 @@ export class Simulation {
     await this.hold(loadSharedHost());
     try {
       await hosted.open();
-      this.hosted.set(hosted.cluster, hosted);
+      hostedClusters.set(hosted.cluster, hosted);
       return await work(hosted.cluster);
     } finally {
       await hosted.close();

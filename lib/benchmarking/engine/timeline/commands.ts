@@ -7,7 +7,7 @@ import { type Fault, formatFault, victimsOf } from '../../../scenarios/fault.ts'
 import { HOST, splitFault } from '../../../scenarios/processes.ts';
 import { placedNodesOf, topologyOf } from '../../../scenarios/topology.ts';
 import type { Session } from '../run/session.ts';
-import { simulation } from '../simulation/current.ts';
+import { hostedClusters } from '../simulation/hosted-clusters.ts';
 import { storeOf } from '../targets/store.ts';
 import { ClusterState, isRingChange, selectedIdsOf } from './cluster-state.ts';
 import type { TimelineEvent } from './events.ts';
@@ -59,7 +59,7 @@ export class Commands {
   }
 
   private get hosted() {
-    return simulation?.hosted.get(this.cluster);
+    return hostedClusters.get(this.cluster);
   }
 
   /** True if a fault is active, or has been within the given time. */

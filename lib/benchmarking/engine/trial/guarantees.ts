@@ -15,11 +15,10 @@ import {
   type ThreadHost,
 } from '../../../../workers/internal.ts';
 import { hostTime } from '../../../../workers/system/host-time.ts';
-import type { Client } from '../../../client/client.ts';
 import type { Cluster } from '../../../index.ts';
 import { collectedExpiryMsOf, environmentOf, observeReads } from '../../../maps/api/internal.ts';
 import { describeKey, ReadChecker, type TimedEvent } from '../../../sim/internal.ts';
-import { simulation } from '../simulation/current.ts';
+import { hostedClusters } from '../simulation/hosted-clusters.ts';
 
 const EXPECTED_STOPS = ['killed', 'wiped', 'removed', 'has left'];
 
@@ -28,7 +27,7 @@ const EXPECTED_STOPS = ['killed', 'wiped', 'removed', 'has left'];
  * have any items yet.
  */
 export function observeCluster(cluster: Cluster, log: RequestLog): ReadChecker {
-  const hosted = simulation!.hosted.get(cluster);
+  const hosted = hostedClusters.get(cluster);
   const map = cluster.map('any');
   const checker = new ReadChecker({
     time: hostTime,
@@ -43,7 +42,9 @@ export function observeCluster(cluster: Cluster, log: RequestLog): ReadChecker {
     observeReads(own.map('any'), checker);
     if (hosted === undefined) return;
     // A client process normally takes its log from each host that it connects to.
-    const { client } = environmentOf(own.map('any')) as unknown as { client: Client };
+    const { client } = environmentOf(own.map('any')) as unknown as {
+      client: { record(log: RequestLog): void };
+    };
     client.record(log);
     client.record = () => {};
   };

@@ -19,6 +19,7 @@ import { OperationError } from '../module/supervisor.ts';
 import { commandsOf } from '../plan.ts';
 import { PART_COUNT, type Session } from '../run/session.ts';
 import { simulation } from '../simulation/current.ts';
+import { hostedClusters } from '../simulation/hosted-clusters.ts';
 import type { TimelineEvent } from '../timeline/events.ts';
 import { failuresOf } from '../timeline/results.ts';
 import { Timeline } from '../timeline/timeline.ts';
@@ -155,7 +156,7 @@ function struckEventsOf(
   endMs: number,
 ): TimelineEvent[] {
   const cluster = target.ringlet!;
-  const struckMs = simulation!.hosted.get(cluster)?.struckMs;
+  const struckMs = hostedClusters.get(cluster)?.struckMs;
   return commandsOf(plan)
     .flatMap((event) => {
       const atMs = event.fault && struckMs?.get(event.fault);

@@ -3,7 +3,7 @@ import { defineWorkload } from 'ringlet/bench';
 
 export default defineWorkload({
   instances: 2,
-  start: ({ load }) => load<typeof import('./shop.ts')>('./shop.ts'),
+  start: ({ load }) => load<typeof import('./shop.mts')>('./shop.mts'),
   operations: { order: { run: ({ instance }) => instance.order() } },
   async verify({ cluster }) {
     const [orders, parcels] = [

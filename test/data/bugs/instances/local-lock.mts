@@ -4,7 +4,7 @@ import { defineWorkload } from 'ringlet/bench';
 export default defineWorkload({
   instances: Number(process.env.INSTANCES ?? 2),
   setup: () => ({ issued: [] as number[] }),
-  start: ({ load }) => load<typeof import('./tickets.ts')>('./tickets.ts'),
+  start: ({ load }) => load<typeof import('./tickets.mts')>('./tickets.mts'),
   operations: {
     issue: {
       run: async ({ instance, cluster, state }) =>
