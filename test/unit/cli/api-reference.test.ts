@@ -84,7 +84,6 @@ test('API reference: public signatures use only approved types that are not expo
       'TestServer',
       'VersionVector',
       'VersionVectorEntry',
-      'WatchedKey',
       'WithGroup',
       'WithRange',
     ],
