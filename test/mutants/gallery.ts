@@ -27,6 +27,7 @@ import { hostMutants } from './gallery/hosts.ts';
 import { indexCountMutants } from './gallery/index-counts.ts';
 import { indexExpiryMutants } from './gallery/index-expiry.ts';
 import { indexQueryMutants } from './gallery/index-queries.ts';
+import { instanceMutants } from './gallery/instances.ts';
 import { isolationMutants } from './gallery/isolation.ts';
 import { isolationEdgeMutants } from './gallery/isolation-edges.ts';
 import { isolationRuleMutants } from './gallery/isolation-rules.ts';
@@ -91,6 +92,7 @@ export const gallery: readonly Mutant[] = [
   ...mapMutants,
   ...transactionMutants,
   ...isolationRuleMutants,
+  ...instanceMutants,
   ...isolationMutants,
   ...isolationEdgeMutants,
   ...pipelineMutants,
