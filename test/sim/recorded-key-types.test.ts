@@ -1,5 +1,6 @@
 /** Tests the cost and the durability of a map's recorded key type, also during outages. */
 import test from 'ava';
+import { exportLines } from '../../lib/cluster/export.ts';
 import {
   INDEXED_PREFIX,
   INTENT_PREFIX,
@@ -8,14 +9,17 @@ import {
 } from '../../lib/core/base/address.ts';
 import { bytesOfText } from '../../lib/core/base/bytes.ts';
 import { NO_EXPIRY } from '../../lib/core/clock/version-set.ts';
+import { RingletError } from '../../lib/core/errors.ts';
 import { preferenceList } from '../../lib/core/ring/preference-lists.ts';
 import { partitionOf } from '../../lib/core/ring/ring.ts';
+import type { ClusterMap, MapKey } from '../../lib/index.ts';
 import { recordedKeyTypeOf } from '../../lib/maps/api/internal.ts';
 import { partsOf } from '../../lib/maps/api/public/cluster-map.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
 import { upTo } from '../helpers/isolation/tuned-cluster.ts';
 import { readText } from '../helpers/project/project-files.ts';
+import { listOf } from '../helpers/runner/list-of.ts';
 
 const numbers = { keyType: 'number' } as const;
 
@@ -31,6 +35,7 @@ test('only the first write with a number type makes further requests', async (t)
   const costOf = async (write: () => Promise<unknown>) => {
     const before = { ...sequencer.counts };
     await write();
+    await cluster.sleep(100);
     return [sequencer.counts.put - before.put, sequencer.counts.scan - before.scan > 0];
   };
   await run(async () => {
@@ -45,18 +50,112 @@ test('only the first write with a number type makes further requests', async (t)
   });
 });
 
-test('the type survives a crash right after the first write, and a drop survives one too', async (t) => {
+test('the writes of a map with mixed keys share one sample', async (t) => {
+  const { cluster, run, sequencer } = open();
+  await run(async () => {
+    for (const key of ['a', 1]) await cluster.map('m', { keyType: 'any' }).set(key, 1);
+    await cluster.map('m', numbers).set(2, 1);
+    const scanCount = sequencer.counts.scan;
+    for (const key of upTo(10)) await cluster.map('m', numbers).set(key, 1);
+    t.is(sequencer.counts.scan, scanCount);
+  });
+});
+
+/** Delays the writes of records, which have the key types. */
+function delayRecords({ delays }: ReturnType<typeof replaceSequencer>, delayMs: number): void {
+  delays.request = (key) => (key.startsWith(INDEXED_PREFIX) ? delayMs : 0);
+}
+
+test('a first write does not wait for its record, but an export and a close do', async (t) => {
   const { cluster, run, recorded, sequencer } = open();
   await run(async () => {
-    sequencer.delays.request = (key) => (key.startsWith(INDEXED_PREFIX) ? 50 : 0);
+    await cluster.map('first').set('a', 1);
+    delayRecords(sequencer, 300);
+    const startMs = cluster.nowMs;
     await cluster.map('m', numbers).set(1, 1);
+    t.true(cluster.nowMs - startMs < 100);
+    t.regex(
+      (
+        await listOf(
+          exportLines(
+            { ...sequencer.environment, countHints: async () => new Map() },
+            { full: true },
+          ),
+        )
+      ).join(),
+      /"keyType":"number"/,
+    );
+    await cluster.map('n', numbers).set(1, 1);
+    await sequencer.items.close();
     sequencer.crash();
     const next = replaceSequencer(cluster);
-    t.is(await recorded(), 'number');
+    t.deepEqual([await recorded(), await recorded('n')], ['number', 'number']);
     await cluster.map('m').drop();
     next.crash();
     replaceSequencer(cluster);
     t.is(await recorded(), null);
+  });
+});
+
+test('a transaction samples its maps concurrently, and late samples still record their types', async (t) => {
+  const { cluster, run, recorded, sequencer } = open();
+  await run(async () => {
+    await cluster.map('first').set('a', 1);
+    sequencer.delays.pageMs = 800;
+    const maps = upTo(20).map((at) => cluster.map(`m${at}`, numbers));
+    const startMs = cluster.nowMs;
+    await cluster.transaction(async (tx) => {
+      for (const map of maps) await tx.map(map).set(1, 1);
+    });
+    t.true(cluster.nowMs - startMs < 700);
+    await maps[0]!.delete(1);
+    await cluster.sleep(5000);
+    t.deepEqual([await recorded('m0'), await recorded('m19')], [null, 'number']);
+  });
+});
+
+test('a transaction reports each map once', async (t) => {
+  const { cluster, run, sequencer } = open();
+  await run(async () => {
+    await cluster.map('m', numbers).set(1, 1);
+    const { format, reads } = partsOf(cluster.map('m'));
+    const keys = [...upTo(50).map(String), ['a', 'b'] as const];
+    const next = { value: bytesOfText('1'), ttlMs: NO_EXPIRY, expiresMs: NO_EXPIRY };
+    let reportCount = 0;
+    const settings = { ...reads.settingsOf({}), onSuspicious: async () => void reportCount++ };
+    const locations = keys.map((key) => format.locate(key));
+    await sequencer.items.change('transaction', locations, () => keys.map(() => next), settings);
+    t.is(reportCount, 1);
+  });
+});
+
+test('records that cannot be stored are retried one at a time, with backoff', async (t) => {
+  const { cluster, run, recorded, sequencer } = open();
+  await run(async () => {
+    await cluster.map('first').set('a', 1);
+    const { client } = sequencer.environment;
+    const { startPut } = client;
+    const tried = new Set<string>();
+    const failingPut = (
+      ...[partition, key, write, settings, onDone, onFailed]: Parameters<typeof startPut>
+    ) => {
+      if (!key.startsWith(INDEXED_PREFIX))
+        return void startPut(partition, key, write, settings, onDone, onFailed);
+      tried.add(key);
+      const error = new RingletError('RINGLET_TIMEOUT', 'The write timed out');
+      void cluster.sleep(1000).then(() => onFailed(error));
+    };
+    Object.assign(client, { startPut: failingPut });
+    await Promise.all(upTo(100).map((at) => cluster.map(`m${at}`, numbers).set(1, 1)));
+    await cluster.sleep(30_000);
+    tried.clear();
+    await cluster.sleep(60_000);
+    t.true(tried.size > 0 && tried.size < 10, String(tried.size));
+    client.startPut = startPut;
+    await cluster.sleep(30_000);
+    sequencer.crash();
+    replaceSequencer(cluster);
+    for (const at of upTo(100)) t.is(await recorded(`m${at}`), 'number');
   });
 });
 
@@ -76,31 +175,32 @@ test('indexes and the key type keep each other', async (t) => {
 });
 
 for (const fault of ['crash', 'pause'] as const) {
-  test(`a first write does not need the partition of the record after a ${fault}`, async (t) => {
+  test(`a write without a sample records no type after a ${fault}`, async (t) => {
     const { cluster, run, recorded, sequencer } = open({ nodes: 8 });
-    const options = { ...numbers, indexes: { v: 'v' } };
     await run(async () => {
-      await cluster.map('m', { indexes: options.indexes }).count({ index: 'v' });
+      const [typed, plain] = [cluster.map('m', numbers), cluster.map('m')];
+      await plain.setMany(upTo(100).map((at) => [String(at), 1] as const));
       const { ring } = sequencer.environment;
       const nodesOf = (partition: PartitionId) =>
         preferenceList(ring, partition, 3).map((node) => cluster.nodeIds[node]!);
       const home = nodesOf(partitionOf(ring, INTENT_PREFIX)).slice(0, 2);
+      const availableKey = <K extends MapKey>(map: ClusterMap<unknown, K>, keys: K[]) =>
+        keys.find((key) =>
+          nodesOf(partsOf(map).format.locate(key).partition).every((id) => !home.includes(id)),
+        )!;
+      const other = cluster.map('n', numbers);
       for (const id of home) cluster.node(id)[fault]();
-      const map = cluster.map('m', options);
-      const keys = upTo(100).filter((key) =>
-        nodesOf(partsOf(map).format.locate(key).partition).every((id) => !home.includes(id)),
-      );
       const startMs = cluster.nowMs;
-      await map.set(keys[0]!, {}, { timeoutMs: 200 });
-      await cluster.map('m', options).set(keys[1]!, {}, { timeoutMs: 200 });
-      t.true(cluster.nowMs - startMs < 100);
-      t.is(await recorded(), 'number');
+      for (const _ of upTo(10)) await typed.set(availableKey(typed, upTo(100)), 1);
+      t.true(cluster.nowMs - startMs < 700);
+      await plain.set(availableKey(plain, upTo(100).map(String)), 1);
+      await other.set(availableKey(other, upTo(100)), 1);
       await cluster.sleep(30_000);
+      t.deepEqual([await recorded(), await recorded('n')], [null, null]);
       cluster.heal();
       await cluster.sleep(30_000);
-      sequencer.crash();
-      replaceSequencer(cluster);
-      t.is(await recorded(), 'number');
+      await other.set(1, 1);
+      t.is(await recorded('n'), 'number');
     });
   });
 }

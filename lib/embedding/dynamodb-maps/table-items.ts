@@ -28,6 +28,7 @@ import {
   type Decision,
   type NewValue,
 } from '../../maps/contract/store/item-change.ts';
+import type { EndCheck } from '../../maps/contract/store/key-type-guard.ts';
 import {
   type BulkWindow,
   type ItemWriter,
@@ -58,7 +59,7 @@ interface TableItemsOptions {
   readonly uniqueWrites: UniqueWrites;
   readonly archive: TombstoneArchive;
   readonly policy: CallPolicy;
-  readonly checkKey: KeyCheck;
+  readonly checkKeys: KeyCheck;
   /** Called for each write that was applied. */
   readonly onWrite: (write: RecordWrite) => void;
   /** The memory limit for values that are queued behind other changes of their key. */
@@ -74,6 +75,8 @@ interface ChangeHints {
   readonly bytes?: number | undefined;
   /** The presumed current record. Only a single-item change uses it. */
   readonly guess?: TableRecord | undefined;
+  /** The value of an unconditional write. */
+  readonly next?: NewValue;
   /** Called after this store's earlier changes of the items have ended. It throws to cancel the change. */
   readonly onLocked?: () => void;
 }
@@ -94,6 +97,10 @@ interface Change {
   mayGuessClaims: boolean;
   /** Until this time, the change waits for this store's writes of an item that has one of its unique values. */
   readonly patientUntilMs: number;
+  /** True if the key is checked once for all attempts. */
+  readonly isChecked: boolean;
+  /** Ends the latest check of the keys. */
+  endCheck: EndCheck | null;
 }
 
 interface IndexedWrite extends RecordWrite {
@@ -135,8 +142,8 @@ export class TableItems {
   ): Promise<number> {
     // A table cannot confirm an item more cheaply than the caller can read it.
     if (next.ifConfirmed === true) return 0;
-    const bytes = next.value?.length;
-    const [etag] = await this.change(operation, [location], () => [next], settings, { bytes });
+    const hints = { bytes: next.value?.length, next };
+    const [etag] = await this.change(operation, [location], () => [next], settings, hints);
     return etag!;
   }
 
@@ -155,7 +162,7 @@ export class TableItems {
         areNew = item!.ticket === 0;
         return [next];
       };
-      const hints = { bytes: next.value?.length, guess: areNew ? NO_RECORD : undefined };
+      const hints = { bytes: next.value?.length, next, guess: areNew ? NO_RECORD : undefined };
       this.change('setMany', [location], decide, settings, hints).then(onStored, onFailed);
     };
     return writeMany({ window: TABLE_WINDOW, begin }, writes, firstIndex);
@@ -183,9 +190,9 @@ export class TableItems {
     locations: readonly ItemLocation[],
     decide: Decide,
     settings: RequestSettings,
-    { bytes = 0, guess, onLocked }: ChangeHints = {},
+    { bytes = 0, guess, next, onLocked }: ChangeHints = {},
   ): Promise<readonly number[]> {
-    const { requests, awaitWatches } = this.options;
+    const { requests, checkKeys, awaitWatches } = this.options;
     if (locations.length > RECORD_COUNT_MAX) {
       const problem = `The transaction has ${locations.length} items, but the limit in a DynamoDB table is ${RECORD_COUNT_MAX}`;
       const advice = 'Split it into smaller transactions.';
@@ -204,7 +211,7 @@ export class TableItems {
       for (const key of keys) this.written.delete(key);
       const isBulk = operation === 'setMany' || operation === BULK_UPDATE;
       const { nowMs } = hostTime;
-      return this.retryOnConflict({
+      const change: Change = {
         locations,
         decide,
         call,
@@ -212,7 +219,18 @@ export class TableItems {
         orphanedEntries: new Map(),
         mayGuessClaims: true,
         patientUntilMs: isBulk ? Math.min(nowMs + BULK_PATIENCE_MS, (nowMs + call.endMs) / 2) : 0,
-      });
+        isChecked: next?.keyType !== undefined,
+        endCheck: null,
+      };
+      let etags: readonly number[] | undefined;
+      try {
+        // A value with a type is checked before its item is read, so that it binds the later writes of this store.
+        if (change.isChecked) change.endCheck = await checkKeys(keys, [next!], call);
+        etags = await this.retryOnConflict(change);
+        return etags;
+      } finally {
+        await change.endCheck?.(etags !== undefined);
+      }
     });
   }
 
@@ -240,7 +258,7 @@ export class TableItems {
    * @returns The etags of the items, or `null` if the change must be retried.
    */
   private async attempt(change: Change): Promise<readonly number[] | null> {
-    const { records, checkKey } = this.options;
+    const { records, checkKeys } = this.options;
     const { locations, call, guess } = change;
     change.guess = undefined;
     const found = guess === undefined ? await records.getSnapshot(locations, call) : [guess];
@@ -260,9 +278,12 @@ export class TableItems {
     let decision: Decision;
     try {
       decision = await change.decide(found.map((record) => itemOf(record, wallMs)));
-      await Promise.all(
-        decision.map((next, at) => next && checkKey(locations[at]!.recordKey, next, call)),
-      );
+      if (!change.isChecked) {
+        void change.endCheck?.(false);
+        change.endCheck = null;
+        const keys = locations.map(({ recordKey }) => recordKey);
+        change.endCheck = await checkKeys(keys, decision, call);
+      }
     } catch (error) {
       if (await isConfirmed()) throw error;
       return null;

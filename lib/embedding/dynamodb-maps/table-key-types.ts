@@ -3,44 +3,55 @@
  * every write needs anyway. Other processes learn of a new type when their cache of that record expires.
  */
 import { hostTime } from '../../../workers/system/host-time.ts';
+import type { RequestSettings } from '../../client/client.ts';
 import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { flatten } from '../../core/base/batches.ts';
 import type { CallPolicy } from '../../core/base/suspicious-call.ts';
 import { asDefinite } from '../../core/errors.ts';
 import { signatureOf } from '../../maps/contract/format/key-type.ts';
-import type { NewValue } from '../../maps/contract/store/item-change.ts';
+import type { Decision } from '../../maps/contract/store/item-change.ts';
 import type { ItemReader } from '../../maps/contract/store/item-reads.ts';
-import { KeyTypeGuard } from '../../maps/contract/store/key-type-guard.ts';
+import { type EndCheck, KeyTypeGuard } from '../../maps/contract/store/key-type-guard.ts';
 import { reportSuspicion } from '../../maps/contract/store/suspicious-writes.ts';
 import { type MapCatalog, withKeyType } from './map-catalog.ts';
-import type { Call } from './table-requests.ts';
+import { type Call, callOf } from './table-requests.ts';
 
 /** @throws {RingletError} Always definite. */
-export type KeyCheck = (key: RecordKey, next: NewValue, call: Call) => Promise<void>;
+export type KeyCheck = (
+  keys: readonly RecordKey[],
+  decision: Decision,
+  call: Call,
+) => Promise<EndCheck>;
 
 export function keyCheckOf(
   catalog: MapCatalog,
   readerOf: () => ItemReader,
   policy: CallPolicy,
+  settings: RequestSettings,
 ): KeyCheck {
   const guard = new KeyTypeGuard<Call>({
     time: hostTime,
     known: (name) =>
       signatureOf(catalog.recent(name, Number.NEGATIVE_INFINITY)?.map.keyType) ?? null,
     refresh: (name, call) => catalog.read(name, call),
-    replace: (name, { old, next }, call) =>
-      catalog.change(name, call, (map) =>
+    replace: (name, old, next) =>
+      catalog.change(name, callOf('map', settings), (map) =>
         withKeyType(map, old) === map ? withKeyType(map, next) : map,
       ),
     keys: (scan) => flatten(readerOf().keys(scan)),
   });
-  return async (key, next, call) => {
-    const { kind, name } = splitRecordKey(key);
-    if (next.value === null || kind !== 'map') return;
+  return async (keys, decision, call) => {
+    const preparing = decision.map((next, at) => {
+      const { kind, name } = splitRecordKey(keys[at]!);
+      if (next === null || kind !== 'map') return null;
+      if (next.value === null) return guard.onDelete(keys[at]!);
+      return catalog.prepare(name, Number.isFinite(Math.min(next.ttlMs, next.expiresMs)), call);
+    });
     try {
-      await catalog.prepare(name, Number.isFinite(Math.min(next.ttlMs, next.expiresMs)), call);
-      if (guard.concerns(key, next))
-        await guard.check(key, next, call, (mismatch) => reportSuspicion(policy, mismatch));
+      await Promise.all(preparing);
+      return await guard.check(keys, decision, call, (mismatch) =>
+        reportSuspicion(policy, mismatch),
+      );
     } catch (error) {
       throw asDefinite(error);
     }

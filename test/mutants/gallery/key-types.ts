@@ -6,7 +6,9 @@ const clients = detectedIn('stores/client');
 const records = detectedIn('sim/recorded-key-types');
 const tools = detectedIn('threads/requests/ordered-keys');
 const listings = detectedIn('sim/isolation/listing-states');
+const tables = detectedIn('threads/table/first-typed-writes');
 
+const samples = 'lib/maps/contract/store/key-samples.ts';
 const guard = 'lib/maps/contract/store/key-type-guard.ts';
 const definitions = 'lib/maps/sequencer/index/index-definitions.ts';
 const keyTypes = 'lib/maps/sequencer/index/key-types.ts';
@@ -35,13 +37,37 @@ export const keyTypeMutants: readonly Mutant[] = [
     'number-takes-over-strings',
     'a wrong first write records its type',
     'does not take over',
-    [guard, 'if (isRefuted(declared))', 'if (false)'],
+    [guard, 'if (other !== undefined)', 'if (false)'],
+  ),
+  stores(
+    'number-takes-over-mixed-keys',
+    'a write records its type although the map also has strings',
+    'does not take over',
+    [guard, 'if (other !== undefined)', 'if (other !== undefined && isRefuted(declared, sample))'],
   ),
   stores(
     'refuted-key-type-stays',
     'a wrong record outlives the last key of its type',
-    'does not take over',
-    [guard, '!canList(old, key) && isRefuted(old)', 'false'],
+    'removes the record',
+    [guard, 'isRefuted(old, sample)', 'false'],
+  ),
+  stores(
+    'key-verdict-outlives-delete',
+    'a verdict is reused after the key on which it depends has been deleted',
+    'removes the record',
+    [guard, 'this.evidence.has(key)', 'false'],
+  ),
+  stores(
+    'write-overtakes-first-typed-write',
+    'a write passes unchecked while an earlier write records a type',
+    'binds the writes that are called after it',
+    [guard, '|| this.firstChecks.has(name) '],
+  ),
+  stores(
+    'transaction-checks-plain-keys-first',
+    'a transaction writes a string before it records a number type',
+    'in either order',
+    [guard, 'of [true, false]', 'of [false, true]'],
   ),
   stores('drop-keeps-key-type', 'a drop does not forget the key type', 'a drop forgets it', [
     definitions,
@@ -54,23 +80,47 @@ export const keyTypeMutants: readonly Mutant[] = [
     [definitions, 'hasDefinitions(map) || keyType !== null', 'hasDefinitions(map)'],
   ),
   records(
-    'write-overtakes-key-type',
-    'the first write is acknowledged before the record',
-    'survives a crash right after',
-    [keyTypes, 'Promise.race([this.save(map), patience])', 'Promise.race([this.save(map), null])'],
+    'close-overtakes-key-type',
+    'an export and a close do not wait for a record',
+    'an export and a close do',
+    [keyTypes, 'if (!this.isSaving) return true;', 'return true;'],
   ),
   records(
-    'write-waits-for-key-type',
-    'the first write waits for an unavailable record',
-    'does not need the partition',
-    [keyTypes, 'Promise.race([this.save(map), patience])', 'this.save(map)'],
+    'unknown-sample-counts-as-empty',
+    'a write in an outage records its type without a sample',
+    'without a sample',
+    [
+      samples,
+      'count: count + 1, retryMs });\n      return null;',
+      'count: count + 1, retryMs });\n      return [];',
+    ],
+  ),
+  records(
+    'late-sample-is-discarded',
+    'a map whose samples are slow never gets a record',
+    'late samples',
+    [guard, 'void this.replace(map, null, type);', 'return;'],
   ),
   records(
     'key-type-is-not-retried',
     'a record that an outage has prevented is never stored',
-    'does not need the partition',
-    [keyTypes, 'yield* sleep(time, RETRY_MS, true);', 'return;'],
+    'are retried',
+    [keyTypes, 'if (!this.isRetrying) void this.retry();'],
   ),
+  stores(
+    'failed-write-records-key-type',
+    'a write that fails records its type',
+    'that fails records no',
+    [
+      'lib/maps/sequencer/pipeline/change-runner.ts',
+      "end(change?.outcome === 'done' && change.result !== null)",
+      'end(true)',
+    ],
+  ),
+  tables('each-first-write-stores-key-type', 'each write of a burst changes the record', 'share', [
+    guard,
+    'if (replacements.has(map)) return replacements.get(map)!;',
+  ]),
   records(
     'recovery-reads-each-key-type',
     'recovery takes a round trip for each map',

@@ -1,7 +1,9 @@
 /** Tests that a map records its key type, and that the record binds the writers of all stores. */
 import type { ExecutionContext } from 'ava';
 import type { Cluster, MapKey, MapStore } from '../../../lib/index.ts';
+import { recordedKeyTypeOf } from '../../../lib/maps/api/internal.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
+import { traitsOf } from '../exceptions.ts';
 import { openStrict, type Stores, type Suite, suspicious, upTo } from './fixture.ts';
 
 const numbers = { keyType: 'number' } as const;
@@ -100,29 +102,99 @@ export function testRecordedKeyTypes(test: Suite): void {
     await map.set('a', 1);
     await t.throwsAsync(strict.map(name, numbers).set(1, 1), {
       ...suspicious,
-      message: /have `keyType: 'string'`/,
+      message: /have the type string, so the number key 1 would/,
     });
     await (stores.hasSeparateSpares ? strict.map(name, anyKeys) : one.map(name, numbers)).set(1, 1);
     await map.set('b', 1);
-    // This write finds a key of its own type, so it records the type until no such key is left.
     await strict.map(name, numbers).set(2, 1);
-    await t.throwsAsync(map.set('c', 1), suspicious);
-    for (const key of [1, 2]) await strict.map(name, anyKeys).delete(key);
     await map.set('c', 1);
-    t.deepEqual(await listOf(map.keys()), ['a', 'b', 'c']);
+    t.deepEqual(await listOf(strict.map(name, anyKeys).keys()), ['a', 'b', 'c', 1, 2]);
   });
 
-  test('a map without a record gets one, even if its first keys have another type', async (t, stores) => {
+  test('a map with mixed keys gets its record once the other keys are gone', async (t, stores) => {
     const strict = await openStrict(t, stores);
     const keys: MapKey[] = [...upTo(70).map(String), 1];
     await strict.map(stores.name, anyKeys).setMany(keys.map((key) => [key, 1] as const));
     await strict.map(stores.name, numbers).set(2, 1);
-    await t.throwsAsync(strict.map(stores.name).set('a', 1), suspicious);
+    await strict.map(stores.name).set('a', 1);
+    await strict.map(stores.name, anyKeys).clear();
+    await strict.map(stores.name, numbers).set(2, 1);
+    await t.throwsAsync(strict.map(stores.name).set('a', 1), {
+      ...suspicious,
+      message: /so the string key "a" would/,
+    });
+  });
+
+  test('a write removes the record of a map that has only keys of another type', async (t, stores) => {
+    const { name, one } = stores;
+    const recorded = (): Promise<string | null> => recordedKeyTypeOf(one.map(name));
+    for (const isEmptiedFirst of [true, false]) {
+      await one.map(name, numbers).set(1, 1);
+      if (isEmptiedFirst) await one.map(name, numbers).delete(1);
+      await one.map(name).set('a', 1);
+      await one.map(name, numbers).delete(1);
+      t.is(await recorded(), 'number');
+      await one.map(name).set('b', 1);
+      t.is(await recorded(), null);
+      await one.map(name).clear();
+    }
+  });
+
+  test('the first set with a type binds the writes that are called after it', async (t, stores) => {
+    const strict = await openStrict(t, stores);
+    const [typed, plain] = [strict.map(stores.name, numbers), strict.map(stores.name)];
+    const outcomes = await Promise.allSettled([
+      typed.set(1, 1),
+      plain.set('1', 1),
+      plain.setMany([['2', 1]]),
+      plain.update('3', () => 1),
+    ]);
+    const statuses = outcomes.map(({ status }) => status);
+    t.deepEqual(statuses, ['fulfilled', 'rejected', 'rejected', 'rejected']);
+    t.deepEqual(await listOf(typed.keys()), [1]);
+  });
+
+  test('a transaction cannot write two types to a new map in either order', async (t, stores) => {
+    const strict = await openStrict(t, stores);
+    for (const isTypedFirst of [true, false]) {
+      const name = `${stores.name}${isTypedFirst}`;
+      const writing = (strict as Cluster).transaction(async (tx) => {
+        if (isTypedFirst) await tx.map(strict.map(name, numbers)).set(1, 1);
+        await tx.map(strict.map(name)).set('1', 1);
+        if (!isTypedFirst) await tx.map(strict.map(name, numbers)).set(1, 1);
+      });
+      await t.throwsAsync(writing, mismatch);
+      t.is(await strict.map(name, anyKeys).count(), 0);
+      await strict.map(name).set('1', 1);
+    }
+  });
+
+  test('a write that fails records no key type', async (t, stores) => {
+    const strict = await openStrict(t, stores);
+    const map = strict.map<{ v: unknown }, number>(stores.name, numbers);
+    const indexed = strict.map(stores.name, { indexes: { v: 'v' } });
+    await indexed.count({ index: 'v' });
+    await t.throwsAsync(map.set(1, { v: 'x'.repeat(10_000) }), { message: /index/ });
+    t.is(await recordedKeyTypeOf(map), null);
+    await indexed.set('a', { v: 1 });
+  });
+
+  test('a transaction that replaces the last string key records its type', async (t, stores) => {
+    const strict = await openStrict(t, stores);
+    const [typed, plain] = [strict.map(stores.name, numbers), strict.map(stores.name)];
+    await plain.set('1', 1);
+    await (strict as Cluster).transaction(async (tx) => {
+      await tx.map(plain).delete('1');
+      await tx.map(typed).set(1, 1);
+    });
+    await t.throwsAsync(plain.set('1', 1), mismatch);
   });
 
   test('only one of several concurrent first writers records its type', async (t, stores) => {
     const first = await openStrict(t, stores);
-    const second = await writerBeside(t, stores, first);
+    // Two stores of one table do not know of each other's writes in flight.
+    const isTable = stores.traits === traitsOf.table || stores.traits === traitsOf.dynalite;
+    const second = isTable ? first : await writerBeside(t, stores, first);
     const outcomes = await Promise.allSettled([
       first.map(stores.name, numbers).set(1, 1),
       second.map(stores.name, pairs).set(['a', 1], 1),

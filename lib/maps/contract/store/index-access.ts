@@ -34,6 +34,8 @@ export interface IndexAccess {
   keyTypeOf(map: string, settings: RequestSettings): Promise<KeySignature | null>;
   /** Replaces that type, whatever keys the map has. Only the tools that copy maps need this. */
   setKeyType(map: string, keyType: KeySignature | null, settings: RequestSettings): Promise<void>;
+  /** Waits briefly for the key types that are being stored in the background. A table stores none that way. */
+  flushKeyTypes?(settings: RequestSettings): Promise<void>;
   /** Declares a failed or imported index again, unless it has already been rebuilt or removed. */
   rebuild(map: string, id: number, settings: RequestSettings): Promise<void>;
   /** Removes the definition of a dropped index after all of its entries have been deleted. */

@@ -1,164 +1,331 @@
 /**
- * Records the key type of a map at its first write with a number or tuple type, and checks all later writes
+ * Records the key type of a map after its first write with a number or tuple type, and checks all later writes
  * against it. The sequencer and a DynamoDB table each run one guard.
  *
  * Invariants:
  * 1. A write whose key has the recorded type needs no request. Neither does a delete, nor a write without
  *    such a type to a map that has no record.
- * 2. A type is neither recorded nor enforced if the map has items, but none of its sampled keys has that type. One
- *    wrong write therefore cannot lock out the correct writers once its key has been deleted.
- * 3. The sample reads other partitions than the write, so a write goes on without it after a short time.
+ * 2. A type is recorded only if its write has committed, and a sample (`key-samples.ts`) has no key of another
+ *    type. A record is removed if the map has items, but no sampled key has its type.
+ * 3. The first write binds the later writes of this guard while it is in flight. They wait for its sample, and are
+ *    then checked against its provisional type.
  */
-import { keyAfterPrefix } from '../../../client/bucket/scan.ts';
-import {
-  type KeyOrder,
-  mapPrefix,
-  type RecordKey,
-  splitRecordKey,
-} from '../../../core/base/address.ts';
+import { type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import { publicItemKey } from '../../../core/base/item-key.ts';
-import type { StepTiming } from '../../../core/base/time.ts';
 import { isRingletError } from '../../../core/errors.ts';
 import { canList, type KeySignature, keyTypeOf, keyTypeOfSignature } from '../format/key-type.ts';
-import type { NewValue } from './item-change.ts';
-import type { ItemScan } from './item-reads.ts';
+import type { Decision, NewValue } from './item-change.ts';
+import {
+  KeySamples,
+  type Sample,
+  type SampledStore,
+  timeoutOf,
+  WAIT_MS_MAX,
+} from './key-samples.ts';
 import type { KeyMismatch } from './suspicious-writes.ts';
 
-/** A sample has this many keys from each end of a map. */
-const SAMPLE_COUNT = 64;
-
-/** A write waits at most this long, or a quarter of its remaining time, for the sample and the record. */
-const PATIENCE_MS_MAX = 500;
-
-/** A writer that has only been warned gets the same warning for this long, without another sample. */
-const WARNED_MS = 10_000;
-const WARNED_COUNT_MAX = 1000;
+/** A verdict is reused for this long, so that the writes of a map with mixed keys do not each need a sample. */
+const VERDICT_MS = 10_000;
+const VERDICT_COUNT_MAX = 1000;
 
 /** What a guard needs from its store. Names are encoded as in record keys. */
-export interface KeyTypeStore<Call> {
-  readonly time: StepTiming;
+export interface KeyTypeStore<Call> extends SampledStore {
   /** Returns the recorded type as far as this process knows it. */
   known(map: string): KeySignature | null;
   /** Updates {@link known} if other processes can change the record. */
   refresh?(map: string, call: Call): Promise<unknown>;
-  /**
-   * Changes the record if it still has the type `old`.
-   *
-   * @param patience A store that retries in the background returns when this resolves.
-   */
+  /** Changes the record if it still has the type `old`. Returns a promise unless {@link known} is current at once. */
   replace(
     map: string,
-    types: { readonly old: KeySignature | null; readonly next: KeySignature | null },
-    call: Call,
-    patience: Promise<unknown>,
-  ): Promise<unknown>;
-  /** Lists keys without taking any lock. */
-  keys(scan: ItemScan): AsyncIterable<{ readonly key: RecordKey }>;
+    old: KeySignature | null,
+    next: KeySignature | null,
+  ): Promise<unknown> | null;
+}
+
+/** Must be called once, when the checked change has ended. It may return a promise for the new records. */
+export type EndCheck = (isCommitted: boolean) => Promise<unknown> | null;
+
+type Mismatch = Omit<KeyMismatch, 'key'>;
+
+/** The type that the writes in flight will record. */
+interface ProvisionalType {
+  readonly type: KeySignature;
+  writeCount: number;
+}
+
+/** The state that the writes of one change share. */
+interface CheckedChange<Call> {
+  readonly call: Call;
+  readonly deleted: ReadonlySet<RecordKey>;
+  readonly ends: EndCheck[];
+  /** Resolves when the change must go on without its samples. */
+  timeout(): Promise<null>;
+  report(key: RecordKey, mismatch: Mismatch): unknown;
 }
 
 export class KeyTypeGuard<Call extends { readonly endMs: number }> {
   private readonly store: KeyTypeStore<Call>;
-  /** The samples in flight, by map. */
-  private readonly samples = new Map<string, Promise<readonly RecordKey[]>>();
-  private readonly warned = new Map<string, { mismatch: KeyMismatch; untilMs: number }>();
+  private readonly samples: KeySamples;
+  /** The checks in flight that may record a type, by map. They never reject. */
+  private readonly firstChecks = new Map<string, Promise<unknown>>();
+  private readonly provisional = new Map<string, ProvisionalType>();
+  /** The changes of records that are in flight, by map. */
+  private readonly replacements = new Map<string, Promise<unknown>>();
+  /** For each map, the key of a committed write that records its type if a late sample allows it. */
+  private readonly unsampled = new Map<string, RecordKey>();
+  /** The results of recent checks, by {@link situationOf}. */
+  private readonly verdicts = new Map<string, { mismatch: Mismatch | null; untilMs: number }>();
+  /** The sampled keys on which the verdicts depend. */
+  private readonly evidence = new Set<RecordKey>();
 
   constructor(store: KeyTypeStore<Call>) {
     this.store = store;
+    this.samples = new KeySamples(store);
+  }
+
+  /** True if a write in flight may record a type. */
+  get isRecording(): boolean {
+    return this.firstChecks.size + this.provisional.size > 0;
   }
 
   /** True if a write must wait for {@link check}. */
   concerns(key: RecordKey, { value, keyType }: NewValue): boolean {
     if (value === null) return false;
     const { kind, name } = splitRecordKey(key);
-    const recorded = kind === 'map' ? this.store.known(name) : null;
-    if (recorded === null) return keyType !== undefined;
-    return recorded !== keyType && !canList(recorded, key);
+    if (kind !== 'map') return false;
+    const recorded = this.store.known(name);
+    if (recorded !== null) return recorded !== keyType && !canList(recorded, key);
+    return keyType !== undefined || this.firstChecks.has(name) || this.provisional.has(name);
+  }
+
+  /** Forgets what depends on a key that is being deleted. */
+  onDelete(key: RecordKey): void {
+    if (this.evidence.size > 0 && this.evidence.has(key)) this.forgetVerdicts();
+    if (this.unsampled.size === 0) return;
+    const { name } = splitRecordKey(key);
+    if (this.unsampled.get(name) === key) this.unsampled.delete(name);
   }
 
   /**
-   * Records the type of a write, or reports that its key does not suit the map.
+   * Reports the first key of each map in a change that does not suit that map. Writes with a type are checked
+   * first, so the order within a transaction does not matter. All maps are sampled concurrently.
    *
    * @throws {RingletError} the error of `report`
    */
   async check(
-    key: RecordKey,
-    { keyType }: NewValue,
+    keys: readonly RecordKey[],
+    decision: Decision,
     call: Call,
     report: (mismatch: KeyMismatch) => unknown,
-  ): Promise<void> {
-    const { store, warned } = this;
-    const { name: map } = splitRecordKey(key);
-    const situation = JSON.stringify([map, store.known(map), keyType, typeOfStored(key)]);
-    const last = warned.get(situation);
-    if (last !== undefined && last.untilMs > store.time.nowMs) {
-      try {
-        return void (await report(last.mismatch));
-      } catch {
-        // This writer is in strict mode, and only a current sample may reject its write.
+  ): Promise<EndCheck> {
+    const deleted = new Set(keys.filter((_, at) => decision[at]?.value === null));
+    for (const key of deleted) this.onDelete(key);
+    const reports = new Map<string, Promise<unknown>>();
+    let timeout: Promise<null> | undefined;
+    const change: CheckedChange<Call> = {
+      call,
+      deleted,
+      ends: [],
+      timeout: () => (timeout ??= this.timeoutOf(call)),
+      report: (key, mismatch) => {
+        const { map } = mismatch;
+        if (!reports.has(map)) reports.set(map, (async () => report({ ...mismatch, key }))());
+        return reports.get(map);
+      },
+    };
+    const end: EndCheck = (isCommitted) => {
+      const records = change.ends.flatMap((one) => one(isCommitted) ?? []);
+      if (records.length === 0) return null;
+      return Promise.race([Promise.all(records), this.timeoutOf(call)]);
+    };
+    for (const isTyped of [true, false]) {
+      const checks = new Map<string, Promise<void>>();
+      for (const [at, next] of decision.entries()) {
+        const key = keys[at]!;
+        if (next === null || (next.keyType !== undefined) !== isTyped) continue;
+        if (!this.concerns(key, next)) continue;
+        const situation = this.situationOf(key, next);
+        if (!checks.has(situation)) checks.set(situation, this.checkWrite(key, next, change));
+      }
+      if (checks.size === 0) continue;
+      for (const outcome of await Promise.allSettled(checks.values())) {
+        if (outcome.status === 'fulfilled') continue;
+        void end(false);
+        throw outcome.reason;
       }
     }
-    const mismatch = await this.findMismatch(map, key, keyType, call);
-    if (mismatch === null) return;
-    await report(mismatch);
-    if (warned.size === WARNED_COUNT_MAX) warned.clear();
-    warned.set(situation, { mismatch, untilMs: store.time.nowMs + WARNED_MS });
+    return end;
+  }
+
+  private async checkWrite(
+    key: RecordKey,
+    next: NewValue,
+    change: CheckedChange<Call>,
+  ): Promise<void> {
+    const { store, firstChecks } = this;
+    const { name: map } = splitRecordKey(key);
+    if (next.keyType === undefined && firstChecks.has(map)) {
+      await Promise.race([firstChecks.get(map), change.timeout()]);
+      if (!this.concerns(key, next)) return;
+    }
+    const last = this.verdicts.get(this.situationOf(key, next));
+    if (last !== undefined && last.untilMs > store.time.nowMs) {
+      if (last.mismatch === null) return;
+      // In strict mode, only a current sample may reject a write.
+      if (await this.isOnlyWarned(key, last.mismatch, change)) return;
+    }
+    const finding = this.findMismatch(key, next, change);
+    if (next.keyType !== undefined && store.known(map) === null && !firstChecks.has(map)) {
+      const end = () => firstChecks.delete(map);
+      firstChecks.set(map, finding.then(end, end));
+    }
+    const mismatch = await finding;
+    if (mismatch !== null) await change.report(key, mismatch);
+  }
+
+  private async isOnlyWarned(
+    key: RecordKey,
+    mismatch: Mismatch,
+    change: CheckedChange<Call>,
+  ): Promise<boolean> {
+    try {
+      await change.report(key, mismatch);
+      return true;
+    } catch {
+      return false;
+    }
   }
 
   private async findMismatch(
-    map: string,
     key: RecordKey,
-    declared: KeySignature | undefined,
-    call: Call,
-  ): Promise<KeyMismatch | null> {
-    const { store } = this;
-    const patienceMs = Math.min(PATIENCE_MS_MAX, (call.endMs - store.time.nowMs) / 4);
-    const patience = new Promise<readonly RecordKey[]>((resolve) =>
-      store.time.sleep(Math.max(0, patienceMs), true).then(() => resolve([])),
-    );
-    const sample = await Promise.race([this.sampleOf(map), patience]);
-    const isRefuted = (type: KeySignature) =>
-      sample.length > 0 && !sample.some((sampled) => canList(type, sampled));
-    if (store.known(map) !== null) await store.refresh?.(map, call);
+    next: NewValue,
+    change: CheckedChange<Call>,
+  ): Promise<Mismatch | null> {
+    const { store, provisional } = this;
+    const { name: map } = splitRecordKey(key);
+    const declared = next.keyType;
+    const needsSample =
+      store.known(map) !== null || (declared !== undefined && !provisional.has(map));
+    const pending = needsSample ? this.samples.of(map) : null;
+    const sample = pending && (await Promise.race([pending.timely, change.timeout()]));
     const old = store.known(map);
-    if (old !== null && !canList(old, key) && isRefuted(old))
-      await store.replace(map, { old, next: null }, call, patience);
-    const written = typeOfStored(key);
+    if (old !== null && !canList(old, key)) {
+      await store.refresh?.(map, change.call);
+      if (isRefuted(old, sample))
+        await Promise.race([this.replace(map, old, null), change.timeout()]);
+    }
     if (declared !== undefined && store.known(map) === null) {
-      if (isRefuted(declared))
-        return { map, written, expected: typeOfStored(sample[0]!), isRecorded: false };
-      await store.replace(map, { old: null, next: declared }, call, patience);
+      if (!provisional.has(map)) {
+        if (sample === null) {
+          change.ends.push(this.recordLate(key, declared, pending?.complete));
+          return null;
+        }
+        const kept = sample.filter((one) => !change.deleted.has(one));
+        const other = kept.findLast((one) => !canList(declared, one));
+        if (other !== undefined) {
+          const mismatch = { map, expected: typeOfStored(other), isRecorded: false };
+          return this.remember(key, next, isRefuted(declared, kept) ? mismatch : null, other);
+        }
+        provisional.set(map, { type: declared, writeCount: 0 });
+      }
+      if (provisional.get(map)!.type === declared) change.ends.push(this.recordAtCommit(map));
     }
-    const recorded = store.known(map);
-    if (recorded === null || canList(recorded, key)) return null;
-    return { map, written, expected: keyTypeOfSignature(recorded), isRecorded: true };
+    const type = store.known(map) ?? provisional.get(map)?.type;
+    if (type === undefined || canList(type, key)) return null;
+    const mismatch = { map, expected: keyTypeOfSignature(type), isRecorded: true };
+    // Without such a key, the next write may have to remove the record.
+    const matching = sample?.findLast((one) => canList(type, one));
+    return matching === undefined ? mismatch : this.remember(key, next, mismatch, matching);
   }
 
-  private sampleOf(map: string): Promise<readonly RecordKey[]> {
-    const { samples } = this;
-    const sample = samples.get(map) ?? this.readSample(map).finally(() => samples.delete(map));
-    samples.set(map, sample);
-    return sample;
-  }
-
-  /** Returns no keys if the map cannot be listed. */
-  private async readSample(map: string): Promise<readonly RecordKey[]> {
-    const from = mapPrefix(map) as RecordKey;
-    const range = { from, to: keyAfterPrefix(from) as RecordKey, limit: SAMPLE_COUNT };
-    const sample: RecordKey[] = [];
-    const add = async (order: KeyOrder) => {
-      for await (const { key } of this.store.keys({ ...range, order })) sample.push(key);
+  /** Keeps the provisional type of a map until it is recorded, or until all of its writes have failed. */
+  private recordAtCommit(map: string): EndCheck {
+    const { provisional } = this;
+    const own = provisional.get(map)!;
+    const release = () => provisional.get(map) === own && provisional.delete(map);
+    own.writeCount++;
+    return (isCommitted) => {
+      if (!isCommitted && --own.writeCount === 0) release();
+      if (!isCommitted || provisional.get(map) !== own) return null;
+      const replacing = this.replace(map, null, own.type);
+      if (replacing === null) release();
+      return replacing?.then(release) ?? null;
     };
-    try {
-      await add('ascending');
-      if (sample.length === SAMPLE_COUNT) await add('descending');
-      return sample;
-    } catch (error) {
-      if (!isRingletError(error)) throw error;
-      return [];
-    }
+  }
+
+  /** Records the type of a committed write when its sample arrives, unless its key has been deleted by then. */
+  private recordLate(key: RecordKey, type: KeySignature, sample?: Promise<Sample>): EndCheck {
+    const { unsampled, provisional } = this;
+    const { name: map } = splitRecordKey(key);
+    return (isCommitted) => {
+      if (!isCommitted || sample === undefined || unsampled.has(map)) return null;
+      unsampled.set(map, key);
+      void sample.then((keys) => {
+        if (unsampled.get(map) !== key) return;
+        unsampled.delete(map);
+        if (!provisional.has(map) && keys?.every((one) => canList(type, one)))
+          void this.replace(map, null, type);
+      });
+      return null;
+    };
+  }
+
+  /** Changes a record, or joins the change that is in flight. If it fails, a later write repeats it. */
+  private replace(
+    map: string,
+    old: KeySignature | null,
+    next: KeySignature | null,
+  ): Promise<unknown> | null {
+    const { replacements } = this;
+    if (replacements.has(map)) return replacements.get(map)!;
+    const replacing = this.store
+      .replace(map, old, next)
+      ?.catch((error: unknown) => {
+        if (!isRingletError(error)) throw error;
+      })
+      .finally(() => replacements.delete(map));
+    if (replacing !== undefined) replacements.set(map, replacing);
+    return replacing ?? null;
+  }
+
+  /** Stores a verdict, and returns its mismatch. */
+  private remember(
+    key: RecordKey,
+    next: NewValue,
+    mismatch: Mismatch | null,
+    evidence: RecordKey,
+  ): Mismatch | null {
+    if (Math.max(this.verdicts.size, this.evidence.size) >= VERDICT_COUNT_MAX)
+      this.forgetVerdicts();
+    const untilMs = this.store.time.nowMs + VERDICT_MS;
+    this.verdicts.set(this.situationOf(key, next), { mismatch, untilMs });
+    this.evidence.add(evidence);
+    return mismatch;
+  }
+
+  private forgetVerdicts(): void {
+    this.verdicts.clear();
+    this.evidence.clear();
+  }
+
+  /** Returns a string that is equal for all writes that get the same verdict from one sample. */
+  private situationOf(key: RecordKey, { keyType }: NewValue): string {
+    const { name: map } = splitRecordKey(key);
+    return JSON.stringify([map, this.store.known(map), keyType, typeOfStored(key)]);
+  }
+
+  /** A call waits for at most a quarter of its remaining time. */
+  private timeoutOf({ endMs }: Call): Promise<null> {
+    const { time } = this.store;
+    return timeoutOf(time, Math.min(WAIT_MS_MAX, (endMs - time.nowMs) / 4));
   }
 }
 
-function typeOfStored(key: RecordKey): KeyMismatch['written'] {
+/** True if a map has items, but none of the sampled keys has the type. */
+function isRefuted(type: KeySignature, sample: Sample): boolean {
+  return sample !== null && sample.length > 0 && !sample.some((key) => canList(type, key));
+}
+
+function typeOfStored(key: RecordKey): KeyMismatch['expected'] {
   return keyTypeOf(publicItemKey(splitRecordKey(key).key));
 }

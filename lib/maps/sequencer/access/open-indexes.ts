@@ -61,6 +61,7 @@ export function openIndexes(
           yield* indexes.saveKeyType(map, sequencer.withDeadline('map', settings));
         })(),
       ),
+    flushKeyTypes: async () => void (await sequencer.keyTypes.flush()),
     rebuild: (map, id, settings) =>
       promised(
         (function* () {

@@ -24,6 +24,7 @@ import { GROUP_COUNT_MAX } from '../../contract/format/transaction-limits.ts';
 import type { Indexer } from '../../contract/format/value-indexer.ts';
 import { ownCopy } from '../../contract/reads/named-items.ts';
 import { type Decision, type NewValue, writeOf } from '../../contract/store/item-change.ts';
+import type { EndCheck } from '../../contract/store/key-type-guard.ts';
 import type { IndexDefinitions } from '../index/index-definitions.ts';
 import type { ItemIndexes } from '../index/item-indexes.ts';
 import type { KeyTypes } from '../index/key-types.ts';
@@ -117,6 +118,7 @@ export class ChangeRunner {
     const { reruns } = pipeline;
     const { keys, settings, action, transaction } = request;
     const held: ExpiryHold[] = [];
+    const keyChecks: EndCheck[] = [];
     // A write with `ifConfirmed` checks its item on the nodes.
     let isAlone =
       mustRunAlone ||
@@ -146,7 +148,7 @@ export class ChangeRunner {
             return this.resultOf(inDoubt);
           const refusal = reruns.isBlocked(request)
             ? 'rerun'
-            : yield* this.stage(request, change, held);
+            : yield* this.stage(request, change, held, keyChecks);
           if (refusal !== null) {
             reruns.add(request);
             change.end(refusal);
@@ -167,6 +169,7 @@ export class ChangeRunner {
         inDoubt = isRead && change.batch?.state === 'in-doubt' ? change : null;
         if (inDoubt !== null) continue;
         for (const hold of held) holds.loosen(hold);
+        void keyChecks.pop()?.(false);
         change = null;
       }
     } catch (error) {
@@ -174,6 +177,7 @@ export class ChangeRunner {
       if (change?.outcome === 'done') return this.resultOf(change);
       throw error;
     } finally {
+      for (const end of keyChecks) void end(change?.outcome === 'done' && change.result !== null);
       queue.refund(chargedBytes);
       reruns.remove(request);
       if (held.length > 0) holds.releaseAfter(held, change?.batch && change);
@@ -234,6 +238,7 @@ export class ChangeRunner {
     request: ChangeRequest,
     change: Change,
     held: ExpiryHold[],
+    keyChecks: EndCheck[],
   ): Steps<Outcome | null> {
     const { time, pipeline, lockedReads, indexes, keyTypes, holds, reservations } = this.options;
     const { locations, keys, action, settings, transaction } = request;
@@ -278,10 +283,9 @@ export class ChangeRunner {
       )
         decision = [action];
       else found = [null];
-      for (let at = 0; at < decision.length; at++) {
-        const next = decision[at]!;
-        if (next !== null && keyTypes.concerns(keys[at]!, next))
-          yield* keyTypes.check(keys[at]!, next, settings);
+      if (decision.some((next, at) => next !== null && keyTypes.concerns(keys[at]!, next))) {
+        const end = yield* keyTypes.check(keys, decision, settings);
+        if (end !== null) keyChecks.push(end);
       }
       this.prepareWrites(change, locations, decision, found, seenMs);
       if (!indexes.isEmpty) yield* this.prepareEntries(change, decision);
@@ -540,7 +544,7 @@ export class ChangeRunner {
     found: readonly (FoundItem | null)[],
     seenMs: readonly number[],
   ): void {
-    const { time, nextSequenceNumber } = this.options;
+    const { time, keyTypes, nextSequenceNumber } = this.options;
     const numbers = mapList(found, (item) => item?.sequenceNumber ?? 0);
     const writes: StagedWrite[] = [];
     const { wallMs } = time;
@@ -548,6 +552,7 @@ export class ChangeRunner {
     for (let at = 0; at < decision.length; at++) {
       const next = decision[at]!;
       if (next === null) continue;
+      if (next.value === null) keyTypes.onDelete(locations[at]!.recordKey);
       sequenceNumber ||= nextSequenceNumber(Math.max(...numbers), change.settings);
       numbers[at] = sequenceNumber;
       writes.push({
