@@ -172,7 +172,7 @@ const refused: [line: string | Uint8Array, message: RegExp][] = [
   ['{"map":"m","indexes":{"a":[]}}', /^Invalid indexes.a/],
   ['{"map":"m","json":1,"indexes":{"a":"a"}}', /^The field `key` is missing/],
   ['{"bucket":"b","indexes":{"a":"a"}}', /^A bucket cannot have/],
-  ['{"export":"begin","format":4,"more":1}', /has format 4.*Upgrade/],
+  ['{"export":"begin","format":5,"more":1}', /has format 5.*Upgrade/],
   ['{"export":"end"}', /^Invalid lineCount/],
   ['[]', /a JSON array instead of an object/],
   ['{"bucket":1,"key":"k","json":1}', /^Invalid bucket: got number/],
