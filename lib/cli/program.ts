@@ -464,7 +464,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .option('--skip-bad', 'skip invalid lines instead of stopping at the first')
     .option(
       '--no-check-encoding',
-      "accept values whose encoding differs from that of their map's items",
+      "accept values of another encoding and keys of another type than their map's",
     )
     .option(
       '--table <name>',

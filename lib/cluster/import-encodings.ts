@@ -1,5 +1,5 @@
 /**
- * Checks that the keys and values of an import have the type and encoding of the maps into which they are written.
+ * Checks that the values of an import have the encoding of the maps into which they are written.
  *
  * Invariant: a map is sampled before the import writes to it, so an empty map accepts any values.
  */
@@ -7,7 +7,6 @@
 import type { RequestSettings } from '../client/client.ts';
 import { show } from '../core/base/check.ts';
 import { bytes } from '../core/base/codecs.ts';
-import type { MapKey } from '../core/base/key.ts';
 import { reportSuspicious } from '../core/base/suspicious-call.ts';
 import {
   type Encoding,
@@ -16,18 +15,10 @@ import {
   SAMPLE_COUNT,
 } from '../core/base/value-encoding.ts';
 import { runUncounted } from '../core/base/work-counts.ts';
-import { asSentence, isRingletError, problemOf, RingletError } from '../core/errors.ts';
+import { isRingletError, RingletError } from '../core/errors.ts';
 import { ClusterMap } from '../maps/api/public/cluster-map.ts';
-import {
-  findKeyMismatch,
-  findKeyType,
-  type KnownKeys,
-} from '../maps/api/public/stored-key-type.ts';
 import type { MapEnvironment } from '../maps/contract/store/map-environment.ts';
-import { lineError } from './record-line.ts';
 
-const KEY_ADVICE =
-  "Correct the key. If the map has `keyType: 'any'`, pass `checkEncoding: false`, or --no-check-encoding to `ringlet import`.";
 const ADVICE =
   "Correct the value. If the map's codec can read it, pass `checkEncoding: false`, or --no-check-encoding to `ringlet import`.";
 
@@ -37,8 +28,8 @@ const CONFIRMATION_COUNT = 10_000;
 /** Reports a mismatch, unless the replaced value has one too. `old` is `null` for a new item. */
 export type MismatchReport = (old: Uint8Array | null) => void;
 
-/** Resolves to `undefined` if an item suits its map. */
-export type EncodingCheck = (key: MapKey, value: Uint8Array) => Promise<MismatchReport | undefined>;
+/** Resolves to `undefined` if a value suits its map. */
+export type EncodingCheck = (value: Uint8Array) => Promise<MismatchReport | undefined>;
 
 /** @param isRequired True if a certain mismatch is an error outside strict mode too. */
 export function encodingCheckOf(
@@ -60,7 +51,7 @@ export function encodingCheckOf(
   };
   let first: Promise<Encoding | null> | undefined;
   let confirmed: Promise<Encoding | null> | undefined;
-  const checkValue = async (value: Uint8Array): Promise<MismatchReport | undefined> => {
+  return async (value) => {
     first ??= sample(SAMPLE_COUNT);
     if (findMismatch(await first, value) === null) return undefined;
     confirmed ??= sample(CONFIRMATION_COUNT);
@@ -79,31 +70,6 @@ export function encodingCheckOf(
       // A binary value can be valid UTF-8 by chance, so even strict mode accepts it.
       if (expected === 'binary') time.warn?.('RINGLET_ENCODING_MISMATCH', `${warning}. ${ADVICE}`);
       else reportSuspicious(time, 'RINGLET_ENCODING_MISMATCH', warning, ADVICE);
-    };
-  };
-  const reportUnknown = (error: unknown): KnownKeys => {
-    // An import must be able to replace the items of a map that is corrupt.
-    if (!isRingletError(error)) throw error;
-    const warning = `The key type of the map ${show(name)} could not be determined, so the imported keys were not compared with it. ${asSentence(problemOf(error))}`;
-    if (signal?.aborted !== true) environment.time.warn?.('RINGLET_KEY_TYPE_UNKNOWN', warning);
-    return { kind: 'mixed' };
-  };
-  let finding: Promise<KnownKeys> | undefined;
-  let firstKey: KnownKeys | undefined;
-  return async (key, value) => {
-    firstKey ??= { kind: 'sampled', key };
-    finding ??= findKeyType(map, options).catch(reportUnknown);
-    const [known, reportValue] = await Promise.all([finding, checkValue(value)]);
-    const problem = findKeyMismatch(map, known.kind === 'empty' ? firstKey : known, key);
-    if (problem === null) return reportValue;
-    return (old) => {
-      reportValue?.(old);
-      if (old !== null) return;
-      if (known.kind !== 'empty')
-        throw lineError(new RingletError('RINGLET_KEY_TYPE', problem, { advice: KEY_ADVICE }));
-      // The export of a map with `keyType: 'any'` must be importable, even in strict mode.
-      const warning = `The imported keys of the map ${show(name)} have several types, so only \`keyType: 'any'\` can list it.`;
-      environment.time.warn?.('RINGLET_ENCODING_MISMATCH', warning);
     };
   };
 }

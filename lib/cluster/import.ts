@@ -47,7 +47,6 @@ import { MapFormat } from '../maps/api/format/map-format.ts';
 import { uniqueDeclarationsOf } from '../maps/api/index/unique-declarations.ts';
 import { EXPIRES_MS_MIN } from '../maps/api/options/expiry.ts';
 import { hasSameValue, type Item, itemAt } from '../maps/contract/format/item.ts';
-import type { KeySignature } from '../maps/contract/format/key-type.ts';
 import { majorityOf } from '../maps/contract/format/quorum.ts';
 import type { ItemAccess } from '../maps/contract/store/item-access.ts';
 import { bulkWindowOf } from '../maps/contract/store/many-writes.ts';
@@ -61,7 +60,9 @@ import {
   isRejectedValue,
   restoreKeyType,
 } from './import-indexes.ts';
+import { ImportedKeys } from './import-keys.ts';
 import { type ImportedWrite, isBlank, readLine, withLine } from './import-line.ts';
+import type { DefinitionsLine } from './metadata-line.ts';
 import { type LineValue, lineError, valuesOf } from './record-line.ts';
 import { TruncationCheck } from './truncation-check.ts';
 
@@ -87,6 +88,7 @@ export interface ImportOptions {
    * Whether to compare each value with the encoding of its map's existing items. With `true`, a line is
    * invalid if those are JSON documents or use the `structured` codec, and its value does not. Unless the option
    * is `false`, a line is also invalid if its key has another type than theirs, such as a number among strings.
+   * `false` also accepts integer keys beyond ±(2^53 - 1), keys that contradict the input's `keyType`, and a `keyType` that contradicts its map.
    *
    * @default a mismatch emits a warning, or is an invalid line in strict mode
    */
@@ -153,7 +155,7 @@ class Importer {
   /** The last write of each key that is in flight. */
   private readonly inFlight = new Map<RecordKey, Promise<void>>();
   private readonly indexes = new Map<string, ImportedIndex>();
-  private readonly keyTypes = new Map<string, KeySignature>();
+  private readonly keys = new Map<string, ImportedKeys>();
   private readonly checkEncoding: boolean | undefined;
   private readonly encodingChecks = new Map<string, EncodingCheck>();
   private readonly deferred: DeferredLines;
@@ -191,6 +193,8 @@ class Importer {
         const write = this.read(text);
         acceptedCount++;
         if (write === null) onDone();
+        else if (write.kind === 'definitions')
+          this.define(write, this.lineCount).then(onDone, onFailed);
         else this.writeInOrder(write, this.lineCount).then(onDone, onFailed);
       });
     } catch (error) {
@@ -202,7 +206,9 @@ class Importer {
     const truncated = this.truncation.onEnd();
     if (truncated !== null) throw this.withDeferred(withLine(truncated, this.lineCount));
     await this.writeDeferred();
-    for (const [map, keyType] of this.keyTypes) {
+    for (const [map, keys] of this.keys) {
+      const keyType = await keys.typeToRecord();
+      if (keyType === null) continue;
       await this.withRetries(majorityOf(this.environment.replication), (settings) =>
         restoreKeyType(this.environment, map, keyType, settings),
       );
@@ -213,7 +219,7 @@ class Importer {
   }
 
   /** Parses and validates the next line. Returns `null` if it has nothing to write. */
-  private read(text: string | Uint8Array): ImportedWrite | null {
+  private read(text: string | Uint8Array): ImportedWrite | DefinitionsLine | null {
     const line = ++this.lineCount;
     if (isBlank(text)) return null;
     let parsed: ReturnType<typeof readLine>;
@@ -234,9 +240,7 @@ class Importer {
     const map = parsed.name;
     for (const index of parsed.definitions?.indexes ?? [])
       this.indexes.set(JSON.stringify([map, index]), { map, index, line });
-    const keyType = parsed.definitions?.keyType;
-    if (keyType !== undefined) this.keyTypes.set(map, keyType);
-    return parsed.kind === 'definitions' ? null : parsed;
+    return parsed;
   }
 
   private reportIfDuration({ kind, name, values }: ImportedWrite): void {
@@ -306,7 +310,8 @@ class Importer {
   /** Writes a line after the earlier lines of the same key. */
   private writeInOrder(write: ImportedWrite, line: number): Promise<void> {
     const { recordKey: key } = write.location;
-    const start = () => this.write(write, line);
+    const { isInFullExport } = this.truncation;
+    const start = () => this.write(write, line, isInFullExport);
     const written = (this.inFlight.get(key)?.then(start) ?? start()).finally(() => {
       if (this.inFlight.get(key) === written) this.inFlight.delete(key);
     });
@@ -314,7 +319,15 @@ class Importer {
     return written;
   }
 
-  private async write(write: ImportedWrite, line: number): Promise<void> {
+  private async define({ name, definitions }: DefinitionsLine, line: number): Promise<void> {
+    try {
+      if (definitions.keyType !== undefined) await this.keysOf(name).declare(definitions.keyType);
+    } catch (error) {
+      this.rejectOrFail(line, error);
+    }
+  }
+
+  private async write(write: ImportedWrite, line: number, isFullExport: boolean): Promise<void> {
     const { time } = this.environment;
     const isLive = ({ expiresMs }: LineValue): boolean => expiresMs > time.wallMs;
     const live = write.values.filter(isLive);
@@ -327,7 +340,7 @@ class Importer {
     if (this.deferred.remove(write.location.recordKey)) this.counts.writtenCount++;
     try {
       const reportMismatch =
-        live[0] && (await this.encodingCheckFor(write)?.(write.key, live[0].bytes));
+        write.kind === 'map' ? await this.checkItem(write, live[0], isFullExport) : undefined;
       await this.withRetries(write.replication, (settings) =>
         write.kind === 'map'
           ? this.replaceItems([write], settings, onWrite, reportMismatch)
@@ -339,20 +352,52 @@ class Importer {
     } catch (cause) {
       const isConflict = isRingletError(cause, 'RINGLET_UNIQUE_VIOLATION') && cause.definite;
       if (isConflict && this.deferred.add({ write, line })) return;
-      const error = withImportAdvice(cause);
-      if (this.onBadLine !== undefined && isRingletError(error, 'RINGLET_LINE_INVALID'))
-        return this.reject(line, error);
-      const isRejected = isRingletError(error, 'RINGLET_SUSPICIOUS_CALL') || isRejectedValue(error);
-      if (this.onBadLine !== undefined && isRejected && error.definite)
-        return this.reject(line, lineError(error));
+      this.rejectOrFail(line, withImportAdvice(cause));
+    }
+  }
+
+  /** Passes the error of an invalid line to `onBadLine`, and throws any other error. */
+  private rejectOrFail(line: number, error: unknown): void {
+    const isRejected = isRingletError(error, 'RINGLET_SUSPICIOUS_CALL') || isRejectedValue(error);
+    if (this.onBadLine !== undefined && isRingletError(error, 'RINGLET_LINE_INVALID'))
+      this.reject(line, error);
+    else if (this.onBadLine !== undefined && isRejected && error.definite)
+      this.reject(line, lineError(error));
+    else {
       this.fail(line, error);
       throw error;
     }
   }
 
-  private encodingCheckFor({ kind, name }: ImportedWrite): EncodingCheck | undefined {
+  /** @param live The value of the line, unless it has expired. */
+  private async checkItem(
+    { name, key, definitions }: ImportedWrite,
+    live: LineValue | undefined,
+    isFullExport: boolean,
+  ): Promise<MismatchReport> {
+    const keys = this.keysOf(name);
+    const [, reportKey, reportValue] = await Promise.all([
+      definitions?.keyType && keys.declare(definitions.keyType),
+      live && keys.checkKey(key, isFullExport),
+      live && this.encodingCheckFor(name)?.(live.bytes),
+    ]);
+    return (old) => {
+      reportValue?.(old);
+      reportKey?.(old);
+    };
+  }
+
+  private keysOf(name: string): ImportedKeys {
+    const { keys, environment, timeoutMs, signal } = this;
+    const isChecked = this.checkEncoding !== false;
+    if (!keys.has(name))
+      keys.set(name, new ImportedKeys(name, environment, { timeoutMs, signal }, isChecked));
+    return keys.get(name)!;
+  }
+
+  private encodingCheckFor(name: string): EncodingCheck | undefined {
     const { encodingChecks, checkEncoding, environment, timeoutMs, signal } = this;
-    if (kind !== 'map' || checkEncoding === false) return undefined;
+    if (checkEncoding === false) return undefined;
     if (!encodingChecks.has(name)) {
       const isRequired = checkEncoding === true;
       encodingChecks.set(

@@ -13,6 +13,7 @@
 import { isBytes } from '../core/base/bytes.ts';
 import { checkInteger, readOptions } from '../core/base/check.ts';
 import { foreignFormatOf } from '../core/base/foreign-format.ts';
+import { hasRoundedPart } from '../core/base/item-key.ts';
 import {
   type ContentMembers,
   formatBytes,
@@ -145,6 +146,8 @@ export function parseRecord(
     const members = readOptions<LineMembers>('field', parsed, lineNames);
     const { bucket, map, indexes, codec, keyType, ...item } = members;
     const { key, n = null, lastWriterWins = false, siblings, ...value } = item;
+    if (map === undefined && bucket === undefined)
+      throw new Error('The line has neither a `map` nor a `bucket` field');
     const kind = map === undefined ? 'bucket' : 'map';
     const name = kind === 'map' ? map : bucket;
     if (typeof name !== 'string') {
@@ -234,9 +237,13 @@ function parseJson(line: string | Uint8Array, valueBytesMax: number): LineMember
   )
     throw invalidLine('The line is a plain JSON object without `map` and `key`', CONVERT_FILE);
   const loss = findJsonLoss(text);
-  if (loss !== null) throw new Error(`The line cannot be imported without loss: ${loss}`);
-  return members as LineMembers;
+  if (loss === null) return members as LineMembers;
+  const advice = hasRoundedPart((members as LineMembers).key as MapKey) ? LARGE_KEY : undefined;
+  throw invalidLine(`The line cannot be imported without loss: ${loss}`, advice);
 }
+
+const LARGE_KEY =
+  'A map with numbers as keys cannot list such a string, so import 64-bit IDs into a map whose keys are strings.';
 
 /** An object with none of these fields is application data, not a mistyped record. */
 const RECORD_FIELDS = ['map', 'bucket', 'export', 'key', 'json'];

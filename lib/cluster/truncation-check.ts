@@ -10,6 +10,10 @@ export class TruncationCheck {
   /** The number of lines since the first line of a full export, or `null` outside of one. */
   private lineCount: number | null = null;
 
+  get isInFullExport(): boolean {
+    return this.lineCount !== null;
+  }
+
   /** Counts a line that is neither blank nor a boundary, even if it is invalid. */
   onLine(): void {
     if (this.lineCount !== null) this.lineCount++;

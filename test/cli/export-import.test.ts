@@ -55,7 +55,7 @@ test('export writes a data directory to JSON Lines, and import reads them from s
   const { status, stdout, stderr } = await runCommand(args, { input: `${text}\r\n{}\n${text}` });
   t.is(status, 1, stderr);
   t.deepEqual(JSON.parse(stdout), { writtenCount: 1, unchangedCount: 1, badCount: 1 });
-  t.is(stderr, 'Line 3: Invalid bucket: got undefined, expected a string\n');
+  t.is(stderr, 'Line 3: The line has neither a `map` nor a `bucket` field\n');
 
   fs.rmSync(path.join(from!, 'b.db'));
   const damaged = createSession();

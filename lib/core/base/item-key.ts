@@ -42,6 +42,11 @@ export function partsOfKey(key: MapKey): readonly KeyPart[] {
   return Array.isArray(key) ? key : [key as KeyPart];
 }
 
+/** True if a key has an integer beyond ±(2^53 - 1), which also stands for its neighbors. */
+export function hasRoundedPart(key: MapKey): boolean {
+  return partsOfKey(key).some((part) => Number.isInteger(part) && !Number.isSafeInteger(part));
+}
+
 /** False for a number, and for an array that has a number or is not a pair. */
 export function isPlainKey(key: MapKey): key is ItemKey {
   if (!Array.isArray(key)) return typeof key !== 'number';

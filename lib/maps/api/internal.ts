@@ -56,6 +56,7 @@ export {
   parseRecord,
   withoutQueueSuffix,
 } from '../contract/store/queue-maps.ts';
+export { reportRounded } from './format/map-format.ts';
 export { withExpiry } from './options/expiry.ts';
 export type { WatchOptions } from './options/options.ts';
 export {

@@ -5,6 +5,7 @@ const stores = detectedIn('stores/cluster');
 const clients = detectedIn('stores/client');
 const records = detectedIn('sim/recorded-key-types');
 const tools = detectedIn('threads/requests/ordered-keys');
+const imports = detectedIn('threads/requests/import-keys');
 const listings = detectedIn('sim/isolation/listing-states');
 const tables = detectedIn('threads/table/first-typed-writes');
 
@@ -12,6 +13,7 @@ const samples = 'lib/maps/contract/store/key-samples.ts';
 const guard = 'lib/maps/contract/store/key-type-guard.ts';
 const definitions = 'lib/maps/sequencer/index/index-definitions.ts';
 const keyTypes = 'lib/maps/sequencer/index/key-types.ts';
+const importedKeys = 'lib/cluster/import-keys.ts';
 const filtered = 'lib/maps/api/calls/filtered-listings.ts';
 
 export const keyTypeMutants: readonly Mutant[] = [
@@ -128,10 +130,28 @@ export const keyTypeMutants: readonly Mutant[] = [
     [definitions, 'listed.value === null ||', 'true ||'],
   ),
   stores('large-integer-key-passes', 'a rounded ID is accepted as a key', 'beyond 2^53', [
-    'lib/maps/api/format/map-format.ts',
-    '|| Number.isSafeInteger(part)',
-    '|| true',
+    'lib/core/base/item-key.ts',
+    '&& !Number.isSafeInteger(part)',
+    '&& false',
   ]),
+  imports(
+    'import-records-contradicting-type',
+    'an import records numbers for a map of strings',
+    'contradicts the existing keys',
+    [importedKeys, 'conflict === null ? keyType : earlier', 'keyType'],
+  ),
+  imports(
+    'import-ignores-own-key-type',
+    'an import does not check its keys against its own type',
+    'against its own type',
+    [importedKeys, "findKeyMismatch(map, { kind: 'recorded', signature }, key) === null", 'true'],
+  ),
+  imports(
+    'full-export-loses-mixed-keys',
+    'strict mode rejects the mixed keys of a full export',
+    'imported whole',
+    [importedKeys, ' && !isFullExport'],
+  ),
   tools(
     'repl-ignores-key-type',
     'the REPL scans a map instead of using its record',

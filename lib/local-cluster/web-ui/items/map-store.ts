@@ -1,7 +1,7 @@
 /** The Keys panel's adapter for a map, whatever the type of its keys. */
 import { bytesOfText } from '../../../core/base/bytes.ts';
 import { indexConditionsOf } from '../../../core/base/index-input.ts';
-import { partsOfKey } from '../../../core/base/item-key.ts';
+import { hasRoundedPart } from '../../../core/base/item-key.ts';
 import type { MapKey } from '../../../core/base/key.ts';
 import { SAMPLE_COUNT } from '../../../core/base/value-encoding.ts';
 import { isRingletError, problemOf, reworded } from '../../../core/errors.ts';
@@ -50,10 +50,7 @@ export function openMapStore(
 
   /** Rejects a new key that the application could not list, or that the browser may have rounded. */
   async function checkNewKey(key: MapKey): Promise<void> {
-    const isRounded = partsOfKey(key).some(
-      (part) => Number.isInteger(part) && !Number.isSafeInteger(part),
-    );
-    const problem = isRounded
+    const problem = hasRoundedPart(key)
       ? 'The key has an integer beyond ±(2^53 - 1), which has probably been rounded'
       : findKeyMismatch(map, await findKeys(), key);
     if (problem !== null) throw invalidInput(problem, UNREADABLE_NOTE);

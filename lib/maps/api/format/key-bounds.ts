@@ -54,7 +54,7 @@ export function scanOf(
   if (group !== undefined) checkGroup(format, group);
   // A bound may be any number, whereas a group or a prefix names keys.
   for (const named of [group, bounds.prefix])
-    if (named !== undefined) for (const part of partsOfKey(named)) format.checkExact(part);
+    if (named !== undefined) format.checkExact(named as MapKey);
   if (keys.arePlain && keys.types?.length !== 2) return plainScanOf(format, group, bounds);
   const spans = RANGE_NAMES.flatMap((name) => {
     const span = spanOf(format, group, name, bounds[name]);

@@ -1,6 +1,7 @@
 /** Converts the keys of a map to record keys and back (see `item-key.ts`), and finds their partitions. */
 
 import { mapKeyPrefix } from '../../../client/bucket/format.ts';
+import { showKey } from '../../../client/bucket/value-format.ts';
 import {
   type PartitionId,
   type RecordKey,
@@ -10,6 +11,7 @@ import {
 import { isBytes } from '../../../core/base/bytes.ts';
 import { show } from '../../../core/base/check.ts';
 import {
+  hasRoundedPart,
   isPlainKey,
   MARKER,
   partsOfKey,
@@ -64,7 +66,7 @@ export class MapFormat {
     this.keys.check(key);
     const stored = storedItemKey(key, this.keyBytesMax);
     if (typeof key !== 'string') this.checkUnambiguous(key, stored);
-    if (!this.keys.arePlain) for (const part of partsOfKey(key)) this.checkExact(part);
+    if (!this.keys.arePlain) this.checkExact(key);
     const full = recordKey(this.prefix, stored);
     const { ring } = this.environment;
     const partition = Array.isArray(key) ? this.partitionOf(full) : partitionOf(ring, full);
@@ -72,16 +74,11 @@ export class MapFormat {
   }
 
   /** Reports an integer that also stands for its neighbors. `keyType: 'any'` accepts it, so that such keys can be converted. */
-  checkExact(part: KeyPart): void {
+  checkExact(key: MapKey): void {
     const { time } = this.environment;
-    if (!Number.isInteger(part) || Number.isSafeInteger(part)) return;
-    if (time === undefined || this.keys.types === null) return;
-    reportSuspicious(
-      time,
-      'RINGLET_KEY_ROUNDED',
-      `A key of the map ${show(this.publicName)} is an integer beyond ±(2^53 - 1), so it has probably been rounded, and several IDs can share its item`,
-      "Store 64-bit IDs as strings or bytes. If the number is exact, open the map with `keyType: 'any'`.",
-    );
+    if (time === undefined || this.keys.types === null || !hasRoundedPart(key)) return;
+    const explicit = "If the number is exact, open the map with `keyType: 'any'`.";
+    reportRounded(time, this.publicName, key, explicit);
   }
 
   /** Rejects bytes that a listing would take for a number or a tuple. */
@@ -128,4 +125,26 @@ export class MapFormat {
   keyOf(recordKey: RecordKey): MapKey {
     return this.keys.convert(publicItemKey(splitRecordKey(recordKey).key));
   }
+}
+
+/**
+ * Reports a key with an integer beyond ±(2^53 - 1). Only the error names the key, because each distinct warning
+ * is emitted once.
+ *
+ * @param explicit A sentence that says how to use an exact number.
+ * @throws {RingletError} RINGLET_SUSPICIOUS_CALL
+ */
+export function reportRounded(
+  policy: CallPolicy,
+  map: string,
+  key: MapKey,
+  explicit: string,
+): void {
+  const subject = policy.strictMode === true ? `The key ${showKey(key)}` : 'A key';
+  reportSuspicious(
+    policy,
+    'RINGLET_KEY_ROUNDED',
+    `${subject} of the map ${show(map)} has an integer beyond ±(2^53 - 1), so it has probably been rounded, and several IDs can share its item`,
+    `Store 64-bit IDs in a map whose keys are strings or bytes. ${explicit}`,
+  );
 }

@@ -24,7 +24,7 @@ type LookupOptions = Pick<ItemListOptions, 'copy' | 'timeoutMs' | 'signal'>;
 export type KnownKeys =
   | { readonly kind: 'recorded'; readonly signature: KeySignature }
   | { readonly kind: 'sampled'; readonly key: MapKey }
-  | { readonly kind: 'mixed' | 'empty' };
+  | { readonly kind: 'mixed' | 'empty' | 'unknown' };
 
 /** @throws {RingletError} if the record cannot be read */
 export function recordedKeyTypeOf<T>(

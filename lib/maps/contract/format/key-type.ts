@@ -143,6 +143,9 @@ export class TypedKeys {
         ? 'Pass a string, a `Uint8Array`, or a `[group, key]` pair of these.'
         : 'Convert the key.';
     }
+    // A write with another type would contradict the type that the map records.
+    if (this.signature !== undefined)
+      return "Convert the key. To read or delete a stored key of another type, open the map with `keyType: 'any'`.";
     const option = `\`${showKeyType(keyType)}\``;
     return this.types === null
       ? `Open a new map with ${option}, which sorts such keys in order. If the map already has strings as keys, convert the key to a string.`
