@@ -35,13 +35,15 @@ export interface Entries {
     options: { readonly context: string | undefined },
   ): Promise<{ readonly context: string | undefined }>;
   delete(key: string): Promise<void>;
-  keys(options: { readonly prefix: string; readonly limit: number }): AsyncIterable<Key>;
+  keys(options: { readonly prefix: string; readonly limit: number }): AsyncIterable<Key | number>;
+  /** Returns true if a map has recorded numbers as its key type. Only maps have this method. */
+  hasNumberType?(): Promise<boolean>;
   /** Returns what `get` prints after `set` has stored this text. Only maps have this method. */
   normalize?(value: string): string;
   /** Sends the requests that would otherwise precede the next command on a key. Only maps have this method. */
   prepare?(key: string, isWrite: boolean): Promise<void>;
   /** Lists keys by a secondary index. Only maps have this method. */
-  find?(index: string, value: string | undefined, limit: number): AsyncIterable<Key>;
+  find?(index: string, value: string | undefined, limit: number): AsyncIterable<Key | number>;
   /** Works like {@link find}, but also returns the values. Only maps have this method. */
   findItems?(index: string, value: string | undefined, limit: number): AsyncIterable<ShownItem>;
   /** Counts the items that {@link find} would list without a limit. Only maps have this method. */
@@ -50,8 +52,12 @@ export interface Entries {
   indexNames?(): Promise<readonly string[]>;
   /** Counts the items with a prefix or in a group. Only maps have this method. */
   count?(range: { readonly prefix: string } | { readonly group: string }): Promise<number>;
-  /** Deletes all items and indexes, and returns their counts. Only maps have this method. */
-  drop?(): Promise<{ readonly items: number; readonly indexes: number }>;
+  /** Deletes all items, all indexes and the key type. Only maps have this method. */
+  drop?(): Promise<{
+    readonly items: number;
+    readonly indexes: number;
+    readonly hadKeyType: boolean;
+  }>;
   /** Yields each later change to the keys with a prefix. Only maps have this method. */
   watch?(prefix: string): AsyncGenerator<WatchedChange, void, void>;
 }

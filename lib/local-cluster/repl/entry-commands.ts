@@ -18,6 +18,7 @@ import {
   type ShownItem,
   type WatchedChange,
 } from './command.ts';
+import { isNumber } from './map-keys.ts';
 import { withIndexHint, withValueHint } from './query-hints.ts';
 import { resolveCollection } from './resolve-collection.ts';
 import type { Selection } from './selection.ts';
@@ -102,7 +103,12 @@ export function entryCommands(
       about: 'list up to 1,000 keys, optionally only those with a prefix',
       async run(prefix = '') {
         const keys = selection.entries.keys({ prefix, limit: KEY_COUNT_MAX + 1 });
-        return list(keys, showKey, '(more keys not shown; use `keys PREFIX` to narrow the list)');
+        return list(
+          keys,
+          selection.entries,
+          showKey,
+          '(more keys not shown; use `keys PREFIX` to narrow the list)',
+        );
       },
     },
     find: {
@@ -113,6 +119,7 @@ export function entryCommands(
         const keys = selection.entries.find?.(index!, value, KEY_COUNT_MAX + 1);
         const output = await list(
           keys ?? rejectBucket('indexes'),
+          selection.entries,
           showKey,
           '(more keys not shown)',
         );
@@ -179,7 +186,7 @@ export function entryCommands(
     },
     drop: {
       usage: 'NAME',
-      about: 'permanently delete a map with all its items and indexes',
+      about: 'permanently delete a map with all its items, its indexes and its recorded key type',
       async run(name = '') {
         if (DYNAMODB_MAP.test(name)) {
           throw new InputError(
@@ -187,12 +194,13 @@ export function entryCommands(
           );
         }
         const map: CollectionRef = { kind: 'map', name };
-        const result = await target.open(map, selection.settings).drop!();
+        const { hadKeyType, ...result } = await target.open(map, selection.settings).drop!();
         const { collection } = selection;
         if (collection.kind === 'map' && collection.name === name) selection.use(map);
         const { items, indexes } = result;
         if (items + indexes > 0)
           return { text: [`dropped map ${name} (items: ${items}, indexes: ${indexes})`], result };
+        if (hadKeyType) return { text: [`dropped the key type of the empty map ${name}`], result };
         if ((await buckets()).includes(name))
           throw new InputError(`\`${name}\` is a bucket, and only maps can be dropped.`);
         return { text: [`nothing to drop: map ${name} has no items or indexes`], result };
@@ -233,21 +241,28 @@ async function showChanges(
 }
 
 /**
- * Returns the output for a list of keys.
+ * Returns the output for a list of keys. Among numbers, its text quotes a string that looks like a number.
  * @param more The line that is appended if the list is truncated.
  */
 async function list(
-  found: AsyncIterable<Key>,
+  found: AsyncIterable<Key | number>,
+  entries: Entries,
   show: (key: string) => string,
   more: string,
 ): Promise<CommandOutput> {
-  const keys: string[] = [];
-  for await (const key of found) {
-    keys.push(typeof key === 'string' ? key : `${Buffer.from(key).toString('hex')} (hex)`);
-  }
+  const keys: (string | number)[] = [];
+  for await (const key of found)
+    keys.push(typeof key === 'object' ? `${Buffer.from(key).toString('hex')} (hex)` : key);
+  const isAmbiguous = (key: string | number) => typeof key === 'string' && isNumber(key);
+  const needsQuotes =
+    keys.some(isAmbiguous) &&
+    (keys.some((key) => typeof key === 'number') || (await entries.hasNumberType?.()) === true);
   const shown = keys.slice(0, KEY_COUNT_MAX);
-  const text = [...shown.map(show), ...(keys.length > shown.length ? [more] : [])];
-  return { text: keys.length === 0 ? ['(none)'] : text, result: shown };
+  const text = shown.map((key) =>
+    needsQuotes && isAmbiguous(key) ? `"${key}"` : show(String(key)),
+  );
+  if (keys.length > shown.length) text.push(more);
+  return { text: keys.length === 0 ? ['(none)'] : text, result: shown.map(String) };
 }
 
 /** Returns the output for a list of items, with a key and its value on each line. */

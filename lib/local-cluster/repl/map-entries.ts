@@ -1,6 +1,7 @@
 /** Adapts a map to the bucket-like interface through which the REPL reads and writes. */
 
 import { indexConditionsOf } from '../../core/base/index-input.ts';
+import { hasRoundedPart } from '../../core/base/item-key.ts';
 import { isJson } from '../../core/base/json-editing.ts';
 import type { MapKey } from '../../core/base/key.ts';
 import { reportSuspicious } from '../../core/base/suspicious-call.ts';
@@ -12,6 +13,8 @@ import {
   findKeyMismatch,
   findKeyType,
   type KnownKeys,
+  recordedKeyTypeOf,
+  reportRounded,
   setTypeAdvice,
 } from '../../maps/api/internal.ts';
 import { InputError } from '../../terminal/exit.ts';
@@ -28,7 +31,7 @@ export function mapEntries(
   keys: MapKeys = new MapKeys(map),
 ): Entries {
   let sample: Promise<Encoding | null> | null = null;
-  let known: KnownKeys = { kind: 'mixed' };
+  let known: KnownKeys = { kind: 'unknown' };
   let timeoutMs: number | undefined;
   const detectEncoding = (): Promise<Encoding | null> => {
     sample ??= sampleEncoding(map, timeoutMs).then(async (encoding) => {
@@ -48,6 +51,10 @@ export function mapEntries(
     }
     const isPlain = encoding !== null && encoding !== 'json' && encoding !== 'literal';
     const { time } = environmentOf(map);
+    if (hasRoundedPart(key)) {
+      const explicit = "If the number is exact, write it from a program with `keyType: 'any'`.";
+      reportRounded(time, map.name, key, explicit);
+    }
     // The store itself checks a recorded type.
     const problem = known.kind === 'sampled' ? findKeyMismatch(map, known, key) : null;
     if (problem !== null) {
@@ -58,6 +65,7 @@ export function mapEntries(
     const stored = await keepTypes(storedTextOf(text, isPlain), read, time);
     checkReadable(encoding ?? 'json', stored, time);
     const context = await map.set(key, Buffer.from(stored), options);
+    keys.onWritten(key);
     if (encoding === null && !isJson(text)) {
       process.emitWarning(
         `The map ${quote(map.name)} could not be scanned to detect its codec, so the value of ${nameOfItem(key)} was stored as a JSON string, with quotes. If the map uses another codec, set the value again after the outage.`,
@@ -76,21 +84,21 @@ export function mapEntries(
     normalize: (text) => shownValue(Buffer.from(storedTextOf(text, false))),
     async prepare(word, isWrite) {
       if (isWrite) await detectEncoding();
-      await keys.prepare(word);
+      await keys.prepare(word, isWrite);
     },
     async get(name) {
       const { value, version } = await map.entry(await keys.keyOf(name));
       return { siblings: value === undefined ? [] : [shownValue(value)], context: version };
     },
     async set(name, text) {
-      return write(await keys.keyOf(name), text);
+      return write(await keys.keyOf(name, true), text);
     },
     /**
      * Writes with compare-and-set. A map has no siblings, so the write is rejected if it would
      * replace a value that this session has not read. The item keeps its expiry.
      */
     async put(name, text, { context }) {
-      const key = await keys.keyOf(name);
+      const key = await keys.keyOf(name, true);
       const { value: present, version, expiresMs } = await map.entry(key);
       if (context === undefined && present !== undefined) {
         throw new InputError(
@@ -102,13 +110,14 @@ export function mapEntries(
     async delete(name) {
       await map.delete(await keys.keyOf(name));
     },
-    async *keys(options) {
-      const prefix = await keys.prefixOf(options.prefix);
-      for await (const key of map.keys({ ...options, prefix })) yield nameOfItem(key);
+    async *keys({ prefix, limit }) {
+      for await (const key of map.keys({ ...(await keys.rangeOf(prefix)), limit }))
+        yield listedOf(key);
     },
+    hasNumberType: () => keys.hasNumberType(),
     async *find(index, value, limit) {
       for (const query of queriesOf(index, value))
-        for await (const key of map.keys({ ...query, limit })) yield nameOfItem(key);
+        for await (const key of map.keys({ ...query, limit })) yield listedOf(key);
     },
     async *findItems(index, value, limit) {
       for (const query of queriesOf(index, value)) {
@@ -123,16 +132,17 @@ export function mapEntries(
     },
     indexNames: () => map.indexNames(),
     async count(range) {
-      if ('prefix' in range) return map.count({ prefix: await keys.prefixOf(range.prefix) });
+      if ('prefix' in range) return map.count(await keys.rangeOf(range.prefix));
       let count = 0;
       for (const group of await keys.groupsOf(range.group)) count ||= await map.count({ group });
       return count;
     },
     async drop() {
       const indexes = (await map.indexNames()).length;
+      const hadKeyType = (await recordedKeyTypeOf(map)) !== null;
       const items = await map.drop();
-      [sample, known] = [null, { kind: 'mixed' }];
-      return { items, indexes };
+      [sample, known] = [null, { kind: 'unknown' }];
+      return { items, indexes, hadKeyType };
     },
     async *watch(text) {
       // The watch must start before the next command, so only an array can wait for a lookup.
@@ -142,6 +152,10 @@ export function mapEntries(
       }
     },
   };
+}
+
+function listedOf(key: MapKey): string | number {
+  return typeof key === 'number' ? key : nameOfItem(key);
 }
 
 /** Returns the encoding of a map, which is JSON if it is empty, or `null` if the items cannot be read. */

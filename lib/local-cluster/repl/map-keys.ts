@@ -20,12 +20,15 @@ export const LOOKUP_TIMEOUT_MS = 1000;
 
 const NUMBER = /^-?\d+(\.\d+)?(e[+-]?\d+)?$/i;
 
-/** Whether the last successful scan of a map without a record found a number, by client and map name. */
-const scanned = new WeakMap<object, Map<string, boolean>>();
+/** What is known about the keys of a map without a record. A map with `no-numbers` may be empty. */
+type ScannedKeys = 'numbers' | 'others' | 'no-numbers';
+
+/** The results of the last successful scans, by client and map name. */
+const scanned = new WeakMap<object, Map<string, ScannedKeys>>();
 
 export class MapKeys {
   private readonly map: ClusterMap<Uint8Array, MapKey>;
-  private readonly scanned: Map<string, boolean>;
+  private readonly scanned: Map<string, ScannedKeys>;
   private prepared: { readonly word: string; readonly key: MapKey } | null = null;
 
   /** @param map A map that was opened with `keyType: 'any'` and without a location. */
@@ -37,18 +40,18 @@ export class MapKeys {
   }
 
   /** Makes the requests that the next {@link keyOf} of a word would make. */
-  async prepare(word: string): Promise<void> {
+  async prepare(word: string, isWrite: boolean): Promise<void> {
     this.prepared = null;
-    this.prepared = { word, key: await this.keyOf(word) };
+    this.prepared = { word, key: await this.keyOf(word, isWrite) };
   }
 
   /** @throws {InputError} if the word is invalid, or its type is unknown */
-  async keyOf(word: string): Promise<MapKey> {
+  async keyOf(word: string, isWrite = false): Promise<MapKey> {
     const { prepared } = this;
     this.prepared = null;
     if (prepared?.word === word) return prepared.key;
     if (!isNumber(word)) return itemOfName(word);
-    return (await this.hasNumbers(word)) ? exactNumberOf(word) : word;
+    return (await this.hasNumbers(word, isWrite)) ? exactNumberOf(word) : word;
   }
 
   /** Returns the groups that a word can stand for. */
@@ -59,10 +62,18 @@ export class MapKeys {
     return [recorded.startsWith('number,') ? exactNumberOf(word) : word];
   }
 
+  /** Returns the keys that a prefix selects. A number must match as a whole. */
+  async rangeOf(
+    text: string,
+  ): Promise<{ prefix: string | readonly KeyPart[] } | { gte: number; lte: number }> {
+    const recorded = isNumber(text) ? await recordedKeyTypeOf(this.map) : null;
+    if (!recorded?.startsWith('number')) return { prefix: await this.prefixOf(text) };
+    const number = exactNumberOf(text);
+    return recorded === 'number' ? { gte: number, lte: number } : { prefix: [number] };
+  }
+
   /** Parses a prefix. A JSON array has the leading parts of tuples, unless a string key starts with it. */
   async prefixOf(text: string): Promise<string | readonly KeyPart[]> {
-    if (isNumber(text) && (await recordedKeyTypeOf(this.map))?.startsWith('number'))
-      return [exactNumberOf(text)];
     const parts: unknown[] = text.startsWith('[') && isJson(text) ? JSON.parse(text) : [];
     if (typeof parts[0] !== 'number' && (typeof parts[0] !== 'string' || parts[0] === ''))
       return text;
@@ -74,12 +85,24 @@ export class MapKeys {
 
   /** Keeps what another lookup has found, for the commands during a later outage. */
   remember(known: KnownKeys): void {
-    if (known.kind === 'sampled' || known.kind === 'empty')
-      this.scanned.set(this.map.name, 'key' in known && typeof known.key === 'number');
+    if (known.kind === 'empty') this.scanned.set(this.map.name, 'no-numbers');
+    else if (known.kind === 'sampled')
+      this.scanned.set(this.map.name, typeof known.key === 'number' ? 'numbers' : 'others');
+  }
+
+  /** Notes that a map which may have been empty now has a key. */
+  onWritten(key: MapKey): void {
+    if (this.scanned.get(this.map.name) === 'no-numbers') this.remember({ kind: 'sampled', key });
+  }
+
+  /** Returns false in an outage that hides the record. */
+  async hasNumberType(): Promise<boolean> {
+    const options = { timeoutMs: LOOKUP_TIMEOUT_MS };
+    return (await recordedKeyTypeOf(this.map, options).catch(() => null)) === 'number';
   }
 
   /** Without a record, a map has numbers as keys if it has at least one. */
-  private async hasNumbers(word: string): Promise<boolean> {
+  private async hasNumbers(word: string, isWrite: boolean): Promise<boolean> {
     const { map, scanned } = this;
     const options = { copy: 'any', timeoutMs: LOOKUP_TIMEOUT_MS } as const;
     const recorded = await recordedKeyTypeOf(map, options).catch(() => null);
@@ -87,15 +110,18 @@ export class MapKeys {
     try {
       const numbers = { gte: Number.NEGATIVE_INFINITY, lte: Number.POSITIVE_INFINITY };
       const first = await map.first({ ...numbers, ...options });
-      scanned.set(map.name, typeof first?.key === 'number');
-      return scanned.get(map.name)!;
+      if (typeof first?.key === 'number') scanned.set(map.name, 'numbers');
+      else if (scanned.get(map.name) !== 'others') scanned.set(map.name, 'no-numbers');
+      return scanned.get(map.name) === 'numbers';
     } catch (error) {
       if (!isRingletError(error)) throw error;
       // The scan needs every partition, whereas the command may need only one.
       const exists = (key: MapKey) => map.has(key, options).catch(() => false);
       const [isNumberKey, isStringKey] = await Promise.all([exists(Number(word)), exists(word)]);
       if (isNumberKey || isStringKey) return isNumberKey;
-      if (scanned.has(map.name)) return scanned.get(map.name)!;
+      const last = scanned.get(map.name);
+      // An application may have written the first numbers of an empty map during the outage.
+      if (last !== undefined && (last !== 'no-numbers' || !isWrite)) return last === 'numbers';
       throw new InputError(
         `The key type of the map ${quote(map.name)} cannot be determined now, so \`${word}\` could be a number or a string. ${asSentence(problemOf(error))} Retry after the outage, or write '"${word}"' for the string.`,
       );
@@ -108,7 +134,7 @@ export function possibleKeysOf(word: string): readonly MapKey[] {
   return isNumber(word) ? [word, Number(word)] : [itemOfName(word)];
 }
 
-function isNumber(word: string): boolean {
+export function isNumber(word: string): boolean {
   return NUMBER.test(word) && Number.isFinite(Number(word));
 }
 
@@ -119,9 +145,10 @@ function exactNumberOf(word: string): number {
 
 /** Rejects JSON whose numbers would be rounded, because they would then name another item. */
 function checkExact(json: string): void {
-  const loss = findJsonLoss(json);
-  if (loss !== null)
-    throw new InputError(`The key \`${json}\` cannot be used without loss: ${loss}`);
+  if (findJsonLoss(json) === null) return;
+  throw new InputError(
+    `The key \`${json}\` cannot be used without loss, because JavaScript would round a number in it. Store such IDs in a map whose keys are strings.`,
+  );
 }
 
 /**

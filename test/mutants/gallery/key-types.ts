@@ -162,7 +162,11 @@ export const keyTypeMutants: readonly Mutant[] = [
     'repl-guesses-key-type',
     'the REPL takes a number for a string in an outage',
     'without a record',
-    ['lib/local-cluster/repl/map-keys.ts', 'if (scanned.has(map.name)) return', 'return'],
+    [
+      'lib/local-cluster/repl/map-keys.ts',
+      "if (last !== undefined && (last !== 'no-numbers' || !isWrite)) return",
+      'return',
+    ],
   ),
   listings(
     'filter-counts-examined-items',

@@ -32,8 +32,10 @@ test('the REPL shows and accepts numbers and tuples', async (t) => {
   await run('set 2.0 two');
   t.is(await numbers.get(2), 'two');
   t.deepEqual(await run('keys'), ['2', '10']);
+  t.deepEqual([await run('keys 2'), await run('count 1')], [['2'], ['0']]);
+  await rejects('set 9007199254740992 x', /The key 9007199254740992 .* rounded/);
   t.regex((await run('replicas 10')).join(), /ten/);
-  await rejects('set 1300000000000000001 x', /without loss/);
+  await rejects('set 1300000000000000001 x', /without loss.* a map whose keys are strings/);
   await rejects('set ten 10', /have `keyType: 'number'`/);
   await numbers.clear();
   await run('set 3 three');
@@ -46,6 +48,24 @@ test('the REPL shows and accepts numbers and tuples', async (t) => {
   for (const prefix of ['7', '[7,"ann"]'])
     t.deepEqual(await run(`keys ${prefix}`), ['[7,"ann",2]']);
   t.deepEqual(await run('count-group 7'), ['1']);
+});
+
+test('the REPL tells strings from numbers, and reports a dropped key type', async (t) => {
+  const selected = { kind: 'map', name: 'm' } as const;
+  const { cluster, repl, run } = await openReplCluster(t, { nodes: 1 }, selected);
+  const map = cluster.map('m', { keyType: 'any' });
+  await map.set('4', 1);
+  t.deepEqual(await run('keys'), ['4']);
+  await map.set(4, 1);
+  t.like(await repl.execute('keys'), { text: ['"4"', '4'], result: ['4', '4'] });
+  await map.clear();
+  await cluster.import(['{"map":"m","keyType":"number"}']);
+  await cluster.import(['{"map":"m","key":"4","json":1}'], { checkEncoding: false });
+  t.deepEqual(await run('keys'), ['"4"']);
+  await map.clear();
+  t.deepEqual(await run('drop m'), ['dropped the key type of the empty map m']);
+  const numbers = cluster.map('m', { keyType: 'number' });
+  await t.throwsAsync(numbers.get('1' as never), { message: /Convert the key\. .*'any'/ });
 });
 
 test('the trace of a command has no lookup of the key type', async (t) => {
@@ -74,12 +94,15 @@ for (const keyType of ['number', 'any'] as const) {
       ),
     ) as [number, number];
     await map.set(stored, 1);
+    await run('use map empty', 'get 7', 'use map m');
     for (const id of lost) await cluster.node(id).kill();
     if (keyType === 'any')
       await rejects(`set ${absent} 1`, /key type of the map "m" cannot be determined/);
     else await run(`set ${absent} 1`);
     await run(`set ${stored} 2`);
     t.deepEqual([await map.get(stored), await cluster.map('m').has(String(absent))], [2, false]);
+    await run('use map empty');
+    await rejects('set 7 1', /key type of the map "empty" cannot be determined/);
   });
 }
 
