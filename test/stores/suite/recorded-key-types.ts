@@ -179,16 +179,19 @@ export function testRecordedKeyTypes(test: Suite): void {
     await indexed.set('a', { v: 1 });
   });
 
-  test('a transaction that replaces the last string key records its type', async (t, stores) => {
-    const strict = await openStrict(t, stores);
-    const [typed, plain] = [strict.map(stores.name, numbers), strict.map(stores.name)];
-    await plain.set('1', 1);
-    await (strict as Cluster).transaction(async (tx) => {
-      await tx.map(plain).delete('1');
-      await tx.map(typed).set(1, 1);
-    });
-    await t.throwsAsync(plain.set('1', 1), mismatch);
-  });
+  test.needing('transactions')(
+    'a transaction that replaces the last string key records its type',
+    async (t, stores) => {
+      const strict = await openStrict(t, stores);
+      const [typed, plain] = [strict.map(stores.name, numbers), strict.map(stores.name)];
+      await plain.set('1', 1);
+      await (strict as Cluster).transaction(async (tx) => {
+        await tx.map(plain).delete('1');
+        await tx.map(typed).set(1, 1);
+      });
+      await t.throwsAsync(plain.set('1', 1), mismatch);
+    },
+  );
 
   test('only one of several concurrent first writers records its type', async (t, stores) => {
     const first = await openStrict(t, stores);
