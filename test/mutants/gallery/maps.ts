@@ -229,8 +229,7 @@ export const mapMutants: readonly Mutant[] = [
   {
     id: 'old-write-replaces-newer',
     bug: 'a retried write overwrites newer writes, for example when a transaction is replayed',
-    checkers: ['I34', 'I33'],
-    isBulk: true,
+    checkers: ['test'],
     changes: [
       {
         file: requests,
@@ -239,7 +238,10 @@ export const mapMutants: readonly Mutant[] = [
         by: '    const sequenceNumber = Math.max(write.sequenceNumber, found.sequenceNumber + 1);\n    yield* this.store(location, { ...write, sequenceNumber }, settings);',
       },
     ],
-    plan: contended,
+    test: {
+      file: 'test/sim/transaction-entries.test.ts',
+      title: 'a replay neither shortens nor restores',
+    },
   },
   {
     id: 'transaction-without-intent',
