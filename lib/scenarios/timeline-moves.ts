@@ -20,6 +20,8 @@ export interface RunCase {
 /** The resolution of a run's length. */
 const TICKS_PER_SECOND = 20;
 
+const SPARE_SECONDS = 0.25;
+
 /** Events do not move to before this time, so that the first operations still run without faults. */
 const FIRST_SECONDS = 0.01;
 
@@ -71,6 +73,17 @@ const shortening = lowering<RunCase>(
   (from, ticks) => endingAt(from, ticks / TICKS_PER_SECOND),
 );
 
+/** A fault may only delay an operation until the one that matters. A slightly longer run then needs no such fault. */
+const tradingForTime: Move<RunCase, unknown> = function* (state) {
+  for (let index = 0; index < pairsOf(state.best).length; ) {
+    const { faults, seconds } = state.best;
+    const pair = pairsOf(state.best)[index]!;
+    const others = faults.filter((event) => !pair.includes(event));
+    if (!(yield { ...state.best, faults: others, seconds: round(seconds + SPARE_SECONDS, 3) }))
+      index++;
+  }
+};
+
 /** The clients come first, because few of them need a long run to collide. A short run then ends just after its bug. */
 export const timelineMoves: readonly Move<RunCase, unknown>[] = [
   lowering<RunCase>(
@@ -87,4 +100,5 @@ export const timelineMoves: readonly Move<RunCase, unknown>[] = [
     ({ faults }: RunCase) => faults,
     (from, faults) => ({ ...from, faults }),
   ),
+  tradingForTime,
 ];

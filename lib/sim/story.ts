@@ -68,7 +68,7 @@ export function formatSeconds(ms: number): string {
 }
 
 export function headingOf({ heading, rows, omittedCount }: StorySection): string {
-  return `${heading}${omittedCount > 0 ? ` (after ${omittedCount} earlier ones)` : ''}${rows.length === 0 ? ': none' : ''}`;
+  return `${heading}${omittedCount > 0 ? ` (after ${omittedCount} earlier ${omittedCount === 1 ? 'one' : 'ones'})` : ''}${rows.length === 0 ? ': none' : ''}`;
 }
 
 export function formatStory({ sections, observations, problem, notes = [] }: Story): string[] {

@@ -100,7 +100,13 @@ export function storyOf(evidence: Evidence, problem: string): Story {
         ]
       : []),
   ];
-  return { sections, observations: observations.map(({ text }) => text), problem, notes, lanes };
+  return {
+    sections,
+    observations: [...new Set(observations.map(({ text }) => text))],
+    problem,
+    notes,
+    lanes,
+  };
 }
 
 /** Returns the observations that concern the keys, in their order. Interruptions take precedence. */
