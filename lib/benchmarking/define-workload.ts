@@ -102,8 +102,8 @@ export interface Workload<State, Instance = undefined> {
   readonly teardown?: ((context: WorkloadContext<NoInfer<State>>) => unknown) | undefined;
   /**
    * The time after which an unfinished operation ends the benchmark. It counts from when all earlier
-   * operations have finished, so a long queue under overload is not mistaken for a hang. Only time
-   * without injected faults counts.
+   * operations have finished, so a long queue under overload is not mistaken for a hang. In a search, only
+   * time without injected faults counts.
    *
    * @default 30000
    */

@@ -530,7 +530,7 @@ export function simHelp(reference: string): CommandHelp {
   return {
     summary: 'Test your code, or Ringlet itself, under simulated random faults',
     description:
-      "Run simulated clusters with random faults, and check that Ringlet's guarantees hold. A seed determines the plan of a run: its cluster, workload and faults. Without options, the command runs a short sweep of seeds. Use --seeds to search more runs for a failure, or --seed to reproduce and debug one run. With --workload, it runs your own module instead, shrinks the first failure, and tells its story.",
+      "Run simulated clusters with random faults, and check that Ringlet's guarantees hold. A seed determines the plan of a run: its cluster, workload and faults. Without options, the command runs a short sweep of seeds. Use --seeds to search more runs for a failure, or --seed to reproduce and debug one run. With --workload, it runs your own module instead, shrinks the first failure, and tells its story. If the module has a start function, it runs as several instances, which are killed and paused too.",
     details: `
 Examples:
   ringlet sim

@@ -2,6 +2,7 @@
  * The names of the processes in which a workload module with `start` is simulated, and the faults that they accept.
  * As with zones, a node of the same name takes precedence.
  */
+import { shortList } from '../core/base/short-list.ts';
 import { InputError } from '../terminal/exit.ts';
 import type { Fault } from './fault.ts';
 import type { Names } from './topology.ts';
@@ -24,7 +25,7 @@ export function splitFault(
   clusterNames: Names,
 ): { ofProcesses: NamedFault | null; ofCluster: Fault | null } {
   const isProcess = (name: string): boolean =>
-    (name === HOST || /^app-\d+$/.test(name)) && !clusterNames.includes(name);
+    (name === HOST || /^app-?\d+$/.test(name)) && !clusterNames.includes(name);
   if (!('names' in fault) || !fault.names.some(isProcess))
     return { ofProcesses: null, ofCluster: fault };
   const others = fault.names.filter((name) => !isProcess(name));
@@ -45,7 +46,7 @@ export function checkProcessFault(fault: NamedFault, instances: Names, isSimulat
       instances.length === 0
         ? `The cluster has no node "${name}". A process of that name exists only if a workload module has a \`start\` function.`
         : name !== HOST && !instances.includes(name)
-          ? `The module has no instance "${name}", because its last one is ${instances.at(-1)}. Raise \`instances\` in the module.`
+          ? `The module has no instance "${name}", but only ${shortList(instances)}. For more, raise \`instances\` in the module.`
           : !isSimulated
             ? `On threads, the instances and the host run in one process, so "${name}" cannot have a fault. Add --simulated, or use \`ringlet sim --workload\`.`
             : !types.includes(fault.type)

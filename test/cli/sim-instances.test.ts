@@ -232,3 +232,94 @@ test.serial('a mistake in the use of instances is reported as such', async (t) =
     t.regex(stderr, message);
   }
 });
+
+const write = "cluster.map('m').set('k', 1)";
+const timeline = ['--seed', '1', '--duration', '2s'];
+
+test.serial(
+  'a service in the state outlives its caller, which sees no result after its kill',
+  async (t) => {
+    const file = filesOf(t, {
+      'app.mts': `class Provider {
+      #batch;
+      send() {
+        return this.#batch ??= new Promise((resolve) => setTimeout(resolve, 300)).then(() => { this.#batch = undefined; });
+      }
+    }
+    export default {
+      setup: () => ({ services: { provider: new Provider() }, pids: [] }),
+      start() {},
+      operations: { pay: { async run({ state, cluster }) {
+        await state.services.provider.send();
+        if (process.pid === 1001 && performance.now() > 800) state.pids.push(process.pid);
+        await ${write};
+      } } },
+      verify: ({ state }) => state.pids.length === 0 || 'The killed instance ran on.',
+    };`,
+    });
+    const result = await run([
+      'sim',
+      '--workload',
+      file,
+      ...timeline,
+      ...at('0.45s restart app-1'),
+    ]);
+    t.like(result, { status: 0, failure: null }, result.stderr);
+  },
+);
+
+test.serial('an instance that exits is restarted', async (t) => {
+  const file = filesOf(t, {
+    'app.mts': `export default {
+    setup: () => ({ startCount: 0 }),
+    start: ({ state, cluster }) => (state.startCount++, ${write}.catch(() => process.exit(1))),
+    operations: { write: { run: ({ cluster }) => ${write}.catch(() => process.exit(1)) } },
+    verify: ({ state }) => state.startCount > 2,
+  };`,
+  });
+  const result = await run(['sim', '--workload', file, ...timeline, ...at('0.5s kill a,b,c,d')]);
+  t.like(result, { status: 0, failure: null }, result.stderr);
+});
+
+test.serial(
+  'each instance keeps its CommonJS files, also for a require in a function',
+  async (t) => {
+    const file = filesOf(t, {
+      'app.mts': `export default { instances: 2, start: ({ load }) => load('./one.cjs'),
+      operations: { write: { run: ({ instance, cluster }) => (instance.check(), ${write}) } } };`,
+      'one.cjs': `const first = require('./two.cjs');
+      exports.check = () => require('node:assert').ok(first === require('./two.cjs') && first.pid === process.pid);`,
+      'two.cjs': 'exports.pid = process.pid;',
+    });
+    t.like(await run(['sim', '--workload', file, ...timeline, ...at('1s restart app-1')]), {
+      status: 0,
+      failure: null,
+    });
+  },
+);
+
+test.serial('a kill before the acknowledgment of a job runs its handler again', async (t) => {
+  const file = filesOf(t, {
+    'app.mts': `import { JobQueue } from 'ringlet/jobs';
+    export default {
+      setup: () => ({ count: 0, charged: [] }),
+      start({ cluster, state }) {
+        const queue = new JobQueue(cluster, 'charges');
+        void queue.work((id) => void state.charged.push(id));
+        return queue;
+      },
+      operations: { buy: { run: ({ instance, state }) => instance.add(++state.count) } },
+      async verify({ state, cluster }) {
+        await new JobQueue(cluster, 'charges').drain();
+        return new Set(state.charged).size === state.charged.length || 'An order was charged twice.';
+      },
+    };`,
+  });
+  const options = [
+    ...timeline,
+    '--clients',
+    '1',
+    ...at('0s rate 2', '0.25s kill app-1 before call 2'),
+  ];
+  t.regex((await run(['sim', '--workload', file, ...options])).failure.message, /charged twice/);
+});

@@ -129,3 +129,40 @@ test.serial('an operation has hung only if it does not finish without faults eit
   t.like(await search('isWritten'), { status: 0, failure: null });
   t.regex((await search('!hasFailed')).failure.message, /operation "write" did not finish/);
 });
+
+test.serial('an unhandled rejection of a call repeats when its story is recorded', async (t) => {
+  const file = filesOf(t, {
+    'app.mjs': `export default { ${write}, setup({ cluster }) { setInterval(() => cluster.map('m').set('beat', 1), 100); } };`,
+  });
+  const { failure } = await run([
+    'sim',
+    '--workload',
+    file,
+    '--seed',
+    '1',
+    ...short,
+    ...at('0.3s kill a,b,c,d'),
+  ]);
+  t.like(failure, { kind: 'error', isReproducible: true });
+});
+
+test.serial(
+  'a benchmark limits the time of an operation during a fault, and a search does not',
+  async (t) => {
+    const file = filesOf(t, {
+      'app.mjs': `export default { operationTimeoutMs: 1000, ${write} };`,
+    });
+    const options = [
+      '--workload',
+      file,
+      '--duration',
+      '5s',
+      ...at('0s rate 10', '0.5s freeze a,b,c,d', '4s thaw a,b,c,d'),
+    ];
+    t.regex(
+      (await run(['bench', '--simulated', ...options])).stderr,
+      /did not finish within 1000 ms/,
+    );
+    t.like(await run(['sim', '--seed', '1', ...options]), { status: 0, failure: null });
+  },
+);

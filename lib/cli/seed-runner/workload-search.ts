@@ -33,7 +33,7 @@ export async function searchWorkload(
   );
   output.say();
   await using threads = new TrialThreads(signal);
-  const { totals, failure, hasRequests } = await findFailure(options, threads);
+  const { totals, failure, hasRequests, hasInstances } = await findFailure(options, threads);
   if (failure === null) {
     if (!hasRequests) {
       throw new InputError(
@@ -41,7 +41,7 @@ export async function searchWorkload(
       );
     }
     output.say(
-      `${totals.seeds === 1 ? 'The seed' : `All ${formatCount(totals.seeds)} seeds`} passed: ${plural(totals.operations, 'operation')} ran under ${plural(totals.events, 'event')}, and ${formatCount(totals.errors)} of them failed with a RingletError.`,
+      `${totals.seeds === 1 ? 'The seed' : `All ${formatCount(totals.seeds)} seeds`} passed: ${plural(totals.operations, 'operation')} ran under ${plural(totals.events, 'event')}, and ${formatCount(totals.errors)} of them failed with a RingletError${hasInstances ? ' or with their instance' : ''}.`,
     );
     output.result({ ...totals, failure: null });
     return ExitStatus.Ok;
@@ -94,7 +94,7 @@ export async function searchWorkload(
 async function findFailure({ given, seeds, from, jobs }: SearchOptions, threads: TrialThreads) {
   const totals: Totals = { seeds: 0, operations: 0, errors: 0, events: 0 };
   const failures: { seed: number; outcome: TrialOutcome }[] = [];
-  let hasRequests = false;
+  let [hasRequests, hasInstances] = [false, false];
   using _progress = showProgress(
     'sim',
     seeds,
@@ -107,11 +107,17 @@ async function findFailure({ given, seeds, from, jobs }: SearchOptions, threads:
   await inParallel(seedsToRun(), jobs, async (seed) => {
     const outcome = await threads.run({ ...given, seed }, { isHeard: seeds === 1 });
     hasRequests ||= outcome.hasRequests;
+    hasInstances = outcome.hasInstances;
     totals.seeds += 1;
     totals.operations += outcome.operations;
     totals.errors += outcome.errors;
     totals.events += outcome.events.filter(({ command }) => !command.startsWith('rate ')).length;
     if (outcome.problem !== null) failures.push({ seed, outcome });
   });
-  return { totals, hasRequests, failure: failures.sort((a, b) => a.seed - b.seed)[0] ?? null };
+  return {
+    totals,
+    hasRequests,
+    hasInstances,
+    failure: failures.sort((a, b) => a.seed - b.seed)[0] ?? null,
+  };
 }

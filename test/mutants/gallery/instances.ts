@@ -33,6 +33,19 @@ export const instanceMutants: readonly Mutant[] = [
     test: { file: instances, title: 'a killed instance runs no further line' },
   },
   {
+    id: 'service-dies-with-caller',
+    bug: 'the timers of a mock in the state belong to the instance that has called it',
+    checkers: ['test'],
+    changes: [
+      {
+        file: `${engine}/simulation/outside-world.ts`,
+        replace: 'loop.scope.run(this.process,',
+        by: 'loop.scope.run(caller,',
+      },
+    ],
+    test: { file: instances, title: 'a service in the state outlives' },
+  },
+  {
     id: 'unused-cluster-passes',
     bug: 'a search passes although no operation has used its cluster',
     checkers: ['test'],

@@ -23,6 +23,8 @@ export interface InstancesOptions {
 }
 
 export interface Instances {
+  /** Returns the state that the instances receive. */
+  share(state: unknown): unknown;
   /** Starts the instances one after another. */
   start(): Promise<void>;
   /** Runs an operation in the next instance that is up. */
@@ -57,6 +59,7 @@ export function instancesOnThreads(
   let count = 0;
   redirectOpening(openInInstance);
   return {
+    share: (state) => state,
     async start() {
       for (const name of names) {
         const work = () => current.run(cluster, start, name, own);

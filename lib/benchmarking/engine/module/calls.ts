@@ -22,6 +22,7 @@ import {
   type UpdateProgress,
 } from '../../../index.ts';
 import type { Work } from '../run/task.ts';
+import { simulation } from '../simulation/current.ts';
 
 /** The calls that one execution of an operation has completed. */
 export class Calls implements Work {
@@ -237,7 +238,9 @@ function instrument(prototype: object, counters: Record<string, Counter>): void 
           ? method.apply(this, args)
           : current.run(undefined, () => method.apply(this, args));
       onStarted?.(returned);
-      if (calls === undefined) return returned;
+      // The observer's handler must not hide an unhandled rejection, so the module gets a promise of its own.
+      if (calls === undefined)
+        return simulation !== null && 'then' in returned ? returned.then() : returned;
       const finish = (result: unknown): unknown => {
         count(calls, result as never, args[0] as never, this);
         return result;

@@ -92,6 +92,7 @@ export async function startWorkload(
       ? null
       : (hostedClusters.get(cluster)?.createInstances(options) ??
         instancesOnThreads(options, { cluster, signal: stop.signal }));
+  if (instances !== null) Object.assign(context, { state: instances.share(state) });
   /** Runs `work` with the context of the next instance, if the module has any. */
   const dispatch = (own: typeof context, work: (own: typeof context) => Promise<void>) =>
     instances?.run((started) => work({ ...own, ...started })) ?? work(own);

@@ -9,6 +9,7 @@ import { childProcessOptions } from '../../../../workers/system/node-options.ts'
 import { isError, messageOf, quote, stacksOf } from '../../../core/errors.ts';
 import { asInput, InputError } from '../../../terminal/exit.ts';
 import { simulation } from '../simulation/current.ts';
+import { CommonJsCopies } from './common-js.ts';
 
 const isCheckout = import.meta.url.endsWith('.ts');
 const libraryUrl = new URL('../../../', import.meta.url);
@@ -39,6 +40,7 @@ export class WorkloadSource {
   private readonly userUrls = new Set<string>();
   /** The JavaScript files among them that are ES modules. */
   private readonly scriptUrls = new Set<string>();
+  private readonly commonJs = new CommonJsCopies(this.userUrls);
 
   constructor(file: string) {
     const what = `Cannot load the workload ${quote(file)}`;
@@ -61,11 +63,10 @@ export class WorkloadSource {
   /** Returns the `load` function for one start of an instance. All its calls share one new copy of each file. */
   createLoader(): (file: string | URL) => Promise<unknown> {
     const query = newQuery();
-    let isFirst = true;
+    const owner = simulation?.process ?? {};
     return async (file) => {
       const url = this.urlOf(file);
-      if (isFirst) this.forgetCommonJs();
-      isFirst = false;
+      this.commonJs.use(owner);
       this.entryUrls.add(url + query);
       if (!isEsModule(url)) {
         this.userUrls.add(url);
@@ -77,6 +78,7 @@ export class WorkloadSource {
       await simulation
         ?.hold(import(`data:text/javascript,${encodeURIComponent(linking)}`))
         .catch(() => {});
+      this.commonJs.use(owner);
       return this.importEntry(url + query);
     };
   }
@@ -106,13 +108,7 @@ export class WorkloadSource {
 
   close(): void {
     this.hooks?.deregister();
-    this.forgetCommonJs();
-  }
-
-  /** CommonJS modules are cached by their paths, so a query does not renew them. */
-  private forgetCommonJs(): void {
-    const { cache } = createRequire(this.url);
-    for (const url of this.userUrls) delete cache[fileURLToPath(url)];
+    this.commonJs.close();
   }
 
   /** Describes a thrown value on one line, as in ` at shop.ts:12: the message`. */

@@ -10,7 +10,7 @@ import { isMainThread } from 'node:worker_threads';
 import { type Linked, RequestList } from '../../../../workers/internal.ts';
 import { asSentence, isRingletError } from '../../../core/errors.ts';
 import { InputError } from '../../../terminal/exit.ts';
-import { simulation } from '../simulation/current.ts';
+import { ProcessExit, simulation } from '../simulation/current.ts';
 import { defaultTimeouts } from './definition.ts';
 import type { WorkloadSource } from './source.ts';
 import { setRealInterval, startWatchdog, TICK_MS } from './watchdog.ts';
@@ -18,7 +18,7 @@ import { setRealInterval, startWatchdog, TICK_MS } from './watchdog.ts';
 const IMPORT_TIMEOUT_MS = 30_000;
 
 const REAL_IO_ADVICE =
-  'With --simulated, a module can wait only for the cluster and for timers. Use synchronous calls such as readFileSync, or do the I/O at the top level of the module.';
+  'In a simulation, code can wait only for the cluster and for timers. Use synchronous calls such as readFileSync and scryptSync, or do the I/O at the top level of the workload module itself.';
 
 /** A part of the module that can be called. */
 export interface Step {
@@ -45,6 +45,8 @@ export class Supervisor {
   isFailureReported = false;
   /** Returns true if a fault of the last `limitMs` may explain a call that has not finished. The call then gets more time. */
   excusesHang: ((limitMs: number) => boolean) | null = null;
+  /** Names the likely causes of a hang in a simulation. */
+  hangAdvice = REAL_IO_ADVICE;
   readonly source: WorkloadSource;
   private readonly name: string;
   /** The calls in flight. A `Set` would keep finished calls alive until the next full GC. */
@@ -136,7 +138,8 @@ export class Supervisor {
 
   private onStray(label: string, error: unknown): void {
     // A timer that the module has left running may use a cluster whose benchmark is over.
-    if (!isRingletError(error, 'RINGLET_CLOSED')) this.failWith(label, error);
+    if (!isRingletError(error, 'RINGLET_CLOSED') && !(error instanceof ProcessExit))
+      this.failWith(label, error);
   }
 
   private tick(): void {
@@ -152,7 +155,8 @@ export class Supervisor {
     const problem = `${label} did not finish within ${limitMs} ms. ${adviceFor(limit)}`;
     if (simulation === null || limit === null) this.fail(problem);
     // Virtual time can pass faster than a file is read.
-    else void simulation.awaitRealIo().then(() => this.fail(`${problem} ${REAL_IO_ADVICE}`, label));
+    else
+      void simulation.awaitRealIo().then(() => this.fail(`${problem} ${this.hangAdvice}`, label));
   }
 
   private checkBlocked(blockedMs: number): InputError | null {

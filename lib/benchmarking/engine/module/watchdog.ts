@@ -15,6 +15,8 @@ export const TICK_MS = 100;
 /** A simulation replaces the global timers, but a blocked thread is blocked in real time. */
 export const setRealInterval = setInterval;
 const setRealImmediate = setImmediate;
+/** In a simulated instance, `process.exit` ends only that instance. */
+const realExit = process.exit.bind(process);
 
 /** The thread interrupts the main thread each time that it has missed this many more ticks. */
 const MISSED_TICK_COUNT = 5;
@@ -70,5 +72,5 @@ function exitWith(error: Error): never {
   fs.writeSync(2, `${process.stderr.isTTY ? '\n' : ''}${errorLine(error)}\n`);
   // Node.js would print "Waiting for the debugger to disconnect", although it does not wait.
   process.once('exit', () => fs.closeSync(2));
-  process.exit(exitStatusOf(error));
+  return realExit(exitStatusOf(error));
 }

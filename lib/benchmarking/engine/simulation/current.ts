@@ -32,6 +32,9 @@ export function misuseError(message: string): Error {
   return error;
 }
 
+/** Unwinds the stack of an instance that has exited. It is not a failure of the module. */
+export class ProcessExit extends Error {}
+
 const { now } = Date;
 
 /** Returns the real date, also during a simulation. */

@@ -7,12 +7,13 @@
  *    the calls of another one with it.
  */
 import { isPromise } from 'node:util/types';
+import { JobQueue } from '../../../embedding/adapters/jobs.ts';
 import { Cluster, type ClusterOptions } from '../../../index.ts';
 import type { Trigger } from '../../../scenarios/fault.ts';
 import type { VirtualLoop } from '../../../virtual-host/virtual-loop.ts';
 import { VirtualProcess } from '../../../virtual-host/virtual-process.ts';
 import { apiOf } from '../module/calls.ts';
-import { misuseError, simulation } from './current.ts';
+import { misuseError, ProcessExit, simulation } from './current.ts';
 
 type Method = (this: object, ...args: unknown[]) => unknown;
 
@@ -26,11 +27,19 @@ const LAZY_METHODS = ['entries', 'items', 'keys', 'values', 'list'];
 /** The instance that has opened each cluster, map and bucket. It is `null` for the maps and buckets of the benchmark. */
 const openers = new WeakMap<object, InstanceProcess | null>();
 
-let isInstrumented = false;
+/** The prototypes of the API's classes. It is empty until they are intercepted. */
+const prototypes: object[] = [];
+
+export function isOfApi(value: object): boolean {
+  return prototypes.includes(Object.getPrototypeOf(value));
+}
+
 /** The depth of the calls on the stack. Those that Ringlet makes itself do not count. */
 let depth = 0;
 
 export class InstanceProcess extends VirtualProcess {
+  /** Is called when the application calls `process.exit`. */
+  onExit: () => void = () => {};
   private readonly connect: (options: ClusterOptions) => Promise<Cluster>;
   private pending: PendingFault | undefined;
   private callCount = 0;
@@ -94,9 +103,9 @@ export class InstanceProcess extends VirtualProcess {
 
 /** Passes the calls of the API through the running instance, for the rest of the process. Call it before `setup`. */
 export function interceptApi(cluster: Cluster): void {
-  if (isInstrumented) return;
-  isInstrumented = true;
+  if (prototypes.length > 0) return;
   for (const [prototype, methods] of apiOf(cluster)) {
+    prototypes.push(prototype);
     for (const name of Object.keys(methods)) {
       wrap(prototype, name, (target, call) => {
         const running = InstanceProcess.running();
@@ -121,6 +130,25 @@ export function interceptApi(cluster: Cluster): void {
       return collection;
     });
   }
+  // The acknowledgment of a job is a call too, although the application does not make it.
+  const { work } = JobQueue.prototype;
+  JobQueue.prototype.work = function (handle, options) {
+    const running = InstanceProcess.running();
+    if (running === undefined || typeof handle !== 'function')
+      return work.call(this, handle, options);
+    const acknowledged: typeof handle = async (task, job) => {
+      const result = await handle(task, job);
+      await running.intercept(() => Promise.resolve());
+      return result;
+    };
+    return work.call(this, acknowledged, options);
+  };
+  wrap(process, 'exit', (_, exit) => {
+    const running = InstanceProcess.running();
+    if (running === undefined) return exit();
+    running.onExit();
+    throw new ProcessExit(`Instance ${running.name} called process.exit()`);
+  });
 }
 
 function checkOpener(target: object, running: InstanceProcess | undefined): void {

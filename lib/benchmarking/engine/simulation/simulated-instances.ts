@@ -20,11 +20,15 @@ import {
 import { ringletErrorIn } from '../module/completion.ts';
 import { simulation } from './current.ts';
 import { InstanceProcess } from './instance-process.ts';
+import { OutsideWorld } from './outside-world.ts';
 
 /** A start that fails with a `RingletError` is repeated after this time, as a process supervisor would do. */
 const RESPAWN_MS = 500;
 /** After the run, when no fault remains, this many failed starts end the benchmark. */
 const ATTEMPT_COUNT_MAX = 20;
+
+const SHARING_ADVICE =
+  'A killed instance releases no lock and fires no timer, so also check what the instances share: packages, the state, and the variables of the workload module.';
 
 const FIRST_PID = 1001;
 
@@ -34,6 +38,7 @@ interface Slot {
   stop: AbortController;
   /** It is `null` until `start` has returned. */
   own: StartedInstance | null;
+  hasExited: boolean;
 }
 
 export class SimulatedInstances implements Instances {
@@ -45,6 +50,7 @@ export class SimulatedInstances implements Instances {
   private attemptsLeft = Number.POSITIVE_INFINITY;
   private startCount = 0;
   private runCount = 0;
+  private isClosed = false;
 
   constructor(
     machine: VirtualMachine,
@@ -55,6 +61,11 @@ export class SimulatedInstances implements Instances {
     this.options = options;
     this.connect = connect;
     redirectOpening((given) => InstanceProcess.running()?.open(given));
+    options.supervisor.hangAdvice = SHARING_ADVICE;
+  }
+
+  share(state: unknown): unknown {
+    return new OutsideWorld(this.machine.loop, this.machine.process).adopt(state);
   }
 
   async start(): Promise<void> {
@@ -81,6 +92,7 @@ export class SimulatedInstances implements Instances {
   }
 
   async abort(): Promise<void> {
+    this.isClosed = true;
     const running = [...this.slots.values()].filter(({ process }) => process.state === 'running');
     await Promise.allSettled(running.map((slot) => this.callIn(slot, () => slot.stop.abort())));
   }
@@ -123,7 +135,8 @@ export class SimulatedInstances implements Instances {
     const process = new InstanceProcess(this.machine.loop, name, this.connect);
     process.pid = FIRST_PID + this.startCount++;
     process.skewMs = this.slots.get(name)?.process.skewMs ?? 0;
-    const slot = { name, process, stop: new AbortController(), own: null };
+    const slot = { name, process, stop: new AbortController(), own: null, hasExited: false };
+    process.onExit = () => this.onExit(slot);
     setMaxListeners(0, slot.stop.signal);
     this.slots.set(name, slot);
     return slot;
@@ -143,26 +156,43 @@ export class SimulatedInstances implements Instances {
     slot.process.kill();
   }
 
-  private restart(former: Slot): void {
+  /** An instance that exits while it starts has failed to start, which its caller handles. */
+  private onExit(slot: Slot): void {
+    const wasUp = slot.own !== null;
+    slot.hasExited ||= slot.process.state !== 'killed';
+    this.kill(slot);
+    const restart = (): void => {
+      if (this.slots.get(slot.name) === slot && !this.isClosed) this.restart(slot, RESPAWN_MS);
+    };
+    if (wasUp) this.machine.loop.schedule(0, restart, null);
+  }
+
+  private restart(former: Slot, delayMs = 0): void {
     this.kill(former);
-    const starting = this.startUntilUp(this.spawn(former.name));
+    const starting = this.startUntilUp(this.spawn(former.name), delayMs);
     this.starting.add(starting);
     void starting.then(() => this.starting.delete(starting));
   }
 
   /** It never rejects, because the supervisor keeps the error that ends the benchmark. */
-  private async startUntilUp(first: Slot): Promise<void> {
+  private async startUntilUp(first: Slot, firstDelayMs: number): Promise<void> {
     const { supervisor } = this.options;
     const step = { ...START_STEP, label: 'start() after a crash' };
     const expectedOf = (error: unknown) => (this.attemptsLeft-- > 0 ? ringletErrorIn(error) : null);
-    for (let slot = first, delayMs = 0; ; slot = this.spawn(slot.name), delayMs = RESPAWN_MS) {
+    for (
+      let slot = first, delayMs = firstDelayMs;
+      ;
+      slot = this.spawn(slot.name), delayMs = RESPAWN_MS
+    ) {
       await supervisor.call(step, () => this.startIn(slot, delayMs), expectedOf).catch(() => {});
-      if (slot.own !== null || slot.process.state === 'killed' || supervisor.failure) return;
+      const isKilled = slot.process.state === 'killed' && !slot.hasExited;
+      if (slot.own !== null || isKilled || this.slots.get(slot.name) !== slot || supervisor.failure)
+        return;
       this.kill(slot);
     }
   }
 
-  private callIn<T>({ name, process }: Slot, work: () => T): Promise<Awaited<T>> {
+  private callIn<T>(slot: Slot, work: () => T): Promise<Awaited<T>> {
     const checked = async (): Promise<Awaited<T>> => {
       try {
         return await work();
@@ -170,10 +200,14 @@ export class SimulatedInstances implements Instances {
         if (simulation?.isOutside) simulation.onRealIo();
       }
     };
-    return process.call(
+    return slot.process.call(
       checked,
       () =>
-        new RingletError('RINGLET_INTERRUPTED', `Instance ${name} was killed`, { definite: false }),
+        new RingletError(
+          'RINGLET_INTERRUPTED',
+          `Instance ${slot.name} ${slot.hasExited ? 'called process.exit()' : 'was killed'}`,
+          { definite: false },
+        ),
     );
   }
 }

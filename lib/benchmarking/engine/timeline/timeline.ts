@@ -8,7 +8,7 @@ import { isRingletError, messageOf } from '../../../core/errors.ts';
 import { type EventReport, Player, reportOf } from '../../../scenarios/player.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { round } from '../../../terminal/output.ts';
-import { capacityOf, commandsOf } from '../plan.ts';
+import { capacityOf, commandsOf, hasOwnHost } from '../plan.ts';
 import { LoadCurve } from '../run/load-curve.ts';
 import type { Measurement } from '../run/measurement.ts';
 import type { Phase } from '../run/phase-load.ts';
@@ -58,6 +58,8 @@ export async function expectStoredRecords({ plan, target, ycsb, signal }: Sessio
 
 /** One run of the plan's timeline. Call `measure`, and then `finish`. */
 export class Timeline {
+  /** True if a fault excuses a slow operation of a module during the run too, and not only after it. */
+  isPatient: boolean;
   private readonly session: Session;
   /** Another store has no commands, so its timeline only changes the rate. */
   private readonly commands: Commands | undefined;
@@ -81,6 +83,7 @@ export class Timeline {
     const { plan } = session;
     const durationSeconds = plan.workload.secondsMax!;
     this.session = session;
+    this.isPatient = hasOwnHost(plan);
     this.durationSeconds = durationSeconds;
     const { ringlet } = session.target;
     this.commands = ringlet && new Commands(session, ringlet);
@@ -149,6 +152,7 @@ export class Timeline {
   /** An operation has hung only if it has had its whole time limit without faults. After the run, that requires removing them. */
   private excusesHang(limitMs: number, playing: Promise<void>): boolean {
     const commands = this.commands!;
+    if (!this.isPatient && this.nowSeconds() < this.durationSeconds) return false;
     const isExcused =
       commands.hadFaultsWithin(limitMs) && performance.now() < this.recoveredMs + limitMs;
     if (isExcused && this.nowSeconds() >= this.durationSeconds) {

@@ -99,6 +99,7 @@ async function judge(session: Session, tellsStory: boolean): Promise<TrialOutcom
     await session.prepare();
     requestCount = 0;
     const timeline = new Timeline(session);
+    timeline.isPatient = true;
     await timeline.measure({
       partCount: PART_COUNT,
       onBegin: () => {
