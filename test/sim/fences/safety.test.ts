@@ -35,7 +35,12 @@ function holdFenceListings({ client }: InDoubtFixture): () => number {
   const held: (() => void)[] = [];
   client.startScan = (wanted, settings, onDone, onFailed) => {
     const hold: typeof onDone = (result) => void held.push(() => onDone(result));
-    startScan(wanted, settings, wanted.countMax === 1024 ? hold : onDone, onFailed);
+    startScan(
+      wanted,
+      settings,
+      wanted.countMax === 1024 && wanted.bytesMax === 256 * 1024 ? hold : onDone,
+      onFailed,
+    );
   };
   return () => {
     client.startScan = startScan;
