@@ -26,6 +26,9 @@ import { isAcknowledged } from './versions.ts';
 const OUTAGE_CODES =
   /^RINGLET_(TIMEOUT|UNAVAILABLE|QUORUM_UNMET|NODE_STOPPED|SESSION_BEHIND|RECORD_CORRUPT)$/;
 
+/** If an error counts some replicas that have responded, the coordinator has replied with that count. */
+const REPLY_COUNT = /\b[1-9]\d* of \d+ required replicas/;
+
 export function failure(request: PastRequest, evidence: KeyEvidence): Conclusion | null {
   const { type, error } = request;
   // The sequencer can repeat a request, so only a map's call tells what its caller has seen.
@@ -94,7 +97,8 @@ function obstaclesOfSent(
   };
   // The client can learn that a node has stopped before the host logs it.
   if (error!.code === 'RINGLET_NODE_STOPPED') period.toMs += LOG_DELAY_MS;
-  const own = coordinator === null ? [] : stalled(coordinator);
+  const hasReplied = REPLY_COUNT.test(request.error?.problem ?? '');
+  const own = coordinator === null || hasReplied ? [] : stalled(coordinator);
   const isStopped = faultsIn(own).some(({ effects }) => !effects.includes('slow disk'));
   const hasSent = exchanges.some(({ from }) => from === coordinator);
   const replicas = request.replicas.map(nameOf);

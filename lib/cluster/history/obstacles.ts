@@ -35,6 +35,9 @@ export interface Period {
 /** A fault accounts for a delay if it adds at least this fraction of it. */
 const DELAY_SHARE_MIN = 1 / 2;
 
+/** A step contributes to a timeout if it takes at least this fraction of the available time. */
+const STEP_SHARE_MIN = 1 / 10;
+
 /** A request can wait for the fsync before its own, and then for its own. */
 const FSYNC_COUNT = 2;
 
@@ -135,9 +138,72 @@ export function obstacleIn(
     const faults = rejection.status === 'corrupt' ? damage : [];
     return { node, observed: `node ${node} replied "${rejection.status}"`, faults };
   }
-  if (replies.length > 0) return { node, ...inTransit(evidence, 'reply', [node, from!], replies) };
-  const faults = stallsOf(evidence, node, { fromMs: arrivedMs, toMs: deadlineMs });
-  return faults.length === 0 ? null : { node, observed: `node ${node} had not replied`, faults };
+  const message = sent.find((one) => one.arrivedMs === arrivedMs)!;
+  const availableMs = deadlineMs - message.sentMs;
+  const delivery: Step = {
+    ms: arrivedMs - message.sentMs,
+    describe: (ms) => `the message from ${from} to ${node} had taken ${ms} ms`,
+    faults: from === null ? [] : delaysOf(evidence, [from, node], message),
+  };
+  const [reply] = replies.toSorted((a, b) => a.sentMs - b.sentMs);
+  if (reply === undefined) {
+    const faults = stallsOf(evidence, node, { fromMs: arrivedMs, toMs: deadlineMs });
+    if (faults.length === 0) return null;
+    const stall = { node, observed: `node ${node} had not replied`, faults };
+    const isSufficient = faults.some(
+      ({ effects, ms }) => !effects.includes('slow disk') || ms! >= availableMs,
+    );
+    return isSufficient ? stall : withSteps(stall, [delivery], availableMs);
+  }
+  const last = { node, ...inTransit(evidence, 'reply', [node, from!], replies) };
+  // The earlier steps matter only if the reply could have arrived in time without them.
+  if (reply.arrivedMs - reply.sentMs > availableMs) return last;
+  const handling: Step = {
+    ms: reply.sentMs - arrivedMs,
+    describe: (ms) => `node ${node} had taken ${ms} ms to reply`,
+    faults: stallsOf(evidence, node, { fromMs: arrivedMs, toMs: reply.sentMs }),
+  };
+  return withSteps(last, [delivery, handling], availableMs);
+}
+
+/** A completed part of an exchange, with its duration and the faults that account for that. */
+interface Step {
+  readonly ms: number;
+  describe(roundedMs: number): string;
+  readonly faults: readonly FaultSpan[];
+}
+
+/** Adds to an obstacle the earlier steps that have used a significant part of the available time. */
+function withSteps(obstacle: Obstacle, steps: readonly Step[], availableMs: number): Obstacle {
+  const slow = steps.filter(({ ms }) => ms >= STEP_SHARE_MIN * availableMs);
+  if (slow.length === 0) return obstacle;
+  const clauses = slow.map(({ ms, describe }) => describe(Math.round(ms)));
+  return {
+    node: obstacle.node,
+    observed: `${obstacle.observed}, after ${clauses.join(' and ')}`,
+    faults: [...slow.flatMap(({ faults }) => faults), ...obstacle.faults],
+  };
+}
+
+/** Returns the faults of a link that had an effect when a message was sent. */
+function faultsAt(
+  evidence: KeyEvidence,
+  link: readonly [string, string],
+  effect: Effect,
+  sentMs: number,
+): FaultSpan[] {
+  return linkFaults(evidence, link, effect, { fromMs: sentMs - 1, toMs: sentMs + LOG_DELAY_MS });
+}
+
+/** Returns the faults that account for the latency of a transmission. */
+function delaysOf(
+  evidence: KeyEvidence,
+  link: readonly [string, string],
+  { sentMs, arrivedMs }: Transmission,
+): FaultSpan[] {
+  return faultsAt(evidence, link, 'delay', sentMs).filter(
+    ({ ms }) => ms! >= DELAY_SHARE_MIN * (arrivedMs - sentMs),
+  );
 }
 
 /** Describes the fate of a message of which no transmission has arrived in time. */
@@ -147,17 +213,17 @@ function inTransit(
   link: readonly [string, string],
   transmissions: readonly Transmission[],
 ): Omit<Obstacle, 'node'> {
-  const { sentMs, verdict } = transmissions.toSorted((a, b) => a.sentMs - b.sentMs)[0]!;
+  const first = transmissions.toSorted((a, b) => a.sentMs - b.sentMs)[0]!;
+  const { sentMs, verdict } = first;
   const start = `the ${noun} from ${link[0]} to ${link[1]}`;
-  const faultsWith = (effect: Effect): FaultSpan[] =>
-    linkFaults(evidence, link, effect, { fromMs: sentMs - 1, toMs: sentMs + LOG_DELAY_MS });
+  const faultsWith = (effect: Effect): FaultSpan[] => faultsAt(evidence, link, effect, sentMs);
   if (verdict.type === 'drop')
     return { observed: `${start} was dropped`, faults: faultsWith(verdict.reason) };
   if (verdict.type !== 'delay')
     return { observed: `${start} was held`, faults: faultsWith('hold') };
   return {
     observed: `${start} was still in flight, with a latency of ${Math.round(verdict.delayMs)} ms`,
-    faults: faultsWith('delay').filter(({ ms }) => ms! >= DELAY_SHARE_MIN * verdict.delayMs),
+    faults: delaysOf(evidence, link, first),
   };
 }
 

@@ -1,7 +1,7 @@
 /** Explains a stale read: it finds the nodes whose replies made up the result, and why each of them lacked the write. */
 import type { Conclusion, KeyEvidence } from './evidence.ts';
 import { completedMsOf, exchangesOf, isGood } from './exchanges.ts';
-import { describeSpans } from './fault-spans.ts';
+import { describeSpans, type FaultSpan } from './fault-spans.ts';
 import {
   coordinatorOf,
   faultsIn,
@@ -96,14 +96,11 @@ export function absenceOf(
     return fallbackOf(evidence, write, node, later);
   const wasStored = hasStored(evidence, write, node, atMs);
   const obstacle = wasStored ? null : obstacleOf(evidence, write, node, atMs);
-  if (obstacle !== null) {
-    const observed = `${labelOf(write)} had not reached node ${node}: ${obstacle.observed}`;
-    return { ...obstacle, reason: 'undelivered', observed };
-  }
   const period = { fromMs: write.endMs, toMs: atMs };
   const faults = nodeFaults(evidence, node, ['data loss'], period).filter(
     ({ startMs }) => startMs >= write.startMs,
   );
+  if (obstacle !== null) return undeliveredOrErased(write, obstacle, faults);
   const stored = wasStored ? `node ${node} had stored the write` : '';
   if (faults.length > 0) {
     const observed = `${stored ? `${stored}, and` : `node ${node}`} was ${faults[0]!.state} after it`;
@@ -116,6 +113,29 @@ export function absenceOf(
       ? `node ${node} was not a replica node of the key at the time of the write`
       : `the records do not show why node ${node} lacked the write`;
   return { node, reason: 'unknown', observed, faults };
+}
+
+/**
+ * Returns why a node lacks a write whose own message has met an obstacle. If the node has lost data since then, the
+ * obstacle does not prove that the write never arrived, because a repair may have delivered it.
+ */
+function undeliveredOrErased(
+  write: PastRequest,
+  obstacle: Obstacle,
+  losses: readonly FaultSpan[],
+): Absence {
+  const { node } = obstacle;
+  const loss = losses.at(-1);
+  if (loss === undefined) {
+    const observed = `${labelOf(write)} had not reached node ${node}: ${obstacle.observed}`;
+    return { ...obstacle, reason: 'undelivered', observed };
+  }
+  // A wipe removes every key, so a fault that ended before it has no effect. Corruption can spare the key.
+  const lasting = obstacle.faults.filter(
+    ({ endMs }) => loss.state !== 'wiped' || endMs > loss.startMs,
+  );
+  const observed = `node ${node} was ${loss.state} after ${labelOf(write)}. It is unknown whether it had the write by then: ${obstacle.observed}, but anti-entropy is not recorded`;
+  return { node, reason: 'erased', observed, faults: [...lasting, ...losses] };
 }
 
 /** A fallback node has no write of its own, so the question is why the request did not use the replica nodes. */

@@ -112,6 +112,20 @@ const situations: Record<string, Situation> = {
     says: /^Read 2 missed write 1: node B was wiped\..* had stored the write/,
     omits: /sloppy|fallback|R was/,
   },
+  'a stale read on a node that was repaired and then wiped': {
+    async plant({ cluster, network, node, strictAt, at, A, B }) {
+      await network.partition([[B]]);
+      await strictAt(A).put('k', 'new');
+      await network.heal();
+      await cluster.repair();
+      await node(B).wipe();
+      await network.partition([[B]]);
+      await node(B).restart();
+      await at(B).get('k');
+    },
+    says: /^Read 2 missed write 1: node B was wiped\..* unknown whether .* anti-entropy is not recorded\.$/,
+    omits: /had not reached|isolated/,
+  },
   'a stale read on a fallback node': {
     async plant({ network, at, A, X }) {
       await at(A).put('k', 'new', { w: 3 });
@@ -204,6 +218,51 @@ const situations: Record<string, Situation> = {
       await fails(strictAt(A).put('k', 'new', SHORT));
     },
     says: /^Write 1 failed while nodes [BC], [BC] were slowed by 5000 ms per fsync\./,
+  },
+  'a write whose timeout the disks and the links use up together': {
+    async plant({ network, node, strictAt, A, B, C }) {
+      for (const id of [B, C]) {
+        await node(id).slowDisk(600);
+        await network.link(id, A).set({ latencyMs: 1000 });
+      }
+      await fails(strictAt(A).put('k', 'new', { timeoutMs: 1500 }));
+    },
+    says: /^Write 1 failed while nodes [BC], [BC] were slowed by 600 ms per fsync, and links .* after node [BC] had taken \d+ ms to reply/,
+  },
+  'a write whose timeout the two directions of a link use up together': {
+    async plant({ network, strictAt, A, B, C }) {
+      for (const id of [B, C]) {
+        await network.link(A, id).set({ latencyMs: 500 });
+        await network.link(id, A).set({ latencyMs: 600 });
+      }
+      await fails(strictAt(A).put('k', 'new', { timeoutMs: 1000 }));
+    },
+    says: /^Write 1 failed while links A>[BC], A>[BC] were set to latencyMs=500, and links .*=600\./,
+  },
+  'a write over slow links from a coordinator whose slow disk has synced in time': {
+    async plant({ network, node, strictAt, A, B, C }) {
+      await node(A).slowDisk(550);
+      for (const id of [B, C]) await network.link(A, id).set({ latencyMs: LONG_MS });
+      await fails(strictAt(A).put('k', 'new', { timeoutMs: 1000 }));
+    },
+    says: /^Write 1 failed while links A>[BC], A>[BC] were set to latencyMs=600000\./,
+    omits: /fsync|had not replied/,
+  },
+  'a write at a coordinator with a slow disk': {
+    async plant({ node, strictAt, A }) {
+      await node(A).slowDisk(3000);
+      await fails(strictAt(A).put('k', 'new', { ...SHORT, w: 3 }));
+    },
+    says: /^Write 1 failed while node A was slowed by 3000 ms per fsync\./,
+  },
+  'a read over slow links from a coordinator with a slow disk': {
+    async plant({ network, node, strictAt, A, B, C }) {
+      await node(A).slowDisk(1000);
+      for (const id of [B, C]) await network.link(A, id).set({ latencyMs: LONG_MS });
+      await fails(strictAt(A).get('k', SHORT));
+    },
+    says: /^Read 1 failed while links A>[BC], A>[BC] were set to latencyMs=600000\./,
+    omits: /fsync|had not replied/,
   },
   'a write whose replies are lost': {
     async plant({ network, strictAt, A, B, C }) {
