@@ -6,11 +6,17 @@ import type { Story } from '../../lib/sim/internal.ts';
 import { runCommand } from '../helpers/command/command.ts';
 import { temporaryFolder } from '../helpers/store/store-fixture.ts';
 
-async function storyOf(t: ExecutionContext, text: string, events: readonly string[] = []) {
+async function storyOf(
+  t: ExecutionContext,
+  text: string,
+  events: readonly string[] = [],
+  clientCount = 1,
+) {
   const file = path.join(temporaryFolder(t), 'app.mts');
   fs.writeFileSync(file, text);
   const { stdout, stderr } = await runCommand([
-    ...['sim', '--workload', file, '--seed', '0', '--clients', '1', '--duration', '1s'],
+    ...['sim', '--workload', file, '--seed', '0', '--duration', '1s'],
+    ...['--clients', String(clientCount)],
     ...['0s rate 10', ...events].flatMap((event) => ['--at', event]),
     ...['--json'],
   ]);
@@ -153,6 +159,70 @@ test.serial('the story says where a kill or a pause has interrupted an operation
       note,
       /^The story follows orders 'id\d'.* on app-1 was using \w+ when it was interrupted/,
     );
-    t.like(story.lanes, [{ name: 'app-1', faults: [{ text: events[0].slice(6) }] }]);
+    const text = `${events[0].split(' ')[1]} app-1 (from the event "${events[0]}")`;
+    t.like(story.lanes, [{ name: 'app-1', faults: [{ text }] }]);
+    t.true(story.sections[0]!.rows.some((row) => row.text === text && row.atMs > 250));
   }
+});
+
+test.serial('the story identifies an operation that hung or threw before any call', async (t) => {
+  const moduleOf = (end: string) => `export default {
+    instances: 2,
+    operationTimeoutMs: 300,
+    setup: () => ({ count: 0 }),
+    start() {},
+    operations: { a: { run({ cluster, state }) {
+      if (++state.count === 8) ${end};
+      return cluster.map('m').set('k' + state.count, 0).then(() => new Promise((resolve) => setTimeout(resolve, 150)));
+    } } } };`;
+  const hang = moduleOf('return new Promise(() => {})');
+  const cases = [
+    [hang, [], 'hung'],
+    // The operations that a restart has killed never finish either.
+    [hang, ['0.05s restart app-1,app-2'], 'hung'],
+    [moduleOf(`throw new Error('no')`), [], String.raw`threw the error at 0\.\d+ s`],
+  ] as const;
+  for (const [text, events, end] of cases) {
+    const { story, note } = await storyOf(t, text, events, 4);
+    t.notRegex(note, /hung|threw/);
+    t.regex(
+      story.notes![1]!,
+      new RegExp(
+        String.raw`^The operation a #7 on app-\d started at 0\.\d+ s and ${end}\. No call`,
+      ),
+    );
+  }
+});
+
+test.serial('the story links a repeated job to a kill before its acknowledgment', async (t) => {
+  const moduleOf = (work: string) => `import { JobQueue } from 'ringlet/jobs';
+    export default {
+      instances: 1,
+      setup: () => ({ count: 0, charged: [] }),
+      start({ cluster, state, signal }) {
+        const queue = new JobQueue(cluster, 'charges');
+        queue.work((task) => { state.charged.push(task); ${work} }, { signal });
+        return queue;
+      },
+      operations: { buy: { run: ({ instance, state }) => instance.add('order' + ++state.count) } },
+      async verify({ state }) {
+        await new Promise((resolve) => setTimeout(resolve, 50_000));
+        const twice = state.charged.find((task, index) => state.charged.indexOf(task) !== index);
+        return !twice || twice + ' was charged twice.';
+      },
+    };`;
+  const wait = 'return new Promise((resolve) => setTimeout(resolve, 40));';
+  const running = await storyOf(t, moduleOf(wait), ['0.52s kill app-1']);
+  t.regex(
+    running.story.observations.join('\n'),
+    /again as .* app-1 was killed at 0.520 s, while the handler was running, and before the queue had stored its acknowledgment/,
+  );
+  // The kill waits for a call that the handler does not await, so it strikes just after the handler has returned.
+  const returned = await storyOf(t, moduleOf(`void cluster.map('m').get('k');`), [
+    '0.45s kill app-1 before call 2',
+  ]);
+  t.regex(
+    returned.story.observations.join('\n'),
+    /again as .* app-1 was killed at [\d.]+ s, after the handler had returned at [\d.]+ s, and before/,
+  );
 });

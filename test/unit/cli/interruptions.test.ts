@@ -65,8 +65,18 @@ test('a pause between two calls names both, and its length', (t) => {
   );
 });
 
-test('a pause without a thaw lasts until the instance runs again', (t) => {
-  t.regex(textOf([[0, 3007]], 3007, [[7, 'freeze app-1']]), /^app-1 was paused for 3.000 s/);
+test('a pause without a thaw lasts until the faults are removed, or until a restart', (t) => {
+  t.regex(
+    textOf([[0, 3007]], 3007, [[7, 'freeze app-1']]),
+    /^app-1 was paused at 0.007 s until the faults were removed after the run, /,
+  );
+  t.regex(
+    textOf([[0, NEVER]], NEVER, [
+      [7, 'freeze app-1'],
+      [1007, 'restart app-1'],
+    ]),
+    /^app-1 was paused for 1.000 s/,
+  );
 });
 
 test('the faults of other instances and of nodes interrupt nothing', (t) => {

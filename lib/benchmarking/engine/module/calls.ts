@@ -31,8 +31,6 @@ export class Calls implements Work {
   reads = 0;
   writes = 0;
   items = 0;
-  /** The observer of calls may set this. It receives the operation's error, if there is one. */
-  onEnded: ((...errors: unknown[]) => void) | null = null;
   /** The errors that calls reported in their results, by the bucket and key that they concern. */
   private failures: Map<string, RingletError> | null = null;
 
@@ -43,13 +41,7 @@ export class Calls implements Work {
 
   /** Runs `operation`, and records its calls here. */
   record<T>(operation: () => T): T {
-    const returned = current.run(this, operation);
-    if (observer !== null && returned instanceof Promise)
-      returned.then(
-        () => this.onEnded?.(),
-        (error) => this.onEnded?.(error),
-      );
-    return returned;
+    return current.run(this, operationObserver?.(this, operation) ?? operation);
   }
 
   addWrite({ name }: Collection, key: Key, error?: RingletError): void {
@@ -190,10 +182,15 @@ export type CallObserver = (call: {
   readonly args: unknown[];
 }) => ((returned: unknown) => void) | null;
 
-let observer: CallObserver | null = null;
+/** Sees each execution of an operation before it starts, and returns an equivalent function to run in its place. */
+export type OperationObserver = <T>(calls: Calls, operation: () => T) => () => T;
 
-export function observeCalls(next: CallObserver | null): void {
+let observer: CallObserver | null = null;
+let operationObserver: OperationObserver | undefined;
+
+export function observeCalls(next: CallObserver | null, onOperation?: OperationObserver): void {
   observer = next;
+  operationObserver = onOperation;
 }
 
 /** Instruments the API for the rest of the process. Calls outside {@link Calls.record} are unaffected. */

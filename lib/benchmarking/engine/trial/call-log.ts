@@ -4,7 +4,8 @@ import { types } from 'node:util';
 import { hostTime } from '../../../../workers/system/host-time.ts';
 import { preciseWallMsOf } from '../../../core/base/time.ts';
 import { isRingletError, messageOf } from '../../../core/errors.ts';
-import type { CallObserver, Calls } from '../module/calls.ts';
+import type { CallObserver, Calls, OperationObserver } from '../module/calls.ts';
+import { ringletErrorIn } from '../module/completion.ts';
 import type { WorkloadSource } from '../module/source.ts';
 import { simulation } from '../simulation/current.ts';
 import { type Collection, collectionOf, followKeys, itemKeyOf, type Touched } from './call-keys.ts';
@@ -12,12 +13,21 @@ import { resultOf, shown } from './value-text.ts';
 
 /** One execution of an operation, or one attempt of a job. */
 export interface Execution {
-  /** Its name in a story, such as `deposit #12`. */
+  /** The name of the operation, as in `deposit`. */
+  readonly name: string;
+  /** Its name in a story, such as `deposit #12`. Operations are numbered in the order in which they start. */
   readonly label: string;
+  /** The instance in which it runs, or `null` outside of instances. */
+  readonly instance: string | null;
+  readonly startMs: number;
   /** It is infinite while the execution runs, and if its instance was killed. */
   endMs: number;
   /** The message of the error with which it has ended. */
   error: string | null;
+  /** True if that error is neither a `RingletError` nor caused by one. In an operation, such an error ends the run. */
+  isErrorUnexpected: boolean;
+  /** For a job, the number of this attempt according to the queue. */
+  readonly attempt?: number;
 }
 
 export interface ModuleCall extends Touched {
@@ -72,6 +82,17 @@ export class CallLog {
     return preciseWallMsOf(hostTime);
   }
 
+  /** The executions of operations, including those that have made no call, in the order in which they started. */
+  get operations(): Execution[] {
+    return [...this.executions.values()];
+  }
+
+  readonly observeOperation: OperationObserver = (calls, operation) => () => {
+    const execution = this.createExecution(calls.name, this.executions.size + 1);
+    this.executions.set(calls, execution);
+    return runUntilEnd(operation, (...errors) => this.endExecution(execution, errors));
+  };
+
   readonly observe: CallObserver = ({ calls, collection: object, method, args }) => {
     const frames = new Error().stack!.split('\n').slice(1 + OWN_FRAME_COUNT);
     // Outside an operation, only the direct caller tells a module's calls from those of Ringlet itself.
@@ -90,7 +111,7 @@ export class CallLog {
     const texts = args.map((one) => shown(one));
     if (method === 'transaction' && Array.isArray(args[0])) texts[0] = describeItems(args[0]);
     const call = this.begin({
-      operation: this.attempt.getStore() ?? (calls === undefined ? null : this.executionOf(calls)),
+      operation: this.attempt.getStore() ?? (calls && this.executions.get(calls)) ?? null,
       ...{ position, method, target: { ...collection, key: args[0] } },
       subject: typeof args[0] === 'function' || args.length === 0 ? name : `${name} ${texts[0]}`,
       text: `${name}.${method}(${texts.join(', ')})`,
@@ -114,26 +135,29 @@ export class CallLog {
     };
   };
 
-  private executionOf(calls: Calls): Execution {
-    const { executions } = this;
-    if (executions.has(calls)) return executions.get(calls)!;
-    const execution = createExecution(`${calls.name} #${executions.size + 1}`);
-    calls.onEnded = (...errors) => this.endExecution(execution, errors);
-    executions.set(calls, execution);
-    return execution;
+  private createExecution(name: string, number: number): Execution {
+    return {
+      ...{ name, label: `${name} #${number}`, instance: simulation?.instance ?? null },
+      ...{ startMs: this.nowMs, endMs: Number.POSITIVE_INFINITY },
+      ...{ error: null, isErrorUnexpected: false },
+    };
   }
 
   private endExecution(execution: Execution, errors: readonly unknown[]): void {
     execution.endMs = this.nowMs;
     execution.error = errors.length === 0 ? null : messageOf(errors[0]);
+    execution.isErrorUnexpected = errors.length > 0 && ringletErrorIn(errors[0]) === null;
   }
 
   /** Records each run of a job's handler as a call, and as the execution to which its own calls belong. */
   private followHandler(handle: object, queue: Collection, position: string): unknown {
     return new Proxy(handle as () => unknown, {
       apply: (handler, self, given) => {
-        const [task, { id }] = given;
-        const operation = createExecution(`${queue.name} job #${++this.attemptCount}`);
+        const [task, { id, attempt }] = given;
+        const operation = {
+          ...this.createExecution(`${queue.name} job`, ++this.attemptCount),
+          attempt,
+        };
         const item = itemKeyOf(queue, id);
         const call = this.begin({
           ...{ operation, position, method: 'attempt', target: item, subject: item.subject },
@@ -144,15 +168,10 @@ export class CallLog {
           this.endExecution(operation, errors);
           this.end(call, errors.length === 0 ? {} : { error: errorOf(errors[0]) });
         };
-        try {
-          const returned = this.attempt.run(operation, () => Reflect.apply(handler, self, given));
-          if (types.isPromise(returned)) returned.then(() => end(), end);
-          else end();
-          return returned;
-        } catch (error) {
-          end(error);
-          throw error;
-        }
+        return runUntilEnd(
+          () => this.attempt.run(operation, () => Reflect.apply(handler, self, given)),
+          end,
+        );
       },
     });
   }
@@ -190,8 +209,17 @@ export class CallLog {
   }
 }
 
-function createExecution(label: string): Execution {
-  return { label, endMs: Number.POSITIVE_INFINITY, error: null };
+/** Returns what `work` returns. When it has finished, `end` receives its error, if there is one. */
+function runUntilEnd<T>(work: () => T, end: (...errors: unknown[]) => void): T {
+  try {
+    const returned = work();
+    if (types.isPromise(returned)) returned.then(() => end(), end);
+    else end();
+    return returned;
+  } catch (error) {
+    end(error);
+    throw error;
+  }
 }
 
 function errorOf(error: unknown): ModuleCall['error'] {

@@ -4,7 +4,7 @@
  * while its writer still works, and a timestamp from a skewed clock.
  */
 import { formatSeconds } from '../../../sim/internal.ts';
-import type { ModuleCall } from './call-log.ts';
+import type { Execution, ModuleCall } from './call-log.ts';
 
 export interface Observation {
   readonly atMs: number;
@@ -16,6 +16,8 @@ interface Context {
   readonly startMs: number;
   /** Returns the time at which the value that a call has written expires. */
   expiryOf(call: ModuleCall): number;
+  /** Returns the time at which the process of an execution was killed, which is infinite if it never was. */
+  killedMsOf(execution: Execution): number;
 }
 
 const READS = ['get', 'entry', 'has'];
@@ -37,7 +39,10 @@ export const hasWritten = (call: ModuleCall): boolean =>
 const at = ({ position }: ModuleCall): string => position && ` at ${position}`;
 
 /** Returns a phrase such as `deposit #12`, or `deposit #12 on app-1`. */
-export function callerOf({ operation, instance }: ModuleCall): string {
+export function callerOf({
+  operation,
+  instance,
+}: Pick<ModuleCall, 'operation' | 'instance'>): string {
   return `${operation?.label ?? 'background work'}${instance === null ? '' : ` on ${instance}`}`;
 }
 
@@ -49,7 +54,8 @@ export function patternsOf(calls: readonly ModuleCall[], context: Context): Obse
   const byOperation = Map.groupBy(calls, ({ operation }) => operation);
   const bySubject = Map.groupBy(calls, ({ subject }) => subject);
   return calls.flatMap((call) => {
-    if (call.method === 'attempt') return repeatedJob(call, bySubject.get(call.subject)!) ?? [];
+    if (call.method === 'attempt')
+      return repeatedJob(call, bySubject.get(call.subject)!, context) ?? [];
     if (call.operation === null || !isWrite(call)) return [];
     const [own, all] = [byOperation.get(call.operation)!, bySubject.get(call.subject)!];
     const previous = own.findLast(
@@ -86,11 +92,31 @@ function rerun(call: ModuleCall): Observation | null {
   return { atMs: call.startMs, text, calls: [call] };
 }
 
-function repeatedJob(call: ModuleCall, all: readonly ModuleCall[]): Observation | null {
+function repeatedJob(
+  call: ModuleCall,
+  all: readonly ModuleCall[],
+  context: Context,
+): Observation | null {
   const earlier = all.findLast((one) => one.method === 'attempt' && one.startRank < call.startRank);
   if (earlier === undefined) return null;
-  const text = `The job ${call.subject} ran as ${callerOf(earlier)}, and again as ${callerOf(call)}. A job can run more than once, so its handler must be idempotent.`;
+  const text = `The job ${call.subject} ran as ${callerOf(earlier)}, and again as ${callerOf(call)}.${killBetween(earlier.operation!, call.operation!, context)} A job can run more than once, so its handler must be idempotent.`;
   return { atMs: call.startMs, text, calls: [earlier, call] };
+}
+
+/** Returns a sentence if the instance of a job's attempt was killed before it had acknowledged the job. */
+function killBetween(
+  first: Execution,
+  second: Execution,
+  { startMs, killedMsOf }: Context,
+): string {
+  const killedMs = killedMsOf(first);
+  // The queue counts a further attempt only if it has stored no acknowledgment. A new job with the same ID starts at 1.
+  const isRetry = second.attempt! > first.attempt!;
+  if (!isRetry || first.error !== null || killedMs > second.startMs) return '';
+  const state = Number.isFinite(first.endMs)
+    ? `after the handler had returned at ${formatSeconds(first.endMs - startMs)}`
+    : 'while the handler was running';
+  return ` ${first.instance} was killed at ${formatSeconds(killedMs - startMs)}, ${state}, and before the queue had stored its acknowledgment.`;
 }
 
 function skewedTimestamp(call: ModuleCall): Observation | null {

@@ -1,7 +1,8 @@
 /** Chooses the keys that a story follows. The first of four rules that yields a key applies. */
 import type { ItemKey } from './call-keys.ts';
-import type { ModuleCall } from './call-log.ts';
+import type { Execution, ModuleCall } from './call-log.ts';
 import { callerOf, type Observation } from './call-patterns.ts';
+import { isOfOperation, quotes } from './failed-operation.ts';
 import type { Interruption } from './interruptions.ts';
 
 export interface Focus {
@@ -14,15 +15,13 @@ export interface Focus {
 
 const KEY_COUNT_MAX = 4;
 
-/** A problem quotes an error if it contains this much of its message. */
-const QUOTE_LENGTH = 60;
-
 const WORD = String.raw`[\p{L}\p{N}_]`;
 const SEPARATOR = String.raw`[^\p{L}\p{N}]`;
 
 /** @param observations They are ordered by time. */
 export function focusOf(
   problem: string,
+  failedOperation: Execution | null,
   calls: readonly ModuleCall[],
   interruptions: readonly Interruption[],
   observations: readonly Observation[],
@@ -32,28 +31,21 @@ export function focusOf(
     const reason = `the problem names ${named.length > 1 ? 'them' : 'it'}`;
     return { keys: named, reason, calls: [] };
   }
-  const killed = interruptions
-    .filter(({ period }) => period.fault.type === 'kill')
-    .map(({ calls: [call] }) => call!.operation);
-  const isQuoted = (message: string | null | undefined): boolean =>
-    !!message && problem.includes(message.replace(/\s+/g, ' ').trim().slice(0, QUOTE_LENGTH));
-  const thrower =
-    calls.findLast(({ operation }) => isQuoted(operation?.error)) ??
-    calls.findLast(({ error }) => isQuoted(error?.message));
-  const hung = calls.find(
-    ({ operation }) =>
-      operation?.endMs === Number.POSITIVE_INFINITY &&
-      !killed.includes(operation) &&
-      problem.includes(`"${operation.label.replace(/ #\d+$/, '')}" did not finish`),
-  );
-  const failed = thrower ?? hung;
+  // An error can also reach the problem from a job, from an unawaited promise or from `verify`.
+  const source = isOfOperation(problem)
+    ? undefined
+    : (calls.findLast(({ operation }) => quotes(problem, operation?.error)) ??
+      calls.findLast(({ error }) => quotes(problem, error?.message)));
+  const failed =
+    source ?? calls.find(({ operation }) => operation !== null && operation === failedOperation);
+  const hasHung = failedOperation?.endMs === Number.POSITIVE_INFINITY;
   const interruption = interruptions
     .toSorted((a, b) => a.weight - b.weight || a.atMs - b.atMs)
     .at(-1);
   const candidates: [readonly ModuleCall[], string][] = [
     [
       calls.filter((call) => (call.operation ?? call) === (failed?.operation ?? failed)),
-      `${failed && callerOf(failed)} ${thrower ? 'threw the error' : 'hung'}, and had used %`,
+      `${failed && callerOf(failed)} ${hasHung ? 'hung' : 'threw the error'}, and had used %`,
     ],
     [
       interruption?.weight ? interruption.calls : [],

@@ -1,12 +1,14 @@
 /** Finds the periods in which a fault was active, and the executions that the kill or pause of an instance has interrupted. */
 import { type Fault, undoOf, victimsOf } from '../../../scenarios/fault.ts';
 import { formatSeconds } from '../../../sim/internal.ts';
-import type { ModuleCall } from './call-log.ts';
+import type { Execution, ModuleCall } from './call-log.ts';
 import { callerOf, hasWritten, isWrite, type Observation, withPosition } from './call-patterns.ts';
 
 /** An event of the timeline, at the time when it took effect. */
 export interface PlayedEvent {
   readonly atSeconds: number;
+  /** The time in the timeline. It is earlier than `atSeconds` if the fault has waited for a call. */
+  readonly dueSeconds?: number;
   readonly command: string;
   /** It is absent for an event that is not a fault, such as a change of the rate. */
   readonly fault?: Fault | undefined;
@@ -20,6 +22,8 @@ export interface FaultPeriod {
   /** These are Unix times. The end is infinite if the fault was never removed. */
   readonly startMs: number;
   readonly endMs: number;
+  /** True if no event has ended the fault, and the instance ran again once the faults were removed after the run. */
+  readonly outlastsRun: boolean;
 }
 
 export interface Interruption extends Observation {
@@ -39,6 +43,26 @@ interface TriggeringCall {
 /** Times that are computed from seconds have rounding errors. */
 const TOLERANCE_MS = 0.01;
 
+/** Returns the Unix time at which the process of an execution was killed, which is infinite if it never was. */
+export function killedMsOf(
+  { instance, startMs }: Execution,
+  timeline: readonly PlayedEvent[],
+  runStartMs: number,
+): number {
+  const kill = timeline.find(
+    ({ atSeconds, fault }) =>
+      endsProcess(fault) &&
+      victimsOf(fault!).some((victim) => victim === instance) &&
+      runStartMs + 1000 * atSeconds >= startMs - TOLERANCE_MS,
+  );
+  return runStartMs + 1000 * (kill?.atSeconds ?? Number.POSITIVE_INFINITY);
+}
+
+/** A restart first kills an instance that is still running. */
+function endsProcess(fault: Fault | undefined): boolean {
+  return fault?.type === 'kill' || fault?.type === 'restart';
+}
+
 export function periodsOf(
   timeline: readonly PlayedEvent[],
   calls: readonly ModuleCall[],
@@ -50,7 +74,7 @@ export function periodsOf(
     const victims = victimsOf(fault);
     return (victims.length === 0 ? [null] : victims).map((victim) => {
       const end = timeline.slice(index + 1).find(({ fault: later }) => {
-        const isKilled = fault.type === 'freeze' && later?.type === 'kill';
+        const isKilled = fault.type === 'freeze' && endsProcess(later);
         if (later === undefined || (later.type !== undo.type && !isKilled)) return false;
         return victim === null || victimsOf(later).includes(victim);
       });
@@ -64,7 +88,8 @@ export function periodsOf(
           Number.POSITIVE_INFINITY,
         );
       const endMs = end === undefined ? resumedMs : runStartMs + 1000 * end.atSeconds;
-      return { fault, command, victim, startMs, endMs };
+      const outlastsRun = end === undefined && Number.isFinite(endMs);
+      return { fault, command, victim, startMs, endMs, outlastsRun };
     });
   });
 }
@@ -141,10 +166,12 @@ function interruptionOf(
   const next = steps.find(({ startMs }) => startMs > atMs);
   const isKill = period.fault.type === 'kill';
   const caller = callerOf({ ...own[0]!, instance: null });
-  const length = Number.isFinite(period.endMs)
-    ? ` for ${formatSeconds(period.endMs - period.startMs)}`
-    : '';
-  const start = `${period.victim} was ${isKill ? 'killed' : `paused${length}`} at ${formatSeconds(period.startMs - runStartMs)}`;
+  const until = !isKill && period.outlastsRun ? ' until the faults were removed after the run' : '';
+  const length =
+    Number.isFinite(period.endMs) && !period.outlastsRun
+      ? ` for ${formatSeconds(period.endMs - period.startMs)}`
+      : '';
+  const start = `${period.victim} was ${isKill ? 'killed' : `paused${length}`} at ${formatSeconds(period.startMs - runStartMs)}${until}`;
   const following = unsent ?? (current === undefined ? next : undefined);
   const after =
     previous.length === 0 ? '' : `after ${previous.map(withPosition).join(' and then ')}`;

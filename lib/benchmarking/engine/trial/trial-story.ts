@@ -7,12 +7,19 @@ import {
   sectionOf,
 } from '../../../sim/internal.ts';
 import type { Collection, ItemKey } from './call-keys.ts';
-import type { ModuleCall } from './call-log.ts';
+import type { Execution, ModuleCall } from './call-log.ts';
 import { type Observation, patternsOf } from './call-patterns.ts';
+import {
+  describeFailedOperation,
+  failedOperationOf,
+  isOfOperation,
+  type OperationLog,
+} from './failed-operation.ts';
 import { type Focus, focusOf } from './failing-keys.ts';
 import {
   type Interruption,
   interruptionsOf,
+  killedMsOf,
   type PlayedEvent,
   periodsOf,
 } from './interruptions.ts';
@@ -30,16 +37,23 @@ const [MODULE_LANE, CLUSTER_LANE] = ['module', 'cluster'];
 /** The number of last calls that are shown before those of the observations. */
 const LAST_CALL_COUNT = 2;
 
-export function storyOf(evidence: Evidence, problem: string): Story {
-  const { startMs, timeline, calls, instances } = evidence;
+export function storyOf(evidence: Evidence, log: OperationLog, problem: string): Story {
+  const { startMs, calls, instances } = evidence;
+  const timeline = evidence.timeline.map((event) => ({ ...event, command: describeEvent(event) }));
+  const killedMs = (execution: Execution): number => killedMsOf(execution, timeline, startMs);
+  const failedOperation = failedOperationOf(problem, log, killedMs);
   const requests = new RequestPatterns(evidence);
   const periods = periodsOf(timeline, calls, startMs);
   const interruptions = interruptionsOf(calls, periods, startMs);
   const patterns = [
-    ...patternsOf(calls, { startMs, expiryOf: (call) => requests.expiryOf(call) }),
+    ...patternsOf(calls, {
+      startMs,
+      expiryOf: (call) => requests.expiryOf(call),
+      killedMsOf: killedMs,
+    }),
     ...requests.observations(),
   ].sort((a, b) => a.atMs - b.atMs);
-  const focus = focusOf(problem, calls, interruptions, patterns);
+  const focus = focusOf(problem, failedOperation, calls, interruptions, patterns);
   const keys = focus?.keys ?? [];
   const followed = focus === null ? calls : calls.filter((call) => uses(call, keys));
   const observations = observationsOf(interruptions, patterns, focus);
@@ -91,6 +105,7 @@ export function storyOf(evidence: Evidence, problem: string): Story {
     focus === null
       ? 'The story follows no key, because neither the problem nor an observation points to one.'
       : `The story follows ${subjects}, because ${focus.reason}.`,
+    ...(isOfOperation(problem) ? [describeFailedOperation(failedOperation, calls, startMs)] : []),
     ...(observations.length === 0
       ? ['The recorded calls show no known pattern, so the cause is unknown.']
       : []),
@@ -107,6 +122,12 @@ export function storyOf(evidence: Evidence, problem: string): Story {
     notes,
     lanes,
   };
+}
+
+/** A fault that has waited for a call is listed at the time when it struck, so its text quotes the time of its event. */
+function describeEvent({ command, dueSeconds }: PlayedEvent): string {
+  const action = command.replace(/ (before|after) call \d+$/, '');
+  return action === command ? command : `${action} (from the event "${dueSeconds}s ${command}")`;
 }
 
 /** Returns the observations that concern the keys, in their order. Interruptions take precedence. */

@@ -95,7 +95,7 @@ async function judge(session: Session, tellsStory: boolean): Promise<TrialOutcom
   let hasRequests = false;
   let problem: Problem | null;
   try {
-    if (tellsStory) observeCalls(log.observe);
+    if (tellsStory) observeCalls(log.observe, log.observeOperation);
     await session.prepare();
     requestCount = 0;
     const timeline = new Timeline(session);
@@ -146,7 +146,7 @@ async function judge(session: Session, tellsStory: boolean): Promise<TrialOutcom
     hasPackages: plan.module!.source.hasPackages,
     hasInstances: plan.module!.instances.length > 0,
     fingerprint: simulation!.fingerprint,
-    story: tellsStory && problem ? storyOf(evidence, problem.message) : null,
+    story: tellsStory && problem ? storyOf(evidence, log, problem.message) : null,
   };
 }
 
@@ -161,7 +161,8 @@ function struckEventsOf(
   return commandsOf(plan)
     .flatMap((event) => {
       const atMs = event.fault && struckMs?.get(event.fault);
-      if (atMs !== undefined) return { ...event, atSeconds: (atMs - startMs) / 1000 };
+      if (atMs !== undefined)
+        return { ...event, atSeconds: (atMs - startMs) / 1000, dueSeconds: event.atSeconds };
       const isWaiting = event.fault !== undefined && 'trigger' in event.fault;
       return isWaiting || startMs + 1000 * event.atSeconds > endMs ? [] : event;
     })
