@@ -41,7 +41,16 @@ function runOption(flags: string, description: string): Option {
 /** The options that have no meaning in the serial run of `--counts`, which also needs an empty cluster. */
 const timedOptions: OptionName[] = [
   ...(['duration', 'warmup', 'clients', 'target', 'arrivals', 'nodeCapacity'] as const),
-  ...(['compare', 'against', 'slo', 'at', 'timeline', 'maxErrors', 'maxStale'] as const),
+  ...([
+    'compare',
+    'against',
+    'slo',
+    'everyPhase',
+    'at',
+    'timeline',
+    'maxErrors',
+    'maxStale',
+  ] as const),
   ...(['requests', 'speed', 'columns', 'simulated'] as const),
   ...(['baseline', 'saveBaseline', 'threshold', 'failOnInconclusive', 'out', 'data'] as const),
 ];
@@ -104,7 +113,7 @@ export function addBenchOptions(command: Command): Command {
     )
     .option(
       '--clients <count>',
-      "number of concurrent operations (default: the workload's threadcount, or 64; at a given rate, as many as fit in memory)",
+      "number of concurrent operations (default: the workload's threadcount, or else 64 or, at a given rate, as many as fit in memory)",
       integer(1, 65_536),
     )
     .option(
@@ -159,6 +168,9 @@ export function addBenchOptions(command: Command): Command {
         '--slo <objective>',
         'find the highest rate that meets a latency objective, such as "p99.9<300ms" or "read:p99<5ms,update:p99<20ms"; with --target, check that rate',
       ).argParser(parseSlo),
+    )
+    .addOption(
+      runOption('--every-phase', 'fail if any phase between the events of a timeline misses --slo'),
     )
     .addOption(
       runOption(

@@ -32,6 +32,7 @@ export interface BenchArguments extends ClusterArguments {
   readonly against?: readonly string[];
   /** The latency objectives for which to find the highest rate. */
   readonly slo?: readonly Objective[];
+  readonly everyPhase?: boolean;
   /** The events of a timeline, such as `10s kill b`. */
   readonly at?: readonly string[];
   /** The path of a file with more events. */
@@ -88,6 +89,10 @@ export function checkArguments(given: BenchArguments): void {
     [
       given.compare?.length === 1 && !against,
       '--compare needs at least two settings, such as "3,1,1 3,2,2". To benchmark a single setting, use its flag, such as --replication. To compare it with the defaults, add the setting "default".',
+    ],
+    [
+      given.everyPhase && (given.slo === undefined || (given.at ?? given.timeline) === undefined),
+      '--every-phase needs --slo, and the events of --at or --timeline, which divide a run into phases.',
     ],
     [
       given.simulated && against !== undefined,

@@ -17,8 +17,16 @@ export function violationsOf(
   run: SideRun,
 ): Violation[] {
   const staleShare = run.consistency?.staleShare ?? 0;
+  const { operations, errors, late, notStarted } = run;
+  const missed = `operations failed${late + notStarted > 0 ? ', were late or were never sent' : ''}`;
   const limits = [
-    [run.errors / run.operations, errorShareMax, 'operations failed', '--max-errors', 'errors'],
+    [
+      (errors + late + notStarted) / (operations + notStarted),
+      errorShareMax,
+      missed,
+      '--max-errors',
+      'errors',
+    ],
     [staleShare, staleShareMax, 'reads were stale', '--max-stale', 'stale reads'],
   ] as const;
   return limits.flatMap(([share, limit, what, flag, reason]) => {

@@ -68,8 +68,9 @@ export interface BenchPlan {
   readonly clients: number;
   /** If it is set, this replaces `clients`, so that the load grows with the cluster. */
   readonly clientsPerNode: number | null;
-  /** True if `--clients` is given. Only then does `clients` limit an open loop. */
   readonly hasClientsFlag: boolean;
+  /** True if `--clients` or `threadcount` is given. Only then does `clients` limit an open loop. */
+  readonly limitsInFlight: boolean;
   /** The rate of an open loop. With a curve, it is the rate of the warm-up, or the mean of a replay. */
   readonly targetPerSecond: number | null;
   /** The rate over time, if `rate` events or recorded requests make it vary. */
@@ -82,6 +83,8 @@ export interface BenchPlan {
   readonly executions: number | null;
 
   readonly objectives: readonly Objective[] | null;
+  /** True if each phase of the timeline must meet the objectives too. */
+  readonly needsEveryPhase: boolean;
   readonly errorShareMax: number | null;
   readonly staleShareMax: number | null;
 }
@@ -194,6 +197,7 @@ function planSide(
         ? Math.min(CLIENTS_PER_NODE_MAX, Math.ceil(nodeCapacity / CAPACITY_PER_CLIENT))
         : null,
     hasClientsFlag: given.clients !== undefined,
+    limitsInFlight: clients !== null,
     arrivals: given.arrivals ?? (objectives || isModeled ? 'poisson' : 'uniform'),
     events,
     executions: given.counts === undefined ? null : (given.executions ?? benchDefaults.executions),
@@ -203,6 +207,7 @@ function planSide(
         objectives,
         module?.shares ?? new Map(Object.entries(workload.proportions)),
       ),
+    needsEveryPhase: given.everyPhase ?? false,
     errorShareMax: given.maxErrors ?? null,
     staleShareMax: given.maxStale ?? null,
   };

@@ -11,9 +11,5 @@ import { projectFolder, readText } from '../project/project-files.ts';
 const [, flags] = /^npx ringlet (bench --simulated[^`]+) --out /m.exec(readText('README.md'))!;
 const command = `"${process.execPath}" lib/cli/main.ts ${flags!.replaceAll('\\\n', '')} --json`;
 const { timeline } = JSON.parse(execSync(command, { cwd: projectFolder, encoding: 'utf8' }));
-// The last interval also has the time in which the remaining operations finish.
-const series = timeline.series.slice(0, -1);
-const chart = drawChart(
-  timelineChartOf({ ...timeline, series }, 'A map in three zones, in virtual time'),
-);
+const chart = drawChart(timelineChartOf(timeline, 'Throughput, latency and errors over time'));
 fs.writeFileSync(path.join(projectFolder, 'docs/pictures/simulated.svg'), chart);

@@ -4,6 +4,7 @@ import type { Mutant } from '../mutant.ts';
 const work = 'lib/benchmarking/engine/baseline/work.ts';
 const file = 'test/unit/bench/baseline-check.test.ts';
 const run = 'lib/benchmarking/engine/run';
+const account = 'test/unit/bench/account.test.ts';
 const rates = 'test/unit/bench/sustained-rates.test.ts';
 
 export const benchmarkMutants: readonly Mutant[] = [
@@ -27,9 +28,9 @@ export const benchmarkMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: `${run}/backlog.ts`,
-        replace: '[...this.kinds.values()].map(',
-        by: '[...this.kinds.values()].slice(0, 1).map(',
+        file: `${run}/account.ts`,
+        replace: '[...this.kinds.values()].entries()',
+        by: '[...this.kinds.values()].slice(0, 1).entries()',
       },
     ],
     test: { file: rates, title: 'fast reads do not hide' },
@@ -38,8 +39,28 @@ export const benchmarkMutants: readonly Mutant[] = [
     id: 'step-is-backlog',
     bug: 'a fault that lifts the latency to a new level counts as a rate that is not sustained',
     checkers: ['test'],
-    changes: [{ file: `${run}/backlog.ts`, replace: '.slice(ignoredCount)', by: '' }],
-    test: { file: rates, title: 'only a latency that keeps rising' },
+    changes: [{ file: `${run}/account.ts`, replace: 'faultCount + 1', by: '1' }],
+    test: { file: account, title: 'a latency is no backlog' },
+  },
+  {
+    id: 'timeouts-hide-overload',
+    bug: 'operations that time out under overload do not count as a backlog',
+    checkers: ['test'],
+    changes: [{ file: `${run}/account.ts`, replace: '/TIMEOUT|ABORT/i', by: '/ABORT/i' }],
+    test: { file: account, title: 'constant: no rate above' },
+  },
+  {
+    id: 'late-operations-pass',
+    bug: 'operations that wait for longer than the request timeout do not count toward --max-errors',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/benchmarking/engine/limits.ts',
+        replace: 'errors + late + notStarted',
+        by: 'errors',
+      },
+    ],
+    test: { file: 'test/cli/bench-verdicts.test.ts', title: 'late operations' },
   },
   {
     id: 'held-back-silently',

@@ -3,79 +3,16 @@ import test from 'ava';
 import type { BenchArguments } from '../../../lib/benchmarking/engine/arguments.ts';
 import { compareSessions } from '../../../lib/benchmarking/engine/comparison/comparison.ts';
 import { loadNoticesOf } from '../../../lib/benchmarking/engine/report/load-notices.ts';
-import { Backlog } from '../../../lib/benchmarking/engine/run/backlog.ts';
-import { LoadCurve } from '../../../lib/benchmarking/engine/run/load-curve.ts';
 import { parseSlo } from '../../../lib/benchmarking/engine/slo/objective.ts';
 import { runStep } from '../../../lib/benchmarking/engine/slo/step.ts';
 import type { BenchStore } from '../../../lib/benchmarking/engine/targets/store.ts';
 import { Timeline } from '../../../lib/benchmarking/engine/timeline/timeline.ts';
-import { Prng } from '../../../lib/core/base/prng.ts';
 import { planOf, sessionOf, storeOf } from '../../helpers/load/bench-session.ts';
 import { delay, inVirtualTime, queueOf } from '../../helpers/load/virtual-bench.ts';
 
 type Options = Partial<BenchArguments>;
 
 const READS: Options = { properties: ['workloadc'], records: 10, warmup: 0, duration: 10 };
-
-/** Judges 10 seconds at `rate` operations per second, whose latency depends on their due time. */
-function isSustained(
-  latencyMsOf: (dueMs: number) => number,
-  { rate = 200, faultCount = 0 } = {},
-): boolean {
-  const backlog = new Backlog(new LoadCurve([[0, rate]]), 10_000);
-  for (let dueMs = 0; dueMs < 10_000; dueMs += 1000 / rate)
-    backlog.record('READ', dueMs, latencyMsOf(dueMs), true);
-  return backlog.judge(faultCount, null) === null;
-}
-
-test('only a latency that keeps rising is a backlog', (t) => {
-  t.true(
-    isSustained(() => 8000),
-    'a high latency',
-  );
-  t.true(
-    isSustained((ms) => (ms > 5000 && ms < 8000 ? 8000 - ms : 1)),
-    'a stall',
-  );
-  t.true(
-    isSustained((ms) => (ms > 9000 ? 12_000 - ms : 1)),
-    'a stall at the end',
-  );
-  t.true(
-    isSustained((ms) => (ms > 5200 ? 900 : 1)),
-    'a step',
-  );
-  t.true(
-    isSustained((ms) => (ms > 7200 ? 1800 : ms > 3400 ? 900 : 1), { faultCount: 2 }),
-    'two faults',
-  );
-  t.false(
-    isSustained((ms) => 0.02 * ms),
-    'an overload of 2%',
-  );
-  t.false(
-    isSustained((ms) => 8000 + 0.02 * ms),
-    'an overload on top of a high latency',
-  );
-  t.false(
-    isSustained((ms) => Math.max(1, 0.1 * (ms - 6000))),
-    'an overload that starts late',
-  );
-  t.false(
-    isSustained((ms) => Math.max(1, 10 * (ms - 9850))),
-    'a burst at the end',
-  );
-});
-
-test('random latencies are rarely mistaken for a backlog, even with few operations', (t) => {
-  for (const rate of [2, 10, 100]) {
-    const seeds = Array.from({ length: 200 }, (_, seed) => seed).filter((seed) => {
-      const random = new Prng(seed);
-      return !isSustained(() => (random.chance(0.5) ? 1 : 1000 * random.float()), { rate });
-    });
-    t.true(seeds.length <= 2, `seeds ${seeds} at ${rate} ops/s`);
-  }
-});
 
 function runOf(given: Options, store: BenchStore) {
   return inVirtualTime(async () => {
@@ -115,7 +52,7 @@ test.serial('fast reads do not hide a queue of writes', async (t) => {
 });
 
 test.serial('an open loop has as many operations in flight as its rate needs', async (t) => {
-  const given = { target: 300, property: ['threadcount=4'] };
+  const given = { target: 300 };
   t.like(
     await runOf(
       given,
@@ -123,6 +60,14 @@ test.serial('an open loop has as many operations in flight as its rate needs', a
     ),
     { opsPerSecond: 300, fellBehind: null, codes: [] },
   );
+});
+
+test.serial('threadcount limits the operations in flight, as --clients does', async (t) => {
+  const run = await runOf(
+    { target: 50, property: ['threadcount=1'] },
+    storeOf(() => delay(200)),
+  );
+  t.true(run.operations <= 52 && run.fellBehind !== null, `${run.operations}`);
 });
 
 test.serial(

@@ -132,7 +132,7 @@ function failuresOf(slo: string, model: StepModel): readonly Failure[] {
   const fellBehind = isBehind
     ? { atSeconds: 0, offeredPerSecond: 1000, completedPerSecond: 950 }
     : null;
-  return recorder.verdict({ opsPerSecond: 1000, notStarted, fellBehind }).failures;
+  return recorder.verdict({ opsPerSecond: 1000, notStarted, fellBehind, late: 0 }).failures;
 }
 
 test('slow, failed and unstarted operations all count as SLO violations', (t) => {

@@ -19,8 +19,8 @@ export const ROUND_COUNT = 21;
 /** Queues take longer rounds to reach a steady state. They decide the result with a capacity or several rates. */
 const QUEUEING_ROUND_COUNT = 9;
 
-/** A side that falls behind in this share of its rounds is measured again, without a break. */
-const DOUBTFUL_SHARE = 1 / 3;
+/** A side that falls behind or overruns in this share of its rounds is measured again, without a break. */
+const DOUBTFUL_SHARE = 1 / 2;
 
 export function roundCountOf(plan: BenchPlan): number {
   const hasQueues = hasCapacity(plan) || varies(plan, 'target');
@@ -74,19 +74,21 @@ export async function compareSessions(sessions: readonly Session[]): Promise<Mea
     return totals;
   }
   const entries = [...sessions.entries()];
+  const doubtCounts = sessions.map(() => 0);
   for (let number = 0; number < roundCount; number++) {
     const parts: Measurement[] = [];
     for (const [index, session] of number % 2 === 0 ? entries.toReversed() : entries) {
       const part = await session.measure(round);
       if (signal.aborted) return totals;
       parts[index] = part;
+      if (part.fellBehind !== null || part.hasOverrun) doubtCounts[index]! += 1;
       doneCount++;
     }
     for (const [index, part] of parts.entries()) totals[index]!.merge(part);
   }
   for (const [index, session] of entries) {
     const { parts } = totals[index]!;
-    if (parts.filter(({ fellBehind }) => fellBehind).length >= DOUBTFUL_SHARE * roundCount) {
+    if (doubtCounts[index]! >= DOUBTFUL_SHARE * roundCount) {
       // A round is too short to tell a backlog from a queue that is still reaching its usual length.
       const run = await session.measure({ partCount: roundCount });
       if (!signal.aborted) totals[index] = run;

@@ -65,6 +65,7 @@ export function reproducingCommand(
       ? givenZoneFlags(given)
       : zoneFlags({ ...config, location: null })),
     ...(given.failOnInconclusive && given.baseline ? ['--fail-on-inconclusive'] : []),
+    ...(plan.needsEveryPhase ? ['--every-phase'] : []),
     ...(given.versioned ? ['--versioned'] : []),
     ...(given.strict ? ['--strict'] : []),
     ...(plan.isLoadOnly ? ['--load-only'] : ['--out', 'report.html']),

@@ -108,9 +108,9 @@ export function describeClients(plan: BenchPlan): string {
     return `${count}, closed loop`;
   }
   const openLoop = `open loop${describeRate(plan)}`;
-  if (!plan.hasClientsFlag && !varies(plan, 'clients')) return openLoop;
-  const limit = anyOf(plan, ({ hasClientsFlag, clients }) =>
-    hasClientsFlag ? `at most ${plural(clients, 'operation')}` : 'any number of operations',
+  if (!plan.limitsInFlight && !varies(plan, 'clients')) return openLoop;
+  const limit = anyOf(plan, ({ limitsInFlight, clients }) =>
+    limitsInFlight ? `at most ${plural(clients, 'operation')}` : 'any number of operations',
   );
   return `${openLoop}, ${limit} in flight`;
 }

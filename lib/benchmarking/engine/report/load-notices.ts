@@ -7,13 +7,10 @@ import type { Session } from '../run/session.ts';
 import { simulationModel } from '../simulation/model.ts';
 import type { Notice } from './notices.ts';
 
-/** On a ramp, the offered and the completed rate are about equal where the store falls behind. */
-const KNEE_SHARE_MIN = 0.95;
-
 /** Returns the rest of a sentence about an open loop whose bottleneck was not the store. */
 export function describeBottleneck(bottleneck: Bottleneck, clients: number): string {
   return {
-    clients: `the bottleneck was the limit of ${plural(clients, 'operation')} in flight, not the store. That limit comes from --clients, or without it from the size of the heap.`,
+    clients: `the bottleneck was the limit of ${plural(clients, 'operation')} in flight, not the store. That limit comes from --clients or threadcount, or else from the size of the heap.`,
     generator:
       "the bottleneck was the load generator's thread, which also runs the workload's code and the store's client. The store itself may sustain more.",
     window:
@@ -47,7 +44,7 @@ function closedLoopNoticesOf(
 }
 
 function openLoopNoticesOf({ plan, inFlightCountMax }: Session, run: SideRun): Notice[] {
-  const { fellBehind, bottleneck, heldBack, notStarted, operations } = run;
+  const { fellBehind, bottleneck, heldBack, notStarted, late, operations } = run;
   const notices: Notice[] = [];
   if (fellBehind !== null) {
     const { atSeconds, offeredPerSecond, completedPerSecond } = fellBehind;
@@ -56,12 +53,12 @@ function openLoopNoticesOf({ plan, inFlightCountMax }: Session, run: SideRun): N
       offeredPerSecond,
       plan.curve ? completedPerSecond : run.opsPerSecond,
     ].map(formatCount);
-    const isKnee = plan.curve !== null && completedPerSecond > KNEE_SHARE_MIN * offeredPerSecond;
-    const rest = isKnee
-      ? ', which is about the rate that it kept completing'
-      : `, and completed ${completed} ops/s`;
-    const message = `The ${bottleneck === null ? 'store' : 'run'} fell behind${time} at ${offered} ops/s${rest}. Its backlog kept growing, so the latencies depend on the length of the run.`;
+    const message = `The ${bottleneck === null ? 'store' : 'run'} fell behind${time} at ${offered} ops/s, and completed ${completed} ops/s. The latencies depend on how long its backlog grew.`;
     notices.push({ code: 'behind-schedule', message });
+  }
+  if (late > 0) {
+    const message = `${plural(late, 'operation')} succeeded only after the request timeout, counted from when they were due. An application may have given up on them, so --max-errors counts them too.`;
+    notices.push({ code: 'late', message });
   }
   if (notStarted > 0) {
     const message = `The run ended with ${plural(notStarted, 'operation')} due but not started. The latencies exclude these operations, so they are too low.`;
@@ -71,7 +68,7 @@ function openLoopNoticesOf({ plan, inFlightCountMax }: Session, run: SideRun): N
     const message = describeBottleneck(bottleneck, inFlightCountMax).replace('the', 'The');
     notices.push({ code: `${bottleneck}-bound`, message });
   } else if (heldBack > NOTABLE_SHARE * operations) {
-    const limit = plan.hasClientsFlag
+    const limit = plan.limitsInFlight
       ? `--clients ${inFlightCountMax}`
       : `The memory for ${formatCount(inFlightCountMax)} operations in flight`;
     const message = `${limit} delayed the start of ${plural(heldBack, 'operation')}. They could not time out while they waited, so an unlimited load might have had more errors.`;

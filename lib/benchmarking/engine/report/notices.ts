@@ -12,6 +12,7 @@ export interface Notice {
     | 'interrupted'
     | 'too-short'
     | 'behind-schedule'
+    | 'late'
     | 'held-back'
     | 'clients-bound'
     | 'generator-bound'

@@ -28,6 +28,9 @@ export function warningsOf(plan: BenchPlan, run: SideRun): string[] {
   const hasErrors = run.errors > 0 && plan.errorShareMax === null;
   return [
     ...(hasErrors ? [`${formatShare(run.errors / run.operations)} errors`] : []),
+    ...(run.late > 0 && plan.errorShareMax === null
+      ? [`${formatShare(run.late / run.operations)} late`]
+      : []),
     ...(run.fellBehind ? ['fell behind'] : []),
   ];
 }

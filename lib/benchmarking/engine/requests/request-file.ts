@@ -38,6 +38,7 @@ export interface RequestFile {
   readonly loaded: ReadonlyMap<string, number | null>;
   /** The largest size and its first line. Both are 0 if no size is above 0. */
   readonly largest: { readonly size: number; readonly line: number };
+  readonly meanSize: number;
   /** A short hash of the parsed requests, which is equal for all variants of one trace. */
   readonly digest: string;
   /** Sentences for the user about anything that was adjusted or ignored. */
@@ -85,7 +86,7 @@ export async function openRequestFile(
   const hash = createHash('sha256');
   const histogram: Histogram = { intervalMs: INTERVALS.firstMs, counts: [] };
   let previousEntry = '';
-  let requestCount = 0;
+  let [requestCount, sizeSum] = [0, 0];
   let largest = { size: 0, line: 0 };
   let second = { atMs: 0, count: 0 };
   for await (const batch of rows.read()) {
@@ -102,6 +103,7 @@ export async function openRequestFile(
       if (entry !== previousEntry) text += requestCount + entry;
       previousEntry = entry;
       requestCount += count;
+      sizeSum += count * (size ?? 0);
       if (size !== null && size > largest.size) largest = { size, line };
       if (atMs !== second.atMs) second = { atMs, count: 0 };
       second.count += count;
@@ -144,6 +146,7 @@ export async function openRequestFile(
     keyCount: loaded.size + written.size,
     loaded,
     largest,
+    meanSize: sizeSum / requestCount,
     digest: hash.update(`${requestCount} ${lengthMs}`).digest('hex').slice(0, 16),
     remarks: [
       ...remarksOf(survey, rows),

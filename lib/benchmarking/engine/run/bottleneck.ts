@@ -1,8 +1,10 @@
 /**
  * Finds out whether something other than the store has limited a run. The store is blamed only if nothing
  * else can be: the limit on operations in flight, the load generator's thread, or the window of Ringlet's client.
+ * In an open loop, only the time in which the backlog grew counts as evidence.
  */
-import { activeShareOf, BUSY_SHARE_MIN } from '../probes/node-load.ts';
+import type { EventLoopUtilization } from 'node:perf_hooks';
+import { activeShareOf, BUSY_SHARE_MIN, NodeLoad, type NodeSample } from '../probes/node-load.ts';
 import { simulation } from '../simulation/current.ts';
 import { simulationModel } from '../simulation/model.ts';
 import type { Target } from '../targets/target.ts';
@@ -21,46 +23,61 @@ const UNQUEUED_RATIO_MAX = 1.5;
 /** A smaller share of the operations explains nothing, whether they waited for something or failed. */
 export const NOTABLE_SHARE = 0.01;
 
+/** The counters of the benchmark's own thread, and of a cluster, at a time of a phase. */
+export interface LoadSample {
+  readonly atMs: number;
+  readonly thread: EventLoopUtilization;
+  readonly cluster: ClusterSample | undefined;
+}
+
 interface Evidence {
   readonly phase: Phase;
   readonly target: Target;
   readonly measurement: Measurement;
-  /** The share of the time for which the benchmark's own thread was not idle. */
-  readonly threadShare: number;
-  /** The counters of a cluster before and after the phase. */
-  readonly samples: readonly [ClusterSample, ClusterSample] | undefined;
+  /** The samples in the order of their times, from the start to the end of the phase. */
+  readonly samples: readonly LoadSample[];
 }
 
 export function bottleneckOf(evidence: Evidence): Bottleneck | null {
-  const { phase, target, measurement, threadShare, samples } = evidence;
-  const { operations, errors, opsPerSecond, fellBehind, heldBack } = measurement.report();
+  const { phase, target, measurement } = evidence;
+  const { operations, errors, opsPerSecond, heldBack, nodeLoad } = measurement.report();
+  const [fromMs, toMs] = measurement.growthMs ?? [0, Number.POSITIVE_INFINITY];
+  const inside = evidence.samples.filter(({ atMs }) => atMs >= fromMs && atMs <= toMs);
+  if (inside.length < 2 && (phase.curve || phase.faultCount)) return null;
+  const samples = inside.length < 2 ? evidence.samples : inside;
+  const [first, last] = [samples[0]!, samples.at(-1)!];
+  const threadShare = performance.eventLoopUtilization(last.thread, first.thread).utilization;
+  const [before, after] = [first.cluster, last.cluster];
+  // A server's utilization is unknown, but a queue would show in its latencies.
+  const hasRoom =
+    before && after
+      ? hasIdleNodes(before.nodes, after.nodes, nodeLoad!.capacity)
+      : target.isInProcess
+        ? threadShare < BUSY_SHARE_MIN
+        : measurement.serviceRatio < UNQUEUED_RATIO_MAX;
+  const notable = NOTABLE_SHARE * operations;
   if (phase.targetPerSecond === null) {
     const isAtLimit =
       simulation === null
         ? !target.isInProcess && threadShare > GENERATOR_SHARE_MAX
         : opsPerSecond > GENERATOR_SHARE_MAX * simulationModel.clientCapacity;
     if (isAtLimit) return 'generator';
-    return errors < NOTABLE_SHARE * operations && hasRoom(evidence) ? 'clients' : null;
+    return errors < notable && hasRoom ? 'clients' : null;
   }
-  if (fellBehind === null) return null;
-  if (heldBack > NOTABLE_SHARE * operations) return hasRoom(evidence) ? 'clients' : null;
+  if (measurement.fellBehind === null) return null;
+  if (heldBack > notable) return hasRoom ? 'clients' : null;
   // SQLite and nodes without a worker thread run on the generator's thread, so they delay the starts themselves.
   const sharesThread = target.isInProcess && !target.cluster?.threads;
   if (measurement.hasStartedLate && !sharesThread) return 'generator';
-  const queuedCount = samples ? samples[1].queued - samples[0].queued : 0;
-  const isQueued = queuedCount > NOTABLE_SHARE * operations && errors < NOTABLE_SHARE * operations;
-  return isQueued && hasRoom(evidence) ? 'window' : null;
+  const isQueued = before && after && after.queued - before.queued > notable;
+  return isQueued && errors < notable && hasRoom ? 'window' : null;
 }
 
-/** Returns true if the store shows no sign of being saturated. */
-function hasRoom({ target, measurement, threadShare, samples }: Evidence): boolean {
-  if (samples === undefined) {
-    // A server's utilization is unknown, but a queue would show in its latencies.
-    return target.isInProcess
-      ? threadShare < BUSY_SHARE_MIN
-      : measurement.serviceRatio < UNQUEUED_RATIO_MAX;
-  }
-  const { nodes } = measurement.report().nodeLoad!;
+/** Returns true if the nodes were measured, and show no sign of being saturated. */
+function hasIdleNodes(before: NodeSample, after: NodeSample, capacity: number | null): boolean {
+  const load = new NodeLoad();
+  load.add(before, after);
+  const { nodes } = load.report(capacity);
   if (nodes.some(({ utilization }) => (utilization ?? 0) >= UTILIZATION_MIN)) return false;
-  return simulation !== null || activeShareOf(samples[0].nodes, samples[1].nodes) < BUSY_SHARE_MIN;
+  return simulation === null ? activeShareOf(before, after) < BUSY_SHARE_MIN : nodes.length > 0;
 }

@@ -14,13 +14,10 @@ interface Segment {
 
 export class LoadCurve {
   readonly peakPerSecond: number;
-  /** The times at which the user has changed the load. Each stretch between them must be sustained. */
-  readonly changeSeconds: readonly number[];
   private readonly segments: Segment[] = [];
 
   /** @param points The points in order, starting at time 0. Two points with the same time form a step. */
-  constructor(points: readonly RatePoint[], changeSeconds: readonly number[] = []) {
-    this.changeSeconds = changeSeconds;
+  constructor(points: readonly RatePoint[]) {
     let [startCount, peak] = [0, 0];
     for (const [index, [startSeconds, startRate]] of points.entries()) {
       const [endSeconds, endRate] = points[index + 1] ?? [startSeconds + 1, startRate];

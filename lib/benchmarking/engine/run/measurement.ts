@@ -18,7 +18,7 @@ import {
   sampleNodes,
 } from '../probes/node-load.ts';
 import { readCountsOf } from '../probes/read-cache.ts';
-import type { FellBehind } from './backlog.ts';
+import type { FellBehind } from './account.ts';
 import type { Sample } from './task.ts';
 
 /** `clients` is the limit on operations in flight, whether `--clients` or the memory has set it. */
@@ -38,12 +38,14 @@ export interface Observations {
   readonly bottleneck: Bottleneck | null;
   /** The number of operations whose start the limit on operations in flight has delayed. */
   readonly heldBack: number;
+  /** The number of successful operations that finished more than the request timeout after they were due. */
+  readonly late: number;
 }
 
 /** Returns the observations of a run, without its other members. */
 export function observationsIn(run: Observations): Observations {
-  const { cache, consistency, nodeLoad, work, fellBehind, bottleneck, heldBack } = run;
-  return { cache, consistency, nodeLoad, work, fellBehind, bottleneck, heldBack };
+  const { cache, consistency, nodeLoad, work, fellBehind, bottleneck, heldBack, late } = run;
+  return { cache, consistency, nodeLoad, work, fellBehind, bottleneck, heldBack, late };
 }
 
 /** The counters of the successful operations in a sample, and the size of that sample. */
@@ -59,6 +61,8 @@ export interface PhaseReport extends OperationSummary, Observations {
    * They are not part of `operations` or of the latencies.
    */
   readonly notStarted: number;
+  /** The highest rate that an open loop offered and the store completed in time, or `null` in a closed loop. */
+  readonly sustainedPerSecond: number | null;
   /**
    * The user and system CPU time of all threads of this process, including the load generator but not
    * its polling, in microseconds per successful operation. It is `null` if it was not measured.
@@ -102,11 +106,17 @@ export class Measurement {
   drainSeconds = 0;
   notStarted = 0;
   heldBack = 0;
-  /** These four findings apply to one uninterrupted phase, so merging does not pass them on. */
+  late = 0;
+  /** These findings apply to one uninterrupted phase, so merging does not pass them on. */
   fellBehind: FellBehind | null = null;
+  /** The times between which the backlog grew most. */
+  growthMs: readonly [number, number] | null = null;
+  sustainedPerSecond: number | null = null;
   bottleneck: Bottleneck | null = null;
   /** True if the operations spent most of their latency waiting for the load generator's thread. */
   hasStartedLate = false;
+  /** True if the completions spanned clearly more time than the arrivals. This also works in a run too short for a verdict. */
+  hasOverrun = false;
   /** The mean time from the actual start of an operation to its end, as a multiple of the shortest. */
   serviceRatio = 1;
   cpuMicros = 0;
@@ -125,7 +135,8 @@ export class Measurement {
   private nodeLoad: NodeLoad | null = null;
   private nodeCapacity: number | null = null;
 
-  record({ kind, latencyMs, errorCode, result, work, counts }: Sample): void {
+  record({ kind, latencyMs, errorCode, isLate, result, work, counts }: Sample): void {
+    if (isLate) this.late += 1;
     this.latencies.recordOutcome(kind, latencyMs, errorCode);
     if (counts !== undefined && errorCode === null)
       this.addSampled(kind, { samples: 1, ...counts });
@@ -199,6 +210,7 @@ export class Measurement {
     this.notFound += part.notFound;
     this.deleted += part.deleted;
     this.heldBack += part.heldBack;
+    this.late += part.late;
     this.latencies.merge(part.latencies);
     this.readCounts.merge(part.readCounts);
     if (part.nodeLoad === null) return;
@@ -248,6 +260,8 @@ export class Measurement {
       fellBehind: this.fellBehind,
       bottleneck: this.bottleneck,
       heldBack: this.heldBack,
+      late: this.late,
+      sustainedPerSecond: this.sustainedPerSecond,
     };
   }
 }

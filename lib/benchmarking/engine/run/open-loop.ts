@@ -1,7 +1,7 @@
 /** An open loop, in which operations start when they are due, whether or not earlier ones have completed. */
 import { round } from '../../../terminal/output.ts';
+import { Account } from './account.ts';
 import { CATCH_UP_MS, Schedule } from './arrivals.ts';
-import { Backlog } from './backlog.ts';
 import { LoadCurve } from './load-curve.ts';
 import type { Loop } from './loop.ts';
 import type { Measurement } from './measurement.ts';
@@ -14,6 +14,9 @@ const LATE_MS = 2;
 /** A run has fallen behind in any case if it never starts this share of its operations. */
 const NOT_STARTED_SHARE_MAX = 0.01;
 
+/** The completions of a run overrun if they span this much more time than the arrivals. */
+const OVERRUN = { share: 0.02, msMin: 5 } as const;
+
 export class OpenLoop implements Loop {
   private readonly count: number;
   private readonly phase: Phase;
@@ -24,7 +27,7 @@ export class OpenLoop implements Loop {
   private readonly cutoffMs: number;
   /** The due times, or `null` if they are those of recorded requests. */
   private readonly schedule: Schedule | null;
-  private readonly backlog: Backlog;
+  private readonly account: Account;
   private nextDueMs = 0;
   private wasFull = false;
   /** True from the time when the limit on operations in flight delays one, until one starts on time again. */
@@ -33,6 +36,8 @@ export class OpenLoop implements Loop {
   /** The total time by which operations started late for other reasons, and the total of all latencies. */
   private lateMs = 0;
   private latencyMs = 0;
+  private firstLatencyMs: number | undefined;
+  private lastLatencyMs = 0;
 
   constructor(phase: Phase) {
     const { targetPerSecond, recordedMs, arrivalRandom = null } = phase;
@@ -47,7 +52,7 @@ export class OpenLoop implements Loop {
       : new Schedule(this.curve, this.count, this.lengthMs, arrivalRandom);
     this.catchUpMs = this.schedule?.catchUpMs ?? CATCH_UP_MS;
     this.cutoffMs = 1000 * secondsMax + this.catchUpMs;
-    this.backlog = new Backlog(this.curve, this.lengthMs);
+    this.account = new Account(this.curve, this.lengthMs);
   }
 
   dueMs(index: number): number | Promise<number> {
@@ -88,13 +93,15 @@ export class OpenLoop implements Loop {
     return [Math.max(startedCount / this.count, evenMs / (this.lengthMs + this.catchUpMs)), evenMs];
   }
 
-  onFinished({ kind, latencyMs, errorCode }: Sample, elapsedMs: number): void {
-    this.latencyMs += latencyMs;
-    this.backlog.record(kind, Math.max(0, elapsedMs - latencyMs), latencyMs, errorCode === null);
+  onFinished(sample: Sample, elapsedMs: number): void {
+    this.latencyMs += sample.latencyMs;
+    this.firstLatencyMs ??= sample.latencyMs;
+    this.lastLatencyMs = sample.latencyMs;
+    this.account.record(sample, elapsedMs);
   }
 
   finish(total: Measurement, startedCount: number, interruptedMs: number | null): void {
-    const { curve, backlog, lengthMs, nextDueMs } = this;
+    const { curve, account, lengthMs, nextDueMs } = this;
     const endMs = Math.max(
       0,
       Math.min(lengthMs, (interruptedMs ?? Number.POSITIVE_INFINITY) - this.catchUpMs),
@@ -103,10 +110,13 @@ export class OpenLoop implements Loop {
     total.notStarted = nextDueMs >= lengthMs ? 0 : Math.max(0, dueCount - startedCount);
     total.heldBack = this.heldBackCount + (this.isHeldBack ? total.notStarted : 0);
     const isAbandoned = total.notStarted > NOT_STARTED_SHARE_MAX * dueCount;
-    total.fellBehind = backlog.judge(this.phase.faultCount ?? 0, isAbandoned ? nextDueMs : null);
+    Object.assign(total, account.judge(isAbandoned, this.phase.faultCount));
+    total.sustainedPerSecond = account.sustainedPerSecond;
+    const overrunMs = this.lastLatencyMs - (this.firstLatencyMs ?? 0);
+    total.hasOverrun = overrunMs > Math.max(OVERRUN.msMin, OVERRUN.share * lengthMs);
     total.hasStartedLate = this.lateMs > this.latencyMs / 2 || (isAbandoned && !this.isHeldBack);
     if (interruptedMs !== null) return;
     const isOverloaded = total.fellBehind !== null;
-    total.setLoadedMs(isOverloaded ? (1000 * startedCount) / backlog.finishedPerSecond : lengthMs);
+    total.setLoadedMs(isOverloaded ? (1000 * startedCount) / account.finishedPerSecond : lengthMs);
   }
 }

@@ -17,6 +17,8 @@ export interface Phase {
   recordedMs?(): number | Promise<number>;
   /** The number of faults that are injected during the phase. @default 0 */
   readonly faultCount?: number;
+  /** The time after which an operation of an open loop is late. @default no limit */
+  readonly timeoutMs?: number;
   /** The source of an open loop's Poisson arrivals. Without it, they are evenly spaced. */
   readonly arrivalRandom?: Prng | null;
   /** The number of an open loop's operations that start at the same instant. @default 1 */

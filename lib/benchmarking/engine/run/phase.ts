@@ -35,7 +35,7 @@ export async function runPhase(
   nextTask: (nowMs: number) => Task,
   signal: AbortSignal,
 ): Promise<Measurement> {
-  const { clients, targetPerSecond, partCount = 1 } = phase;
+  const { clients, targetPerSecond, partCount = 1, timeoutMs = Number.POSITIVE_INFINITY } = phase;
   const isOpenLoop = targetPerSecond !== null;
   const loop: Loop = isOpenLoop
     ? new OpenLoop(phase)
@@ -90,6 +90,7 @@ export async function runPhase(
         kind: task.kind,
         latencyMs,
         errorCode: codeOf(error),
+        isLate: isOpenLoop && error === null && latencyMs > timeoutMs,
         result,
         work: task.work,
         counts: task.counts,

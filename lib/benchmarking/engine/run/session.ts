@@ -15,7 +15,7 @@ import { simulation } from '../simulation/current.ts';
 import type { Target } from '../targets/target.ts';
 import { CoreWorkload } from '../workload/core-workload.ts';
 import { operationKinds, type WorkloadSettings } from '../workload/settings.ts';
-import { bottleneckOf } from './bottleneck.ts';
+import { bottleneckOf, type LoadSample } from './bottleneck.ts';
 import { Measurement, type PhaseReport, sampleCluster } from './measurement.ts';
 import { runPhase } from './phase.ts';
 import type { Phase } from './phase-load.ts';
@@ -29,13 +29,19 @@ export const PART_COUNT = 10;
 /** The operations in flight may use this share of the heap. Each is assumed to need this much besides its value. */
 const IN_FLIGHT_MEMORY = { heapShare: 1 / 4, bytesEach: 4096 } as const;
 
+/** An operation on another store is late after Ringlet's default request timeout. */
+const OTHER_TIMEOUT_MS = 5000;
+
+/** An open loop samples its load this many times, to find the bottleneck of the time in which it fell behind. */
+const SAMPLING = { count: 64, msMin: 200 } as const;
+
 /** The heap that a simulation assumes, so that its results do not depend on the machine. */
 const SIMULATED_HEAP_BYTES = 2 ** 32;
 
 /** Returns the number of operations in flight that an open loop has memory for. */
-function inFlightCountMaxOf({ workload }: BenchPlan): number {
+function inFlightCountMaxOf({ workload, requests }: BenchPlan): number {
   const heapBytes = simulation ? SIMULATED_HEAP_BYTES : getHeapStatistics().heap_size_limit;
-  const valueBytes = workload.fieldCount * workload.fieldLengthMax;
+  const valueBytes = requests?.file.meanSize || workload.fieldCount * workload.fieldLengthMax;
   return Math.ceil(
     (IN_FLIGHT_MEMORY.heapShare * heapBytes) / (IN_FLIGHT_MEMORY.bytesEach + valueBytes),
   );
@@ -96,7 +102,7 @@ export class Session {
     const { clientsPerNode, workload } = plan;
     this.clients =
       clientsPerNode && target.cluster ? clientsPerNode * target.cluster.nodes : plan.clients;
-    this.inFlightCountMax = plan.hasClientsFlag ? plan.clients : inFlightCountMaxOf(plan);
+    this.inFlightCountMax = plan.limitsInFlight ? plan.clients : inFlightCountMaxOf(plan);
     if (plan.module !== null) return;
     this.replay = plan.requests && new Replay(plan.requests, seed);
     // A timeline ends with a loss check, which needs the history of every loaded record.
@@ -159,6 +165,7 @@ export class Session {
       burstCount: plan.arrivals === 'bursts' ? this.clients : 1,
       count,
       secondsMax,
+      timeoutMs: target.ringlet?.config.requestTimeoutMs ?? OTHER_TIMEOUT_MS,
       isRemote: !target.isInProcess,
       ...(await replay?.beginPhase(changes.secondsMax ?? secondsMax!)),
       ...changes,
@@ -166,15 +173,36 @@ export class Session {
     const tasks = this.ycsb ?? this.module!;
     const { ringlet } = target;
     await this.setCapacity(capacityOf(plan));
-    const before = ringlet && (await sampleCluster(ringlet));
+    const startMs = performance.now();
+    const sample = async (): Promise<LoadSample> => ({
+      atMs: performance.now() - startMs,
+      thread: performance.eventLoopUtilization(),
+      cluster: ringlet && (await sampleCluster(ringlet)),
+    });
+    const samples = [await sample()];
     const sampler = ringlet && !hasOwnHost(plan) ? new WorkSampler() : undefined;
     const nextTask = (nowMs: number) => sampler?.select(tasks.next(), nowMs) ?? tasks.next();
-    const loopBefore = performance.eventLoopUtilization();
-    const measurement = await runPhase(phase, nextTask, signal);
-    const threadShare = performance.eventLoopUtilization(loopBefore).utilization;
-    const samples = before && ([before, await sampleCluster(ringlet)] as const);
-    if (samples) measurement.recordCluster(...samples, capacityOf(plan));
-    measurement.bottleneck = bottleneckOf({ phase, target, measurement, threadShare, samples });
+    const seconds = phase.secondsMax ?? phase.count / (targetPerSecond ?? 1);
+    const timer =
+      targetPerSecond === null
+        ? undefined
+        : setInterval(
+            () =>
+              void sample().then(
+                (one) => samples.push(one),
+                () => {},
+              ),
+            Math.max(SAMPLING.msMin, Math.min(2 ** 30, (1000 * seconds) / SAMPLING.count)),
+          );
+    const measurement = await runPhase(phase, nextTask, signal).finally(() => clearInterval(timer));
+    const last = await sample();
+    if (ringlet) measurement.recordCluster(samples[0]!.cluster!, last.cluster!, capacityOf(plan));
+    measurement.bottleneck = bottleneckOf({
+      phase,
+      target,
+      measurement,
+      samples: [...samples, last],
+    });
     this.measured.merge(measurement);
     return measurement;
   }

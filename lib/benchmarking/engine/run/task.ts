@@ -36,6 +36,8 @@ export interface Sample {
   readonly kind: string;
   readonly latencyMs: number;
   readonly errorCode: string | null;
+  /** True if it succeeded in an open loop, but more than the request timeout after it was due. */
+  readonly isLate?: boolean;
   readonly result: TaskResult | undefined;
   readonly work?: Work | undefined;
   readonly counts?: WorkCounts | undefined;

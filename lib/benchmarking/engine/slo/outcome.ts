@@ -31,6 +31,7 @@ const failureTexts: Readonly<Record<Failure, string>> = {
   saturated: 'node saturated',
   unmeasured: 'no samples',
   invalid: 'invalid',
+  phase: 'missed in a phase',
 };
 
 /** Returns the header for a table of {@link stepRow} rows. */
@@ -68,6 +69,17 @@ export function decidingStepOf({ steps, rate, failedRate }: Outcome): Step | und
   );
 }
 
+export function notesOnPhases(step: Step | null | undefined): string[] {
+  if (!step?.missedPhases.length) return [];
+  const { missedPhases, passed } = step;
+  const advice = passed
+    ? ' It was met over the whole run. To require it in each phase, add --every-phase.'
+    : '';
+  return [
+    `The SLO was missed in the ${missedPhases.length > 1 ? 'phases' : 'phase'} ${missedPhases.join(', ')}.${advice}`,
+  ];
+}
+
 /** Returns the sentences that explain the result and warn about its limits. */
 export function notesOf(outcome: Outcome): string[] {
   const { steps, failedRate, isConfirmed, isInterrupted, targetPerSecond, peak } = outcome;
@@ -80,6 +92,7 @@ export function notesOf(outcome: Outcome): string[] {
     );
   } else if (outcome.rate === null && targetPerSecond === null)
     notes.push(...explainNoRate(outcome, failed!));
+  notes.push(...notesOnPhases(decidingStepOf(outcome)));
   const needed = operationsNeeded(outcome.objectives);
   if (targetPerSecond !== null && targetPerSecond * outcome.stepSeconds < needed) {
     notes.push(
@@ -131,7 +144,11 @@ function explainNoRate({ objectives, stepSeconds }: Outcome, lowest: Step): stri
   });
   const facts = [
     ...latencies,
-    ...(lowest.failures.includes('errors') ? [`${plural(lowest.errors, 'operation')} failed`] : []),
+    ...(lowest.failures.includes('errors')
+      ? [
+          `${plural(lowest.errors + lowest.late, 'operation')} failed${lowest.late > 0 ? ' or were late' : ''}`,
+        ]
+      : []),
     ...(lowest.failures.includes('rate')
       ? [`the throughput was ${formatCount(lowest.opsPerSecond)} ops/s`]
       : []),

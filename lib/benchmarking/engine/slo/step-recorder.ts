@@ -22,8 +22,8 @@ const UNITS_PER_MS = 1000;
 
 /**
  * The reasons for which a step fails: slow operations, failed operations, a rate that is not sustained,
- * stale reads, a node too close to its modeled capacity, an objective whose operation never ran, or
- * an invalid run.
+ * stale reads, a node too close to its modeled capacity, an objective whose operation never ran,
+ * an invalid run, or a phase that missed the SLO.
  */
 export type Failure =
   | 'latency'
@@ -32,7 +32,8 @@ export type Failure =
   | 'stale'
   | 'saturated'
   | 'unmeasured'
-  | 'invalid';
+  | 'invalid'
+  | 'phase';
 
 export interface Verdict {
   /** The rate of successful operations. */
@@ -96,7 +97,8 @@ export class StepRecorder {
       opsPerSecond,
       notStarted,
       fellBehind,
-    }: Pick<PhaseReport, 'opsPerSecond' | 'notStarted' | 'fellBehind'>,
+      late,
+    }: Pick<PhaseReport, 'opsPerSecond' | 'notStarted' | 'fellBehind' | 'late'>,
     errorShareMax: number | null = null,
     others: readonly Failure[] = [],
   ): Verdict {
@@ -104,7 +106,7 @@ export class StepRecorder {
       this.objectives.flatMap((_, index) => this.failureOf(index, notStarted) ?? []),
     );
     const all = this.tallies.get(undefined)!;
-    const errorShare = all.errors / (all.histogram.count + all.errors + notStarted);
+    const errorShare = (all.errors + late) / (all.histogram.count + all.errors + notStarted);
     if (errorShare > (errorShareMax ?? ERROR_SHARE_MAX)) failures.add('errors');
     for (const failure of others) failures.add(failure);
     if (fellBehind !== null) failures.add('rate');

@@ -3,6 +3,8 @@
  *
  * Invariant: a step ends only when all of its operations have completed, unless it is interrupted.
  */
+
+import { formatLatency } from '../../../terminal/latencies.ts';
 import { formatCount } from '../../../terminal/output.ts';
 import type { BenchPlan } from '../plan.ts';
 import { burstCountOf } from '../run/arrivals.ts';
@@ -14,6 +16,7 @@ import {
 } from '../run/measurement.ts';
 import type { Phase } from '../run/phase-load.ts';
 import { PART_COUNT, type Session } from '../run/session.ts';
+import type { TimelinePhase } from '../timeline/phases.ts';
 import { failuresOf } from '../timeline/results.ts';
 import { Timeline } from '../timeline/timeline.ts';
 import { invalidityOf } from '../validity.ts';
@@ -28,6 +31,8 @@ export interface Step
   readonly clients: number;
   /** True if that limit delayed operations, and a higher limit might have changed the outcome. */
   readonly throttled: boolean;
+  /** A description of each phase of the timeline that has missed the SLO. */
+  readonly missedPhases: readonly string[];
   /** A sentence for each check of the timeline that failed, such as the loss check. */
   readonly timelineFailures?: readonly string[];
 }
@@ -45,7 +50,7 @@ const SATURATION_MIN = 0.8;
 export function prepareStep(
   { plan, inFlightCountMax: clients }: Pick<Session, 'plan' | 'inFlightCountMax'>,
   rate: number,
-): { phase: Partial<Phase>; judge(run: PhaseReport): Step } {
+): { phase: Partial<Phase>; judge(run: PhaseReport, phases?: readonly TimelinePhase[]): Step } {
   const objectives = plan.objectives!;
   // By Little's law, a store with this many operations in flight takes twice as long as the SLO
   // allows. A limit of that size therefore delays operations only in a step that is already too slow.
@@ -58,13 +63,16 @@ export function prepareStep(
       targetPerSecond: rate,
       onFinished: (sample) => recorder.record(sample),
     },
-    judge(run) {
+    judge(run, phases = []) {
       const { byOperation, operations, errors, errorsByCode, notStarted } = run;
       const failures: Failure[] = [];
       if ((run.consistency?.staleShare ?? 0) > (plan.staleShareMax ?? 1)) failures.push('stale');
       if (hasSaturatedNode(plan, run)) failures.push('saturated');
+      const missedPhases = phases.length > 1 ? phases.flatMap(describeMiss) : [];
+      if (plan.needsEveryPhase && missedPhases.length > 0) failures.push('phase');
       return {
         targetPerSecond: rate,
+        missedPhases,
         ...recorder.verdict(run, plan.errorShareMax, failures),
         ...{ operations, errors, errorsByCode, notStarted, clients },
         ...observationsIn(run),
@@ -73,6 +81,16 @@ export function prepareStep(
       };
     },
   };
+}
+
+/** A phase in which an operation never ran has not missed its objective. */
+function describeMiss({ atSeconds, label, slo, errors, late }: TimelinePhase): string[] {
+  if (slo!.failures.every((failure) => failure === 'unmeasured')) return [];
+  const latencies = Object.entries(slo!.latenciesMs).map(
+    ([name, ms]) => `${name} ${formatLatency(ms)} ms`,
+  );
+  const missed = errors + late > 0 ? [`${formatCount(errors + late)} failed or late`] : [];
+  return [`"${atSeconds}s ${label}" (${[...latencies, ...missed].join(', ')})`];
 }
 
 /**
@@ -109,7 +127,7 @@ export async function runStep(
   const timeline = plan.events && new Timeline(session);
   const measurement = await (timeline ?? session).measure({ ...phase, partCount: PART_COUNT });
   onMeasured?.(measurement);
-  const step = failIfInvalid(session, judge(measurement.report()));
+  const step = failIfInvalid(session, judge(measurement.report(), timeline?.phases));
   const results = await timeline?.finish();
   if (signal.aborted) return null;
   return results === undefined ? step : { ...step, timelineFailures: failuresOf(results) };

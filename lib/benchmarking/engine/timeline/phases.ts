@@ -5,6 +5,7 @@
  */
 import type { Cluster } from '../../../index.ts';
 import { round } from '../../../terminal/output.ts';
+import { type BenchPlan, capacityOf } from '../plan.ts';
 import { NodeLoad } from '../probes/node-load.ts';
 import {
   type ClusterSample,
@@ -13,6 +14,7 @@ import {
   sampleCluster,
 } from '../run/measurement.ts';
 import type { Sample } from '../run/task.ts';
+import { StepRecorder, type Verdict } from '../slo/step-recorder.ts';
 
 /** Events that start within this time share a phase. */
 const SAME_PHASE_SECONDS = 0.25;
@@ -26,6 +28,8 @@ export interface TimelinePhase extends PhaseReport {
   readonly atSeconds: number;
   /** The mean rate at which operations were due, or `null` in a closed loop. */
   readonly offeredPerSecond: number | null;
+  /** The verdict on the operations that were due in the phase, if the run has an SLO. */
+  readonly slo?: Verdict;
 }
 
 /** A period in which the ring was changing. Overlapping changes form one period. */
@@ -47,30 +51,31 @@ interface OpenPhase {
   readonly labels: string[];
   readonly start: Boundary;
   readonly measurement: Measurement;
+  readonly step: StepRecorder | null;
   /** The number of operations of each type that have succeeded during the phase. */
   readonly succeeded: Map<string, number>;
 }
 
 export class PhaseRecorder {
   private readonly cluster: Cluster | undefined;
-  private readonly nodeCapacity: number | null;
+  private readonly plan: BenchPlan;
   private readonly phases: OpenPhase[] = [];
   private readonly rebalancings: Promise<Rebalancing>[] = [];
   private hasEnded = false;
   private rebalancingStart: Boundary | null = null;
 
-  constructor(cluster: Cluster | undefined, nodeCapacity: number | null) {
+  constructor(cluster: Cluster | undefined, plan: BenchPlan) {
     this.cluster = cluster;
-    this.nodeCapacity = nodeCapacity;
+    this.plan = plan;
     this.open(this.boundaryAt(0));
   }
 
   record(sample: Sample, seconds: number): void {
     const { phases } = this;
     const dueSeconds = seconds - sample.latencyMs / 1000 + ROUNDING_SECONDS;
-    (phases.findLast(({ start }) => start.seconds <= dueSeconds) ?? phases[0]!).measurement.record(
-      sample,
-    );
+    const due = phases.findLast(({ start }) => start.seconds <= dueSeconds) ?? phases[0]!;
+    due.measurement.record(sample);
+    due.step?.record(sample);
     const { succeeded } = phases.at(-1)!;
     if (sample.errorCode === null)
       succeeded.set(sample.kind, (succeeded.get(sample.kind) ?? 0) + 1);
@@ -86,7 +91,14 @@ export class PhaseRecorder {
   }
 
   private open(start: Boundary): void {
-    this.phases.push({ labels: [], start, measurement: new Measurement(), succeeded: new Map() });
+    const step = this.plan.objectives && new StepRecorder(this.plan.objectives);
+    this.phases.push({
+      labels: [],
+      start,
+      step,
+      measurement: new Measurement(),
+      succeeded: new Map(),
+    });
   }
 
   /** Records that the event at `start` has started a ring change. */
@@ -129,10 +141,13 @@ export class PhaseRecorder {
     return { seconds, sample: this.cluster ? sampleCluster(this.cluster) : null };
   }
 
-  private async reportOf({ labels, start, measurement, succeeded }: OpenPhase, end: Boundary) {
+  private async reportOf(
+    { labels, start, measurement, step, succeeded }: OpenPhase,
+    end: Boundary,
+  ) {
     measurement.seconds = end.seconds - start.seconds;
     if (start.sample && end.sample)
-      measurement.recordCluster(await start.sample, await end.sample, this.nodeCapacity);
+      measurement.recordCluster(await start.sample, await end.sample, capacityOf(this.plan));
     const report = measurement.report();
     const rateOf = (count = 0): number => round(count / measurement.seconds || 0, 1);
     const byOperation = Object.entries(report.byOperation).map(
@@ -143,6 +158,7 @@ export class PhaseRecorder {
       label: labels.join('; ') || 'start',
       atSeconds: round(start.seconds, 1),
       ...report,
+      ...(step && { slo: step.verdict(report, this.plan.errorShareMax) }),
       opsPerSecond: rateOf([...succeeded.values()].reduce((sum, count) => sum + count, 0)),
       byOperation: Object.fromEntries(byOperation),
     };

@@ -57,7 +57,7 @@ export function loadOf(
     if (points.at(-1)![0] > atSeconds) points.pop();
     points.push([atSeconds, current], [atSeconds + rate!.overSeconds, rate!.perSecond]);
   }
-  const curve = new LoadCurve(points, [...new Set(points.map(([seconds]) => seconds))]);
+  const curve = new LoadCurve(points);
   if (curve.peakPerSecond === 0)
     throw new InputError(
       `${first.origin}: The rate is never above 0, so there is nothing to measure.`,

@@ -123,8 +123,15 @@ ${drawTables(seriesTitle, [[seriesHead(results.isLoadVarying), ...series.map((po
 function headlineOf(sides: readonly TimelineSide[]): string {
   const subjectOf = (some: readonly TimelineSide[], preposition = 'with'): string =>
     sides.length > 1 ? ` ${preposition} ${formatList(some.map(({ label }) => label))}` : '';
-  const failing = sides.filter(({ run }) => run.errors > 0);
-  const errorCount = failing.reduce((sum, { run }) => sum + run.errors, 0);
+  const countOf = (name: 'errors' | 'late', what: (count: number) => string): string[] => {
+    const some = sides.filter(({ run }) => run[name] > 0);
+    const count = some.reduce((sum, { run }) => sum + run[name], 0);
+    return count === 0 ? [] : [`${plural(count, 'operation')} ${what(count)}${subjectOf(some)}`];
+  };
+  const missed = [
+    ...countOf('errors', () => 'failed'),
+    ...countOf('late', (count) => `${count === 1 ? 'was' : 'were'} late`),
+  ];
   const { plan } = sides[0]!;
   if (
     plan.curve !== null &&
@@ -132,12 +139,10 @@ function headlineOf(sides: readonly TimelineSide[]): string {
     commandsOf(plan).length === 0 &&
     plan.objectives === null
   )
-    return `${describeLoad(sides)}${errorCount === 0 ? '' : `; ${plural(errorCount, 'operation')} failed${subjectOf(failing)}`}`;
+    return [describeLoad(sides), ...missed].join('; ');
   const clauses = [
     describeLosses(sides),
-    errorCount === 0
-      ? 'no operations failed'
-      : `${plural(errorCount, 'operation')} failed${subjectOf(failing)}`,
+    ...(missed.length > 0 ? missed : ['no operations failed']),
   ];
   const peakOf = ({ results }: TimelineSide): number =>
     Math.max(0, ...results.series.map(({ p99 }) => p99 ?? 0));
@@ -145,7 +150,7 @@ function headlineOf(sides: readonly TimelineSide[]): string {
   if (sides[0]!.step !== null) {
     const met = sides.filter(({ step }) => step?.passed);
     clauses.push(`the SLO was ${met.length === 0 ? 'missed' : `met${subjectOf(met, 'by')}`}`);
-  } else if (errorCount === 0 && peakOf(slowest) > 0) {
+  } else if (missed.length === 0 && peakOf(slowest) > 0) {
     clauses.push(
       `the p99 latency peaked at ${formatMs(peakOf(slowest))} ms${subjectOf([slowest])}`,
     );
@@ -154,14 +159,18 @@ function headlineOf(sides: readonly TimelineSide[]): string {
   return `${formatList(clauses)}${hasLoadResult ? `; ${describeLoad(sides).replace(/^The/, 'the')}` : ''}`;
 }
 
-/** Names the rate at which each side fell behind, or else the highest one that it was offered. */
+/** Names the rate at which each side fell behind, or else the highest one that it completed in time. */
 function describeLoad(sides: readonly TimelineSide[]): string {
-  const texts = sides.map(({ label, run, results }) => {
+  const texts = sides.map(({ label, run }) => {
     const isStore = run.fellBehind === null || run.bottleneck === null;
     const subject = sides.length > 1 ? label : isStore ? 'The store' : 'The run';
-    const peak = Math.max(...results.series.map(({ offeredPerSecond }) => offeredPerSecond!));
-    if (run.fellBehind === null) return `${subject} kept up with up to ${formatCount(peak)} ops/s`;
-    return `${subject} fell behind at ${formatCount(run.fellBehind.offeredPerSecond)} ops/s`;
+    if (run.fellBehind === null)
+      return `${subject} kept up with up to ${formatCount(run.sustainedPerSecond!)} ops/s`;
+    const [offered, completed] = [
+      run.fellBehind.offeredPerSecond,
+      run.fellBehind.completedPerSecond,
+    ].map(formatCount);
+    return `${subject} fell behind at ${offered} ops/s${offered === completed ? '' : `, of which it completed ${completed}`}`;
   });
   return formatList(texts);
 }

@@ -5,6 +5,7 @@ import { noticesOf } from '../report/notices.ts';
 import { describeCpu, printPhases, printSection } from '../report/summary.ts';
 import { jsonOfSides, metricsOf, type Results } from '../results.ts';
 import { PART_COUNT, type Session } from '../run/session.ts';
+import { notesOnPhases } from '../slo/outcome.ts';
 import { failIfInvalid, prepareStep } from '../slo/step.ts';
 import { drawTimelines, outcomesOfSide, phaseTablesOf, type TimelineSide } from './report.ts';
 import { hasPassed, problemsOf, seriesHead } from './results.ts';
@@ -43,8 +44,10 @@ export async function runTimelines(
     notices: all.flatMap(({ label, notices }) =>
       notices.map(({ code, message }) => ({ code, message: about(label, message) })),
     ),
-    problems: all.flatMap(({ label, results }) =>
-      problemsOf(results, signal.aborted).map((text) => about(label, text)),
+    problems: all.flatMap(({ label, results, step }) =>
+      [...problemsOf(results, signal.aborted), ...notesOnPhases(step)].map((text) =>
+        about(label, text),
+      ),
     ),
     hasPassed:
       sides.every(({ results }) => hasPassed(results)) &&
@@ -70,7 +73,8 @@ async function runSide(session: Session, metricSide: string, output: Output) {
     ? null
     : await timeline.measure({ ...slo?.phase, partCount: PART_COUNT });
   const run = measurement?.report() ?? null;
-  const step = slo && run && !signal.aborted ? failIfInvalid(session, slo.judge(run)) : null;
+  const step =
+    slo && run && !signal.aborted ? failIfInvalid(session, slo.judge(run, timeline.phases)) : null;
   output.say();
   printPhases(plan, session.load, run, output);
 

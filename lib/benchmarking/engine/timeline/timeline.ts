@@ -8,7 +8,7 @@ import { isRingletError, messageOf } from '../../../core/errors.ts';
 import { type EventReport, Player, reportOf } from '../../../scenarios/player.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { round } from '../../../terminal/output.ts';
-import { capacityOf, commandsOf, hasOwnHost } from '../plan.ts';
+import { commandsOf, hasOwnHost } from '../plan.ts';
 import { LoadCurve } from '../run/load-curve.ts';
 import type { Measurement } from '../run/measurement.ts';
 import type { Phase } from '../run/phase-load.ts';
@@ -70,7 +70,7 @@ export class Timeline {
   private readonly series: Series;
   private readonly recorder: PhaseRecorder;
   private readonly durationSeconds: number;
-  private phases: readonly TimelinePhase[] = [];
+  phases: readonly TimelinePhase[] = [];
   private startMs = performance.now();
   /** The commands that have removed the remaining faults. */
   private readonly recovery: string[] = [];
@@ -97,7 +97,7 @@ export class Timeline {
     this.series = new Series(durationSeconds, (point) =>
       onRow(seriesRow(point, { events, durationSeconds, isLoadVarying: plan.curve !== null })),
     );
-    this.recorder = new PhaseRecorder(ringlet, capacityOf(plan));
+    this.recorder = new PhaseRecorder(ringlet, plan);
   }
 
   /** Runs the workload and the events together, and waits for all commands but `repair`. */
@@ -107,10 +107,9 @@ export class Timeline {
     const { targetPerSecond = plan.targetPerSecond } = changes;
     const curve =
       plan.curve ?? (targetPerSecond === null ? null : new LoadCurve([[0, targetPerSecond]]));
-    const offeredUntil = (seconds: number): number =>
-      curve!.countUntil(Math.min(seconds, durationSeconds));
-    series.offeredOf = (start, end) =>
-      curve && round((offeredUntil(end) - offeredUntil(start)) / (end - start) || 0, 1);
+    const offeredOf = (start: number, end: number): number | null =>
+      curve && round(curve.meanRateOf(start, Math.min(end, durationSeconds)), 1);
+    series.offeredOf = offeredOf;
     const ended = new AbortController();
     let playing = Promise.resolve();
     let timer: NodeJS.Timeout | undefined;
@@ -140,10 +139,7 @@ export class Timeline {
       ended.abort();
     });
     series.finish(measurement.seconds);
-    this.phases = await recorder.endRun(
-      measurement.seconds,
-      (start, end) => curve && round(curve.meanRateOf(start, Math.min(end, durationSeconds)), 1),
-    );
+    this.phases = await recorder.endRun(measurement.seconds, offeredOf);
     // Only an interrupt rejects here, and the partial results must still be reported.
     await untilAborted(playing, session.signal).catch(() => {});
     return measurement;

@@ -1,0 +1,91 @@
+/** The verdicts of `ringlet bench` on simulated nodes with a known capacity. */
+import test from 'ava';
+import { runCommand } from '../helpers/command/command.ts';
+import { at, filesOf, run } from '../helpers/command/search.ts';
+
+/** One node that serves exactly 100 reads per second. */
+const NODE = '-P workloadc --records 50 --nodes 1 --replication 1,1,1 --node-capacity 100';
+
+const wordsOf = (options: string, events: string[]) => [
+  'bench',
+  '--simulated',
+  ...options.split(' '),
+  ...at(...events),
+];
+const simulate = (options: string, ...events: string[]) => run(wordsOf(options, events));
+
+test.serial(
+  'the headline of a schedule names only a rate that the store has completed',
+  async (t) => {
+    const headlineOf = async (event: string) =>
+      (await runCommand(wordsOf(`${NODE} --duration 40s`, [event]))).stdout
+        .trim()
+        .split('\n')
+        .at(-1)!;
+    t.regex(await headlineOf('0s rate 75 over 20s'), /^The store kept up with up to 75 ops/);
+    t.regex(await headlineOf('0s rate 120 over 40s'), /^The store fell behind at 10[0-3] ops/);
+    t.regex(
+      await headlineOf('0s rate 130'),
+      /^The store fell behind at 130 ops\/s, of which it completed 10[0-3]/,
+    );
+  },
+);
+
+test.serial('a spike that saturates a node is not blamed on the client', async (t) => {
+  const spike = await simulate(`${NODE} --target 20 --duration 60s`, '10s rate 300', '15s rate 20');
+  t.like(spike, { bottleneck: null, fellBehind: { atSeconds: 10, offeredPerSecond: 300 } });
+});
+
+test.serial(
+  'late operations are reported apart from errors, and count toward --max-errors',
+  async (t) => {
+    const options =
+      '--records 100 --nodes 3 --no-cache --target 500 --warmup 0 --duration 12s --max-errors 35%';
+    const { status, errors, late, operations, notices } = await simulate(
+      options,
+      '0.5s freeze b,c',
+      '9.5s thaw b,c',
+    );
+    t.true(errors < 0.35 * operations && late > operations / 5, `${errors} errors, ${late} late`);
+    t.is(status, 1);
+    t.true(notices.some(({ code }: { code: string }) => code === 'late'));
+  },
+);
+
+test.serial(
+  'a phase that misses the SLO is named, and fails the run with --every-phase',
+  async (t) => {
+    const options = '-P workloada --records 100 --target 50 --duration 40s --slo p95<20ms';
+    const events = ['10s slow-disk a,b,c,d,e 100ms', '11s slow-disk a,b,c,d,e 0'];
+    const { status, stdout } = await runCommand(wordsOf(options, events));
+    t.is(status, 0);
+    t.regex(
+      stdout,
+      /The SLO was missed in the phase "10s slow-disk a,b,c,d,e 100ms" \(.*add --every-phase/,
+    );
+    const strict = await simulate(`${options} --every-phase`, ...events);
+    t.like(strict, { status: 1, slo: { steps: [{ failures: ['phase'] }] } });
+    t.regex(strict.command, / --every-phase/);
+    t.regex((await simulate('--every-phase')).stderr, /--every-phase needs --slo/);
+  },
+);
+
+test.serial('the last second has the offered rate, however long its operations take', async (t) => {
+  const { timeline } = await simulate(
+    '--records 50 --zones 3 --zone-latency 200ms --duration 3s',
+    '0s rate 100',
+  );
+  t.like(timeline.series, Array(3).fill({ offeredPerSecond: 100 }));
+});
+
+test.serial('one large value does not limit the other requests of a replay', async (t) => {
+  const rows = Array.from(
+    { length: 1000 },
+    (_, index) => `${index / 1000},set,key-${index % 100},100`,
+  );
+  const file = filesOf(t, {
+    'trace.csv': ['time,operation,key,size', ...rows, '1,set,video,8000000'].join('\n'),
+  });
+  const replay = await run([...wordsOf('--zones 3 --zone-latency 100ms --requests', []), file]);
+  t.like(replay, { operations: 1001, heldBack: 0 });
+});

@@ -1,0 +1,166 @@
+/** The verdict on a rate, for a store of known capacity under a grid of loads. */
+import test from 'ava';
+import { Account } from '../../../lib/benchmarking/engine/run/account.ts';
+import { Schedule } from '../../../lib/benchmarking/engine/run/arrivals.ts';
+import { LoadCurve, type RatePoint } from '../../../lib/benchmarking/engine/run/load-curve.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+
+interface Outcome {
+  readonly latencyMs: number;
+  readonly errorCode?: string;
+}
+
+function judge(
+  points: RatePoint[],
+  seconds: number,
+  random: Prng | null,
+  serve: (dueMs: number) => Outcome,
+  faultCount = 0,
+) {
+  const curve = new LoadCurve(points);
+  const count = Math.floor(curve.countUntil(seconds));
+  const schedule = new Schedule(curve, count, 1000 * seconds, random);
+  const samples = Array.from({ length: count }, (_, index) => {
+    const dueMs = schedule.next(index);
+    const { latencyMs, errorCode = null } = serve(dueMs);
+    return {
+      kind: 'READ',
+      latencyMs,
+      errorCode,
+      isLate: latencyMs > 5000,
+      endMs: dueMs + latencyMs,
+    };
+  });
+  const account = new Account(curve, 1000 * seconds);
+  for (const sample of samples.sort((a, b) => a.endMs - b.endMs))
+    account.record(sample, sample.endMs);
+  return {
+    fellBehind: account.judge(false, faultCount)?.fellBehind ?? null,
+    sustained: account.sustainedPerSecond,
+  };
+}
+
+/** Each load has the highest rate `peak`. An outage lasts for the given shares of the run. */
+const loads: Record<
+  string,
+  (peak: number, seconds: number) => { points: RatePoint[]; outage?: number[] }
+> = {
+  constant: (peak) => ({ points: [[0, peak]] }),
+  ramp: (peak, seconds) => ({
+    points: [
+      [0, 0],
+      [seconds, peak],
+    ],
+  }),
+  step: (peak, seconds) => ({
+    points: [
+      [0, peak / 4],
+      [seconds / 2, peak / 4],
+      [seconds / 2, peak],
+    ],
+  }),
+  spike: (peak, seconds) => ({
+    points: [
+      [0, peak / 5],
+      [0.3 * seconds, peak / 5],
+      [0.3 * seconds, peak],
+      [0.5 * seconds, peak],
+      [0.5 * seconds, peak / 5],
+    ],
+  }),
+  'short outage': (peak) => ({ points: [[0, peak]], outage: [0.45, 0.55] }),
+  'long outage': (peak) => ({ points: [[0, peak]], outage: [0.1, 0.8] }),
+};
+
+/** A single server, which drops a request that it cannot finish before the deadline. */
+function serverOf(capacity: number, deadlineMs: number, [downMs, upMs]: number[], linkMs: number) {
+  let idleMs = 0;
+  return (dueMs: number): Outcome => {
+    let startMs = Math.max(idleMs, dueMs);
+    if (startMs >= downMs! && startMs < upMs!) startMs = upMs!;
+    const latencyMs = startMs + 1000 / capacity - dueMs + linkMs;
+    if (latencyMs > deadlineMs) return { latencyMs: deadlineMs, errorCode: 'RINGLET_TIMEOUT' };
+    idleMs = startMs + 1000 / capacity;
+    return { latencyMs };
+  };
+}
+
+for (const [name, loadOf] of Object.entries(loads)) {
+  test(`${name}: no rate above the capacity is reported, and no load below 80% of it falls behind`, (t) => {
+    const wrong: string[] = [];
+    let seed = 0;
+    for (const capacity of [20, 100, 500])
+      for (const seconds of [5, 20, 60])
+        for (const share of [0.3, 0.79, 1.06, 1.2, 1.8, 4])
+          for (const deadlineMs of [Number.POSITIVE_INFINITY, 5000, 1000])
+            for (const isRandom of [false, true]) {
+              const { points, outage = [] } = loadOf(share * capacity, seconds);
+              const serve = serverOf(
+                capacity,
+                deadlineMs,
+                outage.map((at) => 1000 * at * seconds),
+                ++seed % 3 ? 0 : 200,
+              );
+              const { fellBehind, sustained } = judge(
+                points,
+                seconds,
+                isRandom ? new Prng(seed) : null,
+                serve,
+              );
+              // A constant rate that does not fall behind passes a step of an SLO search.
+              const passed = name === 'constant' && fellBehind === null ? share * capacity : 0;
+              const reported = Math.max(passed, fellBehind?.completedPerSecond ?? sustained);
+              if (
+                reported > 1.05 * capacity ||
+                (share < 0.8 && fellBehind) ||
+                (share > 1.5 && !fellBehind)
+              )
+                wrong.push(
+                  JSON.stringify({
+                    seed,
+                    capacity,
+                    seconds,
+                    share,
+                    deadlineMs,
+                    isRandom,
+                    fellBehind,
+                    reported,
+                  }),
+                );
+            }
+    t.deepEqual(wrong, []);
+  });
+}
+
+const isSustained = (latencyMsOf: (dueMs: number) => number, rate = 200, faultCount = 0) =>
+  judge([[0, rate]], 10, null, (dueMs) => ({ latencyMs: latencyMsOf(dueMs) }), faultCount)
+    .fellBehind === null;
+
+test('a latency is no backlog, however high it is and whenever it changes', (t) => {
+  t.true(isSustained(() => 8000));
+  t.true(isSustained((ms) => (ms > 9000 ? 12_000 - ms : 1)));
+  t.true(isSustained((ms) => (ms > 7200 ? 1800 : ms > 3400 ? 900 : 1), 200, 2));
+  for (const rate of [2, 10, 100]) {
+    const seeds = Array.from({ length: 200 }, (_, seed) => seed).filter((seed) => {
+      const random = new Prng(seed);
+      return !isSustained(() => (random.chance(0.5) ? 1 : 1000 * random.float()), rate);
+    });
+    t.true(seeds.length <= 2, `seeds ${seeds} at ${rate} ops/s`);
+  }
+});
+
+test('a small overload is a backlog, also behind a high latency or late in the run', (t) => {
+  t.false(isSustained((ms) => 0.03 * ms));
+  t.false(isSustained((ms) => 8000 + 0.03 * ms));
+  t.false(isSustained((ms) => Math.max(1, 0.1 * (ms - 6000))));
+});
+
+test('a rate is sustained only if its operations succeed in time', (t) => {
+  t.is(judge([[0, 100]], 10, null, () => ({ latencyMs: 8000 })).sustained, 0);
+  let count = 0;
+  const failing = (errorCode: string) =>
+    judge([[0, 100]], 10, null, () => ({ latencyMs: 1, ...(count++ % 2 && { errorCode }) }));
+  t.like(failing('RINGLET_CONDITION_FAILED'), { fellBehind: null });
+  t.true(failing('RINGLET_CONDITION_FAILED').sustained <= 51);
+  t.not(failing('RINGLET_OVERLOADED').fellBehind, null);
+});
