@@ -35,7 +35,7 @@ can be combined with each other. --against works with --compare, --slo,
 
 With --target, --slo, a "rate" event or --requests, the loop is open: each
 operation starts when it is due, however many are in flight, unless --clients
-limits them. A rate is sustained unless the backlog keeps growing. If the load
+limits them. A rate is sustained if the store completes it in time. If the load
 generator, --clients or the client's window is the bottleneck, a notice says so.
 
 --requests reads a CSV file with the columns time, operation, key and size, or
