@@ -2,6 +2,7 @@
  * Splits the argument of `ringlet bench --compare` into flags and values. Each value goes to the
  * parser of its flag, so a new flag can be compared without a change here.
  */
+import { isAbsolute, relative } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { InvalidArgumentError, type Option } from 'commander';
 import type { ComparedSetting, OptionName } from '../benchmarking/engine/arguments.ts';
@@ -15,7 +16,7 @@ const EXAMPLES = '"3,1,1 3,2,2" or "api=bucket api=map"';
 
 /** The options that describe the comparison as a whole. */
 const commonNames: ReadonlySet<string> = new Set<OptionName>([
-  ...(['compare', 'against', 'workload', 'duration', 'warmup', 'at', 'timeline'] as const),
+  ...(['compare', 'against', 'duration', 'warmup', 'at', 'timeline'] as const),
   ...(['slo', 'maxErrors', 'maxStale', 'baseline', 'saveBaseline', 'threshold'] as const),
   ...(['failOnInconclusive', 'data', 'load', 'loadOnly', 'seed', 'out', 'json'] as const),
   ...(['counts', 'accept', 'executions', 'requests', 'speed', 'columns', 'simulated'] as const),
@@ -47,8 +48,11 @@ export function parseComparison(
   earlier: readonly ComparedSetting[] = [],
 ): readonly ComparedSetting[] {
   const words = text
-    // A slash is a separator, except in a property or in the path of a property file.
-    .replace(/(\b(?:[pP]|property|properties)=[^\s,;]*)|\s*[,/]\s*/g, (_, kept) => kept ?? ',')
+    // A slash is a separator, except in a property or in the path of a file.
+    .replace(
+      /(\b(?:[pP]|property|properties|workload)=[^\s,;]*)|\s*[,/]\s*/g,
+      (_, kept) => kept ?? ',',
+    )
     .replace(/(?<![^\s,;])(\d+,\d+,\d+),(?![a-z-])/gi, '$1 ')
     .split(/[\s;]+/)
     .filter((word) => word !== '');
@@ -146,22 +150,27 @@ function settingOf(parts: readonly Part[]): ComparedSetting {
   const values: Record<string, unknown> = {};
   const texts: Record<string, string> = {};
   for (const part of parts) {
-    const { option, prefix, value } = part;
+    const { option, prefix } = part;
     const name = option.attributeName();
-    if (commonNames.has(name)) {
-      const advice =
-        name === 'workload' ? ' To compare YCSB workloads, write "P=workloada P=workloadb".' : '';
-      throw new Error(
-        `${option.long} applies to all sides, so pass it outside --compare.${advice}`,
-      );
-    }
+    if (commonNames.has(name))
+      throw new Error(`${option.long} applies to all sides, so pass it outside --compare.`);
+    if (name === 'workload') part.value = modulePathOf(part.value);
     if (name in values && !Array.isArray(option.defaultValue)) {
       throw new Error(`It sets ${option.name()} twice. Separate settings with spaces.`);
     }
     values[name] = parseValue(part, values[name]);
-    texts[name] = `${name in texts ? `${texts[name]},` : ''}${prefix}${value}`;
+    texts[name] = `${name in texts ? `${texts[name]},` : ''}${prefix}${part.value}`;
   }
   return { ...values, texts };
+}
+
+/** Makes the path of a module relative, because it appears in reports and in baselines that other machines read. */
+function modulePathOf(file: string): string {
+  if (!file.includes('.'))
+    throw new Error(
+      'Expected the file of a workload module. To compare YCSB workloads, write "P=workloada P=workloadb".',
+    );
+  return isAbsolute(file) ? relative('.', file) : file;
 }
 
 function parseValue({ option, value, isNegated }: Part, previous: unknown): unknown {

@@ -82,6 +82,8 @@ N,R,W or of flags without their dashes, joined by commas, for example:
   "3,1,1 3,2,2"          "api=bucket api=map"    "sloppy strict"
   "rate=500 rate=2000"   "clients=1 clients=64"  "cache no-cache"
   "P=workloada P=workloadb"    "default nodes=9,memory-budget=256MiB"
+"workload=old.mts workload=new.mts" compares two workload modules under the same
+load, seed and faults. Each module has its own cluster and its own verify().
 
 A target of --against is one of:
   sqlite                 a temporary SQLite database that follows --durability

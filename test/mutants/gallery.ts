@@ -12,6 +12,7 @@ import { benchmarkMutants } from './gallery/benchmarks.ts';
 import { bulkMutants } from './gallery/bulk.ts';
 import { cacheMutants } from './gallery/caches.ts';
 import { codecMutants } from './gallery/codecs.ts';
+import { comparisonMutants } from './gallery/comparisons.ts';
 import { deleteMutants } from './gallery/deletes.ts';
 import { directReadMutants } from './gallery/direct-reads.ts';
 import { directWriteMutants } from './gallery/direct-writes.ts';
@@ -107,6 +108,7 @@ export const gallery: readonly Mutant[] = [
   ...recipeMutants,
   ...passMutants,
   ...benchmarkMutants,
+  ...comparisonMutants,
   ...explanationMutants,
   ...evidenceMutants,
   ...restartMutants,

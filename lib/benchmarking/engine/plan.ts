@@ -7,7 +7,7 @@ import { type Output, round } from '../../terminal/output.ts';
 import { type BenchArguments, type ComparedSetting, checkArguments } from './arguments.ts';
 import { sideArguments, varies } from './comparison/compared-settings.ts';
 import { benchDefaults } from './defaults.ts';
-import { loadWorkloadModule, type WorkloadModule } from './module/load.ts';
+import { loadWorkloadModules, type WorkloadModule } from './module/load.ts';
 import { curveOf, type Requests, workloadOf } from './requests/replay.ts';
 import { openRequestFile } from './requests/request-file.ts';
 import type { Arrivals } from './run/arrivals.ts';
@@ -113,8 +113,8 @@ export async function createPlan(
   const isFollowed =
     requests !== null && !given.loadOnly && (!isComparison || given.slo !== undefined);
   const events = (await readTimeline(given)) ?? (isFollowed ? [] : null);
-  const module =
-    given.workload === undefined ? null : await loadWorkloadModule(given.workload, signal);
+  const files = new Set(all.flatMap(({ workload }) => workload ?? []));
+  const modules = await loadWorkloadModules([...files], signal);
   const read = async (own: BenchArguments): Promise<GivenProperties> => {
     const properties = await readProperties(own.properties, own.property, output);
     for (const remark of remarksOf(properties.all)) output.remark(remark);
@@ -125,8 +125,10 @@ export async function createPlan(
   const shared = isShared ? await read(given) : null;
   const sides: BenchPlan[] = [];
   const plans: BenchPlan[] = [];
-  for (const own of all)
+  for (const own of all) {
+    const module = modules.get(own.workload) ?? null;
     plans.push(planSide(own, shared ?? (await read(own)), { events, module, requests, sides }));
+  }
   sides.push(...plans);
   return sides[0]!;
 }
@@ -172,6 +174,7 @@ function planSide(
   const isModeled =
     nodeCapacity !== null || varies({ compared: given.compare ?? [] }, 'nodeCapacity');
   const clients = given.clients ?? workload.clients;
+  const shares = module?.shares ?? new Map(Object.entries(workload.proportions));
   return {
     ...ycsb,
     name:
@@ -201,12 +204,7 @@ function planSide(
     arrivals: given.arrivals ?? (objectives || isModeled ? 'poisson' : 'uniform'),
     events,
     executions: given.counts === undefined ? null : (given.executions ?? benchDefaults.executions),
-    objectives:
-      objectives &&
-      resolveObjectives(
-        objectives,
-        module?.shares ?? new Map(Object.entries(workload.proportions)),
-      ),
+    objectives: objectives && resolveObjectives(objectives, shares, module?.name),
     needsEveryPhase: given.everyPhase ?? false,
     errorShareMax: given.maxErrors ?? null,
     staleShareMax: given.maxStale ?? null,

@@ -3,6 +3,7 @@ import { formatCount, formatMs } from '../../../terminal/output.ts';
 import type { BenchPlan } from '../plan.ts';
 import { formatList, formatShare } from '../report/descriptions.ts';
 import { summariesOf } from '../results.ts';
+import { varies } from './compared-settings.ts';
 import { describeDifference, measureOf, type SettingFigures } from './figures.ts';
 
 export interface Finding {
@@ -55,7 +56,7 @@ function describeLatency(
   others: readonly SettingFigures[],
 ): Finding | null {
   const changes = others
-    .flatMap((side) => latencyChangesOf(first, side))
+    .flatMap((side) => latencyChangesOf(plan, first, side))
     .sort((a, b) => Math.abs(b.changeMs) - Math.abs(a.changeMs));
   const [most] = changes;
   if (most === undefined) return null;
@@ -82,10 +83,23 @@ interface LatencyChange {
 const TAIL_GAP_MIN = 1.1;
 
 /** Returns the significant changes. A single stall can move a p99, but not its quartiles over the rounds. */
-function latencyChangesOf(first: SettingFigures, side: SettingFigures): LatencyChange[] {
-  return Object.entries(side.byOperation).flatMap(([kind, figures]) =>
+function latencyChangesOf(
+  plan: BenchPlan,
+  first: SettingFigures,
+  side: SettingFigures,
+): LatencyChange[] {
+  const pairs = Object.entries(side.byOperation).flatMap(([kind, figures]) =>
+    summariesOf(first, kind).map((baseline) => ({ kind, baseline, figures })),
+  );
+  // An operation that only one of two modules has can be compared only as a part of the total.
+  const hasUnpaired = [first, side].some(
+    (one) => Object.keys(one.byOperation).length > pairs.length,
+  );
+  if (hasUnpaired && varies(plan, 'workload'))
+    pairs.push({ kind: 'all operations', baseline: first, figures: side });
+  return pairs.flatMap(({ kind, baseline, figures }) =>
     (['p50', 'p99'] as const).flatMap((name) => {
-      const [before, after] = [summariesOf(first, kind)[0]?.[name], figures[name]];
+      const [before, after] = [baseline[name], figures[name]];
       if (side.difference === null || !before || !after) return [];
       const isApart = Math.max(after.q1 / before.q3, before.q1 / after.q3) > TAIL_GAP_MIN;
       if (!(name === 'p50' ? figures.difference?.isClear : isApart)) return [];

@@ -16,6 +16,10 @@ export function checkSides(plan: BenchPlan, given: BenchArguments): void {
       '--replication cannot be used with a --compare setting that has its own N, R and W. Remove one of them.',
     ],
     [
+      differs(({ module }) => module === null),
+      'Only some settings of --compare have a workload module, which cannot be compared with a YCSB workload. Give each setting a module, or add --workload for the others.',
+    ],
+    [
       differs(({ targetPerSecond }) => targetPerSecond === null),
       'Only some settings of --compare have a rate, so their results would not be comparable. Give each setting a rate, or add --target for the others.',
     ],

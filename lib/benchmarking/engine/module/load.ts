@@ -1,4 +1,4 @@
-/** Loads the module that `ringlet bench --workload FILE` names. */
+/** Loads the modules that `--workload FILE` and the settings of `--compare` name. */
 import path from 'node:path';
 import { untilAborted } from '../../../core/base/until-aborted.ts';
 import type { Cluster } from '../../../index.ts';
@@ -11,7 +11,7 @@ import { Supervisor } from './supervisor.ts';
 export type { RunningWorkload };
 
 export interface WorkloadModule {
-  /** The base name of the file. */
+  /** The base name of the file, or its relative path if another module has the same base name. */
   readonly name: string;
   /** The fraction of the operations that each name gets. The fractions add up to 1. */
   readonly shares: ReadonlyMap<string, number>;
@@ -22,25 +22,36 @@ export interface WorkloadModule {
   start(cluster: Cluster, options: StartOptions): Promise<RunningWorkload>;
 }
 
-let current: Supervisor | null = null;
-
 /**
- * Imports and validates a workload module. This takes over the console and the uncaught errors of
- * the process, so only a command may call it. It releases the module that it has loaded before.
- * @throws {InputError} if the module cannot be imported or is invalid
+ * Imports and validates the workload modules of a benchmark, and returns them by their files. This takes
+ * over the console and the uncaught errors of the process, so only a command may call it. It releases
+ * the modules that it has loaded before.
+ * @throws {InputError} if a module cannot be imported or is invalid
  */
-export async function loadWorkloadModule(
-  file: string,
+export async function loadWorkloadModules(
+  files: readonly string[],
+  signal: AbortSignal,
+): Promise<Map<string | undefined, WorkloadModule>> {
+  const modules = new Map<string, WorkloadModule>();
+  if (files.length > 0) Supervisor.closeAll();
+  for (const file of files) {
+    const isAmbiguous =
+      files.filter((one) => path.basename(one) === path.basename(file)).length > 1;
+    const name = isAmbiguous ? path.relative('.', file) : path.basename(file);
+    modules.set(file, await load(name, new WorkloadSource(file, files.length > 1), signal));
+  }
+  return modules;
+}
+
+async function load(
+  name: string,
+  source: WorkloadSource,
   signal: AbortSignal,
 ): Promise<WorkloadModule> {
-  const name = path.basename(file);
-  const source = new WorkloadSource(file);
   requireExplicitExit();
   // The module's log goes to stderr, so that it does not corrupt the output of `--json`.
   Object.assign(console, new console.Console(process.stderr));
-  current?.close();
   const supervisor = new Supervisor(name, source);
-  current = supervisor;
   const importing = supervisor.call({ label: 'the import', limit: null }, () => source.import());
   const exported = await untilAborted(importing, signal);
   const definition = asInput(`Workload ${name}`, () => definitionOf(exported));

@@ -9,7 +9,7 @@ import { childProcessOptions } from '../../../../workers/system/node-options.ts'
 import { isError, messageOf, quote, stacksOf } from '../../../core/errors.ts';
 import { asInput, InputError } from '../../../terminal/exit.ts';
 import { simulation } from '../simulation/current.ts';
-import { CommonJsCopies } from './common-js.ts';
+import { useCopiesOf, userFiles } from './common-js.ts';
 
 const isCheckout = import.meta.url.endsWith('.ts');
 const libraryUrl = new URL('../../../', import.meta.url);
@@ -21,8 +21,8 @@ const STOP_URL = 'data:text/javascript,throw%20null';
 let loadCount = 0;
 
 /** Returns the query of a URL with which Node.js creates new copies of the user's files. */
-function newQuery(): string {
-  return loadCount++ === 0 ? '' : `?load=${loadCount}`;
+function newQuery(isRequired = true): string {
+  return loadCount++ === 0 && !isRequired ? '' : `?load=${loadCount}`;
 }
 
 const withoutQuery = (url: string): string => url.split('?')[0]!;
@@ -30,8 +30,8 @@ const withoutQuery = (url: string): string => url.split('?')[0]!;
 export class WorkloadSource {
   /** True if a file of the user has imported a package, which Node.js loads only once in each thread. */
   hasPackages = false;
-  /** A search runs many seeds in one thread, and each gets new copies of the user's files. */
-  private readonly query = newQuery();
+  /** Each seed of a search and each module of a comparison gets its own copies of the user's files. */
+  private readonly query: string;
   private hooks: ModuleHooks | null = null;
   private readonly url: string;
   /** The URLs with which the module and the files of `load` are imported. */
@@ -40,9 +40,10 @@ export class WorkloadSource {
   private readonly userUrls = new Set<string>();
   /** The JavaScript files among them that are ES modules. */
   private readonly scriptUrls = new Set<string>();
-  private readonly commonJs = new CommonJsCopies(this.userUrls);
 
-  constructor(file: string) {
+  /** @param isCompared True if other modules are loaded too. Only the query then tells their files apart. */
+  constructor(file: string, isCompared = false) {
+    this.query = newQuery(isCompared);
     const what = `Cannot load the workload ${quote(file)}`;
     if (!fs.existsSync(file)) throw new InputError(`${what}: the file does not exist.`);
     if (!fs.statSync(file).isFile() || !/\.[cm]?[jt]s$/.test(file)) {
@@ -53,6 +54,7 @@ export class WorkloadSource {
 
   /** Resolves to the module's default export. */
   async import(): Promise<unknown> {
+    useCopiesOf(simulation?.process ?? this, true);
     // The hook stays registered, because the module may import other files later.
     this.hooks = registerHooks({ resolve: this.resolve });
     const { default: exported } = await this.importEntry(this.url + this.query);
@@ -66,10 +68,10 @@ export class WorkloadSource {
     const owner = simulation?.process ?? {};
     return async (file) => {
       const url = this.urlOf(file);
-      this.commonJs.use(owner);
+      useCopiesOf(owner);
       this.entryUrls.add(url + query);
       if (!isEsModule(url)) {
-        this.userUrls.add(url);
+        this.addFile(url);
         const exported = createRequire(this.url)(fileURLToPath(url));
         return { default: exported, ...exported };
       }
@@ -78,9 +80,14 @@ export class WorkloadSource {
       await simulation
         ?.hold(import(`data:text/javascript,${encodeURIComponent(linking)}`))
         .catch(() => {});
-      this.commonJs.use(owner);
+      useCopiesOf(owner);
       return this.importEntry(url + query);
     };
+  }
+
+  private addFile(url: string): void {
+    this.userUrls.add(url);
+    userFiles.add(fileURLToPath(url));
   }
 
   private urlOf(file: string | URL): string {
@@ -108,7 +115,6 @@ export class WorkloadSource {
 
   close(): void {
     this.hooks?.deregister();
-    this.commonJs.close();
   }
 
   /** Describes a thrown value on one line, as in ` at shop.ts:12: the message`. */
@@ -116,6 +122,11 @@ export class WorkloadSource {
     const hasMessage = isError(error) || typeof error === 'string';
     const text = hasMessage ? messageOf(error) : `it threw ${inspect(error, { depth: 0 })}`;
     return `${this.positionOf(error)}: ${text.replace(/[\s\p{Cc}]+/gu, ' ').trim()}`;
+  }
+
+  /** Returns true if the stack of an error has a frame in this module's own copy of an ES module. */
+  hasFrameIn(error: unknown): boolean {
+    return [...this.entryUrls].some((url) => stacksOf(error).includes(`${new URL(url).search}:`));
   }
 
   /** Returns ` at FILE:LINE` for the innermost frame in a user's file, or else an empty string. */
@@ -149,7 +160,7 @@ export class WorkloadSource {
     const query = /\?load=\d+$/.exec(parentUrl)?.[0] ?? this.query;
     const isNamed = url.includes('?') || this.entryUrls.has(specifier);
     const own = { ...resolved, url: isNamed ? url : url + query };
-    this.userUrls.add(withoutQuery(url));
+    this.addFile(withoutQuery(url));
     const fileUrl = withoutQuery(url);
     if (!isEsModule(fileUrl)) return own;
     if (fileUrl.endsWith('js')) this.scriptUrls.add(fileUrl);

@@ -37,6 +37,21 @@ interface Call extends Linked<Call> {
 /** A module has thrown an error or hung while its operations were running, so a fault may have provoked that. */
 export class OperationError extends InputError {}
 
+/** The supervisors of the loaded modules, and the one that has most recently called its module. */
+const supervisors: Supervisor[] = [];
+let latest: Supervisor;
+let hasWatchdog = false;
+
+/** Attributes an event of the whole process to a module: by its stack if possible, or else to the one that is running. */
+function supervisorOf(error: unknown = new Error()): Supervisor {
+  const all = [latest, ...supervisors];
+  return (
+    all.find(({ source }) => source.hasFrameIn(error)) ??
+    all.find(({ source }) => source.positionOf(error) !== '') ??
+    latest
+  );
+}
+
 export class Supervisor {
   timeouts = defaultTimeouts;
   /** The first error that ends the benchmark. */
@@ -58,14 +73,18 @@ export class Supervisor {
     this.source = source;
     // This timer also keeps the process alive while it waits for a promise that never settles.
     this.timer = setRealInterval(() => this.tick(), TICK_MS);
-    if (isMainThread) startWatchdog((blockedMs) => this.checkBlocked(blockedMs));
+    if (isMainThread && !hasWatchdog) startWatchdog((ms) => supervisorOf().checkBlocked(ms));
+    hasWatchdog = true;
     process.on('unhandledRejection', this.onRejection).on('uncaughtException', this.onException);
+    supervisors.push(this);
   }
 
-  close(): void {
-    clearInterval(this.timer);
-    process.off('unhandledRejection', this.onRejection).off('uncaughtException', this.onException);
-    this.source.close();
+  static closeAll(): void {
+    for (const { timer, onRejection, onException, source } of supervisors.splice(0)) {
+      clearInterval(timer);
+      process.off('unhandledRejection', onRejection).off('uncaughtException', onException);
+      source.close();
+    }
   }
 
   private readonly onRejection = (error: unknown): void =>
@@ -77,8 +96,11 @@ export class Supervisor {
     if (simulation === null) return;
     clearInterval(this.timer);
     this.timer = setInterval(() => this.tick(), TICK_MS);
-    simulation.onRealIo = () => this.failForRealIo('the code');
-    simulation.onMisuse = (error) => this.fail(`the code failed${this.source.describe(error)}`);
+    simulation.onRealIo = () => supervisorOf().failForRealIo('the code');
+    simulation.onMisuse = (error) => {
+      const owner = supervisorOf(error);
+      owner.fail(`the code failed${owner.source.describe(error)}`);
+    };
   }
 
   private failForRealIo(label: string): void {
@@ -101,6 +123,7 @@ export class Supervisor {
     // A failure replaces the list, and the call must leave the one that it joined.
     const { calls } = this;
     calls.add(call);
+    latest = this;
     void (async () => {
       try {
         const result = await work();
@@ -138,8 +161,8 @@ export class Supervisor {
 
   private onStray(label: string, error: unknown): void {
     // A timer that the module has left running may use a cluster whose benchmark is over.
-    if (!isRingletError(error, 'RINGLET_CLOSED') && !(error instanceof ProcessExit))
-      this.failWith(label, error);
+    if (isRingletError(error, 'RINGLET_CLOSED') || error instanceof ProcessExit) return;
+    if (supervisorOf(error) === this) this.failWith(label, error);
   }
 
   private tick(): void {
@@ -161,9 +184,9 @@ export class Supervisor {
 
   private checkBlocked(blockedMs: number): InputError | null {
     const position = this.source.positionOf(new Error());
-    const latest = this.calls.all().at(-1);
-    if (latest === undefined && position === '') return null;
-    const limit = latest === undefined ? 'operationTimeoutMs' : latest.step.limit;
+    const call = this.calls.all().at(-1);
+    if (call === undefined && position === '') return null;
+    const limit = call === undefined ? 'operationTimeoutMs' : call.step.limit;
     const limitMs = this.limitMsOf(limit);
     if (blockedMs <= limitMs) return null;
     return this.errorOf(

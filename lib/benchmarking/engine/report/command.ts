@@ -1,6 +1,6 @@
 /** Builds the command line that repeats a benchmark on any machine. */
 
-import { basename } from 'node:path';
+import { basename, isAbsolute } from 'node:path';
 import { zoneLatencyOf } from '../../../core/config/zone-latency.ts';
 import type { ClusterConfig } from '../../../index.ts';
 import { round } from '../../../terminal/output.ts';
@@ -53,7 +53,7 @@ export function reproducingCommand(
   };
   return [
     ...['npx', 'ringlet', 'bench'],
-    ...(varies(plan, 'properties', 'property', 'records', 'api')
+    ...(varies(plan, 'properties', 'property', 'records', 'api', 'workload')
       ? [...(plan.requests?.options ?? []), ...workloadFlags(given)]
       : plan.workloadOptions),
     ...Object.entries(options).flatMap(([flag, values]) =>
@@ -76,7 +76,9 @@ export function reproducingCommand(
 function workloadFlags(given: BenchArguments): string[] {
   const { workload, records, warmup, duration } = given;
   return [
-    ...(workload === undefined ? [] : ['--workload', basename(workload)]),
+    ...(workload === undefined
+      ? []
+      : ['--workload', isAbsolute(workload) ? basename(workload) : workload]),
     ...given.properties.flatMap((file) => ['-P', basename(file)]),
     ...given.property.flatMap((pair) => ['-p', pair]),
     ...(records === undefined ? [] : ['--records', `${records}`]),

@@ -37,10 +37,14 @@ function anyOf(plan: BenchPlan, textOf: (side: BenchPlan) => string): string {
  */
 export function sharesOf(plan: BenchPlan): ReadonlyMap<string, number> {
   const { module, workload, sides } = plan;
+  if (module !== null) {
+    const names = [plan, ...sides].flatMap((side) => [...side.module!.shares.keys()]);
+    return new Map(names.map((name) => [name, module.shares.get(name) ?? 0]));
+  }
   const used = operationKinds.filter((kind) =>
     [plan, ...sides].some((side) => side.workload.proportions[kind] > 0),
   );
-  return module?.shares ?? new Map(used.map((kind) => [kind, workload.proportions[kind]]));
+  return new Map(used.map((kind) => [kind, workload.proportions[kind]]));
 }
 
 /** Returns the name of an operation in tables. The names of a module appear as they were written. */

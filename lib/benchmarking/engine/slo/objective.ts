@@ -79,6 +79,7 @@ function parseObjective(text: string): Objective {
 export function resolveObjectives(
   objectives: readonly Objective[],
   shares: ReadonlyMap<string, number>,
+  workloadName = 'the workload',
 ): Objective[] {
   const kinds = [...shares.keys()].filter((kind) => shares.get(kind)! > 0);
   const resolved = objectives.map((objective) => {
@@ -89,7 +90,7 @@ export function resolveObjectives(
       : kinds.filter((kind) => kind.toLowerCase() === name.toLowerCase());
     if (operation === undefined || others.length > 0) {
       throw new InputError(
-        `--slo names the operation "${name}", which the workload does not run. Use ${new Intl.ListFormat('en', { type: 'disjunction' }).format(kinds)}.`,
+        `--slo names the operation "${name}", which ${workloadName} does not run. Use ${new Intl.ListFormat('en', { type: 'disjunction' }).format(kinds)}.`,
       );
     }
     return { ...objective, operation, operationShare: shares.get(operation)! };

@@ -19,7 +19,7 @@ const NODE_COMMANDS = /^(pause|resume|leave|replace|remove|rack)$/;
  * @throws {InputError} if two chaos events overlap, or the cluster cannot have their faults
  */
 export function withDrawnEvents(
-  { events, workload, module, isSimulated }: BenchPlan,
+  { events, workload, sides, isSimulated }: BenchPlan,
   cluster: Cluster,
   hasOwnLength: boolean,
 ): readonly TimelineEvent[] | null {
@@ -31,7 +31,10 @@ export function withDrawnEvents(
     )
     .flatMap((name) => topology.zones.get(name) ?? name);
   const isNetworkReserved = events.some(({ fault }) => fault && isOfNetwork(fault));
-  const instances = (isSimulated && module?.instances) || [];
+  // All sides get the same faults, so chaos strikes only the instances that every module has.
+  const instances = (sides[0]!.module?.instances ?? []).filter(
+    (name) => isSimulated && sides.every(({ module }) => module!.instances.includes(name)),
+  );
   // No command can reach the nodes while the host is down.
   const isHostFree =
     instances.length > 0 &&

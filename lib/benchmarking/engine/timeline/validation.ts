@@ -16,6 +16,7 @@ import { checkProcessFault, HOST, splitFault } from '../../../scenarios/processe
 import { placedNodesOf, type Topology, topologyOf } from '../../../scenarios/topology.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { checkLocalPath } from '../../../terminal/local-paths.ts';
+import { varies } from '../comparison/compared-settings.ts';
 import { type BenchPlan, commandsOf } from '../plan.ts';
 import { ClusterState, isRingChange, newIdsOf, selectedIdsOf } from './cluster-state.ts';
 import { eventError, type TimelineEvent } from './events.ts';
@@ -67,7 +68,7 @@ function checkProcessEvents(plan: BenchPlan, cluster: Cluster): TimelineEvent[] 
         );
       return { ...event, fault: ofCluster };
     } catch (error) {
-      throw eventError(origin, error);
+      throw eventError(varies(plan, 'workload') ? `${origin} with ${plan.name}` : origin, error);
     }
   });
 }
