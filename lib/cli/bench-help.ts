@@ -46,7 +46,9 @@ a column number; read, write, delete and ignore take operation names, joined by
 
 --simulated runs the same client and nodes in virtual time, with modeled links,
 disks and node capacity. Its figures depend on the command and --seed (1 by
-default), but not on the machine. It measures no CPU time.
+default), but not on the machine. It models no CPU time, so large records and
+slow code cost nothing. A baseline check allows for the sampling error of each
+latency, and accepts a baseline from another version of the model with a notice.
 
 --counts is a check for CI that does not depend on the speed of the machine. It
 runs each operation equally often, one at a time and with seed 1, and fails if

@@ -141,7 +141,7 @@ test.serial(
   },
 );
 
-test.serial('a baseline has no noise, so it detects a slowdown of a fifth', async (t) => {
+test.serial('a simulated baseline detects a slowdown of a fifth', async (t) => {
   const baseline = fileOf(t, 'baseline.json', '');
   const run = (ms: number, ...words: string[]) => {
     const text = `export default { operations: { a: { run: ({ cluster }) => cluster.map('m').get('k')
@@ -160,6 +160,66 @@ test.serial('a baseline has no noise, so it detects a slowdown of a fifth', asyn
     (await run(10, '--baseline', baseline, '--seed', '2')).stderr,
     /simulated.seed was 1 and is now 2/,
   );
+});
+
+test.serial('an edit that only draws other keys passes a baseline check', async (t) => {
+  const baseline = fileOf(t, 'baseline.json', '');
+  const run = (drawCount: number, flag: string) => {
+    const text = `export default {
+      setup: ({ cluster }) => cluster.map('pages').setMany(Array.from({ length: 200 }, (_, id) => ['page-' + id, id])),
+      operations: { read: { run({ cluster, random }) {
+        for (let count = 0; count < ${drawCount}; count++) random.float();
+        return cluster.map('pages').get('page-' + random.int(200));
+      } } } };`;
+    const options = '--node-capacity 100 --target 150 --duration 10s';
+    return simulate(options, '--workload', fileOf(t, 'a.mts', text), flag, baseline);
+  };
+  await run(0, '--save-baseline');
+  for (const drawCount of [1, 2, 3])
+    t.is((await run(drawCount, '--baseline')).baseline.outcome, 'passed');
+});
+
+test.serial('a baseline from another version of the model is accepted with a notice', async (t) => {
+  const file = fileOf(t, 'baseline.json', '');
+  const run = (...words: string[]) =>
+    simulate(
+      '--records 20 --target 200 --warmup 0 --duration 1s',
+      '--compare',
+      '3,1,1 3,2,2',
+      ...words,
+    );
+  await run('--save-baseline', file);
+  t.false((await run('--baseline', file)).codes.includes('other-model'));
+  const saved = JSON.parse(fs.readFileSync(file, 'utf8'));
+  for (const { simulated } of [saved.settings, ...saved.settings.sides])
+    Object.assign(simulated, { linkMs: 0.5, nodeCapacity: 1000, clientCapacity: undefined });
+  fs.writeFileSync(file, JSON.stringify(saved));
+  const { status, codes, notices } = await run('--baseline', file);
+  t.is(status, 0);
+  t.regex(notices[codes.indexOf('other-model')].message, /linkMs was 0.5 and is now 0.05/);
+  t.regex((await run('--baseline', file, '--node-capacity', '1000')).stderr, /different settings/);
+});
+
+test.serial('a comparison says if its sides differ in something that is not modeled', async (t) => {
+  const outputOf = async (settings: string) => {
+    const options =
+      'bench --simulated --records 20 --target 200 --warmup 0 --duration 1s --compare';
+    return (await runCommand([...options.split(' '), settings])).stdout;
+  };
+  const text = `export default { operations: { a: { run: ({ cluster }) => cluster.map('m').set('k', 1) } } };`;
+  const modules = ['a.mts', 'b.mts'].map((name) => `workload=${fileOf(t, name, text)}`);
+  for (const [settings, difference] of [
+    ['p=fieldlength=10 p=fieldlength=2000', 'the size of their records'],
+    [modules.join(' '), 'the code of their modules'],
+  ] as const) {
+    const output = await outputOf(settings);
+    t.true(output.includes(`The sides differ in ${difference}.`));
+    t.true(output.includes(`cannot rank the sides, because they differ in ${difference}`));
+    t.notRegex(output, /no clear/);
+  }
+  const output = await outputOf('default clients=1000');
+  t.regex(output, /The sides show no clear difference/);
+  t.notRegex(output, /not modeled|The sides differ in/);
 });
 
 test.serial("a module's clocks, timers and random numbers are virtual", async (t) => {

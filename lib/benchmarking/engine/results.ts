@@ -10,7 +10,7 @@ import {
   percents,
   stallMetricsOf,
 } from './baseline/metric.ts';
-import { upperPercentOf } from './baseline/noise.ts';
+import { lowerPercentOf, upperPercentOf } from './baseline/noise.ts';
 import type { Notice } from './report/notices.ts';
 import type { Condition } from './report/page.ts';
 import type { Measurement, Observations, PhaseReport } from './run/measurement.ts';
@@ -121,9 +121,11 @@ function operationMetricsOf(side: string, measurement: Measurement, run: PhaseRe
         return { ...metric, operations: measurement.meanWorkOf(operation)!.samples };
       if (isWork(metric)) return { ...metric, operations: measurement.countedOf(operation) };
       if (!(name in percents)) return metric;
-      const percent = upperPercentOf(percents[name as keyof typeof percents], operations);
-      const upperMs = Math.min(usualMaxMs, measurement.latencies.percentileMs(operation, percent));
-      return { ...metric, stepRatio: round(upperMs / value, 3) };
+      const percent = percents[name as keyof typeof percents];
+      const msAt = (rank: number) => measurement.latencies.percentileMs(operation, rank);
+      const upperMs = Math.min(usualMaxMs, msAt(upperPercentOf(percent, operations)));
+      const lowerBound = msAt(lowerPercentOf(percent, operations));
+      return { ...metric, stepRatio: round(upperMs / value, 3), lowerBound };
     });
   });
 }

@@ -17,4 +17,11 @@ export const comparisonMutants: readonly Mutant[] = [
     ],
     test: { file: 'test/cli/bench-compare-modules.test.ts', title: 'an error names its module' },
   },
+  {
+    id: 'sampling-error-fails-check',
+    bug: 'a simulated baseline check fails an edit that only changes which keys are drawn',
+    checkers: ['test'],
+    changes: [{ file: `${engine}/baseline/verdict.ts`, replace: 'slack, noise)', by: 'slack)' }],
+    test: { file: 'test/cli/bench-simulated.test.ts', title: 'only draws other keys' },
+  },
 ];

@@ -38,7 +38,7 @@ interface CheckOptions {
   /** The tolerated slowdown as a fraction: 0.3 allows a ratio of 1.3. */
   readonly threshold?: number;
   readonly failOnInconclusive?: boolean;
-  /** True for runs in virtual time, which have no noise. */
+  /** True for runs in virtual time, whose only noise is their sampling error. */
   readonly simulated?: boolean;
   readonly environment?: Partial<Environment>;
 }

@@ -58,6 +58,8 @@ export interface Metric {
   readonly samples: readonly number[];
   /** For a percentile, the factor by which it rises if slightly more operations are slow. */
   readonly stepRatio?: number;
+  /** For a percentile, the lowest latency that is within its sampling error. */
+  readonly lowerBound?: number;
 }
 
 export type MetricId = Pick<Metric, 'side' | 'operation' | 'name'>;

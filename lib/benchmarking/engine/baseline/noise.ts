@@ -97,6 +97,29 @@ export function upperPercentOf(percent: number, operations: number): number {
   return percent + 100 * Math.min(share / 2, 0.2 * share + 4 * standardError);
 }
 
+/** Returns the lowest percentile of a run that a second sample of its size could report in place of `percent`. */
+export function lowerPercentOf(percent: number, operations: number): number {
+  const standardError = Math.sqrt((2 * percent * (100 - percent)) / Math.max(1, operations));
+  // A histogram has no percentile 0.
+  return Math.max(0.001, percent - 4 * standardError);
+}
+
+/**
+ * Returns the ratio by which two simulated latencies can differ only because the runs drew other keys or times.
+ * The rank of a percentile gives its error for independent operations. A queue delays many operations at once,
+ * which shows in the differences between adjacent periods. Their median ignores the steps that faults cause.
+ */
+export function samplingRatioOf({ value, samples }: Metric, after: Metric): number {
+  const steps = samples.slice(1).map((sample, index) => Math.abs(sample - samples[index]!));
+  // The median step is about one standard deviation, so this is three standard errors of a difference.
+  const stepMs = steps.sort((a, b) => a - b)[steps.length >> 1] ?? 0;
+  const errorMs = 3 * stepMs * Math.sqrt(2 / Math.max(1, samples.length));
+  return Math.max(
+    ratioOf(value + errorMs, value),
+    ratioOf(after.value, after.lowerBound ?? after.value),
+  );
+}
+
 /** True if too few periods are slow to tell a regression from a disturbance of the machine. */
 export function isTransient(metric: SpeedMetric, slowCount: number): boolean {
   return slowCount < (toleranceOf(metric).periodShareMin ?? 0) * metric.samples.length;

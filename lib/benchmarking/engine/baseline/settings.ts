@@ -44,9 +44,10 @@ export function checkSameSettings(baseline: Baseline, settings: Fields): void {
   const unknown = LATER_SETTINGS.filter((name) => !(name in baseline.settings));
   const differencesWithout = (names: string[]): string[] => {
     const ignored = { ...IGNORED, ...Object.fromEntries(names.map((name) => [name, undefined])) };
-    // The baseline went through JSON, which changes values such as Infinity.
-    const current: unknown = JSON.parse(JSON.stringify({ ...settings, ...ignored }));
-    return differencesOf({ ...baseline.settings, ...ignored }, current);
+    return differencesOf(
+      comparable({ ...baseline.settings, ...ignored }),
+      comparable({ ...settings, ...ignored }),
+    );
   };
   // The sides would repeat every difference of the top level.
   const common = differencesWithout([...unknown, 'sides']);
@@ -55,6 +56,21 @@ export function checkSameSettings(baseline: Baseline, settings: Fields): void {
   throw new InputError(
     `The baseline ${quote(baseline.file)} has different settings: ${differences.join('; ')}. Use the same settings, or create a new baseline with --save-baseline.`,
   );
+}
+
+/**
+ * Passes settings through JSON, which has changed values such as Infinity in the baseline. Of a simulation,
+ * it keeps only the seed, because the release determines the model and the user cannot repeat an earlier one.
+ */
+function comparable(settings: Fields): unknown {
+  return JSON.parse(JSON.stringify(settings), (name, value) =>
+    name === 'simulated' && isFields(value) ? { seed: value.seed } : value,
+  );
+}
+
+/** Returns the modeled costs that differ from those of a baseline that has passed {@link checkSameSettings}. */
+export function modelChangesOf(baseline: Baseline, settings: Fields): string[] {
+  return differencesOf(baseline.settings.simulated, settings.simulated);
 }
 
 /** An absent field equals `null`, so that a release can add a setting without invalidating baselines. */

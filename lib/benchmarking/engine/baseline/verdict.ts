@@ -10,6 +10,7 @@ import {
   isUnsteady,
   rangeOf,
   type SpeedMetric,
+  samplingRatioOf,
   slowdownOf,
   workMarginOf,
 } from './noise.ts';
@@ -98,7 +99,7 @@ function compare(
     };
   }
   if (isSpeed(before) && isSpeed(after))
-    return (isSimulated ? judgeExactly : judgeSpeed)(before, after, threshold);
+    return (isSimulated ? judgeSimulated : judgeSpeed)(before, after, threshold);
   return isWork(before) ? judgeWork(before, after, related) : judgeShare(before, after);
 }
 
@@ -108,8 +109,8 @@ function isMeasured(metric: Metric): boolean {
   );
 }
 
-/** In virtual time, nothing is noise. Only figures that depend on single operations are left out. */
-function judgeExactly(before: SpeedMetric, after: SpeedMetric, threshold: number): Judgment {
+/** In virtual time, the machine adds no noise, but a harmless edit can draw another sample of operations. */
+function judgeSimulated(before: SpeedMetric, after: SpeedMetric, threshold: number): Judgment {
   const isTail = isLatency(before) && !['p50', 'mean'].includes(before.name);
   if (before.name === 'stall' || (isTail && hasFewOperations(before)))
     return { ...NO_FIGURES, verdict: 'not compared' };
@@ -118,9 +119,15 @@ function judgeExactly(before: SpeedMetric, after: SpeedMetric, threshold: number
   const slack = isLatency(before)
     ? slowdownOf(before, before.value + 2 * simulationModel.linkMs)
     : 1;
-  const allowed = Math.max(1 + threshold, slack);
+  const noise = isLatency(before) ? samplingRatioOf(before, after) : 1;
+  const allowed = Math.max(1 + threshold, slack, noise);
   const verdict = slowdown > allowed ? 'regressed' : 1 / slowdown > allowed ? 'improved' : 'ok';
-  return { slowdown: round(slowdown, 3), noise: 1, allowed: round(allowed, 3), verdict };
+  return {
+    slowdown: round(slowdown, 3),
+    noise: round(noise, 3),
+    allowed: round(allowed, 3),
+    verdict,
+  };
 }
 
 function judgeSpeed(before: SpeedMetric, after: SpeedMetric, threshold: number): Judgment {

@@ -9,6 +9,7 @@ import type { BenchPlan } from '../plan.ts';
 import { summariesOf } from '../results.ts';
 import { type Observations, observationsIn, type PhaseReport } from '../run/measurement.ts';
 import { type Side, sideOf } from '../targets/target.ts';
+import { unmodeledDifferenceOf } from './side-checks.ts';
 
 /**
  * The median and the quartiles (`q1` and `q3`) of a measurement over several rounds. For a latency
@@ -63,6 +64,8 @@ export interface Difference {
    * better.
    */
   readonly isClear: boolean;
+  /** True if the simulated sides also differ in something that the model does not charge for. */
+  readonly isUnmodeled?: boolean;
 }
 
 export interface SettingFigures extends Side, OperationFigures, Observations {
@@ -100,12 +103,17 @@ export function figuresOf(plan: BenchPlan, sides: readonly SideRounds[]): Settin
     const cpuTimes = own.rounds.flatMap(({ cpuMicrosPerOperation }) => cpuMicrosPerOperation ?? []);
     // The CPU time of an open loop is an estimate, which is too rough to rank the sides.
     const hasCpuTime = cpuTimes.length > 0 && plan.targetPerSecond === null;
+    const isUnmodeled = unmodeledDifferenceOf([plan, plan.sides[index] ?? plan]) !== null;
     const byOperation = Object.keys(own.run.byOperation).map(
-      (kind) => [kind, summarize(ofKind(own, kind)!, first && ofKind(first, kind), 'p50')] as const,
+      (kind) =>
+        [
+          kind,
+          summarize(ofKind(own, kind)!, first && ofKind(first, kind), 'p50', isUnmodeled),
+        ] as const,
     );
     return {
       ...sideOf(own.side),
-      ...summarize(own, first, measureOf(plan)),
+      ...summarize(own, first, measureOf(plan), isUnmodeled),
       // The rounds of a replay differ because of its load, so their median would mean nothing.
       ...(plan.requests !== null && { opsPerSecond: spreadOf([own.run.opsPerSecond]) }),
       cpuMicrosPerOperation: hasCpuTime ? spreadOf(cpuTimes) : null,
@@ -119,6 +127,7 @@ function summarize(
   { run, rounds }: Rounds<OperationSummary>,
   first: Rounds<OperationSummary> | undefined,
   measure: Measure,
+  isUnmodeled: boolean,
 ): OperationFigures {
   const { operations, errors } = run;
   const successful = rounds.filter((round) => round.operations > round.errors);
@@ -129,6 +138,7 @@ function summarize(
   };
   const isComparable = first !== undefined && rounds.length >= ROUND_COUNT_MIN;
   const ratio = first && measure === 'p50' ? run.p50 / first.run.p50 : undefined;
+  const difference = isComparable ? compare(rounds, first.rounds, measure, ratio) : null;
   return {
     operations,
     errors,
@@ -136,7 +146,7 @@ function summarize(
     p50: latency('p50'),
     p99: latency('p99'),
     p999: latency('p999'),
-    difference: isComparable ? compare(rounds, first.rounds, measure, ratio) : null,
+    difference: difference && isUnmodeled ? { ...difference, isUnmodeled } : difference,
   };
 }
 
@@ -188,8 +198,9 @@ const measureNames = { opsPerSecond: 'throughput', p50: 'p50' } as const;
 /** Describes a difference in words, such as `22% lower throughput`. */
 export function describeDifference(difference: Difference | null, measure: Measure): string {
   if (difference === null) return '';
-  const { ratio, isClear } = difference;
+  const { ratio, isClear, isUnmodeled } = difference;
   const name = measureNames[measure];
+  if (!isClear && isUnmodeled) return 'difference not modeled';
   if (!isClear) return measure === 'p50' ? 'no clear p50 difference' : 'no clear difference';
   if (ratio >= 2) return `${ratio < 10 ? ratio.toFixed(1) : formatCount(ratio)}× higher ${name}`;
   if (ratio > 0 && ratio <= 0.1) return `${formatCount(1 / ratio)}× lower ${name}`;

@@ -5,6 +5,7 @@ import { formatList, formatShare } from '../report/descriptions.ts';
 import { summariesOf } from '../results.ts';
 import { varies } from './compared-settings.ts';
 import { describeDifference, measureOf, type SettingFigures } from './figures.ts';
+import { unmodeledDifferenceOf } from './side-checks.ts';
 
 export interface Finding {
   readonly headline: string;
@@ -32,6 +33,12 @@ export function describeComparison(plan: BenchPlan, settings: readonly SettingFi
   if (finding !== null) return finding;
   if (others.every(({ difference }) => difference === null)) {
     return { headline: 'There are too few measurements to compare the sides' };
+  }
+  const unmodeled = unmodeledDifferenceOf(plan.sides);
+  if (unmodeled !== null) {
+    return {
+      headline: `The simulation cannot rank the sides, because they differ in ${unmodeled}, which takes no time in its model${describeFlaws(settings)}`,
+    };
   }
   if (plan.requests !== null && settings.every(({ p99 }) => p99)) {
     // A trace is uneven, so one burst can decide its percentiles although most periods are alike.

@@ -1,4 +1,4 @@
-/** Rejects a comparison whose sides cannot be measured alike, or would not do what their labels say. */
+/** Checks that the sides of a comparison can be measured alike, and would do what their labels say. */
 import { InputError } from '../../../terminal/exit.ts';
 import type { BenchArguments, ComparedSetting } from '../arguments.ts';
 import { type BenchPlan, quorumsOf } from '../plan.ts';
@@ -35,6 +35,16 @@ export function checkSides(plan: BenchPlan, given: BenchArguments): void {
     ...plan.compared.flatMap((setting, index) => rulesOf(setting, plan.sides[index]!, given)),
   ];
   for (const [isViolated, message] of rules) if (isViolated) throw new InputError(message);
+}
+
+/** Names a difference between simulated sides that takes time only on a real machine, or returns `null`. */
+export function unmodeledDifferenceOf(sides: readonly BenchPlan[]): string | null {
+  const differs = (of: (side: BenchPlan) => unknown) => new Set(sides.map(of)).size > 1;
+  if (!sides[0]?.isSimulated) return null;
+  if (differs(({ module }) => module)) return 'the code of their modules';
+  const sizeOf = ({ workload: own }: BenchPlan) =>
+    `${own.fieldCount} ${own.fieldLengthMax} ${own.fieldLengthDistribution}`;
+  return differs(sizeOf) ? 'the size of their records' : null;
 }
 
 function rulesOf(setting: ComparedSetting, side: BenchPlan, given: BenchArguments): Rule[] {

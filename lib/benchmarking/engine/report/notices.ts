@@ -2,6 +2,9 @@
 import type { ClusterConfig } from '../../../index.ts';
 import { formatCount, plural, round } from '../../../terminal/output.ts';
 import { fileSystemOf } from '../baseline/environment.ts';
+import type { Baseline, Fields } from '../baseline/file.ts';
+import { modelChangesOf } from '../baseline/settings.ts';
+import { unmodeledDifferenceOf } from '../comparison/side-checks.ts';
 import { type BenchPlan, hasCapacity } from '../plan.ts';
 import type { PhaseReport } from '../run/measurement.ts';
 import type { Side, Target } from '../targets/target.ts';
@@ -24,7 +27,9 @@ export interface Notice {
     | 'no-location'
     | 'ram-disk'
     | 'update-reads'
-    | 'map-quorums';
+    | 'map-quorums'
+    | 'not-modeled'
+    | 'other-model';
   readonly message: string;
 }
 
@@ -83,6 +88,26 @@ export function workloadNoticesOf({ sides, module, compared }: BenchPlan): Notic
   const message =
     'A record is stored as one value. With writeallfields=false, each update therefore reads it first, and its latency includes that read.';
   return [{ code: 'update-reads', message }];
+}
+
+/** Returns notices if a simulation cannot see how its sides differ, or if its baseline used another model. */
+export function modelNoticesOf(
+  { sides }: BenchPlan,
+  settings: Fields,
+  baseline: Baseline | null,
+): Notice[] {
+  const notices: Notice[] = [];
+  const unmodeled = unmodeledDifferenceOf(sides);
+  if (unmodeled !== null) {
+    const message = `The sides differ in ${unmodeled}. The model charges for messages, fsyncs and replica operations, but not for CPU time or bytes. To measure those too, run the comparison without --simulated.`;
+    notices.push({ code: 'not-modeled', message });
+  }
+  const changes = baseline === null ? [] : modelChangesOf(baseline, settings);
+  if (changes.length > 0) {
+    const message = `The baseline is from another version of the simulation model: ${changes.join('; ')}. The figures can differ for that reason alone, so save a new baseline.`;
+    notices.push({ code: 'other-model', message });
+  }
+  return notices;
 }
 
 /** Returns a notice if a cluster has zones, but its clients are in none of them. */

@@ -30,6 +30,7 @@ import { loadNoticesOf } from './load-notices.ts';
 import {
   capacityNoticesOf,
   locationNoticesOf,
+  modelNoticesOf,
   storageNoticesOf,
   workloadNoticesOf,
 } from './notices.ts';
@@ -72,6 +73,7 @@ export async function publish(
       ),
     ),
     ...workloadNoticesOf(plan),
+    ...modelNoticesOf(plan, settings, baseline),
     ...locationNoticesOf(plan, sides),
     ...(plan.isSimulated
       ? []

@@ -1,7 +1,7 @@
 /** The costs that `--simulated` assumes. Every command loads this file, so it must stay small. */
 import { FSYNC_MS, ITERATION_MS } from '../../../virtual-host/costs.ts';
 
-/** A saved baseline states these values, so that a run under another model is not compared with it. */
+/** A saved baseline states these values, so that a check under another model can say what has changed. */
 export const simulationModel = {
   linkMs: ITERATION_MS,
   fsyncMs: FSYNC_MS,
