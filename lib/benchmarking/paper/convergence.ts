@@ -18,7 +18,12 @@ import type { ClusterOptions } from '../../index.ts';
 import type { ProposedChange } from '../../sim/internal.ts';
 import { resolveCommand, World } from '../../sim/internal.ts';
 import type { Series } from '../charts/line-chart.ts';
-import { type ExperimentOptions, type ExperimentReport, reportProgress } from './experiment.ts';
+import {
+  type ExperimentOptions,
+  type ExperimentReport,
+  failedChecks,
+  reportProgress,
+} from './experiment.ts';
 
 /** The delay of a message between any two nodes. */
 const LATENCY_MS = 5;
@@ -86,39 +91,28 @@ export async function convergence(
   const { simulated, onThreads } = scale;
   const total = [...simulated, ...onThreads].reduce((sum, [, runs]) => sum + 2 * runs, 0);
   let doneCount = 0;
-  /**
-   * Measures one cluster size in two modes: with gossip alone, and with a node that broadcasts ring
-   * changes. `run` measures several named times. The returned function takes one of those names,
-   * and gives its median in both modes.
-   */
-  const measure = async <Name extends string>(
-    count: number,
-    runs: number,
-    run: (run: Run) => Promise<Record<Name, number>>,
-  ): Promise<(name: Name) => Times> => {
-    const results = { off: [] as Record<Name, number>[], auto: [] as Record<Name, number>[] };
+  /** Measures one cluster size with gossip alone and with a steward, and returns the medians of each time that `run` returns. */
+  const measure = async ([count, runs]: Sizes[number], run: (run: Run) => Promise<number[]>) => {
+    const results = { off: [] as number[][], auto: [] as number[][] };
     for (let index = 0; index < runs; index++) {
       for (const steward of ['off', 'auto'] as const) {
         results[steward].push(await run({ count, steward, seed: options.seed + index }));
         await reportProgress(options, ++doneCount / total);
       }
     }
-    const medianOf = (steward: Run['steward'], name: Name) =>
-      median(results[steward].map((result) => result[name]));
-    return (name) => ({ count, gossipMs: medianOf('off', name), pushMs: medianOf('auto', name) });
+    return results.off[0]!.map((_, column): Times => {
+      const medianOf = (rows: number[][]) => median(rows.map((row) => row[column]!));
+      return { count, gossipMs: medianOf(results.off), pushMs: medianOf(results.auto) };
+    });
   };
 
-  const nodes: Times[] = [];
-  const inForce: Times[] = [];
-  const threads: Times[] = [];
-  for (const [count, runCount] of simulated) {
-    const timesOf = await measure(count, runCount, async (run) => simulate(run));
-    nodes.push(timesOf('knownMs'));
-    inForce.push(timesOf('inForceMs'));
+  const [nodes, inForce, threads]: [Times[], Times[], Times[]] = [[], [], []];
+  for (const size of simulated) {
+    const [known, active] = await measure(size, simulate);
+    nodes.push(known!);
+    inForce.push(active!);
   }
-  for (const [count, runCount] of onThreads) {
-    threads.push((await measure(count, runCount, runOnThreads))('knownMs'));
-  }
+  for (const size of onThreads) threads.push(...(await measure(size, runOnThreads)));
   return {
     table: tableOf(nodes, inForce, threads),
     notes: [
@@ -160,7 +154,7 @@ function changeOf(node: ActorAddress): ProposedChange {
   return { id: 1, request: { type: 'adjust', address: node, weight: 2, rack: null } };
 }
 
-function simulate(run: Run): { knownMs: number; inForceMs: number } {
+async function simulate(run: Run): Promise<[knownMs: number, inForceMs: number]> {
   const world = new World(optionsOf(run));
   world.applyNetwork({ type: 'set-default', settings: { latencyMs: LATENCY_MS } });
   world.runUntil(WARM_UP_MS);
@@ -188,10 +182,10 @@ function simulate(run: Run): { knownMs: number; inForceMs: number } {
   );
   world.runUntil(world.nowMs + TIMEOUT_MS, () => world.nodes.some(isKnown));
   const startMs = world.nowMs;
-  return { knownMs: reach(isKnown) - startMs, inForceMs: reach(isInForce) - startMs };
+  return [reach(isKnown) - startMs, reach(isInForce) - startMs];
 }
 
-async function runOnThreads(run: Run): Promise<{ knownMs: number }> {
+async function runOnThreads(run: Run): Promise<[knownMs: number]> {
   const { host, environment, config } = await openHost({ ...optionsOf(run), durability: 'memory' });
   try {
     const latency = { type: 'set-default', settings: { latencyMs: LATENCY_MS } } as const;
@@ -206,7 +200,7 @@ async function runOnThreads(run: Run): Promise<{ knownMs: number }> {
       for (const { address, hasPlan } of await host.ringReports()) if (hasPlan) known.add(address);
       await hostTime.sleep(1);
     }
-    return { knownMs: performance.now() - startMs };
+    return [performance.now() - startMs];
   } finally {
     await host.close();
   }
@@ -267,14 +261,14 @@ function seriesOf(where: string, times: readonly Times[]): Series[] {
  */
 function deviationsOf({ count, gossipMs, pushMs }: Times): string[] {
   const gossipMsMax = ROUNDS_MAX * Math.log2(count) * defaultBackground.gossipMs;
-  return [
-    ...(gossipMs > gossipMsMax
-      ? [
-          `With ${count} nodes, gossip took ${gossipMs} ms; expected at most ${Math.round(gossipMsMax)} ms.`,
-        ]
-      : []),
-    ...(pushMs > gossipMs
-      ? [`With ${count} nodes, push took ${pushMs} ms, which is slower than gossip.`]
-      : []),
-  ];
+  return failedChecks(
+    [
+      gossipMs > gossipMsMax,
+      `With ${count} nodes, gossip took ${gossipMs} ms; expected at most ${Math.round(gossipMsMax)} ms.`,
+    ],
+    [
+      pushMs > gossipMs,
+      `With ${count} nodes, push took ${pushMs} ms, which is slower than gossip.`,
+    ],
+  );
 }

@@ -13,13 +13,13 @@ import { assert } from '../../core/base/assert.ts';
 import { Prng } from '../../core/base/prng.ts';
 import type { NodeOptions } from '../../index.ts';
 import type { Series } from '../charts/line-chart.ts';
-import { type ExperimentOptions, type ExperimentReport, reportProgress } from './experiment.ts';
+import type { ExperimentOptions, ExperimentReport } from './experiment.ts';
 import {
   cellsOf,
   distribution,
   type Latency,
   percentileAxis,
-  round,
+  ratiosOf,
   summarize,
 } from './measure/distribution.ts';
 import { type ChooseWriter, SimulatedLoad, withLinkDelays } from './measure/simulated-load.ts';
@@ -31,8 +31,6 @@ const RACK_COUNT = 3;
 const SYNC_MS = 10;
 /** The time between two writes. */
 const WRITE_MS = 5;
-/** The experiment yields to the event loop after this many writes, so that Ctrl-C works. */
-const BATCH_COUNT = 500;
 
 const variants = [
   { durable: 'all', name: 'All three replicas fsync' },
@@ -66,11 +64,7 @@ export async function durable(
     rows.push({ durable, ...summarize(latenciesMs) });
     series.push({ name, points: distribution(latenciesMs), hasMarks: true });
   }
-  const [all, one] = rows;
-  const ratios = {
-    mean: round(all!.meanMs / one!.meanMs),
-    p999: round(all!.p999Ms / one!.p999Ms),
-  };
+  const ratios = ratiosOf(rows[0]!, rows[1]!);
   return {
     table: [
       ['synced copies', 'write: mean ms', 'write: p99.9 ms'],
@@ -117,13 +111,9 @@ async function measure(
     return random.pick(others.length > 0 ? others : owners);
   };
   const durationsMs: number[] = [];
-  for (let count = 0; count < writeCount; count++) {
-    load.request('write', random, WRITE_MS, (ms) => durationsMs.push(ms), chooseWriter);
-    if (count % BATCH_COUNT > 0) continue;
-    load.run();
-    await reportProgress(options, count / writeCount);
-  }
-  load.finish();
+  await load.runAll(writeCount, options, () =>
+    load.request('write', random, WRITE_MS, (ms) => durationsMs.push(ms), chooseWriter),
+  );
   return durationsMs;
 }
 

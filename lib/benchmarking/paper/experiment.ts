@@ -25,6 +25,11 @@ export async function reportProgress(
   signal.throwIfAborted();
 }
 
+/** Returns the message of each check that has failed. */
+export function failedChecks(...checks: [hasFailed: boolean, message: string][]): string[] {
+  return checks.filter(([hasFailed]) => hasFailed).map(([, message]) => message);
+}
+
 export interface ExperimentReport {
   /**
    * The header row, followed by the data rows. Numbers have no thousands separators, so that they

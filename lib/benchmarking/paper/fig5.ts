@@ -10,7 +10,7 @@
 import type { StoreSettings } from '../../../workers/internal.ts';
 import { openHost } from '../../../workers/internal.ts';
 import type { ClusterOptions } from '../../index.ts';
-import type { ExperimentOptions, ExperimentReport } from './experiment.ts';
+import { type ExperimentOptions, type ExperimentReport, failedChecks } from './experiment.ts';
 import { cellsOf, type Latency, round, summarize } from './measure/distribution.ts';
 import { type DayPart, type DayScale, runDay } from './measure/load-day.ts';
 
@@ -44,42 +44,28 @@ interface Row {
   readonly read: Latency;
 }
 
-interface Fig5Report extends ExperimentReport {
-  readonly result: {
-    readonly nodes: number;
-    readonly goal: number;
-    /**
-     * The p99.9 latency of writes that go directly to the database file, divided by that of
-     * buffered writes that respond before the fsync. The paper makes the same comparison.
-     */
-    readonly ratio: number;
-    /**
-     * The p99.9 latency of writes that go directly to the database file, divided by that of
-     * buffered writes that respond after the fsync.
-     */
-    readonly ratioSynced: number;
-    readonly rows: readonly Row[];
-  };
-}
-
 const fullScale: DayScale = { partCount: 12, partMs: 1000, recordCount: 5000 };
 
 /**
  * Runs the write buffer experiment, which takes about a minute.
  * @param scale The length of the day and the number of records, which tests reduce.
  */
-export async function fig5(options: ExperimentOptions, scale = fullScale): Promise<Fig5Report> {
+export async function fig5(
+  options: ExperimentOptions,
+  scale = fullScale,
+): Promise<ExperimentReport> {
   const cluster: ClusterOptions = {
     nodes: NODE_COUNT,
     seed: options.seed,
     requestTimeoutMs: REQUEST_TIMEOUT_MS,
   };
-  const openWith = (storeSettings: Partial<StoreSettings>) => () =>
-    openHost(cluster, { storeSettings });
-  const openings = stores.map(({ settings }) => openWith(settings));
+  const openings = stores.map(
+    (store) => () => openHost(cluster, { storeSettings: store.settings }),
+  );
   const days = await runDay(openings, scale, options);
   const rows = days.map((day, index) => rowOf(stores[index]!.name, day));
   const [direct, synced, unsynced] = rows.map(({ write }) => write.p999Ms);
+  // The paper compares direct writes with buffered writes that respond before the fsync.
   const ratio = round(direct! / unsynced!);
   const ratioSynced = round(direct! / synced!);
   const [parts] = days;
@@ -114,12 +100,10 @@ export async function fig5(options: ExperimentOptions, scale = fullScale): Promi
       })),
     },
     result: { nodes: NODE_COUNT, goal: GOAL, ratio, ratioSynced, rows },
-    deviations:
-      ratio < GOAL
-        ? [
-            `Direct writes have ${ratio}× the p99.9 latency of the unsynced buffer; expected at least ${GOAL}×.`,
-          ]
-        : [],
+    deviations: failedChecks([
+      ratio < GOAL,
+      `Direct writes have ${ratio}× the p99.9 latency of the unsynced buffer; expected at least ${GOAL}×.`,
+    ]),
   };
 }
 

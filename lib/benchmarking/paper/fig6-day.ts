@@ -143,6 +143,7 @@ interface PendingReply {
  * stores no data and sends no messages.
  */
 export class ClusterModel {
+  exchanges = 0;
   private readonly policy: Policy;
   private readonly random: Prng;
   private lists: PreferenceLists;
@@ -160,7 +161,6 @@ export class ClusterModel {
   private work = new Float64Array(NODE_COUNT);
   private messageCount = 0;
   private extraCount = 0;
-  private exchangeCount = 0;
   private nowMs = 0;
 
   constructor(ring: Ring, policy: Policy, seed: number) {
@@ -175,10 +175,6 @@ export class ClusterModel {
    */
   get extraTraffic(): number {
     return this.extraCount / this.messageCount;
-  }
-
-  get exchanges(): number {
-    return this.exchangeCount;
   }
 
   /** Runs the requests of an interval, and returns the work of each node. */
@@ -270,7 +266,7 @@ export class ClusterModel {
     for (const counts of this.counts) counts.fill(0);
     const partitions = planExchange(ring, work, sizes);
     if (partitions === null) return;
-    this.exchangeCount++;
+    this.exchanges++;
     for (const partition of partitions) this.extraCount += 2 * sizes[partition]!;
     const change: RingChange = {
       id: 1,

@@ -8,7 +8,12 @@
  */
 import type { Steward } from '../../index.ts';
 import { stewardOf } from '../../sim/internal.ts';
-import { type ExperimentOptions, type ExperimentReport, reportProgress } from './experiment.ts';
+import {
+  type ExperimentOptions,
+  type ExperimentReport,
+  failedChecks,
+  reportProgress,
+} from './experiment.ts';
 import {
   ClusterModel,
   createDayLoad,
@@ -105,23 +110,17 @@ export async function fig6(
         (await simulateDay(workload, { ...policy, steward }, { ...options, onProgress }));
       days.set(steward, day);
       const { intervals, exchanges, extraTraffic } = day;
-      const [low, high] = [byLoad.slice(0, endCount), byLoad.slice(-endCount)].map((positions) =>
-        meanBalance(positions.map((position) => intervals[position]!)),
-      );
-      results.push({
-        policy: name,
-        steward: choice,
-        high: high!,
-        low: low!,
-        exchanges,
-        extraTraffic,
-      });
+      const meanOf = (positions: number[]) => meanBalance(positions.map((at) => intervals[at]!));
+      const [high, low] = [meanOf(byLoad.slice(-endCount)), meanOf(byLoad.slice(0, endCount))];
+      results.push({ policy: name, steward: choice, high, low, exchanges, extraTraffic });
       if (choice === (name === defaults.policy ? defaults.steward : 'off')) {
         curves.set(name, intervals);
       }
     }
   }
   const fractions = workload.intervals.map(({ fraction }) => fraction);
+  const pointsOf = (shares: number[]) =>
+    shares.map((share, index) => [index * HOURS_PER_INTERVAL, 100 * share] as const);
   return {
     table: tableOf(results),
     notes: [
@@ -140,22 +139,16 @@ export async function fig6(
       series: [
         ...[...curves].map(([name, intervals]) => ({
           name: curveNames[name]!,
-          points: intervals.map(
-            ({ outOfBalance }, index) => [index * HOURS_PER_INTERVAL, 100 * outOfBalance] as const,
-          ),
+          points: pointsOf(intervals.map(({ outOfBalance }) => outOfBalance)),
           hasMarks: true,
         })),
-        {
-          name: 'Load (% of peak)',
-          points: fractions.map(
-            (fraction, index) => [index * HOURS_PER_INTERVAL, 100 * fraction] as const,
-          ),
-          hasMarks: false,
-        },
+        { name: 'Load (% of peak)', points: pointsOf(fractions) },
       ],
     },
     result: { nodes: NODE_COUNT, tolerance: TOLERANCE, goal, policies: results },
-    deviations: deviationsOf(results),
+    deviations: results
+      .filter(({ policy, steward }) => policy === defaults.policy && steward === defaults.steward)
+      .flatMap(deviationsOf),
   };
 }
 
@@ -243,26 +236,19 @@ function csvOf(
   ];
 }
 
-function deviationsOf(results: readonly PolicyResult[]): string[] {
-  return results
-    .filter(({ policy, steward }) => policy === defaults.policy && steward === defaults.steward)
-    .flatMap(({ high, low, extraTraffic }) => [
-      ...Object.entries({ high, low }).flatMap(([end, { outOfBalance, maxOverMean }]) => [
-        ...(outOfBalance > goal.outOfBalance
-          ? [
-              `At ${end} load, ${percent(outOfBalance)}% of the nodes are imbalanced; expected at most ${percent(goal.outOfBalance)}%.`,
-            ]
-          : []),
-        ...(maxOverMean > goal.maxOverMean
-          ? [
-              `At ${end} load, the busiest node has ${maxOverMean.toFixed(2)}× the mean load; expected at most ${goal.maxOverMean}×.`,
-            ]
-          : []),
-      ]),
-      ...(extraTraffic > goal.extraTraffic
-        ? [
-            `Balancing adds ${percent(extraTraffic)}% more messages; expected at most ${percent(goal.extraTraffic)}%.`,
-          ]
-        : []),
-    ]);
+function deviationsOf({ high, low, extraTraffic }: PolicyResult): string[] {
+  const checkEnd = (end: string, { outOfBalance, maxOverMean }: Balance): [boolean, string][] => [
+    [
+      outOfBalance > goal.outOfBalance,
+      `At ${end} load, ${percent(outOfBalance)}% of the nodes are imbalanced; expected at most ${percent(goal.outOfBalance)}%.`,
+    ],
+    [
+      maxOverMean > goal.maxOverMean,
+      `At ${end} load, the busiest node has ${maxOverMean.toFixed(2)}× the mean load; expected at most ${goal.maxOverMean}×.`,
+    ],
+  ];
+  return failedChecks(...checkEnd('high', high), ...checkEnd('low', low), [
+    extraTraffic > goal.extraTraffic,
+    `Balancing adds ${percent(extraTraffic)}% more messages; expected at most ${percent(goal.extraTraffic)}%.`,
+  ]);
 }

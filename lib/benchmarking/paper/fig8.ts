@@ -10,6 +10,7 @@ import { Prng } from '../../core/base/prng.ts';
 import { placePartitions } from '../../sim/internal.ts';
 import type { Point, Series } from '../charts/line-chart.ts';
 import { type ExperimentOptions, type ExperimentReport, reportProgress } from './experiment.ts';
+import { round } from './measure/distribution.ts';
 import {
   drawOwners,
   type Partitioning,
@@ -53,8 +54,6 @@ interface Strategy {
   /** The number of the strategy in the paper. */
   readonly strategy: 1 | 2 | 3 | 'ringlet';
   readonly name: string;
-  /** True if the ring depends on the seed. Otherwise, one ring is enough for each data point. */
-  readonly isRandom: boolean;
   readonly partition: (metadata: number, seed: number) => Partitioning;
   /**
    * The paper's efficiency for each of the {@link metadataSizes}, or `null` if the strategy is not
@@ -67,14 +66,12 @@ const strategies: readonly Strategy[] = [
   {
     strategy: 1,
     name: 'Strategy 1: T random tokens per node, partition by token value',
-    isRandom: true,
     partition: (tokenCount, seed) => partitionByTokens({ weights, tokenCount, seed }),
     paper: [0.52, 0.61, 0.69, 0.76, 0.82, 0.87, 0.91, 0.93, 0.95, 0.96],
   },
   {
     strategy: 2,
     name: `Strategy 2: T random tokens per node, ${PARTITION_COUNT} equal partitions`,
-    isRandom: true,
     partition: (tokenCount, seed) =>
       partitionEvenly({ weights, tokenCount, partitionCount: PARTITION_COUNT, seed }),
     paper: [0.53, 0.61, 0.7, 0.76, 0.82, 0.85, 0.88, 0.87, 0.85, 0.84],
@@ -82,7 +79,6 @@ const strategies: readonly Strategy[] = [
   {
     strategy: 3,
     name: 'Strategy 3: equal partitions, the same number for each node, at random',
-    isRandom: true,
     partition: (partitionCount, seed) =>
       partitionByOwners(drawOwners(weights, partitionCount, seed)),
     paper: [0.86, 0.87, 0.9, 0.92, 0.94, 0.96, 0.97, 0.98, 0.98, 0.99],
@@ -90,7 +86,6 @@ const strategies: readonly Strategy[] = [
   {
     strategy: 'ringlet',
     name: 'Ringlet: equal partitions, a power of two, neighbors on distinct nodes',
-    isRandom: false,
     partition: (metadata) =>
       partitionByOwners(
         placePartitions({
@@ -143,10 +138,13 @@ async function measure(options: ExperimentOptions, ringCountMin: number): Promis
     const random = new Prng(options.seed);
     const points: Efficiency[] = [];
     for (const [index, metadata] of metadataSizes.entries()) {
-      const ringCount = strategy.isRandom
-        ? Math.max(ringCountMin, Math.ceil(TOKEN_COUNT_MIN / metadata))
-        : 1;
-      const efficiency = meanEfficiency(strategy, metadata, ringCount, random);
+      // Ringlet's placement does not depend on the seed, so one ring is enough.
+      const randomCount = Math.max(ringCountMin, Math.ceil(TOKEN_COUNT_MIN / metadata));
+      const ringCount = strategy.strategy === 'ringlet' ? 1 : randomCount;
+      let sum = 0;
+      for (let ring = 0; ring < ringCount; ring++)
+        sum += efficiencyOf(strategy.partition(metadata, random.uint32()));
+      const efficiency = round(sum / ringCount, 3);
       points.push({ metadata, efficiency, paper: strategy.paper?.[index] ?? null });
       const doneCount = curves.length + points.length / metadataSizes.length;
       await reportProgress(options, doneCount / strategies.length);
@@ -156,20 +154,9 @@ async function measure(options: ExperimentOptions, ringCountMin: number): Promis
   return curves;
 }
 
-/** Returns the mean efficiency of `ringCount` rings, rounded to three decimal places. */
-function meanEfficiency(
-  { partition }: Strategy,
-  metadata: number,
-  ringCount: number,
-  random: Prng,
-): number {
-  let sum = 0;
-  for (let ring = 0; ring < ringCount; ring++) {
-    const partitioning = partition(metadata, random.uint32());
-    const loads = storedFractions(partitioning, NODE_COUNT, REPLICATION_FACTOR);
-    sum += REPLICATION_FACTOR / NODE_COUNT / Math.max(...loads);
-  }
-  return Math.round((sum / ringCount) * 1000) / 1000;
+function efficiencyOf(partitioning: Partitioning): number {
+  const loads = storedFractions(partitioning, NODE_COUNT, REPLICATION_FACTOR);
+  return REPLICATION_FACTOR / NODE_COUNT / Math.max(...loads);
 }
 
 function tableOf(curves: readonly Curve[]): string[][] {

@@ -10,7 +10,12 @@
  */
 import { Prng } from '../../core/base/prng.ts';
 import { drawExponential } from '../../sim/internal.ts';
-import { type ExperimentOptions, type ExperimentReport, reportProgress } from './experiment.ts';
+import {
+  type ExperimentOptions,
+  type ExperimentReport,
+  failedChecks,
+  reportProgress,
+} from './experiment.ts';
 import { loadFractionAt } from './measure/day.ts';
 import { cellsOf, type Latency, round, summarize } from './measure/distribution.ts';
 import {
@@ -92,11 +97,10 @@ export async function latency(
     { load: 'low', ...latenciesOf(byLoad.slice(0, END_COUNT)) },
     { load: 'all day', ...latenciesOf(hours) },
   ];
-  const curve = hours.map(({ hour, requestsPerSecond, durationsMs }) => ({
-    hour,
-    requestsPerSecond,
-    ...latenciesOf([{ hour, requestsPerSecond, durationsMs }]),
-  }));
+  const curve = hours.map((one) => {
+    const { hour, requestsPerSecond } = one;
+    return { hour, requestsPerSecond, ...latenciesOf([one]) };
+  });
   // The latency limit is checked for the hours whose load is at least the paper's request rate.
   const busyHours = hours.filter(({ requestsPerSecond }) => requestsPerSecond >= LIMIT_PER_SECOND);
   const limit = checkLatencyLimit(latenciesOf(busyHours));
@@ -130,7 +134,6 @@ export async function latency(
           points: curve.map(
             ({ hour, requestsPerSecond }) => [hour, requestsPerSecond / 1000] as const,
           ),
-          hasMarks: false,
         },
       ],
     },
@@ -224,16 +227,13 @@ function tableOf(rows: readonly Row[]): string[][] {
  */
 export function deviationsOf([high, low, all]: readonly LatencyByOperation[]): string[] {
   const isSlower = (one: Latency, other: Latency) => one.meanMs >= SLOWDOWN_MIN * other.meanMs;
-  return [
-    ...loadOperations.flatMap((operation) => {
+  return failedChecks(
+    ...loadOperations.map((operation): [boolean, string] => {
       const ratio = ratioOf(all![operation]);
-      return ratio < MAGNITUDE_MIN || ratio > MAGNITUDE_MAX
-        ? [`The p99.9 ${operation} latency is ${ratio}× the mean; expected about 10×.`]
-        : [];
+      const message = `The p99.9 ${operation} latency is ${ratio}× the mean; expected about 10×.`;
+      return [ratio < MAGNITUDE_MIN || ratio > MAGNITUDE_MAX, message];
     }),
-    ...(isSlower(high!.write, low!.write)
-      ? []
-      : ['The mean write latency does not rise with the load.']),
-    ...(isSlower(all!.write, all!.read) ? [] : ['Writes are not slower than reads.']),
-  ];
+    [!isSlower(high!.write, low!.write), 'The mean write latency does not rise with the load.'],
+    [!isSlower(all!.write, all!.read), 'Writes are not slower than reads.'],
+  );
 }

@@ -16,13 +16,13 @@ import { NO_RULE } from '../../core/base/quorum-size.ts';
 import type { ObservedEnvelope } from '../../sim/internal.ts';
 import { clientGet, MessageKind } from '../../sim/internal.ts';
 import type { Series } from '../charts/line-chart.ts';
-import { type ExperimentOptions, type ExperimentReport, reportProgress } from './experiment.ts';
+import type { ExperimentOptions, ExperimentReport } from './experiment.ts';
 import {
   cellsOf,
   distribution,
   type Latency,
   percentileAxis,
-  round,
+  ratiosOf,
   summarize,
 } from './measure/distribution.ts';
 import {
@@ -41,8 +41,6 @@ const REPLICATION_FACTOR = 3;
  * no CPU time.
  */
 const REQUEST_MS = 0.5;
-/** The experiment yields to the event loop after this many requests, so that Ctrl-C works. */
-const BATCH_COUNT = 500;
 /** The time that the load balancer adds to a request, and again to its response. */
 const BALANCER_MS = 0.2;
 
@@ -60,7 +58,6 @@ type Task = (typeof tasks)[number];
 interface Scenario {
   readonly coordination: 'server-driven' | 'any node reads' | 'client-driven';
   readonly operation: LoadOperation;
-  readonly task: Task;
   readonly name: string;
   readonly paper: Latency | null;
 }
@@ -69,35 +66,30 @@ const scenarios: readonly Scenario[] = [
   {
     coordination: 'server-driven',
     operation: 'read',
-    task: 'read',
     name: 'Server-driven reads: via load balancer and random node to a replica',
     paper: { meanMs: 3.9, p999Ms: 68.9 },
   },
   {
     coordination: 'server-driven',
     operation: 'write',
-    task: 'write',
     name: 'Server-driven writes',
     paper: { meanMs: 4.02, p999Ms: 68.5 },
   },
   {
     coordination: 'any node reads',
     operation: 'read',
-    task: 'read anywhere',
     name: 'Reads by any node: via load balancer to a random node',
     paper: null,
   },
   {
     coordination: 'client-driven',
     operation: 'read',
-    task: 'read',
     name: 'Client-driven reads: directly to a replica',
     paper: { meanMs: 1.55, p999Ms: 30.4 },
   },
   {
     coordination: 'client-driven',
     operation: 'write',
-    task: 'write',
     name: 'Client-driven writes',
     paper: { meanMs: 1.9, p999Ms: 30.4 },
   },
@@ -126,8 +118,9 @@ export async function table2(
   const series: Series[] = [];
   for (const scenario of scenarios) {
     const drawMs = () => drawTravelMs(scenario, random);
-    const latenciesMs = withLinkDelays(coordinationMs[scenario.task], random, drawMs);
     const { coordination, operation, name, paper } = scenario;
+    const task = coordination === 'any node reads' ? 'read anywhere' : operation;
+    const latenciesMs = withLinkDelays(coordinationMs[task], random, drawMs);
     rows.push({ coordination, operation, ...summarize(latenciesMs), paper });
     const reference = paper === null ? [] : ([[1000, paper.p999Ms]] as const);
     series.push({ name, points: distribution(latenciesMs), hasMarks: true, reference });
@@ -166,108 +159,60 @@ async function measure(
   options: ExperimentOptions,
   requestCount: number,
 ): Promise<Readonly<Record<Task, readonly number[]>>> {
-  const cluster = new MeasuredCluster(options.seed);
-  const random = new Prng(options.seed).split('requests');
-  for (let count = 0; count < requestCount; count++) {
-    cluster.request(random.pick(tasks), random);
-    if (count % BATCH_COUNT > 0) continue;
-    cluster.run();
-    await reportProgress(options, count / requestCount);
-  }
-  return cluster.finish();
+  const { seed } = options;
+  const durationsMs: Record<Task, number[]> = { read: [], write: [], 'read anywhere': [] };
+  /** The start times of the in-flight reads that random nodes coordinate. */
+  const readsAnywhere = new Map<RequestId, number>();
+  const onMessage = ({ message, timeMs }: ObservedEnvelope): void => {
+    if (message.kind !== MessageKind.ClientGetReply) return;
+    const startMs = readsAnywhere.get(message.requestId);
+    if (readsAnywhere.delete(message.requestId))
+      durationsMs['read anywhere'].push(timeMs - startMs!);
+  };
+  const observer = { onMessage };
+  const load = new SimulatedLoad({ nodes: NODE_COUNT, seed, durability: 'memory', observer });
+  const random = new Prng(seed).split('requests');
+  let nextRequestId = 1;
+  await load.runAll(requestCount, options, () => {
+    const task = random.pick(tasks);
+    if (task !== 'read anywhere')
+      return load.request(task, random, REQUEST_MS, (ms) => durationsMs[task].push(ms));
+    const requestId = nextRequestId++ as RequestId;
+    load.world.at(load.nextMs, () => {
+      readsAnywhere.set(requestId, load.world.nowMs);
+      readAnywhere(load, requestId, random);
+    });
+    load.nextMs += REQUEST_MS;
+  });
+  assert(readsAnywhere.size === 0, 'every read is answered');
+  return durationsMs;
 }
 
-/**
- * A simulated cluster in which random nodes also coordinate reads. These reads are injected as
- * messages, because the client library would choose a replica node.
- */
-class MeasuredCluster {
-  private readonly load: SimulatedLoad;
-  private readonly durationsMs: Readonly<Record<Task, number[]>> = {
-    read: [],
-    write: [],
-    'read anywhere': [],
-  };
-  /** The start times of the in-flight reads that random nodes coordinate. */
-  private readonly readsAnywhere = new Map<RequestId, number>();
-  private nextRequestId = 1;
-
-  constructor(seed: number) {
-    this.load = new SimulatedLoad({
-      nodes: NODE_COUNT,
-      seed,
-      durability: 'memory',
-      observer: { onMessage: this.onMessage },
-    });
-  }
-
-  /** Schedules the next request. */
-  request(task: Task, random: Prng): void {
-    const { load } = this;
-    if (task === 'read anywhere') {
-      const startMs = load.nextMs;
-      load.nextMs += REQUEST_MS;
-      load.world.at(startMs, () => this.readAnywhere(random));
-      return;
-    }
-    load.request(task, random, REQUEST_MS, (durationMs) => this.durationsMs[task].push(durationMs));
-  }
-
-  /** Runs the simulation until the next request is due. */
-  run(): void {
-    this.load.run();
-  }
-
-  /** Runs the simulation until all requests have completed, and returns their durations. */
-  finish(): Readonly<Record<Task, readonly number[]>> {
-    this.load.finish();
-    assert(this.readsAnywhere.size === 0, 'every read is answered');
-    return this.durationsMs;
-  }
-
-  private readAnywhere(random: Prng): void {
-    const { world, settings } = this.load;
-    const { key, partition } = this.load.drawKey(random);
-    const { n, r, pr, strict } = settings.replication;
-    const requestId = this.nextRequestId++ as RequestId;
-    this.readsAnywhere.set(requestId, world.nowMs);
-    const message = clientGet({
-      requestId,
-      partition,
-      key,
-      replicationFactor: n,
-      readQuorum: r,
-      quorumRule: NO_RULE,
-      primaryQuorum: pr,
-      isStrict: strict,
-      zone: null,
-      fanout: 'quorum',
-      timeoutMs: settings.timeoutMs,
-      required: [],
-      ringEpoch: world.ring.epoch,
-    });
-    world.inject({ source: clientAddress(0), target: random.pick(world.nodes), message });
-  }
-
-  private readonly onMessage = ({ message, timeMs }: ObservedEnvelope): void => {
-    if (message.kind !== MessageKind.ClientGetReply) return;
-    const startMs = this.readsAnywhere.get(message.requestId);
-    if (startMs === undefined) return;
-    this.readsAnywhere.delete(message.requestId);
-    this.durationsMs['read anywhere'].push(timeMs - startMs);
-  };
+/** Injects a read into a random node as a message, because the client library would choose a replica node. */
+function readAnywhere(load: SimulatedLoad, requestId: RequestId, random: Prng): void {
+  const { world, settings } = load;
+  const { n, r, pr, strict } = settings.replication;
+  const message = clientGet({
+    requestId,
+    ...load.drawKey(random),
+    replicationFactor: n,
+    readQuorum: r,
+    quorumRule: NO_RULE,
+    primaryQuorum: pr,
+    isStrict: strict,
+    zone: null,
+    fanout: 'quorum',
+    timeoutMs: settings.timeoutMs,
+    required: [],
+    ringEpoch: world.ring.epoch,
+  });
+  world.inject({ source: clientAddress(0), target: random.pick(world.nodes), message });
 }
 
 function ratioOf(rows: readonly Row[], operation: LoadOperation): Ratio {
   const latencyOf = (coordination: Scenario['coordination']) =>
     rows.find((row) => row.coordination === coordination && row.operation === operation)!;
-  const server = latencyOf('server-driven');
-  const client = latencyOf('client-driven');
-  return {
-    operation,
-    mean: round(server.meanMs / client.meanMs),
-    p999: round(server.p999Ms / client.p999Ms),
-  };
+  return { operation, ...ratiosOf(latencyOf('server-driven'), latencyOf('client-driven')) };
 }
 
 function tableOf(rows: readonly Row[]): string[][] {
@@ -278,17 +223,11 @@ function tableOf(rows: readonly Row[]): string[][] {
   ];
 }
 
-function deviationsOf({ operation, mean, p999 }: Ratio): string[] {
-  return [
-    ...(mean < goal.mean
-      ? [
-          `Server-driven ${operation}s have ${mean}× the mean latency of client-driven ones; expected at least ${goal.mean}×.`,
-        ]
-      : []),
-    ...(p999 < goal.p999
-      ? [
-          `Server-driven ${operation}s have ${p999}× the p99.9 latency of client-driven ones; expected at least ${goal.p999}×.`,
-        ]
-      : []),
-  ];
+function deviationsOf(ratio: Ratio): string[] {
+  return (['mean', 'p999'] as const)
+    .filter((name) => ratio[name] < goal[name])
+    .map(
+      (name) =>
+        `Server-driven ${ratio.operation}s have ${ratio[name]}× the ${name === 'mean' ? name : 'p99.9'} latency of client-driven ones; expected at least ${goal[name]}×.`,
+    );
 }

@@ -5,11 +5,11 @@
  * several writers update it concurrently. The next update is based on all siblings and replaces
  * them with one version.
  */
-import { bucketPrefix, recordKey } from '../../core/base/address.ts';
+import { bucketPrefix, type RecordKey, recordKey } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import { Prng } from '../../core/base/prng.ts';
 import { decodeVersionSet, partitionOf, siblingCount, vectorOf } from '../../sim/internal.ts';
-import { type ExperimentOptions, type ExperimentReport, reportProgress } from './experiment.ts';
+import { type ExperimentOptions, type ExperimentReport, failedChecks } from './experiment.ts';
 import { SimulatedLoad } from './measure/simulated-load.ts';
 import { drawDelayMs } from './measure/slow-links.ts';
 
@@ -18,8 +18,6 @@ const CART_COUNT = 10_000;
 const CART = new Uint8Array(100);
 /** The time between two updates, over all carts. */
 const CHANGE_MS = 1;
-/** The experiment yields to the event loop after this many updates, so that Ctrl-C works. */
-const BATCH_COUNT = 500;
 /** The fraction of updates in which several writers change the same cart concurrently. */
 const CONCURRENT_FRACTION = 0.0005;
 /** A concurrent update has two writers, and gains each further writer with this probability. */
@@ -54,15 +52,7 @@ export async function versions(
   changeCount = 100_000,
   robotShare = CONCURRENT_FRACTION,
 ): Promise<ExperimentReport> {
-  const shop = new Shop(options.seed);
-  const random = new Prng(options.seed).split('changes');
-  for (let count = 0; count < changeCount; count++) {
-    shop.change(random.int(CART_COUNT), random.chance(robotShare) ? drawWriterCount(random) : 1);
-    if (count % BATCH_COUNT > 0) continue;
-    shop.run();
-    await reportProgress(options, count / changeCount);
-  }
-  const rows = rowsOf(shop.finish());
+  const rows = rowsOf(await measure(options, changeCount, robotShare));
   return {
     table: [
       ['versions', 'reads', 'reads %', 'paper %'],
@@ -95,73 +85,46 @@ function drawWriterCount(random: Prng): number {
   return count;
 }
 
-/** A simulated cluster with shopping carts, and the writers that update them. */
-class Shop {
-  private readonly load: SimulatedLoad;
-  private readonly random: Prng;
-  /** The number of reads, keyed by the number of versions that they returned. */
-  private readonly counts = new Map<number, number>();
-
-  constructor(seed: number) {
-    this.load = new SimulatedLoad({ nodes: NODE_COUNT, seed, durability: 'memory' });
-    this.random = new Prng(seed).split('links');
-  }
-
-  /**
-   * Schedules an update in which the writers read the cart concurrently and each writes its own
-   * version.
-   */
-  change(cart: number, writerCount: number): void {
-    const { world, nextMs } = this.load;
-    const key = recordKey(bucketPrefix('carts'), `${cart}`);
-    for (let count = 0; count < writerCount; count++) {
-      world.at(nextMs + drawDelayMs(this.random), () => this.readAndWrite(key));
-    }
-    this.load.nextMs += CHANGE_MS;
-  }
-
-  /** Runs the simulation until the next update is due. */
-  run(): void {
-    this.load.run();
-  }
-
-  /**
-   * Runs the simulation until all requests have completed.
-   * @returns the number of reads, keyed by the number of versions that they returned
-   */
-  finish(): ReadonlyMap<number, number> {
-    this.load.finish();
-    return this.counts;
-  }
-
-  private readAndWrite(key: ReturnType<typeof recordKey>): void {
-    const { random } = this;
-    const { world, settings } = this.load;
+/**
+ * Updates random shopping carts. The writers of an update read the cart concurrently, and each writes its own version.
+ * @returns the number of reads of an existing cart, keyed by the number of versions that they returned
+ */
+async function measure(
+  options: ExperimentOptions,
+  changeCount: number,
+  robotShare: number,
+): Promise<Map<number, number>> {
+  const { seed } = options;
+  const load = new SimulatedLoad({ nodes: NODE_COUNT, seed, durability: 'memory' });
+  const { world, settings } = load;
+  const [changes, links] = [new Prng(seed).split('changes'), new Prng(seed).split('links')];
+  const counts = new Map<number, number>();
+  const onFailed = (error: Error) => assert(false, error.message);
+  const readAndWrite = (key: RecordKey): void => {
     const partition = partitionOf(world.ring, key);
-    const client = random.pick(world.clients);
-    const onFailed = (error: Error) => assert(false, error.message);
+    const client = links.pick(world.clients);
     const onRead = ({ record }: { readonly record: Uint8Array | null }) => {
-      this.count(record);
-      const write = {
-        value: CART,
-        context: vectorOf(record),
-        preferred: null,
-        lastWriterWins: false,
-      };
+      if (record !== null) {
+        const versions = siblingCount(decodeVersionSet(record));
+        counts.set(versions, (counts.get(versions) ?? 0) + 1);
+      }
+      const context = vectorOf(record);
+      const write = { value: CART, context, preferred: null, lastWriterWins: false };
       // The write arrives after two link delays, one for the read's response and one for the write
       // itself.
-      const writeMs = world.nowMs + drawDelayMs(random) + drawDelayMs(random);
+      const writeMs = world.nowMs + drawDelayMs(links) + drawDelayMs(links);
       world.at(writeMs, () => client.startPut(partition, key, write, settings, () => {}, onFailed));
     };
     client.startGet(partition, key, 'quorum', settings, onRead, onFailed);
-  }
-
-  /** Counts a read, unless the cart has no version yet. */
-  private count(record: Uint8Array | null): void {
-    if (record === null) return;
-    const versions = siblingCount(decodeVersionSet(record));
-    this.counts.set(versions, (this.counts.get(versions) ?? 0) + 1);
-  }
+  };
+  await load.runAll(changeCount, options, () => {
+    const key = recordKey(bucketPrefix('carts'), `${changes.int(CART_COUNT)}`);
+    const writerCount = changes.chance(robotShare) ? drawWriterCount(changes) : 1;
+    for (let count = 0; count < writerCount; count++)
+      world.at(load.nextMs + drawDelayMs(links), () => readAndWrite(key));
+    load.nextMs += CHANGE_MS;
+  });
+  return counts;
 }
 
 function rowsOf(counts: ReadonlyMap<number, number>): Row[] {
@@ -190,16 +153,15 @@ function isSignificantlyMore(count: number, other: number): boolean {
  */
 export function deviationsOf(rows: readonly Omit<Row, 'paperPercent'>[]): string[] {
   const [one, ...more] = rows;
-  return [
-    ...(one!.percent < GOAL_PERCENT
-      ? [`Only ${one!.percent}% of reads returned one version; expected at least ${GOAL_PERCENT}%.`]
-      : []),
-    ...(more.length === 0 ? ['No read returned more than one version.'] : []),
-    ...more
-      .filter(({ reads }, index) => isSignificantlyMore(reads, rows[index]!.reads))
-      .map(
-        ({ versions }) =>
-          `Reads returned ${versions} versions more often than the next lower number of versions.`,
-      ),
-  ];
+  return failedChecks(
+    [
+      one!.percent < GOAL_PERCENT,
+      `Only ${one!.percent}% of reads returned one version; expected at least ${GOAL_PERCENT}%.`,
+    ],
+    [more.length === 0, 'No read returned more than one version.'],
+    ...more.map(({ reads, versions }, index): [boolean, string] => [
+      isSignificantlyMore(reads, rows[index]!.reads),
+      `Reads returned ${versions} versions more often than the next lower number of versions.`,
+    ]),
+  );
 }

@@ -25,6 +25,11 @@ export function summarize(latenciesMs: readonly number[]): Latency {
   return { meanMs: round(sum / count), p999Ms: round(slowest(inOrder(latenciesMs), 1000)) };
 }
 
+/** Returns the factors by which one latency exceeds another. */
+export function ratiosOf(one: Latency, other: Latency): { mean: number; p999: number } {
+  return { mean: round(one.meanMs / other.meanMs), p999: round(one.p999Ms / other.p999Ms) };
+}
+
 /** Formats the mean and the p99.9 latency as table cells. */
 export function cellsOf({ meanMs, p999Ms }: Latency): string[] {
   return [meanMs.toFixed(2), p999Ms.toFixed(1)];

@@ -12,7 +12,7 @@ import { hostTime } from '../../../../workers/system/host-time.ts';
 import { bucketPrefix, recordKey } from '../../../core/base/address.ts';
 import { inParallel } from '../../../core/base/parallel.ts';
 import { Prng } from '../../../core/base/prng.ts';
-import { partitionOf, type RequestSettings, type Ring } from '../../../sim/internal.ts';
+import { partitionOf } from '../../../sim/internal.ts';
 import type { ExperimentOptions } from '../experiment.ts';
 import { loadFractionAt } from './day.ts';
 
@@ -52,11 +52,11 @@ export async function runDay(
   { partCount, partMs, recordCount }: DayScale,
   { seed, signal, onProgress }: ExperimentOptions,
 ): Promise<DayPart[][]> {
-  const clusters: LoadedCluster[] = [];
+  const clusters: OpenedHost[] = [];
   try {
-    for (const open of openings) clusters.push(new LoadedCluster(await open(), recordCount));
+    for (const open of openings) clusters.push(await open());
     const rates: number[] = [];
-    for (const cluster of clusters) rates.push(await cluster.fill(signal));
+    for (const cluster of clusters) rates.push(await fill(cluster, recordCount, signal));
     const peakPerSecond = PEAK_FRACTION * Math.min(...rates);
     const days = clusters.map((): DayPart[] => []);
     for (let part = 0; part < partCount; part++) {
@@ -64,94 +64,67 @@ export async function runDay(
       const requestsPerSecond = Math.round(peakPerSecond * loadFractionAt(hour));
       for (const [index, cluster] of clusters.entries()) {
         const random = new Prng(seed).split(`part ${part}`);
-        const latencies = await cluster.runPart(requestsPerSecond, partMs, random, signal);
+        const latencies = await runPart(requestsPerSecond, partMs, signal, (kind) =>
+          send(cluster, kind, random.int(recordCount)),
+        );
         days[index]!.push({ hour, requestsPerSecond, ...latencies });
         onProgress((part + (index + 1) / clusters.length) / partCount);
       }
     }
     return days;
   } finally {
-    for (const cluster of clusters) await cluster.close();
+    for (const { host } of clusters) await host.close();
   }
 }
 
-class LoadedCluster {
-  private readonly opened: OpenedHost;
-  private readonly recordCount: number;
-  private readonly ring: Ring;
-  private readonly settings: RequestSettings;
+type Kind = 'reads' | 'writes';
 
-  constructor(opened: OpenedHost, recordCount: number) {
-    this.opened = opened;
-    this.recordCount = recordCount;
-    const { ring, replication, requestTimeoutMs } = opened.environment;
-    this.ring = ring;
-    this.settings = { replication, timeoutMs: requestTimeoutMs, signal: null, required: [] };
-  }
-
-  /** Writes all initial records, and returns the throughput in records per second. */
-  async fill(signal: AbortSignal): Promise<number> {
-    const startMs = performance.now();
-    await inParallel(new Array(this.recordCount).keys(), FILL_COUNT, (index) => {
-      signal.throwIfAborted();
-      return this.write(index);
-    });
-    return (1000 * this.recordCount) / (performance.now() - startMs);
-  }
-
-  /**
-   * Sends writes and reads alternately at a fixed rate, starting with a write, and waits for all
-   * responses.
-   */
-  async runPart(
-    requestsPerSecond: number,
-    durationMs: number,
-    random: Prng,
-    signal: AbortSignal,
-  ): Promise<Pick<DayPart, 'reads' | 'writes'>> {
-    const latencies = { reads: [] as number[], writes: [] as number[] };
-    const inFlight: Promise<void>[] = [];
-    const startMs = performance.now();
-    const failures: unknown[] = [];
-    for (let dueMs = 0; dueMs < durationMs && !signal.aborted; dueMs += TICK_MS) {
-      const aheadMs = startMs + dueMs - performance.now();
-      if (aheadMs > 0) await hostTime.sleep(aheadMs);
-      const dueCount = Math.ceil(((dueMs + TICK_MS) * requestsPerSecond) / 1000);
-      while (inFlight.length < dueCount) {
-        const index = random.int(this.recordCount);
-        const kind = inFlight.length % 2 === 0 ? 'writes' : 'reads';
-        const request = kind === 'reads' ? this.read(index) : this.write(index);
-        inFlight.push(
-          request.then(
-            () => void latencies[kind].push(performance.now() - startMs - dueMs),
-            (error: unknown) => void failures.push(error),
-          ),
-        );
-      }
-    }
-    await Promise.all(inFlight);
+/** Writes all initial records, and returns the throughput in records per second. */
+async function fill(
+  cluster: OpenedHost,
+  recordCount: number,
+  signal: AbortSignal,
+): Promise<number> {
+  const startMs = performance.now();
+  await inParallel(new Array(recordCount).keys(), FILL_COUNT, (index) => {
     signal.throwIfAborted();
-    if (failures.length > 0) throw failures[0];
-    return latencies;
-  }
+    return send(cluster, 'writes', index);
+  });
+  return (1000 * recordCount) / (performance.now() - startMs);
+}
 
-  close(): Promise<void> {
-    return this.opened.host.close();
+/** Sends writes and reads alternately at a fixed rate, starting with a write, and waits for all responses. */
+async function runPart(
+  requestsPerSecond: number,
+  durationMs: number,
+  signal: AbortSignal,
+  request: (kind: Kind) => Promise<void>,
+): Promise<Pick<DayPart, Kind>> {
+  const latencies = { reads: [] as number[], writes: [] as number[] };
+  const inFlight: Promise<void>[] = [];
+  const startMs = performance.now();
+  const failures: unknown[] = [];
+  for (let dueMs = 0; dueMs < durationMs && !signal.aborted; dueMs += TICK_MS) {
+    const aheadMs = startMs + dueMs - performance.now();
+    if (aheadMs > 0) await hostTime.sleep(aheadMs);
+    const dueCount = Math.ceil(((dueMs + TICK_MS) * requestsPerSecond) / 1000);
+    while (inFlight.length < dueCount) {
+      const kind = inFlight.length % 2 === 0 ? 'writes' : 'reads';
+      const onDone = () => void latencies[kind].push(performance.now() - startMs - dueMs);
+      inFlight.push(request(kind).then(onDone, (error: unknown) => void failures.push(error)));
+    }
   }
+  await Promise.all(inFlight);
+  signal.throwIfAborted();
+  if (failures.length > 0) throw failures[0];
+  return latencies;
+}
 
-  private async read(index: number): Promise<void> {
-    const { partition, key } = this.locate(index);
-    await this.opened.environment.client.get(partition, key, 'quorum', this.settings);
-  }
-
-  private async write(index: number): Promise<void> {
-    const { partition, key } = this.locate(index);
-    const write = { value: VALUE, context: [], preferred: null, lastWriterWins: true };
-    await this.opened.environment.client.put(partition, key, write, this.settings);
-  }
-
-  private locate(index: number) {
-    const key = recordKey(bucketPrefix('day'), `${index}`);
-    return { key, partition: partitionOf(this.ring, key) };
-  }
+async function send({ environment }: OpenedHost, kind: Kind, index: number): Promise<void> {
+  const { client, ring, replication, requestTimeoutMs } = environment;
+  const settings = { replication, timeoutMs: requestTimeoutMs, signal: null, required: [] };
+  const key = recordKey(bucketPrefix('day'), `${index}`);
+  const write = { value: VALUE, context: [], preferred: null, lastWriterWins: true };
+  if (kind === 'reads') await client.get(partitionOf(ring, key), key, 'quorum', settings);
+  else await client.put(partitionOf(ring, key), key, write, settings);
 }

@@ -19,6 +19,7 @@ import type { Prng } from '../../../core/base/prng.ts';
 import type { NodeOptions } from '../../../index.ts';
 import type { RequestSettings } from '../../../sim/internal.ts';
 import { partitionOf, World, type WorldOptions } from '../../../sim/internal.ts';
+import { type ExperimentOptions, reportProgress } from '../experiment.ts';
 import { drawDelayMs, slowLinks } from './slow-links.ts';
 
 const CLIENT_COUNT = 8;
@@ -28,6 +29,8 @@ const VALUE = new Uint8Array(100);
 const DELAYS_PER_REQUEST = 30;
 /** The time before the first request, in which the nodes make contact with each other. */
 const WARM_UP_MS = 1000;
+/** A run yields to the event loop after this many requests, so that Ctrl-C works. */
+const BATCH_COUNT = 500;
 
 export const loadOperations = ['read', 'write'] as const;
 export type LoadOperation = (typeof loadOperations)[number];
@@ -90,6 +93,17 @@ export class SimulatedLoad {
       const write = { value: VALUE, context: [], preferred, lastWriterWins: true };
       client.startPut(partition, key, write, settings, onResponse, onFailed);
     });
+  }
+
+  /** Calls `schedule` for each of `count` requests, and runs the simulation until all have completed. */
+  async runAll(count: number, options: ExperimentOptions, schedule: () => void): Promise<void> {
+    for (let index = 0; index < count; index++) {
+      schedule();
+      if (index % BATCH_COUNT > 0) continue;
+      this.run();
+      await reportProgress(options, index / count);
+    }
+    this.finish();
   }
 
   /** Runs the simulation until the next request is due. */
