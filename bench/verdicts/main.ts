@@ -10,7 +10,7 @@ import {
   describeCheck,
   hasFailed,
   isInconclusive,
-  labelsOf,
+  labelOf,
 } from '../../lib/benchmarking/engine/baseline/check.ts';
 import { type Baseline, readBaseline } from '../../lib/benchmarking/engine/baseline/file.ts';
 import { ExitStatus } from '../../lib/terminal/exit.ts';
@@ -109,7 +109,7 @@ console.log(
 );
 const alarms = Map.groupBy(
   pairs.flatMap(({ metrics }) => metrics.filter((one) => hasFailed(one) || isInconclusive(one))),
-  (one) => `${labelsOf([one])}: ${one.verdict}`,
+  (one) => `${labelOf(one)}: ${one.verdict}`,
 );
 for (const [cause, all] of alarms) console.log(`  ${cause} in ${all.length}`);
 

@@ -129,23 +129,17 @@ export function legendOf({ panels, referenceName }: Chart): { name: string; symb
   return [...entries, { name: `Hollow marks: ${referenceName}`, symbol }];
 }
 
-interface Pen {
-  line(positions: string): Markup;
-  mark(x: string, y: string): Markup;
-  hollowMark(x: string, y: string): Markup;
-}
-
 /** Series that share a color get different dash patterns, so 18 series are distinguishable. */
-function penOf(series: Pick<Series, 'color' | 'hasMarks'>, index: number): Pen {
+function penOf(series: Pick<Series, 'color' | 'hasMarks'>, index: number) {
   const color = series.color ? colors[series.color] : palette[index % palette.length]!;
   const cycle = Math.floor(index / palette.length);
   const dash = dashes[(cycle + (series.hasMarks ? 0 : index)) % dashes.length]!;
   const outline = outlines[index % outlines.length]!;
   return {
-    line: (positions) =>
+    line: (positions: string) =>
       markup`<polyline points="${positions}" stroke="${color}" stroke-dasharray="${dash}"/>\n`,
-    mark: (x, y) => drawMark(outline(3.5), x, y, markup`style="fill: ${color}"`),
-    hollowMark: (x, y) =>
+    mark: (x: string, y: string) => drawMark(outline(3.5), x, y, markup`style="fill: ${color}"`),
+    hollowMark: (x: string, y: string) =>
       drawMark(outline(5), x, y, markup`style="fill: none" stroke="${color}" stroke-width="1.5"`),
   };
 }

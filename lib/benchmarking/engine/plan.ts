@@ -166,8 +166,9 @@ function planSide(
   if (events !== null) checkEvents(given, events, workload.secondsMax!);
   // Only the flag turns an SLO search into the check of one rate.
   const target = given.target ?? (objectives === null ? workload.targetPerSecond : null);
-  const load = requests
-    ? replayLoadOf(requests, ycsb)
+  const curve = requests && curveOf(requests, ycsb.warmupSeconds);
+  const load = curve
+    ? { curve, targetPerSecond: round(curve.meanRateOf(0, workload.secondsMax!), 3) }
     : (loadOf(events ?? [], target) ?? { curve: null, targetPerSecond: target });
   checkWorkload(given, { ...workload, targetPerSecond: load.targetPerSecond });
   // All sides get the same default arrivals, even if only some of them have a capacity.
@@ -233,14 +234,6 @@ function planReplay(given: BenchArguments, requests: Requests): WorkloadPlan {
       ...(given.api === 'map' ? ['--api', 'map'] : []),
     ],
   };
-}
-
-function replayLoadOf(
-  requests: Requests,
-  { workload, warmupSeconds }: WorkloadPlan,
-): Pick<BenchPlan, 'curve' | 'targetPerSecond'> {
-  const curve = curveOf(requests, warmupSeconds);
-  return { curve, targetPerSecond: round(curve.meanRateOf(0, workload.secondsMax!), 3) };
 }
 
 /** @throws {InputError} if an event comes too late, or contradicts the other options */

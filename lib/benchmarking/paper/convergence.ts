@@ -24,6 +24,7 @@ import {
   failedChecks,
   reportProgress,
 } from './experiment.ts';
+import { median } from './measure/distribution.ts';
 
 /** The delay of a message between any two nodes. */
 const LATENCY_MS = 5;
@@ -101,7 +102,7 @@ export async function convergence(
       }
     }
     return results.off[0]!.map((_, column): Times => {
-      const medianOf = (rows: number[][]) => median(rows.map((row) => row[column]!));
+      const medianOf = (rows: number[][]) => Math.round(median(rows.map((row) => row[column]!)));
       return { count, gossipMs: medianOf(results.off), pushMs: medianOf(results.auto) };
     });
   };
@@ -215,11 +216,6 @@ async function untilQuiet(host: ThreadHost): Promise<void> {
     if (count - before < QUIET_COUNT_MAX * host.nodes.length) return;
     before = count;
   }
-}
-
-function median(values: readonly number[]): number {
-  const sorted = values.toSorted((a, b) => a - b);
-  return Math.round(sorted[Math.floor(sorted.length / 2)]!);
 }
 
 function tableOf(

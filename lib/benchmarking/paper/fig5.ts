@@ -11,7 +11,7 @@ import type { StoreSettings } from '../../../workers/internal.ts';
 import { openHost } from '../../../workers/internal.ts';
 import type { ClusterOptions } from '../../index.ts';
 import { type ExperimentOptions, type ExperimentReport, failedChecks } from './experiment.ts';
-import { cellsOf, type Latency, round, summarize } from './measure/distribution.ts';
+import { cellsOf, type Latency, median, round, summarize } from './measure/distribution.ts';
 import { type DayPart, type DayScale, runDay } from './measure/load-day.ts';
 
 const NODE_COUNT = 5;
@@ -115,13 +115,10 @@ function rowOf(store: string, day: readonly DayPart[]): Row {
   const busy = day
     .toSorted((a, b) => b.requestsPerSecond - a.requestsPerSecond)
     .slice(0, Math.ceil(day.length / 2));
-  const medianOf = (kind: 'reads' | 'writes', key: keyof Latency) => {
-    const values = busy.map((part) => summarize(part[kind])[key]).sort((a, b) => a - b);
-    return values[Math.floor(values.length / 2)]!;
+  const latencyOf = (kind: 'reads' | 'writes'): Latency => {
+    const parts = busy.map((part) => summarize(part[kind]));
+    const medianOf = (key: keyof Latency) => median(parts.map((part) => part[key]));
+    return { meanMs: medianOf('meanMs'), p999Ms: medianOf('p999Ms') };
   };
-  const latencyOf = (kind: 'reads' | 'writes') => ({
-    meanMs: medianOf(kind, 'meanMs'),
-    p999Ms: medianOf(kind, 'p999Ms'),
-  });
   return { store, write: latencyOf('writes'), read: latencyOf('reads') };
 }

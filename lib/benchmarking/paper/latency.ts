@@ -190,12 +190,8 @@ export function checkLatencyLimit({ read, write }: LatencyByOperation) {
   };
 }
 
-function describeLimit({
-  p999Ms,
-  slowerOperation,
-  factor,
-  isKept,
-}: ReturnType<typeof checkLatencyLimit>): string {
+function describeLimit(result: ReturnType<typeof checkLatencyLimit>): string {
+  const { p999Ms, slowerOperation, factor, isKept } = result;
   const measured = `At ${LIMIT_PER_SECOND} requests/s and above, p99.9 ${slowerOperation} latency is ${p999Ms.toFixed(1)} ms`;
   const limit = `the paper's limit of ${LIMIT_MS} ms`;
   return isKept

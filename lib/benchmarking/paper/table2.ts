@@ -97,13 +97,6 @@ const scenarios: readonly Scenario[] = [
 
 type Row = Pick<Scenario, 'coordination' | 'operation' | 'paper'> & Latency;
 
-/** The server-driven latency divided by the client-driven latency. */
-interface Ratio {
-  readonly operation: LoadOperation;
-  readonly mean: number;
-  readonly p999: number;
-}
-
 /**
  * Runs the coordination experiment, which takes about 20 seconds.
  * @param requestCount The number of simulated requests.
@@ -209,7 +202,8 @@ function readAnywhere(load: SimulatedLoad, requestId: RequestId, random: Prng): 
   world.inject({ source: clientAddress(0), target: random.pick(world.nodes), message });
 }
 
-function ratioOf(rows: readonly Row[], operation: LoadOperation): Ratio {
+/** Divides the server-driven latency by the client-driven latency. */
+function ratioOf(rows: readonly Row[], operation: LoadOperation) {
   const latencyOf = (coordination: Scenario['coordination']) =>
     rows.find((row) => row.coordination === coordination && row.operation === operation)!;
   return { operation, ...ratiosOf(latencyOf('server-driven'), latencyOf('client-driven')) };
@@ -223,7 +217,7 @@ function tableOf(rows: readonly Row[]): string[][] {
   ];
 }
 
-function deviationsOf(ratio: Ratio): string[] {
+function deviationsOf(ratio: ReturnType<typeof ratioOf>): string[] {
   return (['mean', 'p999'] as const)
     .filter((name) => ratio[name] < goal[name])
     .map(

@@ -2,12 +2,10 @@
 import type { Markup } from '../../charts/markup.ts';
 import { drawBars } from '../report/charts.ts';
 import { formatShare } from '../report/descriptions.ts';
-import { type BaselineCheck, hasFailed, labelsOf, type MetricCheck } from './check.ts';
+import { type BaselineCheck, hasFailed, labelOf, type MetricCheck } from './check.ts';
 import { isShare, isWork } from './metric.ts';
 
 const ROW_COUNT_MAX = 6;
-
-const formatPercent = (percent: number): string => formatShare(percent / 100);
 
 const formatRatio = (ratio: number): string => `${ratio.toFixed(2)}×`;
 
@@ -21,7 +19,7 @@ const charts = [
     title: 'Error and not-found rates (%)',
     includes: isShare,
     barOf: ({ value, allowed }: MetricCheck) => [value && 100 * value, allowed && 100 * allowed],
-    format: formatPercent,
+    format: (percent: number) => formatShare(percent / 100),
   },
   {
     title: 'Work relative to the baseline',
@@ -46,14 +44,9 @@ export function drawCheck({ metrics }: BaselineCheck): Markup | null {
     .flatMap((metric) => {
       const [value = null, limit = null] = barOf(metric);
       if (value === null || limit === null) return [];
-      return {
-        label: labelsOf([metric]),
-        note: metric.verdict,
-        isNoteStrong: metric.verdict !== 'ok',
-        value,
-        limit,
-        hasFailed: hasFailed(metric),
-      };
+      const { verdict: note } = metric;
+      const result = { note, isNoteStrong: note !== 'ok', hasFailed: hasFailed(metric) };
+      return { label: labelOf(metric), value, limit, ...result };
     })
     .sort(
       (a, b) => Number(b.hasFailed) - Number(a.hasFailed) || b.value / b.limit - a.value / a.limit,

@@ -14,6 +14,7 @@ import {
   type MetricName,
   metricLabels,
   oneLine,
+  shortList,
 } from './metric.ts';
 import { differencesOf } from './settings.ts';
 import { type Judgment, judge, SAMPLES_MIN } from './verdict.ts';
@@ -52,20 +53,13 @@ export function compareWithBaseline(
   const { threshold = benchDefaults[simulated ? 'simulatedThreshold' : 'threshold'] } = options;
   const [old, current] = [byId(baseline.metrics), byId(metrics)];
   const [oldWork, currentWork] = [baseline.metrics.filter(isWork), metrics.filter(isWork)];
-  const judged = [...new Map([...old, ...current])].map(([id, { side, operation, name }]) => {
+  const judged = [...new Map([...old, ...current])].map(([id, metric]) => {
+    const { side, operation, name } = metric;
     const [before, after] = [old.get(id), current.get(id)];
     const values = { baseline: before?.value ?? null, value: after?.value ?? null };
-    const related = [
-      workOf(oldWork, side, operation),
-      workOf(currentWork, side, operation),
-    ] as const;
-    return {
-      side,
-      operation,
-      name,
-      ...values,
-      ...judge(before, after, threshold, simulated, related),
-    };
+    const related = [workOf(oldWork, metric), workOf(currentWork, metric)] as const;
+    const judgment = judge(before, after, threshold, simulated, related);
+    return { side, operation, name, ...values, ...judgment };
   });
   const verified = judged.map(
     (one): MetricCheck => (hasStoppedWorking(one, judged) ? { ...one, verdict: 'regressed' } : one),
@@ -106,7 +100,7 @@ function hasStoppedWorking(metric: MetricCheck, all: readonly MetricCheck[]): bo
   return isIdleAndFaster(own, 'p50') || isIdleAndFaster(side, 'opsPerSecond');
 }
 
-function workOf(work: readonly Metric[], side: string, operation: string | null): WorkFigures {
+function workOf(work: readonly Metric[], { side, operation }: MetricId): WorkFigures {
   const own = work.filter((one) => one.side === side && one.operation === operation);
   return Object.fromEntries(own.map(({ name, value }) => [name, value]));
 }
@@ -143,7 +137,7 @@ export function describeCheck(check: BaselineCheck): {
   const rows = metrics
     .filter(isListed)
     .map((metric) => [
-      labelsOf([metric]),
+      labelOf(metric),
       formatValue(metric, metric.baseline),
       formatValue(metric, metric.value),
       metric.slowdown === null ? '-' : `${metric.slowdown.toFixed(2)}×`,
@@ -213,18 +207,12 @@ export function baselineWarningOf(metrics: readonly Metric[], isSimulated = fals
   return `The measurements ${describeDoubts(judged)}, so a check of an unchanged run would be inconclusive. Save the baseline again with a longer --warmup and --duration, or on a quieter machine.`;
 }
 
-const HEADLINE_LABELS_MAX = 3;
-
 function firstLabelsOf(metrics: readonly MetricId[]): string {
-  const omitted = metrics.length - HEADLINE_LABELS_MAX;
-  return `${labelsOf(metrics.slice(0, HEADLINE_LABELS_MAX))}${omitted > 0 ? ` and ${omitted} more` : ''}`;
+  return shortList(metrics.map(labelOf));
 }
 
-export function labelsOf(metrics: readonly MetricId[]): string {
-  const labels = metrics.map(({ side, operation, name }) =>
-    [operation, metricLabels[name], side && `(${side})`].filter(Boolean).join(' '),
-  );
-  return oneLine(labels.join(', '));
+export function labelOf({ side, operation, name }: MetricId): string {
+  return oneLine([operation, metricLabels[name], side && `(${side})`].filter(Boolean).join(' '));
 }
 
 function formatAllowance(metric: MetricCheck): string {

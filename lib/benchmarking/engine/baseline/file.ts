@@ -105,10 +105,7 @@ function parse(text: string): Omit<Baseline, 'file'> {
   const { format, environment, settings, metrics = [], workMetrics = [], interrupted } = result;
   if (format === undefined)
     throw new Error('it is from an earlier release, which recorded no samples');
-  if (isInteger(format, RESULT_FORMAT + 1, Number.MAX_SAFE_INTEGER)) {
-    throw new Error(`it has format ${format}, which requires a newer release of Ringlet`);
-  }
-  if (!isInteger(format, 1, RESULT_FORMAT)) throw invalidField('format');
+  checkFormat(format, RESULT_FORMAT);
   if (interrupted === true) throw new Error('the run was interrupted');
   if (typeof result.failure === 'string')
     throw new Error('the run failed, so its results are invalid');
@@ -118,13 +115,9 @@ function parse(text: string): Omit<Baseline, 'file'> {
   if (!Array.isArray(workMetrics) || !workMetrics.every(isMetric))
     throw invalidField('workMetrics');
   if (!metrics.some(({ value }) => value > 0)) throw new Error('the run has no measurements');
-  if (format > 1) {
-    return {
-      environment,
-      settings: { ...budgetIn(result), ...settings },
-      metrics: [...metrics, ...workMetrics],
-    };
-  }
+  const all = [...metrics, ...workMetrics];
+  if (format > 1)
+    return { environment, settings: { ...budgetIn(result), ...settings }, metrics: all };
   const hasFixedRate = typeof settings.target === 'number';
   const isOpenLoop = hasFixedRate || settings.slo !== undefined;
   return {
@@ -156,13 +149,22 @@ function errorMetricsIn(result: Fields, hasFixedRate: boolean): Metric[] {
 }
 
 function hasErrorCounts(byOperation: unknown): byOperation is Record<string, ErrorCounts> {
-  const isCount = (value: unknown) => isInteger(value, 0, Number.MAX_SAFE_INTEGER);
   return (
     isFields(byOperation) &&
     Object.values(byOperation).every(
       (one) => isFields(one) && isCount(one.operations) && isCount(one.errors),
     )
   );
+}
+
+export function checkFormat(format: unknown, latest: number): asserts format is number {
+  if (isCount(format) && format > latest)
+    throw new Error(`it has format ${format}, which requires a newer release of Ringlet`);
+  if (!isInteger(format, 1, latest)) throw invalidField('format');
+}
+
+export function isCount(value: unknown): value is number {
+  return isInteger(value, 0, Number.MAX_SAFE_INTEGER);
 }
 
 export function invalidField(name: string): Error {

@@ -118,6 +118,11 @@ export function stallMetricsOf(
   return [{ side, operation: null, name: 'stall', value: Math.max(...pairs), operations, samples }];
 }
 
+/** Lists the first three texts for a headline, and counts the others. */
+export function shortList(texts: readonly string[]): string {
+  return `${texts.slice(0, 3).join(', ')}${texts.length > 3 ? ` and ${texts.length - 3} more` : ''}`;
+}
+
 /** Keeps control characters in names from reaching the terminal. */
 export function oneLine(text: string): string {
   return text.replace(/\p{Cc}+/gu, ' ');

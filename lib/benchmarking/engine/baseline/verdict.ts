@@ -67,7 +67,13 @@ export function judge(
   isSimulated = false,
   related: RelatedWork = [{}, {}],
 ): Judgment {
-  const judgment = compare(before, after, threshold, isSimulated, related);
+  const judgeFigures = (was: Metric, is: Metric): Judgment => {
+    if (isSpeed(was) && isSpeed(is))
+      return (isSimulated ? judgeSimulated : judgeSpeed)(was, is, threshold);
+    return isWork(was) ? judgeWork(was, is, related) : judgeShare(was, is);
+  };
+  const absence = absenceOf(before, after);
+  const judgment = absence ? { ...NO_FIGURES, verdict: absence } : judgeFigures(before!, after!);
   const hasPassed = judgment.verdict !== 'regressed' && judgment.verdict !== 'missing';
   const isTooFew = hasPassed && [before, after].some(hasTooFewSamples);
   return isTooFew ? { ...judgment, verdict: 'too few samples' } : judgment;
@@ -79,28 +85,15 @@ function hasTooFewSamples(metric: Metric | undefined): boolean {
   return metric.operations < SAMPLES_MIN[metric.operation === null ? 'total' : 'operation'];
 }
 
-function compare(
-  before: Metric | undefined,
-  after: Metric | undefined,
-  threshold: number,
-  isSimulated: boolean,
-  related: RelatedWork,
-): Judgment {
-  if (before === undefined || !isMeasured(before))
-    return { ...NO_FIGURES, verdict: 'not compared' };
-  if (after === undefined || !isMeasured(after)) {
-    const isRare = before.operation !== null && before.operations < EXPECTED_OPERATIONS_MIN;
-    // If an operation is missing, its latencies report that.
-    const isOptional = isWork(before) || ['stall', 'cpuMicrosPerOperation'].includes(before.name);
-    if (isRare || isOptional) return { ...NO_FIGURES, verdict: 'not compared' };
-    return {
-      ...NO_FIGURES,
-      verdict: after?.value === 0 && isThroughput(after) ? 'regressed' : 'missing',
-    };
-  }
-  if (isSpeed(before) && isSpeed(after))
-    return (isSimulated ? judgeSimulated : judgeSpeed)(before, after, threshold);
-  return isWork(before) ? judgeWork(before, after, related) : judgeShare(before, after);
+/** Returns the verdict if one of the runs has not measured the metric, or else `null`. */
+function absenceOf(before?: Metric, after?: Metric): Judgment['verdict'] | null {
+  if (before === undefined || !isMeasured(before)) return 'not compared';
+  if (after !== undefined && isMeasured(after)) return null;
+  const isRare = before.operation !== null && before.operations < EXPECTED_OPERATIONS_MIN;
+  // If an operation is missing, its latencies report that.
+  const isOptional = isWork(before) || ['stall', 'cpuMicrosPerOperation'].includes(before.name);
+  if (isRare || isOptional) return 'not compared';
+  return after?.value === 0 && isThroughput(after) ? 'regressed' : 'missing';
 }
 
 function isMeasured(metric: Metric): boolean {
@@ -116,29 +109,22 @@ function judgeSimulated(before: SpeedMetric, after: SpeedMetric, threshold: numb
     return { ...NO_FIGURES, verdict: 'not compared' };
   const slowdown = slowdownOf(before, after.value);
   // A latency of microseconds may change by the time of a round trip, however large the ratio is.
-  const slack = isLatency(before)
-    ? slowdownOf(before, before.value + 2 * simulationModel.linkMs)
-    : 1;
+  const slack = slowdownOf(before, before.value + 2 * simulationModel.linkMs);
   const noise = isLatency(before) ? samplingRatioOf(before, after) : 1;
   const allowed = Math.max(1 + threshold, slack, noise);
   const verdict = slowdown > allowed ? 'regressed' : 1 / slowdown > allowed ? 'improved' : 'ok';
-  return {
-    slowdown: round(slowdown, 3),
-    noise: round(noise, 3),
-    allowed: round(allowed, 3),
-    verdict,
-  };
+  return { ...ratiosOf(slowdown, noise, allowed), verdict };
+}
+
+function ratiosOf(slowdown: number, noise: number, allowed: number): Omit<Judgment, 'verdict'> {
+  return { slowdown: round(slowdown, 3), noise: round(noise, 3), allowed: round(allowed, 3) };
 }
 
 function judgeSpeed(before: SpeedMetric, after: SpeedMetric, threshold: number): Judgment {
   const slowdown = slowdownOf(before, after.value);
   const noise = allowanceOf(before);
   const allowed = Math.max(1 + threshold, noise);
-  const figures = {
-    slowdown: round(slowdown, 3),
-    noise: round(noise, 3),
-    allowed: round(allowed, 3),
-  };
+  const figures = ratiosOf(slowdown, noise, allowed);
   if (slowdown > allowed) {
     const slowCount = after.samples.filter((sample) => slowdownOf(before, sample) > allowed).length;
     // A single long stall can raise the mean severalfold, but so can a regression that is rare.

@@ -85,9 +85,6 @@ function lengthNoticesOf(
     return [{ code: 'too-short', message }];
   }
   const least = (name: 'seconds' | 'operations') => Math.min(...sides.map(({ run }) => run[name]));
-  return noticesOf(
-    plan,
-    { seconds: round(least('seconds'), 1), operations: least('operations') },
-    false,
-  );
+  const shortest = { seconds: round(least('seconds'), 1), operations: least('operations') };
+  return noticesOf(plan, shortest, false);
 }

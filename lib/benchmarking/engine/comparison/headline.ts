@@ -22,7 +22,9 @@ export function describeRun(run: SettingFigures): string {
 export function describeComparison(plan: BenchPlan, settings: readonly SettingFigures[]): Finding {
   const [first, ...others] = settings;
   const isClosedLoop = measureOf(plan) === 'opsPerSecond';
-  const [side] = isClosedLoop ? largestFirst(others) : [];
+  const sizeOf = ({ difference }: SettingFigures): number => Math.abs(Math.log(difference!.ratio));
+  const clear = others.filter(({ difference }) => isClosedLoop && difference?.isClear);
+  const [side] = clear.sort((a, b) => sizeOf(b) - sizeOf(a));
   if (side !== undefined) {
     const difference = describeDifference(side.difference, 'opsPerSecond');
     return {
@@ -114,13 +116,6 @@ function latencyChangesOf(
       return { side, kind, name, text, changeMs: after.median - before.median };
     }),
   );
-}
-
-function largestFirst(settings: readonly SettingFigures[]): SettingFigures[] {
-  const sizeOf = ({ difference }: SettingFigures): number => Math.abs(Math.log(difference!.ratio));
-  return settings
-    .filter(({ difference }) => difference?.isClear)
-    .sort((a, b) => sizeOf(b) - sizeOf(a));
 }
 
 /** Returns a parenthesis with the highest rates of errors and stale reads, or `''` without any. */

@@ -20,21 +20,15 @@ import {
 /** The rows of a table, starting with the header row. */
 type Table = readonly (readonly Cell[])[];
 
-/** The number format of each metric. */
-const formats = {
-  opsPerSecond: formatCount,
-  p50: formatMs,
-  p99: formatMs,
-  p999: formatMs,
-} as const;
-
 /** Returns one table of totals, and one with the latencies of each operation type. */
 export function tablesOf(plan: BenchPlan, settings: readonly SettingFigures[]): Table[] {
   const measure = measureOf(plan);
   const names =
     measure === 'p50' ? (['opsPerSecond', 'p50'] as const) : (['opsPerSecond'] as const);
   const kinds = kindsOf(plan, settings);
-  const columns = percentilesIn(settings, kinds);
+  const columns = percentileNames.filter((name) =>
+    settings.some(({ byOperation }) => kinds.some((kind) => byOperation[kind]?.[name])),
+  );
   const latencies = kinds.flatMap((kind) =>
     settings.map((setting) => {
       const label = `${operationLabel(plan, kind)}: ${setting.label}`;
@@ -88,20 +82,11 @@ function rowOf(
   return [
     { text: label, remark: describeDifference(figures?.difference ?? null, measure) },
     ...names.map((name) => {
-      const cell = spreadCell(figures?.[name] ?? null, formats[name]);
-      return name === 'opsPerSecond' ? cell : { ...cell, remark: '' };
+      const spread = figures?.[name] ?? null;
+      if (name === 'opsPerSecond') return spreadCell(spread, formatCount);
+      return { ...spreadCell(spread, formatMs), remark: '' };
     }),
   ];
-}
-
-/** Returns the percentiles that at least one setting has a value for. */
-function percentilesIn(
-  settings: readonly SettingFigures[],
-  kinds: readonly string[],
-): Percentile[] {
-  return percentileNames.filter((name) =>
-    settings.some(({ byOperation }) => kinds.some((kind) => byOperation[kind]?.[name])),
-  );
 }
 
 /** Returns the operation types that occurred often enough to have a median latency. */

@@ -25,10 +25,6 @@ type Verdict =
 /** Values with timestamps or random IDs vary slightly in size. All other counters must be exact. */
 const BYTES_MARGIN = 1.02;
 
-function marginOf(counter: CountName): number {
-  return counter === 'bytesRead' || counter === 'bytesWritten' ? BYTES_MARGIN : 1;
-}
-
 export function isRegression({ verdict }: CountChange): boolean {
   return !['less work', 'offset by savings', 'improved', 'not repeatable'].includes(verdict);
 }
@@ -52,7 +48,8 @@ export function changesOf(baseline: Counts, run: Counts): CountChange[] {
 }
 
 function verdictOf(counter: CountName, before: Totals, after: Totals): Verdict | null {
-  const [was, is, margin] = [before[counter], after[counter], marginOf(counter)];
+  const [was, is] = [before[counter], after[counter]];
+  const margin = counter === 'bytesRead' || counter === 'bytesWritten' ? BYTES_MARGIN : 1;
   if (counter === 'errors' || counter === 'notFound') {
     if (is <= was) return is < was ? 'improved' : null;
     return counter === 'errors' ? 'fails more often' : 'finds nothing more often';

@@ -5,12 +5,11 @@
  * Invariant: saving replaces only an empty file or another baseline of counts.
  */
 import fs from 'node:fs';
-import { isInteger } from '../../../core/base/check.ts';
 import { quote } from '../../../core/errors.ts';
 import { asInput, InputError } from '../../../terminal/exit.ts';
 import { readText } from '../../../terminal/input/text-input.ts';
 import { checkOutputFile, writeOutputFile } from '../../../terminal/output-file.ts';
-import { invalidField, isFields, jsonOf } from '../baseline/file.ts';
+import { checkFormat, invalidField, isCount, isFields, jsonOf } from '../baseline/file.ts';
 import { type CountSettings, type Counts, countNames, type Totals, totalsOf } from './counts.ts';
 
 export const COUNTS_FORMAT = 2;
@@ -77,9 +76,7 @@ function parse(text: string): Counts {
   if (!isFields(saved) || saved.generator !== GENERATOR)
     throw new Error(`the file is not a baseline of "${GENERATOR}"`);
   const { format, settings, setup, operations } = saved;
-  if (isInteger(format, COUNTS_FORMAT + 1, Number.MAX_SAFE_INTEGER))
-    throw new Error(`it has format ${format}, which requires a newer release of Ringlet`);
-  if (!isInteger(format, 1, COUNTS_FORMAT)) throw invalidField('format');
+  checkFormat(format, COUNTS_FORMAT);
   const scope = format === 1 ? 'direct' : saved.scope;
   if (scope !== 'direct' && scope !== 'all') throw invalidField('scope');
   if (!isFields(settings) || !settingNames.every((name) => isCount(settings[name])))
@@ -100,8 +97,4 @@ function parseTotals(field: string, totals: unknown): Totals {
     countNames.some((known) => known === name) && isCount(total);
   if (!isFields(totals) || !Object.entries(totals).every(isValid)) throw invalidField(field);
   return totalsOf(totals);
-}
-
-function isCount(value: unknown): boolean {
-  return isInteger(value, 0, Number.MAX_SAFE_INTEGER);
 }

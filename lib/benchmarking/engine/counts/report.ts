@@ -1,7 +1,7 @@
 /** Describes the result of `ringlet bench --counts` for the terminal. */
 import { quote } from '../../../core/errors.ts';
 import { formatCount, type Output, plural } from '../../../terminal/output.ts';
-import { metricLabels, oneLine } from '../baseline/metric.ts';
+import { metricLabels, oneLine, shortList } from '../baseline/metric.ts';
 import { printSection } from '../report/summary.ts';
 import { formatMean } from '../report/work-tables.ts';
 import { type CountChange, isRegression } from './changes.ts';
@@ -26,8 +26,6 @@ const tableColumns: readonly (readonly CountName[])[] = [
   ['calls', 'rowsExamined', 'rowsReturned', 'bytesRead', 'notFound'],
   ['rowsWritten', 'bytesWritten', 'replicaWrites', 'errors'],
 ];
-
-const HEADLINE_CHANGES_MAX = 3;
 
 export function printCheck(check: CountCheck, file: string, output: Output): void {
   const { run, changes, instabilities } = check;
@@ -112,13 +110,12 @@ export function headlineOf(
 }
 
 function listOf(changes: readonly CountChange[], hasVerdicts = true): string {
-  const texts = changes.slice(0, HEADLINE_CHANGES_MAX).map(({ operation, counter, verdict }) => {
+  const texts = changes.map(({ operation, counter, verdict }) => {
     if (verdict.endsWith('operation')) return `${nameOf(operation)} (${verdict})`;
     if (verdict.endsWith('more often')) return `${nameOf(operation)} ${verdict}`;
     return `${nameOf(operation)} ${labels[counter]}${hasVerdicts ? ` (${verdict})` : ''}`;
   });
-  const omitted = changes.length - texts.length;
-  return `${texts.join(', ')}${omitted > 0 ? ` and ${omitted} more` : ''}`;
+  return shortList(texts);
 }
 
 function nameOf(operation: string | null): string {

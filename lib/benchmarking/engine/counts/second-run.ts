@@ -52,12 +52,8 @@ export function isSecondRun(): boolean {
 export async function serveSecondRun(terminal: Terminal): Promise<ExitStatus> {
   const [given, scope]: [BenchArguments, CountScope] = JSON.parse(process.env[ARGUMENTS_VARIABLE]!);
   delete process.env[ARGUMENTS_VARIABLE];
-  const countedRun = await countSequence(
-    await planSequence(given, terminal),
-    given,
-    scope,
-    terminal,
-  );
+  const plan = await planSequence(given, terminal);
+  const countedRun = await countSequence(plan, given, scope, terminal);
   await new Promise((resolve) => process.send!({ countedRun }, resolve));
   return ExitStatus.Ok;
 }

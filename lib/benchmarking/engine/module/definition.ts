@@ -1,5 +1,6 @@
 /** Validates the default export of a workload module, and applies the defaults. */
 import { inspect } from 'node:util';
+import { isInteger } from '../../../core/base/check.ts';
 import { suggestion } from '../../../core/base/suggestion.ts';
 import { quote } from '../../../core/errors.ts';
 import { instanceNamesOf } from '../../../scenarios/processes.ts';
@@ -53,12 +54,7 @@ function instancesOf({ start, instances }: Record<string, unknown>): string[] {
   if (start === undefined)
     throw new Error('it has `instances`, but no `start` function that runs in each of them');
   const count = instances ?? 1;
-  if (
-    typeof count !== 'number' ||
-    !Number.isInteger(count) ||
-    count < 1 ||
-    count > INSTANCE_COUNT_MAX
-  )
+  if (!isInteger(count, 1, INSTANCE_COUNT_MAX))
     reject('`instances`', `an integer from 1 to ${INSTANCE_COUNT_MAX}`, count);
   return instanceNamesOf(count);
 }

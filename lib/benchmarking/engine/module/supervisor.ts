@@ -52,6 +52,11 @@ function supervisorOf(error: unknown = new Error()): Supervisor {
   );
 }
 
+const listeners = new Map<string, (error: unknown) => void>([
+  ['unhandledRejection', (error) => supervisorOf(error).onStray('an unawaited promise', error)],
+  ['uncaughtException', (error) => supervisorOf(error).onStray('a callback', error)],
+]);
+
 export class Supervisor {
   timeouts = defaultTimeouts;
   /** The first error that ends the benchmark. */
@@ -75,21 +80,18 @@ export class Supervisor {
     this.timer = setRealInterval(() => this.tick(), TICK_MS);
     if (isMainThread && !hasWatchdog) startWatchdog((ms) => supervisorOf().checkBlocked(ms));
     hasWatchdog = true;
-    process.on('unhandledRejection', this.onRejection).on('uncaughtException', this.onException);
+    if (supervisors.length === 0)
+      for (const [event, listener] of listeners) process.on(event, listener);
     supervisors.push(this);
   }
 
   static closeAll(): void {
-    for (const { timer, onRejection, onException, source } of supervisors.splice(0)) {
+    for (const [event, listener] of listeners) process.off(event, listener);
+    for (const { timer, source } of supervisors.splice(0)) {
       clearInterval(timer);
-      process.off('unhandledRejection', onRejection).off('uncaughtException', onException);
       source.close();
     }
   }
-
-  private readonly onRejection = (error: unknown): void =>
-    this.onStray('an unawaited promise', error);
-  private readonly onException = (error: unknown): void => this.onStray('a callback', error);
 
   /** Measures the time limits in the virtual time of a simulation, if there is one, and detects real I/O. */
   followSimulation(): void {
@@ -159,10 +161,10 @@ export class Supervisor {
     return this.failure;
   }
 
-  private onStray(label: string, error: unknown): void {
+  onStray(label: string, error: unknown): void {
     // A timer that the module has left running may use a cluster whose benchmark is over.
-    if (isRingletError(error, 'RINGLET_CLOSED') || error instanceof ProcessExit) return;
-    if (supervisorOf(error) === this) this.failWith(label, error);
+    if (!isRingletError(error, 'RINGLET_CLOSED') && !(error instanceof ProcessExit))
+      this.failWith(label, error);
   }
 
   private tick(): void {

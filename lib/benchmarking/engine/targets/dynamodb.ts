@@ -18,7 +18,7 @@ import {
 } from '../../../embedding/move/api-client.ts';
 import { environmentOptions } from '../../../embedding/move/environment.ts';
 import { InputError } from '../../../terminal/exit.ts';
-import { type BenchStore, StoreError } from './store.ts';
+import { type BenchStore, plainOperations, StoreError } from './store.ts';
 import type { Target } from './target.ts';
 
 const REQUEST_TIMEOUT_MS = 10_000;
@@ -168,11 +168,8 @@ async function deleteTable(request: Request): Promise<void> {
 function storeOn(request: Request, failed: AbortController): BenchStore {
   let probe: Promise<void> | null = null;
   const runProbe = async () => {
-    await withRetries(
-      request,
-      failed.signal,
-      0,
-    )('DescribeTable').catch((error: unknown) => {
+    const retrying = withRetries(request, failed.signal, 0);
+    await retrying('DescribeTable').catch((error: unknown) => {
       if (error instanceof UnreachableError || isApiError(error, NOT_FOUND)) failed.abort(error);
     });
     probe = null;
@@ -202,15 +199,8 @@ function storeOn(request: Request, failed: AbortController): BenchStore {
       Item: { key: { S: key }, value: { B: Buffer.from(value).toString('base64') } },
     });
   return {
-    read,
-    insert: put,
-    update: put,
+    ...plainOperations(read, put),
     delete: (key) => perform('DeleteItem', { Key: { key: { S: key } } }),
-    async readModifyWrite(key, value) {
-      const isFound = (await read(key)) !== undefined;
-      await put(key, value);
-      return isFound;
-    },
     scan: () => Promise.reject(new StoreError('NO_SCANS', 'DynamoDB has no ordered key scans.')),
   };
 }

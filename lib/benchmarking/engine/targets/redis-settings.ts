@@ -60,9 +60,5 @@ export async function readRedisSettings(connection: RedisConnection): Promise<Re
     else durability = `${save === null ? 'at most periodic' : 'periodic'} snapshots (no AOF)`;
   }
   const replicas = field('connected_slaves');
-  return {
-    durability,
-    replicaCount: replicas === null ? null : Number(replicas),
-    isCluster,
-  };
+  return { durability, replicaCount: replicas === null ? null : Number(replicas), isCluster };
 }

@@ -11,7 +11,7 @@ import { plural } from '../../../terminal/output.ts';
 import { REPLY_TIMEOUT_MS, type RedisAddress, RedisConnection } from './redis-connection.ts';
 import { type RedisLoad, RedisMemory } from './redis-memory.ts';
 import { readRedisSettings } from './redis-settings.ts';
-import { type BenchStore, StoreError } from './store.ts';
+import { type BenchStore, plainOperations, StoreError } from './store.ts';
 import type { Target } from './target.ts';
 import { WriteBatcher } from './write-batcher.ts';
 
@@ -63,13 +63,21 @@ export async function openRedis(
       ? replicatedWriter(writer, stalled)
       : (command: Command) => writer.send(...command);
     const store = storeOn(reader, write, prefix, hasScans);
+    // A record that does not fit ends the comparison instead of being inserted.
+    const insert: BenchStore['insert'] = async (key, value) => {
+      await memory!.reserve().catch((error: unknown) => {
+        stalled.abort(error);
+        throw error;
+      });
+      return store.insert(key, value);
+    };
     return {
       label,
       durability,
       replicas: describeReplicas(replicaCount),
       method: `pipelined GET and SET on two connections${hasReplicas ? '; concurrent writes share a WAIT' : ''}`,
       isInProcess: false,
-      store: memory === null ? store : limitInserts(store, memory, stalled),
+      store: memory === null ? store : { ...store, insert },
       failed: AbortSignal.any([reader.closed, writer.closed, stalled.signal]),
       async close() {
         reader.close();
@@ -151,40 +159,16 @@ function storeOn(
     ((await reader.send('GET', prefix + key)) as Buffer | null) ?? undefined;
   const set = (key: string, value: Uint8Array) => write(['SET', prefix + key, value]);
   return {
-    read,
+    ...plainOperations(read, set),
     insert: (key, value) =>
       hasScans ? Promise.all([set(key, value), write(['ZADD', index, '0', key])]) : set(key, value),
-    update: set,
     // The index keeps the key, because an update may create the record again.
     delete: (key) => write(['DEL', prefix + key]),
-    async readModifyWrite(key, value) {
-      const isFound = (await read(key)) !== undefined;
-      await set(key, value);
-      return isFound;
-    },
     async scan(startKey, limit) {
       const range = [`[${startKey}`, '+', 'BYLEX', 'LIMIT', '0', String(limit)];
       const keys = (await reader.send('ZRANGE', index, ...range)) as Buffer[];
       if (keys.length > 0) await reader.send('MGET', ...keys.map((key) => prefix + key));
       return keys.length;
-    },
-  };
-}
-
-/** Returns a store that ends the comparison instead of inserting a record that does not fit. */
-function limitInserts(
-  store: BenchStore,
-  memory: RedisMemory,
-  stalled: AbortController,
-): BenchStore {
-  return {
-    ...store,
-    async insert(key, value) {
-      await memory.reserve().catch((error: unknown) => {
-        stalled.abort(error);
-        throw error;
-      });
-      return store.insert(key, value);
     },
   };
 }

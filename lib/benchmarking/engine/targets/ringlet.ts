@@ -132,7 +132,12 @@ export async function withRingletTargets<T>(
       ...(given.data !== undefined &&
         !isShared && { data: resolve(given.data, key.replace(/\W/g, '-')) }),
     };
-    if (!given.load) checkStoredCluster(flags.data!);
+    // Without this check, `--no-load` would create an empty cluster in a mistyped directory.
+    if (!given.load && !existsSync(join(flags.data!, 'cluster.json'))) {
+      throw new InputError(
+        `--no-load needs the data of an earlier run, but ${quote(flags.data!)} has no cluster. Check --data, or run the benchmark once without --no-load.`,
+      );
+    }
     const { memoryBudget = terminal.memoryBudget } = flags;
     const options = optionsOf(flags, side);
     const load = async (empty: Cluster): Promise<void> => {
@@ -150,14 +155,6 @@ export async function withRingletTargets<T>(
     return simulation!.withHostedCluster(withMemoryBudget(options, { memoryBudget }), use);
   };
   return openRest();
-}
-
-/** Keeps `--no-load` from creating an empty cluster in a mistyped directory. */
-function checkStoredCluster(dataDir: string): void {
-  if (existsSync(join(dataDir, 'cluster.json'))) return;
-  throw new InputError(
-    `--no-load needs the data of an earlier run, but ${quote(dataDir)} has no cluster. Check --data, or run the benchmark once without --no-load.`,
-  );
 }
 
 async function targetOf(

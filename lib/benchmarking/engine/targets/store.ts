@@ -93,14 +93,6 @@ export function mapStore(map: ClusterMap<Uint8Array>): BenchStore {
   };
 }
 
-/** The part of a benchmark's plan that selects its bucket or map. */
-interface CollectionChoice {
-  readonly api: 'bucket' | 'map';
-  readonly isVersioned: boolean;
-  readonly location: string;
-  readonly workload: { readonly table: string };
-}
-
 /**
  * Opens the bucket or map that the plan selects.
  * @param replication The N, R and W of a bucket. A map always uses the cluster's N and majority
@@ -109,37 +101,41 @@ interface CollectionChoice {
  */
 export function storeOf(
   cluster: Cluster,
-  plan: CollectionChoice,
-  name: string = plan.workload.table,
+  plan: {
+    readonly api: 'bucket' | 'map';
+    readonly isVersioned: boolean;
+    readonly location: string;
+  },
+  name: string,
   replication?: Partial<Replication>,
 ): BenchStore {
-  const openAt = (location: string | null) => storeAt(location, cluster, plan, name, replication);
+  const own = cluster.config.replication;
+  const { n, r, w } = replication ?? own;
+  if (plan.api === 'map' && (n !== own.n || r !== own.r || w !== own.w)) {
+    throw new InputError(
+      "A map cannot have its own N, R and W, because it uses the cluster's N and majority quorums. Use --api bucket to compare replication settings.",
+    );
+  }
+  const openAt = (location: string | null): BenchStore => {
+    if (plan.api === 'map') return mapStore(cluster.map(name, { codec: bytes, location }));
+    // A resolved setting omits `local` if it is false, and the bucket would then inherit the cluster's.
+    const quorums = replication && { replication: { local: false, ...replication } };
+    const options = { lastWriterWins: !plan.isVersioned, location, ...quorums };
+    return bucketStore(cluster.bucket<Uint8Array>(name, options), plan.isVersioned);
+  };
   const store = openAt(cluster.config.location);
   if (!usesAllZones(plan, cluster.config)) return store;
   return { ...store, nextClient: zoneClients(cluster, openAt) };
 }
 
-function storeAt(
-  location: string | null,
-  cluster: Cluster,
-  plan: CollectionChoice,
-  name: string,
-  replication: Partial<Replication> | undefined,
-): BenchStore {
-  if (plan.api === 'bucket') {
-    // A resolved setting omits `local` if it is false, and the bucket would then inherit the cluster's.
-    const quorums = replication && { replication: { local: false, ...replication } };
-    const options = { lastWriterWins: !plan.isVersioned, location, ...quorums };
-    return bucketStore(cluster.bucket<Uint8Array>(name, options), plan.isVersioned);
-  }
-  const own = cluster.config.replication;
-  const { n, r, w } = replication ?? own;
-  if (n !== own.n || r !== own.r || w !== own.w) {
-    throw new InputError(
-      "A map cannot have its own N, R and W, because it uses the cluster's N and majority quorums. Use --api bucket to compare replication settings.",
-    );
-  }
-  return mapStore(cluster.map<Uint8Array>(name, { codec: bytes, location }));
+/** Returns the operations of a server that has only plain reads and writes. Its read-modify-write is not atomic. */
+export function plainOperations(read: BenchStore['read'], put: BenchStore['update']) {
+  const readModifyWrite = async (key: string, value: Uint8Array) => {
+    const isFound = (await read(key)) !== undefined;
+    await put(key, value);
+    return isFound;
+  };
+  return { read, insert: put, update: put, readModifyWrite };
 }
 
 async function countOf(entries: AsyncIterable<unknown>): Promise<number> {

@@ -47,6 +47,10 @@ export function distribution(latenciesMs: readonly number[]): Point[] {
     .map((rarity) => [rarity, slowest(sorted, rarity)]);
 }
 
+export function median(values: readonly number[]): number {
+  return slowest(inOrder(values), 2);
+}
+
 function inOrder(latenciesMs: readonly number[]): Float64Array {
   return Float64Array.from(latenciesMs).sort();
 }
