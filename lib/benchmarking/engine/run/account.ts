@@ -20,12 +20,11 @@ export interface FellBehind {
   readonly completedPerSecond: number;
 }
 
-/** A rate was offered for `span` slots from `from` on, but `count` operations were missing in the best `length` slots. */
+/** A rate was offered for twice `length` slots from `from` on, but `count` operations were missing in the best `length` slots. */
 interface Shortfall {
   /** The first slot of the part of the run to which the rule was applied. */
   readonly start: number;
   readonly from: number;
-  readonly span: number;
   readonly length: number;
   readonly count: number;
 }
@@ -41,9 +40,6 @@ const INTERVAL_MS_MIN = 1000;
 /** A shortfall must exceed this share of its interval, and this many operations. */
 const TOLERANCE = { share: 0.02, count: 2 } as const;
 
-/** The first operations find no queue, so they show how far the latency alone spreads the completions. */
-const UNLOADED_COUNT = 32;
-
 export class Account {
   private readonly curve: LoadCurve;
   private readonly slotMs: number;
@@ -53,8 +49,6 @@ export class Account {
   private readonly succeeded: number[] = [];
   private readonly inTime: number[] = [];
   private readonly finished: number[] = [];
-  private count = 0;
-  private spreadMs = 0;
   private lastSuccessMs = 0;
 
   constructor(curve: LoadCurve, lengthMs: number) {
@@ -69,7 +63,6 @@ export class Account {
     const end = this.slotOf(endMs);
     increment(this.finished, end);
     if (errorCode === null) {
-      if (this.count++ < UNLOADED_COUNT) this.spreadMs = Math.max(this.spreadMs, latencyMs);
       this.lastSuccessMs = endMs;
       increment(own.succeeded, end);
       increment(this.succeeded, end);
@@ -110,22 +103,21 @@ export class Account {
     const divisor = Math.max(2, Math.min(DIVISOR_MAX, faultCount + 1));
     const shortfall =
       STARTS.flatMap((share) => this.shortfallsFrom(Math.floor(share * slotCount), divisor))[0] ??
-      (isAbandoned
-        ? { start: 0, from: 0, span: slotCount, length: slotCount, count: 0 }
-        : undefined);
+      (isAbandoned ? { start: 0, from: 0, length: Math.ceil(slotCount / 2), count: 0 } : undefined);
     if (shortfall === undefined) return null;
-    const { start, from, span, length } = shortfall;
+    const { start, from, length } = shortfall;
+    const end = from + 2 * length;
     const completed = this.peakRateOf(this.succeeded, start, length);
     const rateAt = (slot: number): number => this.curve.rateAt(((slot + 0.5) * slotMs) / 1000);
     // The backlog has started where the offered rate passed the one that the store completes.
-    let { slot } = peakOf(rateAt, from, from + span - 1);
+    let { slot } = peakOf(rateAt, from, end - 1);
     while (slot > start && rateAt(slot - 1) > completed) slot -= 1;
     const fellBehind = {
       atSeconds: round((slot * slotMs) / 1000, 1),
       offeredPerSecond: round(rateAt(slot), 1),
       completedPerSecond: round(completed, 1),
     };
-    return { fellBehind, growthMs: [from * slotMs, (from + span) * slotMs] };
+    return { fellBehind, growthMs: [from * slotMs, end * slotMs] };
   }
 
   /** Returns the shortfalls in the part of the run from `start` on, with the largest first. */
@@ -137,19 +129,17 @@ export class Account {
     for (const [index, { due, succeeded }] of [...this.kinds.values()].entries()) {
       const [dueIn, succeededIn] = [sumsOf(due), sumsOf(succeeded)];
       for (let length = Math.floor((slotCount - start) / divisor); length > 0; length >>= 1) {
-        // A load must last longer than the latency before it shows fully in the completions.
-        const span = Math.min(
-          slotCount - start,
-          length + Math.max(length, Math.floor(this.spreadMs / slotMs)),
-        );
         // A random burst of arrivals is not part of the offered rate.
         const offeredIn = (from: number): number =>
-          Math.min(dueIn(from, span), (this.expected(from, span) * totals[index]!) / total);
-        const offered = peakOf(offeredIn, start, slotCount - span);
+          Math.min(
+            dueIn(from, 2 * length),
+            (this.expected(from, 2 * length) * totals[index]!) / total,
+          );
+        const offered = peakOf(offeredIn, start, slotCount - 2 * length);
         const completed = peakOf((from) => succeededIn(from, length), start, succeeded.length);
-        const count = (offered.count * length) / span - completed.count;
+        const count = offered.count / 2 - completed.count;
         if (count > Math.max(TOLERANCE.count, TOLERANCE.share * completed.count))
-          shortfalls.push({ start, from: offered.slot, span, length, count });
+          shortfalls.push({ start, from: offered.slot, length, count });
         if ((length >> 1) * slotMs < INTERVAL_MS_MIN / 2) break;
       }
     }

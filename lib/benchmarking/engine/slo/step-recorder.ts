@@ -4,7 +4,7 @@
  * Invariant: an operation that failed or never started counts as a violation of its objectives, so
  * a store cannot meet the SLO by rejecting or delaying its work.
  */
-import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
+import { LatencyRecorder } from '../../../../workers/internal.ts';
 import { round } from '../../../terminal/output.ts';
 import type { PhaseReport } from '../run/measurement.ts';
 import type { Sample } from '../run/task.ts';
@@ -16,9 +16,6 @@ const ERROR_SHARE_MAX = 0.001;
 /** The number of operations that a step needs beyond its highest percentile. */
 const TAIL_OPERATIONS_MIN = 5;
 const OPERATIONS_MIN = 100;
-
-/** The histogram accepts only integers, so latencies are recorded in microseconds. */
-const UNITS_PER_MS = 1000;
 
 /**
  * The reasons for which a step fails: slow operations, failed operations, a rate that is not sustained,
@@ -56,16 +53,13 @@ function tailShareOf({ percentile }: Objective): number {
   return (100 - percentile) / 100;
 }
 
-/** The latencies of the successful operations of one type, and the number of failed ones. */
-interface Tally {
-  readonly histogram: RecordableHistogram;
-  errors: number;
-}
-
 export class StepRecorder {
   private readonly objectives: readonly Objective[];
   /** A tally for each operation that the SLO names. The key `undefined` covers all operations. */
-  private readonly tallies = new Map<string | undefined, Tally>();
+  private readonly tallies = new Map<
+    string | undefined,
+    { histogram: LatencyRecorder; errors: number }
+  >();
   /** For each objective, the number of successful operations that exceeded its limit. */
   private readonly slowCounts: number[];
 
@@ -73,7 +67,7 @@ export class StepRecorder {
     this.objectives = objectives;
     this.slowCounts = objectives.map(() => 0);
     for (const operation of new Set([undefined, ...objectives.map((one) => one.operation)])) {
-      this.tallies.set(operation, { histogram: createHistogram(), errors: 0 });
+      this.tallies.set(operation, { histogram: new LatencyRecorder(), errors: 0 });
     }
   }
 
@@ -81,7 +75,7 @@ export class StepRecorder {
     for (const [operation = kind, tally] of this.tallies) {
       if (operation !== kind) continue;
       if (errorCode !== null) tally.errors += 1;
-      else tally.histogram.record(Math.max(1, Math.round(latencyMs * UNITS_PER_MS)));
+      else tally.histogram.record(latencyMs, false);
     }
     if (errorCode !== null) return;
     for (let index = 0; index < this.objectives.length; index++) {
@@ -93,27 +87,23 @@ export class StepRecorder {
 
   /** @param others The failures that the caller has found, such as stale reads. */
   verdict(
-    {
-      opsPerSecond,
-      notStarted,
-      fellBehind,
-      late,
-    }: Pick<PhaseReport, 'opsPerSecond' | 'notStarted' | 'fellBehind' | 'late'>,
+    run: Pick<PhaseReport, 'opsPerSecond' | 'notStarted' | 'fellBehind' | 'late'>,
     errorShareMax: number | null = null,
     others: readonly Failure[] = [],
   ): Verdict {
+    const { opsPerSecond, notStarted, fellBehind, late } = run;
     const failures = new Set(
       this.objectives.flatMap((_, index) => this.failureOf(index, notStarted) ?? []),
     );
     const all = this.tallies.get(undefined)!;
-    const errorShare = (all.errors + late) / (all.histogram.count + all.errors + notStarted);
+    const errorShare =
+      (all.errors + late) / (all.histogram.summary().count + all.errors + notStarted);
     if (errorShare > (errorShareMax ?? ERROR_SHARE_MAX)) failures.add('errors');
     for (const failure of others) failures.add(failure);
     if (fellBehind !== null) failures.add('rate');
     const latencies = latenciesOf(this.objectives).map((latency) => {
       const { histogram } = this.tallies.get(latency.operation)!;
-      const units = histogram.count === 0 ? 0 : histogram.percentile(latency.percentile);
-      return [latencyNameOf(latency), units / UNITS_PER_MS];
+      return [latencyNameOf(latency), histogram.percentileMs(latency.percentile)];
     });
     return {
       opsPerSecond,
@@ -128,7 +118,7 @@ export class StepRecorder {
     const { histogram, errors } = this.tallies.get(objective.operation)!;
     // An operation gets its type when it starts, so the others are divided by the workload's mix.
     const missed = Math.round(notStarted * (objective.operationShare ?? 1));
-    const total = histogram.count + errors + missed;
+    const total = histogram.summary().count + errors + missed;
     if (total === 0) return 'unmeasured';
     const allowed = Math.floor(round(total * tailShareOf(objective), 6));
     const slow = this.slowCounts[index]!;

@@ -16,7 +16,13 @@ import { describeSlo } from '../slo/objective.ts';
 import { missesOf, verdictOf } from '../slo/outcome.ts';
 import type { Step } from '../slo/step.ts';
 import { drawComparedTimelines, drawTimelineChart } from './chart.ts';
-import { outcomesOf, seriesHead, seriesRow, type TimelineResults } from './results.ts';
+import {
+  failedChecksOf,
+  outcomesOf,
+  seriesHead,
+  seriesRow,
+  type TimelineResults,
+} from './results.ts';
 
 export interface TimelineSide {
   readonly label: string;
@@ -45,13 +51,7 @@ export function phaseTablesOf(plan: BenchPlan, { phases }: TimelineResults): Rep
 }
 
 function resultOf({ label, plan, run, results, step }: TimelineSide): SideResult {
-  const { loss, events, convergence, error } = results;
-  const checks = {
-    'lost writes': (loss?.lostWrites ?? 0) > 0,
-    'incomplete events': events.some((one) => one.error !== null || one.startedSeconds === null),
-    'no convergence': convergence?.isConverged === false,
-    'incomplete checks': error !== null || (convergence === null && results.hasCluster),
-  };
+  const { loss } = results;
   return {
     label,
     figures: {
@@ -59,7 +59,7 @@ function resultOf({ label, plan, run, results, step }: TimelineSide): SideResult
       'lost writes': loss === null ? UNKNOWN : formatCount(loss.lostWrites),
     },
     misses: step === null ? [] : missesOf(step),
-    failures: Object.entries(checks).flatMap(([reason, hasFailed]) => (hasFailed ? reason : [])),
+    failures: failedChecksOf(results),
     warnings: step === null ? warningsOf(plan, { ...run, label }) : [],
   };
 }

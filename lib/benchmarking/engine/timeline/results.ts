@@ -135,25 +135,21 @@ function describeLoss(loss: LossReport): string {
   return `${formatCount(lostWrites)} of ${records} lost their latest acknowledged write (${kinds}), such as ${lostKeys[0]}`;
 }
 
-/** Returns true if every event succeeded, the replicas converged, and no write was lost. */
-export function hasPassed({
-  events,
-  convergence,
-  loss,
-  error,
-  hasCluster,
-}: TimelineResults): boolean {
-  return (
-    events.every((event) => event.startedSeconds !== null && event.error === null) &&
-    (convergence?.isConverged ?? !hasCluster) &&
-    error === null &&
-    (loss === null || loss.lostWrites === 0)
-  );
+/** Returns a short phrase for each check that has failed. A timeline without any has passed. */
+export function failedChecksOf(results: TimelineResults): string[] {
+  const { loss, events, convergence, error } = results;
+  const checks = {
+    'lost writes': (loss?.lostWrites ?? 0) > 0,
+    'incomplete events': events.some((one) => one.error !== null || one.startedSeconds === null),
+    'no convergence': convergence?.isConverged === false,
+    'incomplete checks': error !== null || (convergence === null && results.hasCluster),
+  };
+  return Object.entries(checks).flatMap(([reason, hasFailed]) => (hasFailed ? reason : []));
 }
 
 /** Returns the sentences that say why a timeline has not passed. There are none if it has. */
 export function failuresOf(results: TimelineResults): string[] {
-  if (hasPassed(results)) return [];
+  if (failedChecksOf(results).length === 0) return [];
   const { convergence, loss } = results;
   return [
     ...problemsOf(results, false),

@@ -5,7 +5,7 @@
  * Invariant: memory is bounded. At most two seconds have a histogram, and adjacent points are
  * merged when there are too many.
  */
-import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
+import { LatencyRecorder } from '../../../../workers/internal.ts';
 import { round } from '../../../terminal/output.ts';
 
 /** The maximum number of points, which is one hour at full resolution. */
@@ -13,9 +13,6 @@ const POINT_COUNT_MAX = 3600;
 
 /** A shorter remainder at the end of a run joins the last second, because its rate is imprecise. */
 const END_MARGIN_SECONDS = 0.5;
-
-/** The Node.js histogram accepts only integers, so latencies are recorded in microseconds. */
-const UNITS_PER_MS = 1000;
 
 /**
  * The measurements of one interval. Latencies are in milliseconds, exclude failed operations, and
@@ -42,13 +39,13 @@ export interface SeriesPoint {
 /** The operations that have completed since `atSeconds`. */
 interface Interval {
   readonly atSeconds: number;
-  readonly histogram: RecordableHistogram;
+  readonly histogram: LatencyRecorder;
   errors: number;
   staleReads: number;
 }
 
 function intervalAt(atSeconds: number): Interval {
-  return { atSeconds, histogram: createHistogram(), errors: 0, staleReads: 0 };
+  return { atSeconds, histogram: new LatencyRecorder(), errors: 0, staleReads: 0 };
 }
 
 export class Series {
@@ -79,7 +76,7 @@ export class Series {
     this.advance(nowSeconds);
     const { current } = this;
     if (hasFailed) current.errors += 1;
-    else current.histogram.record(Math.max(1, Math.round(latencyMs * UNITS_PER_MS)));
+    else current.histogram.record(latencyMs, false);
     if (isStale) current.staleReads += 1;
   }
 
@@ -113,10 +110,9 @@ export class Series {
   }
 
   private close({ atSeconds, histogram, errors, staleReads }: Interval, seconds: number): void {
-    const percentile = (percent: number) =>
-      histogram.count === 0 ? null : histogram.percentile(percent) / UNITS_PER_MS;
+    const percentile = (percent: number) => histogram.percentileMs(percent) || null;
     const point: SeriesPoint = {
-      ...ratesOf(atSeconds, seconds, histogram.count + errors, errors),
+      ...ratesOf(atSeconds, seconds, histogram.summary().count + errors, errors),
       offeredPerSecond: this.offeredOf(atSeconds, atSeconds + seconds),
       staleReads,
       p50: percentile(50),

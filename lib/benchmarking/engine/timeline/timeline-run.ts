@@ -8,7 +8,7 @@ import { PART_COUNT, type Session } from '../run/session.ts';
 import { notesOnPhases } from '../slo/outcome.ts';
 import { failIfInvalid, prepareStep } from '../slo/step.ts';
 import { drawTimelines, outcomesOfSide, phaseTablesOf, type TimelineSide } from './report.ts';
-import { hasPassed, problemsOf, seriesHead } from './results.ts';
+import { failedChecksOf, problemsOf, seriesHead } from './results.ts';
 import { expectStoredRecords, Timeline } from './timeline.ts';
 
 /** The widths of the numeric columns. They are fixed, because rows are printed as they happen. */
@@ -50,7 +50,7 @@ export async function runTimelines(
       ),
     ),
     hasPassed:
-      sides.every(({ results }) => hasPassed(results)) &&
+      sides.every(({ results }) => failedChecksOf(results).length === 0) &&
       sides.some(({ step }) => step?.passed !== false),
   };
 }
