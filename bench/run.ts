@@ -15,8 +15,6 @@ const rows: readonly (readonly [name: string, file: string, description: string]
   ['verdicts', 'bench/verdicts/main.ts', 'measure how often the baseline check is right'],
   ['count-verdicts', 'bench/verdicts/counts.ts', 'measure how often the count check is right'],
   ['micro', 'bench/micro/main.ts', 'time single functions'],
-  ['failover', 'bench/failover.ts', 'count the requests that fail when a node is killed or frozen'],
-  ['hot-key', 'bench/hot-key.ts', 'measure concurrent updates of one key'],
   [
     'overload',
     'bench/overload/main.ts',
@@ -24,7 +22,6 @@ const rows: readonly (readonly [name: string, file: string, description: string]
   ],
   ['simulated', 'bench/simulated/main.ts', 'check the latency of maps in virtual time'],
   ['ablations', 'bench/ablations/main.ts', 'measure what each fast path of maps saves'],
-  ['unique', 'bench/unique.ts', 'compare a unique index with a second map'],
   ['move', 'bench/move.ts', 'measure `ringlet move` while it is killed and resumed'],
   ['page', 'test/helpers/browser/page-cost.ts', 'measure the overhead of the web UI'],
   ['document', 'bench/document.ts', 'write results into docs/benchmark.md'],

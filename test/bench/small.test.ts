@@ -1,4 +1,4 @@
-/** The microbenchmarks and the single-file benchmarks run briefly. */
+/** The microbenchmarks and the benchmarks of overload and ablations run briefly. */
 import test from 'ava';
 import { ablations } from '../../bench/ablations/catalog.ts';
 import { applyChanges } from '../../bench/harness/source-changes.ts';
@@ -7,24 +7,6 @@ import { run } from './scripts.ts';
 
 test('the micro benchmarks run', async (t) => {
   t.regex(await run('micro/main.ts', '--smoke'), /pack ReplicaPut/);
-});
-
-test.serial('the failover benchmark counts the failed requests of maps and buckets', async (t) => {
-  const { map, bucket } = JSON.parse(await run('failover.ts', '--faults', '1', '--json'));
-  const names = ['killReads', 'killWrites', 'pauseReads', 'pauseWrites'];
-  t.deepEqual([map, bucket].map(Object.keys), [names, names]);
-});
-
-test.serial('the hot-key benchmark applies every update', async (t) => {
-  const result = JSON.parse(await run('hot-key.ts', '--updates', '200', '--json'));
-  t.like(result, { spread: { errors: 0 }, hot: { errors: 0 } });
-  t.true(result.spread.seconds > 0 && result.hot.seconds > 0);
-});
-
-test.serial('the unique index benchmark reports a ratio for each kind of write', async (t) => {
-  const small = ['--writes', '4', '--rounds', '1', '--json'];
-  const { rows } = JSON.parse(await run('run.ts', 'unique', ...small));
-  t.is(rows.filter(({ ratio }: { ratio: number }) => ratio > 0).length, 6);
 });
 
 test.serial(
