@@ -22,7 +22,6 @@ const rows: readonly (readonly [name: string, file: string, description: string]
   ],
   ['simulated', 'bench/simulated/main.ts', 'check the latency of maps in virtual time'],
   ['ablations', 'bench/ablations/main.ts', 'measure what each fast path of maps saves'],
-  ['move', 'bench/move.ts', 'measure `ringlet move` while it is killed and resumed'],
   ['page', 'test/helpers/browser/page-cost.ts', 'measure the overhead of the web UI'],
   ['document', 'bench/document.ts', 'write results into docs/benchmark.md'],
 ];

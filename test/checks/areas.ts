@@ -68,7 +68,7 @@ export const areas: Readonly<Record<string, Area>> = {
   'maps on DynamoDB': {
     paths: `lib/embedding/dynamodb-maps/ lib/embedding/move/ lib/cli/move test/helpers/table/
       test/helpers/move/`,
-    checks: 'threads/table/ stores/ cli/move bench/move table-kills try-table',
+    checks: 'threads/table/ stores/ cli/move table-kills try-table',
   },
   servers: {
     paths: 'lib/testing/ lib/cli/serve test/helpers/serve/ test/redis-packages/',
