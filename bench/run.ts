@@ -12,8 +12,6 @@ const rows: readonly (readonly [name: string, file: string, description: string]
   ['footprint', 'bench/footprint/main.ts', 'measure memory and disk usage, also in containers'],
   ['nodes', 'bench/nodes/main.ts', 'measure clusters of 3 to 1,024 nodes'],
   ['ycsb', 'bench/ycsb/main.ts', 'run YCSB on Ringlet, SQLite, Redis and etcd'],
-  ['verdicts', 'bench/verdicts/main.ts', 'measure how often the baseline check is right'],
-  ['count-verdicts', 'bench/verdicts/counts.ts', 'measure how often the count check is right'],
   ['micro', 'bench/micro/main.ts', 'time single functions'],
   [
     'overload',

@@ -3,12 +3,12 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import test from 'ava';
-import { CHANGES_VARIABLE, improvements, regressions } from '../../bench/verdicts/count-changes.ts';
 import { runBriefly, runCommand } from '../helpers/command/command.ts';
+import { CHANGES_VARIABLE, improvements, regressions } from '../helpers/load/count-changes.ts';
 import { projectFolder } from '../helpers/project/project-files.ts';
 
 const SMALL = ['bench', '--durability=memory', '--threads=0', '--records=200', '--executions=10'];
-const shop = `--workload=${path.join(projectFolder, 'bench/verdicts/count-workload.ts')}`;
+const shop = `--workload=${path.join(projectFolder, 'test/helpers/load/count-workload.ts')}`;
 const oldArchive = path.join(projectFolder, 'test/data/bench-counts-format-1.json');
 const archive = path.join(projectFolder, 'test/data/bench-counts-format-2.json');
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-counts-'));

@@ -4,8 +4,8 @@ import {
   defineWorkload,
   type Workload,
   type WorkloadRandom,
-} from '../../lib/benchmarking/define-workload.ts';
-import type { ClusterMap } from '../../lib/index.ts';
+} from '../../../lib/benchmarking/define-workload.ts';
+import type { ClusterMap } from '../../../lib/index.ts';
 import { CHANGES_VARIABLE, type CountChangeName } from './count-changes.ts';
 
 type Product = { name: string; seller: number };

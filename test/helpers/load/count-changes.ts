@@ -33,4 +33,4 @@ export const improvements = {
 export type CountChangeName = keyof typeof regressions | keyof typeof improvements;
 
 /** The environment variable that lists the changes, separated by commas. */
-export const CHANGES_VARIABLE = 'RINGLET_VERDICTS_CHANGES';
+export const CHANGES_VARIABLE = 'RINGLET_COUNT_CHANGES';
