@@ -7,7 +7,6 @@ const rows: readonly (readonly [name: string, file: string, description: string]
   ['shop', 'bench/shop/main.ts', 'compare an order service with the same service on SQLite'],
   ['blog', 'bench/blog/main.ts', 'compare a blogging site with the same site on SQLite'],
   ['order-entry', 'bench/order-entry/main.ts', 'compare contended transactions with SQLite'],
-  ['scale', 'bench/scale/main.ts', 'measure a cluster with more data than its caches hold'],
   ['queries', 'bench/queries/main.ts', 'measure pages, index queries, batched gets and counts'],
   ['footprint', 'bench/footprint/main.ts', 'measure memory and disk usage, also in containers'],
   ['nodes', 'bench/nodes/main.ts', 'measure clusters of 3 to 1,024 nodes'],

@@ -5,7 +5,7 @@ import { Command } from 'commander';
 import { integer } from '../../lib/terminal/options.ts';
 import { formatCount } from '../../lib/terminal/output.ts';
 import { runCommand } from '../harness/command.ts';
-import { listPhases } from '../scale/arguments.ts';
+import { listPhases } from '../stages/arguments.ts';
 import {
   addComparisonOptions,
   type ComparisonArguments,

@@ -2,7 +2,7 @@
 import type * as BlogModule from '../../examples/blog/blog.ts';
 import type * as SchemaModule from '../../examples/blog/schema.ts';
 import { importExample, importPackage } from '../harness/package.ts';
-import type { Checkout } from '../scale/workload.ts';
+import type { Checkout } from '../stages/sides.ts';
 import type { Contents } from './site.ts';
 import type { OpenBlogStore } from './store.ts';
 

@@ -11,6 +11,9 @@ import { timerClock } from './timer-clock.ts';
  */
 export type Perform = (operation: number) => unknown;
 
+/** The concurrency of the benchmarks that saturate a store. */
+export const IN_FLIGHT = 64;
+
 export interface Load {
   /** The number of the first operation. */
   readonly first: number;

@@ -1,18 +1,11 @@
 /** The options of a trial of the cost benchmark, and the sides that the trial compares. */
 import path from 'node:path';
 import { OWN_CHECKOUT } from '../harness/package.ts';
+import { labels } from '../stages/sides.ts';
 import type { Case, CaseName } from './cases.ts';
 import type { SideSetup } from './side.ts';
 import type { Store } from './side-process.ts';
 import { workloads } from './workloads/catalog.ts';
-
-/** The labels of the sides in results. Another checkout is labeled with its directory. */
-export const labels = {
-  sqlite: 'SQLite',
-  floor: 'floor',
-  own: 'Ringlet',
-  ownBaseline: 'Ringlet, less data',
-} as const;
 
 export interface TrialOptions {
   readonly name: CaseName;

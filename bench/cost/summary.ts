@@ -1,7 +1,7 @@
 /** Summarizes the trials of the cost benchmark, and checks them against the goals of their cases. */
 import { type MetricName, median, type Row } from '../harness/measurement.ts';
+import { labels } from '../stages/sides.ts';
 import { type CaseName, caseNames, cases } from './cases.ts';
-import { labels } from './sides.ts';
 
 /** The CPU time per operation of a case. Each figure is the median of the trials, or NaN. */
 export interface CpuSummary {

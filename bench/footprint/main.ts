@@ -9,23 +9,25 @@ import { Argument, Command } from 'commander';
 import { ExitStatus } from '../../lib/terminal/exit.ts';
 import { integer } from '../../lib/terminal/options.ts';
 import { createOutput, formatTable } from '../../lib/terminal/output.ts';
-import { labels } from '../cost/sides.ts';
 import { bundleProgram } from '../harness/bundle.ts';
 import { integers, readArguments } from '../harness/command.ts';
 import { formatFigure } from '../harness/measurement.ts';
 import { runProgram } from '../harness/run-program.ts';
 import {
-  addSizeOptions,
+  addSideOptions,
   listPhases,
   prepareCheckouts,
-  type SizeArguments,
-} from '../scale/arguments.ts';
-import type { Figures } from '../scale/measure.ts';
-import type { Checkout } from '../scale/workload.ts';
+  type SideArguments,
+} from '../stages/arguments.ts';
+import type { Checkout } from '../stages/sides.ts';
+import { labels } from '../stages/sides.ts';
 import { SMALL_HEAP_FLAGS } from './container.ts';
+import type { Figures } from './rows.ts';
 import { type Row, rows, type StepSetup } from './rows.ts';
 
-interface FootprintArguments extends SizeArguments, Pick<StepSetup, 'idleSeconds' | 'sizes'> {
+interface FootprintArguments
+  extends SideArguments,
+    Pick<StepSetup, 'valueBytes' | 'idleSeconds' | 'sizes'> {
   readonly containers?: readonly number[];
   readonly sqlite: boolean;
   readonly hostHeap?: boolean;
@@ -79,13 +81,14 @@ function formatRow(title: string, bySide: Readonly<Record<string, Figures>>): st
 }
 
 const rowNames = Object.keys(rows);
-const command = addSizeOptions(new Command('npm run bench -- footprint'), 200_000)
+const command = addSideOptions(new Command('npm run bench -- footprint'), 200_000)
   .description('Measure the memory and disk usage of a cluster.')
   .addArgument(
     new Argument('[rows...]', 'the rows to run (default: all but upgrade and growth)').choices(
       rowNames,
     ),
   )
+  .option('--value-bytes <count>', 'size of each value', integer(1, 2 ** 20), 1000)
   .option('--containers <list>', 'container sizes in MiB, with 0 for no limit', integers(0))
   .option(
     '--sizes <list>',

@@ -1,5 +1,7 @@
 /** The rows of the footprint benchmark, and the settings of the process that measures one. */
-import type { SideSetup } from '../scale/workload.ts';
+import type { StageSetup } from '../stages/stage.ts';
+
+export type Figures = Readonly<Record<string, number>>;
 
 export type Step =
   | 'sessions'
@@ -83,12 +85,12 @@ export const rows: Readonly<Record<string, Row>> = {
   },
 };
 
-export interface StepSetup extends SideSetup {
+export interface StepSetup extends Omit<StageSetup, 'rows' | 'workloadDir' | 'sideDir'> {
   readonly step: Step;
-  readonly containerMiB: number;
+  readonly dataDir: string;
+  readonly records: number;
+  readonly valueBytes: number;
   readonly idleSeconds: number;
   /** The record counts of the step `growth`, in ascending order. */
   readonly sizes: readonly number[];
-  /** The URL of better-sqlite3, which the bundled program cannot resolve. */
-  readonly sqliteUrl: string;
 }

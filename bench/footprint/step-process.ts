@@ -1,14 +1,13 @@
 /** Runs one step of the footprint benchmark, and sends its figures to the parent process. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { generateLoad, type Perform } from '../cost/load.ts';
-import type { Figures } from '../scale/measure.ts';
-import { measure } from '../scale/process-cost.ts';
-import { IN_FLIGHT, Workload } from '../scale/workload.ts';
+import { generateLoad, IN_FLIGHT, type Perform } from '../cost/load.ts';
+import { measure } from '../stages/process-cost.ts';
 import { reportMemoryLimit, resetHeapFlags } from './container.ts';
-import type { Step, StepSetup } from './rows.ts';
+import type { Figures, Step, StepSetup } from './rows.ts';
 import { type Entry, openStore, type Store } from './stores.ts';
 import { diskMiB, MIB, peakMiB, rssMiB } from './usage.ts';
+import { Workload } from './workload.ts';
 
 type Cost = Awaited<ReturnType<typeof measure>>;
 

@@ -1,5 +1,5 @@
 /** The steps and figures of the node count benchmark. */
-import type { Checkout } from '../scale/workload.ts';
+import type { Checkout } from '../stages/sides.ts';
 
 /** The steps, in the order in which they run. Every run includes `open`. */
 export const stepDescriptions = {

@@ -2,11 +2,10 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Cluster, ClusterMap, RingPlan } from '../../lib/index.ts';
-import { generateLoad, type Perform } from '../cost/load.ts';
+import { generateLoad, IN_FLIGHT, type Perform } from '../cost/load.ts';
 import { peakMiB } from '../footprint/usage.ts';
 import { importPackage } from '../harness/package.ts';
-import { measure } from '../scale/process-cost.ts';
-import { IN_FLIGHT } from '../scale/workload.ts';
+import { measure } from '../stages/process-cost.ts';
 import type { ClusterSetup, NodeFigures, Step } from './catalog.ts';
 
 const SETTLE_MS = 2000;

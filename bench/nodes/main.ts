@@ -7,7 +7,6 @@ import { NODE_COUNT_MAX } from '../../lib/core/base/address.ts';
 import { ExitStatus } from '../../lib/terminal/exit.ts';
 import { integer } from '../../lib/terminal/options.ts';
 import { createOutput, formatCount, formatTable } from '../../lib/terminal/output.ts';
-import { labels } from '../cost/sides.ts';
 import { bundleProgram } from '../harness/bundle.ts';
 import { integers, positive, readArguments } from '../harness/command.ts';
 import { formatFigure, median } from '../harness/measurement.ts';
@@ -18,7 +17,8 @@ import {
   type CheckoutArguments,
   listPhases,
   prepareCheckouts,
-} from '../scale/arguments.ts';
+} from '../stages/arguments.ts';
+import { labels } from '../stages/sides.ts';
 import {
   type ClusterSetup,
   type FigureName,

@@ -1,7 +1,7 @@
 /** Order entry on a cluster in strict mode, with a map for each table and callback transactions. */
 import type { Cluster, ItemKey, Transaction } from '../../lib/index.ts';
 import { importPackage } from '../harness/package.ts';
-import type { Checkout } from '../scale/workload.ts';
+import type { Checkout } from '../stages/sides.ts';
 import {
   afterPayment,
   afterSale,

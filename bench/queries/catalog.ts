@@ -1,5 +1,5 @@
 /** The rows and variants of the query benchmark. */
-import type { Checkout } from '../scale/workload.ts';
+import type { Checkout } from '../stages/sides.ts';
 
 /** The rows that write all orders. They run first, on directories of their own. */
 export const bulkRows = {

@@ -6,14 +6,14 @@ import { Argument, Command, Option } from 'commander';
 import { ExitStatus } from '../../lib/terminal/exit.ts';
 import { integer } from '../../lib/terminal/options.ts';
 import { createOutput } from '../../lib/terminal/output.ts';
-import { labels } from '../cost/sides.ts';
 import { readArguments } from '../harness/command.ts';
 import {
   addSideOptions,
   listPhases,
   prepareCheckouts,
   type SideArguments,
-} from '../scale/arguments.ts';
+} from '../stages/arguments.ts';
+import { labels } from '../stages/sides.ts';
 import { measureBulkRows } from './bulk.ts';
 import {
   type BulkRowName,

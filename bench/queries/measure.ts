@@ -1,8 +1,8 @@
 /** Measures one row of the query benchmark on all sides, and formats the result. */
 import assert from 'node:assert/strict';
 import { formatTable } from '../../lib/terminal/output.ts';
-import { labels } from '../cost/sides.ts';
 import { formatFigure, median } from '../harness/measurement.ts';
+import { labels } from '../stages/sides.ts';
 import { isYcsbRow, type RowName, rows, type Variant } from './catalog.ts';
 import type { Side, Turn } from './side.ts';
 import type { Series } from './side-process.ts';

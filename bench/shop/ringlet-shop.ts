@@ -1,6 +1,6 @@
 /** The shop on a cluster, with two maps and a job queue. */
 import { importJobs, importPackage } from '../harness/package.ts';
-import type { Checkout } from '../scale/workload.ts';
+import type { Checkout } from '../stages/sides.ts';
 import {
   centsOf,
   INITIAL_STOCK,

@@ -4,9 +4,9 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { labels } from '../cost/sides.ts';
 import { diskMiB } from '../footprint/usage.ts';
 import { compareStage, type Run, sidesOfTrial } from '../stages/compare-stage.ts';
+import { labels } from '../stages/sides.ts';
 import type { Stage } from './catalog.ts';
 
 const REPEATED_STAGES: readonly Stage[] = [

@@ -1,12 +1,12 @@
 /** Runs a stage on each side in turn, checks the answers against SQLite, and reports the figures. */
 import fs from 'node:fs';
 import path from 'node:path';
-import { labels } from '../cost/sides.ts';
 import { SMALL_HEAP_FLAGS } from '../footprint/container.ts';
 import { median } from '../harness/measurement.ts';
 import { runProgram } from '../harness/run-program.ts';
 import { splitProfiles } from './profiles.ts';
 import type { Metric, Report } from './report.ts';
+import { labels } from './sides.ts';
 import type { StageResult, StageSetup } from './stage.ts';
 
 export interface Side extends Omit<StageSetup, 'rows'> {

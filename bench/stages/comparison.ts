@@ -5,16 +5,12 @@ import path from 'node:path';
 import { type Command, Option } from 'commander';
 import { integer } from '../../lib/terminal/options.ts';
 import { createOutput } from '../../lib/terminal/output.ts';
-import { labels } from '../cost/sides.ts';
 import { bundleProgram } from '../harness/bundle.ts';
 import { describeEnvironment } from '../harness/environment.ts';
-import {
-  addCheckoutOptions,
-  type CheckoutArguments,
-  prepareCheckouts,
-} from '../scale/arguments.ts';
+import { addCheckoutOptions, type CheckoutArguments, prepareCheckouts } from './arguments.ts';
 import type { Run, Side } from './compare-stage.ts';
 import { Report } from './report.ts';
+import { labels } from './sides.ts';
 
 export interface ComparisonArguments extends CheckoutArguments {
   readonly trials: number;

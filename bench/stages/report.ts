@@ -1,7 +1,7 @@
 /** Collects the figures of a benchmark's trials, and reports their medians and ratios. */
 import { formatTable } from '../../lib/terminal/output.ts';
-import { labels } from '../cost/sides.ts';
 import { formatFigure, median } from '../harness/measurement.ts';
+import { labels } from './sides.ts';
 
 const titles = {
   cpuMs: 'CPU time (ms)',

@@ -2,8 +2,9 @@
  * The input and the result of a stage. The benchmarks of whole applications consist of stages, each of
  * which runs some rows on one side in a new process.
  */
-import type { Checkout } from '../scale/workload.ts';
+
 import type { Metric } from './report.ts';
+import type { Checkout } from './sides.ts';
 
 export interface StageSetup<RowName extends string = string> {
   readonly rows: readonly RowName[];
@@ -19,6 +20,7 @@ export interface StageSetup<RowName extends string = string> {
   readonly containerMiB: number;
   /** The factor for the number of operations in a round. */
   readonly scale: number;
+  /** The URL of better-sqlite3, which the bundled program cannot resolve. */
   readonly sqliteUrl: string;
 }
 

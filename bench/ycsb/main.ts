@@ -13,7 +13,7 @@ import { positive, runCommand } from '../harness/command.ts';
 import { describeEnvironment } from '../harness/environment.ts';
 import { PAGE, RUN_COUNT_MIN } from '../harness/page.ts';
 import { runTrial } from '../harness/trial.ts';
-import { listPhases } from '../scale/arguments.ts';
+import { listPhases } from '../stages/arguments.ts';
 import {
   fullSize,
   type PartName,

@@ -3,27 +3,22 @@ import { execFileSync } from 'node:child_process';
 import path from 'node:path';
 import { type Command, InvalidArgumentError } from 'commander';
 import { integer, JSON_DESCRIPTION } from '../../lib/terminal/options.ts';
-import { labels } from '../cost/sides.ts';
 import { addCheckout, positive } from '../harness/command.ts';
 import { OWN_CHECKOUT } from '../harness/package.ts';
-import type { Checkout, SideSetup } from './workload.ts';
+import type { Checkout } from './sides.ts';
+import { labels } from './sides.ts';
 
-export interface SizeArguments extends Omit<SideSetup, 'checkout' | 'dataDir'> {
+export interface CheckoutArguments {
+  /** Options for `Cluster.open`. */
+  readonly options: object;
   readonly checkout?: readonly string[];
   readonly build: boolean;
+  readonly scale: number;
   readonly json?: boolean;
 }
 
-export type SideArguments = Omit<SizeArguments, 'valueBytes'>;
-export type CheckoutArguments = Omit<SideArguments, 'records'>;
-
-export function addSizeOptions(command: Command, records = 400_000): Command {
-  return addSideOptions(command, records).option(
-    '--value-bytes <count>',
-    'size of each value',
-    integer(1, 2 ** 20),
-    1000,
-  );
+export interface SideArguments extends CheckoutArguments {
+  readonly records: number;
 }
 
 export function addSideOptions(command: Command, records: number): Command {
