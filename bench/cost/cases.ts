@@ -12,7 +12,7 @@ export interface Parameters {
   readonly processes: number;
   /** The number of concurrent operations. For jobs, this number applies to each process. */
   readonly inFlight: number;
-  /** The amount of data: the number of visitors, waiting jobs, keys or customers. */
+  /** The amount of data: the number of visitors or waiting jobs. */
   readonly size: number;
 }
 
@@ -29,8 +29,7 @@ export interface Case extends Parameters {
   readonly baselineSize?: number;
 }
 
-/** The cases of the group `latency` measure latency, and all others measure CPU time. */
-export const groups = ['web', 'jobs', 'reads', 'writes', 'latency'] as const;
+export const groups = ['web', 'jobs'] as const;
 
 const single = { durability: 'full', processes: 1, inFlight: 1 } as const;
 const web = {
@@ -51,22 +50,6 @@ const job = {
   countPerTurn: 150,
 } as const;
 const manyJobs = { ...job, inFlight: 50, warmUpCount: 8000, countPerTurn: 500 } as const;
-const get = {
-  ...single,
-  group: 'reads',
-  inFlight: 256,
-  size: 100_000,
-  warmUpCount: 400_000,
-  countPerTurn: 20_000,
-} as const;
-const scan = { ...single, group: 'reads', size: 100, warmUpCount: 1200, countPerTurn: 50 } as const;
-const write = {
-  ...single,
-  group: 'writes',
-  size: 500,
-  warmUpCount: 4000,
-  countPerTurn: 200,
-} as const;
 
 const definitions = {
   'web-normal': {
@@ -104,25 +87,6 @@ const definitions = {
     size: 100_000,
     baselineSize: job.size,
     goal: 1.2,
-  },
-  'get-bucket': { ...get, title: 'Get from a bucket', workload: 'bucketGet', goal: 1 },
-  'get-map': { ...get, title: 'Get from a map', workload: 'mapGet', goal: 1 },
-  // The goal is a quarter of the ratio that was measured at commit cda36b990.
-  list: { ...scan, title: 'Listing the 100 items of a group', workload: 'list', goal: 2.5 },
-  query: { ...scan, title: 'Index query that returns 100 items', workload: 'query' },
-  update: { ...write, title: 'Update of one item', workload: 'update' },
-  'update-indexed': { ...write, title: 'Update of an indexed field', workload: 'indexedUpdate' },
-  transaction: { ...write, title: 'Transaction on two items', workload: 'transaction' },
-  'latency-web': { ...web, title: 'Web request', group: 'latency' },
-  'latency-update': {
-    ...write,
-    title: 'Update of one item',
-    group: 'latency',
-    workload: 'update',
-    inFlight: 256,
-    size: 10_000,
-    warmUpCount: 40_000,
-    countPerTurn: 4000,
   },
 } as const satisfies Readonly<Record<string, Case>>;
 

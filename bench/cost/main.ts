@@ -34,7 +34,6 @@ interface CostArguments {
   readonly profile?: string;
   readonly trials: number;
   readonly rounds?: number;
-  readonly rate?: number;
   readonly durability?: Case['durability'];
   readonly inFlight?: number;
   readonly floor: boolean;
@@ -43,7 +42,7 @@ interface CostArguments {
   readonly json?: boolean;
 }
 
-/** The metrics of the three tables that the command prints. */
+/** The metrics of the two tables that the command prints. */
 const tables = {
   cpu: ['opsPerSecond', 'cpuMicros', 'coldCpuRatio', 'cpuRatio'],
   steps: [
@@ -56,16 +55,13 @@ const tables = {
     'threadWakes',
     'socketWrites',
   ],
-  latency: ['peakPerSecond', 'opsPerSecond', 'cpuMicros', 'p50Ms', 'p99Ms', 'p999Ms'],
 } as const satisfies Readonly<Record<string, readonly MetricName[]>>;
 
 const help = `
 The sides of a case are SQLite, the floor (a minimal store with three replicas),
 each --checkout and this checkout. They take short turns in alternation. Ratios
-are CPU time relative to SQLite. The latency cases run an open loop, by default
-at half the peak rate of the slowest checkout. Each figure is the median of the
-trials. Without a name, the command runs the cases that have a goal relative to
-SQLite.
+are CPU time relative to SQLite. Each figure is the median of the trials. Without
+a name, the command runs the cases that have a goal relative to SQLite.
 
 Cases:
 ${formatTable(caseNames.map((name) => [name, cases[name].group]))
@@ -75,7 +71,6 @@ ${formatTable(caseNames.map((name) => [name, cases[name].group]))
 Examples:
   npm run bench -- cost
   npm run bench -- cost web-normal jobs --checkout ../before --steps --trials 1
-  npm run bench -- cost latency --checkout ../before
 
 ${exitStatuses({ 0: 'all trials ran, even if a goal was missed', 1: 'a trial failed' })}`;
 
@@ -98,8 +93,6 @@ function trialOf(name: CaseName, given: CostArguments): TrialOptions {
     checkouts: given.checkout ?? [],
     hasFloor: given.floor,
     rounds: given.rounds ?? (isSmoke ? SMOKE_ROUND_COUNT : ROUND_COUNT),
-    latencySeconds: scale,
-    perSecond: given.rate,
     countsSteps: given.steps ?? false,
     profileDirectory: given.profile && path.resolve(given.profile),
   };
@@ -121,7 +114,7 @@ async function measure(names: string[], given: CostArguments, signal: AbortSigna
   if (failures.length > 0) process.exitCode = ExitStatus.Failed;
 
   // The goals and the published summary apply only to the cases as they are defined.
-  const isAsDefined = scale === 1 && (durability ?? inFlight ?? given.rate) === undefined;
+  const isAsDefined = scale === 1 && (durability ?? inFlight) === undefined;
   const rows = gatherRows(results);
   const remarks = remarksOnRows(rows);
   for (const line of [...formatRows(rows, isAsDefined), ...remarks]) output.say(line);
@@ -141,7 +134,6 @@ function formatRows(rows: readonly Row[], hasGoals: boolean): string[] {
   return [
     ...formatMetrics(having('cpuRatio'), tables.cpu, cpuNotes),
     ...formatMetrics(having('threadWakes'), tables.steps, () => []),
-    ...formatMetrics(having('p999Ms'), tables.latency, (row) => [rangeOf(row, 'p999Ms')]),
   ];
 }
 
@@ -181,7 +173,6 @@ await runCommand((signal) =>
       `number of measured turns of each side (default: ${ROUND_COUNT})`,
       integer(1, 1000),
     )
-    .option('--rate <count>', 'operations per second in the latency cases', positive(1_000_000))
     .addOption(
       new Option('--durability <mode>', "replace the cases' durability").choices([
         'full',

@@ -11,8 +11,8 @@ import os from 'node:os';
 import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { ask, closeChildren, startChild } from '../harness/children.ts';
+import { generateLoad } from '../stages/load.ts';
 import type { Parameters } from './cases.ts';
-import { generateLoad, type Load } from './load.ts';
 import type { Command, ProcessSetup, Steps, Store } from './side-process.ts';
 import { WebClient } from './workloads/web-client.ts';
 
@@ -31,18 +31,10 @@ export interface Turn {
   readonly seconds: number;
   /** The CPU time of all threads of all processes since the side's previous turn. */
   readonly cpuMicros: number;
-  /** The latency of each operation of an open loop. A closed loop records no latencies. */
-  readonly latenciesMs: readonly number[];
 }
 
 /** The pause after a turn, in which a store finishes its work before the next side starts. */
 const SETTLE_MS = 20;
-
-/**
- * The maximum number of operations in flight in an open loop. Further operations are queued, and
- * their wait counts as latency.
- */
-const OPEN_LOOP_IN_FLIGHT = 256;
 
 export class Side {
   readonly setup: SideSetup;
@@ -80,28 +72,18 @@ export class Side {
     return this.children.map(({ pid }) => pid!);
   }
 
-  /**
-   * Performs about `count` operations, which are divided equally among the processes.
-   * @param perSecond The rate of an open loop. Without a rate, the turn is a closed loop.
-   */
-  async takeTurn(count: number, perSecond?: number): Promise<Turn> {
-    const { processes, inFlight: closedInFlight } = this.setup.parameters;
+  /** Performs about `count` operations, which are divided equally among the processes. */
+  async takeTurn(count: number): Promise<Turn> {
+    const { processes, inFlight } = this.setup.parameters;
     const generatorCount = this.client === null ? processes : 1;
-    const load: Load = {
-      first: this.nextOperation,
-      count: Math.ceil(count / generatorCount),
-      inFlight: perSecond === undefined ? closedInFlight : OPEN_LOOP_IN_FLIGHT,
-      perSecond: perSecond && perSecond / generatorCount,
-    };
+    const load = { first: this.nextOperation, count: Math.ceil(count / generatorCount), inFlight };
     this.nextOperation += load.count;
     const startMs = performance.now();
-    const latenciesMs =
-      this.client === null
-        ? (await this.askAll<number[]>({ kind: 'run', load })).flat()
-        : await generateLoad(load, this.client.perform);
+    if (this.client === null) await this.askAll({ kind: 'run', load });
+    else await generateLoad(load, this.client.perform);
     const seconds = (performance.now() - startMs) / 1000;
     const cpuMicros = await this.takeCpuMicros();
-    return { count: load.count * generatorCount, seconds, cpuMicros, latenciesMs };
+    return { count: load.count * generatorCount, seconds, cpuMicros };
   }
 
   /** Returns the steps of all processes since they started. */

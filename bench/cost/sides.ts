@@ -17,19 +17,15 @@ export interface TrialOptions {
   readonly hasFloor: boolean;
   /** The number of measured rounds. */
   readonly rounds: number;
-  /** The duration of each turn of a latency measurement. */
-  readonly latencySeconds: number;
-  /** The rate of a latency measurement. */
-  readonly perSecond?: number | undefined;
   readonly countsSteps: boolean;
   /** The directory in which each thread of this checkout's side writes a CPU profile. */
   readonly profileDirectory?: string | undefined;
 }
 
-/** Returns the sides of a trial. If the trial measures CPU time, the first side is the baseline. */
+/** Returns the sides of a trial. The first side is the baseline. */
 export function sidesOf(options: TrialOptions): SideSetup[] {
   const { definition, isBuilt, checkouts, countsSteps, profileDirectory } = options;
-  const { group, workload, baselineSize } = definition;
+  const { workload, baselineSize } = definition;
   const counting = countsSteps ? [`--import=${import.meta.resolve('./call-counts.ts')}`] : [];
   const profiling = profileDirectory ? ['--cpu-prof', `--cpu-prof-dir=${profileDirectory}`] : [];
   const side = (label: string, store: Store, size = definition.size): SideSetup => ({
@@ -45,7 +41,6 @@ export function sidesOf(options: TrialOptions): SideSetup[] {
     ),
     side(labels.own, own),
   ];
-  if (group === 'latency') return ringlets;
   if (baselineSize !== undefined) return [side(labels.ownBaseline, own, baselineSize), ...ringlets];
   const hasFloor = options.hasFloor && workloads[workload].floor !== undefined;
   const floors = hasFloor ? [side(labels.floor, { kind: 'floor' })] : [];

@@ -15,44 +15,28 @@ export interface CpuSummary {
   readonly trials: number;
 }
 
-/** The latency of a case in an open loop. Each figure is the median of the trials. */
-export interface LatencySummary {
-  readonly perSecond: number;
-  readonly p50Ms: number;
-  readonly p99Ms: number;
-  readonly p999Ms: number;
-  readonly trials: number;
-}
-
 /** The results of the cases that were measured. */
 export interface CostSummary {
   readonly cost: Readonly<Partial<Record<CaseName, CpuSummary>>>;
-  readonly latency: Readonly<Partial<Record<CaseName, LatencySummary>>>;
 }
 
 export function summarizeCost(rows: readonly Row[]): CostSummary {
   const cost: Partial<Record<CaseName, CpuSummary>> = {};
-  const latency: Partial<Record<CaseName, LatencySummary>> = {};
   for (const name of caseNames) {
     const valuesOf = (metric: MetricName, store: string = labels.own) =>
       rows.find((row) => row.name === name && row.settings.store === store)?.figures[metric] ?? [];
     const value = (metric: MetricName, store?: string) => median(valuesOf(metric, store));
     const trials = valuesOf('cpuMicros').length;
     if (trials === 0) continue;
-    if (cases[name].group === 'latency') {
-      const percentiles = { p50Ms: value('p50Ms'), p99Ms: value('p99Ms'), p999Ms: value('p999Ms') };
-      latency[name] = { perSecond: value('opsPerSecond'), ...percentiles, trials };
-    } else {
-      cost[name] = {
-        sqliteMicros: value('cpuMicros', labels.sqlite),
-        floor: value('cpuRatio', labels.floor),
-        cold: value('coldCpuRatio'),
-        warm: value('cpuRatio'),
-        trials,
-      };
-    }
+    cost[name] = {
+      sqliteMicros: value('cpuMicros', labels.sqlite),
+      floor: value('cpuRatio', labels.floor),
+      cold: value('coldCpuRatio'),
+      warm: value('cpuRatio'),
+      trials,
+    };
   }
-  return { cost, latency };
+  return { cost };
 }
 
 /** Says whether a row of this checkout meets its goal. Other rows get an empty string. */

@@ -15,14 +15,11 @@ type Figures = Measurement['figures'];
 /** The warm-up consists of four equal parts, of which the first is the cold measurement. */
 const WARM_UP_PART_COUNT = 4;
 const ROUNDS_PER_WARM_UP_PART = 2;
-/** The number of closed-loop rounds that determine the peak rate for a latency measurement. */
-const PEAK_ROUND_COUNT = 4;
 
 await runAsTrial(async (options: TrialOptions): Promise<Measurement[]> => {
   const sides = await Promise.all(sidesOf(options).map((setup) => Side.start(setup)));
   const meter = startMeter(sides.flatMap(({ pids }) => pids));
-  const measure = options.definition.group === 'latency' ? measureLatency : measureCpuTime;
-  const figures = await measure(sides, options);
+  const figures = await measureCpuTime(sides, options);
   const othersShare = meter();
   await Promise.all(sides.map((side) => side.finish()));
   const { durability, processes, inFlight } = options.definition;
@@ -72,35 +69,6 @@ async function measureCpuTime(sides: readonly Side[], options: TrialOptions): Pr
       cpuRatio: round(median(ratios), 2),
       coldCpuRatio: round(cpuMicrosOf(cold[index]!) / cpuMicrosOf(cold[0]!), 2),
       ...stepsPerOperation(stepsBefore[index]!, stepsAfter[index]!, sumOf(turns, 'count')),
-    };
-  });
-}
-
-/**
- * Measures latency in an open loop. All sides receive the same rate, which by default is half the
- * peak rate of the slowest one. The percentiles cover all operations of all turns.
- */
-async function measureLatency(sides: readonly Side[], options: TrialOptions): Promise<Figures[]> {
-  const { definition, rounds, latencySeconds } = options;
-  await warmUp(sides, options);
-  const closed = await alternate(sides, PEAK_ROUND_COUNT, (side) =>
-    side.takeTurn(definition.countPerTurn),
-  );
-  const peaks = closed.map(rateOf);
-  const { perSecond = Math.min(...peaks) / 2 } = options;
-  const takeTurn = (side: Side) => side.takeTurn(Math.ceil(perSecond * latencySeconds), perSecond);
-  // The first open-loop round is discarded, because it compiles the code for small batches.
-  const open = await alternate(sides, 1 + rounds, takeTurn);
-  return open.map(([, ...turns], index) => {
-    const sorted = turns.flatMap(({ latenciesMs }) => latenciesMs).sort((a, b) => a - b);
-    const percentile = (share: number) => round(sorted[Math.ceil(share * sorted.length) - 1]!, 2);
-    return {
-      peakPerSecond: Math.round(peaks[index]!),
-      opsPerSecond: Math.round(rateOf(turns)),
-      cpuMicros: round(cpuMicrosOf(turns), 2),
-      p50Ms: percentile(0.5),
-      p99Ms: percentile(0.99),
-      p999Ms: percentile(0.999),
     };
   });
 }

@@ -1,7 +1,7 @@
 /** Runs one step of the footprint benchmark, and sends its figures to the parent process. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { generateLoad, IN_FLIGHT, type Perform } from '../cost/load.ts';
+import { generateLoad, IN_FLIGHT, type Perform } from '../stages/load.ts';
 import { measure } from '../stages/process-cost.ts';
 import { reportMemoryLimit, resetHeapFlags } from './container.ts';
 import type { Figures, Step, StepSetup } from './rows.ts';

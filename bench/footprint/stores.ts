@@ -2,8 +2,8 @@
 import path from 'node:path';
 import type Sqlite from 'better-sqlite3';
 import { runInWindow } from '../../lib/core/base/sliding-window.ts';
-import { IN_FLIGHT } from '../cost/load.ts';
 import { importPackage } from '../harness/package.ts';
+import { IN_FLIGHT } from '../stages/load.ts';
 import type { StepSetup } from './rows.ts';
 
 export type Entry = readonly [key: string, value: Uint8Array];

@@ -7,7 +7,6 @@ import { formatCount } from '../../lib/terminal/output.ts';
 /** The label of each metric in tables, including its unit. */
 export const metrics = {
   opsPerSecond: 'ops/s',
-  peakPerSecond: 'peak ops/s',
   cpuMicros: 'CPU µs/op',
   coldCpuRatio: 'cold CPU ratio',
   cpuRatio: 'warm CPU ratio',
@@ -19,9 +18,6 @@ export const metrics = {
   fsyncs: 'fsync/op',
   threadWakes: 'wakeups/op',
   socketWrites: 'socket writes/op',
-  p50Ms: 'p50 ms',
-  p99Ms: 'p99 ms',
-  p999Ms: 'p99.9 ms',
   othersShare: 'CPU fraction of other processes',
 } as const;
 export type MetricName = keyof typeof metrics;

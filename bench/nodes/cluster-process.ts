@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Cluster, ClusterMap, RingPlan } from '../../lib/index.ts';
-import { generateLoad, IN_FLIGHT, type Perform } from '../cost/load.ts';
 import { peakMiB } from '../footprint/usage.ts';
 import { importPackage } from '../harness/package.ts';
+import { generateLoad, IN_FLIGHT, type Perform } from '../stages/load.ts';
 import { measure } from '../stages/process-cost.ts';
 import type { ClusterSetup, NodeFigures, Step } from './catalog.ts';
 

@@ -6,7 +6,7 @@ import type { BenchStore } from '../../lib/benchmarking/engine/targets/store.ts'
 import { CoreWorkload } from '../../lib/benchmarking/engine/workload/core-workload.ts';
 import { resolveWorkload } from '../../lib/benchmarking/engine/workload/settings.ts';
 import { standardWorkloads } from '../../lib/benchmarking/engine/workload/standard-workloads.ts';
-import { generateLoad, type Perform } from '../cost/load.ts';
+import { generateLoad, type Perform } from '../stages/load.ts';
 import { CLIENT_COUNT } from '../ycsb/catalog.ts';
 
 export class Ycsb {

@@ -1,9 +1,9 @@
 /** Runs the rows of one stage on one side, and sends their results to the parent process. */
 import fs from 'node:fs';
 import path from 'node:path';
-import { generateLoad } from '../cost/load.ts';
 import { reportMemoryLimit, resetHeapFlags } from '../footprint/container.ts';
 import { peakMiB } from '../footprint/usage.ts';
+import { generateLoad } from '../stages/load.ts';
 import { measureOnce, measureRounds } from '../stages/measure.ts';
 import type { RowResult, StageResult, StageSetup } from '../stages/stage.ts';
 import type { RowName } from './catalog.ts';

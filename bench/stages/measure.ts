@@ -1,5 +1,5 @@
 /** Measures the CPU time of a row's operations, and collects their answers. */
-import { generateLoad, type Load } from '../cost/load.ts';
+import { generateLoad, type Load } from './load.ts';
 import type { RowResult } from './stage.ts';
 
 /** Performs the operation with this number. A numeric result is added to the row's answer. */

@@ -1,7 +1,7 @@
 /** The cost benchmark runs briefly, and detects wrong results. */
 import fs from 'node:fs';
 import test from 'ava';
-import { caseNames, cases } from '../../bench/cost/cases.ts';
+import { caseNames } from '../../bench/cost/cases.ts';
 import type { Row } from '../../bench/harness/measurement.ts';
 import { pageFile } from '../../bench/harness/page.ts';
 import { createCheckout, fail, run } from './scripts.ts';
@@ -12,11 +12,7 @@ test.serial('the cost benchmark measures every case', async (t) => {
   const rowOf = (name: string, store: string) =>
     rows.find((row: Row) => row.name === name && row.settings.store === store);
   for (const name of caseNames) {
-    const metrics =
-      cases[name].group === 'latency'
-        ? ['opsPerSecond', 'p50Ms', 'p99Ms', 'p999Ms']
-        : ['coldCpuRatio', 'cpuRatio'];
-    for (const metric of metrics)
+    for (const metric of ['coldCpuRatio', 'cpuRatio'])
       t.true(rowOf(name, 'Ringlet')[metric].median > 0, `${name} ${metric}`);
   }
   for (const name of ['web-shared', 'job-1'])
@@ -40,9 +36,15 @@ test.serial(
     // This checkout repeats each update's write, and so needs more steps than the original.
     const checkout = createCheckout(`
     const update = store.update.bind(store);
-    store.update = async (key, change) => store.set(key, await update(key, change))`);
+    store.update = async (key, change) => {
+      const value = await update(key, change);
+      await store.set(key, value);
+      return value;
+    }`);
     const options = ['--checkout', checkout, '--steps', ...smokeTest];
-    const { rows } = JSON.parse(await run('cost/main.ts', 'update', ...options));
+    const { rows } = JSON.parse(
+      await run('cost/main.ts', 'web-full', '--in-flight', '1', ...options),
+    );
     const [sqlite, other, own] = rows;
     t.deepEqual(
       [sqlite, other, own].map(({ settings }) => settings.store),
@@ -50,26 +52,23 @@ test.serial(
     );
     t.is(sqlite.cpuRatio.median, 1);
     // A write needs a turn, a message in each direction, and a write and an fsync on two replicas.
-    const minimum = { nodeTurns: 1, postMessages: 2, fileWrites: 2, fsyncs: 2 };
-    for (const [step, count] of Object.entries(minimum)) {
-      t.true(own[step].median >= count, step);
-      t.true(other[step].median >= 2 * count, step);
+    const perWrite = { nodeTurns: 1, postMessages: 2, fileWrites: 2, fsyncs: 2 };
+    for (const [step, count] of Object.entries(perWrite)) {
+      // A request makes three writes, two of which are updates.
+      t.true(own[step].median >= 3 * count, step);
+      t.true(other[step].median >= 5 * count, step);
     }
   },
 );
 
 test.serial('a store that returns wrong results fails the cost benchmark', async (t) => {
-  const checkout = createCheckout(`
-    store.get = async () => undefined;
-    store.entries = async function* () {}`);
-  const names = ['web-normal', 'get-map', 'list', 'update'];
-  const error = await fail('cost/main.ts', ...names, '--checkout', checkout, ...smokeTest);
+  const checkout = createCheckout('store.get = async () => undefined');
+  const error = await fail('cost/main.ts', 'web-normal', '--checkout', checkout, ...smokeTest);
   t.is(error.code, 1);
-  const [web, get, list, update] = JSON.parse(error.stdout).failures;
-  t.regex(web, /The response to a web request is .* for undefined/);
-  t.regex(get, /A get did not return the value/);
-  t.regex(list, /The number of orders is 0 instead of 100/);
-  t.regex(update, /Counter 0 is 0 instead of [1-9]/);
+  t.regex(
+    JSON.parse(error.stdout).failures[0],
+    /The response to a web request is .* for undefined/,
+  );
 });
 
 test.serial('a queue that loses a job fails the cost benchmark', async (t) => {

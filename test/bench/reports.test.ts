@@ -3,7 +3,6 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { gzipSync } from 'node:zlib';
 import test from 'ava';
-import { generateLoad } from '../../bench/cost/load.ts';
 import { summarizeCost, verdictOf } from '../../bench/cost/summary.ts';
 import { checkPublishable, withFigures } from '../../bench/document.ts';
 import { pageFile } from '../../bench/harness/page.ts';
@@ -13,17 +12,6 @@ import { fullSize } from '../../bench/ycsb/catalog.ts';
 import type { Run } from '../../bench/ycsb/runs.ts';
 import { Measurement } from '../../lib/benchmarking/engine/run/measurement.ts';
 import { folder } from './scripts.ts';
-
-test('the open-loop load generator includes queueing delay in its latencies (no coordinated omission)', async (t) => {
-  const stallMs = 50;
-  const load = { first: 0, count: 20, inFlight: 1, perSecond: 1000 };
-  const latenciesMs = await generateLoad(load, (operation) => {
-    const endMs = performance.now() + (operation === 0 ? stallMs : 0);
-    while (performance.now() < endMs);
-  });
-  t.is(latenciesMs.length, load.count);
-  for (const [dueMs, latencyMs] of latenciesMs.entries()) t.true(latencyMs >= stallMs - dueMs);
-});
 
 test('a CPU cost goal is checked against the median warmed-up ratio of the current checkout', (t) => {
   const row = (name: string, store: string, ...cpuRatio: number[]) => ({
@@ -39,14 +27,6 @@ test('a CPU cost goal is checked against the median warmed-up ratio of the curre
   const web = { sqliteMicros: 100, floor: 0.6, cold: 9, warm: 1.5, trials: 3 };
   t.deepEqual(summarizeCost(rows).cost['web-normal'], web);
   t.deepEqual(rows.map(verdictOf), ['', '', '', 'goal 1.5: reached', '', 'goal 5: missed']);
-});
-
-test('a latency case is summarized by its rate and percentiles', (t) => {
-  const figures = { cpuMicros: [9], opsPerSecond: [500], p50Ms: [1], p99Ms: [2], p999Ms: [3] };
-  t.deepEqual(summarizeCost([{ name: 'latency-web', settings: { store: 'Ringlet' }, figures }]), {
-    cost: {},
-    latency: { 'latency-web': { perSecond: 500, p50Ms: 1, p99Ms: 2, p999Ms: 3, trials: 1 } },
-  });
 });
 
 const pageSource = { commit: 'c', node: 'v24', cpu: 'x', cores: 2 };

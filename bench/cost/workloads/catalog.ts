@@ -1,19 +1,6 @@
 /** The workloads of the cost benchmark, by name. */
-import { bucketGet, mapGet } from './gets.ts';
 import { job } from './jobs.ts';
-import { list, query } from './scans.ts';
 import { web } from './web.ts';
-import { indexedUpdate, transaction, update } from './writes.ts';
 
-export const workloads = {
-  web,
-  job,
-  bucketGet,
-  mapGet,
-  list,
-  query,
-  update,
-  indexedUpdate,
-  transaction,
-};
+export const workloads = { web, job };
 export type WorkloadName = keyof typeof workloads;

@@ -4,8 +4,8 @@
  */
 import type * as Jobs from '../../../lib/embedding/adapters/jobs.ts';
 import type * as Library from '../../../lib/index.ts';
+import type { Perform } from '../../stages/load.ts';
 import type { Floor } from '../floor/floor.ts';
-import type { Perform } from '../load.ts';
 import type { SqliteTable } from './sqlite-table.ts';
 
 /** An open cluster, and the entry points of the checkout that it belongs to. */
