@@ -1,10 +1,9 @@
-/**
- * One run of one case of the cost benchmark. The sides take short turns in alternation, so that a
- * change in the machine's speed affects all of them equally. A round is one turn of each side.
- */
+/** One run of one case of the cost benchmark, in which the sides take short turns. */
+
 import { round } from '../../lib/terminal/output.ts';
 import { type Measurement, type MetricName, median } from '../harness/measurement.ts';
 import { runAsTrial } from '../harness/trial.ts';
+import { alternate } from '../stages/alternate.ts';
 import { startMeter } from './meter.ts';
 import { Side, type Turn } from './side.ts';
 import type { Steps } from './side-process.ts';
@@ -29,21 +28,6 @@ await runAsTrial(async (options: TrialOptions): Promise<Measurement[]> => {
     figures: { ...figures[index], ...(!Number.isNaN(othersShare) && { othersShare }) },
   }));
 });
-
-/** Runs rounds, in every second of which the order is reversed. Returns the turns of each side. */
-async function alternate(
-  sides: readonly Side[],
-  roundCount: number,
-  takeTurn: (side: Side) => Promise<Turn>,
-): Promise<Turn[][]> {
-  const turns = new Map(sides.map((side) => [side, [] as Turn[]]));
-  for (let index = 0; index < roundCount; index++) {
-    for (const side of index % 2 === 0 ? sides : sides.toReversed()) {
-      turns.get(side)!.push(await takeTurn(side));
-    }
-  }
-  return [...turns.values()];
-}
 
 /** Warms up the sides, and returns the cold turns of each. */
 async function warmUp(sides: readonly Side[], { definition }: TrialOptions): Promise<Turn[][]> {

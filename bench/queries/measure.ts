@@ -1,7 +1,9 @@
 /** Measures one row of the query benchmark on all sides, and formats the result. */
+
 import assert from 'node:assert/strict';
 import { formatTable } from '../../lib/terminal/output.ts';
 import { formatFigure, median } from '../harness/measurement.ts';
+import { alternate } from '../stages/alternate.ts';
 import { labels } from '../stages/sides.ts';
 import { isYcsbRow, type RowName, rows, type Variant } from './catalog.ts';
 import type { Side, Turn } from './side.ts';
@@ -43,23 +45,20 @@ function seriesOf(row: RowName, round: number, scale: number): Series {
  * Gives each side a turn in each round, and returns the turns by side.
  * @throws if two sides with the same records return different results
  */
-async function alternate(
+async function compareTurns(
   row: RowName,
   sides: readonly Side[],
   roundCount: number,
   takeTurn: (side: Side, round: number) => Promise<Turn>,
 ): Promise<Map<Side, Turn[]>> {
-  const turns = new Map<Side, Turn[]>(sides.map((side) => [side, []]));
-  for (let round = 0; round < roundCount; round++) {
-    for (const side of sides) {
-      const turn = await takeTurn(side, round);
-      turns.get(side)!.push(turn);
-      const first = sides.find(({ setup }) => setup.records === side.setup.records)!;
-      const mismatch = `${row}: the results of ${side.label} (${side.setup.variant}) differ from those of ${first.label}.`;
-      assert.equal(turn.checksum, turns.get(first)![round]!.checksum, mismatch);
-    }
+  const turns = await alternate(sides, roundCount, takeTurn);
+  const checksums = turns.map((own) => own.map(({ checksum }) => checksum));
+  for (const [index, { label, setup }] of sides.entries()) {
+    const first = sides.findIndex((side) => side.setup.records === setup.records);
+    const mismatch = `${row}: the results of ${label} (${setup.variant}) differ from those of ${sides[first]!.label}.`;
+    assert.deepEqual(checksums[index], checksums[first], mismatch);
   }
-  return turns;
+  return new Map(sides.map((side, index) => [side, turns[index]!]));
 }
 
 /**
@@ -74,7 +73,7 @@ export async function measureCold(
   if (isYcsbRow(row)) return new Map();
   const sides = allSides.filter(({ setup }) => ['healthy', 'large'].includes(setup.variant));
   const series = seriesOf(row, 0, scale);
-  const turns = await alternate(row, sides, 1, async (side) => {
+  const turns = await compareTurns(row, sides, 1, async (side) => {
     await side.start();
     const turn = await side.takeTurn(series);
     await side.close();
@@ -92,7 +91,7 @@ export async function measureRow(
 ): Promise<Figures[]> {
   const sides = allSides.filter(({ setup }) => setup.checkout !== null || !isYcsbRow(row));
   const roundCount = WARM_UP_ROUNDS + rounds;
-  const fresh = await alternate(row, sides, roundCount, async (side, round) => {
+  const fresh = await compareTurns(row, sides, roundCount, async (side, round) => {
     if (row === 'count') await side.change();
     return side.takeTurn(seriesOf(row, round, scale));
   });
@@ -101,7 +100,7 @@ export async function measureRow(
   const passes = calls > 1 ? PASS_COUNT : 1;
   const repeated = isYcsbRow(row)
     ? undefined
-    : await alternate(row, sides, roundCount, (side) => side.takeTurn({ ...series, passes }));
+    : await compareTurns(row, sides, roundCount, (side) => side.takeTurn({ ...series, passes }));
   return sides.map((side) => {
     const perTurn = (turns: typeof fresh, name: 'cpuMicros' | 'elapsedMs' | 'messages') => {
       const measured = turns.get(side)!.slice(WARM_UP_ROUNDS);

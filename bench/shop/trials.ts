@@ -2,10 +2,12 @@
  * Runs the trials of the shop. A trial starts with empty stores, and all sides finish a stage before
  * the next stage starts. The side that goes first changes with each trial.
  */
+
 import fs from 'node:fs';
 import path from 'node:path';
 import { diskMiB } from '../footprint/usage.ts';
-import { compareStage, type Run, sidesOfTrial } from '../stages/compare-stage.ts';
+import { sidesOfRound } from '../stages/alternate.ts';
+import { compareStage, type Run } from '../stages/compare-stage.ts';
 import { labels } from '../stages/sides.ts';
 import type { Stage } from './catalog.ts';
 
@@ -24,7 +26,7 @@ const REPEATED_STAGES: readonly Stage[] = [
 /** @throws {Error} if a stage fails, or if an answer differs from that of SQLite */
 export async function runTrials(run: Run<Stage>): Promise<void> {
   for (let trial = 0; trial < run.trials; trial++) {
-    const sides = sidesOfTrial(run, trial);
+    const sides = sidesOfRound(run.sides, trial);
     for (const stage of REPEATED_STAGES) {
       await compareStage(run, stage, sides, `Trial ${trial + 1} of ${run.trials}`);
     }

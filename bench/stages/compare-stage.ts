@@ -28,11 +28,6 @@ export interface Run<Stage extends string = string> {
   readonly onProgress: (message: string) => void;
 }
 
-/** Rotates the sides, so that another one goes first in each trial. */
-export function sidesOfTrial({ sides }: Pick<Run, 'sides'>, trial: number): Side[] {
-  return sides.map((_, index) => sides[(index + trial) % sides.length]!);
-}
-
 /** @throws {Error} if the stage fails, or if an answer differs from that of SQLite */
 export async function compareStage<Stage extends string>(
   run: Run<Stage>,
