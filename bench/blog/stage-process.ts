@@ -2,12 +2,13 @@
  * Runs the rows of one stage on one side, and sends their results to the parent process. One client sends
  * the requests, so every response is determined, and its checksum is part of the row's answer.
  */
+
 import fs from 'node:fs';
 import path from 'node:path';
 import { crc32 } from 'node:zlib';
-import { reportMemoryLimit, resetHeapFlags } from '../footprint/container.ts';
 import { peakMiB } from '../footprint/usage.ts';
 import { copyDurably } from '../harness/copy-durably.ts';
+import { readStageSetup } from '../stages/child.ts';
 import { measureOnce } from '../stages/measure.ts';
 import type { RowResult, StageResult, StageSetup } from '../stages/stage.ts';
 import type { RequestName } from './catalog.ts';
@@ -30,18 +31,13 @@ const sizes = {
 /** These requests always read the same articles or tags, so only the first one is cold. */
 const UNIFORM_REQUESTS: readonly string[] = ['tags', 'home-page'];
 
-const setup = JSON.parse(process.argv[2]!) as StageSetup;
+const setup = readStageSetup<StageSetup>();
 const { checkout, workloadDir, sideDir } = setup;
 const site = new Site(Number(fs.readFileSync(path.join(workloadDir, SIZE_FILE), 'utf8')));
 const draw = createTraffic(site);
 const loadedDir = path.join(sideDir, 'loaded');
 const dataDir = path.join(sideDir, 'data');
 
-process.on('disconnect', () => process.exit());
-if (setup.containerMiB > 0) {
-  resetHeapFlags();
-  reportMemoryLimit(setup.containerMiB);
-}
 const open = await (checkout === null
   ? importSqliteBlog(setup.sqliteUrl)
   : importRingletBlog(checkout, setup.options));

@@ -3,11 +3,14 @@
  * workload, and then responds to each command from the trial. Its argument is a
  * {@link ProcessSetup} as JSON. Any error, including a wrong result, ends the process.
  */
+
 import os from 'node:os';
 import path from 'node:path';
 import type { MetricName } from '../harness/measurement.ts';
 import { importJobs, importPackage } from '../harness/package.ts';
+import { readCpuMicros, readSetup, serveCommands } from '../stages/child.ts';
 import { generateLoad, type Load } from '../stages/load.ts';
+import type { Checkout } from '../stages/sides.ts';
 import type { Parameters } from './cases.ts';
 import { openFloor } from './floor/floor.ts';
 import { totalWakeups } from './wakes.ts';
@@ -15,24 +18,15 @@ import { workloads } from './workloads/catalog.ts';
 import { openSqliteTable } from './workloads/sqlite-table.ts';
 import type { Driver, Workload } from './workloads/workload.ts';
 
-interface Checkout {
-  readonly kind: 'ringlet';
-  /** The root directory of the checkout. */
-  readonly directory: string;
-  /** True to measure the built package, false for the sources. */
-  readonly isBuilt: boolean;
-}
-
-export type Store = { readonly kind: 'sqlite' } | { readonly kind: 'floor' } | Checkout;
+export type Store =
+  | { readonly kind: 'sqlite' }
+  | { readonly kind: 'floor' }
+  | ({ readonly kind: 'ringlet' } & Checkout);
 
 export interface ProcessSetup extends Parameters {
   readonly store: Store;
   readonly isFirst: boolean;
 }
-
-export type Command =
-  | { readonly kind: 'run'; readonly load: Load }
-  | { readonly kind: 'port' | 'cpu' | 'steps' | 'stop' | 'verify' | 'close' };
 
 /** The number of steps of each kind, such as fsyncs, since a process started. */
 export type Steps = Partial<Record<MetricName, number>>;
@@ -47,7 +41,7 @@ interface OpenStore {
 /** SQLite's locking is not fair, so one process can wait for a whole turn of the others. */
 const BUSY_TIMEOUT_MS = 600_000;
 
-const setup: ProcessSetup = JSON.parse(process.argv[2]!);
+const setup = readSetup<ProcessSetup>();
 const workload: Workload = workloads[setup.workload];
 const { driver, countSteps, close } = await open(setup.store);
 
@@ -90,28 +84,15 @@ async function countCalls(): Promise<Steps> {
   return (await import('./call-counts.ts')).readCallCounts();
 }
 
-async function execute(command: Command): Promise<unknown> {
-  switch (command.kind) {
-    case 'run':
-      return generateLoad(command.load, driver.perform!);
-    case 'port':
-      return driver.port;
-    case 'cpu': {
-      const { user, system } = process.cpuUsage();
-      return user + system;
-    }
-    case 'steps':
-      return { ...(await countSteps?.()), threadWakes: totalWakeups() } satisfies Steps;
-    case 'stop':
-      return driver.stop?.();
-    case 'verify':
-      return driver.verify?.();
-    case 'close':
-      await close?.();
-      return null;
-  }
-}
+const commands = {
+  run: (load: Load) => generateLoad(load, driver.perform!),
+  port: () => driver.port!,
+  cpu: readCpuMicros,
+  steps: async (): Promise<Steps> => ({ ...(await countSteps?.()), threadWakes: totalWakeups() }),
+  stop: () => driver.stop?.(),
+  verify: () => driver.verify?.(),
+  close: async () => void (await close?.()),
+};
+export type CostCommands = typeof commands;
 
-process.on('message', async (command: Command) => process.send!((await execute(command)) ?? null));
-process.on('disconnect', () => process.exit());
-process.send!('ready');
+serveCommands(commands);

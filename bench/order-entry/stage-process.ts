@@ -2,14 +2,15 @@
  * Runs one stage on one side, checks the consistency conditions, and sends the results to the parent
  * process. With one terminal, the responses and the final rows are determined, so they form the answer.
  */
+
 import fs from 'node:fs';
 import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
 import type * as CallCounts from '../cost/call-counts.ts';
-import { reportMemoryLimit, resetHeapFlags } from '../footprint/container.ts';
 import { peakMiB } from '../footprint/usage.ts';
 import { copyDurably } from '../harness/copy-durably.ts';
+import { readStageSetup } from '../stages/child.ts';
 import { measureOnce } from '../stages/measure.ts';
 import type { RowResult, StageResult, StageSetup } from '../stages/stage.ts';
 import { SETTINGS_FILE, type Settings } from './catalog.ts';
@@ -22,7 +23,7 @@ import { drawRequests, type Kind, type Request } from './traffic.ts';
 
 const TRANSACTIONS_PER_ROW = 1000;
 
-const setup = JSON.parse(process.argv[2]!) as StageSetup;
+const setup = readStageSetup<StageSetup>();
 const { checkout, workloadDir, sideDir } = setup;
 const { size, callCountsUrl } = JSON.parse(
   fs.readFileSync(path.join(workloadDir, SETTINGS_FILE), 'utf8'),
@@ -33,11 +34,6 @@ const acknowledged: Kind[] = [];
 const failed: Kind[] = [];
 let attemptCount = 0;
 
-process.on('disconnect', () => process.exit());
-if (setup.containerMiB > 0) {
-  resetHeapFlags();
-  reportMemoryLimit(setup.containerMiB);
-}
 const calls: typeof CallCounts | null =
   checkout === null || callCountsUrl === null ? null : await import(callCountsUrl);
 const open = await (checkout === null

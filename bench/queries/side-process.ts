@@ -1,10 +1,12 @@
 /** A process of the query benchmark. It opens one store and runs the commands of its parent. */
+
 import { hash } from 'node:crypto';
 import path from 'node:path';
 import Database from 'better-sqlite3';
 import { bucketStore, mapStore } from '../../lib/benchmarking/engine/targets/store.ts';
 import type { Cluster } from '../../lib/index.ts';
 import { importPackage } from '../harness/package.ts';
+import { readCpuMicros, readSetup, serveCommands } from '../stages/child.ts';
 import {
   type BulkRowName,
   isYcsbRow,
@@ -24,11 +26,6 @@ export interface Series {
   readonly seed: number;
 }
 
-export type Command =
-  | ({ readonly kind: 'run' } & Series)
-  | { readonly kind: 'bulk'; readonly row: BulkRowName }
-  | { readonly kind: 'load' | 'churn' | 'change' | 'kill' | 'cpu' | 'messages' | 'close' };
-
 export interface RunResult {
   readonly cpuMicros: number;
   readonly elapsedMs: number;
@@ -47,7 +44,7 @@ interface Store {
   close(): unknown;
 }
 
-const { checkout, variant, dataDir, records, options }: SideSetup = JSON.parse(process.argv[2]!);
+const { checkout, variant, dataDir, records, options } = readSetup<SideSetup>();
 const library = checkout && (await importPackage(checkout.isBuilt, checkout.directory));
 const opening = { startMs: performance.now(), startMicros: readCpuMicros() };
 const { table, cluster, ycsb, close } =
@@ -88,11 +85,6 @@ async function flushesWhenIdle(library: { readonly Cluster: typeof Cluster }): P
   return 'idleMs' in probe.config.background;
 }
 
-function readCpuMicros(): number {
-  const { user, system } = process.cpuUsage();
-  return user + system;
-}
-
 async function run({ row, calls, passes, seed }: Series): Promise<RunResult> {
   const results: unknown[] = [];
   const startMs = performance.now();
@@ -122,32 +114,21 @@ async function runBulk(row: BulkRowName): Promise<BulkResult> {
   return { cpuMicros, elapsedMs: performance.now() - opening.startMs, messages };
 }
 
-async function execute(command: Command): Promise<unknown> {
-  switch (command.kind) {
-    case 'run':
-      return run(command);
-    case 'bulk':
-      return runBulk(command.row);
-    case 'load':
-      await ycsb?.['ycsb-e-map'].load();
-      await ycsb?.['ycsb-e-bucket'].load();
-      return orders.load();
-    case 'churn':
-      return orders.churn();
-    case 'change':
-      return orders.change();
-    case 'kill':
-      return cluster!.node(cluster!.nodeIds.at(-1)!).kill();
-    case 'cpu':
-      return readCpuMicros();
-    case 'messages':
-      return countMessages();
-    case 'close':
-      await close();
-      return null;
-  }
-}
+const commands = {
+  run,
+  bulk: runBulk,
+  async load() {
+    await ycsb?.['ycsb-e-map'].load();
+    await ycsb?.['ycsb-e-bucket'].load();
+    await orders.load();
+  },
+  churn: () => orders.churn(),
+  change: () => orders.change(),
+  kill: () => cluster!.node(cluster!.nodeIds.at(-1)!).kill(),
+  cpu: readCpuMicros,
+  messages: countMessages,
+  close: async () => void (await close()),
+};
+export type QueryCommands = typeof commands;
 
-process.on('message', async (command: Command) => process.send!((await execute(command)) ?? null));
-process.on('disconnect', () => process.exit());
-process.send!('ready');
+serveCommands(commands);

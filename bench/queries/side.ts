@@ -1,12 +1,12 @@
 /** A side of the query benchmark: one variant of one store, with its own processes and directory. */
-import type { ChildProcess } from 'node:child_process';
+
 import { hash } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ask, closeChildren, startChild } from '../harness/children.ts';
+import { closeAll, SideProcess } from '../stages/side-processes.ts';
 import type { BulkRowName, SideSetup } from './catalog.ts';
-import type { BulkResult, Command, RunResult, Series } from './side-process.ts';
+import type { BulkResult, QueryCommands, RunResult, Series } from './side-process.ts';
 
 export interface Turn extends RunResult {
   /** The number of messages that the nodes received. */
@@ -16,10 +16,11 @@ export interface Turn extends RunResult {
 /** The pause in which the last replicas store the writes that precede a count. */
 const SETTLE_MS = 100;
 
-const send = <Result>(child: ChildProcess, command: Command) => ask<Result>(child, command);
-
-function startProcess(setup: SideSetup, execArgv: string[] = []): Promise<ChildProcess> {
-  return startChild(new URL('side-process.ts', import.meta.url), setup, { execArgv });
+function startProcess(
+  setup: SideSetup,
+  execArgv: string[] = [],
+): Promise<SideProcess<QueryCommands>> {
+  return SideProcess.start(new URL('side-process.ts', import.meta.url), setup, { execArgv });
 }
 
 /** Returns the directory in `parent` that has a side's records, and loads them if there is none. */
@@ -32,8 +33,8 @@ export async function loadOnce(setup: SideSetup, parent: string): Promise<string
   fs.rmSync(dataDir, { recursive: true, force: true });
   fs.mkdirSync(dataDir, { recursive: true });
   const child = await startProcess({ ...setup, variant: 'healthy', dataDir });
-  await send(child, { kind: 'load' });
-  await closeChildren([child]);
+  await child.ask('load');
+  await child.close();
   fs.renameSync(dataDir, loaded);
   return loaded;
 }
@@ -45,8 +46,8 @@ export async function runBulk(
   execArgv: string[],
 ): Promise<BulkResult> {
   const child = await startProcess(setup, execArgv);
-  const result = await send<BulkResult>(child, { kind: 'bulk', row });
-  await closeChildren([child]);
+  const result = await child.ask('bulk', row);
+  await child.close();
   return result;
 }
 
@@ -54,7 +55,7 @@ export class Side {
   readonly label: string;
   readonly setup: SideSetup;
   /** The first process hosts the store, and the last one runs the queries. */
-  private readonly children: ChildProcess[] = [];
+  private readonly children: SideProcess<QueryCommands>[] = [];
 
   constructor(label: string, setup: SideSetup) {
     this.label = label;
@@ -72,31 +73,31 @@ export class Side {
     const host = await startProcess(setup, execArgv);
     children.push(host);
     if (setup.variant === 'remote') children.push(await startProcess(setup, execArgv));
-    if (setup.variant === 'buffered') await send(host, { kind: 'churn' });
-    if (setup.variant === 'down') await send(host, { kind: 'kill' });
+    if (setup.variant === 'buffered') await host.ask('churn');
+    if (setup.variant === 'down') await host.ask('kill');
   }
 
   /** Makes the writes that precede a count. */
   async change(): Promise<void> {
-    await send(this.children.at(-1)!, { kind: 'change' });
+    await this.children.at(-1)!.ask('change');
     await sleep(SETTLE_MS);
   }
 
   async takeTurn(series: Series): Promise<Turn> {
     const host = this.children[0]!;
     const client = this.children.at(-1)!;
-    const readHostMicros = async () => (host === client ? 0 : send<number>(host, { kind: 'cpu' }));
-    const messagesBefore = await send<number>(host, { kind: 'messages' });
+    const readHostMicros = async () => (host === client ? 0 : host.ask('cpu'));
+    const messagesBefore = await host.ask('messages');
     const microsBefore = await readHostMicros();
-    const result = await send<RunResult>(client, { kind: 'run', ...series });
+    const result = await client.ask('run', series);
     return {
       ...result,
       cpuMicros: result.cpuMicros + (await readHostMicros()) - microsBefore,
-      messages: (await send<number>(host, { kind: 'messages' })) - messagesBefore,
+      messages: (await host.ask('messages')) - messagesBefore,
     };
   }
 
   close(): Promise<void> {
-    return closeChildren(this.children.splice(0));
+    return closeAll(this.children.splice(0));
   }
 }

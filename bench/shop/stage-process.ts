@@ -1,8 +1,9 @@
 /** Runs the rows of one stage on one side, and sends their results to the parent process. */
+
 import fs from 'node:fs';
 import path from 'node:path';
-import { reportMemoryLimit, resetHeapFlags } from '../footprint/container.ts';
 import { peakMiB } from '../footprint/usage.ts';
+import { readStageSetup } from '../stages/child.ts';
 import { generateLoad } from '../stages/load.ts';
 import { measureOnce, measureRounds } from '../stages/measure.ts';
 import type { RowResult, StageResult, StageSetup } from '../stages/stage.ts';
@@ -24,18 +25,13 @@ const PASS_COUNT = 3;
 const IN_FLIGHT = 8;
 const WRITES_BETWEEN_COUNTS = 100;
 
-const setup = JSON.parse(process.argv[2]!) as StageSetup<RowName>;
+const setup = readStageSetup<StageSetup<RowName>>();
 const { checkout, workloadDir, sideDir } = setup;
 const { orderCount, skus, targets, customers, carts, country, months } = readWorkload(workloadDir);
 const dataDir = path.join(sideDir, 'data');
 const backupDir = path.join(sideDir, 'backup');
 const latestMs = Math.max(...targets.map(({ at }) => at.getTime()));
 
-process.on('disconnect', () => process.exit());
-if (setup.containerMiB > 0) {
-  resetHeapFlags();
-  reportMemoryLimit(setup.containerMiB);
-}
 const open = await (checkout === null
   ? importSqliteShop(setup.sqliteUrl)
   : importRingletShop(checkout, setup.options));
