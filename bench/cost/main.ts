@@ -2,13 +2,14 @@
  * `npm run bench -- cost`: runs selected cases of the cost benchmark, optionally with other
  * checkouts as additional sides.
  */
+
 import path from 'node:path';
 import { Argument, Command, Option } from 'commander';
 import { ExitStatus } from '../../lib/terminal/exit.ts';
 import { exitStatuses } from '../../lib/terminal/help-format.ts';
 import { integer } from '../../lib/terminal/options.ts';
 import { createOutput, formatTable } from '../../lib/terminal/output.ts';
-import { addCheckout, positive, runCommand } from '../harness/command.ts';
+import { runCommand } from '../harness/command.ts';
 import { describeEnvironment } from '../harness/environment.ts';
 import {
   formatFigure,
@@ -19,7 +20,11 @@ import {
   type Row,
   summarizeRow,
 } from '../harness/measurement.ts';
-import { buildPackage } from '../harness/package.ts';
+import {
+  addCheckoutOptions,
+  type CheckoutArguments,
+  prepareCheckouts,
+} from '../stages/arguments.ts';
 import { type Case, type CaseName, caseNames, cases, groups, scaleCase } from './cases.ts';
 import type { TrialOptions } from './sides.ts';
 import { runSuite } from './suite.ts';
@@ -28,8 +33,7 @@ import { remarksOnRows, summarizeCost, verdictOf } from './summary.ts';
 const ROUND_COUNT = 12;
 const SMOKE_ROUND_COUNT = 2;
 
-interface CostArguments {
-  readonly checkout?: readonly string[];
+interface CostArguments extends CheckoutArguments {
   readonly steps?: boolean;
   readonly profile?: string;
   readonly trials: number;
@@ -37,9 +41,6 @@ interface CostArguments {
   readonly durability?: Case['durability'];
   readonly inFlight?: number;
   readonly floor: boolean;
-  readonly build: boolean;
-  readonly scale?: number;
-  readonly json?: boolean;
 }
 
 /** The metrics of the two tables that the command prints. */
@@ -82,15 +83,19 @@ function selectCases(names: readonly string[]): CaseName[] {
   });
 }
 
-function trialOf(name: CaseName, given: CostArguments): TrialOptions {
-  const { durability, inFlight, scale = 1 } = given;
+function trialOf(
+  name: CaseName,
+  given: CostArguments,
+  checkouts: TrialOptions['checkouts'],
+): TrialOptions {
+  const { durability, inFlight, scale } = given;
   const overrides = { ...(durability && { durability }), ...(inFlight && { inFlight }) };
   const isSmoke = scale < 1;
   return {
     name,
     definition: scaleCase({ ...cases[name], ...overrides }, scale),
-    isBuilt: !isSmoke,
-    checkouts: given.checkout ?? [],
+    checkouts,
+    clusterOptions: given.options,
     hasFloor: given.floor,
     rounds: given.rounds ?? (isSmoke ? SMOKE_ROUND_COUNT : ROUND_COUNT),
     countsSteps: given.steps ?? false,
@@ -99,22 +104,23 @@ function trialOf(name: CaseName, given: CostArguments): TrialOptions {
 }
 
 async function measure(names: string[], given: CostArguments, signal: AbortSignal): Promise<void> {
-  const { durability, inFlight, trials, scale = 1 } = given;
+  const { durability, inFlight, trials, scale } = given;
   const output = createOutput(given.json ?? false);
   const say = (text: string): void => {
     if (!output.isJson) process.stderr.write(text);
   };
   const environment = describeEnvironment();
-  if (given.build && scale === 1) {
-    say('Building the package.\n');
-    await buildPackage(signal);
-  }
-  const selected = selectCases(names).map((name) => trialOf(name, given));
+  if (given.build && scale === 1) say('Building the package.\n');
+  const checkouts = [...(await prepareCheckouts(given, signal))];
+  const selected = selectCases(names).map((name) => trialOf(name, given, checkouts));
   const { results, failures } = await runSuite(selected, { trials, say, signal });
   if (failures.length > 0) process.exitCode = ExitStatus.Failed;
 
   // The goals and the published summary apply only to the cases as they are defined.
-  const isAsDefined = scale === 1 && (durability ?? inFlight) === undefined;
+  const isAsDefined =
+    scale === 1 &&
+    (durability ?? inFlight) === undefined &&
+    Object.keys(given.options).length === 0;
   const rows = gatherRows(results);
   const remarks = remarksOnRows(rows);
   for (const line of [...formatRows(rows, isAsDefined), ...remarks]) output.say(line);
@@ -159,12 +165,11 @@ function rangeOf({ figures }: Row, metric: MetricName): string {
 }
 
 await runCommand((signal) =>
-  new Command('npm run bench -- cost')
+  addCheckoutOptions(new Command('npm run bench -- cost'))
     .description('Compare the CPU time per operation with that of SQLite and of other checkouts.')
     .addArgument(
       new Argument('[names...]', 'the cases or groups to run').choices([...groups, ...caseNames]),
     )
-    .option('--checkout <dir>', 'add a built checkout as a side (repeatable)', addCheckout)
     .option('--steps', 'count turns, messages, system calls and wakeups per operation')
     .option('--profile <dir>', 'write a CPU profile of each thread of this checkout')
     .option('--trials <count>', 'number of times to run each case', integer(1, 100), 3)
@@ -181,9 +186,6 @@ await runCommand((signal) =>
     )
     .option('--in-flight <count>', "replace the cases' concurrency", integer(1, 256))
     .option('--no-floor', 'do not measure the floor')
-    .option('--no-build', 'measure the existing build of this checkout')
-    .option('--scale <fraction>', 'use this fraction of the work, as a smoke test', positive(1))
-    .option('--json', 'print the result as one JSON object')
     .addHelpText('after', help)
     .action((names: string[], given: CostArguments) => measure(names, given, signal)),
 );

@@ -21,7 +21,7 @@ import type { Driver, Workload } from './workloads/workload.ts';
 export type Store =
   | { readonly kind: 'sqlite' }
   | { readonly kind: 'floor' }
-  | ({ readonly kind: 'ringlet' } & Checkout);
+  | { readonly kind: 'ringlet'; readonly checkout: Checkout; readonly options: object };
 
 export interface ProcessSetup extends Parameters {
   readonly store: Store;
@@ -46,7 +46,7 @@ const workload: Workload = workloads[setup.workload];
 const { driver, countSteps, close } = await open(setup.store);
 
 async function open(store: Store): Promise<OpenStore> {
-  if (store.kind === 'ringlet') return openRinglet(store);
+  if (store.kind === 'ringlet') return openRinglet(store.checkout, store.options);
   if (store.kind === 'floor') {
     const floor = await openFloor(setup, setup.isFirst);
     return { driver: await workload.floor!(floor, setup), countSteps: countCalls };
@@ -56,16 +56,17 @@ async function open(store: Store): Promise<OpenStore> {
   return { driver: await workload.sqlite(table, setup), close: () => table.db.close() };
 }
 
-async function openRinglet({ directory, isBuilt }: Checkout): Promise<OpenStore> {
+async function openRinglet({ directory, isBuilt }: Checkout, options: object): Promise<OpenStore> {
   const library = await importPackage(isBuilt, directory);
   const jobs = await importJobs(isBuilt, directory);
   const cluster = await library.Cluster.open({
-    dataDir: path.join(os.tmpdir(), 'data'),
-    durability: setup.durability,
-    shared: setup.processes > 1,
     // The timeouts are long, so that a busy machine makes a trial slow instead of making it fail.
     requestTimeoutMs: 60_000,
     controlTimeoutMs: 120_000,
+    durability: setup.durability,
+    ...options,
+    dataDir: path.join(os.tmpdir(), 'data'),
+    shared: setup.processes > 1,
   });
   const countSteps = async () => {
     // Every process reports the same threads, so only the first one counts their work.

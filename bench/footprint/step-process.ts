@@ -1,6 +1,8 @@
 /** Runs one step of the footprint benchmark, and sends its figures to the parent process. */
+
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { readSetup } from '../stages/child.ts';
 import { generateLoad, IN_FLIGHT, type Perform } from '../stages/load.ts';
 import { measure } from '../stages/process-cost.ts';
 import { reportMemoryLimit, resetHeapFlags } from './container.ts';
@@ -15,7 +17,7 @@ const SESSION_COUNT = 5000;
 const CYCLE_COUNT = 50;
 const CYCLE_WRITE_COUNT = 300;
 
-const setup = JSON.parse(process.argv[2]!) as StepSetup;
+const setup = readSetup<StepSetup>();
 const { records, dataDir } = setup;
 const workload = new Workload(setup);
 const sessionCount = Math.min(records, SESSION_COUNT);
@@ -176,7 +178,6 @@ const steps: Record<Step, () => Promise<Figures>> = {
   },
 };
 
-process.on('disconnect', () => process.exit());
 resetHeapFlags();
 reportMemoryLimit(setup.containerMiB);
 process.send!(await steps[setup.step]());

@@ -10,14 +10,14 @@ import type * as Ringlet from '../../lib/index.ts';
 export const OWN_CHECKOUT = fileURLToPath(new URL('../../', import.meta.url));
 
 /** Builds this checkout without checking its types. */
-export async function buildPackage(signal: AbortSignal): Promise<void> {
+export async function buildPackage(signal?: AbortSignal): Promise<void> {
   try {
     await promisify(execFile)(process.execPath, ['build.js', '--no-check'], {
       cwd: OWN_CHECKOUT,
       signal,
     });
   } catch (error) {
-    signal.throwIfAborted();
+    signal?.throwIfAborted();
     throw error;
   }
 }

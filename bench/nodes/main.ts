@@ -1,7 +1,5 @@
 /** `npm run bench -- nodes`: measures how the cost of a cluster grows with its number of nodes. */
-import fs from 'node:fs';
-import os from 'node:os';
-import path from 'node:path';
+
 import { Argument, Command } from 'commander';
 import { NODE_COUNT_MAX } from '../../lib/core/base/address.ts';
 import { ExitStatus } from '../../lib/terminal/exit.ts';
@@ -18,6 +16,8 @@ import {
   listPhases,
   prepareCheckouts,
 } from '../stages/arguments.ts';
+import { createRoot } from '../stages/comparison.ts';
+import { profilingFlags } from '../stages/run-stage.ts';
 import { labels } from '../stages/sides.ts';
 import {
   type ClusterSetup,
@@ -61,12 +61,11 @@ async function runCluster(
 ): Promise<NodeFigures> {
   const options = { ...DEFAULT_OPTIONS, ...given.options, nodes };
   const setup: ClusterSetup = { ...given, checkout: checkouts.get(label)!, steps, options };
-  const isProfiled = given.profile !== undefined && label === labels.own;
   const { status, wasKilled, messages } = await runProgram<NodeFigures>(
     program,
     [JSON.stringify(setup)],
     {
-      execArgv: isProfiled ? ['--cpu-prof', `--cpu-prof-dir=${given.profile}`] : [],
+      execArgv: label === labels.own ? profilingFlags(given.profile) : [],
       env: { TMPDIR: root, TEMP: root },
       timeoutMs: Math.ceil(1000 * given.timeout),
       messages: 'all',
@@ -133,10 +132,9 @@ const named = new Set(['open', ...(command.args.length > 0 ? command.args : step
 if (named.has('queries') || named.has('repair')) named.add('requests');
 const wanted = stepNames.filter((name) => named.has(name));
 const output = createOutput(given.json ?? false);
-const checkouts = prepareCheckouts(given);
+const checkouts = await prepareCheckouts(given);
 
-const root = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-nodes-'));
-process.on('exit', () => fs.rmSync(root, { recursive: true, force: true }));
+const root = createRoot('nodes');
 process.on('SIGINT', () => process.exit(ExitStatus.Interrupted));
 const program = await bundleProgram(new URL('cluster-process.ts', import.meta.url), root);
 

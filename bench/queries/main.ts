@@ -1,6 +1,5 @@
 /** `npm run bench -- queries`: measures bulk writes, pages, index queries, batched gets and counts. */
-import fs from 'node:fs';
-import os from 'node:os';
+
 import path from 'node:path';
 import { Argument, Command, Option } from 'commander';
 import { ExitStatus } from '../../lib/terminal/exit.ts';
@@ -13,6 +12,8 @@ import {
   prepareCheckouts,
   type SideArguments,
 } from '../stages/arguments.ts';
+import { createRoot } from '../stages/comparison.ts';
+import { profilingFlags } from '../stages/run-stage.ts';
 import { labels } from '../stages/sides.ts';
 import { measureBulkRows } from './bulk.ts';
 import {
@@ -61,14 +62,14 @@ Examples:
   npm run bench -- queries --checkout ../before --data ../loaded
   npm run bench -- queries key-page ycsb-b-map --variants healthy down`;
 
-function createSides(given: QueryArguments, root: string): Side[] {
+async function createSides(given: QueryArguments, root: string): Promise<Side[]> {
   const sides: Side[] = [];
   const add = (label: string, checkout: SideSetup['checkout'], variant: Variant) => {
     const records = variant === 'large' ? 10 * given.records : given.records;
     const dataDir = path.join(root, `side-${sides.length}`);
     sides.push(new Side(label, { checkout, variant, dataDir, records, options: given.options }));
   };
-  const checkouts = prepareCheckouts(given);
+  const checkouts = await prepareCheckouts(given);
   add(labels.sqlite, null, 'healthy');
   for (const variant of new Set(given.variants)) {
     if (variant === 'large') add(labels.sqlite, null, variant);
@@ -93,13 +94,12 @@ const given = readArguments<QueryArguments>(command);
 const wanted = rowNames.filter((name) => command.args.length === 0 || command.args.includes(name));
 const output = createOutput(given.json ?? false);
 
-const root = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-queries-'));
-process.on('exit', () => fs.rmSync(root, { recursive: true, force: true }));
+const root = createRoot('queries');
 process.on('SIGINT', () => process.exit(ExitStatus.Interrupted));
 
-const sides = createSides(given, root);
-const profiling = given.profile ? ['--cpu-prof', `--cpu-prof-dir=${given.profile}`] : [];
-const execArgvOf = (side: Side): string[] => (side.label === labels.own ? profiling : []);
+const sides = await createSides(given, root);
+const execArgvOf = (side: Side): string[] =>
+  side.label === labels.own ? profilingFlags(given.profile) : [];
 const results: Record<string, Figures[]> = {};
 
 function report(row: string, figures: Figures[]): void {

@@ -1,10 +1,9 @@
 /** The command-line options that several benchmarks share. */
-import { execFileSync } from 'node:child_process';
 import path from 'node:path';
 import { type Command, InvalidArgumentError } from 'commander';
 import { integer, JSON_DESCRIPTION } from '../../lib/terminal/options.ts';
 import { addCheckout, positive } from '../harness/command.ts';
-import { OWN_CHECKOUT } from '../harness/package.ts';
+import { buildPackage, OWN_CHECKOUT } from '../harness/package.ts';
 import type { Checkout } from './sides.ts';
 import { labels } from './sides.ts';
 
@@ -51,11 +50,12 @@ function parseOptions(text: string): object {
 }
 
 /** Builds this checkout if necessary, and returns all checkouts by label, with this one last. */
-export function prepareCheckouts(given: CheckoutArguments): Map<string, Checkout> {
+export async function prepareCheckouts(
+  given: CheckoutArguments,
+  signal?: AbortSignal,
+): Promise<Map<string, Checkout>> {
   const isBuilt = given.scale === 1;
-  if (isBuilt && given.build) {
-    execFileSync(process.execPath, ['build.js', '--no-check'], { cwd: OWN_CHECKOUT });
-  }
+  if (isBuilt && given.build) await buildPackage(signal);
   const checkouts = new Map<string, Checkout>();
   for (const directory of given.checkout ?? []) {
     checkouts.set(directory, { directory: path.resolve(directory), isBuilt: true });

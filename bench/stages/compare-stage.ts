@@ -1,11 +1,11 @@
 /** Runs a stage on each side in turn, checks the answers against SQLite, and reports the figures. */
+
 import fs from 'node:fs';
 import path from 'node:path';
-import { SMALL_HEAP_FLAGS } from '../footprint/container.ts';
 import { median } from '../harness/measurement.ts';
-import { runProgram } from '../harness/run-program.ts';
 import { splitProfiles } from './profiles.ts';
 import type { Metric, Report } from './report.ts';
+import { runStage } from './run-stage.ts';
 import { labels } from './sides.ts';
 import type { StageResult, StageSetup } from './stage.ts';
 
@@ -39,7 +39,7 @@ export async function compareStage<Stage extends string>(
   if (rows.length === 0) return;
   run.onProgress(`${title}: ${rows.join(', ')}`);
   const results = new Map<string, StageResult>();
-  for (const side of sides) results.set(side.label, await runStage(run, side, rows));
+  for (const side of sides) results.set(side.label, await runSide(run, side, rows));
   for (const [label, result] of results) {
     for (const name of rows) {
       const { answer, cpuMs, figures = {} } = result.rows[name]!;
@@ -59,7 +59,7 @@ export async function compareStage<Stage extends string>(
   }
 }
 
-async function runStage(
+async function runSide(
   { program, signal }: Pick<Run, 'program' | 'signal'>,
   side: Side,
   rows: readonly string[],
@@ -67,19 +67,13 @@ async function runStage(
   signal.throwIfAborted();
   fs.mkdirSync(side.sideDir, { recursive: true });
   const rawDir = path.join(side.sideDir, `profiles-${rows[0]}`);
-  const execArgv = [
-    ...(side.containerMiB > 0 ? SMALL_HEAP_FLAGS : []),
-    ...(side.profileDir === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${rawDir}`]),
-  ];
-  const args = [JSON.stringify({ ...side, rows })];
-  const options = { execArgv, signal, messages: 'all' } as const;
-  const { status, messages } = await runProgram<StageResult>(program, args, options);
-  const [result] = messages;
-  if (status !== 0 || result === undefined) {
-    throw new Error(
-      `The process that ran ${rows.join(', ')} on ${side.label} exited with ${status}.`,
-    );
-  }
+  const setup: StageSetup = { ...side, rows };
+  const result = await runStage<StageResult>(program, setup, {
+    title: `${rows.join(', ')} on ${side.label}`,
+    hasSmallHeap: side.containerMiB > 0,
+    profileDir: side.profileDir && rawDir,
+    signal,
+  });
   if (side.profileDir !== undefined) splitProfiles(rawDir, side.profileDir, result);
   return result;
 }

@@ -59,7 +59,7 @@ export async function runComparison<Stage extends string>(
   const environment = describeEnvironment();
   if (given.profile !== undefined) fs.mkdirSync(given.profile, { recursive: true });
   output.say(comparison.title);
-  const sides = prepareSides(given, root);
+  const sides = await prepareSides(given, root, signal);
   const program = await bundleProgram(comparison.program, root);
   const report = new Report();
   const onProgress = output.remark;
@@ -85,8 +85,12 @@ export async function runComparison<Stage extends string>(
   output.result({ ...environment, ...comparison.size, containerMiB, ...report.figures });
 }
 
-function prepareSides(given: ComparisonArguments, root: string): Side[] {
-  const checkouts = [[labels.sqlite, null] as const, ...prepareCheckouts(given)];
+async function prepareSides(
+  given: ComparisonArguments,
+  root: string,
+  signal: AbortSignal,
+): Promise<Side[]> {
+  const checkouts = [[labels.sqlite, null] as const, ...(await prepareCheckouts(given, signal))];
   return checkouts.map(([label, checkout], index) => ({
     label,
     checkout,
