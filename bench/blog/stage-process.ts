@@ -2,7 +2,6 @@
  * Runs the rows of one stage on one side, and sends their results to the parent process. One client sends
  * the requests, so every response is determined, and its checksum is part of the row's answer.
  */
-
 import fs from 'node:fs';
 import path from 'node:path';
 import { crc32 } from 'node:zlib';

@@ -2,7 +2,6 @@
  * `npm run bench -- cost`: runs selected cases of the cost benchmark, optionally with other
  * checkouts as additional sides.
  */
-
 import path from 'node:path';
 import { Argument, Command, Option } from 'commander';
 import { ExitStatus } from '../../lib/terminal/exit.ts';

@@ -3,7 +3,6 @@
  * workload, and then responds to each command from the trial. Its argument is a
  * {@link ProcessSetup} as JSON. Any error, including a wrong result, ends the process.
  */
-
 import os from 'node:os';
 import path from 'node:path';
 import type { MetricName } from '../harness/measurement.ts';
@@ -49,7 +48,7 @@ async function open(store: Store): Promise<OpenStore> {
   if (store.kind === 'ringlet') return openRinglet(store.checkout, store.options);
   if (store.kind === 'floor') {
     const floor = await openFloor(setup, setup.isFirst);
-    return { driver: await workload.floor!(floor, setup), countSteps: countCalls };
+    return { driver: await workload.floor(floor, setup), countSteps: countCalls };
   }
   const table = openSqliteTable(setup.durability === 'full' ? 'FULL' : 'NORMAL');
   table.db.pragma(`busy_timeout = ${BUSY_TIMEOUT_MS}`);

@@ -5,7 +5,6 @@
  * Invariant: all CPU time that the processes use after the side has started is charged to one of
  * its turns. A store therefore gains nothing by deferring work until a turn has ended.
  */
-
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';

@@ -4,7 +4,6 @@ import { type Checkout, labels } from '../stages/sides.ts';
 import type { Case, CaseName } from './cases.ts';
 import type { SideSetup } from './side.ts';
 import type { Store } from './side-process.ts';
-import { workloads } from './workloads/catalog.ts';
 
 export interface TrialOptions {
   readonly name: CaseName;
@@ -24,7 +23,7 @@ export interface TrialOptions {
 /** Returns the sides of a trial. The first side is the baseline. */
 export function sidesOf(options: TrialOptions): SideSetup[] {
   const { definition, checkouts, clusterOptions, countsSteps, profileDirectory } = options;
-  const { workload, baselineSize } = definition;
+  const { baselineSize } = definition;
   const counting = countsSteps ? [`--import=${import.meta.resolve('./call-counts.ts')}`] : [];
   const side = (label: string, store: Store, size = definition.size): SideSetup => ({
     label,
@@ -38,7 +37,6 @@ export function sidesOf(options: TrialOptions): SideSetup[] {
   if (baselineSize !== undefined) {
     return [side(labels.ownBaseline, ringlets.at(-1)!.store, baselineSize), ...ringlets];
   }
-  const hasFloor = options.hasFloor && workloads[workload].floor !== undefined;
-  const floors = hasFloor ? [side(labels.floor, { kind: 'floor' })] : [];
+  const floors = options.hasFloor ? [side(labels.floor, { kind: 'floor' })] : [];
   return [side(labels.sqlite, { kind: 'sqlite' }), ...floors, ...ringlets];
 }

@@ -1,5 +1,4 @@
 /** One run of one case of the cost benchmark, in which the sides take short turns. */
-
 import { round } from '../../lib/terminal/output.ts';
 import { type Measurement, type MetricName, median } from '../harness/measurement.ts';
 import { runAsTrial } from '../harness/trial.ts';

@@ -2,7 +2,6 @@
  * `npm run bench -- footprint`: measures the memory and disk usage of a cluster, beside plain SQLite.
  * Each step runs in a new process.
  */
-
 import fs from 'node:fs';
 import path from 'node:path';
 import { Argument, Command } from 'commander';

@@ -1,5 +1,4 @@
 /** Runs one step of the footprint benchmark, and sends its figures to the parent process. */
-
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { readSetup } from '../stages/child.ts';

@@ -1,6 +1,6 @@
 /**
  * Runs a Node.js program to its end in a child process, and collects its output or its messages.
- * `children.ts` manages the processes that stay alive to receive commands.
+ * `bench/stages/side-processes.ts` manages the processes that stay alive to receive commands.
  *
  * Invariant: the child has exited when a run settles, so the caller can remove the child's files.
  */

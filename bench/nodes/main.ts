@@ -1,5 +1,4 @@
 /** `npm run bench -- nodes`: measures how the cost of a cluster grows with its number of nodes. */
-
 import { Argument, Command } from 'commander';
 import { NODE_COUNT_MAX } from '../../lib/core/base/address.ts';
 import { ExitStatus } from '../../lib/terminal/exit.ts';

@@ -2,7 +2,6 @@
  * Runs one stage on one side, checks the consistency conditions, and sends the results to the parent
  * process. With one terminal, the responses and the final rows are determined, so they form the answer.
  */
-
 import fs from 'node:fs';
 import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';

@@ -1,5 +1,4 @@
 /** `npm run bench -- queries`: measures bulk writes, pages, index queries, batched gets and counts. */
-
 import path from 'node:path';
 import { Argument, Command, Option } from 'commander';
 import { ExitStatus } from '../../lib/terminal/exit.ts';

@@ -1,5 +1,4 @@
 /** Measures one row of the query benchmark on all sides, and formats the result. */
-
 import assert from 'node:assert/strict';
 import { formatTable } from '../../lib/terminal/output.ts';
 import { formatFigure, median } from '../harness/measurement.ts';

@@ -1,5 +1,4 @@
 /** A process of the query benchmark. It opens one store and runs the commands of its parent. */
-
 import { hash } from 'node:crypto';
 import path from 'node:path';
 import Database from 'better-sqlite3';

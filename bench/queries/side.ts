@@ -1,5 +1,4 @@
 /** A side of the query benchmark: one variant of one store, with its own processes and directory. */
-
 import { hash } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';

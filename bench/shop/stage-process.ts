@@ -1,5 +1,4 @@
 /** Runs the rows of one stage on one side, and sends their results to the parent process. */
-
 import fs from 'node:fs';
 import path from 'node:path';
 import { peakMiB } from '../footprint/usage.ts';

@@ -2,7 +2,6 @@
  * Runs the trials of the shop. A trial starts with empty stores, and all sides finish a stage before
  * the next stage starts. The side that goes first changes with each trial.
  */
-
 import fs from 'node:fs';
 import path from 'node:path';
 import { diskMiB } from '../footprint/usage.ts';

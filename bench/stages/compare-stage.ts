@@ -1,5 +1,4 @@
 /** Runs a stage on each side in turn, checks the answers against SQLite, and reports the figures. */
-
 import fs from 'node:fs';
 import path from 'node:path';
 import { median } from '../harness/measurement.ts';

@@ -2,7 +2,6 @@
  * The input and the result of a stage. The benchmarks of whole applications consist of stages, each of
  * which runs some rows on one side in a new process.
  */
-
 import type { Metric } from './report.ts';
 import type { Checkout } from './sides.ts';
 

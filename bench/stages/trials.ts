@@ -1,5 +1,4 @@
 /** Runs the trials of a benchmark whose first stage loads each side's store into the directory `loaded`. */
-
 import fs from 'node:fs';
 import path from 'node:path';
 import { diskMiB } from '../footprint/usage.ts';

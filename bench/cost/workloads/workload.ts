@@ -40,7 +40,7 @@ export interface Driver {
 export interface Workload {
   sqlite(table: SqliteTable, context: Context): Promise<Driver> | Driver;
   ringlet(ringlet: Ringlet, context: Context): Promise<Driver> | Driver;
-  floor?(floor: Floor, context: Context): Promise<Driver> | Driver;
+  floor(floor: Floor, context: Context): Promise<Driver> | Driver;
 }
 
 /** @throws if a result differs from the expected one */
