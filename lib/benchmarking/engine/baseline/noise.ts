@@ -28,7 +28,6 @@ interface Tolerance {
   readonly periodShareMin?: number;
 }
 
-/** After a change to these values, run `npm run bench -- verdicts`. */
 const tolerances = {
   opsPerSecond: { min: 1, max: 1.5, increase: 0, operationsMin: 100, spreadMax: 2 },
   maxOpsPerSecond: { min: 1.5, max: 1.5, increase: 0, operationsMin: 0, spreadMax: 2 },
