@@ -89,3 +89,13 @@ test.serial('one large value does not limit the other requests of a replay', asy
   const replay = await run([...wordsOf('--zones 3 --zone-latency 100ms --requests', []), file]);
   t.like(replay, { operations: 1001, heldBack: 0 });
 });
+
+test.serial(
+  'neither a partial outage nor a latency that rises near the end is a backlog',
+  async (t) => {
+    const load = '-P workloada --records 100 --warmup 0 --target 100 --duration 12s';
+    const outage = await simulate(`${load} --strict --no-cache`, '2s freeze a,b');
+    t.true(outage.errors > 100 && outage.fellBehind === null, JSON.stringify(outage.fellBehind));
+    t.like(await simulate(load, '8s slow-disk a,b,c 1000ms'), { errors: 0, fellBehind: null });
+  },
+);

@@ -25,7 +25,7 @@ export function violationsOf(
       errorShareMax,
       missed,
       '--max-errors',
-      'errors',
+      errors > 0 || late === 0 ? 'errors' : 'late',
     ],
     [staleShare, staleShareMax, 'reads were stale', '--max-stale', 'stale reads'],
   ] as const;

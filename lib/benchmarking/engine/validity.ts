@@ -48,7 +48,7 @@ function problemOf({ plan, measured }: Session): string | null {
 /** Returns warnings about results that may be invalid. A module can do these things on purpose. */
 export function validityNoticesOf(session: Session): Notice[] {
   const { plan, target, measured } = session;
-  const notices = session.idleOperations().map(
+  const notices = (session.module?.idleOperations() ?? []).map(
     (name): Notice => ({
       code: 'no-work',
       message: `${target.label}: the operation ${quote(name)} never waited for a request, so its figures do not measure the cluster. Return or await each promise, and iterate over each scan.`,

@@ -29,8 +29,8 @@ export const benchmarkMutants: readonly Mutant[] = [
     changes: [
       {
         file: `${run}/account.ts`,
-        replace: '[...this.kinds.values()].entries()',
-        by: '[...this.kinds.values()].slice(0, 1).entries()',
+        replace: '[...this.kinds.values()].flatMap(',
+        by: '[...this.kinds.values()].slice(0, 1).flatMap(',
       },
     ],
     test: { file: rates, title: 'fast reads do not hide' },
@@ -46,7 +46,7 @@ export const benchmarkMutants: readonly Mutant[] = [
     id: 'timeouts-hide-overload',
     bug: 'operations that time out under overload do not count as a backlog',
     checkers: ['test'],
-    changes: [{ file: `${run}/account.ts`, replace: '/TIMEOUT|ABORT/i', by: '/ABORT/i' }],
+    changes: [{ file: `${run}/account.ts`, replace: '|TIMEOUT|ABORT', by: '' }],
     test: { file: account, title: 'constant: no rate above' },
   },
   {

@@ -37,6 +37,8 @@ function judge(
   return {
     fellBehind: account.judge(false, faultCount)?.fellBehind ?? null,
     sustained: account.sustainedPerSecond,
+    finished: account.finishedPerSecond,
+    succeeded: samples.filter(({ errorCode }) => errorCode === null).length / seconds,
   };
 }
 
@@ -92,7 +94,7 @@ for (const [name, loadOf] of Object.entries(loads)) {
     for (const capacity of [20, 100, 500])
       for (const seconds of [5, 20, 60])
         for (const share of [0.3, 0.79, 1.06, 1.2, 1.8, 4])
-          for (const deadlineMs of [Number.POSITIVE_INFINITY, 5000, 1000])
+          for (const deadlineMs of [Number.POSITIVE_INFINITY, 5000, 1000, 200 + 4000 / capacity])
             for (const isRandom of [false, true]) {
               const { points, outage = [] } = loadOf(share * capacity, seconds);
               const serve = serverOf(
@@ -101,14 +103,14 @@ for (const [name, loadOf] of Object.entries(loads)) {
                 outage.map((at) => 1000 * at * seconds),
                 ++seed % 3 ? 0 : 200,
               );
-              const { fellBehind, sustained } = judge(
+              const { fellBehind, sustained, succeeded } = judge(
                 points,
                 seconds,
                 isRandom ? new Prng(seed) : null,
                 serve,
               );
-              // A constant rate that does not fall behind passes a step of an SLO search.
-              const passed = name === 'constant' && fellBehind === null ? share * capacity : 0;
+              // The throughput of a constant rate that does not fall behind counts all its successes.
+              const passed = name === 'constant' && fellBehind === null ? succeeded : 0;
               const reported = Math.max(passed, fellBehind?.completedPerSecond ?? sustained);
               if (
                 reported > 1.05 * capacity ||
@@ -163,4 +165,36 @@ test('a rate is sustained only if its operations succeed in time', (t) => {
   t.like(failing('RINGLET_CONDITION_FAILED'), { fellBehind: null });
   t.true(failing('RINGLET_CONDITION_FAILED').sustained <= 51);
   t.not(failing('RINGLET_OVERLOADED').fellBehind, null);
+});
+
+test('replies that come in batches do not raise the rate', (t) => {
+  for (const batchMs of [100, 500, 2000]) {
+    for (const rate of [70, 110, 150]) {
+      const serve = serverOf(100, Number.POSITIVE_INFINITY, [], 0);
+      const { fellBehind, sustained, finished } = judge([[0, rate]], 10, null, (dueMs) => ({
+        latencyMs: batchMs * Math.ceil((dueMs + serve(dueMs).latencyMs) / batchMs) - dueMs,
+      }));
+      const highest = Math.max(fellBehind?.completedPerSecond ?? 0, sustained, finished);
+      t.true(
+        highest <= 105 && (fellBehind === null) === rate < 100,
+        `${batchMs} ms, ${rate}: ${highest}`,
+      );
+    }
+  }
+});
+
+test('the verdict on a spike does not depend on the length of the run', (t) => {
+  for (const seconds of [16, 30, 60]) {
+    const points: RatePoint[] = [
+      [0, 40],
+      [5, 40],
+      [5, 150],
+      [6, 150],
+      [6, 40],
+    ];
+    t.not(
+      judge(points, seconds, null, serverOf(100, Number.POSITIVE_INFINITY, [], 0)).fellBehind,
+      null,
+    );
+  }
 });

@@ -33,6 +33,7 @@ export interface StartOptions {
 }
 
 export interface RunningWorkload {
+  readonly supervisor: Supervisor;
   /**
    * Draws an operation. Its `run` rejects with a `RingletError`, which counts as a failed operation,
    * or with an `InputError`, which must end the benchmark.
@@ -44,8 +45,6 @@ export interface RunningWorkload {
   idleOperations(): string[];
   /** Returns the number of calls of the API since `setup`. */
   callCount(): number;
-  /** Sets {@link Supervisor.excusesHang}. */
-  excuseHangs(excuses: Supervisor['excusesHang']): void;
   /** Runs the module's check, if it has one, once all instances are up. It resolves to the problem, or to `null`. */
   verify(): Promise<string | null>;
   /** Runs `teardown`. Call it before the cluster closes. */
@@ -172,9 +171,7 @@ export async function startWorkload(
       choices.find(({ kind }) => kind === name)!.next({ ...context, random: own }),
     idleOperations: () => choices.filter(({ detector }) => detector.isIdle).map(({ kind }) => kind),
     callCount: () => startedCallCount - setupCallCount,
-    excuseHangs(excuses) {
-      supervisor.excusesHang = excuses;
-    },
+    supervisor,
     async verify() {
       if (instances !== null) await untilAborted(instances.ready(), signal);
       return hooks.verify === undefined ? null : call(hookStep('verify'), check);

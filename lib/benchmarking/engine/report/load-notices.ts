@@ -69,7 +69,7 @@ function openLoopNoticesOf({ plan, inFlightCountMax }: Session, run: SideRun): N
     notices.push({ code: `${bottleneck}-bound`, message });
   } else if (heldBack > NOTABLE_SHARE * operations) {
     const limit = plan.limitsInFlight
-      ? `--clients ${inFlightCountMax}`
+      ? `${plan.hasClientsFlag ? '--clients' : 'threadcount'} ${inFlightCountMax}`
       : `The memory for ${formatCount(inFlightCountMax)} operations in flight`;
     const message = `${limit} delayed the start of ${plural(heldBack, 'operation')}. They could not time out while they waited, so an unlimited load might have had more errors.`;
     notices.push({ code: 'held-back', message });

@@ -221,11 +221,6 @@ export class Session {
     return () => tasks.next();
   }
 
-  /** Returns the names of a module's operations that have never waited for a request. */
-  idleOperations(): string[] {
-    return this.module?.idleOperations() ?? [];
-  }
-
   /** Sets the capacity of the nodes. The next measurement restores that of the plan. */
   async setCapacity(opsPerSecond: number | null): Promise<void> {
     const { ringlet } = this.target;

@@ -52,7 +52,8 @@ export async function searchRate(
   for (let count = 0; rate !== null && count < STEPS_MAX; count++) {
     const hasPassed = await runStep(rate);
     if (hasPassed === null) break;
-    tallyOf(tallies, rate)[hasPassed ? 'passed' : 'failed'] += 1;
+    if (!tallies.some((one) => one.rate === rate)) tallies.push({ rate, passed: 0, failed: 0 });
+    tallies.find((one) => one.rate === rate)![hasPassed ? 'passed' : 'failed'] += 1;
     rate = nextRate(tallies, range.rateMin);
   }
   const { low, high } = boundsOf(tallies);
@@ -73,14 +74,6 @@ export async function checkRate(
   }
   const { low, high } = boundsOf([tally]);
   return { rate: low?.rate ?? null, failedRate: high?.rate ?? null, isConfirmed: isConfirmed() };
-}
-
-function tallyOf(tallies: Tally[], rate: number): Tally {
-  const found = tallies.find((tally) => tally.rate === rate);
-  if (found !== undefined) return found;
-  const tally = { rate, passed: 0, failed: 0 };
-  tallies.push(tally);
-  return tally;
 }
 
 /** Returns the highest rate that has mostly passed, and the next rate that has mostly failed. */

@@ -2,21 +2,16 @@
  * Describes the chart of a timeline: throughput, latency and errors over a shared time axis, with a
  * marker for each event. Its input is the `timeline` member of `ringlet bench --json`.
  */
+import type { EventReport } from '../../../scenarios/player.ts';
 import { type Chart, drawFigure, type Series } from '../../charts/line-chart.ts';
 import type { Markup } from '../../charts/markup.ts';
 import type { SeriesPoint } from './series.ts';
-
-export interface ChartEvent {
-  readonly command: string;
-  /** The time at which the command started, or `null` if it never ran. */
-  readonly startedSeconds: number | null;
-}
 
 export interface ChartedTimeline {
   /** The planned end of the load, which is marked if the series continues after it. */
   readonly durationSeconds?: number;
   readonly series: readonly SeriesPoint[];
-  readonly events: readonly ChartEvent[];
+  readonly events: readonly Pick<EventReport, 'command' | 'startedSeconds'>[];
 }
 
 /** Events that start within this time share one marker. */

@@ -18,6 +18,7 @@ export class Commands {
   private readonly session: Session;
   private readonly repl: Repl;
   private readonly state: ClusterState;
+  private readonly processUndos = (): Fault[] => hostedClusters.get(this.cluster)?.undos() ?? [];
   private lastChangeMs = Number.NEGATIVE_INFINITY;
 
   constructor(session: Session, cluster: Cluster) {
@@ -49,7 +50,7 @@ export class Commands {
     const { ofProcesses, ofCluster } = splitFault(fault, topology.names);
     this.lastChangeMs = performance.now();
     if (ofProcesses !== null) {
-      await this.hosted!.apply(ofProcesses, fault);
+      await hostedClusters.get(cluster)!.apply(ofProcesses, fault);
       const hasStopped = fault.type === 'kill' || fault.type === 'restart';
       if (hasStopped && ofProcesses.names.includes(HOST)) state.faults.clear();
     }
@@ -58,13 +59,9 @@ export class Commands {
     state.faults.add(ofCluster, topology.select(victimsOf(ofCluster)));
   }
 
-  private get hosted() {
-    return hostedClusters.get(this.cluster);
-  }
-
   /** True if a fault is active, or has been within the given time. */
   hadFaultsWithin(durationMs: number): boolean {
-    const undos = [...(this.hosted?.undos() ?? []), ...undosOf(this.cluster, this.state.faults)];
+    const undos = [...this.processUndos(), ...undosOf(this.cluster, this.state.faults)];
     return undos.length > 0 || performance.now() - this.lastChangeMs < durationMs;
   }
 
@@ -72,7 +69,7 @@ export class Commands {
   async removeFaults(executed: string[]): Promise<void> {
     const { cluster, state } = this;
     // The processes come first, because the nodes need their host.
-    for (const undos of [() => this.hosted?.undos() ?? [], () => undosOf(cluster, state.faults)]) {
+    for (const undos of [this.processUndos, () => undosOf(cluster, state.faults)]) {
       for (const fault of undos()) {
         await this.inject(fault);
         executed.push(formatFault(fault));

@@ -113,7 +113,8 @@ export class Timeline {
     const ended = new AbortController();
     let playing = Promise.resolve();
     let timer: NodeJS.Timeout | undefined;
-    session.module?.excuseHangs((limitMs) => this.excusesHang(limitMs, playing));
+    const supervisor = session.module?.supervisor;
+    if (supervisor) supervisor.excusesHang = (limitMs) => this.excusesHang(limitMs, playing);
     const running = session.measure({
       ...changes,
       curve: plan.curve,
@@ -135,7 +136,7 @@ export class Timeline {
     });
     const measurement = await running.finally(() => {
       clearInterval(timer);
-      session.module?.excuseHangs(null);
+      if (supervisor) supervisor.excusesHang = null;
       ended.abort();
     });
     series.finish(measurement.seconds);
