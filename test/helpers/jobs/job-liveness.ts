@@ -82,16 +82,16 @@ function keysWithOneReplica(cluster: SimulatedCluster): RecordKey[] {
 }
 
 /**
- * Drains a queue, and deletes the jobs that are reported as lost, as the error advises.
+ * Drains or lists a queue, and deletes the jobs that are reported as lost, as the error advises.
  * @throws if a lost job had more than one replica before the faults
  */
-async function drainWithoutLostJobs(
+async function withoutLostJobs<T>(
   queue: JobQueue<Task>,
   unreplicated: readonly RecordKey[],
-  signal: AbortSignal,
-): Promise<void> {
+  read: () => Promise<T>,
+): Promise<T> {
   try {
-    await queue.drain({ signal });
+    return await read();
   } catch (error) {
     if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
     const id = /map jobs\/(\S+) may have been lost/.exec(error.message)?.[1];
@@ -99,7 +99,7 @@ async function drainWithoutLostJobs(
     const others = unreplicated.filter((key) => describeKey(key) !== `map jobs/${id}`);
     if (others.length === unreplicated.length) throw error;
     await queue.jobs.delete(id);
-    await drainWithoutLostJobs(queue, others, signal);
+    return withoutLostJobs(queue, others, read);
   }
 }
 
@@ -136,10 +136,16 @@ async function checkLiveness(cluster: SimulatedCluster, random: Prng): Promise<v
   cluster.healFaults();
 
   await cluster.sleep(BOUND_MS / 2);
-  track('drain() after the faults', drainWithoutLostJobs(queue, unreplicated, signal));
+  track(
+    'drain() after the faults',
+    withoutLostJobs(queue, unreplicated, () => queue.drain({ signal })),
+  );
   await cluster.sleep(BOUND_MS / 2);
   const problems = [...pending].map((name) => `${name} has not returned`);
-  for (const { id, state } of await listed(queue.list()))
+  // The dispatcher may never learn of a lost job, which only the listing then reports.
+  for (const { id, state } of await withoutLostJobs(queue, unreplicated, () =>
+    listed(queue.list()),
+  ))
     if (state !== 'done') problems.push(`job ${id} is ${state}`);
   const leaseCount = (await queue.stats()).workers;
   if (leaseCount !== workers.length)
