@@ -95,12 +95,15 @@ export class ImportedKeys {
     if (!this.isChecked) return void (await this.declared);
     const [existing, declared] = await Promise.all([this.findExisting(), this.declared]);
     const reportType = this.typeReportOf(key, existing, declared, isFullExport);
-    if (reportType === null && !hasRoundedPart(key)) return undefined;
+    // A map without a type accepts any key, such as a binary key of Redis that encodes a large number.
+    const isTyped = declared !== null || existing.kind === 'recorded';
+    const isRounded = isTyped && !isFullExport && hasRoundedPart(key);
+    if (reportType === null && !isRounded) return undefined;
     return (old) => {
       if (old !== null) return;
       reportType?.();
       const explicit = `If the number is exact, ${SKIP_CHECK}`;
-      if (hasRoundedPart(key)) reportRounded(this.environment.time, this.map.name, key, explicit);
+      if (isRounded) reportRounded(this.environment.time, this.map.name, key, explicit);
     };
   }
 
