@@ -14,9 +14,6 @@ import { remarkOnMigration } from './migration-progress.ts';
 import type { Output } from './output.ts';
 import { remarkOnIgnoredZones } from './zones.ts';
 
-/** The original `Cluster.open`. A benchmark replaces the method for its workload module. */
-export const openCluster: typeof Cluster.open = Cluster.open.bind(Cluster);
-
 /** The environment of a command: its output, its memory budget, and the signal that interrupts it. */
 export interface Terminal extends MemoryArguments {
   readonly output: Output;
@@ -29,6 +26,8 @@ export interface Terminal extends MemoryArguments {
   readonly interruptGraceMs?: number;
   /** True if the command reports damaged stores itself, so opening does not warn of them. */
   readonly reportsStores?: boolean;
+  /** Opens the cluster. A benchmark passes the original function, because it replaces `Cluster.open` for its module. */
+  readonly open?: typeof Cluster.open;
 }
 
 /**
@@ -40,7 +39,14 @@ export interface Terminal extends MemoryArguments {
  */
 export async function withCluster<T>(
   options: ClusterOptions,
-  { output, signal, interruptGraceMs = 0, reportsStores = false, memoryBudget }: Terminal,
+  {
+    output,
+    signal,
+    interruptGraceMs = 0,
+    reportsStores = false,
+    memoryBudget,
+    open = (all) => Cluster.open(all),
+  }: Terminal,
   work: (cluster: Cluster) => Promise<T>,
   hasInjectedCorruption = false,
 ): Promise<T> {
@@ -50,7 +56,7 @@ export async function withCluster<T>(
   // If an application hosts the shared directory, the command joins only as a client process. It
   // never takes over the nodes, even if the application exits first.
   const isClientProcess = shared && dataDir !== undefined && (await hasHostProcess(dataDir));
-  const cluster = await openCluster({
+  const cluster = await open({
     ...remarkOnMigration(output),
     // A command gains nothing from a lower latency of its first requests.
     warmUpMs: 0,

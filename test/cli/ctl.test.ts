@@ -68,6 +68,7 @@ const STEPS: readonly (readonly [commands: string, output: RegExp])[] = [
   ['assert fails freeze b', /ok/],
   ['wipe b', /wiped/],
   ['restart b', /restarted/],
+  ['skew a -2s\nskew a 0', /2000 ms behind/],
   ['slow-disk a 7ms', /7 ms/],
   ['link a b latencyMs=9', /latencyMs=9/],
   ['partition zone-1|zone-2,zone-3', /partitioned/],

@@ -378,7 +378,9 @@ const withoutCaller = {
     'World.runUntil',
   ],
   'only `ringlet bench` calls it': [
+    'StartContext.load',
     'Workload.setup',
+    'Workload.start',
     'Workload.teardown',
     'Workload.verify',
     'WorkloadOperation.run',

@@ -3,11 +3,12 @@
  * search, the call fails, because a cluster of the module's own would get no faults and so hide its bugs.
  */
 import { Cluster, type ClusterOptions } from '../../../index.ts';
-import { openCluster } from '../../../terminal/with-cluster.ts';
 import { misuseError } from '../simulation/current.ts';
 
 /** Returns `undefined` unless an instance is running. */
 type Redirection = (options: ClusterOptions) => Promise<Cluster> | undefined;
+
+export const openCluster: typeof Cluster.open = Cluster.open.bind(Cluster);
 
 let redirection: Redirection | null = null;
 let isForbidden = false;

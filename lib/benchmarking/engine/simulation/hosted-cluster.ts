@@ -10,9 +10,9 @@ import { type Cluster, type ClusterOptions, RingletError } from '../../../index.
 import type { Fault } from '../../../scenarios/fault.ts';
 import { HOST, type NamedFault } from '../../../scenarios/processes.ts';
 import { InputError } from '../../../terminal/exit.ts';
-import { openCluster } from '../../../terminal/with-cluster.ts';
 import type { VirtualMachine } from '../../../virtual-host/virtual-machine.ts';
 import { VirtualProcess } from '../../../virtual-host/virtual-process.ts';
+import { openCluster } from '../instances/cluster-opening.ts';
 import type { Instances, InstancesOptions } from '../instances/instances.ts';
 import { instrumentApi } from '../module/calls.ts';
 import { interceptApi } from './instance-process.ts';

@@ -13,7 +13,7 @@ import { ExitStatus, InputError } from '../../../terminal/exit.ts';
 import type { Output } from '../../../terminal/output.ts';
 import type { BenchArguments } from '../arguments.ts';
 import { runBenchmark } from '../benchmark.ts';
-import { forbidOpening } from '../instances/cluster-opening.ts';
+import { forbidOpening, openCluster } from '../instances/cluster-opening.ts';
 import { observeCalls } from '../module/calls.ts';
 import { OperationError } from '../module/supervisor.ts';
 import { commandsOf } from '../plan.ts';
@@ -63,7 +63,7 @@ const silent: Output = { isJson: true, say() {}, remark() {}, result() {} };
 /** @throws {InputError} if the options, the timeline or the module are invalid */
 export async function runTrial({ given, tellsStory }: Trial): Promise<TrialOutcome> {
   let outcome: TrialOutcome | undefined;
-  const terminal = { output: silent, signal: new AbortController().signal };
+  const terminal = { output: silent, signal: new AbortController().signal, open: openCluster };
   forbidOpening();
   await runBenchmark(given, terminal, async ({ sessions }) => {
     outcome = await judge(sessions[0]!, tellsStory);
