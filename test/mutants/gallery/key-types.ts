@@ -150,7 +150,7 @@ export const keyTypeMutants: readonly Mutant[] = [
     'full-export-loses-mixed-keys',
     'strict mode rejects the mixed keys of a full export',
     'imported whole',
-    [importedKeys, ' && !isFullExport'],
+    [importedKeys, '=== true && !isFullExport', '=== true'],
   ),
   tools(
     'repl-ignores-key-type',
