@@ -49,7 +49,8 @@ export function metricMembersOf(
   all: readonly Metric[],
 ): Record<'metrics' | 'workMetrics', Metric[]> {
   return {
-    metrics: all.filter((one) => !isSampledWork(one)),
+    // Only the current run needs its lower bounds, so the format does not have them.
+    metrics: all.filter((one) => !isSampledWork(one)).map(({ lowerBound: _, ...rest }) => rest),
     workMetrics: all.filter(isSampledWork),
   };
 }
