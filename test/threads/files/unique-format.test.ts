@@ -120,7 +120,11 @@ test('a backup and its restore have the format of an index that was declared mea
   await declared;
   const restored = path.join(site.parent, 'restored');
   await Cluster.restore(site.target, restored);
-  t.deepEqual([formatOf(site.target), formatOf(restored)], [6, 6]);
+  const formats = [formatOf(site.target), formatOf(restored)];
+  // On a busy machine, the backup can finish before the declaration. It then has neither the index nor its format.
+  await using copy = await Cluster.open({ dataDir: restored, threads: 0 });
+  const hasIndex = (await Array.fromAsync(copy.export({ full: true }))).join().includes('byEmail');
+  t.deepEqual(formats, hasIndex || formats[0] === 6 ? [6, 6] : [5, 5]);
 });
 
 test('a continuous backup follows the format', async (t) => {

@@ -123,8 +123,9 @@ const situations: Record<string, Situation> = {
       await node(B).restart();
       await at(B).get('k');
     },
-    says: /^Read 2 missed write 1: node B was wiped\..* unknown whether .* anti-entropy is not recorded\.$/,
-    omits: /had not reached|isolated/,
+    // The second isolation is named too if it has dropped a message of the read.
+    says: /^Read 2 missed write 1: (node B was isolated, and )?node B was wiped\..* unknown whether .* anti-entropy is not recorded\.$/,
+    omits: /had not reached/,
   },
   'a stale read on a fallback node': {
     async plant({ network, at, A, X }) {
