@@ -98,6 +98,8 @@ test('the logs grow with the live data, not with the number of writes', (t) => {
   write(store, 1000, { keyCount: 10 });
   t.true(largestLogBytes() < 3 * MIB);
   write(store, 1000);
+  // New keys in ascending order would fill a buffer sooner, so these writes are overwrites.
+  write(store, 1000);
   t.true(largestLogBytes() > 6 * MIB);
 });
 
@@ -115,7 +117,7 @@ test('a load in key order gets small buffers, and overwrites and random keys get
     }
     return peakBytes / MIB;
   };
-  t.true(peakMiBOf((index) => `k${1000 + index}`) < 9);
+  t.true(peakMiBOf((index) => `k${1000 + index}`) < 5);
   t.true(peakMiBOf((index) => `k${1000 + index}`) > 22);
   t.true(peakMiBOf((index) => `new${(index * 499) % 1000}`) > 44);
 });
