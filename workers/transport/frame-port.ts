@@ -44,10 +44,14 @@ const ACKNOWLEDGE_FRACTION = 0.25;
 const TEXT_BYTES_MAX = 4096;
 
 /**
- * Replies to direct reads leave early once their frame has this size. A frame of several megabytes
- * would be copied whenever its buffer grows, and again by its receiver.
+ * Direct writes and the replies to direct reads leave early once their frame has this size. A frame of
+ * several megabytes would be copied whenever its buffer grows, and again by its receiver.
  */
 const EARLY_BYTES_MIN = 256 * 1024;
+
+function leavesEarly({ kind }: Message): boolean {
+  return kind === MessageKind.DirectPut || kind === MessageKind.NodeReadReply;
+}
 
 export class FramePort {
   private readonly port: MessageLink;
@@ -107,7 +111,7 @@ export class FramePort {
     if (taken === null) return false;
     builder.add(source, target, taken);
     this.isWaiting &&= isDeferrable(taken);
-    if (builder.size >= EARLY_BYTES_MIN && taken.kind === MessageKind.NodeReadReply) this.flush();
+    if (builder.size >= EARLY_BYTES_MIN && leavesEarly(taken)) this.flush();
     return true;
   }
 

@@ -58,14 +58,19 @@ test('flow control: all messages arrive in order with a credit of only one byte'
   t.deepEqual(received, ids);
 });
 
-test('large replies to direct reads leave before the turn ends, as far as the credit allows', (t) => {
-  let frameCount = 0;
-  const link = { postMessage: () => void frameCount++, on: () => {} };
-  const limits = { linkCreditBytes: 500_000, linkBacklogBytes: 1e7 };
-  const port = new FramePort(link as never, limits, { deliver: () => {}, malformed: () => {} });
-  const reply = { ...samples.NodeReadReply, records: [new Uint8Array(150_000)] };
-  const counts = Array.from({ length: 6 }, () => port.send(SOURCE, TARGET, reply) && frameCount);
-  t.deepEqual(counts, [0, 1, 1, 2, 2, 2]);
+test('large direct writes and replies to direct reads leave before the turn ends, as far as the credit allows', (t) => {
+  const record = new Uint8Array(150_000);
+  for (const message of [
+    { ...samples.NodeReadReply, records: [record] },
+    { ...samples.DirectPut, copies: [{ ...samples.DirectPut.copies[0]!, record }] },
+  ]) {
+    let frameCount = 0;
+    const link = { postMessage: () => void frameCount++, on: () => {} };
+    const limits = { linkCreditBytes: 500_000, linkBacklogBytes: 1e7 };
+    const port = new FramePort(link as never, limits, { deliver: () => {}, malformed: () => {} });
+    const send = () => port.send(SOURCE, TARGET, message) && frameCount;
+    t.deepEqual(Array.from({ length: 6 }, send), [0, 1, 1, 2, 2, 2]);
+  }
 });
 
 test('deferrable messages are sent with the next urgent message, or after a delay', async (t) => {
