@@ -29,17 +29,18 @@ const MEBIBYTE = 1024 * 1024;
  *
  * When a worker reaches its heap limit, Node.js grants it 16 MiB more to shut down. The process
  * aborts if one garbage collection moves more than that to the old generation. A collection moves
- * at most a third of the young generation, so 48 MiB is safe, and V8's larger default is not. A
- * much smaller size (3 MiB) would save 2 MB per thread, but cost more CPU time per request.
+ * at most a third of the young generation, so up to 48 MiB is safe, and V8's larger default is not.
+ * Dead array buffers also wait for a minor collection, so a smaller size frees them sooner. A much
+ * smaller one (3 MiB) would cost more CPU time per request.
  */
-const YOUNG_GENERATION_MIB = 48;
+const YOUNG_GENERATION_MIB = 24;
 
 /** Below the default budget, the young generations together take up to a tenth of the budget. */
 function youngGenerationMib(budgetBytes: number, threadCount: number): number {
   if (budgetBytes >= defaultLimits.memoryBytesMax) return YOUNG_GENERATION_MIB;
   const shareMib = budgetBytes / MEBIBYTE / 10 / threadCount;
   // A young generation consists of three spaces, and V8 may round each up to a power of two.
-  return [YOUNG_GENERATION_MIB, 24, 12].find((mib) => mib <= shareMib) ?? 6;
+  return [YOUNG_GENERATION_MIB, 12].find((mib) => mib <= shareMib) ?? 6;
 }
 
 type WorkerConfig = Pick<ClusterConfig, 'limits'> & Partial<Pick<ClusterConfig, 'threads'>>;
