@@ -26,10 +26,6 @@ export function copyPadded(bytes: Uint8Array): Uint8Array {
   return copy;
 }
 
-export function isPadded(bytes: Uint8Array): boolean {
-  return padded.has(bytes);
-}
-
 /** Returns a value with room for a header and a trailer. The result may share the value's memory. */
 export function withRoom(value: Uint8Array, headBytes: number, tailBytes: number): Uint8Array {
   const size = headBytes + value.length + tailBytes;
