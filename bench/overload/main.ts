@@ -21,6 +21,7 @@ interface OverloadArguments {
   readonly loads: readonly number[];
   readonly duration: number;
   readonly capacityClients: number;
+  readonly memoryBudget?: string;
   readonly checkout?: string;
   readonly smoke?: boolean;
   readonly json?: boolean;
@@ -52,7 +53,7 @@ async function runStep(
   { load, capacity }: { load: number | null; capacity: number },
   signal: AbortSignal,
 ) {
-  const { smoke, duration, capacityClients, checkout = OWN_CHECKOUT } = given;
+  const { smoke, duration, capacityClients, memoryBudget, checkout = OWN_CHECKOUT } = given;
   const seconds = Math.min(duration, SIDE_PHASE_SECONDS);
   const rateAt = (factor: number) => Math.max(1, Math.round(factor * capacity));
   const step: StepSetup = { workload, memoryFile: path.join(createRoot('overload'), 'memory') };
@@ -65,6 +66,7 @@ async function runStep(
     ...['bench', '--json', '--workload', path.join(import.meta.dirname, 'workload.ts')],
     ...['--records', smoke ? 100 : 10_000, '--warmup', `${seconds}s`],
     ...['--duration', `${load ? 2 * duration + seconds : duration}s`],
+    ...(memoryBudget === undefined ? [] : ['--memory-budget', memoryBudget]),
     ...(load
       ? ['--target', rateAt(RECOVERY_LOAD), ...events.flatMap((event) => ['--at', event])]
       : ['--clients', capacityClients]),
@@ -129,6 +131,7 @@ await runCommand((signal) =>
     .option('--loads <list>', 'comma-separated multiples of the capacity', factors, [0.5, 2, 5])
     .option('--duration <seconds>', 'length of each step', positive(3600), 60)
     .option('--capacity-clients <count>', 'concurrency of the capacity run', integer(1, 65_536), 64)
+    .option('--memory-budget <size>', 'memory budget of the cluster, such as 384MiB')
     .option('--checkout <dir>', 'measure another built checkout instead of this one')
     .addOption(
       new Option(
