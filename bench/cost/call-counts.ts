@@ -6,23 +6,25 @@
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';
-import { getEnvironmentData, MessagePort, setEnvironmentData } from 'node:worker_threads';
+import { MessagePort } from 'node:worker_threads';
+import { sharedMemory } from '../harness/shared-memory.ts';
 
 const names = ['postMessages', 'fileReads', 'fileWrites', 'fsyncs', 'socketWrites'] as const;
 type CallName = (typeof names)[number];
 
 process.env.RINGLET_NODE_OPTIONS = `--import=${import.meta.url}`;
 
-const MEMORY_KEY = 'bench call counts';
-const memory =
-  (getEnvironmentData(MEMORY_KEY) as SharedArrayBuffer | undefined) ??
-  new SharedArrayBuffer(names.length * Uint32Array.BYTES_PER_ELEMENT);
-setEnvironmentData(MEMORY_KEY, memory);
-const counts = new Uint32Array(memory);
+const counts = new Uint32Array(
+  sharedMemory('call counts', names.length * Uint32Array.BYTES_PER_ELEMENT),
+);
 
 /** Returns the number of calls since the process started. */
+export function readCallCount(name: CallName): number {
+  return Atomics.load(counts, names.indexOf(name));
+}
+
 export function readCallCounts(): Partial<Record<CallName, number>> {
-  return Object.fromEntries(names.map((name, index) => [name, Atomics.load(counts, index)]));
+  return Object.fromEntries(names.map((name) => [name, readCallCount(name)]));
 }
 
 function countCalls<Owner extends object>(
