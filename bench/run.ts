@@ -17,7 +17,11 @@ const rows: readonly (readonly [name: string, file: string, description: string]
     'bench/overload/main.ts',
     'measure transactions that arrive faster than they commit',
   ],
-  ['simulated', 'bench/simulated/main.ts', 'check the latency of maps in virtual time'],
+  [
+    'simulated',
+    'bench/simulated/main.ts',
+    'check the latency and the costs of maps in virtual time',
+  ],
   ['ablations', 'bench/ablations/main.ts', 'measure what each fast path of maps saves'],
   ['page', 'test/helpers/browser/page-cost.ts', 'measure the overhead of the web UI'],
   ['document', 'bench/document.ts', 'write results into docs/benchmark.md'],

@@ -1,28 +1,35 @@
 /**
- * `npm run bench -- simulated`: checks the latency of maps in virtual time against saved baselines, or compares
- * virtual time with threads. Each run of `ringlet bench` has its own process.
+ * `npm run bench -- simulated`: checks the latency and the costs of maps in virtual time against saved baselines, or
+ * compares virtual time with threads. Each run of `ringlet bench` has its own process.
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { Command } from 'commander';
+import { Command, InvalidArgumentError, Option } from 'commander';
 import { type BaselineCheck, describeCheck } from '../../lib/benchmarking/engine/baseline/check.ts';
 import { formatShare } from '../../lib/benchmarking/engine/report/descriptions.ts';
 import type { PhaseReport } from '../../lib/benchmarking/engine/run/measurement.ts';
+import { InputError } from '../../lib/terminal/exit.ts';
 import { formatMs, formatTable } from '../../lib/terminal/output.ts';
 import { positive, runCommand } from '../harness/command.ts';
 import { OWN_CHECKOUT } from '../harness/package.ts';
 import { markdownTable } from '../harness/page.ts';
 import { runProgram } from '../harness/run-program.ts';
+import { checkCosts, compareCosts, saveCosts } from './costs/gate.ts';
 import { comparisons, gates } from './settings.ts';
 
 interface SimulatedArguments {
   readonly accept?: boolean;
+  readonly reason?: string;
+  readonly checkout?: readonly string[];
   readonly againstThreads?: boolean;
   readonly duration: number;
 }
 
 type Result = PhaseReport &
   Record<string, unknown> & { baseline: BaselineCheck | null; passed: boolean };
+
+/** The name of the cost gate, which is selected like a setting. */
+const COSTS = 'costs';
 
 /** The members of a result that a baseline needs. The others would only lengthen the files. */
 const KEPT = ['format', 'environment', 'settings', 'metrics', 'workMetrics'];
@@ -99,21 +106,48 @@ async function compareWithThreads(
   console.log(markdownTable(head, rows).join('\n'));
 }
 
+/** Parses `--checkout`. Costs are measured with the sources, so the checkout needs no build. */
+function addSources(directory: string, earlier: readonly string[] = []): readonly string[] {
+  if (['lib/index.ts', 'node_modules'].every((name) => fs.existsSync(path.join(directory, name))))
+    return [...earlier, directory];
+  throw new InvalidArgumentError('Expected a checkout in which `npm ci` has been run.');
+}
+
 await runCommand((signal) =>
   new Command('npm run bench -- simulated')
-    .description('Check the latency of maps in virtual time against the saved baselines.')
-    .argument('[names...]', 'parts of the names of the settings to run (default: all)')
+    .description(
+      'Check the latency and the costs of maps in virtual time against the saved baselines.',
+    )
+    .argument(
+      '[names...]',
+      `parts of the names of the settings to run, or "${COSTS}" (default: all)`,
+    )
     .option('--accept', 'replace the baselines')
+    .option('--reason <text>', 'the reason for accepting higher costs, which the baseline records')
+    .addOption(
+      new Option(
+        '--checkout <dir>',
+        'instead, compare the costs with another checkout (repeatable)',
+      )
+        .argParser(addSources)
+        .conflicts(['accept', 'againstThreads']),
+    )
     .option('--against-threads', 'instead, compare other settings in virtual time and on threads')
     .option('--duration <seconds>', 'length of each run of that comparison', positive(3600), 20)
     .action(async (parts: string[], given: SimulatedArguments) => {
-      const all = Object.keys(given.againstThreads ? comparisons : gates);
+      if (given.reason !== undefined && !given.accept)
+        throw new InputError('--reason needs --accept.');
+      const all = given.againstThreads ? Object.keys(comparisons) : [COSTS, ...Object.keys(gates)];
       const names = all.filter(
         (name) => parts.length === 0 || parts.some((part) => name.includes(part)),
       );
       if (names.length === 0)
         throw new Error(`No setting has such a name. The names are: ${all.join('; ')}.`);
       if (given.againstThreads) return compareWithThreads(names, given.duration, signal);
-      for (const name of names) await checkGate(name, given.accept === true, signal);
+      if (given.checkout) return compareCosts(given.checkout, signal);
+      for (const name of names) {
+        if (name !== COSTS) await checkGate(name, given.accept === true, signal);
+        else await (given.accept ? saveCosts(given.reason ?? '', signal) : checkCosts(signal));
+      }
     }),
 );
