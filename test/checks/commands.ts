@@ -66,6 +66,7 @@ export function commandChecks(round: number): CommandCheck[] {
       readsAll: true,
     }),
     command('ci', 'tour', 'npm start'),
+    command('ci', 'costs', 'node bench/simulated/main.ts costs'),
     command('ci', PACK, 'npm pack', { readsAll: true }),
     released('ci', 'released:data', 'data', sample),
     released('ci', 'released:programs', 'programs', sample),
