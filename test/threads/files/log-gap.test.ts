@@ -5,7 +5,7 @@ import type { ExecutionContext } from 'ava';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { defaultMemoryPlan } from '../../../lib/core/config/memory-plan.ts';
 import { EPOCH, EPOCHS } from '../../../lib/core/store/epoch-keys.ts';
-import { Cluster } from '../../../lib/index.ts';
+import { Cluster, string } from '../../../lib/index.ts';
 import { openNodeStore, openStoreSteps } from '../../../workers/store/open-store.ts';
 import { runBlocking } from '../../../workers/wal/disk-steps.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
@@ -29,11 +29,18 @@ function keysOf(prefix: string): string[] {
   return Array.from({ length: 20 }, (_, index) => `${prefix}${index}`);
 }
 
-async function deleteAndCollect(cluster: Cluster, prefix: string, skewMs: number): Promise<void> {
+/**
+ * The tombstones of a bucket are collected at once. Those of a map must expire first, and even with
+ * skewed clocks, a node searches a partition for expired values at most once a minute.
+ */
+function itemsOf(cluster: Cluster) {
+  return cluster.bucket('items', { codec: string });
+}
+
+async function deleteAndCollect(cluster: Cluster, prefix: string): Promise<void> {
   const keys = keysOf(prefix);
   const { keyCount } = await cluster.verify();
-  await Promise.all(keys.map((key) => cluster.map('items').delete(key)));
-  for (const id of cluster.nodeIds) await cluster.node(id).skewClock(skewMs);
+  await Promise.all(keys.map((key) => itemsOf(cluster).delete(key)));
   await askUntil(async () => (await cluster.verify()).keyCount <= keyCount - keys.length);
 }
 
@@ -54,22 +61,22 @@ test('an older file with a current log does not resurrect a deleted item', async
   {
     await using cluster = await open();
     const keys = [...keysOf('first'), ...keysOf('second'), 'kept'];
-    await Promise.all(keys.map((key) => cluster.map('items').set(key, 1)));
+    await Promise.all(keys.map((key) => itemsOf(cluster).set(key, 'value')));
     await cluster.repair();
   }
   const older = fs.readFileSync(file);
   {
     await using cluster = await open();
-    await deleteAndCollect(cluster, 'first', 300_000);
+    await deleteAndCollect(cluster, 'first');
   }
   await using cluster = await open();
-  await deleteAndCollect(cluster, 'second', 600_000);
+  await deleteAndCollect(cluster, 'second');
   await cluster.node('a').kill();
   fs.writeFileSync(file, older);
   await cluster.node('a').restart();
   await askUntil(async () => (await cluster.repair()).isComplete);
-  for (const key of keysOf('first')) t.is(await cluster.map('items').get(key), undefined);
-  t.is(await cluster.map('items').get('kept'), 1);
+  for (const key of keysOf('first')) t.is((await itemsOf(cluster).get(key)).value, undefined);
+  t.is((await itemsOf(cluster).get('kept')).value, 'value');
 });
 
 /** Returns the file of a crashed store whose log has GC epochs before and after a corrupt row. */
