@@ -10,6 +10,7 @@ import { FollowedSource } from '../../../workers/backup/follow/followed-source.t
 import { snapshotDirectory } from '../../../workers/backup/snapshot/directory-snapshot.ts';
 import { findCluster, writeCluster } from '../../../workers/directory/cluster-file.ts';
 import { searchCluster } from '../../../workers/directory/cluster-search.ts';
+import { ThreadFleet } from '../../../workers/host/thread-fleet.ts';
 import { runCommand } from '../../helpers/command/command.ts';
 import { FollowedCluster } from '../../helpers/follow/followed-cluster.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
@@ -107,25 +108,27 @@ test('a client process raises the format, also after a failover', async (t) => {
   t.is(formatOf(dataDir), 6);
 });
 
-test('a backup and its restore have the format of an index that was declared meanwhile', async (t) => {
-  const site = new FollowedCluster(t);
-  await site.write({ green: 1 });
-  await using cluster = await site.open();
-  let declared: Promise<void> | undefined;
-  await cluster.backup(site.target, {
-    onProgress: () => {
-      declared ??= declareUnique(cluster);
-    },
-  });
-  await declared;
-  const restored = path.join(site.parent, 'restored');
-  await Cluster.restore(site.target, restored);
-  const formats = [formatOf(site.target), formatOf(restored)];
-  // On a busy machine, the backup can finish before the declaration. It then has neither the index nor its format.
-  await using copy = await Cluster.open({ dataDir: restored, threads: 0 });
-  const hasIndex = (await Array.fromAsync(copy.export({ full: true }))).join().includes('byEmail');
-  t.deepEqual(formats, hasIndex || formats[0] === 6 ? [6, 6] : [5, 5]);
-});
+test.serial(
+  'a backup and its restore have the format of an index that was declared meanwhile',
+  async (t) => {
+    const site = new FollowedCluster(t);
+    await site.write({ green: 1 });
+    await using cluster = await site.open();
+    const { callAll } = ThreadFleet.prototype;
+    t.teardown(() => Object.assign(ThreadFleet.prototype, { callAll }));
+    ThreadFleet.prototype.callAll = async function (this: ThreadFleet, name, ...parameters) {
+      // The backup has copied the stores, and is about to take its cut.
+      if (name === 'holdTurns') await declareUnique(cluster);
+      return Reflect.apply(callAll, this, [name, ...parameters]);
+    };
+    await cluster.backup(site.target);
+    const restored = path.join(site.parent, 'restored');
+    await Cluster.restore(site.target, restored);
+    t.deepEqual([formatOf(site.target), formatOf(restored)], [6, 6]);
+    await using copy = await Cluster.open({ dataDir: restored, threads: 0 });
+    t.deepEqual(await copy.map('users').indexNames(), ['byEmail']);
+  },
+);
 
 test('a continuous backup follows the format', async (t) => {
   const site = new FollowedCluster(t);
