@@ -114,6 +114,48 @@ test('a transaction samples its maps concurrently, and late samples still record
   });
 });
 
+const lateSamples = {
+  'during a drop': { dropPageMs: 2000, options: {} },
+  'after a drop that finds only an expired item': { dropPageMs: 0, options: { ttlMs: 100 } },
+};
+
+for (const [when, { dropPageMs, options }] of Object.entries(lateSamples)) {
+  test(`a sample that arrives ${when} records no type`, async (t) => {
+    const { cluster, run, recorded, sequencer } = open();
+    await run(async () => {
+      await cluster.map('first').set('a', 1);
+      sequencer.delays.pageMs = 1500;
+      await Promise.all(['m', 'kept'].map((name) => cluster.map(name, numbers).set(1, 1, options)));
+      await cluster.sleep(200);
+      sequencer.delays.pageMs = dropPageMs;
+      t.is(await recorded('kept'), null);
+      await cluster.map('m').drop();
+      t.is(await recorded('kept'), dropPageMs === 0 ? null : 'number');
+      await cluster.sleep(5000);
+      t.deepEqual([await recorded(), await recorded('kept')], [null, 'number']);
+      sequencer.crash();
+      replaceSequencer(cluster);
+      t.is(await recorded(), null);
+    });
+  });
+}
+
+test('a drop removes a type whose record is still being stored', async (t) => {
+  const { cluster, run, recorded, sequencer } = open();
+  await run(async () => {
+    await cluster.map('first').set('a', 1);
+    delayRecords(sequencer, 1000);
+    await cluster.map('m', numbers).set(1, 1);
+    await cluster.sleep(100);
+    delayRecords(sequencer, 0);
+    await cluster.map('m').drop();
+    await cluster.sleep(5000);
+    sequencer.crash();
+    replaceSequencer(cluster);
+    t.is(await recorded(), null);
+  });
+});
+
 test('a transaction reports each map once', async (t) => {
   const { cluster, run, sequencer } = open();
   await run(async () => {

@@ -25,10 +25,11 @@ import {
   withRebuiltIndex,
 } from '../../maps/contract/format/map-index.ts';
 import type { IndexAccess } from '../../maps/contract/store/index-access.ts';
+import type { KeyTypeGuard } from '../../maps/contract/store/key-type-guard.ts';
 import type { ClaimRecords } from './claim-records.ts';
 import type { IndexEntries } from './index-entries.ts';
 import { type MapCatalog, type MapRecord, NO_MAP, withKeyType } from './map-catalog.ts';
-import { callOf, type TableRequests } from './table-requests.ts';
+import { type Call, callOf, type TableRequests } from './table-requests.ts';
 import type { UniqueWrites } from './unique-writes.ts';
 
 /**
@@ -43,10 +44,11 @@ interface TableIndexesOptions {
   readonly entries: IndexEntries;
   readonly claims: ClaimRecords;
   readonly uniqueWrites: UniqueWrites;
+  readonly keyTypes: KeyTypeGuard<Call>;
 }
 
 export function openTableIndexes(options: TableIndexesOptions): IndexAccess {
-  const { requests, catalog, entries, claims, uniqueWrites } = options;
+  const { requests, catalog, entries, claims, uniqueWrites, keyTypes } = options;
   const change = async (
     name: string,
     settings: RequestSettings,
@@ -74,6 +76,7 @@ export function openTableIndexes(options: TableIndexesOptions): IndexAccess {
       return listIndexes(defined);
     },
     async drop(name, index, settings) {
+      if (index === null) keyTypes.onDrop(name);
       const map = await change(name, settings, (found) =>
         withoutIndex(index === null ? withKeyType(found, null) : found, index),
       );

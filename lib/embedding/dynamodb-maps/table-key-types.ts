@@ -23,13 +23,12 @@ export type KeyCheck = (
   call: Call,
 ) => Promise<EndCheck>;
 
-export function keyCheckOf(
+export function createKeyTypeGuard(
   catalog: MapCatalog,
   readerOf: () => ItemReader,
-  policy: CallPolicy,
   settings: RequestSettings,
-): KeyCheck {
-  const guard = new KeyTypeGuard<Call>({
+): KeyTypeGuard<Call> {
+  return new KeyTypeGuard<Call>({
     time: hostTime,
     known: (name) =>
       signatureOf(catalog.recent(name, Number.NEGATIVE_INFINITY)?.map.keyType) ?? null,
@@ -40,6 +39,13 @@ export function keyCheckOf(
       ),
     keys: (scan) => flatten(readerOf().keys(scan)),
   });
+}
+
+export function keyCheckOf(
+  guard: KeyTypeGuard<Call>,
+  catalog: MapCatalog,
+  policy: CallPolicy,
+): KeyCheck {
   return async (keys, decision, call) => {
     const preparing = decision.map((next, at) => {
       const { kind, name } = splitRecordKey(keys[at]!);

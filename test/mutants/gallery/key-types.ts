@@ -104,6 +104,21 @@ export const keyTypeMutants: readonly Mutant[] = [
     [guard, 'void this.replace(map, null, type);', 'return;'],
   ),
   records(
+    'late-sample-outlives-drop',
+    'a late sample records the type of a dropped map',
+    'a sample that arrives',
+    [
+      'lib/maps/sequencer/access/open-indexes.ts',
+      'if (name === null) sequencer.keyTypes.onDrop(map);',
+    ],
+  ),
+  tables(
+    'late-sample-outlives-table-drop',
+    'a late sample records the type of a map that was dropped from a table',
+    'a sample that arrives',
+    ['lib/embedding/dynamodb-maps/table-indexes.ts', 'if (index === null) keyTypes.onDrop(name);'],
+  ),
+  records(
     'key-type-is-not-retried',
     'a record that an outage has prevented is never stored',
     'are retried',

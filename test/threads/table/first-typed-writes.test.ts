@@ -1,6 +1,8 @@
-/** Tests the number of requests with which a table records a key type. */
+/** Tests the requests with which a table records a key type. */
 import test from 'ava';
+import { recordedKeyTypeOf } from '../../../lib/maps/api/internal.ts';
 import { upTo } from '../../helpers/isolation/tuned-cluster.ts';
+import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { InterceptedClient } from '../../helpers/table/intercepted-client.ts';
 import { startOwnServer, storeOn } from '../../helpers/table/table-servers.ts';
 
@@ -27,4 +29,34 @@ test('concurrent first writes share the requests for the record', async (t) => {
     // The catalog record is read and written twice: once to create it, and once for the type.
     t.is(first - second, 4, name);
   }
+});
+
+test('a sample that arrives during a drop records no type', async (t) => {
+  await using server = await startOwnServer();
+  const intercepted = new InterceptedClient(server.url);
+  const { client } = intercepted;
+  await using store = await storeOn(server, 'late', { client });
+  const holdQueries = () => {
+    const [started, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    intercepted.intercept = async (operation, _body, send) => {
+      if (operation === 'Query') {
+        started.resolve();
+        await released.promise;
+      }
+      return send();
+    };
+    return { started: started.promise, release: released.resolve };
+  };
+  const samples = holdQueries();
+  for (const name of ['dropped', 'kept']) await store.map(name, { keyType: 'number' }).set(1, 1);
+  const listing = holdQueries();
+  const dropping = store.map('dropped').drop();
+  await listing.started;
+  intercepted.intercept = (_operation, _body, send) => send();
+  samples.release();
+  // The sample of this map was started last.
+  await askUntil(() => recordedKeyTypeOf(store.map('kept')));
+  listing.release();
+  t.is(await dropping, 1);
+  t.is(await recordedKeyTypeOf(store.map('dropped')), null);
 });

@@ -107,6 +107,14 @@ export class KeyTypeGuard<Call extends { readonly endMs: number }> {
   }
 
   /**
+   * Discards the type that waits for a late sample. Call it before a drop removes the record, because the drop
+   * deletes the keys only afterward, and skips the expired ones.
+   */
+  onDrop(map: string): void {
+    this.unsampled.delete(map);
+  }
+
+  /**
    * Reports the first key of each map in a change that does not suit that map. Writes with a type are checked
    * first, so the order within a transaction does not matter. All maps are sampled concurrently.
    *
@@ -253,7 +261,7 @@ export class KeyTypeGuard<Call extends { readonly endMs: number }> {
     };
   }
 
-  /** Records the type of a committed write when its sample arrives, unless its key has been deleted by then. */
+  /** Records the type of a committed write when its sample arrives, unless its key or map is deleted first. */
   private recordLate(key: RecordKey, type: KeySignature, sample?: Promise<Sample>): EndCheck {
     const { unsampled, provisional } = this;
     const { name: map } = splitRecordKey(key);

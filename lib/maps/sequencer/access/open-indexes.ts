@@ -34,6 +34,7 @@ export function openIndexes(
       promised(
         (function* () {
           yield* sequencer.ready(settings);
+          if (name === null) sequencer.keyTypes.onDrop(map);
           const dropped = yield* indexes.drop(map, name, sequencer.withDeadline('map', settings));
           if (name !== null || dropped.length === 0) return dropped;
           try {

@@ -72,6 +72,10 @@ export class KeyTypes {
     this.guard.onDelete(key);
   }
 
+  onDrop(map: string): void {
+    this.guard.onDrop(map);
+  }
+
   /** @throws {RingletError} RINGLET_SUSPICIOUS_CALL */
   *check(
     keys: readonly RecordKey[],
