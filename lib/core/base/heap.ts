@@ -14,7 +14,7 @@ export interface HeapNode<Item> {
 }
 
 export class Heap<Item> {
-  private readonly nodes: HeapNode<Item>[] = [];
+  private nodes: HeapNode<Item>[] = [];
   private sequence = 0;
 
   get size(): number {
@@ -39,6 +39,21 @@ export class Heap<Item> {
     const last = this.nodes.pop()!;
     if (last !== node) this.place(last, at);
     node.at = -1;
+  }
+
+  /** Returns true if any item matches. This is a linear scan. */
+  some(isWanted: (item: Item) => boolean): boolean {
+    return this.nodes.some(({ item }) => isWanted(item));
+  }
+
+  /** Keeps only the items that match. */
+  retain(isWanted: (item: Item) => boolean): void {
+    for (const node of this.nodes) node.at = -1;
+    // A sorted array is a valid heap.
+    this.nodes = this.nodes
+      .filter(({ item }) => isWanted(item))
+      .sort((one, other) => (isBefore(one, other) ? -1 : 1));
+    for (const [at, node] of this.nodes.entries()) node.at = at;
   }
 
   /** Moves a node up or down from a vacant position until the heap is ordered. */
