@@ -1,6 +1,6 @@
 /**
  * Runs tasks with bounded concurrency, and splits streams into batches. Callers that start each
- * task themselves use the semaphore in `semaphore.ts` instead.
+ * task themselves use the semaphore in `task-slots.ts` instead.
  */
 
 /**

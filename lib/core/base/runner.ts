@@ -11,7 +11,7 @@
  *    the stall shows the delay, not only the few that were in flight. This avoids coordinated
  *    omission.
  */
-import { Semaphore } from './semaphore.ts';
+import { TaskSlots } from './task-slots.ts';
 import type { Timing } from './time.ts';
 
 interface Work<Operation> {
@@ -63,11 +63,11 @@ export class Runner<Operation> {
   /** The errors that `finish` has thrown. */
   readonly failures: unknown[] = [];
   private readonly work: Work<Operation>;
-  private readonly slots: Semaphore;
+  private readonly slots: TaskSlots;
 
   constructor(work: Work<Operation>) {
     this.work = work;
-    this.slots = new Semaphore(work.clients);
+    this.slots = new TaskSlots(work.clients);
   }
 
   /**

@@ -1,7 +1,7 @@
 /** Tests the helpers that limit concurrency. */
 import test from 'ava';
 import { inBatches, inParallel } from '../../../lib/core/base/parallel.ts';
-import { Semaphore } from '../../../lib/core/base/semaphore.ts';
+import { TaskSlots } from '../../../lib/core/base/task-slots.ts';
 
 /** Tasks that the test completes explicitly. */
 class Tasks {
@@ -90,7 +90,7 @@ test('inBatches splits a stream into batches of the given size', async (t) => {
 });
 
 test('a full semaphore blocks acquire until a permit is released', async (t) => {
-  const slots = new Semaphore(2);
+  const slots = new TaskSlots(2);
   await slots.acquire();
   await slots.acquire();
   const order: string[] = [];

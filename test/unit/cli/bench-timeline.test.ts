@@ -6,8 +6,8 @@ import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import {
   FAILED_RANGE_COUNT_MAX,
-  WriteHistory,
-} from '../../../lib/benchmarking/engine/consistency/write-history.ts';
+  RecordHistory,
+} from '../../../lib/benchmarking/engine/consistency/record-history.ts';
 import {
   type StoredRecord,
   WriteTracker,
@@ -36,7 +36,7 @@ testProp(
   'the bounded write history detects the same lost writes as a model that keeps every write',
   [steps],
   (t, script) => {
-    const history = new WriteHistory(1);
+    const history = new RecordHistory(1);
     const writes: Write[] = [];
     const inFlight: Write[] = [];
     for (const [time, [step, choice]] of script.entries()) {
@@ -64,7 +64,7 @@ testProp(
 );
 
 test('the write history stays bounded, and never reports data loss when a failed write was applied', (t) => {
-  const history = new WriteHistory(1);
+  const history = new RecordHistory(1);
   const failed: number[] = [];
   for (let round = 0; round < 1000; round++) {
     const write = 2 * round + 1;

@@ -7,7 +7,7 @@
  * 2. Memory is bounded. A record whose history was dropped is not checked until its next write.
  */
 import { randomInt } from 'node:crypto';
-import { WriteHistory } from './write-history.ts';
+import { RecordHistory } from './record-history.ts';
 
 /**
  * The size of a stamp, which replaces the last bytes of a value. It has a 32-bit ID of the run, to
@@ -43,12 +43,12 @@ export interface LossReport {
 
 export class WriteTracker {
   private readonly runId = randomInt(2 ** 32);
-  private readonly histories = new Map<string, WriteHistory>();
+  private readonly histories = new Map<string, RecordHistory>();
   /** The number of histories at the start of the map that are never dropped. */
   private keptCount: number;
   private readonly otherCountMax: number;
   /** The position of the oldest history, or `null` if none has been dropped yet. */
-  private oldest: Iterator<[string, WriteHistory]> | null = null;
+  private oldest: Iterator<[string, RecordHistory]> | null = null;
   /** The number of the latest failed write among the dropped histories. */
   private droppedFailure = 0;
   /** True if a dropped history had a delete. With a failed write among them, it may still be applied. */
@@ -161,7 +161,7 @@ export class WriteTracker {
   }
 
   /** Returns a time by which a write was certainly superseded, or infinity. */
-  private supersededMsOf(write: number, history: WriteHistory): number {
+  private supersededMsOf(write: number, history: RecordHistory): number {
     if (this.mayHaveFailed(write, history)) return Number.POSITIVE_INFINITY;
     if (write < history.firstWrite) return history.firstAcknowledgedMs;
     if (this.isRecent(write)) return this.supersededMs[write % RECENT_WRITE_COUNT]!;
@@ -169,12 +169,12 @@ export class WriteTracker {
   }
 
   /** Returns a time by which the absence of a record was certainly superseded, or infinity. */
-  private deletedUntilMsOf(history: WriteHistory): number {
+  private deletedUntilMsOf(history: RecordHistory): number {
     if (this.hasDroppedDelete && this.droppedFailure > 0) return Number.POSITIVE_INFINITY;
     return history.deletedUntilMs ?? 0;
   }
 
-  private mayBeDeleted(history: WriteHistory): boolean {
+  private mayBeDeleted(history: RecordHistory): boolean {
     return this.deletedUntilMsOf(history) === Number.POSITIVE_INFINITY;
   }
 
@@ -183,14 +183,14 @@ export class WriteTracker {
   }
 
   /** True if the write may be a failed one from a dropped history, which can win at any time. */
-  private mayHaveFailed(write: number, { firstWrite }: WriteHistory): boolean {
+  private mayHaveFailed(write: number, { firstWrite }: RecordHistory): boolean {
     return write > 0 && write < firstWrite && write <= this.droppedFailure;
   }
 
-  private historyOf(key: string): WriteHistory {
+  private historyOf(key: string): RecordHistory {
     let history = this.histories.get(key);
     if (history === undefined) {
-      history = new WriteHistory(this.writeCount + 1);
+      history = new RecordHistory(this.writeCount + 1);
       if (this.histories.size >= this.keptCount + this.otherCountMax) this.dropOldest();
       this.histories.set(key, history);
     }
@@ -205,7 +205,7 @@ export class WriteTracker {
       for (let count = 0; count < this.keptCount; count++) this.oldest.next();
     }
     for (let left = this.histories.size - this.keptCount; left > 0; left--) {
-      const [key, history] = this.oldest.next().value as [string, WriteHistory];
+      const [key, history] = this.oldest.next().value as [string, RecordHistory];
       this.histories.delete(key);
       if (history.inFlightCount === 0) {
         this.droppedFailure = Math.max(this.droppedFailure, history.lastFailedWrite);

@@ -7,7 +7,7 @@ import { assert } from './assert.ts';
  * A semaphore with `count` slots. The caller acquires a slot before it starts a task, and releases
  * it when the task completes. Only one caller at a time may wait for a slot.
  */
-export class Semaphore {
+export class TaskSlots {
   private readonly count: number;
   private acquiredCount = 0;
   private wake: (() => void) | null = null;

@@ -26,7 +26,7 @@ interface AcknowledgedWrite {
 }
 
 /** The writes of one record. */
-export class WriteHistory {
+export class RecordHistory {
   /** The lowest number that a write of this history can have. Lower numbers precede all of its writes. */
   readonly firstWrite: number;
   firstAcknowledgedMs = Number.POSITIVE_INFINITY;
