@@ -7,6 +7,8 @@
  */
 import { clearProgress } from './progress.ts';
 
+export { formatCount, plural } from '../core/base/format-count.ts';
+
 export interface Output {
   readonly isJson: boolean;
   /** Prints a line of the report to stdout. It does nothing with `--json`. */
@@ -70,11 +72,6 @@ export function formatTable(rows: readonly (readonly string[])[]): string[] {
   );
 }
 
-/** Formats 1234567 as `1,234,567`. */
-export function formatCount(count: number): string {
-  return Math.round(count).toLocaleString('en-US');
-}
-
 /**
  * Formats milliseconds with up to three significant digits, and with at most the three decimal
  * places that are measured.
@@ -87,9 +84,4 @@ export function formatMs(ms: number): string {
 /** Rounds a value to `digits` decimal places, to keep JSON output readable. */
 export function round(value: number, digits: number): number {
   return Math.round(value * 10 ** digits) / 10 ** digits;
-}
-
-/** Formats a count with a singular or plural noun, such as `1 line` or `2 lines`. */
-export function plural(count: number, one: string, many = `${one}s`): string {
-  return `${formatCount(count)} ${count === 1 ? one : many}`;
 }

@@ -1,6 +1,7 @@
 /** Formats counts, percentages and durations for display. */
 
-const counts = new Intl.NumberFormat('en', { maximumFractionDigits: 0 });
+export { formatCount, plural } from '../../../core/base/format-count.ts';
+
 const digits = new Intl.NumberFormat('en', { maximumSignificantDigits: 2 });
 const short = new Intl.NumberFormat('en', { notation: 'compact' });
 
@@ -10,17 +11,9 @@ export function formatPercent(share: number): string {
   return shares.format(share);
 }
 
-export function formatCount(count: number): string {
-  return counts.format(count);
-}
-
 /** Formats a count compactly, such as `1.2K`. */
 export function formatShort(count: number): string {
   return short.format(count);
-}
-
-export function plural(count: number, one: string): string {
-  return `${formatCount(count)} ${one}${count === 1 ? '' : 's'}`;
 }
 
 export function formatMs(ms: number | null): string {
