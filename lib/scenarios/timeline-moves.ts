@@ -1,5 +1,5 @@
 /** The ways in which a module's failed run is shrunk: to fewer events, fewer clients and fewer seconds. */
-import { lowering, type Move, removing } from '../core/base/shrink.ts';
+import { lowering, type Move, removing } from '../sim/internal.ts';
 import { round } from '../terminal/output.ts';
 import { type Fault, formatFault, undoOf } from './fault.ts';
 

@@ -76,6 +76,14 @@ export {
 export { runSeedTwice } from './swarm/determinism.ts';
 export { watchSeed } from './swarm/run-seed.ts';
 export { type RunPlan, type ShrinkProgress, shrinking } from './swarm/shrink.ts';
+export {
+  isSameProblem,
+  lowering,
+  type Move,
+  removing,
+  type Shrunk,
+  shrink,
+} from './swarm/shrinker.ts';
 export { FULL_SWEEP_SEED_COUNT, requiredSometimes } from './swarm/sometimes.ts';
 export { Fingerprint } from './world/fingerprint.ts';
 export { joinObservers } from './world/observers.ts';

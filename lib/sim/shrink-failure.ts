@@ -3,13 +3,13 @@ import { RequestLog } from '../client/request-log.ts';
 import { conclusionsOf } from '../cluster/history/conclusions.ts';
 import { RequestHistory } from '../cluster/history/request-history.ts';
 import { describeResult, isOfMap } from '../cluster/history/request-text.ts';
-import { isSameProblem, lowering, removing, shrink } from '../core/base/shrink.ts';
 import { messageOf } from '../core/errors.ts';
 import { describeKey } from '../core/protocol/describe.ts';
 import { isLinkKind } from './faults/link-faults.ts';
 import type { ShrunkFailure, SimulateFailure, SimulateOptions } from './simulate-options.ts';
 import { SeedRun } from './simulated-run.ts';
 import { formatSeconds, formatStory, STORY_LIMITS, sectionOf } from './story.ts';
+import { isSameProblem, lowering, removing, shrink } from './swarm/shrinker.ts';
 
 type Case = ShrunkFailure['options'];
 

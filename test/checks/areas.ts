@@ -93,6 +93,10 @@ export const areas: Readonly<Record<string, Area>> = {
     paths: 'lib/benchmarking/ lib/virtual-host/ lib/cli/bench lib/cli/paper test/helpers/load/',
     checks: 'unit/bench/ unit/cli/ cli/bench cli/sim- cli/paper bench/timelines',
   },
+  'load generator': {
+    paths: 'lib/scenarios/runner.ts',
+    checks: 'unit/workload/ unit/bench/ unit/cli/ cli/bench cli/cli threads/programs/page',
+  },
   commands: { paths: 'lib/cli/ lib/terminal/ test/helpers/command/', checks: 'unit/cli/ cli/' },
   benchmarks: { paths: 'bench/ test/bench/', checks: 'bench/' },
   package: {

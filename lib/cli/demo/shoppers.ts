@@ -7,8 +7,8 @@ import { ByteReader, ByteWriter } from '../../core/base/bytes.ts';
 import type { Codec } from '../../core/base/codec.ts';
 import { inParallel } from '../../core/base/parallel.ts';
 import { Prng } from '../../core/base/prng.ts';
-import { runOperations } from '../../core/base/runner.ts';
 import { isRingletError } from '../../core/errors.ts';
+import { runOperations } from '../../scenarios/runner.ts';
 import { Latencies } from '../../terminal/latencies.ts';
 
 /** A shopping cart, modeled as a set of numbers. Siblings are merged by set union. */

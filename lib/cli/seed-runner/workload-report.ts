@@ -4,10 +4,10 @@ import { settingText } from '../../benchmarking/engine/comparison/compared-setti
 import { givenZoneFlags, quoteWord } from '../../benchmarking/engine/report/command.ts';
 import { hungPartOf, type Problem } from '../../benchmarking/engine/trial/same-failure.ts';
 import type { TrialOutcome } from '../../benchmarking/engine/trial/trial.ts';
-import type { Shrunk } from '../../core/base/shrink.ts';
 import { failureLink } from '../../local-cluster/web-ui/story-link.ts';
 import { splitFault } from '../../scenarios/processes.ts';
 import type { RunCase } from '../../scenarios/timeline-moves.ts';
+import type { Shrunk } from '../../sim/internal.ts';
 import { formatStory } from '../../sim/internal.ts';
 import { type Output, plural, printable } from '../../terminal/output.ts';
 import { writeOutputFile } from '../../terminal/output-file.ts';

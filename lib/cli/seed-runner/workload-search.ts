@@ -7,8 +7,8 @@
 import { isSameFailure } from '../../benchmarking/engine/trial/same-failure.ts';
 import type { TrialOutcome } from '../../benchmarking/engine/trial/trial.ts';
 import { inParallel } from '../../core/base/parallel.ts';
-import { shrink } from '../../core/base/shrink.ts';
 import { type RunCase, timelineMoves } from '../../scenarios/timeline-moves.ts';
+import { shrink } from '../../sim/internal.ts';
 import { ExitStatus, InputError } from '../../terminal/exit.ts';
 import { formatCount, plural } from '../../terminal/output.ts';
 import { showProgress } from '../../terminal/progress.ts';

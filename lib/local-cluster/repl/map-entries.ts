@@ -1,6 +1,5 @@
 /** Adapts a map to the bucket-like interface through which the REPL reads and writes. */
 
-import { indexConditionsOf } from '../../core/base/index-input.ts';
 import { hasRoundedPart } from '../../core/base/item-key.ts';
 import { isJson } from '../../core/base/json-editing.ts';
 import type { MapKey } from '../../core/base/key.ts';
@@ -18,6 +17,7 @@ import {
   setTypeAdvice,
 } from '../../maps/api/internal.ts';
 import { InputError } from '../../terminal/exit.ts';
+import { indexConditionsOf } from '../index-input.ts';
 import type { Entries } from './command.ts';
 import { LOOKUP_TIMEOUT_MS, MapKeys, nameOfItem } from './map-keys.ts';
 import { checkReadable, keepTypes, shownValue, storedTextOf } from './map-values.ts';

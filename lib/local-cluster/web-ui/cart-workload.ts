@@ -3,8 +3,8 @@
  * a product.
  */
 import { Prng } from '../../core/base/prng.ts';
-import { runOperations } from '../../core/base/runner.ts';
 import type { Timing } from '../../core/base/time.ts';
+import { runOperations } from '../../scenarios/runner.ts';
 import type { Bucket } from '../../simulator.ts';
 
 const CUSTOMER_COUNT = 12;

@@ -11,10 +11,11 @@
  * 1. The shrunk plan violates the same invariant as the original.
  * 2. The result depends only on the plan, the results of `run`, and the budget.
  */
-import { type Move as ShrinkMove, shrinkSteps } from '../../core/base/shrink.ts';
+
 import { defaultLimits } from '../../core/config/limits.ts';
 import { faultKinds, fitPlan, type Plan } from '../plan/plan.ts';
 import type { Violation } from './run-seed.ts';
+import { type Move as ShrinkMove, shrinkSteps } from './shrinker.ts';
 
 /** The progress of shrinking after a run. */
 export interface ShrinkProgress {

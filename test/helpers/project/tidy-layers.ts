@@ -95,7 +95,7 @@ const ranks: readonly (readonly string[])[] = [
   ['lib/testing/listen.ts', 'lib/testing/table-import/'],
   ['lib/testing/try/'],
   ['lib/testing/setup/'],
-  ['lib/local-cluster/history/'],
+  ['lib/local-cluster/history/', 'lib/local-cluster/index-input.ts'],
   ['lib/local-cluster/web-ui/'],
   ['lib/local-cluster/web-ui/browser/', 'lib/local-cluster/servers/'],
   ['lib/local-cluster/daemon/', 'lib/local-cluster/repl/'],

@@ -5,13 +5,13 @@ import {
   selectedIdsOf,
 } from '../../../lib/benchmarking/engine/timeline/cluster-state.ts';
 import { parseEvent } from '../../../lib/benchmarking/engine/timeline/events.ts';
-import { shrink } from '../../../lib/core/base/shrink.ts';
 import { parseCommand } from '../../../lib/local-cluster/repl/repl.ts';
 import { drawChaos, parseChaos } from '../../../lib/scenarios/chaos.ts';
 import { parseFault } from '../../../lib/scenarios/fault.ts';
 import { type RunCase, timelineMoves } from '../../../lib/scenarios/timeline-moves.ts';
 import { Topology } from '../../../lib/scenarios/topology.ts';
 import { parseChanges } from '../../../lib/sim/internal.ts';
+import { shrink } from '../../../lib/sim/swarm/shrinker.ts';
 
 const nodesOf = (count: number, zoneCount = 0) =>
   Array.from({ length: count }, (_, index) => ({

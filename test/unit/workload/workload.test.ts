@@ -11,8 +11,8 @@ import {
 } from '../../../lib/benchmarking/engine/workload/settings.ts';
 import { ByteReader } from '../../../lib/core/base/bytes.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
-import { runOperations } from '../../../lib/core/base/runner.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
+import { runOperations } from '../../../lib/scenarios/runner.ts';
 
 function settingsOf(properties: Record<string, string>): WorkloadSettings {
   return resolveWorkload(new Map(Object.entries(properties)));

@@ -1,7 +1,7 @@
 /** Runs one phase of a benchmark, such as the load, the warm-up or a round, and measures it. */
 import { addAbortListener } from 'node:events';
-import { runOperations } from '../../../core/base/runner.ts';
 import { isRingletError } from '../../../core/errors.ts';
+import { runOperations } from '../../../scenarios/runner.ts';
 import { untilInterrupted } from '../../../terminal/with-cluster.ts';
 import { simulation } from '../simulation/current.ts';
 import { StoreError } from '../targets/store.ts';

@@ -1,5 +1,5 @@
 /** Decides whether two runs have failed in the same way, so that shrinking cannot replace one bug with another. */
-import { isSameProblem } from '../../../core/base/shrink.ts';
+import { isSameProblem } from '../../../sim/internal.ts';
 
 export interface Problem {
   /** `verify` has failed, the module has thrown an error or hung, or Ringlet has broken a guarantee. */

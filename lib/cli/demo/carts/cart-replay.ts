@@ -22,8 +22,8 @@ import { type Backoff, backoffMs } from '../../../core/base/backoff.ts';
 import { hashString } from '../../../core/base/hash.ts';
 import { KeyQueue } from '../../../core/base/key-queue.ts';
 import { inParallel } from '../../../core/base/parallel.ts';
-import { Runner } from '../../../core/base/runner.ts';
 import { isRingletError, messageOf } from '../../../core/errors.ts';
+import { Runner } from '../../../scenarios/runner.ts';
 import { type Cart, cartOf, idOf, linesOf } from './cart.ts';
 import type { InvoiceLine } from './invoices.ts';
 

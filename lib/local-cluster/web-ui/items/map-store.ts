@@ -1,6 +1,5 @@
 /** The Keys panel's adapter for a map, whatever the type of its keys. */
 import { bytesOfText } from '../../../core/base/bytes.ts';
-import { indexConditionsOf } from '../../../core/base/index-input.ts';
 import { hasRoundedPart } from '../../../core/base/item-key.ts';
 import type { MapKey } from '../../../core/base/key.ts';
 import { SAMPLE_COUNT } from '../../../core/base/value-encoding.ts';
@@ -13,6 +12,7 @@ import {
   partTypesOf,
 } from '../../../maps/api/internal.ts';
 import type { ClusterMap, ListedItem } from '../../../simulator.ts';
+import { indexConditionsOf } from '../../index-input.ts';
 import { checkEncoding } from './encoding-check.ts';
 import { type ItemSummary, UNREADABLE_NOTE, type WantedByIndex } from './item-view.ts';
 import {

@@ -1,5 +1,5 @@
 /** Parses the index values that users type into the REPL and the web UI. */
-import { isJson, parseTyped } from './json-editing.ts';
+import { isJson, parseTyped } from '../core/base/json-editing.ts';
 
 type Value = string | number | boolean | null | Date | Uint8Array;
 

@@ -11,8 +11,8 @@
  *    the stall shows the delay, not only the few that were in flight. This avoids coordinated
  *    omission.
  */
-import { TaskSlots } from './task-slots.ts';
-import type { Timing } from './time.ts';
+import { TaskSlots } from '../core/base/task-slots.ts';
+import type { Timing } from '../core/base/time.ts';
 
 interface Work<Operation> {
   /**
