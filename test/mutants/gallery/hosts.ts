@@ -172,9 +172,9 @@ export const hostMutants: readonly Mutant[] = [
     'I34',
     nodes,
     [
-      'workers/host/thread-host.ts',
-      "status !== 'up' && this.hosted.find(member)?.isExcluded === true;",
-      "status !== 'up' && this.hosted.find(member)?.isExcluded !== undefined;",
+      'workers/host/host-notices.ts',
+      "status !== 'up' && nodes.find(member)?.isExcluded === true;",
+      "status !== 'up' && nodes.find(member)?.isExcluded !== undefined;",
     ],
   ),
   sweptOnHost(
@@ -183,9 +183,9 @@ export const hostMutants: readonly Mutant[] = [
     'I36',
     nodes,
     [
-      'workers/host/thread-host.ts',
-      "    this.clients.notify({ type: 'member', member, status: isExcluded",
-      "    if (status !== 'up') this.clients.notify({ type: 'member', member, status: isExcluded",
+      'workers/host/host-notices.ts',
+      "    clients.notify({ type: 'member', member, status: isExcluded",
+      "    if (status !== 'up') clients.notify({ type: 'member', member, status: isExcluded",
     ],
   ),
   sweptOnHost(
@@ -194,7 +194,7 @@ export const hostMutants: readonly Mutant[] = [
     'I34',
     calm,
     [
-      'workers/host/thread-host.ts',
+      'workers/host/host-lifecycle.ts',
       "    if (started.some((node) => 'isRestored' in node && node.isRestored))\n      this.restored = { hasEqualReplicas: haveEqualReplicas(started, membership.ring) };",
       "    const isRestored = started.some((node) => 'isRestored' in node && node.isRestored);\n    this.restored = { hasEqualReplicas: !isRestored || haveEqualReplicas(started, membership.ring) };",
     ],

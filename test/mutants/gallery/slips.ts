@@ -7,7 +7,7 @@ export const slipMutants: readonly Mutant[] = [
     "the host handles a node's failure before the clients have read its last replies",
     'failure notice is read before the reply',
     [
-      'workers/host/thread-host.ts',
+      'workers/host/host-notices.ts',
       'setImmediate(() => setImmediate(() => this.onNodeFailed(notice)));',
       'setImmediate(() => this.onNodeFailed(notice));',
     ],
