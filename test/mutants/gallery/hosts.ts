@@ -154,7 +154,7 @@ export const hostMutants: readonly Mutant[] = [
     'a client keeps its calls and its cache when the socket to its host closes',
     'I36',
     calm,
-    ['workers/shared/open-shared.ts', 'void client.closed.then(() => items.close());'],
+    ['workers/shared/backends.ts', 'void client.closed.then(() => items.close());'],
   ),
   forced(
     'new-host-ignores-leases',
