@@ -42,16 +42,21 @@ export function splitFault(
 export function checkProcessFault(fault: NamedFault, instances: Names, isSimulated: boolean): void {
   for (const name of fault.names) {
     const types = ['kill', 'restart', 'freeze', 'thaw', ...(name === HOST ? [] : ['skew'])];
-    const problem =
-      instances.length === 0
-        ? `The cluster has no node "${name}". A process of that name exists only if a workload module has a \`start\` function.`
-        : name !== HOST && !instances.includes(name)
-          ? `The module has no instance "${name}", but only ${shortList(instances)}. For more, raise \`instances\` in the module.`
-          : !isSimulated
-            ? `On threads, the instances and the host run in one process, so "${name}" cannot have a fault. Add --simulated, or use \`ringlet sim --workload\`.`
-            : !types.includes(fault.type)
-              ? `\`${fault.type}\` does not apply to "${name}". Use one of ${types.join(', ')}.`
-              : null;
-    if (problem !== null) throw new InputError(problem);
+    if (instances.length === 0)
+      throw new InputError(
+        `The cluster has no node "${name}". A process of that name exists only if a workload module has a \`start\` function.`,
+      );
+    if (name !== HOST && !instances.includes(name))
+      throw new InputError(
+        `The module has no instance "${name}", but only ${shortList(instances)}. For more, raise \`instances\` in the module.`,
+      );
+    if (!isSimulated)
+      throw new InputError(
+        `On threads, the instances and the host run in one process, so "${name}" cannot have a fault. Add --simulated, or use \`ringlet sim --workload\`.`,
+      );
+    if (!types.includes(fault.type))
+      throw new InputError(
+        `\`${fault.type}\` does not apply to "${name}". Use one of ${types.join(', ')}.`,
+      );
   }
 }

@@ -23,9 +23,9 @@ const hostKilled = (): Error => new RingletError('RINGLET_INTERRUPTED', 'The hos
 export class HostedCluster {
   /** The Unix time at which each fault of a process has struck, which can be later than its event. */
   readonly struckMs = new Map<Fault, number>();
-  /** Is called with each new host, before its sequencer has served a request. */
+  /** This callback receives each new host, before its sequencer has served a request. */
   onHost: (host: ThreadHost) => void = () => {};
-  /** Is called with each new client, before it is used. */
+  /** This callback receives each new client, before it is used. */
   onClient: (client: Cluster) => void = () => {};
   /** The current host, or the last one while it is down. */
   host!: ThreadHost;

@@ -38,7 +38,7 @@ export function isOfApi(value: object): boolean {
 let depth = 0;
 
 export class InstanceProcess extends VirtualProcess {
-  /** Is called when the application calls `process.exit`. */
+  /** This callback runs when the application calls `process.exit`. */
   onExit: () => void = () => {};
   private readonly connect: (options: ClusterOptions) => Promise<Cluster>;
   private pending: PendingFault | undefined;
@@ -107,7 +107,7 @@ export function interceptApi(cluster: Cluster): void {
   for (const [prototype, methods] of apiOf(cluster)) {
     prototypes.push(prototype);
     for (const name of Object.keys(methods)) {
-      wrap(prototype, name, (target, call) => {
+      interceptMethod(prototype, name, (target, call) => {
         const running = InstanceProcess.running();
         checkOpener(target, running);
         const counted = (): unknown => {
@@ -124,7 +124,7 @@ export function interceptApi(cluster: Cluster): void {
     }
   }
   for (const name of ['map', 'bucket']) {
-    wrap(Cluster.prototype, name, (target, open) => {
+    interceptMethod(Cluster.prototype, name, (target, open) => {
       const collection = open() as object;
       openers.set(collection, openers.get(target) ?? null);
       return collection;
@@ -143,7 +143,7 @@ export function interceptApi(cluster: Cluster): void {
     };
     return work.call(this, acknowledged, options);
   };
-  wrap(process, 'exit', (_, exit) => {
+  interceptMethod(process, 'exit', (_, exit) => {
     const running = InstanceProcess.running();
     if (running === undefined) return exit();
     running.onExit();
@@ -151,10 +151,11 @@ export function interceptApi(cluster: Cluster): void {
   });
 }
 
+/** Throws if a process uses an object that another process has opened. */
 function checkOpener(target: object, running: InstanceProcess | undefined): void {
-  const opener =
-    openers.get(target) ?? (target instanceof Cluster || openers.has(target) ? null : undefined);
-  if (opener === undefined || opener === (running ?? null)) return;
+  if (!openers.has(target) && !(target instanceof Cluster)) return;
+  const opener = openers.get(target) ?? null;
+  if (opener === (running ?? null)) return;
   const user = running === undefined ? 'Code outside the instances' : `Instance ${running.name}`;
   const origin =
     opener === null
@@ -167,7 +168,8 @@ function checkOpener(target: object, running: InstanceProcess | undefined): void
   );
 }
 
-function wrap(
+/** Replaces a method with one that calls `around`, which decides whether and when the original runs. */
+function interceptMethod(
   prototype: object,
   name: string,
   around: (target: object, call: () => unknown) => unknown,
