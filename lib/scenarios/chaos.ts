@@ -20,7 +20,7 @@ import { faultAt, type TimedFault } from './player.ts';
 import { HOST } from './processes.ts';
 import type { Topology } from './topology.ts';
 
-/** What a fault occupies while it lasts. `all` waits for the end of the other faults of nodes, and they for its end. */
+/** A fault occupies its scope while it lasts. A fault with the scope `all` never overlaps another fault of nodes. */
 const scopes = {
   kill: 'node',
   freeze: 'node',

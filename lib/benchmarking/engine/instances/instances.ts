@@ -4,7 +4,7 @@ import type { Cluster } from '../../../index.ts';
 import type { Supervisor } from '../module/supervisor.ts';
 import { redirectOpening } from './cluster-opening.ts';
 
-/** What one start of an instance has for itself. */
+/** Each start of an instance gets its own set of these resources. */
 export interface InstanceResources {
   readonly cluster: Cluster;
   readonly signal: AbortSignal;

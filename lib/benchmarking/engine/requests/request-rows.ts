@@ -36,7 +36,7 @@ export interface Row {
   readonly count: number;
 }
 
-/** What the first rows of a file reveal about all of them. */
+/** A survey infers the format of a file from its first rows. */
 export interface Survey {
   readonly file: string;
   readonly options: ColumnOptions;

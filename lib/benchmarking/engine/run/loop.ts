@@ -1,4 +1,4 @@
-/** What a phase needs to know about its kind of load. All times count from the start of the phase. */
+/** A loop describes the load of a phase. All times count from the start of the phase. */
 import type { Measurement } from './measurement.ts';
 import type { Sample } from './task.ts';
 

@@ -34,7 +34,7 @@ export interface Observations {
   readonly work: Record<string, SampledWork> | null;
   /** Where an open loop started to fall behind. It is `null` if the rate was sustained. */
   readonly fellBehind: FellBehind | null;
-  /** What limited a closed loop or made an open loop fall behind, if that was not the store. */
+  /** This names the resource that limited a closed loop or made an open loop fall behind, unless it was the store. */
   readonly bottleneck: Bottleneck | null;
   /** The number of operations whose start the limit on operations in flight has delayed. */
   readonly heldBack: number;

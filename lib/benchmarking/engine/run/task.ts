@@ -20,7 +20,7 @@ export interface Work {
   readonly items: number;
 }
 
-/** What an operation observed when it read from the target. */
+/** An operation reports the outcome of its read in this form. */
 export interface TaskResult {
   readonly isFound: boolean;
   /** True if no record was found because the workload has deleted it. */

@@ -23,7 +23,7 @@ export interface ItemKey extends Collection {
 /** The use of one key by a call. */
 export interface Touch extends ItemKey {
   readonly isWrite: boolean;
-  /** What the call did with the key, such as `read 5`. It is empty if the text of the call shows that. */
+  /** This describes the call's use of the key, such as `read 5`. It is empty if the text of the call shows that. */
   detail: string;
 }
 
