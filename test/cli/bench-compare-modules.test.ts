@@ -53,6 +53,14 @@ test.serial('each module runs its own operations, and a failed verify names it',
   t.regex(html, /Latency of set.*Latency of twice/s);
 });
 
+test.serial('the headline of a timeline mentions unchecked writes last', async (t) => {
+  const out = path.join(temporaryFolder(t), 'report.html');
+  const modules = compare(t, { 'a.mts': moduleOf(), 'b.mts': moduleOf() });
+  await simulate(...modules, '--at', '1s heal', '--out', out);
+  const headline = /<h1>No operations failed and the p99 .*; lost writes were not checked/;
+  t.regex(fs.readFileSync(out, 'utf8'), headline);
+});
+
 test.serial('modules share neither a cluster nor the files that they import', async (t) => {
   const text = `import { names } from './state.mjs';
     import common from './state.cjs';

@@ -140,8 +140,9 @@ function headlineOf(sides: readonly TimelineSide[]): string {
     plan.objectives === null
   )
     return [describeLoad(sides), ...missed].join('; ');
+  const losses = describeLosses(sides);
   const clauses = [
-    describeLosses(sides),
+    ...(losses === null ? [] : [losses]),
     ...(missed.length > 0 ? missed : ['no operations failed']),
   ];
   const peakOf = ({ results }: TimelineSide): number =>
@@ -156,7 +157,11 @@ function headlineOf(sides: readonly TimelineSide[]): string {
     );
   }
   const hasLoadResult = plan.curve !== null && sides.some(({ run }) => run.fellBehind !== null);
-  return `${formatList(clauses)}${hasLoadResult ? `; ${describeLoad(sides).replace(/^The/, 'the')}` : ''}`;
+  return [
+    formatList(clauses).replace(/^no /, 'No '),
+    ...(hasLoadResult ? [describeLoad(sides).replace(/^The/, 'the')] : []),
+    ...(losses === null ? ['lost writes were not checked'] : []),
+  ].join('; ');
 }
 
 /** Names the rate at which each side fell behind, or else the highest one that it completed in time. */
@@ -175,12 +180,13 @@ function describeLoad(sides: readonly TimelineSide[]): string {
   return formatList(texts);
 }
 
-function describeLosses(sides: readonly TimelineSide[]): string {
+/** Returns `null` if no loss was found, but a side was not checked. */
+function describeLosses(sides: readonly TimelineSide[]): string | null {
   const losses = sides.map(({ results }) => results.loss);
   const count = losses.reduce((sum, loss) => sum + (loss?.lostWrites ?? 0), 0);
   if (count > 0)
     return `${plural(count, 'acknowledged write')} ${count === 1 ? 'was' : 'were'} lost`;
-  if (losses.includes(null)) return 'Lost writes were not checked';
+  if (losses.includes(null)) return null;
   return `No ${losses.every((loss) => loss!.isComplete) ? 'acknowledged' : 'checked'} writes were lost`;
 }
 
