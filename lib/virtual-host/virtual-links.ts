@@ -1,5 +1,7 @@
 /** The message ports and sockets of virtual time. Real ones deliver their messages through real I/O. */
 import { EventEmitter } from 'node:events';
+import { assert } from '../core/base/assert.ts';
+import { fillsBuffer, isBytes } from '../core/base/bytes.ts';
 import type { TaskOwner, VirtualLoop } from './virtual-loop.ts';
 import type { VirtualProcess } from './virtual-process.ts';
 
@@ -74,9 +76,14 @@ export class VirtualPort extends LinkEnd {
     return join(create(), create());
   }
 
+  /** Like a real port, it detaches the transferred buffers, so a sender that reuses one fails. */
   postMessage(message: unknown, transfer: readonly unknown[] = []): void {
     const hasPorts = transfer.some((one) => one instanceof VirtualPort);
-    const copy = hasPorts ? cloneAroundPorts(message) : structuredClone(message);
+    const isShared = isBytes(message) && transfer.length > 0 && !fillsBuffer(message);
+    assert(!isShared, 'a reused buffer is never visible to two owners');
+    const copy = hasPorts
+      ? cloneAroundPorts(message)
+      : structuredClone(message, { transfer: transfer as ArrayBuffer[] });
     if (!this.destroyed && !this.other.destroyed) this.other.accept(copy);
   }
 

@@ -1,6 +1,8 @@
 /** The real host in virtual time: its processes, the sweep that runs on them, and the bugs that it has found. */
 import test from 'ava';
 import { nodeAddress } from '../../lib/core/base/address.ts';
+import { allocateBytes } from '../../lib/core/base/bytes.ts';
+import { VirtualPort } from '../../lib/virtual-host/virtual-links.ts';
 import { VirtualLoop } from '../../lib/virtual-host/virtual-loop.ts';
 import { VirtualProcess } from '../../lib/virtual-host/virtual-process.ts';
 import { playOnHost, runHostSeed } from '../helpers/real-host/run-host-seed.ts';
@@ -22,6 +24,15 @@ test.serial('a paused process runs its tasks late, and a killed one never does',
   loop.schedule(30, () => paused!.resume());
   await loop.sleep(50);
   t.deepEqual(events, ['killed released at 5', 'paused ran at 30']);
+});
+
+test.serial('a port takes a buffer from its sender, and rejects one that is reused', (t) => {
+  const [near] = VirtualPort.createPair(new VirtualLoop(), () => 0);
+  const own = new Uint8Array(100);
+  near.postMessage(own, [own.buffer]);
+  t.is(own.length, 0);
+  const pooled = allocateBytes(100);
+  t.throws(() => near.postMessage(pooled, [pooled.buffer]), { message: /two owners/ });
 });
 
 test.serial('a seed repeats exactly, although processes fail in it', async (t) => {

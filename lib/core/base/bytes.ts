@@ -175,6 +175,11 @@ const KEPT_BYTES_MAX = 1 << 20;
 /** The room that a writer leaves after a large value, so that the next fields do not double its buffer. */
 const SPARE_BYTES = 1024;
 
+/** Returns true if a view leaves no room for other data in its buffer, unlike one into a slab or a writer. */
+export function fillsBuffer({ buffer, byteOffset, length }: Uint8Array): boolean {
+  return byteOffset === 0 && buffer.byteLength - length <= SPARE_BYTES;
+}
+
 export class ByteWriter {
   private bytes: Uint8Array<ArrayBuffer>;
   private view: DataView;
@@ -296,7 +301,8 @@ export class ByteWriter {
     // buffer.
     if (length <= KEPT_BYTES_MAX) return bytes.slice(0, length);
     this.restart();
-    if (bytes.length - length <= SPARE_BYTES) return bytes.subarray(0, length);
+    const taken = bytes.subarray(0, length);
+    if (fillsBuffer(taken)) return taken;
     // The buffer is trimmed, because up to half of it may be unused. Unused space slows down
     // sending large values between threads.
     return new Uint8Array(bytes.buffer.transfer(length));

@@ -11,6 +11,16 @@ const everyRead = 'the reads of maps keep their guarantees';
 
 export const realHostMutants: readonly Mutant[] = [
   onHost(
+    'writer-transfers-its-buffer',
+    'a writer hands out the buffer that it reuses, which the receiver of a frame then owns too',
+    'a seed repeats exactly',
+    [
+      'lib/core/base/bytes.ts',
+      'return bytes.slice(0, length);',
+      'return bytes.subarray(0, length);',
+    ],
+  ),
+  onHost(
     'overtaken-read-is-retried',
     'after a failover, a read is repeated although it can then see a later write of its client',
     'sees no later write of its client',
