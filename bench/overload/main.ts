@@ -14,7 +14,7 @@ import { positive, runCommand } from '../harness/command.ts';
 import { buildPackage, OWN_CHECKOUT } from '../harness/package.ts';
 import { runProgram } from '../harness/run-program.ts';
 import { createRoot } from '../stages/comparison.ts';
-import type { StepSetup } from './workload.ts';
+import type { StepPeaks, StepSetup } from './workload.ts';
 
 interface OverloadArguments {
   readonly workloads: readonly StepSetup['workload'][];
@@ -33,7 +33,7 @@ const SIDE_PHASE_SECONDS = 10;
 const RECOVERY_LOAD = 0.5;
 
 const HEAD = [
-  ...['load', 'ok/s', 'share', 'rejected', 'failed', 'p50 ms', 'p99 ms', 'peak MiB'],
+  ...['load', 'ok/s', 'share', 'rejected', 'failed', 'p50 ms', 'p99 ms', 'peak MiB', 'calls'],
   ...['then p50', 'then p99', 'then err'],
 ];
 
@@ -41,7 +41,7 @@ const help = `
 "ok/s" counts the operations that succeed while the load lasts, and "share"
 compares them with the capacity. "rejected" counts RINGLET_OVERLOADED, and
 "failed" all other errors. Nothing is retried. Latencies are those of successes,
-from the time when they were due.
+from the time when they were due. "calls" is the peak of the unfinished calls.
 
 The load then pauses for as long as it has lasted. The "then" columns show the
 same cluster afterward, at half of its capacity for up to ${SIDE_PHASE_SECONDS} seconds.`;
@@ -85,7 +85,7 @@ async function runStep(
   return {
     ...{ workload, load, opsPerSecond, share: load ? opsPerSecond / capacity : 1, p50, p99 },
     ...{ rejected, failed: errors - rejected, errorsByCode, notStarted: run.notStarted },
-    peakMiB: Number(fs.readFileSync(step.memoryFile, 'utf8')),
+    ...(JSON.parse(fs.readFileSync(step.memoryFile, 'utf8')) as StepPeaks),
     recovery: { errors: last.errors, p50: last.p50, p99: last.p99 },
   };
 }
@@ -110,7 +110,7 @@ async function runOverload(given: OverloadArguments, signal: AbortSignal): Promi
         `${Math.round(100 * row.share)}%`,
         ...[row.rejected, row.failed].map(formatCount),
         ...[row.p50, row.p99].map(formatLatency),
-        formatCount(row.peakMiB),
+        ...[row.peakMiB, row.peakCallCount].map(formatCount),
         ...(load ? [formatLatency(p50), formatLatency(p99), formatCount(errors)] : []),
       ]);
     }

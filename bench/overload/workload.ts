@@ -4,8 +4,14 @@ import { defineWorkload, type SetupContext } from '../../lib/benchmarking/define
 
 export interface StepSetup {
   readonly workload: 'transfers' | 'bookings';
-  /** The file that receives the peak memory of the process, in MiB. */
+  /** The file that receives the {@link StepPeaks} as JSON. */
   readonly memoryFile: string;
+}
+
+/** The peak memory of the process, and the largest number of calls that were unfinished at once. */
+export interface StepPeaks {
+  readonly peakMiB: number;
+  readonly peakCallCount: number;
 }
 
 type Operation = () => Promise<unknown>;
@@ -47,8 +53,24 @@ async function bookings({ cluster }: SetupContext): Promise<Operation> {
 
 const step = JSON.parse(process.env.OVERLOAD_STEP!) as StepSetup;
 
+let callCount = 0;
+let peakCallCount = 0;
+const onSettled = () => void callCount--;
+
+function runCounted(operation: Operation): Promise<unknown> {
+  peakCallCount = Math.max(peakCallCount, ++callCount);
+  const running = operation();
+  running.then(onSettled, onSettled);
+  return running;
+}
+
+function savePeaks(): void {
+  const peaks: StepPeaks = { peakMiB: process.resourceUsage().maxRSS / 1024, peakCallCount };
+  fs.writeFileSync(step.memoryFile, JSON.stringify(peaks));
+}
+
 export default defineWorkload({
   setup: { transfers, bookings }[step.workload],
-  operations: { [step.workload]: { run: ({ state }) => state() } },
-  teardown: () => fs.writeFileSync(step.memoryFile, `${process.resourceUsage().maxRSS / 1024}`),
+  operations: { [step.workload]: { run: ({ state }) => runCounted(state) } },
+  teardown: savePeaks,
 });
