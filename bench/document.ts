@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- document PATH...`: writes the tables and the chart of `docs/benchmark.md` from the
+ * `npm run bench -- document PATH...`: writes the tables and the chart of `docs/results.md` from the
  * saved results of `npm run bench -- ycsb` and `npm run bench -- cost`.
  *
  * Invariant: all figures of the page come from one commit and one machine. Every block is therefore

@@ -24,7 +24,7 @@ const rows: readonly (readonly [name: string, file: string, description: string]
   ],
   ['ablations', 'bench/ablations/main.ts', 'measure what each fast path of maps saves'],
   ['page', 'test/helpers/browser/page-cost.ts', 'measure the overhead of the web UI'],
-  ['document', 'bench/document.ts', 'write results into docs/benchmark.md'],
+  ['document', 'bench/document.ts', 'write results into docs/results.md'],
 ];
 const subcommands = new Map<string, Subcommand>(
   rows.map(([name, file, description]) => [name, { description, program: [file] }]),
@@ -33,7 +33,7 @@ for (const [name, { description }] of Object.entries(scenarios)) {
   subcommands.set(name, { description, program: ['bench/timelines/main.ts', name] });
 }
 
-/** One short trial of the cases in the CPU time table of `docs/benchmark.md`. */
+/** One short trial of the cases in the CPU time table of `docs/results.md`. */
 const DEFAULT_ARGUMENTS =
   'cost web-full web-shared-full job-1 job-50 --no-floor --trials 1 --rounds 4';
 

@@ -1,4 +1,4 @@
-/** Formats the results of the cost benchmark as a table of `docs/benchmark.md`. */
+/** Formats the results of the cost benchmark as a table of `docs/results.md`. */
 import { formatFigure } from '../harness/measurement.ts';
 import { markdownTable } from '../harness/page.ts';
 import { caseNames, cases } from './cases.ts';

@@ -2,7 +2,7 @@
 import { fileURLToPath } from 'node:url';
 import { InputError } from '../../lib/terminal/exit.ts';
 
-export const PAGE = 'docs/benchmark.md';
+export const PAGE = 'docs/results.md';
 export const pageFile = fileURLToPath(new URL(`../../${PAGE}`, import.meta.url));
 
 /** The smallest number of runs behind a published table. */

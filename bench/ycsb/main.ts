@@ -1,5 +1,5 @@
 /**
- * The benchmark `npm run bench -- ycsb`, which measures the YCSB tables of `docs/benchmark.md`. It saves
+ * The benchmark `npm run bench -- ycsb`, which measures the YCSB tables of `docs/results.md`. It saves
  * each run in a file and leaves the checkout unchanged, so that all runs have the same commit.
  */
 import fs from 'node:fs';

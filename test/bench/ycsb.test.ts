@@ -24,7 +24,7 @@ test.serial('every store begins the scans of YCSB E with only the loaded records
 });
 
 test.serial('the YCSB comparison writes its table and its chart to a page', async (t) => {
-  const page = path.join(folder, 'benchmark.md');
+  const page = path.join(folder, 'results.md');
   fs.copyFileSync(pageFile, page);
   // The test must not install packages, so a store without its client is treated as missing.
   const etcd = hasPackages(stores.etcd) ? findProgram('etcd') : null;
