@@ -249,6 +249,11 @@ async function* unpack(chunks: Chunks, name: string, type: Compression): AsyncGe
   try {
     yield* output;
   } catch (error) {
+    if (codeOf(error) === 'ZSTD_error_frameParameter_windowTooLarge') {
+      const problem = 'its zstd window is larger than 128 MiB';
+      const advice = 'Decompress it first, for example with `zstd -d --long=31`.';
+      throw inputErrorOf(`Cannot decompress ${name}`, problem, advice);
+    }
     const cause = codeOf(error) === 'Z_BUF_ERROR' ? `the ${type} data is truncated` : error;
     throw inputErrorOf(`Cannot decompress ${name}`, cause, 'Copy or download the file again.');
   }

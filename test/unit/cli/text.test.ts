@@ -209,6 +209,17 @@ test('the text reader rejects zstd data that is truncated or followed by other d
   await refuse(Buffer.from(frame).fill(0, frame.length - 4), /^Cannot decompress .*checksum/);
 });
 
+test('the text reader advises decompressing zstd data whose window is too large', async (t) => {
+  // The frame has the given window descriptor and one raw block with the text "a\n".
+  const frameOf = (windowLog: number) =>
+    Buffer.of(0x28, 0xb5, 0x2f, 0xfd, 0, (windowLog - 10) << 3, 0x11, 0, 0, 0x61, 0x0a);
+  t.deepEqual(await withFile(frameOf(27), readLines), ['a']);
+  await t.throwsAsync(withFile(frameOf(28), readLines), {
+    name: 'InputError',
+    message: /window is larger than 128 MiB\. Decompress it first/,
+  });
+});
+
 test('the text reader enforces its line and file size limits, even for a gzip bomb [slow]', async (t) => {
   const message = /^Line 2 of .* is longer than the limit of 1 MiB\./;
   for (const character of ['x', '\r']) {
