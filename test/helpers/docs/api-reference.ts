@@ -1,11 +1,11 @@
 /**
- * Generates a reference page for each entry point from its public declarations and their doc
+ * Generates the reference pages of each entry point from its public declarations and their doc
  * comments. Each declaration is described once. Other entry points that export it, and other types
  * that inherit it, link to that description.
  */
 import ts from 'typescript';
 import { descriptionOf, tagsOf } from './doc-comments.ts';
-import type { EntryPoint } from './entry-points.ts';
+import { type EntryPoint, pagesOf } from './entry-points.ts';
 import { commonLimits } from './generated-parts.ts';
 import { anchorOf, listOf } from './markdown.ts';
 import { isInternal, nameOf, PublicDeclarations } from './public-declarations.ts';
@@ -42,16 +42,18 @@ export function referencePages(
   checker: ts.TypeChecker,
 ): { record: string; text: string }[] {
   const reference = new Reference(modules, checker);
-  return modules.map((module) => ({
-    record: `docs/${module.page}`,
-    text: reference.describeModule(module),
-  }));
+  return modules.flatMap((module) =>
+    pagesOf(module).map((page) => ({
+      record: `docs/${page}`,
+      text: reference.describePage(module, page),
+    })),
+  );
 }
 
 class Reference {
   private readonly declarations: PublicDeclarations;
-  /** The page of each symbol, which is that of the first entry point to export or mention it. */
-  private readonly pages = new Map<ts.Symbol, string>();
+  /** The entry point that describes each symbol, which is the first one to export or mention it. */
+  private readonly homes = new Map<ts.Symbol, Module>();
   /** The type under which each member is described. */
   private readonly owners = new Map<ts.Declaration, ts.Symbol>();
 
@@ -60,12 +62,12 @@ class Reference {
       checker,
       modules.flatMap(({ exported }) => exported),
     );
-    for (const { page, exported } of modules) this.place(sorted(exported), page);
+    for (const module of modules) this.place(sorted(module.exported), module);
     // The loop also visits the types that it adds to the map.
-    for (const [symbol, page] of this.pages) {
+    for (const [symbol, module] of this.homes) {
       const members = this.declarations.membersOf(symbol);
       for (const node of [...symbol.declarations!, ...members]) {
-        this.place(this.declarations.signatureOf(node).types, page);
+        this.place(this.declarations.signatureOf(node).types, module);
       }
       for (const member of members) {
         const isDeclaredHere = symbol.declarations!.some((node) => node === member.parent);
@@ -74,20 +76,22 @@ class Reference {
     }
   }
 
-  describeModule({ name, page, exported }: Module): string {
-    const symbols = sorted([...this.pages.keys()].filter((one) => this.pages.get(one) === page));
+  describePage(module: Module, page: string): string {
+    const { name, exported, topics } = module;
+    const topic = topics.find((one) => one.page === page);
+    const symbols = sorted([...this.homes.keys()].filter((one) => this.pageOf(one) === page));
+    const reexports = exported.filter((one) => (this.homes.get(one) ?? module) !== module);
     const own = symbols.filter((symbol) => exported.includes(symbol));
     const values = own.filter(isValue);
     const section = (head: string, members: readonly ts.Symbol[]): string[] =>
       members.length === 0 ? [] : [head, ...members.map((one) => this.describeSymbol(one, page))];
     return `${paragraphs([
-      `# API of \`${name}\``,
+      `# API of \`${name}\`${topic === undefined ? '' : `: ${topic.title}`}`,
       '<!-- Generated from the doc comments by `npm run docs`. -->',
       ['[All entry points](api.md)', ...values.map((one) => this.link(one, page))].join(' ·\n'),
-      this.describeReexports(
-        sorted(exported).filter((symbol) => this.pages.has(symbol) && !own.includes(symbol)),
-        page,
-      ),
+      ...(topic === undefined
+        ? [describeTopics(module), this.describeReexports(sorted(reexports), page)]
+        : [`[Another page](${module.page}) describes \`Cluster\`, codecs and errors.`]),
       ...section('## Classes, functions and constants', values),
       ...section(
         '## Types',
@@ -100,11 +104,17 @@ class Reference {
     ])}\n`;
   }
 
-  private place(symbols: readonly ts.Symbol[], page: string): void {
+  private place(symbols: readonly ts.Symbol[], module: Module): void {
     for (const symbol of symbols) {
-      if (this.pages.has(symbol) || symbol.declarations!.some(isInternal)) continue;
-      this.pages.set(symbol, page);
+      if (this.homes.has(symbol) || symbol.declarations!.some(isInternal)) continue;
+      this.homes.set(symbol, module);
     }
+  }
+
+  private pageOf(symbol: ts.Symbol): string {
+    const { page, topics } = this.homes.get(symbol)!;
+    const { fileName } = symbol.declarations![0]!.getSourceFile();
+    return topics.find(({ directory }) => fileName.includes(`/dist/${directory}`))?.page ?? page;
   }
 
   private describeReexports(symbols: readonly ts.Symbol[], page: string): string {
@@ -158,7 +168,7 @@ class Reference {
   }
 
   private link(symbol: ts.Symbol, from: string): string {
-    const page = this.pages.get(symbol)!;
+    const page = this.pageOf(symbol);
     return `[\`${symbol.name}\`](${page === from ? '' : page}#${anchorOf(symbol.name)})`;
   }
 
@@ -167,6 +177,11 @@ class Reference {
     if (text === '') return '';
     return text.includes('`') ? `\`\` ${text} \`\`` : `\`${text}\``;
   }
+}
+
+function describeTopics({ topics }: Module): string {
+  const links = topics.map(({ title, page }) => `[${title}](${page})`);
+  return links.length === 0 ? '' : `Separate pages describe ${listOf(links)}.`;
 }
 
 function isValue({ flags }: ts.Symbol): boolean {

@@ -2,6 +2,13 @@
 import path from 'node:path';
 import { readText } from '../project/project-files.ts';
 
+/** A further reference page of an entry point, for the declarations of one source directory. */
+export interface Topic {
+  readonly title: string;
+  readonly page: string;
+  readonly directory: string;
+}
+
 export interface EntryPoint {
   /** The import specifier, such as `ringlet/jobs`. */
   readonly name: string;
@@ -9,9 +16,16 @@ export interface EntryPoint {
   readonly file: string;
   /** The path of the API record. */
   readonly record: string;
-  /** The name of the reference page in `docs/`. */
+  /** The name of the reference page in `docs/`, which describes whatever belongs to no topic. */
   readonly page: string;
+  readonly topics: readonly Topic[];
 }
+
+/** The main entry point is too large for one page. */
+const mainTopics: readonly Topic[] = [
+  { title: 'maps', page: 'api-maps.md', directory: 'lib/maps/' },
+  { title: 'buckets', page: 'api-buckets.md', directory: 'lib/client/' },
+];
 
 const manifest = JSON.parse(readText('package.json')) as {
   exports: Record<string, { types?: string }>;
@@ -22,6 +36,13 @@ export const entryPoints: readonly EntryPoint[] = Object.entries(manifest.export
     if (types === undefined) return [];
     const name = path.posix.join('ringlet', subpath);
     const stem = path.posix.basename(name);
-    return { name, file: types, record: `test/package/${stem}.api.md`, page: `api-${stem}.md` };
+    const topics = subpath === '.' ? mainTopics : [];
+    const record = `test/package/${stem}.api.md`;
+    return { name, file: types, record, page: `api-${stem}.md`, topics };
   },
 );
+
+/** Returns the names of all reference pages of an entry point. */
+export function pagesOf({ page, topics }: EntryPoint): string[] {
+  return [page, ...topics.map((topic) => topic.page)];
+}

@@ -3,25 +3,37 @@
  * `test/package/package.test.ts` checks that these pages match the package.
  */
 import test from 'ava';
-import { entryPoints } from '../../helpers/docs/entry-points.ts';
+import { entryPoints, pagesOf } from '../../helpers/docs/entry-points.ts';
 import { documents } from '../../helpers/docs/markdown.ts';
 import { readText } from '../../helpers/project/project-files.ts';
 
-const texts = entryPoints.map(({ page }) => readText(`docs/${page}`));
+const pages = entryPoints.flatMap(pagesOf);
+const texts = pages.map((page) => readText(`docs/${page}`));
 const reference = texts.join('\n');
 
 function repeated(items: readonly string[]): string[] {
   return items.filter((item, index) => items.indexOf(item) !== index);
 }
 
-test('API reference: each entry point has one page, and the index links to it', (t) => {
+test('API reference: each entry point has its pages, and the index links to them', (t) => {
   t.deepEqual(
     documents.filter((name) => name.startsWith('docs/api-')).sort(),
-    entryPoints.map(({ page }) => `docs/${page}`).sort(),
+    pages.map((page) => `docs/${page}`).sort(),
   );
   for (const { name, page } of entryPoints) {
     t.true(readText('docs/api.md').includes(`[\`${name}\`](${page})`), name);
   }
+  for (const page of pages) t.true(readText('docs/api.md').includes(`](${page})`), page);
+});
+
+test('API reference: clusters, maps and buckets are on separate pages', (t) => {
+  const pagesWith = (name: string) =>
+    pages.filter((_page, index) => texts[index]!.includes(`\n### ${name}\n`));
+  t.deepEqual(['Cluster', 'ClusterMap', 'Bucket'].map(pagesWith), [
+    ['api-ringlet.md'],
+    ['api-maps.md'],
+    ['api-buckets.md'],
+  ]);
 });
 
 test('API reference: every export has a section, except for the internal simulation engine', (t) => {
