@@ -1,4 +1,4 @@
-/** The recipes of `docs/recipes.md` are correct with concurrent callers, and across a restart. */
+/** The recipes of `docs/recipes.md` and `docs/testing.md` work with concurrent callers, and across a restart. */
 import fs from 'node:fs';
 import path from 'node:path';
 import { promisify } from 'node:util';
@@ -160,7 +160,7 @@ test('the Keyv and abstract-level adapters return one value for a contended key'
 });
 
 test('failed logins are counted', async (t) => {
-  const run = section('Unit tests');
+  const run = statementsOf('docs/testing.md', 'Unit tests');
   const { recordFailure } = await run<{
     recordFailure(store: object, user: string): Promise<number>;
   }>({}, 'function recordFailure');
