@@ -143,7 +143,8 @@ export interface ClusterOptions {
   readonly warmUpMs?: number | undefined;
   /**
    * Whether closing the cluster flushes the write buffers. With `false`, it
-   * [closes quickly](operating.md#close-quickly). No write is lost in either case.
+   * [closes quickly](operating.md#close-quickly). No write is lost in either case. A host that
+   * [has a successor](operating.md#failover) flushes only if you pass `true` explicitly.
    *
    * @default true
    */
