@@ -72,7 +72,7 @@ function errorSections(): string {
     const { definite, advice } = errorCodes[name];
     const outcome =
       definite === true ? '' : ' *A write that fails this way may have been applied.*';
-    sections.push(`### ${name}`, `${descriptionOf(node)}${outcome}`, `**What to do:** ${advice}`);
+    sections.push(`### ${name}`, `${descriptionOf(node)}${outcome}`, `**Advice:** ${advice}`);
   });
   return sections.join('\n\n');
 }
