@@ -1,5 +1,5 @@
 /**
- * The parts of the docs that are generated from the source: error codes, options and REPL commands.
+ * The parts of the docs that are generated from the source: error codes and options.
  * Each part is enclosed in `<!-- begin: name -->` and `<!-- end: name -->`.
  */
 import ts from 'typescript';
@@ -7,7 +7,6 @@ import { errorCodes } from '../../../lib/core/error-codes.ts';
 import type { ErrorCode } from '../../../lib/core/errors.ts';
 import { readText } from '../project/project-files.ts';
 import { parseSource, walk } from '../project/tidy-sources.ts';
-import { replCommandList } from './command-help.ts';
 import { descriptionOf, tagsOf } from './doc-comments.ts';
 
 /** The cluster options that most applications set, which the configuration page lists first. */
@@ -38,8 +37,7 @@ const parts: Readonly<Record<string, () => string | Promise<string>>> = {
   errors: errorSections,
   limits: () => memberTable('Limit', 'Limits', (name) => commonLimits.includes(name)),
   options: () => memberTable('Option', 'ClusterOptions', (name) => !commonOptions.includes(name)),
-  repl: replCommandList,
-};
+  };
 
 /**
  * Returns `document` with all generated parts up to date.
