@@ -1,4 +1,4 @@
-/** Reads the help that the CLI and the REPL print, so that the docs can be checked against it. */
+/** Reads the help that the CLI prints, so that the docs can be checked against it. */
 import { runBriefly } from '../command/command.ts';
 
 /** Returns the help of a command and all its subcommands, keyed by words such as `replay carts`. */
@@ -15,19 +15,8 @@ export async function helpScreens(words: readonly string[] = []): Promise<Map<st
   return screens;
 }
 
-/** Returns a Markdown list with the names of the REPL's commands under each heading of its help. */
-export async function replCommandList(): Promise<string> {
-  const args = ['start', '--nodes', '3', '--threads', '1', '--durability', 'memory'];
-  const sections = (await outputOf(args, 'help')).matchAll(/^(\w.*:)((?:\n {2}.*)+)/gm);
-  const items = [...sections].map(([, heading, rows]) => {
-    const names = [...new Set(rows!.match(/(?<=^ {2})[\w-]+/gm))];
-    return `- **${heading}** ${names.map((name) => `\`${name}\``).join(', ')}`;
-  });
-  return items.join('\n');
-}
-
-async function outputOf(args: readonly string[], input = ''): Promise<string> {
-  const { status, stdout, stderr } = await runBriefly(args, { input });
+async function outputOf(args: readonly string[]): Promise<string> {
+  const { status, stdout, stderr } = await runBriefly(args);
   if (status !== 0) throw new Error(`ringlet ${args.join(' ')} failed: ${stderr}`);
   return stdout;
 }

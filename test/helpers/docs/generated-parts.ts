@@ -32,7 +32,7 @@ export const commonLimits = [
   'sessionKeyCountMax',
 ];
 
-const parts: Readonly<Record<string, () => string | Promise<string>>> = {
+const parts: Readonly<Record<string, () => string>> = {
   common: () => memberTable('Option', 'ClusterOptions', (name) => commonOptions.includes(name)),
   errors: errorSections,
   limits: () => memberTable('Limit', 'Limits', (name) => commonLimits.includes(name)),
@@ -44,7 +44,7 @@ const parts: Readonly<Record<string, () => string | Promise<string>>> = {
  *
  * @throws {Error} if a part is unknown or has no end marker
  */
-export async function regenerate(document: string): Promise<string> {
+export function regenerate(document: string): string {
   let result = document;
   for (const [begin, name] of document.matchAll(/<!-- begin: (\w+) -->/g)) {
     const generate = parts[name!];
@@ -52,7 +52,7 @@ export async function regenerate(document: string): Promise<string> {
     const start = result.indexOf(begin) + begin.length;
     const end = result.indexOf(`<!-- end: ${name} -->`, start);
     if (end === -1) throw new Error(`The generated part "${name}" has no end marker.`);
-    result = `${result.slice(0, start)}\n\n${await generate()}\n\n${result.slice(end)}`;
+    result = `${result.slice(0, start)}\n\n${generate()}\n\n${result.slice(end)}`;
   }
   return result;
 }

@@ -15,7 +15,7 @@ function update(name: string, text: string): void {
   console.log(`Updated ${name}`);
 }
 
-for (const name of documents) update(name, await regenerate(readText(name)));
+for (const name of documents) update(name, regenerate(readText(name)));
 
 const directory = openQuickFolder();
 try {

@@ -15,12 +15,12 @@ import { isThere, readText } from '../../helpers/project/project-files.ts';
 import { pathsIn } from '../../helpers/project/tidy-rules.ts';
 import { readTexts } from '../../helpers/project/tidy-sources.ts';
 
-test('the generated parts of the docs are current', async (t) => {
+test('the generated parts of the docs are current', (t) => {
   const stale = '<!-- begin: limits -->\nold\n<!-- end: limits -->';
-  t.not(await regenerate(stale), stale);
-  await t.throwsAsync(regenerate('<!-- begin: limits -->'), { message: /no end marker/ });
+  t.not(regenerate(stale), stale);
+  t.throws(() => regenerate('<!-- begin: limits -->'), { message: /no end marker/ });
   for (const name of documents) {
-    const isCurrent = (await regenerate(readText(name))) === readText(name);
+    const isCurrent = regenerate(readText(name)) === readText(name);
     t.true(isCurrent, `${name}: run \`npm run docs\``);
   }
 });
