@@ -37,7 +37,7 @@ const parts: Readonly<Record<string, () => string>> = {
   errors: errorSections,
   limits: () => memberTable('Limit', 'Limits', (name) => commonLimits.includes(name)),
   options: () => memberTable('Option', 'ClusterOptions', (name) => !commonOptions.includes(name)),
-  };
+};
 
 /**
  * Returns `document` with all generated parts up to date.
