@@ -78,7 +78,7 @@ export class NearestQuorums {
     const own = others.length < responsive.length ? [origin] : [];
     const missingCount = quorumSize(r, voters.length) - own.length;
     if (others.length < missingCount) return null;
-    const fast = health.withoutSlow(others, nowMs);
+    const fast = health.promptOf(others, nowMs);
     const latencyOf = (node: ActorAddress) => locations.zoneLatencyMs(origin, node);
     const rankOf = (node: ActorAddress) => Number(!fast.includes(node));
     // Distance comes first, because a node also seems slow while it coordinates requests across zones.

@@ -3,7 +3,8 @@
  *
  * - The host reports whether a node is up or down ({@link NodeStatus}).
  * - The client observes replies. A node is **unresponsive** if it has not replied to a request for too
- *   long. It is **isolated** if it reports that other nodes do not respond to it.
+ *   long. It is **isolated** if it reports that other nodes do not respond to it. It is a **straggler**
+ *   if it keeps replying to direct gets much later than the other nodes.
  * - Flags in shared memory show whether a node is **ready** for requests without a coordinator.
  *
  * Invariant: any message from a node makes it responsive again. Until then it is probed with a read
@@ -27,6 +28,14 @@ const SETTLED_MS = 500;
 /** A node that reported that it cannot reach a quorum is avoided for this long. */
 export const ISOLATED_MS = 1000;
 
+/** A reply straggles if it takes this long, and several times as long as the first reply of its exchange. */
+const STRAGGLING_MS_MIN = 5;
+const STRAGGLING_FACTOR = 4;
+/** After this many such replies in a row, direct reads avoid the node for a multiple of its latency. */
+const STRAGGLING_COUNT = 2;
+const AVOIDED_FACTOR = 64;
+const AVOIDED_MS_MAX = 5000;
+
 /**
  * A node's status as a client knows it. Both `returning` and `excused` mean that the node is down.
  * The host is restarting a `returning` node. An `excused` node is excluded from quorums, because
@@ -40,6 +49,8 @@ class NodeRecord extends PeerRecord {
   /** The value of {@link NodeHealth.outageCount} after the node's last outage, or 0. */
   lastOutage = 0;
   isolatedUntilMs = 0;
+  stragglingCount = 0;
+  stragglerUntilMs = 0;
 }
 
 export class NodeHealth extends PeerTable<NodeRecord> {
@@ -124,6 +135,29 @@ export class NodeHealth extends PeerTable<NodeRecord> {
         return Math.min(...delays);
     }
     return 0;
+  }
+
+  // --------------------------------------------------------------------------------- Stragglers
+
+  /**
+   * Records how long a direct get has waited for a node, and for the first reply. Such a get is not hedged, and
+   * its latency is not comparable with that of a coordinator, from which the lag is computed.
+   */
+  onDirectGet(node: ActorAddress, latencyMs: number, firstMs: number, nowMs: number): void {
+    const record = this.of(node);
+    if (latencyMs < Math.max(STRAGGLING_MS_MIN, STRAGGLING_FACTOR * firstMs))
+      record.stragglingCount = 0;
+    else if (++record.stragglingCount >= STRAGGLING_COUNT)
+      record.stragglerUntilMs = nowMs + Math.min(AVOIDED_MS_MAX, AVOIDED_FACTOR * latencyMs);
+  }
+
+  isStraggler(node: ActorAddress, nowMs: number): boolean {
+    return nowMs < this.of(node).stragglerUntilMs;
+  }
+
+  /** Returns the nodes that a direct read prefers, because they are neither slow nor stragglers. */
+  promptOf(nodes: readonly ActorAddress[], nowMs: number): ActorAddress[] {
+    return this.withoutSlow(nodes, nowMs).filter((node) => !this.isStraggler(node, nowMs));
   }
 
   // ------------------------------------------------------------- Unresponsive and isolated nodes

@@ -63,6 +63,10 @@ interface Exchange {
   readonly graceMs: number;
   /** The longest time for which a caller holds its result afterward (`read-delays.ts`). */
   readonly delayMs: number;
+  /** True if it requests keys. The nodes of a range do unequal work, so their latencies are not compared. */
+  readonly isGet: boolean;
+  /** The latency of the first reply that has rows. */
+  firstMs: number | null;
   readonly callers: readonly ReadCaller[];
   readonly awaited: Set<ActorAddress>;
   /** The replies that have rows. */
@@ -188,6 +192,8 @@ export class ReadExchanges {
       sentMs,
       graceMs,
       delayMs,
+      isGet: [...wanted.values()].some(({ keys }) => keys.length > 0),
+      firstMs: null,
       callers,
       awaited,
       replies,
@@ -207,13 +213,17 @@ export class ReadExchanges {
   private stopAwaiting(id: RequestId, node: ActorAddress, reply: NodeReadReply | null): void {
     const exchange = this.exchanges.get(id);
     if (exchange === undefined || !exchange.awaited.delete(node)) return;
-    if (reply !== null) exchange.replies.set(node, reply);
+    const nowMs = this.options.link.nowMs();
+    const latencyMs = nowMs - exchange.sentMs;
+    if (reply !== null) {
+      exchange.replies.set(node, reply);
+      exchange.firstMs ??= latencyMs;
+    }
+    if (exchange.isGet && exchange.firstMs !== null)
+      this.options.nodes.health.onDirectGet(node, latencyMs, exchange.firstMs, nowMs);
     if (exchange.awaited.size > 0) return;
     this.exchanges.delete(id);
-    exchange.traced?.end(
-      this.options.link.nowMs(),
-      exchange.replies.size > 0 ? exchange.delayMs : 0,
-    );
+    exchange.traced?.end(nowMs, exchange.replies.size > 0 ? exchange.delayMs : 0);
     for (const caller of exchange.callers)
       caller.settings.meter?.endRequest(caller, listedCountOf(exchange.replies));
     exchange.onEnd(exchange.replies);

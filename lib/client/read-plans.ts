@@ -111,6 +111,7 @@ export class ReadPlans {
     for (const { address } of members) {
       if (health.isUnresponsive(address, nowMs)) avoided += `${address} is silent,`;
       else if (!health.isHealthy(address, nowMs, 0)) avoided += `${address} is isolated,`;
+      if (health.isStraggler(address, nowMs)) avoided += `${address} straggles,`;
       const penaltyMs = health.penaltyMs(address, nowMs);
       if (penaltyMs > 0) avoided += `${address} is slow by ${Math.clz32(penaltyMs)},`;
     }
@@ -165,7 +166,7 @@ export class ReadPlans {
       const needed = quorumSize(replication.r, owners.length);
       const ready = this.shortcuts.readyOf(id as PartitionId, owners, replication) ?? [];
       const responsive = ready.filter((node) => health.isResponsive(node, nowMs));
-      const fast = health.withoutSlow(responsive, nowMs);
+      const fast = health.promptOf(responsive, nowMs);
       return { id, needed, nodes: fast.length >= needed ? fast : responsive };
     });
     const byNode = new Map<ActorAddress, typeof choices>();
