@@ -419,6 +419,7 @@ export class ChangeRunner {
     const { locations, settings, scanned, startedReads } = request;
     const reads: Steps<void>[] = [];
     const found: FoundItem[] = [];
+    const isBatched = request.transaction !== null && locations.length > 1;
     for (const location of locations) {
       const key = location.recordKey;
       const known = pipeline.latest.has(key)
@@ -433,7 +434,8 @@ export class ChangeRunner {
         !holds.isAnyDue
       )
         startedReads.set(found.length, orderedReads.start(location, time.wallMs, settings));
-      else if (known === null) reads.push(this.readInto(found, found.length, location, settings));
+      else if (known === null)
+        reads.push(this.readInto(found, found.length, location, settings, isBatched));
       found.push(known ?? NO_ITEM);
     }
     try {
@@ -451,8 +453,9 @@ export class ChangeRunner {
     at: number,
     location: ItemLocation,
     settings: TimedSettings,
+    isBatched: boolean,
   ): Steps<void> {
-    found[at] = yield* this.options.lockedReads.current(location, settings);
+    found[at] = yield* this.options.lockedReads.current(location, settings, isBatched);
   }
 
   /**

@@ -137,8 +137,11 @@ export class LockedReads {
   /**
    * Returns the current state of a locked item, after resolving any unfinished or in-doubt write to
    * it.
+   *
+   * @param isBatched True if the read may share its messages with others. Unlike `settings.isBatched`, which marks a
+   * bulk operation, it affects neither the cache nor the priority of writes.
    */
-  *current(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
+  *current(location: ItemLocation, settings: TimedSettings, isBatched = false): Steps<FoundItem> {
     const { awaitStaged, work } = this.options;
     const key = location.recordKey;
     const staged = awaitStaged(key, settings);
@@ -147,7 +150,8 @@ export class LockedReads {
     if (cached !== null) return cached;
     const resolved = this.retainedOf(key) ? null : yield* this.resolve(location, settings);
     if (resolved !== null) this.retain(location, resolved);
-    const start = (own: TimedSettings) => this.share(location, this.readAndFill(location, own));
+    const start = (own: TimedSettings) =>
+      this.share(location, this.readAndFill(location, own, isBatched));
     return copyOf(resolved ?? (yield* work.join(this.retainedOf(key), start, settings, 'read')));
   }
 
@@ -182,7 +186,11 @@ export class LockedReads {
     }
   }
 
-  private *readAndFill(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
+  private *readAndFill(
+    location: ItemLocation,
+    settings: TimedSettings,
+    isBatched = false,
+  ): Steps<FoundItem> {
     const { rows, requests } = this.options;
     const isAdmitted =
       settings.isBatched !== true &&
@@ -191,7 +199,7 @@ export class LockedReads {
     const fill = isAdmitted ? rows.beginFill(location) : null;
     let found: FoundItem | null = null;
     try {
-      found = yield* requests.read(location, settings);
+      found = yield* requests.read(location, isBatched ? { ...settings, isBatched } : settings);
       return found;
     } finally {
       if (fill !== null) rows.endFill(fill, found?.isOnMajority === true ? found : null);
