@@ -14,7 +14,7 @@ import { countCall } from '../../../core/base/work-counts.ts';
 import { isRingletError } from '../../../core/errors.ts';
 import type { Item, ItemLocation } from '../../contract/format/item.ts';
 import { submitAfter } from '../../contract/store/item-access.ts';
-import { type Decision, expiringAt } from '../../contract/store/item-change.ts';
+import { type Decision, expiringAt, type NewValue } from '../../contract/store/item-change.ts';
 import type { MapEnvironment } from '../../contract/store/map-environment.ts';
 import { checkVersion, versionOf } from '../format/item-version.ts';
 import {
@@ -23,7 +23,7 @@ import {
   keptExpiryOf,
   reportDroppedExpiry,
 } from '../format/kept-expiry.ts';
-import { splitExpiry, type ValueWithExpiry } from '../options/expiry.ts';
+import { type ExpiryOptions, splitExpiry, type ValueWithExpiry } from '../options/expiry.ts';
 import {
   type ChangeOptions,
   changeOptionNames,
@@ -49,25 +49,43 @@ export async function setItem<T>(
   const given = readOptions('set option', options, storeOptionNames);
   const next = map.values.encode(value, given);
   const { items } = map.environment;
-  const [location, settings] = [map.format.locate(key), map.constrain(map.reads.settingsOf(given))];
+  const location = map.format.locate(key);
+  const settings = map.constrain(map.reads.settingsOf(given));
   const { ifVersion } = given;
   reportIfUndefined(map.environment.time, map.name, 'map.set()', options, 'ifVersion');
-  const declaring = map.ensureIndexes(settings);
-  if (ifVersion === undefined)
-    return versionOf(
-      await submitAfter(items, declaring, settings, (own) => items.set('set', location, next, own)),
+  if (ifVersion !== undefined)
+    return await setIfVersion(
+      map,
+      location,
+      next,
+      splitExpiry(value, given).expiry,
+      ifVersion,
+      settings,
     );
+  const submit = (own: RequestSettings) => items.set('set', location, next, own);
+  return versionOf(await submitAfter(items, map.ensureIndexes(settings), settings, submit));
+}
+
+async function setIfVersion<T>(
+  map: MapParts<T>,
+  location: ItemLocation,
+  next: NewValue,
+  expiry: ExpiryOptions,
+  ifVersion: string,
+  settings: RequestSettings,
+): Promise<string> {
+  const { items, time } = map.environment;
   const decide = ([item]: readonly Item[]) => {
     checkVersion(ifVersion, item!);
-    if (dropsExpiry(item!, next, splitExpiry(value, given).expiry)) {
+    if (dropsExpiry(item!, next, expiry)) {
       const advice =
         'Pass the `expiresMs` from entry() to keep its expiry, or `expiresMs: null` to remove it.';
-      reportDroppedExpiry(map.environment.time, 'map.set() with `ifVersion`', map.name, advice);
+      reportDroppedExpiry(time, 'map.set() with `ifVersion`', map.name, advice);
     }
     return [next];
   };
   const counted = countedDecide(settings.meter, 'keys', decide);
-  const [version] = await submitAfter(items, declaring, settings, (own) =>
+  const [version] = await submitAfter(items, map.ensureIndexes(settings), settings, (own) =>
     items.change('set', [location], counted, own),
   );
   return versionOf(version!);

@@ -18,7 +18,7 @@ import { TimeSlices } from '../../../core/base/time-slices.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { adviceOf, asDefinite, isRingletError, RingletError } from '../../../core/errors.ts';
 import type { Probe } from '../../../core/runtime/actor.ts';
-import type { ItemLocation, LocatedWrite } from '../../contract/format/item.ts';
+import type { ItemLocation } from '../../contract/format/item.ts';
 import { GROUP_COUNT_MAX } from '../../contract/format/transaction-limits.ts';
 import type { EntryCleanup, ItemIndexes } from '../index/item-indexes.ts';
 import type { AppliedIntents } from '../intents/applied-intents.ts';
@@ -47,6 +47,8 @@ interface CommitterOptions extends CarriedEntriesOptions {
   readonly probe?: Probe | undefined;
 }
 
+const NO_CLEANUPS: readonly EntryCleanup[] = [];
+
 export class Committer {
   private readonly options: CommitterOptions;
   /** The number of writes that the running transactions have beyond one group each. */
@@ -62,43 +64,32 @@ export class Committer {
   }
 
   /**
-   * Stores writes atomically. If the outcome is unknown, they are completed in the background.
+   * Stores writes atomically. If the outcome is unknown, they are completed in the background. If the commit is still
+   * `writing` afterward, nothing has taken effect, and the caller must abort it.
    *
    * @returns `false` if nothing took effect, because the item already has a higher sequence number. That happens
    * if the record of reserved numbers was lost. Later sequence numbers then exceed that one.
    */
-  *commit(commit: Commit, writes: readonly StagedWrite[], settings: TimedSettings): Steps<boolean> {
-    const cleanups: EntryCleanup[] = [];
-    // A large transaction takes many rounds anyway.
-    const mayCarry = writes.length > 1 && writes.length <= GROUP_COUNT_MAX;
-    const carried = mayCarry ? new CarriedEntries(this.options) : null;
-    try {
-      if (writes.some(({ entries }) => entries !== null))
-        yield* this.storeEntries(commit, writes, cleanups, carried, settings);
-      if (writes.length === 1) return yield* this.storeItem(commit, cleanups, settings);
-      yield* this.storeTransaction(commit, carried?.writes ?? [], cleanups, settings);
-      return true;
-    } finally {
-      if (commit.state === 'writing') this.options.tracker.abort(commit);
-    }
+  commit(commit: Commit, writes: readonly StagedWrite[], settings: TimedSettings): Steps<boolean> {
+    return writes.length === 1
+      ? this.storeItem(commit, writes, settings)
+      : this.storeTransaction(commit, writes, settings);
   }
 
-  /** Stores or carries the new index entries, and collects the functions that remove the obsolete ones. */
-  private *storeEntries(
+  /** Stores or carries the new index entries, and returns the functions that remove the obsolete ones. */
+  private storeEntries(
     commit: Commit,
     writes: readonly StagedWrite[],
-    cleanups: EntryCleanup[],
     carried: CarriedEntries | null,
     settings: TimedSettings,
-  ): Steps<void> {
+  ): Steps<readonly EntryCleanup[]> {
     const { itemIndexes } = this.options;
     const steps: Steps<EntryCleanup>[] = [];
     for (const written of writes) {
       if (written.entries !== null)
         steps.push(itemIndexes.store(commit, written, written.entries, settings, carried));
     }
-    const stored = steps.length > GROUP_COUNT_MAX ? this.allInSlices(steps, settings) : all(steps);
-    for (const cleanup of yield* stored) cleanups.push(cleanup);
+    return steps.length > GROUP_COUNT_MAX ? this.allInSlices(steps, settings) : all(steps);
   }
 
   /** Works like {@link all}, but yields to the event loop while it starts the steps. */
@@ -159,11 +150,13 @@ export class Committer {
 
   private *storeItem(
     commit: Commit,
-    cleanups: readonly EntryCleanup[],
+    writes: readonly StagedWrite[],
     settings: TimedSettings,
   ): Steps<boolean> {
-    const { appliedIntents, requests, sequenceNumbers, tracker, unfinished } = this.options;
-    const { location, write } = commit.items[0]!;
+    const { appliedIntents, requests, sequenceNumbers } = this.options;
+    const { location, write, entries } = writes[0]!;
+    const cleanups =
+      entries === null ? NO_CLEANUPS : yield* this.storeEntries(commit, writes, null, settings);
     if (write.expiresMs !== NO_EXPIRY && appliedIntents.hasValueOf(location.recordKey))
       yield* appliedIntents.removeOf(location.recordKey, settings);
     let newest: number;
@@ -171,11 +164,7 @@ export class Committer {
       newest = yield* requests.store(location, write, settings);
       this.mayLoseResponse(commit);
     } catch (error) {
-      if (isRingletError(error) && !error.definite) {
-        tracker.doubt(commit);
-        const complete = (settings: TimedSettings) => this.completeItem(commit, cleanups, settings);
-        unfinished.completeLater({ location, write, complete });
-      }
+      if (isRingletError(error) && !error.definite) this.completeLater(commit, cleanups);
       throw error;
     }
     if (newest > write.sequenceNumber) {
@@ -184,6 +173,13 @@ export class Committer {
     }
     this.finish(commit, cleanups, settings);
     return true;
+  }
+
+  private completeLater(commit: Commit, cleanups: readonly EntryCleanup[]): void {
+    const { location, write } = commit.items[0]!;
+    const complete = (settings: TimedSettings) => this.completeItem(commit, cleanups, settings);
+    this.options.tracker.doubt(commit);
+    this.options.unfinished.completeLater({ location, write, complete });
   }
 
   /** Completes a write whose outcome is unknown. */
@@ -203,13 +199,15 @@ export class Committer {
 
   private *storeTransaction(
     commit: Commit,
-    entries: readonly LocatedWrite[],
-    cleanups: readonly EntryCleanup[],
+    writes: readonly StagedWrite[],
     settings: TimedSettings,
-  ): Steps<void> {
+  ): Steps<true> {
     const { appliedIntents, intents, requests, sequenceNumbers, tracker, unfinished } =
       this.options;
-    const writes = commit.items;
+    // A large transaction takes many rounds anyway.
+    const mayCarry = writes.length <= GROUP_COUNT_MAX;
+    const carried = mayCarry ? new CarriedEntries(this.options) : null;
+    const cleanups = yield* this.storeEntries(commit, writes, carried, settings);
     const expiringKeys: RecordKey[] = [];
     for (const { location, write } of writes) {
       if (write.expiresMs !== NO_EXPIRY) expiringKeys.push(location.recordKey);
@@ -224,7 +222,7 @@ export class Committer {
       isStored: false,
       isReplayed: false,
       sequenceNumber,
-      entries,
+      entries: carried?.writes ?? [],
       writes,
     };
     const transaction = new Transaction(requests, intent, (settings) => {
@@ -247,6 +245,7 @@ export class Committer {
       else if (this.options.probe !== undefined) yield* transaction.begin(settings);
       this.mayLoseResponse(commit);
       yield* complete(settings);
+      return true;
     } catch (error) {
       if (transaction.mayBeCommitted) {
         tracker.doubt(commit);

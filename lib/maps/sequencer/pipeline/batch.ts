@@ -118,7 +118,7 @@ const NO_RANGES = new RangeSet();
 export class Batch {
   /** Changes can join an `open` batch. It is `sealed` once another batch follows it. */
   state: 'open' | 'sealed' | WriteState = 'open';
-  readonly changes: Change[] = [];
+  changes: Change[] = [];
   /** The changes of one key that write nothing, and only wait for a write in this batch. */
   dependents: Change[] | null = null;
   /** The pending batches that must commit before this one, and those that wait for it. */
@@ -177,6 +177,13 @@ export class Batch {
       this.commit!.items.map((one) => [one.location.recordKey, one.write]),
     );
     return this.writesByKey.get(key)!;
+  }
+
+  add(change: Change): void {
+    change.batch = this;
+    // Most batches have one change, and the first `push` would reserve room for 17.
+    if (this.changes.length === 0) this.changes = [change];
+    else this.changes.push(change);
   }
 
   follow(earlier: Batch): void {

@@ -146,6 +146,10 @@ export class Pipeline {
     return locations.filter(({ partition }) => !isHealthy(partition, settings));
   }
 
+  private probesOf(change: Change): Change['probes'] {
+    return this.doubtfulOf(change).map((one) => this.probes.of(one, change.settings));
+  }
+
   /** The caller must hold the locks of the written items, and everything that the change has seen must be sound. */
   stage(change: Change): void {
     if (this.isClosed) throw interruptedError(change.settings, true);
@@ -155,7 +159,7 @@ export class Pipeline {
       'a change builds on a failed write',
     );
     const conflicts = this.conflictsOf(change);
-    const [first] = change.writes;
+    const first = change.writes[0];
     change.isLinkedByRead =
       conflicts.length > 0 &&
       (change.isOrderedRead || (first !== undefined && this.hasReader(first.location.recordKey)));
@@ -164,16 +168,14 @@ export class Pipeline {
       !change.isAlone &&
       // Only the write of a single item notices that the unread item has a higher sequence number.
       change.writes[0]?.before !== null;
-    if (mayShare)
-      change.probes = this.doubtfulOf(change).map((one) => this.probes.of(one, change.settings));
+    if (mayShare) change.probes = this.probesOf(change);
     const batch = mayShare ? this.batchFor(change, conflicts) : new Batch();
     if (!mayShare) batch.state = 'sealed';
     for (const other of conflicts)
       if (other !== batch && other.changes.length > 0) batch.follow(other);
     change.order = ++this.lastOrder;
-    change.batch = batch;
     change.seen.length = 0;
-    batch.changes.push(change);
+    batch.add(change);
     this.changes.add(change);
     this.publish(change);
     if (change.ranges.size > 0) this.readers.add(change);
@@ -331,32 +333,52 @@ export class Pipeline {
 
   /** Returns `null` if the batch has committed. Otherwise, it had no effect, and the returned changes must run alone. */
   private *store(batch: Batch, settings: TimedSettings): Steps<readonly Change[] | null> {
-    const { tracker, committer, orderedReads, onSharedCommit, probe } = this.options;
+    const { tracker, committer, orderedReads, onSharedCommit } = this.options;
     const { changes } = batch;
     const isShared = changes.length > 1;
-    let culprits: Change[] | null = null;
-    for (const change of changes) {
-      for (const check of isShared
-        ? [...change.assumptions, ...change.probes]
-        : change.assumptions) {
-        if (yield* check.join()) continue;
-        culprits ??= [];
-        culprits.push(change);
-      }
+    if (isShared || changes[0]!.assumptions.length > 0) {
+      const culprits = yield* this.awaitChecks(changes);
+      if (culprits.length > 0) return culprits;
     }
-    if (isShared && probe?.buggify('pipeline: fail the probe of a shared commit') === true)
-      culprits ??= [changes.at(-1)!];
-    if (culprits !== null) return culprits;
     let each = isShared ? changes.flatMap(({ writes }) => writes) : changes[0]!.writes;
     if (each.length === 0) return null;
-    if (!orderedReads.isEmpty)
-      for (const { location } of each) yield* orderedReads.pass(location.recordKey, settings);
-    if (each.some(this.wantsOldValue))
-      each = yield* all(each.map((one) => this.withOldValue(one, settings)));
+    if (!orderedReads.isEmpty) yield* this.passOrderedReads(each, settings);
+    if (each.some(this.wantsOldValue)) each = yield* this.withOldValues(each, settings);
     const writes = isShared ? coalesce(each) : each;
     if (isShared) onSharedCommit?.(writes.length);
     batch.commit = tracker.begin(writes, each, settings.isBatched === true, changes);
-    return (yield* committer.commit(batch.commit, writes, settings)) ? null : changes;
+    try {
+      return (yield* committer.commit(batch.commit, writes, settings)) ? null : changes;
+    } finally {
+      if (batch.commit.state === 'writing') tracker.abort(batch.commit);
+    }
+  }
+
+  /** Returns the changes whose assumptions are wrong, or whose probes have failed although they share a commit. */
+  private *awaitChecks(changes: readonly Change[]): Steps<Change[]> {
+    const isShared = changes.length > 1;
+    const culprits: Change[] = [];
+    for (const change of changes) {
+      for (const check of [...change.assumptions, ...(isShared ? change.probes : NONE)]) {
+        if (yield* check.join()) continue;
+        culprits.push(change);
+      }
+    }
+    const isForced =
+      isShared && this.options.probe?.buggify('pipeline: fail the probe of a shared commit');
+    return isForced && culprits.length === 0 ? [changes.at(-1)!] : culprits;
+  }
+
+  private *passOrderedReads(writes: readonly StagedWrite[], settings: TimedSettings): Steps<void> {
+    for (const { location } of writes)
+      yield* this.options.orderedReads.pass(location.recordKey, settings);
+  }
+
+  private withOldValues(
+    writes: readonly StagedWrite[],
+    settings: TimedSettings,
+  ): Steps<StagedWrite[]> {
+    return all(writes.map((written) => this.withOldValue(written, settings)));
   }
 
   /** Resolving an in-doubt write gives the old value a new sequence number, so it must precede the staging. */

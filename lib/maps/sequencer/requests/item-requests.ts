@@ -27,7 +27,7 @@ import { type Begin, run, type Steps, sleep, wait } from '../../../core/base/ste
 import type { StepTime } from '../../../core/base/time.ts';
 import { isTransient } from '../../../core/base/transient.ts';
 import { encodeSequencedRecord } from '../../../core/clock/sequenced-record.ts';
-import { counterOf, EMPTY_VECTOR, SEQUENCER } from '../../../core/clock/version-vector.ts';
+import { counterOf, SEQUENCER } from '../../../core/clock/version-vector.ts';
 import { isRingletError, type RingletError } from '../../../core/errors.ts';
 import { preferenceList } from '../../../core/ring/preference-lists.ts';
 import {
@@ -326,7 +326,7 @@ function encodeWrite(write: ItemWrite, { replication }: TimedSettings): Sequence
 }
 
 function newestNumberOf({ sequenceNumber }: SequencedWrite, { context }: ClientPutResult): number {
-  return Math.max(sequenceNumber, counterOf(context ?? EMPTY_VECTOR, SEQUENCER));
+  return Math.max(sequenceNumber, context === null ? 0 : counterOf(context, SEQUENCER));
 }
 
 function* inGroups<Entry>(
