@@ -47,6 +47,7 @@ import {
 } from '../core/protocol/quorum.ts';
 import type { RingDisks } from '../core/ring/disks.ts';
 import type { Probe } from '../core/runtime/actor.ts';
+import { appended } from './appended.ts';
 import type { ClientLink } from './client-link.ts';
 import type { NodeSelector } from './node-selector.ts';
 import type { PutRequest } from './request.ts';
@@ -127,7 +128,8 @@ class DirectWrite implements ReplicaWrite {
 }
 
 interface QueuedWrites {
-  readonly writes: DirectWrite[];
+  readonly node: ActorAddress;
+  writes: DirectWrite[];
   /** True if the node may defer its fsync, because no quorum is waiting for it. */
   isDeferred: boolean;
 }
@@ -138,7 +140,6 @@ interface NodeQueue extends QueuedWrites {
 }
 
 interface SentBatch extends QueuedWrites {
-  readonly node: ActorAddress;
   readonly sentMs: number;
 }
 
@@ -201,7 +202,7 @@ export class DirectWrites {
       const node = owners[slot]!;
       markSent(write.tally, slot);
       const queue = this.queueOf(node, node === deferred);
-      queue.writes.push(write);
+      queue.writes = appended(queue.writes, write);
       queue.rank = Math.min(queue.rank, partition);
     }
     this.roundCount++;
@@ -211,7 +212,8 @@ export class DirectWrites {
   private queueOf(node: ActorAddress, mayDefer: boolean): NodeQueue {
     let queue = this.queued.get(node);
     if (queue === undefined) {
-      queue = { writes: [], isDeferred: true, rank: this.options.nodes.lists.ring.partitionCount };
+      const rank = this.options.nodes.lists.ring.partitionCount;
+      queue = { node, writes: [], isDeferred: true, rank };
       this.queued.add(node, queue);
       this.scheduleRound();
     }
@@ -239,11 +241,15 @@ export class DirectWrites {
     const unsent: SentBatch[] = [];
     const countMax = this.isMetered ? METERED_COUNT_MAX : ROUND_COUNT_MAX;
     const rankMax = lastWitnessRank(this.queued.values());
-    for (const [node, { writes, isDeferred, rank }] of this.queued.entries()) {
-      for (const batch of inBatches(writes, countMax)) {
+    for (const { node, writes, isDeferred, rank } of this.queued.values()) {
+      // A queue without writes sends one message too, which starts the node's deferred fsync.
+      let start = 0;
+      do {
+        const batch = batchAt(writes, start, countMax);
         const sent = { node, writes: batch, sentMs: nowMs, isDeferred };
         if (!this.sendBatch(sent, rank <= rankMax ? commits : [])) unsent.push(sent);
-      }
+        start += batch.length;
+      } while (start < writes.length);
     }
     this.queued.clear();
     this.roundCount = 0;
@@ -479,21 +485,13 @@ function lastWitnessRank(queues: readonly NodeQueue[]): number {
   return new Uint32Array(queues.map(({ rank }) => rank)).sort()[WITNESS_COUNT - 1]!;
 }
 
-/** Splits the writes for a node into messages, each of bounded size and for one ring epoch. */
-function inBatches(writes: DirectWrite[], countMax: number): DirectWrite[][] {
-  const batches: DirectWrite[][] = [];
-  let start = 0;
+/** Returns the writes of a node's next message, which has a bounded size and one ring epoch. */
+function batchAt(writes: DirectWrite[], start: number, countMax: number): DirectWrite[] {
   let bytes = 0;
-  for (let index = 0; index < writes.length; index++) {
-    const { record, ringEpoch } = writes[index]!;
-    const isFull = bytes >= MESSAGE_BYTES_MAX || index - start >= countMax;
-    if (isFull || ringEpoch !== writes[start]!.ringEpoch) {
-      batches.push(writes.slice(start, index));
-      start = index;
-      bytes = 0;
-    }
-    bytes += record.length;
+  let end = start;
+  for (; end < writes.length && end - start < countMax && bytes < MESSAGE_BYTES_MAX; end++) {
+    if (writes[end]!.ringEpoch !== writes[start]!.ringEpoch) break;
+    bytes += writes[end]!.record.length;
   }
-  batches.push(start === 0 ? writes : writes.slice(start));
-  return batches;
+  return end - start === writes.length ? writes : writes.slice(start, end);
 }

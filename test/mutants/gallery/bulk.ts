@@ -37,7 +37,7 @@ export const bulkMutants: readonly Mutant[] = [
     id: 'scan-tracker-misses-in-flight',
     bug: '`updateMany` overwrites a write that was in flight when it started.',
     checkers: ['test'],
-    changes: [{ file: history, replace: 'of this.staged)', by: 'of [])' }],
+    changes: [{ file: history, replace: 'of this.staged.all())', by: 'of [])' }],
     test: {
       file: 'test/sim/bulk-reads.test.ts',
       title: 'keeps a write that is in flight when it starts',
@@ -50,8 +50,8 @@ export const bulkMutants: readonly Mutant[] = [
     changes: [
       {
         file: history,
-        replace: 'of this.staged)',
-        by: 'of [...this.staged].filter(({ isSound }) => isSound))',
+        replace: 'of this.staged.all())',
+        by: 'of this.staged.all().filter(({ isSound }) => isSound))',
       },
       {
         file: 'lib/maps/sequencer/pipeline/change-runner.ts',

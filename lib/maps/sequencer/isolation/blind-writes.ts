@@ -26,7 +26,7 @@ import { forEachInGroups } from '../requests/grouped-reads.ts';
 import { SharedTask } from '../requests/shared-work.ts';
 import { awaitCommits } from '../tracking/pending-commits.ts';
 import type { WriteHistory } from '../tracking/write-history.ts';
-import type { Commit } from '../tracking/write-tracker.ts';
+import { type Commit, isPendingCommit } from '../tracking/write-tracker.ts';
 
 interface BlindWritesOptions {
   readonly time: StepTime;
@@ -100,9 +100,9 @@ export class BlindWrites {
     commits: readonly Commit[],
     { timeoutMs, origin, caller }: RequestSettings,
   ): Steps<void> {
-    const { time, history } = this.options;
+    const { time } = this.options;
     for (const commit of commits) {
-      if (history.tracker.pendingCommits.has(commit)) origin?.onWait('other');
+      if (isPendingCommit(commit)) origin?.onWait('other');
       while (commit.state === 'writing')
         yield* this.awaitEnds([commit], time.nowMs + timeoutMs / 16, caller);
     }
@@ -147,14 +147,12 @@ export class BlindWrites {
    * @throws {RingletError} RINGLET_TIMEOUT if neither state of an item is known to be on a majority.
    */
   *awaitKnown(commits: readonly Commit[], settings: RequestSettings): Steps<void> {
-    const { history, isDiskFull, time } = this.options;
+    const { isDiskFull, time } = this.options;
     if (commits.length === 0) return;
     const endMs = time.nowMs + LAST_FRACTION * settings.timeoutMs;
     yield* this.awaitBriefly(commits, settings);
     if (isDiskFull()) return;
-    const stalled = commits.filter(
-      (one) => history.tracker.pendingCommits.has(one) && !one.isShown,
-    );
+    const stalled = commits.filter((one) => isPendingCommit(one) && !one.isShown);
     const own = { ...settings, timeoutMs: WAIT_FRACTION * settings.timeoutMs };
     yield* forEachInGroups(stalled, (commit) => this.examine(commit, endMs, own));
   }
@@ -163,12 +161,12 @@ export class BlindWrites {
     const { history, examine, isDiskFull } = this.options;
     const { tracker } = history;
     const state = commit.items.length === 1 ? yield* examine(commit.items[0]!, settings) : null;
-    if (!tracker.pendingCommits.has(commit)) return;
+    if (!isPendingCommit(commit)) return;
     if (state === 'stored') tracker.show(commit);
     else if (state !== null) history.setReplaced(commit, state);
     else if (!isDiskFull()) {
       yield* this.awaitEnds([commit], endMs, settings.caller);
-      if (!tracker.pendingCommits.has(commit)) return;
+      if (!isPendingCommit(commit)) return;
       const problem = `${callName(settings.caller ?? 'scan')}: timed out waiting for a write in the range, whose outcome is unknown`;
       throw new RingletError('RINGLET_TIMEOUT', problem, {
         definite: true,

@@ -29,7 +29,7 @@ import {
 } from '../../contract/store/isolation-errors.ts';
 import type { ExpiryHold, ExpiryHolds } from '../tracking/expiry-holds.ts';
 import { type HistoryReader, stateAt, type WriteHistory } from '../tracking/write-history.ts';
-import { ABSENT_MS, type StagedChange } from '../tracking/write-tracker.ts';
+import { ABSENT_MS, isPendingCommit, type StagedChange } from '../tracking/write-tracker.ts';
 import type { AdoptedWrites } from './blind-writes.ts';
 
 /** The state that all sessions share. */
@@ -189,7 +189,7 @@ export class SnapshotSession {
     const state =
       seen === undefined ? stateAt(reader.position, history.changesOf(reader, key)) : seen.write;
     // The snapshot would show an adopted write once it commits, so it cannot show the old value until then.
-    const isOpen = adopted !== undefined && history.tracker.pendingCommits.has(adopted);
+    const isOpen = adopted !== undefined && isPendingCommit(adopted);
     if (state === null || (isOpen && state !== adopted.items[0]!.write))
       return this.fail(rangeOfKey(key), 'item');
     return state ?? null;

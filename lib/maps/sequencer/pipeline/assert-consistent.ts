@@ -1,19 +1,20 @@
 /** The expensive assertions of the pipeline (`pipeline.ts`), which run only in the simulator and in tests. */
 import type { RecordKey } from '../../../core/base/address.ts';
 import { assert } from '../../../core/base/assert.ts';
-import type { InFlightMap, InFlightSet } from '../../../core/base/in-flight-map.ts';
+import type { InFlightMap } from '../../../core/base/in-flight-map.ts';
+import type { RequestList } from '../../../core/runtime/request-list.ts';
 import type { Batch, Change, StagedItem } from './batch.ts';
 
 /** The checks are quadratic, so they are skipped with more pending changes than this. */
 const CHANGE_COUNT_MAX = 64;
 
 export function assertConsistent(
-  changes: InFlightSet<Change>,
+  changes: RequestList<Change>,
   latest: InFlightMap<RecordKey, StagedItem>,
 ): void {
-  if (changes.size > CHANGE_COUNT_MAX) return;
+  if (changes.count > CHANGE_COUNT_MAX) return;
   const earlier: Change[] = [];
-  for (const change of changes) {
+  for (const change of changes.all()) {
     const { batch } = change;
     assert(batch.changes.includes(change), 'a pending change is in no batch');
     assert(batch.isRunning || batch.state === 'in-doubt', 'a pending change has ended');
@@ -32,7 +33,7 @@ export function assertConsistent(
     earlier.push(change);
   }
   for (const { change } of latest.values())
-    assert(changes.has(change), 'a staged write has no pending change');
+    assert(earlier.includes(change), 'a staged write has no pending change');
 }
 
 /** True if a change writes what an earlier one has read or written. */

@@ -4,6 +4,7 @@ import type { RecordKey } from '../../../core/base/address.ts';
 import type { Deadline } from '../../../core/base/deadlines.ts';
 import type { Begin } from '../../../core/base/steps.ts';
 import { SharedMeter } from '../../../core/base/work-counts.ts';
+import type { Linked } from '../../../core/runtime/request-list.ts';
 import type { ItemWrite } from '../../contract/format/item.ts';
 import { RangeSet } from '../../contract/format/range-set.ts';
 import type { SharedTask } from '../requests/shared-work.ts';
@@ -29,7 +30,9 @@ export interface StagedItem {
 }
 
 /** One run of a change, from its decision until its outcome is known. */
-export class Change implements StagedChange {
+export class Change implements StagedChange, Linked<Change> {
+  previous: Change | null = null;
+  next: Change | null = null;
   readonly call: RankedCall;
   readonly settings: TimedSettings;
   /** True if the change must not share a commit, and builds only on durable values. */
@@ -177,13 +180,6 @@ export class Batch {
       this.commit!.items.map((one) => [one.location.recordKey, one.write]),
     );
     return this.writesByKey.get(key)!;
-  }
-
-  add(change: Change): void {
-    change.batch = this;
-    // Most batches have one change, and the first `push` would reserve room for 17.
-    if (this.changes.length === 0) this.changes = [change];
-    else this.changes.push(change);
   }
 
   follow(earlier: Batch): void {

@@ -5,6 +5,7 @@
  * Invariant: a caller gets no result, and no error of its callback, until everything that it has seen is durable.
  */
 
+import { appended } from '../../../client/appended.ts';
 import { type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import { assert } from '../../../core/base/assert.ts';
 import type { KeyQueue } from '../../../core/base/key-queue.ts';
@@ -548,8 +549,8 @@ export class ChangeRunner {
     seenMs: readonly number[],
   ): void {
     const { time, keyTypes, nextSequenceNumber } = this.options;
-    const numbers = mapList(found, (item) => item?.sequenceNumber ?? 0);
-    const writes: StagedWrite[] = [];
+    const numbers = mapList(found, sequenceNumberOf);
+    let writes: StagedWrite[] = [];
     const { wallMs } = time;
     let sequenceNumber = 0;
     for (let at = 0; at < decision.length; at++) {
@@ -558,7 +559,7 @@ export class ChangeRunner {
       if (next.value === null) keyTypes.onDelete(locations[at]!.recordKey);
       sequenceNumber ||= nextSequenceNumber(Math.max(...numbers), change.settings);
       numbers[at] = sequenceNumber;
-      writes.push({
+      writes = appended(writes, {
         location: locations[at]!,
         write: writeOf(next, sequenceNumber, wallMs),
         before: found[at]!,
@@ -611,6 +612,10 @@ export class ChangeRunner {
     );
     return { location, write, before, seenMs, entries };
   }
+}
+
+function sequenceNumberOf(item: FoundItem | null): number {
+  return item?.sequenceNumber ?? 0;
 }
 
 /** True if two full batches are waiting ahead of a change, or if it follows a batch that has too many dependents. */

@@ -15,19 +15,21 @@
  *    unknown. Its change is withdrawn only if it is unsent, alone in its batch, and nothing depends on it.
  */
 
+import { appended } from '../../../client/appended.ts';
 import { interruptedError } from '../../../client/request-errors.ts';
 import { addAbortListener, removeAbortListener } from '../../../core/base/abort-listeners.ts';
 import { type PartitionId, type RecordKey, SEQUENCE_KEY } from '../../../core/base/address.ts';
 import { AssertionError, assert } from '../../../core/base/assert.ts';
 import { callName } from '../../../core/base/check.ts';
 import type { Deadlines } from '../../../core/base/deadlines.ts';
-import { InFlightMap, InFlightSet } from '../../../core/base/in-flight-map.ts';
+import { InFlightMap } from '../../../core/base/in-flight-map.ts';
 import type { LockObserver } from '../../../core/base/key-queue.ts';
 import { all, run, type Steps } from '../../../core/base/steps.ts';
 import type { StepTime } from '../../../core/base/time.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { isRingletError, problemOf, reworded } from '../../../core/errors.ts';
 import type { Probe } from '../../../core/runtime/actor.ts';
+import { RequestList } from '../../../core/runtime/request-list.ts';
 import type { ItemLocation, ItemWrite } from '../../contract/format/item.ts';
 import { GROUP_COUNT_MAX } from '../../contract/format/transaction-limits.ts';
 import { CHANGE_BYTES } from '../../contract/store/change-queue.ts';
@@ -81,7 +83,7 @@ const OLD_VALUE_FRACTIONS = [1 / 2, 7 / 8];
 
 export class Pipeline {
   /** The changes that are staged or in doubt, in the order of their staging. */
-  readonly changes: InFlightSet<Change> = new InFlightSet();
+  readonly changes: RequestList<Change> = new RequestList();
   /** The last staged write of each item. */
   readonly latest: InFlightMap<RecordKey, StagedItem> = new InFlightMap();
   readonly reruns: RerunOrder = new RerunOrder();
@@ -174,8 +176,9 @@ export class Pipeline {
     for (const other of conflicts)
       if (other !== batch && other.changes.length > 0) batch.follow(other);
     change.order = ++this.lastOrder;
+    change.batch = batch;
     change.seen.length = 0;
-    batch.add(change);
+    batch.changes = appended(batch.changes, change);
     this.changes.add(change);
     this.publish(change);
     if (change.ranges.size > 0) this.readers.add(change);
@@ -455,7 +458,8 @@ export class Pipeline {
 
   private remove(change: Change): void {
     const { writes, replaced } = change;
-    this.changes.delete(change);
+    // A dependent has never been staged.
+    if (change.order > 0) this.changes.remove(change);
     if (change.ranges.size > 0) this.readers.delete(change);
     // Each write of a hot key would otherwise keep all of its predecessors in memory.
     change.replaced = null;
@@ -465,7 +469,7 @@ export class Pipeline {
     // The writes that a withdrawn change has replaced are the latest again, unless they have ended too.
     if (replaced === null || change.batch.state !== 'failed') return;
     for (const [key, item] of replaced)
-      if (item.change.batch.state !== 'failed' && this.changes.has(item.change))
+      if (item.change.isRunning || item.change.batch.state === 'in-doubt')
         this.latest.set(key, item);
   }
 
@@ -576,7 +580,7 @@ export class Pipeline {
   /** Withdraws the batches that have not started, and detaches the callers of all others. */
   close(): void {
     this.isClosed = true;
-    const batches = [...new Set(Array.from(this.changes, ({ batch }) => batch))];
+    const batches = [...new Set(this.changes.all().map(({ batch }) => batch))];
     this.withdraw(
       batches.filter(({ isWaiting }) => isWaiting),
       NONE,

@@ -2,7 +2,7 @@
 
 import { type Steps, Task, wait } from '../../../core/base/steps.ts';
 import type { StepTiming } from '../../../core/base/time.ts';
-import type { Commit, WriteTracker } from './write-tracker.ts';
+import { type Commit, isPendingCommit, type WriteTracker } from './write-tracker.ts';
 
 /**
  * Waits until commits have ended, but not beyond a monotonic time. Returns true if all have ended.
@@ -17,7 +17,7 @@ export function* awaitCommits(
   waits?: Set<Task<void>>,
 ): Steps<boolean> {
   for (const commit of commits) {
-    if (!tracker.pendingCommits.has(commit)) continue;
+    if (!isPendingCommit(commit)) continue;
     if (time.nowMs >= endMs) return false;
     const task = new Task(wait<void>((onDone) => tracker.afterEnd(commit, onDone)));
     waits?.add(task);

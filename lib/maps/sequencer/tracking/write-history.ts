@@ -25,6 +25,7 @@ import { RangeSet } from '../../contract/format/range-set.ts';
 import {
   ABSENT_MS,
   type Commit,
+  isPendingCommit,
   type PendingEntry,
   type StagedChange,
   type WriteObserver,
@@ -116,7 +117,7 @@ export class WriteHistory implements WriteObserver {
   /** Returns the current index definitions of an item's map. */
   indexesOf: (key: RecordKey) => object | null = () => null;
   /** The pipeline's changes, in the order of their staging. */
-  staged: Iterable<StagedChange> = [];
+  staged: { all(): readonly StagedChange[] } = { all: () => [] };
   private readonly probe: Probe | undefined;
   private readonly maps = new Map<string, MapHistory>();
   private readonly readersOfAll = new Readers();
@@ -260,7 +261,7 @@ export class WriteHistory implements WriteObserver {
   private startRecording(): void {
     this.isRecording = true;
     this.sweepBytes = Math.min(SWEEP_BYTES_MIN, this.bytesMax);
-    for (const change of this.staged) if (!this.hasEnded(change)) this.stage(change);
+    for (const change of this.staged.all()) if (!this.hasEnded(change)) this.stage(change);
     for (const commit of this.tracker.pendingCommits) {
       for (const written of commit.items) this.onBegin(written.location, null, commit, written);
       for (const pending of commit.entries) this.onBegin(pending.entry, pending, commit, null);
@@ -270,7 +271,7 @@ export class WriteHistory implements WriteObserver {
 
   /** True for a change whose commit is being reported, and which the pipeline has not removed yet. */
   private hasEnded({ commit }: StagedChange): boolean {
-    return commit !== null && !this.tracker.pendingCommits.has(commit);
+    return commit !== null && !isPendingCommit(commit);
   }
 
   private stopRecording(): void {
@@ -342,7 +343,7 @@ export class WriteHistory implements WriteObserver {
     }
     const added = this.add(location, entry, written, null);
     // The repair of an entry is never pending.
-    if (this.tracker.pendingCommits.has(commit))
+    if (isPendingCommit(commit))
       this.pending.set(commit, [...(this.pending.get(commit) ?? []), added]);
     else this.endAll([added], true);
   }

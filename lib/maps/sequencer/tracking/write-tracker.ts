@@ -13,7 +13,7 @@
 
 import { allPartitions, type RecordKey } from '../../../core/base/address.ts';
 import { assert } from '../../../core/base/assert.ts';
-import { InFlightMap, InFlightSet } from '../../../core/base/in-flight-map.ts';
+import { InFlightMap } from '../../../core/base/in-flight-map.ts';
 import { SortedMap } from '../../../core/base/sorted-map.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import type { Ring } from '../../../core/ring/ring.ts';
@@ -132,7 +132,6 @@ export class WriteTracker {
   private readonly items = new InFlightMap<RecordKey, Commit>();
   /** The latest write of each pending or failed entry. */
   private readonly entries = new SortedMap<RecordKey, PendingEntry>();
-  private readonly commits = new InFlightSet<Commit>();
 
   lossCount = 0;
   private ringEpoch: number;
@@ -177,9 +176,9 @@ export class WriteTracker {
     return this.items;
   }
 
-  /** Returns the commits whose items are in flight or in doubt. */
-  get pendingCommits(): InFlightSet<Commit> {
-    return this.commits;
+  /** Returns the commits whose items are in flight or in doubt, in the order in which they began. */
+  get pendingCommits(): Iterable<Commit> {
+    return new Set(this.items.values());
   }
 
   /** Returns the entries that are pending or have failed, by their keys. */
@@ -198,7 +197,6 @@ export class WriteTracker {
   ): Commit {
     const commit = this.createCommit(items, changes, isBulk);
     commit.staged = staged;
-    if (items.length > 0) this.commits.add(commit);
     for (const written of items) {
       assert(!this.items.has(written.location.recordKey), 'two commits of an item overlap');
       this.items.set(written.location.recordKey, commit);
@@ -288,9 +286,8 @@ export class WriteTracker {
   }
 
   private end(commit: Commit, state: WriteState): void {
-    assert(commit.state === 'writing' || commit.state === 'in-doubt', 'a commit ends twice');
+    assert(isPendingCommit(commit), 'a commit ends twice');
     setState(commit, state);
-    this.commits.delete(commit);
     for (const { location } of commit.items) this.items.delete(location.recordKey);
   }
 
@@ -328,6 +325,11 @@ export class WriteTracker {
   mayBeCollected(expiresMs: number): boolean {
     return expiresMs !== NO_EXPIRY && expiresMs <= (this.options.client.collectedExpiryMs ?? 0);
   }
+}
+
+/** True if the items of a commit are in flight or in doubt. */
+export function isPendingCommit({ state }: Commit): boolean {
+  return state === 'writing' || state === 'in-doubt';
 }
 
 /** True if an entry may differ from its item until it is written again. */
