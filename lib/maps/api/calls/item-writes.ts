@@ -39,7 +39,21 @@ import {
 import { countedDecide } from '../reads/counted-reads.ts';
 import type { MapParts } from './map-parts.ts';
 
-export async function setItem<T>(
+/** This function is not async, because its frame would add 5% to the allocations of a write. */
+export function setItem<T>(
+  map: MapParts<T>,
+  key: MapKey,
+  value: T | ValueWithExpiry<T>,
+  options: StoreOptions,
+): Promise<string> {
+  try {
+    return submitSet(map, key, value, options);
+  } catch (error) {
+    return Promise.reject(error);
+  }
+}
+
+function submitSet<T>(
   map: MapParts<T>,
   key: MapKey,
   value: T | ValueWithExpiry<T>,
@@ -53,42 +67,34 @@ export async function setItem<T>(
   const settings = map.constrain(map.reads.settingsOf(given));
   const { ifVersion } = given;
   reportIfUndefined(map.environment.time, map.name, 'map.set()', options, 'ifVersion');
-  if (ifVersion !== undefined)
-    return await setIfVersion(
-      map,
-      location,
-      next,
-      splitExpiry(value, given).expiry,
-      ifVersion,
-      settings,
-    );
-  const submit = (own: RequestSettings) => items.set('set', location, next, own);
-  return versionOf(await submitAfter(items, map.ensureIndexes(settings), settings, submit));
+  const declaring = map.ensureIndexes(settings);
+  if (ifVersion === undefined) {
+    const submit = (own: RequestSettings) => items.set('set', location, next, own);
+    return submitAfter(items, declaring, settings, submit).then(versionOf);
+  }
+  const decide = checkedDecide(map, next, splitExpiry(value, given).expiry, ifVersion);
+  const counted = countedDecide(settings.meter, 'keys', decide);
+  return submitAfter(items, declaring, settings, (own) =>
+    items.change('set', [location], counted, own),
+  ).then(([version]) => versionOf(version!));
 }
 
-async function setIfVersion<T>(
+/** Returns the callback of a write with `ifVersion`. */
+function checkedDecide<T>(
   map: MapParts<T>,
-  location: ItemLocation,
   next: NewValue,
   expiry: ExpiryOptions,
   ifVersion: string,
-  settings: RequestSettings,
-): Promise<string> {
-  const { items, time } = map.environment;
-  const decide = ([item]: readonly Item[]) => {
+): (items: readonly Item[]) => Decision {
+  return ([item]) => {
     checkVersion(ifVersion, item!);
     if (dropsExpiry(item!, next, expiry)) {
       const advice =
         'Pass the `expiresMs` from entry() to keep its expiry, or `expiresMs: null` to remove it.';
-      reportDroppedExpiry(time, 'map.set() with `ifVersion`', map.name, advice);
+      reportDroppedExpiry(map.environment.time, 'map.set() with `ifVersion`', map.name, advice);
     }
     return [next];
   };
-  const counted = countedDecide(settings.meter, 'keys', decide);
-  const [version] = await submitAfter(items, map.ensureIndexes(settings), settings, (own) =>
-    items.change('set', [location], counted, own),
-  );
-  return versionOf(version!);
 }
 
 export async function addItem<T>(
