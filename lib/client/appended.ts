@@ -1,9 +1,9 @@
 /**
- * Adds an element to a list of the write path, and returns the list that the caller must keep. Most of these lists
- * have one element, and the first `push` to an empty array would reserve room for 17.
+ * Adds an element to a list that the caller owns, and returns the list that it must keep. An empty list is never
+ * modified, so it can be shared. Most lists of a write have one element, and `push` would reserve room for 17.
  */
-export function appended<Element>(list: Element[], element: Element): Element[] {
+export function appended<Element>(list: readonly Element[], element: Element): readonly Element[] {
   if (list.length === 0) return [element];
-  list.push(element);
+  (list as Element[]).push(element);
   return list;
 }

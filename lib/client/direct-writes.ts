@@ -127,9 +127,11 @@ class DirectWrite implements ReplicaWrite {
   }
 }
 
+const NO_WRITES: readonly DirectWrite[] = [];
+
 interface QueuedWrites {
   readonly node: ActorAddress;
-  writes: DirectWrite[];
+  writes: readonly DirectWrite[];
   /** True if the node may defer its fsync, because no quorum is waiting for it. */
   isDeferred: boolean;
 }
@@ -190,12 +192,12 @@ export class DirectWrites {
     if (this.roundCount >= ROUND_COUNT_MAX) this.sendAll();
     const { partition, writeQuorum } = request;
     const { disks, lists, health } = this.options.nodes;
-    const spansDisks = disks !== null && owners.some((node) => disks.areApart(owners[0]!, node));
+    const spansDisks = disks !== null && areOnSeveralDisks(owners, disks);
     const write = new DirectWrite(request, record, owners, lists.ring.epoch, writeQuorum);
     write.epoch = this.epochs[partition] ?? 0;
     write.disks = spansDisks ? disks : null;
     write.isIncomplete = owners.length < lists.of(partition, request.replicationFactor).length;
-    const isSlow = (node: ActorAddress): boolean => health.isDelayed(node, owners, nowMs);
+    const isSlow = health.isAnyDelayed ? this.isDelayedAmong(owners, nowMs) : isNever;
     const mayDefer = this.expeditedRoundsLeft === 0;
     const deferred = mayDefer ? deferredReplicaOf(owners, writeQuorum, write.disks, isSlow) : null;
     for (let slot = 0; slot < owners.length; slot++) {
@@ -208,12 +210,17 @@ export class DirectWrites {
     this.roundCount++;
   }
 
+  private isDelayedAmong(owners: readonly ActorAddress[], nowMs: number) {
+    return (node: ActorAddress): boolean =>
+      this.options.nodes.health.isDelayed(node, owners, nowMs);
+  }
+
   /** Includes a node in the current round, and returns its queue. */
   private queueOf(node: ActorAddress, mayDefer: boolean): NodeQueue {
     let queue = this.queued.get(node);
     if (queue === undefined) {
       const rank = this.options.nodes.lists.ring.partitionCount;
-      queue = { node, writes: [], isDeferred: true, rank };
+      queue = { node, writes: NO_WRITES, isDeferred: true, rank };
       this.queued.add(node, queue);
       this.scheduleRound();
     }
@@ -316,7 +323,8 @@ export class DirectWrites {
     if (request.isDirect) write.epoch = Math.max(write.epoch, epoch);
     this.options.probe.sometimes('client: a direct write predates a GC round', true);
     if (write.epoch < epoch) return false;
-    this.queueOf(node, false).writes.push(write);
+    const queue = this.queueOf(node, false);
+    queue.writes = appended(queue.writes, write);
     return true;
   }
 
@@ -424,7 +432,7 @@ export class DirectWrites {
   onMemberDown(member: ActorAddress): void {
     const nowMs = this.options.link.nowMs();
     // All of the node's messages are removed first, so that no failed write expedites one of them.
-    const writes = this.queued.get(member)?.writes ?? [];
+    const writes = this.queued.get(member)?.writes ?? NO_WRITES;
     this.queued.delete(member);
     const lost = this.sent.entries().filter(([, batch]) => batch.node === member);
     for (const [requestId] of lost) this.sent.delete(requestId);
@@ -485,8 +493,20 @@ function lastWitnessRank(queues: readonly NodeQueue[]): number {
   return new Uint32Array(queues.map(({ rank }) => rank)).sort()[WITNESS_COUNT - 1]!;
 }
 
+function isNever(): boolean {
+  return false;
+}
+
+function areOnSeveralDisks(nodes: readonly ActorAddress[], disks: RingDisks): boolean {
+  return nodes.some((node) => disks.areApart(nodes[0]!, node));
+}
+
 /** Returns the writes of a node's next message, which has a bounded size and one ring epoch. */
-function batchAt(writes: DirectWrite[], start: number, countMax: number): DirectWrite[] {
+function batchAt(
+  writes: readonly DirectWrite[],
+  start: number,
+  countMax: number,
+): readonly DirectWrite[] {
   let bytes = 0;
   let end = start;
   for (; end < writes.length && end - start < countMax && bytes < MESSAGE_BYTES_MAX; end++) {

@@ -42,7 +42,7 @@ export class Change implements StagedChange, Linked<Change> {
   writes: readonly StagedWrite[] = NONE;
   entries: readonly PendingEntry[] = NONE;
   /** The pending changes whose writes it has read or replaces. */
-  readonly seen: Change[] = [];
+  seen: readonly Change[] = NONE;
   /** The keys and ranges that it has read without writing them. */
   ranges: RangeSet = NO_RANGES;
   claimed: ClaimedWrites | null = null;
@@ -86,6 +86,12 @@ export class Change implements StagedChange, Linked<Change> {
     return this.batch.state !== 'failed' && this.batch.state !== 'in-doubt';
   }
 
+  /** True if all changes that it has seen are sound. */
+  get hasSoundBase(): boolean {
+    for (const { isSound } of this.seen) if (!isSound) return false;
+    return true;
+  }
+
   get isRunning(): boolean {
     return this.batch.isRunning;
   }
@@ -121,7 +127,7 @@ const NO_RANGES = new RangeSet();
 export class Batch {
   /** Changes can join an `open` batch. It is `sealed` once another batch follows it. */
   state: 'open' | 'sealed' | WriteState = 'open';
-  changes: Change[] = [];
+  changes: readonly Change[] = NONE;
   /** The changes of one key that write nothing, and only wait for a write in this batch. */
   dependents: Change[] | null = null;
   /** The pending batches that must commit before this one, and those that wait for it. */
@@ -188,6 +194,18 @@ export class Batch {
     this.predecessors = [...this.predecessors, earlier];
     earlier.successors ??= [];
     earlier.successors.push(this);
+  }
+
+  /** Call this when a predecessor has committed. */
+  stopFollowing(earlier: Batch): void {
+    this.predecessors = this.predecessors.filter((other) => other !== earlier);
+    // A batch must not keep collecting predecessors that are younger than itself.
+    if (
+      this.state === 'open' &&
+      this.predecessors.length > 0 &&
+      earlier.changes[0]!.order > this.changes[0]!.order
+    )
+      this.state = 'sealed';
   }
 
   onSettled(resume: () => void): void {

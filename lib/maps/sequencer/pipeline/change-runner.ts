@@ -246,7 +246,7 @@ export class ChangeRunner {
     if (indexes.lacksConstraint(settings)) yield* indexes.restoreConstraints(settings);
     for (const earlier of (transaction?.seen ?? NONE) as Iterable<Change>) {
       if (change.isAlone) yield* pipeline.awaitChange(earlier, settings);
-      change.seen.push(earlier);
+      change.seen = appended(change.seen, earlier);
     }
     change.isOrderedRead = request.startedReads !== undefined;
     change.isContended = transaction?.isContended === true;
@@ -343,7 +343,7 @@ export class ChangeRunner {
   ): Outcome | null {
     const { pipeline, claims, holds, queue } = this.options;
     const { keys, transaction, settings } = request;
-    const { writes, entries, seen, claimed } = change;
+    const { writes, entries, claimed } = change;
     assert(
       change.hasYielded || keys.every((key) => queue.isLocked(key)),
       'a change is staged without its locks',
@@ -356,8 +356,7 @@ export class ChangeRunner {
         ],
         unchanged,
       );
-      if (!seen.every(({ isSound }) => isSound) || pipeline.reruns.isBlocked(request))
-        return 'rerun';
+      if (!change.hasSoundBase || pipeline.reruns.isBlocked(request)) return 'rerun';
       if (settings.signal?.aborted === true) throw abandonedWaitError(settings, 'earlier');
       for (const hold of held) if (hold.owner !== 0) holds.tighten(hold);
       const isRead = writes.length === 0 && change.assumptions.length === 0;
@@ -408,7 +407,7 @@ export class ChangeRunner {
   private stagedOf(key: RecordKey, change: Change): FoundItem | null {
     const staged = this.options.pipeline.latest.get(key);
     if (change.isAlone || staged?.change.isSound !== true) return null;
-    change.seen.push(staged.change);
+    change.seen = appended(change.seen, staged.change);
     staged.change.isSeen = true;
     const { sequenceNumber, value, expiresMs } = staged.write;
     return { sequenceNumber, value, expiresMs, isOnMajority: true };
@@ -550,7 +549,7 @@ export class ChangeRunner {
   ): void {
     const { time, keyTypes, nextSequenceNumber } = this.options;
     const numbers = mapList(found, sequenceNumberOf);
-    let writes: StagedWrite[] = [];
+    let writes: readonly StagedWrite[] = NONE;
     const { wallMs } = time;
     let sequenceNumber = 0;
     for (let at = 0; at < decision.length; at++) {

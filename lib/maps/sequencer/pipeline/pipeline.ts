@@ -156,10 +156,7 @@ export class Pipeline {
   stage(change: Change): void {
     if (this.isClosed) throw interruptedError(change.settings, true);
     assert(change.order === 0, 'a change is staged twice');
-    assert(
-      change.seen.every(({ isSound }) => isSound),
-      'a change builds on a failed write',
-    );
+    assert(change.hasSoundBase, 'a change builds on a failed write');
     const conflicts = this.conflictsOf(change);
     const first = change.writes[0];
     change.isLinkedByRead =
@@ -177,7 +174,7 @@ export class Pipeline {
       if (other !== batch && other.changes.length > 0) batch.follow(other);
     change.order = ++this.lastOrder;
     change.batch = batch;
-    change.seen.length = 0;
+    change.seen = NONE;
     batch.changes = appended(batch.changes, change);
     this.changes.add(change);
     this.publish(change);
@@ -277,12 +274,13 @@ export class Pipeline {
     for (const other of others) {
       other.state = 'failed';
       for (const change of other.callers) change.batch = batch;
-      batch.changes.push(...other.changes.splice(0));
+      batch.changes = [...batch.changes, ...other.changes];
+      other.changes = NONE;
       for (const earlier of other.predecessors) batch.follow(earlier);
       batch.dependents = [...(batch.dependents ?? NONE), ...(other.dependents ?? NONE)];
       batch.onSettled(() => other.wake());
     }
-    batch.changes.sort((one, other) => one.order - other.order);
+    batch.changes = batch.changes.toSorted((one, other) => one.order - other.order);
   }
 
   // --------------------------------------------------------------------------------- Committing
@@ -433,16 +431,7 @@ export class Pipeline {
     if (commit?.isCertain === true && commit.items.length <= GROUP_COUNT_MAX)
       for (const { location, write } of commit.items)
         this.options.lockedReads.retain(location, write);
-    for (const next of successors) {
-      next.predecessors = next.predecessors.filter((other) => other !== batch);
-      // A batch must not keep collecting predecessors that are younger than itself.
-      if (
-        next.state === 'open' &&
-        next.predecessors.length > 0 &&
-        changes[0]!.order > next.changes[0]!.order
-      )
-        next.state = 'sealed';
-    }
+    for (const next of successors) next.stopFollowing(batch);
     for (const observer of this.observers)
       for (const { location } of commit?.items ?? NONE) observer.onUnlocked(location.recordKey);
     // Reads that wait for this commit go ahead of the next one.

@@ -283,9 +283,9 @@ export class WriteHistory implements WriteObserver {
   stage(change: StagedChange): void {
     if (!this.isRecording || change.writes.length === 0) return;
     this.position++;
-    const versions = change.writes.map((written) =>
-      this.add(written.location, null, written, change),
-    );
+    const versions: PendingVersion[] = [];
+    for (const written of change.writes)
+      versions.push(this.add(written.location, null, written, change));
     for (const pending of change.entries)
       versions.push(this.add(pending.entry, pending, null, change));
     this.pending.set(change, versions);

@@ -11,6 +11,7 @@
  * 3. Observers are notified in the order in which they were added.
  */
 
+import { appended } from '../../../client/appended.ts';
 import { allPartitions, type RecordKey } from '../../../core/base/address.ts';
 import { assert } from '../../../core/base/assert.ts';
 import { InFlightMap } from '../../../core/base/in-flight-map.ts';
@@ -65,7 +66,7 @@ export interface Commit {
   readonly items: readonly WrittenItem[];
   /** The changes that `items` combines, in order. */
   readonly changes: readonly WrittenItem[];
-  readonly entries: PendingEntry[];
+  entries: readonly PendingEntry[];
   readonly isBulk: boolean;
   /** The same changes as the history knows them. */
   staged: readonly StagedChange[];
@@ -123,6 +124,7 @@ interface WriteTrackerOptions {
   readonly outages: Pick<OutageTracker, 'takePartitionsAtRisk'>;
 }
 
+const NO_ENTRIES: readonly PendingEntry[] = [];
 const NO_CHANGES: readonly StagedChange[] = [];
 
 export class WriteTracker {
@@ -208,7 +210,7 @@ export class WriteTracker {
   /** Adds index entries to a commit, before they are sent. */
   beginEntries(commit: Commit, entries: readonly PendingEntry[]): void {
     for (const pending of entries) {
-      commit.entries.push(pending);
+      commit.entries = appended(commit.entries, pending);
       this.entries.set(pending.entry.recordKey, pending);
       this.notifyBegin(pending.entry, pending, commit, null);
     }
@@ -227,7 +229,7 @@ export class WriteTracker {
   /** Reports entries that a backfill has stored. They were never pending, because no query uses them yet. */
   commitBackfill(entries: readonly PendingEntry[]): void {
     const commit = this.createCommit([], [], true);
-    for (const pending of entries) commit.entries.push(pending);
+    commit.entries = entries;
     this.commit(commit);
   }
 
@@ -263,7 +265,7 @@ export class WriteTracker {
     return {
       items,
       changes,
-      entries: [],
+      entries: NO_ENTRIES,
       isBulk,
       state: 'writing',
       isCertain: false,
