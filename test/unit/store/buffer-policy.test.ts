@@ -122,6 +122,26 @@ test('a load in key order gets small buffers, and overwrites and random keys get
   t.true(peakMiBOf((index) => `new${(index * 499) % 1000}`) > 44);
 });
 
+test('a load in key order leaves time to flush the many small records before it', (t) => {
+  const limits = { ...defaultLimits, bufferCountMax: 65_536 };
+  const { store } = openStore(t, { limits, nodeCount: () => 1 });
+  store.workInBackground(() => {});
+  for (let index = limits.bufferCountMax; index > 0; index--)
+    store.put(p0, keyOf(`a${100_000 + index}`), new Uint8Array(1));
+  store.commit();
+  store['log'].sync();
+  const writer = store['writer'];
+  for (let index = 0; index < 64; index++) {
+    const key = keyOf(`k${1000 + index}`);
+    store.get(p0, key);
+    store.put(p0, key, new Uint8Array(MIB / 16));
+    store.commit();
+  }
+  // If a few megabytes made the whole flush due, the writes in flight would wait for all of it.
+  const dueFraction = writer.dueCount / limits.bufferCountMax;
+  t.true(dueFraction > 0 && dueFraction < 1 / 2, `${dueFraction}`);
+});
+
 test('a flush and a close free their buffers, and earlier reads stay valid', (t) => {
   const { store } = openStore(t, { memory, nodeCount: () => 8 });
   const activeBlock = () => store['current']['block'];
