@@ -11,6 +11,7 @@ import { fig5 } from '../../lib/benchmarking/paper/fig5.ts';
 import { fig6 } from '../../lib/benchmarking/paper/fig6.ts';
 import { fig8 } from '../../lib/benchmarking/paper/fig8.ts';
 import { checkLatencyLimit, latency } from '../../lib/benchmarking/paper/latency.ts';
+import { runPart } from '../../lib/benchmarking/paper/measure/load-day.ts';
 import { table2 } from '../../lib/benchmarking/paper/table2.ts';
 import { versions } from '../../lib/benchmarking/paper/versions.ts';
 import { paper } from '../../lib/cli/paper.ts';
@@ -172,6 +173,12 @@ test('fig5: the write buffering experiment compares three store modes on real th
   t.true(ratio > 0);
   t.regex(csv, /^hour,requests\/s,direct: write p99\.9 ms,.*\n0,\d+,.*\n12,\d+,/);
   t.true(chart.includes('>Direct writes</text>'));
+});
+
+test.serial('fig5: no request is sent before the time from which its latency counts', async (t) => {
+  const { reads, writes } = await runPart(500, 400, new AbortController().signal, async () => {});
+  t.deepEqual([reads.length, writes.length], [100, 100]);
+  t.true(Math.min(...reads, ...writes) >= 0);
 });
 
 test('latency: writes are slower than reads, and the output says what is not reproduced', async (t) => {

@@ -8,11 +8,12 @@
  */
 
 import type { OpenedHost } from '../../../../workers/internal.ts';
-import { hostTime } from '../../../../workers/system/host-time.ts';
 import { bucketPrefix, recordKey } from '../../../core/base/address.ts';
 import { inParallel } from '../../../core/base/parallel.ts';
 import { Prng } from '../../../core/base/prng.ts';
+import { runOperations } from '../../../scenarios/runner.ts';
 import { partitionOf } from '../../../sim/internal.ts';
+import { pacingOf } from '../../engine/run/pacing.ts';
 import type { ExperimentOptions } from '../experiment.ts';
 import { loadFractionAt } from './day.ts';
 
@@ -40,8 +41,6 @@ const FILL_COUNT = 64;
  * The peak load, as a fraction of the rate at which the slowest cluster loaded the initial records.
  */
 const PEAK_FRACTION = 0.5;
-/** Requests are sent in batches at this interval, because timers are not more precise. */
-const TICK_MS = 2;
 
 /**
  * Opens the clusters, loads them, and runs the day on each.
@@ -94,29 +93,28 @@ async function fill(
 }
 
 /** Sends writes and reads alternately at a fixed rate, starting with a write, and waits for all responses. */
-async function runPart(
+export async function runPart(
   requestsPerSecond: number,
   durationMs: number,
   signal: AbortSignal,
   request: (kind: Kind) => Promise<void>,
 ): Promise<Pick<DayPart, Kind>> {
   const latencies = { reads: [] as number[], writes: [] as number[] };
-  const inFlight: Promise<void>[] = [];
-  const startMs = performance.now();
-  const failures: unknown[] = [];
-  for (let dueMs = 0; dueMs < durationMs && !signal.aborted; dueMs += TICK_MS) {
-    const aheadMs = startMs + dueMs - performance.now();
-    if (aheadMs > 0) await hostTime.sleep(aheadMs);
-    const dueCount = Math.ceil(((dueMs + TICK_MS) * requestsPerSecond) / 1000);
-    while (inFlight.length < dueCount) {
-      const kind = inFlight.length % 2 === 0 ? 'writes' : 'reads';
-      const onDone = () => void latencies[kind].push(performance.now() - startMs - dueMs);
-      inFlight.push(request(kind).then(onDone, (error: unknown) => void failures.push(error)));
-    }
-  }
-  await Promise.all(inFlight);
+  const count = Math.ceil((durationMs * requestsPerSecond) / 1000);
+  let sentCount = 0;
+  await runOperations<Kind>({
+    ...pacingOf(true),
+    clients: Number.POSITIVE_INFINITY,
+    targetPerSecond: requestsPerSecond,
+    isStopped: () => sentCount === count || signal.aborted,
+    next: () => (sentCount++ % 2 === 0 ? 'writes' : 'reads'),
+    perform: request,
+    finish(kind, latencyMs, error) {
+      if (error !== null) throw error;
+      latencies[kind].push(latencyMs);
+    },
+  });
   signal.throwIfAborted();
-  if (failures.length > 0) throw failures[0];
   return latencies;
 }
 
