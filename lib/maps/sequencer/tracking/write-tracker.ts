@@ -288,7 +288,7 @@ export class WriteTracker {
   }
 
   private end(commit: Commit, state: WriteState): void {
-    assert(isPendingCommit(commit), 'a commit ends twice');
+    assert(commit.state === 'writing' || commit.state === 'in-doubt', 'a commit ends twice');
     setState(commit, state);
     for (const { location } of commit.items) this.items.delete(location.recordKey);
   }
@@ -329,9 +329,9 @@ export class WriteTracker {
   }
 }
 
-/** True if the items of a commit are in flight or in doubt. */
-export function isPendingCommit({ state }: Commit): boolean {
-  return state === 'writing' || state === 'in-doubt';
+/** True if the items of a commit are in flight or in doubt. The repair of an entry has no items, and may never end. */
+export function isPendingCommit({ items, state }: Commit): boolean {
+  return items.length > 0 && (state === 'writing' || state === 'in-doubt');
 }
 
 /** True if an entry may differ from its item until it is written again. */
