@@ -216,8 +216,8 @@ export interface ClusterOptions {
    * request), from 0.1 to one hour. `'auto'` adapts to recent response times.
    *
    * @remarks A read that waits for another zone also gets the round trip to that zone. The batched reads
-   * of `getMany()`, scans and index queries instead wait 100 to 500 ms for an unresponsive node, or
-   * longer in a large cluster, and then use a coordinator.
+   * of `getMany()`, scans, index queries and the commits of transactions instead wait 100 to 500 ms for
+   * an unresponsive node, or longer in a large cluster, and then use a coordinator.
    * @default 'auto'
    */
   readonly hedgeAfterMs?: number | 'auto' | undefined;

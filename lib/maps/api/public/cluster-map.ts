@@ -651,8 +651,7 @@ export class ClusterMap<
    * that is written concurrently may remain, and after an error some items may already be deleted. With
    * an index query, an item is deleted only if it still matches.
    *
-   * A write that was never acknowledged because its process was killed counts as concurrent. If it
-   * added a key and reached only a node that is down, the key can appear when that node returns.
+   * A write that was never acknowledged because its process was killed counts as concurrent.
    *
    * @param options The group, range or index query to delete. An option that is present but `undefined` is
    * rejected, so that an unset variable cannot clear the whole map.
