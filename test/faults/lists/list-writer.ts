@@ -5,7 +5,7 @@
  */
 
 import type { Prng } from '../../../lib/core/base/prng.ts';
-import type { MapStore } from '../../../lib/index.ts';
+import type { ClusterMap, MapStore } from '../../../lib/index.ts';
 import type { Outcome } from '../supervisor/ack-log.ts';
 import { record } from '../supervisor/workload.ts';
 import type { Lists } from './list-checker.ts';
@@ -20,6 +20,8 @@ export class ListWriter {
   private readonly outcomeOf: (error: unknown) => Outcome;
   private readonly lists;
   private changeCount = 0;
+  /** For each key, the number of its latest change whose outcome is unknown. */
+  private readonly doubts = new Map<string, number>();
 
   /**
    * @param name A name that is unique among the processes.
@@ -36,16 +38,33 @@ export class ListWriter {
   /**
    * Runs a write under a new ID, and logs the attempt and its outcome.
    * @param lists The lists to which `write` appends the ID.
+   * @param keys The keys that `write` changes.
    */
   async change(
     lists: readonly string[],
     write: (id: string) => Promise<unknown>,
+    keys = lists,
   ): Promise<Outcome> {
-    const id = `${this.name}.${this.changeCount++}`;
+    const number = this.changeCount++;
+    const id = `${this.name}.${number}`;
     record(`try ${id} ${lists.join(' ')}`);
     const outcome = await write(id).then((): Outcome => 'stored', this.outcomeOf);
     record(`${outcome} ${id}`);
+    for (const key of outcome === 'unknown' ? keys : [])
+      this.doubts.set(key, Math.max(number, this.doubts.get(key) ?? 0));
     return outcome;
+  }
+
+  /** Returns `null` if a failover fails the read because it could see a later write of this process. */
+  async get<Value>(map: ClusterMap<Value>, key: string, absent: Value): Promise<Value | null> {
+    const nextNumber = this.changeCount;
+    try {
+      return (await map.get(key)) ?? absent;
+    } catch (error) {
+      const isOvertaken = (this.doubts.get(key) ?? -1) >= nextNumber;
+      if (isOvertaken && (error as { code?: string }).code === 'RINGLET_NODE_STOPPED') return null;
+      throw error;
+    }
   }
 
   async append(round: string): Promise<void> {
@@ -53,7 +72,8 @@ export class ListWriter {
     const list = `${round}.${this.random.int(LIST_COUNT)}`;
     const write = (id: string) => lists.update(list, (ids = []) => [...ids, id]);
     if ((await this.change([list], write)) !== 'stored') return;
-    if (!(await lists.get(list))?.some((one) => one.startsWith(`${name}.`))) {
+    const ids = await this.get(lists, list, []);
+    if (ids !== null && !ids.some((one) => one.startsWith(`${name}.`))) {
       record(`problem stale read: list ${list} is missing this process's own write`);
     }
   }

@@ -90,11 +90,12 @@ async function tick(writer: number): Promise<void> {
   const key = `${name}.${writer}`;
   const next = (lastTicks.get(key) ?? 0) + 1;
   lastTicks.set(key, next);
-  if ((await lists.change([], () => clocks.set(key, next))) === 'stored') learn(key, next);
+  if ((await lists.change([], () => clocks.set(key, next), [key])) === 'stored') learn(key, next);
   if (known.size === 0) return;
   const other = random.pick([...known.keys()]);
   const before = known.get(other)!;
-  const value = (await clocks.get(other)) ?? 0;
+  const value = await lists.get(clocks, other, 0);
+  if (value === null) return;
   if (value < before)
     record(`problem stale read: counter ${other} fell from ${before} to ${value}`);
   learn(other, value);
