@@ -4,6 +4,8 @@
  * Nothing here is a stable API.
  */
 
+import { preloadServices } from './transport/load-service.ts';
+
 export type { LoggedRequest } from '../lib/client/logged-request.ts';
 export { contentOf, RequestLog } from '../lib/client/request-log.ts';
 export * from '../lib/cluster/internal.ts';
@@ -100,5 +102,5 @@ export function loadInlineHost(): Promise<unknown> {
 /** Loads the further code that a shared cluster imports when it opens. */
 export async function loadSharedHost(): Promise<void> {
   await import('./shared/open-shared.ts');
-  await (await import('./transport/load-service.ts')).preloadServices();
+  await preloadServices();
 }
