@@ -1,4 +1,4 @@
-/** Mutants that strand jobs or leases. The liveness check of the job simulation detects them. */
+/** Mutants that strand jobs or leases. Unless a mutant names a test, the liveness check detects it. */
 import type { Mutant } from '../mutant.ts';
 
 const liveness = {
@@ -10,6 +10,7 @@ export const jobMutants: readonly Mutant[] = [
   {
     ...liveness,
     id: 'dispatcher-trusts-feed',
+    test: { file: 'test/sim/jobs/in-doubt.test.ts', title: 'an in-doubt job runs' },
     bug: 'A dispatcher does not look for jobs that appear when in-doubt writes are resolved.',
     changes: [
       {
