@@ -11,6 +11,12 @@ test('the bulk run of seed 2 passes, and its hooks do not change it [slow]', asy
   t.deepEqual(await runBulkSeed(drawPlan(2), { trace: () => {}, observer: {} }), report);
 });
 
+test('the timeout of a burst allows for a client that sends one write per fsync [slow]', async (t) => {
+  const plan = drawPlan(1033);
+  t.like(plan, { n: 3, clientSentCountMax: 3, durability: 'full', syncMs: 20 });
+  t.is((await runBulkSeed(plan, {}, ['I36'])).violation, null);
+});
+
 /** An operation with its interval, the value that it found, and the value that it wrote. */
 type Step = [
   kind: 'completed' | 'in doubt' | 'scan',

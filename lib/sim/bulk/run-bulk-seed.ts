@@ -16,7 +16,7 @@ import { defaultLimits } from '../../core/config/limits.ts';
 import { messageOf } from '../../core/errors.ts';
 import type { FaultModel } from '../faults/fault-model.ts';
 import { itemCacheOf } from '../plan/item-cache.ts';
-import { mapSessionsOf, mapTimeoutOf } from '../plan/map-limits.ts';
+import { mapSessionsOf, mapTimeoutOf, queuedSyncMsOf } from '../plan/map-limits.ts';
 import { fitPlan, type Plan } from '../plan/plan.ts';
 import { memberCountMinOf } from '../plan/resize.ts';
 import { RandomFaults } from '../random-faults.ts';
@@ -145,7 +145,9 @@ async function runWorkload(
   faults.attach(world);
   const virtual: VirtualTime = new VirtualTime(world, () => virtual.restartRounds());
   const time = timeOf(world, virtual);
-  const requestTimeoutMs = timeoutFactor * mapTimeoutOf(plan, world.config);
+  // The rules require all writes of a burst to succeed. The other workloads retry those that time out.
+  const queuedMs = checker === RULES_CHECKER ? queuedSyncMsOf(plan) : 0;
+  const requestTimeoutMs = timeoutFactor * (mapTimeoutOf(plan, world.config) + queuedMs);
   const cache = itemCacheOf(plan);
   const shared = { time, random, requestTimeoutMs, log };
   const deployment = new WorldDeployment({

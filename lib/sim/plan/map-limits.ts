@@ -22,7 +22,15 @@ export function mapSessionsOf(plan: Plan): number {
 
 /** Returns the timeout of a map operation. */
 export function mapTimeoutOf(plan: Plan, config: { readonly zoneLatencyMs: number }): number {
-  // A client that may send only a few requests at a time reads the items of a call one after the other.
-  const queuedCount = Math.floor((CALL_ITEM_COUNT_MAX * plan.n) / plan.clientSentCountMax);
-  return plan.timeoutMs + (ROUND_TRIP_COUNT + queuedCount) * 2 * config.zoneLatencyMs;
+  return plan.timeoutMs + (ROUND_TRIP_COUNT + queuedCountOf(plan)) * 2 * config.zoneLatencyMs;
+}
+
+/** Returns the time for which a write waits for the fsyncs of the writes that its client sends first. */
+export function queuedSyncMsOf(plan: Plan): number {
+  return plan.durability === 'full' ? queuedCountOf(plan) * plan.syncMs : 0;
+}
+
+/** A client that may send only a few requests at a time handles the items of a call one after the other. */
+function queuedCountOf(plan: Plan): number {
+  return Math.floor((CALL_ITEM_COUNT_MAX * plan.n) / plan.clientSentCountMax);
 }
