@@ -6,7 +6,11 @@
  * for that reason also delays the later writes, which it must not see.
  */
 import type { RequestSettings } from '../../lib/client/request.ts';
-import type { Progress, SnapshotRequest } from '../../lib/maps/contract/store/isolation-access.ts';
+import type {
+  Pin,
+  Progress,
+  SnapshotRequest,
+} from '../../lib/maps/contract/store/isolation-access.ts';
 import { hostTime } from '../system/host-time.ts';
 import type { Call } from '../transport/item-calls.ts';
 
@@ -60,7 +64,7 @@ export class OpenSnapshots {
     beganMs.set(given, nowMs);
     try {
       const opened = await send();
-      beganMs.set(method === 'pin' ? opened : (opened as Progress<number>).session, nowMs);
+      beganMs.set((opened as Pin | Progress<number>).session, nowMs);
       return opened;
     } finally {
       beganMs.delete(given);

@@ -26,7 +26,11 @@ export class ClientSessions {
   > = {
     follow: async (range, settings) =>
       this.keep(await this.isolation.follow(range, settings), settings),
-    pin: async (range, settings) => this.keep(await this.isolation.pin(range, settings), settings),
+    pin: async (range, settings) => {
+      const pin = await this.isolation.pin(range, settings);
+      this.keep(pin.session, settings);
+      return pin;
+    },
     count: async (range, session, settings) => {
       const progress = await this.isolation.count(range, session, settings);
       if (progress.result === null) this.keep(progress.session, settings);

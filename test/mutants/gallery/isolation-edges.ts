@@ -12,6 +12,7 @@ const expiry = detectedIn('sim/isolation/expiry-order');
 const moments = detectedIn('sim/isolation/expiry-moments');
 const failures = detectedIn('sim/pipeline/failures');
 const listing = detectedIn('sim/isolation/listing-states');
+const pinnedExpiry = detectedIn('sim/isolation/listing-expiry');
 const history = detectedIn('sim/isolation/shared-history');
 const threads = detectedIn('threads/shared/blocked-host-reads');
 const collections = detectedIn('property/map/key-collections');
@@ -224,6 +225,30 @@ export const isolationEdgeMutants: readonly Mutant[] = [
     'a listing mixes states without a warning',
     'loses its history',
     [pinned, 'this.isMixed = true;'],
+  ),
+  pinnedExpiry(
+    'pinned-listing-shows-expiry',
+    'a listing shows an expiry that follows its snapshot',
+    'uncached: a filtered read by key',
+    [pinned, 'this.isStreamed || this.isMixed', 'true'],
+  ),
+  pinnedExpiry(
+    'pinned-query-shows-expiry',
+    'an index query omits an item that has expired since its snapshot',
+    'uncached: a filtered read by index',
+    ['lib/maps/api/reads/reader-as-of.ts', '!items.some(mayHaveExpired)', 'true'],
+  ),
+  pinnedExpiry(
+    'pinned-merge-shows-expiry',
+    'a query with alternatives omits a cached entry that has expired since its snapshot',
+    'a filtered read by alternatives',
+    ['lib/maps/api/index/prepared-query.ts', 'openEntries(reader.asOfMs)', 'openEntries()'],
+  ),
+  pinnedExpiry(
+    'pinned-listing-uses-own-time',
+    'a listing takes its time when the response arrives, and not from its snapshot',
+    'while its snapshot is in flight',
+    [pinned, '(pin ?? this.environment.time).wallMs', 'this.environment.time.wallMs'],
   ),
   history(
     'scan-misses-passed-write',

@@ -21,9 +21,9 @@ function start() {
 
 test('a client leaves after its snapshot has ended, and opens the next one on the next host', async (t) => {
   const { order, call, finish } = start();
-  await call('pin', [], 7);
+  await call('pin', [], { session: 7 });
   const left = finish();
-  const later = call('pin', [], 8);
+  const later = call('pin', [], { session: 8 });
   await call('close', [7]);
   await Promise.all([left, later]);
   t.deepEqual(order, ['pin', 'close', 'leave', 'pin']);
@@ -31,7 +31,7 @@ test('a client leaves after its snapshot has ended, and opens the next one on th
 
 test('a client does not wait for a long snapshot', async (t) => {
   const { order, call, finish } = start();
-  await call('pin', [], 7);
+  await call('pin', [], { session: 7 });
   await within(finish(), () => order);
   t.deepEqual(order, ['pin', 'leave']);
 });
@@ -40,7 +40,7 @@ test('a snapshot that waits for the next host delays the later writes, but no ea
   const { snapshots, order, call, finish } = start();
   const delayOf = (method: string, settings: object) =>
     snapshots.delayOf({ method, settingsAt: 0 } as never, [{ origin: {}, ...settings }]);
-  await call('pin', [], 7);
+  await call('pin', [], { session: 7 });
   const left = finish();
   t.is(delayOf('set', {}), null);
   const snapshot = call('openSnapshot', [{ reserved: null }, 0], { session: 8 });

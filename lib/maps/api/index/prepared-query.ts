@@ -37,6 +37,7 @@ import type { ListRequest, ShortListing } from '../../contract/store/listing.ts'
 import type { MapServices } from '../../contract/store/map-environment.ts';
 import type { ListingUse } from '../reads/one-state.ts';
 import { isLoop, listInOneState, untilAborted } from '../reads/one-state.ts';
+import { readerAsOf } from '../reads/reader-as-of.ts';
 import {
   LISTED_COUNT_MAX,
   type RowSource,
@@ -279,7 +280,7 @@ export class PreparedQuery {
     const { index, selected, reader } = this.plan;
     const ranges: EntryRange[] = [];
     for (const one of selected) ranges.push(...one.ranges);
-    const asOfMs = reader.snapshot?.wallMs;
+    const asOfMs = reader.snapshot?.wallMs ?? reader.asOfMs;
     return { map: this.map.name, id: index.id, ranges, isMerged: selected.length > 1, asOfMs };
   }
 
@@ -481,6 +482,10 @@ export class PreparedQuery {
       skip: (after, limit) => skippedRowsOf(this.scan(after, limit, 'keys'), positionOf),
       positionOf,
       rowsOf: ({ recordKey }, item) => this.recordsOf(recordKey, item),
+      asOf: (pinned) => {
+        const plan = { ...this.plan, reader: readerAsOf(this.plan.reader, pinned) };
+        return new PreparedQuery(this.map, plan).sourceOf(content);
+      },
     };
   }
 
@@ -524,7 +529,7 @@ export class PreparedQuery {
     const cached = reader.mayBeStale ? undefined : map.environment.items.host?.cached;
     const entriesOf = (key: RecordKey, item: Item) => locateEntriesOf(map, index, key, item);
     return {
-      cache: () => (cached?.accepts(null, settings) ? cached.openEntries() : null),
+      cache: () => (cached?.accepts(null, settings) ? cached.openEntries(reader.asOfMs) : null),
       onHit: (entryCount) => cached!.onHit('scan', entryCount, this.indexStart),
       list: ({ from, to, partition }, limit) =>
         reader.keys({ from, to, order, limit, home: partition!, isHomeOnly: true, entriesOf }),

@@ -4,7 +4,7 @@
  * thread counts on the nodes instead, which succeeds if no write overlaps the count.
  */
 
-import type { ScannedRecord } from '../../../client/bucket/live-records.ts';
+import { clockOf, type ScannedRecord } from '../../../client/bucket/live-records.ts';
 import { rangeAfter } from '../../../client/bucket/page.ts';
 import type { RequestSettings } from '../../../client/client.ts';
 import { checkAborted } from '../../../core/errors.ts';
@@ -89,26 +89,28 @@ async function countInDoubt(
   scan: ItemScan,
   settings: RequestSettings,
 ): Promise<number> {
-  function* existing(batch: Iterable<ScannedRecord>): Iterable<Row> {
+  function* existing(batch: Iterable<ScannedRecord>, range: ItemScan): Iterable<Row> {
     for (const { key, record } of batch) {
-      const { value, expiresMs } = currentItem(record, environment.time);
+      const { value, expiresMs } = currentItem(record, clockOf(range, environment.time));
       if (value !== null) yield { key, expiresMs };
     }
   }
-  const source: RowSource<Row> = {
+  const sourceOf = (range: ItemScan): RowSource<Row> => ({
     order: scan.order,
     items: scan,
     keyStart: '',
     async *list(after) {
-      const rest = rangeAfter({ ...scan, keysOnly: false }, '', after);
-      for await (const batch of scanItemBatches(environment, rest, settings)) yield existing(batch);
+      const rest = rangeAfter({ ...range, keysOnly: false }, '', after);
+      for await (const batch of scanItemBatches(environment, rest, settings))
+        yield existing(batch, range);
     },
     positionOf: ({ key }) => key,
     rowsOf: ({ recordKey: key }) => [{ key }],
-  };
+    asOf: ({ wallMs }) => sourceOf({ ...range, asOfMs: wallMs }),
+  });
   const rows = listInOneState(
     environment,
-    source,
+    sourceOf(scan),
     { after: null, offset: 0, limit: Number.POSITIVE_INFINITY },
     settings,
     'count',

@@ -59,6 +59,7 @@ import { countedRangeOf } from './item-count.ts';
 import { NodeReads } from './node-reads.ts';
 import { isLoop, type ListingUse, listInOneState, untilAborted } from './one-state.ts';
 import { readInOrder } from './ordered-reads.ts';
+import { readerAsOf } from './reader-as-of.ts';
 import {
   LISTED_COUNT_MAX,
   listItemsAtOnce,
@@ -179,8 +180,8 @@ export class MapReads {
     try {
       const seesOneState = rowsOf !== undefined && !reader.mayBeStale;
       // If the loop had to check whether an item exists, it would see a later state.
-      const source = sourceOf(reader, scan, '', rowsOf!, (rest) =>
-        slice.offset === 0 && !seesOneState ? list(reader, rest) : listExisting(reader, rest, list),
+      const source = sourceOf(reader, scan, '', rowsOf!, (own, rest) =>
+        slice.offset === 0 && !seesOneState ? list(own, rest) : listExisting(own, rest, list),
       );
       const {
         items: { host },
@@ -257,8 +258,8 @@ export class MapReads {
     // separator and a key.
     const positionBytesMax = 3 * this.environment.limits.keyBytesMax + GROUP_SEPARATOR.length;
     const scan = this.withHome(range);
-    const source = sourceOf(reader, scan, start, recordsOf, (rest) =>
-      listExisting(reader, rest, scanItems),
+    const source = sourceOf(reader, scan, start, recordsOf, (own, rest) =>
+      listExisting(own, rest, scanItems),
     );
     const listSteps = (slice: Slice): Batches<ListedRecord> =>
       reader.mayBeStale || (use === 'page' && slice.limit === Number.POSITIVE_INFINITY)
@@ -369,7 +370,7 @@ function sourceOf<Found extends Row>(
   scan: ItemScan,
   keyStart: string,
   rowsOf: RowSource<Found>['rowsOf'],
-  list: (rest: ItemScan) => Batches<Found>,
+  list: ListRows<Found>,
 ): RowSource<Found> {
   const positionOf = ({ key }: Row) => key.slice(keyStart.length);
   const restOf = (after: string | null, limit: number) =>
@@ -381,11 +382,12 @@ function sourceOf<Found extends Row>(
     order: scan.order,
     items: scan,
     keyStart,
-    list: (after, limit) => list(restOf(after, limit)),
+    list: (after, limit) => list(reader, restOf(after, limit)),
     skip: (after, limit) =>
       skippedRowsOf(listExisting(reader, restOf(after, limit), listSkipped), positionOf),
     positionOf,
     rowsOf,
+    asOf: (pinned) => sourceOf(readerAsOf(reader, pinned), scan, keyStart, rowsOf, list),
   };
 }
 

@@ -1,7 +1,8 @@
 /**
  * A listing that sees one state of the writes, although it is read in steps as its consumer advances. It *pins* its
  * range with a snapshot, reads growing pages of the current state, and undoes the later writes in each. Leaving the
- * loop early is therefore cheap, and large values are not buffered.
+ * loop early is therefore cheap, and large values are not buffered. Unless it may be long, it also returns the items
+ * that have expired since its snapshot (`reader-as-of.ts`).
  *
  * A listing without a small limit releases the snapshot once it has returned 1,000 items, and streams the rest
  * (`committed-rows.ts`). The items that a filter rejects do not count.
@@ -14,10 +15,11 @@ import type { RequestSettings } from '../../../client/request.ts';
 import type { Batches } from '../../../core/base/batches.ts';
 import type { Limits } from '../../../core/config/limits.ts';
 import { isRingletError } from '../../../core/errors.ts';
-import type { ItemState } from '../../contract/format/item.ts';
+import type { Item, ItemLocation, ItemState } from '../../contract/format/item.ts';
 import type { KeyRange } from '../../contract/format/key-ranges.ts';
 import { holdNameOf, stampOf } from '../../contract/format/stamp-counters.ts';
 import type { Row, SkippedRow, Slice } from '../../contract/reads/slices.ts';
+import type { Pin } from '../../contract/store/isolation-access.ts';
 import { reportMixedStates } from '../../contract/store/isolation-errors.ts';
 import type { MapServices } from '../../contract/store/map-environment.ts';
 import { CommittedRows } from './committed-rows.ts';
@@ -58,6 +60,8 @@ export class PinnedListing<Found extends Row> {
   private readonly filter: LongFilter | null;
   private readonly committed: CommittedRows<Found>;
   private session: number | null = null;
+  /** The Unix time of the state that the listing shows. */
+  private wallMs = 0;
   /** In a worker thread, the stamp of the range from before the snapshot, unless a write was pending. */
   private stamp: number | null = null;
   private isMixed = false;
@@ -93,12 +97,7 @@ export class PinnedListing<Found extends Row> {
     let mayRestart = restartCount < RESTART_COUNT_MAX;
     let forget: (() => void) | undefined;
     try {
-      this.session = await this.within(
-        this.stamp === null ? LONG_PATIENCE_MS : SHORT_PATIENCE_MS,
-        pinning,
-      );
-      // A later time would drop the items whose TTL is extended during the loop.
-      const { wallMs } = time;
+      await this.awaitPin(this.stamp === null ? LONG_PATIENCE_MS : SHORT_PATIENCE_MS, pinning);
       // Without a snapshot, one page leaves the least time for a write.
       for (
         let size = this.session === null ? PAGE_COUNT_MAX : FIRST_COUNT, isFirst = true;
@@ -108,7 +107,7 @@ export class PinnedListing<Found extends Row> {
         const count = Math.min(offset > 0 ? offset : Math.min(size, pinnedCount), pageCountMax);
         const rows: (Found | SkippedRow)[] = [];
         const end = await collectPage<Found | SkippedRow>(
-          offset > 0 ? source.skip!(after, count) : source.list(after, count),
+          offset > 0 ? this.pinned.skip!(after, count) : this.pinned.list(after, count),
           count,
           rows,
           environment.limits,
@@ -122,7 +121,7 @@ export class PinnedListing<Found extends Row> {
           this.stamp !== this.currentStamp()
         ) {
           this.stamp = null;
-          this.session = await this.within(LONG_PATIENCE_MS, pinning);
+          await this.awaitPin(LONG_PATIENCE_MS, pinning);
           continue;
         }
         if (this.session === null && last !== null) await this.adopt(pinning);
@@ -146,7 +145,8 @@ export class PinnedListing<Found extends Row> {
           rows,
           states,
           { after, last },
-          wallMs,
+          // A later time would drop the items whose TTL is extended during the loop.
+          this.wallMs,
         );
         const page = all.slice(0, offset > 0 ? offset : limit);
         after = page.length < all.length ? positionOf(page.at(-1)!) : last;
@@ -177,6 +177,30 @@ export class PinnedListing<Found extends Row> {
     yield* this.committed.list(after, limit);
   }
 
+  private async awaitPin(durationMs: number, pinning: Promise<Pin>): Promise<void> {
+    const pin = await this.within(durationMs, pinning);
+    this.session = pin?.session ?? null;
+    this.wallMs = (pin ?? this.environment.time).wallMs;
+  }
+
+  /** The source of the next page. */
+  private get pinned(): RowSource<Found> {
+    if (this.isStreamed || this.isMixed) return this.source;
+    return this.source.asOf({ wallMs: this.wallMs, read: (items) => this.readPinned(items) });
+  }
+
+  private async readPinned(locations: readonly ItemLocation[]): Promise<readonly Item[] | null> {
+    const { session, settings } = this;
+    if (session === null) return null;
+    try {
+      return await this.environment.items.isolation!.readSnapshot(session, locations, settings);
+    } catch (error) {
+      if (!isRingletError(error, 'RINGLET_SNAPSHOT_EXPIRED')) throw error;
+      this.isMixed = true;
+      return null;
+    }
+  }
+
   private currentStamp(): number | null {
     const { writeStamps } = this.environment.items;
     const { items } = this.source;
@@ -184,9 +208,10 @@ export class PinnedListing<Found extends Row> {
   }
 
   /** Uses a snapshot that has arrived late, if nothing has been written since the listing began. */
-  private async adopt(pinning: Promise<number>): Promise<void> {
-    const session = await Promise.race([pinning, null]).catch(() => null);
-    if (this.stamp !== null && this.stamp === this.currentStamp()) this.session = session;
+  private async adopt(pinning: Promise<Pin>): Promise<void> {
+    const pin = await Promise.race([pinning, null]).catch(() => null);
+    if (pin && this.stamp !== null && this.stamp === this.currentStamp())
+      this.session = pin.session;
   }
 
   /** Returns `null` if a worker thread that can read the nodes gets no response from the host in time. */
@@ -222,14 +247,14 @@ export class PinnedListing<Found extends Row> {
 /** Returns a function that closes a snapshot once. It does not keep the listing from being garbage-collected. */
 function releaseOf(
   { items }: Environment,
-  pinning: Promise<number>,
+  pinning: Promise<Pin>,
   settings: RequestSettings,
 ): () => void {
   let isReleased = false;
   return () => {
     if (!isReleased)
       pinning.then(
-        (session) => items.isolation!.close(session, settings),
+        ({ session }) => items.isolation!.close(session, settings),
         () => {},
       );
     isReleased = true;

@@ -23,6 +23,7 @@ import {
   lastPositionOf,
   type ShortListing,
 } from '../../contract/store/listing.ts';
+import type { PinnedTime } from './reader-as-of.ts';
 
 /** A listing to which commits can be applied. */
 export interface RowSource<Found extends Row> extends SlicedSource<Found> {
@@ -34,6 +35,8 @@ export interface RowSource<Found extends Row> extends SlicedSource<Found> {
   positionOf(found: Found): string;
   /** Returns the rows of an existing item. */
   rowsOf(location: ItemLocation, item: Item): readonly Found[];
+  /** Returns a source that also lists the items that have expired since a time. */
+  asOf(pinned: PinnedTime): RowSource<Found>;
 }
 
 /** The positions after which a listing starts, and at which it stops. `null` stands for the end of its range. */

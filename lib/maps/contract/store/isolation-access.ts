@@ -31,6 +31,13 @@ export interface Progress<Result> {
   readonly result: Result | null;
 }
 
+/** The snapshot of a listing. */
+export interface Pin {
+  readonly session: number;
+  /** The Unix time of the snapshot. */
+  readonly wallMs: number;
+}
+
 export interface SnapshotRequest {
   /** How long the snapshot and its reservation last. */
   readonly leaseMs: number;
@@ -100,8 +107,8 @@ export interface IsolationAccess {
   ): Promise<FollowedCommits | null>;
   /** Returns the committed state of each item in a range that has a pending write, which a scan may have seen. */
   undoPending(scanned: KeyRange, settings: RequestSettings): Promise<readonly ItemState[]>;
-  /** Opens a snapshot of one range of items, which only {@link replacedIn} can read, and returns its session. */
-  pin(range: KeyRange, settings: RequestSettings): Promise<number>;
+  /** Opens a snapshot that can read only the items of one range. */
+  pin(range: KeyRange, settings: RequestSettings): Promise<Pin>;
   /** Counts the items of a range at one moment. A session that has a result is closed. */
   count(range: CountedRange, session: number, settings: RequestSettings): Promise<Progress<number>>;
   /**

@@ -53,6 +53,8 @@ export interface ItemReader {
   readMany(locations: readonly ItemLocation[], name: string | null): Promise<Item[]>;
   /** True if the reader uses eventually consistent reads, whose results may be stale. */
   readonly mayBeStale: boolean;
+  /** The Unix time as of which items count as expired, if the reader belongs to a pinned listing. */
+  readonly asOfMs?: number | undefined;
   /** Only the reader of a cluster's snapshot has this. */
   readonly snapshot?: SnapshotReads | undefined;
 }

@@ -18,7 +18,7 @@ import { type FoundItem, type Item, itemAt } from '../../contract/format/item.ts
 import type { KeyRange } from '../../contract/format/key-ranges.ts';
 import { mapRangeOf } from '../../contract/format/key-ranges.ts';
 import { RangeSet, rangeOfKey } from '../../contract/format/range-set.ts';
-import type { ExpiringRange, SnapshotRequest } from '../../contract/store/isolation-access.ts';
+import type { ExpiringRange, Pin, SnapshotRequest } from '../../contract/store/isolation-access.ts';
 import { conflictError, expiredError } from '../../contract/store/isolation-errors.ts';
 import type { CachedReads } from '../cache/cached-reads.ts';
 import type { CommittingTransaction } from '../pipeline/change-request.ts';
@@ -165,17 +165,16 @@ export class Snapshots {
   /**
    * See `IsolationAccess.pin`.
    *
-   * @param settle Waits for the pending writes whose old values are unknown.
+   * @param settle Waits for the pending writes whose old values are unknown, and returns the Unix time of the snapshot.
    */
-  *pin(id: number, range: KeyRange, settle: Steps<unknown>): Steps<number> {
+  *pin(id: number, range: KeyRange, settle: Steps<number>): Steps<Pin> {
     const open = this.add(id, null);
     open.deadline = this.deadlines.add(this.options.time.nowMs + PIN_MS, () => this.close(id));
     open.session.prepare(range);
     try {
-      yield* settle;
+      const wallMs = yield* settle;
       this.sequencer.showUnapplied();
-      open.session.begin(undefined);
-      return id;
+      return { session: id, wallMs: open.session.begin(undefined, wallMs) };
     } catch (error) {
       this.close(id);
       throw error;

@@ -1,0 +1,63 @@
+/** Tests that a listing which is read in steps shows the expiries of the same moment as its writes. */
+import test from 'ava';
+import type { MapEnvironment } from '../../../lib/maps/contract/store/map-environment.ts';
+import {
+  keyAt,
+  openTuned,
+  readPaths,
+  rowsUpTo,
+  upTo,
+} from '../../helpers/isolation/tuned-cluster.ts';
+import { listOf } from '../../helpers/runner/list-of.ts';
+
+const COUNT = 8;
+const queries = {
+  key: {},
+  index: { index: 'value' as const },
+  alternatives: { index: 'value' as const, anyOf: upTo(COUNT) },
+};
+
+for (const [path, tuning] of readPaths) {
+  for (const [by, query] of Object.entries(queries)) {
+    test(`${path}: a filtered read by ${by} includes the items that expire between its steps`, async (t) => {
+      const { rows, clock, warnings, run } = openTuned({ ...tuning, pageCountMax: 2 });
+      const filter = ({ value }: { value: number }) => {
+        clock.skewMs += 1000;
+        return value > 0;
+      };
+      const reads = [
+        () => rows.count({ ...query, filter }),
+        async () => (await rows.page({ ...query, filter, limit: 100 })).items.length,
+        async () => (await listOf(rows.values({ ...query, filter, limit: 100 }))).length,
+        async () => (await rows.first({ ...query, filter, offset: COUNT - 2 }))?.value.value,
+      ];
+      await run(async () => {
+        const results = [];
+        for (const read of reads) {
+          await rows.setMany(rowsUpTo(COUNT), { ttlMs: 500 });
+          // This fills the cache.
+          await listOf(rows.values(query));
+          results.push(await read());
+          t.is(await rows.count(query), 0);
+        }
+        t.deepEqual([results, warnings], [reads.map(() => COUNT - 1), []]);
+      });
+    });
+  }
+}
+
+test('a filtered read includes an item that is renewed and would expire while its snapshot is in flight', async (t) => {
+  const { cluster, rows, outside, run } = openTuned();
+  const isolation = (Reflect.get(cluster, 'mapEnvironment') as MapEnvironment).items.isolation!;
+  const { pin } = isolation;
+  isolation.pin = async (...request) => {
+    const opened = await pin(...request);
+    await outside(() => rows.set(keyAt(0), { value: 0 }, { ttlMs: 5000 }));
+    await cluster.sleep(600);
+    return opened;
+  };
+  await run(async () => {
+    await rows.setMany(rowsUpTo(1), { ttlMs: 500 });
+    t.is(await rows.count({ filter: () => true }), 1);
+  });
+});
