@@ -47,8 +47,12 @@ export class StalledRequests {
   /** Handles a coordinator's report that too few nodes respond to it. */
   onReport(request: ClientRequest, nowMs: number): void {
     if (!needsQuorum(request)) return;
-    if (this.quorumOf(request, nowMs) === 'slow') return;
-    if (isTypical(request)) this.reports.set(keyOf(request), nowMs + REPORT_LIFETIME_MS);
+    const quorum = this.quorumOf(request, nowMs);
+    if (quorum === 'slow') return;
+    // Nodes that respond only to the client are cut off from each other, which stalls reads and writes alike.
+    const keys = quorum === 'prompt' ? keysOf(partitionOf(request)) : [keyOf(request)];
+    if (isTypical(request))
+      for (const key of keys) this.reports.set(key, nowMs + REPORT_LIFETIME_MS);
     this.stall(request);
   }
 
@@ -138,6 +142,10 @@ function partitionOf(request: QuorumRequest): PartitionId {
   return request.kind === MessageKind.ClientScan
     ? request.wanted.partitions[0]!
     : request.partition;
+}
+
+function keysOf(partition: PartitionId): number[] {
+  return [2 * partition, 2 * partition + 1];
 }
 
 function keyOf(request: QuorumRequest): number {

@@ -21,6 +21,12 @@ export const waitingMutants: readonly Mutant[] = [
       "request.settings.origin?.onWait(isTypical(request) ? partitionOf(request) : 'other');",
     ],
   ),
+  bystanders(
+    'split-is-discovered-twice',
+    'the reads of a partition fill the window after its writes have shown a split',
+    'discover a split again',
+    [stalled, "quorum === 'prompt' ? keysOf", 'false ? keysOf'],
+  ),
   bystanders('waiting-import-keeps-place', 'idle imports fill the window', 'six idle imports', [
     admission,
     'this.writes.pause(place);',

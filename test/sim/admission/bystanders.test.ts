@@ -31,6 +31,12 @@ function testDisturbance(name: string, size: number, suffix = ''): void {
 for (const { name } of DISTURBANCES) testDisturbance(name, SIZE);
 for (const name of LARGE) testDisturbance(name, LARGE_SIZE, ' [slow]');
 
+test('gets that follow a whole window of sets do not have to discover a split again', async (t) => {
+  const scenario = drawScenario(1902, { 'split: sets': SIZE, 'split: gets': SIZE });
+  const { violation } = await runBystanders({ ...scenario, partitions: 64, delayMs: 550 });
+  t.is(violation?.message, undefined, violation?.story.join('\n'));
+});
+
 test('a run without a disturbance passes, and depends only on its seed', async (t) => {
   t.log(`seed ${seed}`);
   const report = await runBystanders(drawScenario(seed, {}));
