@@ -89,6 +89,8 @@ const SMALL_STORE_BYTES = 8 * 1024 * 1024;
 const ROW_BYTES = 64;
 /** A pass is planned to take this fraction of the period, which leaves time for delays. */
 const PERIOD_FRACTION = 0.9;
+/** A burst that the simulator ends early counts as this fraction of the store, so that restarts fall into its pause. */
+const SHORT_BURST_FRACTION = 1 / 4;
 /**
  * After a corrupt record, a pass reads this fraction of the store before it has the trees verified.
  * Corrupt records are often adjacent, and each verification passes all rows of the store.
@@ -125,6 +127,8 @@ export class Scrub {
   private resumed = { atMs: 0, readBytes: 0 };
   /** The amount of data that the running burst has read. */
   private burstBytes = 0;
+  /** True if the simulator ends this burst after one record, so that a small store pauses and resumes like a large one. */
+  private isBurstShort = false;
   /** The amount of data read since the first corrupt record that the trees may still include. */
   private suspectBytes = 0;
   /** True if the builder was asked to verify the partitions of all such records. */
@@ -182,9 +186,8 @@ export class Scrub {
     if (this.phase.type === 'new') this.start(context, stepCount);
     if (!this.isReading && nowMs >= this.dueMs) this.beginBurst(context);
     if (this.isIdle) return Math.max(1, this.dueMs - nowMs);
-    const countMax = context.probe.buggify('scrub: slices of one record')
-      ? 1
-      : context.sliceOf(stepCount);
+    const isSingle = context.probe.buggify('scrub: slices of one record') || this.isBurstShort;
+    const countMax = isSingle ? 1 : context.sliceOf(stepCount);
     for (let count = 0; count < countMax && !this.isIdle; ) {
       count += Math.max(1, this.read(context, countMax - count));
     }
@@ -240,10 +243,11 @@ export class Scrub {
   private beginBurst(context: Context): void {
     const { trees, partitionCount } = this.options;
     const { cursor, phase } = this;
+    this.isBurstShort = context.probe.buggify('scrub: pause in a small store');
     if (phase.type === 'starting') {
       const isSmall =
         trees.completeCount === partitionCount && this.storeBytes <= SMALL_STORE_BYTES;
-      if (isSmall && !context.probe.buggify('scrub: resume in a small store')) cursor.rewind();
+      if (isSmall && !this.isBurstShort) cursor.rewind();
       context.probe.sometimes('scrub: a pass continues after a restart', cursor.after !== null);
     }
     // A store that fits in its cache would otherwise never be read from the disk again.
@@ -270,9 +274,10 @@ export class Scrub {
   }
 
   /** Pauses after a full burst, for the burst's part of the period. */
-  private pauseIfDue({ probe }: Context): void {
+  private pauseIfDue(): void {
     const { cursor, burstBytes } = this;
-    const isForced = burstBytes > 0 && probe.buggify('scrub: pause in a small store');
+    const isForced = burstBytes > 0 && this.isBurstShort;
+    if (isForced) this.isBurstShort = false;
     if (burstBytes < BURST_BYTES && !isForced) return;
     cursor.readBytes += burstBytes;
     this.burstBytes = 0;
@@ -284,7 +289,8 @@ export class Scrub {
       this.verify(cursor.found.map(({ partition }) => partition));
     if (cursor.isUrgent || cursor.found.length > 0) return;
     const { scrubPeriodMs } = this.options.background;
-    const pauseMs = (PERIOD_FRACTION * scrubPeriodMs * burstBytes) / storeBytes;
+    const fraction = isForced ? SHORT_BURST_FRACTION : burstBytes / storeBytes;
+    const pauseMs = PERIOD_FRACTION * scrubPeriodMs * fraction;
     this.dueMs = Math.min(this.dueMs + pauseMs, this.nextPassMs);
     this.phase = { type: 'paused' };
   }
@@ -334,7 +340,7 @@ export class Scrub {
       return 0;
     }
     const count = this.readRecords(countMax);
-    this.pauseIfDue(context);
+    this.pauseIfDue();
     return count;
   }
 

@@ -62,6 +62,15 @@ const PARTITION_COUNT_MAX = 16;
 /** The number of recent faults and calls that are listed in a violation's timeline. */
 const LINE_COUNT_MAX = 24;
 
+/**
+ * The coverage counters that a bulk run reports. The main run must reach the other states of the nodes itself, but it
+ * makes no counts.
+ */
+const REPORTED = [
+  /^(bulk|history|holds|isolation|pipeline|ranges|reservations|row cache|rules|unique): /,
+  /^(client|coordinator): .*\ba (direct )?count\b/,
+];
+
 type Run = (plan: Plan, hooks: Omit<RunHooks, 'breakAtStep'>) => Promise<BulkReport>;
 
 const RUNS: readonly (readonly [checker: string, run: Run])[] = [
@@ -201,12 +210,7 @@ async function runWorkload(
   } catch (error) {
     report(messageOf(error), error instanceof Error ? [error.stack ?? ''] : []);
   }
-  // The counters of the nodes are left out, because the main run must reach those states itself.
-  const counts = [...probe.counts].filter(([id]) =>
-    /^(bulk|history|holds|isolation|pipeline|ranges|reservations|row cache|rules|unique): /.test(
-      id,
-    ),
-  );
+  const counts = [...probe.counts].filter(([id]) => REPORTED.some((pattern) => pattern.test(id)));
   return { violation, fingerprint: world.fingerprint, sometimes: Object.fromEntries(counts) };
 }
 
