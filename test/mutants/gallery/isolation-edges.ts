@@ -245,6 +245,12 @@ export const isolationEdgeMutants: readonly Mutant[] = [
     ['lib/maps/api/index/prepared-query.ts', 'openEntries(reader.asOfMs)', 'openEntries()'],
   ),
   pinnedExpiry(
+    'pinned-listing-hides-collection',
+    'a limited listing omits collected items without a warning',
+    'items are collected',
+    [pinned, 'source.items, !this.isStreamed,', 'source.items, false,'],
+  ),
+  pinnedExpiry(
     'pinned-listing-uses-own-time',
     'a listing takes its time when the response arrives, and not from its snapshot',
     'while its snapshot is in flight',

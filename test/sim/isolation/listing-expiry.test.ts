@@ -1,6 +1,7 @@
 /** Tests that a listing which is read in steps shows the expiries of the same moment as its writes. */
 import test from 'ava';
 import type { MapEnvironment } from '../../../lib/maps/contract/store/map-environment.ts';
+import { replaceSequencer } from '../../helpers/cluster/replace-sequencer.ts';
 import {
   keyAt,
   openTuned,
@@ -60,4 +61,35 @@ test('a filtered read includes an item that is renewed and would expire while it
     await rows.setMany(rowsUpTo(1), { ttlMs: 500 });
     t.is(await rows.count({ filter: () => true }), 1);
   });
+});
+
+test('a filtered index query includes the expired items on a full disk after a crash', async (t) => {
+  const { cluster, run } = openTuned({ pageCountMax: 2 });
+  const openMap = () => cluster.map<{ value: number }>('rows', { indexes: { value: 'value' } });
+  const clock = { skewMs: 0 };
+  const { crash } = replaceSequencer(cluster);
+  await run(async () => {
+    await openMap().setMany(rowsUpTo(COUNT), { ttlMs: 20_000 });
+    await openMap().count({ index: 'value' });
+    for (const id of cluster.nodeIds) cluster.node(id).fillDisk();
+    crash();
+    replaceSequencer(cluster, {}, clock);
+    const filter = () => {
+      clock.skewMs = 21_000;
+      return true;
+    };
+    t.is(await openMap().count({ index: 'value', filter }), COUNT);
+  });
+});
+
+test('a listing warns if items are collected during its loop, unless it skips the expired ones [slow]', async (t) => {
+  for (const limit of [100, undefined]) {
+    const { cluster, rows, warnings, run } = openTuned({ pageCountMax: 2 });
+    await run(async () => {
+      await rows.setMany(rowsUpTo(COUNT), { ttlMs: 1000 });
+      for await (const key of rows.keys({ limit, filter: () => true }))
+        if (key === keyAt(0)) await cluster.sleep(150_000);
+    });
+    t.deepEqual(warnings, limit === undefined ? [] : ['RINGLET_MIXED_STATES']);
+  }
 });

@@ -482,8 +482,8 @@ export class PreparedQuery {
       skip: (after, limit) => skippedRowsOf(this.scan(after, limit, 'keys'), positionOf),
       positionOf,
       rowsOf: ({ recordKey }, item) => this.recordsOf(recordKey, item),
-      asOf: (pinned) => {
-        const plan = { ...this.plan, reader: readerAsOf(this.plan.reader, pinned) };
+      asOf: (wallMs) => {
+        const plan = { ...this.plan, reader: readerAsOf(this.plan.reader, wallMs) };
         return new PreparedQuery(this.map, plan).sourceOf(content);
       },
     };

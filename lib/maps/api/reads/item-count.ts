@@ -106,7 +106,7 @@ async function countInDoubt(
     },
     positionOf: ({ key }) => key,
     rowsOf: ({ recordKey: key }) => [{ key }],
-    asOf: ({ wallMs }) => sourceOf({ ...range, asOfMs: wallMs }),
+    asOf: (asOfMs) => sourceOf({ ...range, asOfMs }),
   });
   const rows = listInOneState(
     environment,

@@ -387,7 +387,7 @@ function sourceOf<Found extends Row>(
       skippedRowsOf(listExisting(reader, restOf(after, limit), listSkipped), positionOf),
     positionOf,
     rowsOf,
-    asOf: (pinned) => sourceOf(readerAsOf(reader, pinned), scan, keyStart, rowsOf, list),
+    asOf: (wallMs) => sourceOf(readerAsOf(reader, wallMs), scan, keyStart, rowsOf, list),
   };
 }
 

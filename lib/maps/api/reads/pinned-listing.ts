@@ -15,7 +15,7 @@ import type { RequestSettings } from '../../../client/request.ts';
 import type { Batches } from '../../../core/base/batches.ts';
 import type { Limits } from '../../../core/config/limits.ts';
 import { isRingletError } from '../../../core/errors.ts';
-import type { Item, ItemLocation, ItemState } from '../../contract/format/item.ts';
+import type { ItemState } from '../../contract/format/item.ts';
 import type { KeyRange } from '../../contract/format/key-ranges.ts';
 import { holdNameOf, stampOf } from '../../contract/format/stamp-counters.ts';
 import type { Row, SkippedRow, Slice } from '../../contract/reads/slices.ts';
@@ -92,7 +92,7 @@ export class PinnedListing<Found extends Row> {
     let { after, offset, limit } = this.slice;
     let pinnedCount = this.isStreamed && filter === null ? LISTED_COUNT_MAX + 1 : limit;
     this.stamp = this.currentStamp();
-    const pinning = items.isolation!.pin(source.items, settings);
+    const pinning = items.isolation!.pin(source.items, !this.isStreamed, settings);
     const release = releaseOf(environment, pinning, settings);
     let mayRestart = restartCount < RESTART_COUNT_MAX;
     let forget: (() => void) | undefined;
@@ -185,20 +185,7 @@ export class PinnedListing<Found extends Row> {
 
   /** The source of the next page. */
   private get pinned(): RowSource<Found> {
-    if (this.isStreamed || this.isMixed) return this.source;
-    return this.source.asOf({ wallMs: this.wallMs, read: (items) => this.readPinned(items) });
-  }
-
-  private async readPinned(locations: readonly ItemLocation[]): Promise<readonly Item[] | null> {
-    const { session, settings } = this;
-    if (session === null) return null;
-    try {
-      return await this.environment.items.isolation!.readSnapshot(session, locations, settings);
-    } catch (error) {
-      if (!isRingletError(error, 'RINGLET_SNAPSHOT_EXPIRED')) throw error;
-      this.isMixed = true;
-      return null;
-    }
+    return this.isStreamed || this.isMixed ? this.source : this.source.asOf(this.wallMs);
   }
 
   private currentStamp(): number | null {

@@ -23,7 +23,6 @@ import {
   lastPositionOf,
   type ShortListing,
 } from '../../contract/store/listing.ts';
-import type { PinnedTime } from './reader-as-of.ts';
 
 /** A listing to which commits can be applied. */
 export interface RowSource<Found extends Row> extends SlicedSource<Found> {
@@ -35,8 +34,8 @@ export interface RowSource<Found extends Row> extends SlicedSource<Found> {
   positionOf(found: Found): string;
   /** Returns the rows of an existing item. */
   rowsOf(location: ItemLocation, item: Item): readonly Found[];
-  /** Returns a source that also lists the items that have expired since a time. */
-  asOf(pinned: PinnedTime): RowSource<Found>;
+  /** Returns a source that also lists the items that have expired since a Unix time. */
+  asOf(wallMs: number): RowSource<Found>;
 }
 
 /** The positions after which a listing starts, and at which it stops. `null` stands for the end of its range. */

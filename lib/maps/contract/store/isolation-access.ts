@@ -107,8 +107,12 @@ export interface IsolationAccess {
   ): Promise<FollowedCommits | null>;
   /** Returns the committed state of each item in a range that has a pending write, which a scan may have seen. */
   undoPending(scanned: KeyRange, settings: RequestSettings): Promise<readonly ItemState[]>;
-  /** Opens a snapshot that can read only the items of one range. */
-  pin(range: KeyRange, settings: RequestSettings): Promise<Pin>;
+  /**
+   * Opens a snapshot of one range of items, which only {@link replacedIn} can read.
+   *
+   * @param needsExpired True if the snapshot ends once the nodes have collected an item that was live in it.
+   */
+  pin(range: KeyRange, needsExpired: boolean, settings: RequestSettings): Promise<Pin>;
   /** Counts the items of a range at one moment. A session that has a result is closed. */
   count(range: CountedRange, session: number, settings: RequestSettings): Promise<Progress<number>>;
   /**

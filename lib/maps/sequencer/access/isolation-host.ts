@@ -188,10 +188,11 @@ export class IsolationHost implements IsolationAccess {
     }
   }
 
-  readonly pin: IsolationAccess['pin'] = async (range, settings) => {
+  readonly pin: IsolationAccess['pin'] = async (range, needsExpired, settings) => {
     const { sequencer, promised, ready } = this.options;
     await ready(settings);
-    return promised(sequencer.snapshots.pin(++this.lastId, range, this.settle(range, settings)));
+    const settle = this.settle(range, settings);
+    return promised(sequencer.snapshots.pin(++this.lastId, range, needsExpired, settle));
   };
 
   /** Waits until a range has a known state, which includes the writes that precede its expiries. Returns its time. */

@@ -54,6 +54,8 @@ export class SnapshotSession {
   readonly reads: RangeSet = new RangeSet();
   /** The ranges on which the transaction has conflicted. */
   readonly conflicts: RangeSet = new RangeSet();
+  /** False for a long listing, which skips the items that expire after its snapshot. */
+  needsExpired = true;
   /** True for a transaction that may come to see staged writes. */
   maySeeStaged = false;
   /** True from the grant of the transaction's reservation, until one of its reads is overwritten. */
@@ -230,7 +232,7 @@ export class SnapshotSession {
     const first = scanned[0]?.from;
     const hasUnknownEntries =
       first !== undefined && isIndexKey(first) && history.hasUnknownEntries(reader, first);
-    if (first !== undefined && reader.range === null) this.checkRetained(first);
+    if (first !== undefined && this.needsExpired) this.checkRetained(first);
     for (const range of scanned) {
       this.addRead(range);
       if (

@@ -167,9 +167,10 @@ export class Snapshots {
    *
    * @param settle Waits for the pending writes whose old values are unknown, and returns the Unix time of the snapshot.
    */
-  *pin(id: number, range: KeyRange, settle: Steps<number>): Steps<Pin> {
+  *pin(id: number, range: KeyRange, needsExpired: boolean, settle: Steps<number>): Steps<Pin> {
     const open = this.add(id, null);
     open.deadline = this.deadlines.add(this.options.time.nowMs + PIN_MS, () => this.close(id));
+    open.session.needsExpired = needsExpired;
     open.session.prepare(range);
     try {
       const wallMs = yield* settle;
