@@ -147,7 +147,7 @@ export const pipelineMutants: readonly Mutant[] = [
     'pipeline-returns-staged',
     'a read-only transaction returns a write that is never stored',
     'a read-only attempt reports only a durable write: failed',
-    [attempt, 'else if (maySeeStaged) await this.confirm();'],
+    [attempt, 'else if (maySeeStaged || this.mayOvertake) await this.confirm();'],
   ),
   visibility(
     'pipeline-throws-staged',

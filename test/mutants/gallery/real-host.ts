@@ -83,6 +83,12 @@ export const realHostMutants: readonly Mutant[] = [
     'creates after its timeout',
     ['lib/maps/api/transactions/run-transaction.ts', ' && !mayOvertake'],
   ),
+  detectedIn('sim/admission/own-items')(
+    'empty-delete-of-retry-is-unconfirmed',
+    "a delete in a retry without a reservation overtakes its client's earlier write",
+    'its first snapshot has expired',
+    ['lib/maps/api/transactions/attempt.ts', ' || this.mayOvertake'],
+  ),
   inSearch(
     'search-meets-stale-get',
     'a get returns the first value that the cache has had for its item',

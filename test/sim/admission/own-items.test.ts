@@ -3,6 +3,8 @@
 import { AsyncResource } from 'node:async_hooks';
 import test from 'ava';
 import type { RingletError } from '../../../lib/index.ts';
+import { expiredError } from '../../../lib/maps/contract/store/isolation-errors.ts';
+import type { MapEnvironment } from '../../../lib/maps/contract/store/map-environment.ts';
 import { SimulatedCluster } from '../../../lib/simulator.ts';
 import { replaceSequencer } from '../../helpers/cluster/replace-sequencer.ts';
 import { keyAt, openTuned, upTo } from '../../helpers/isolation/tuned-cluster.ts';
@@ -314,6 +316,31 @@ test('a transaction deletes an item that an earlier update creates after its tim
       ),
       cluster.transaction((tx) => tx.map(map).delete('y')),
     ]);
+    t.false(await map.has('y'));
+  });
+});
+
+test('a delete that finds nothing follows a write in doubt, also after its first snapshot has expired', async (t) => {
+  const { cluster, map, run } = open(UNCACHED);
+  await run(async () => {
+    await map.set('other', 0);
+    for (const id of cluster.nodeIds) cluster.node(id).slowDisk(300);
+    await t.throwsAsync(
+      map.update('y', () => 1, { timeoutMs: 20 }),
+      { code: 'RINGLET_TIMEOUT' },
+    );
+    const { isolation } = (Reflect.get(cluster, 'mapEnvironment') as MapEnvironment).items;
+    const { readSnapshot } = isolation!;
+    isolation!.readSnapshot = () => {
+      isolation!.readSnapshot = readSnapshot;
+      return Promise.reject(expiredError('item'));
+    };
+    let attemptCount = 0;
+    await cluster.transaction((tx) => {
+      attemptCount++;
+      return tx.map(map).delete('y');
+    });
+    t.true(attemptCount > 1);
     t.false(await map.has('y'));
   });
 });

@@ -41,6 +41,8 @@ interface AttemptOptions {
   readonly endMs: number;
   /** The time at which the snapshot ends, which limits any extension of `endMs`. */
   readonly leaseEndMs: number;
+  /** True if an earlier attempt was not confirmed, and the transaction has then awaited the earlier calls on its items. */
+  readonly hasAwaitedEarlier: boolean;
 }
 
 export class Attempt {
@@ -114,8 +116,16 @@ export class Attempt {
       throw error;
     }
     if (this.state.writes.size > 0) await this.commit();
-    else if (maySeeStaged) await this.confirm();
+    else if (maySeeStaged || this.mayOvertake) await this.confirm();
     return result;
+  }
+
+  /** True if a write without an effect, such as a delete that found nothing, may have missed an earlier write of its client. */
+  private get mayOvertake(): boolean {
+    const { isolation, admission } = this.environment.items;
+    const { unchangedItems } = this.state;
+    if (unchangedItems.length === 0 || isolation === undefined) return false;
+    return !this.options.hasAwaitedEarlier || admission?.order.isInDoubt(unchangedItems) === true;
   }
 
   /**

@@ -149,6 +149,7 @@ async function runAttempts<Result>(
       hasDeadline,
       endMs: Math.min(endMs, startMs + durationMs),
       leaseEndMs: Math.min(endMs, startMs + leaseMs),
+      hasAwaitedEarlier: !maySeeStaged,
     });
     if (attemptCount > 1) attempt.state.enclosing = source.session;
     try {
