@@ -76,6 +76,14 @@ export class InDoubtFixture {
     return () => void network.heal();
   }
 
+  /** Makes the process store no fence. None is built from a page that its coordinator reports as possibly incomplete. */
+  preventFences(): void {
+    const { client } = this;
+    const startScan = client.startScan.bind(client);
+    client.startScan = (wanted, settings, onDone, onFailed) =>
+      startScan(wanted, settings, (result) => onDone({ ...result, isWhole: false }), onFailed);
+  }
+
   /** Crashes the process and all nodes while some writes have reached only `holder`. Restarts all but `down`. */
   async crashDuring(
     holder: string,

@@ -32,12 +32,7 @@ test('an in-doubt job that the dispatcher has missed is discarded by a fence', a
 });
 
 test('an in-doubt job runs if it appears because the dispatcher stored no fence', async (t) => {
-  const { before, after, remaining } = await workAcrossOutage(({ client }) => {
-    // No fence is built from a page that its coordinator reports as possibly incomplete.
-    const startScan = client.startScan.bind(client);
-    client.startScan = (wanted, settings, onDone, onFailed) =>
-      startScan(wanted, settings, (result) => onDone({ ...result, isWhole: false }), onFailed);
-  });
+  const { before, after, remaining } = await workAcrossOutage((fixture) => fixture.preventFences());
   t.deepEqual(remaining, []);
   t.not(after.length, 0);
   t.deepEqual(

@@ -2,8 +2,8 @@
  * Makes a reader return the items that were live at an earlier time. A listing that undoes the later writes needs that,
  * because it would otherwise show an expiry without the writes that preceded it.
  */
-import { keyAfter } from '../../../core/base/address.ts';
 import type { Item, ItemLocation } from '../../contract/format/item.ts';
+import { rangeOfKey } from '../../contract/format/range-set.ts';
 import type { ItemReader } from '../../contract/store/item-reads.ts';
 
 /** @param asOfMs The Unix time as of which items count as expired. */
@@ -14,7 +14,7 @@ export function readerAsOf(reader: ItemReader, asOfMs: number): ItemReader {
   const restore = async ({ recordKey, partition }: ItemLocation, item: Item): Promise<Item> => {
     if (!mayHaveExpired(item)) return item;
     // Unlike a read from the snapshot, a scan also works on a full disk.
-    const range = { from: recordKey, to: keyAfter(recordKey), home: partition, isHomeOnly: true };
+    const range = { ...rangeOfKey(recordKey), home: partition, isHomeOnly: true };
     // Another write may still be pending. The listing undoes it.
     for await (const batch of reader.list({ ...range, order: 'ascending', limit: 1, asOfMs }))
       for (const found of batch) if (found.item.ticket === item.ticket) return found.item;
