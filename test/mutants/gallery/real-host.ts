@@ -77,13 +77,13 @@ export const realHostMutants: readonly Mutant[] = [
     'a join that reaches the members after a failover',
     ['workers/host/host-ring.ts', 'this.addMissingNodes();'],
   ),
-  detectedIn('sim/admission/own-items')(
+  detectedIn('sim/admission/empty-deletes')(
     'empty-delete-overtakes-write-in-doubt',
     "a transaction's delete finds nothing, and its client's earlier write is then applied",
     'creates after its timeout',
     ['lib/maps/api/transactions/run-transaction.ts', ' && !mayOvertake'],
   ),
-  detectedIn('sim/admission/own-items')(
+  detectedIn('sim/admission/empty-deletes')(
     'empty-delete-of-retry-is-unconfirmed',
     "a delete in a retry without a reservation overtakes its client's earlier write",
     'its first snapshot has expired',

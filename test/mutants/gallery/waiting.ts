@@ -2,6 +2,7 @@
 import { detectedIn, type Mutant } from '../mutant.ts';
 
 const admission = 'lib/maps/contract/admission/admission.ts';
+const order = 'lib/maps/contract/order/call-order.ts';
 const window = 'lib/maps/contract/admission/call-window.ts';
 const detector = 'lib/maps/contract/admission/overload-detector.ts';
 const reservations = 'lib/maps/sequencer/pipeline/reservations.ts';
@@ -9,6 +10,7 @@ const blindWrites = 'lib/maps/sequencer/isolation/blind-writes.ts';
 const stalled = 'lib/client/stalled-requests.ts';
 const bystanders = detectedIn('sim/admission/bystanders');
 const ownItems = detectedIn('sim/admission/own-items');
+const emptyDeletes = detectedIn('sim/admission/empty-deletes');
 const overload = detectedIn('unit/map/overload-detector');
 
 export const waitingMutants: readonly Mutant[] = [
@@ -125,9 +127,48 @@ export const waitingMutants: readonly Mutant[] = [
     'waiting-unique-value-not-freed',
     'a transaction overtakes the delete that frees its unique value',
     'unique value',
-    ['lib/maps/contract/order/call-order.ts', 'return call.followsWrittenMaps;', 'return false;'],
+    [order, 'return call.followsWrittenMaps;', 'return false;'],
   ),
   ownItems(
+    'get-many-follows-queued-get',
+    'a get waits behind a getMany that follows a get of an unavailable item',
+    'follows a queued get of an unavailable item',
+    [order, 'return earlier.ready;', 'return earlier.started;'],
+  ),
+  emptyDeletes(
+    'retry-misses-unfinished-write',
+    "a retry's delete of another item overtakes an unfinished write",
+    'finishes after its callback',
+    [order, 'this.items.before(recordKey, ordinal) !== undefined', 'false'],
+  ),
+  emptyDeletes(
+    'retry-misses-settled-write',
+    "a retry's delete of another item overtakes a write that has finished since its snapshot",
+    'finishes during its callback',
+    [order, 'if (call.isWrite) this.settled.add(call.ordinal, items);'],
+  ),
+  emptyDeletes(
+    'retry-misses-resolved-write',
+    "a retry's delete of another item overtakes a write whose doubt has been resolved since its snapshot",
+    'is resolved during its callback',
+    [order, 'this.settled.add(0, [item]);', ';'],
+  ),
+  emptyDeletes(
+    'retry-follows-unrelated-write',
+    'a retry that deletes nothing runs again because of a write of another item',
+    'because of the writes of other items',
+    ['lib/maps/contract/order/settled-writes.ts', 'keys.has(recordKey)', 'true'],
+  ),
+  emptyDeletes(
+    'unconfirmed-retry-never-reserves',
+    'a transaction can run out of attempts that each miss another earlier write',
+    'reserves what it has conflicted on',
+    [
+      'lib/maps/api/transactions/run-transaction.ts',
+      '(attempt.isUnconfirmed && !maySeeStaged) || ',
+    ],
+  ),
+  emptyDeletes(
     'waiting-delete-overtakes-update',
     'the deletion of an absent item overtakes an earlier update',
     'unfinished update',

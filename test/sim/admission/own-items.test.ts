@@ -1,64 +1,9 @@
 /** Tests the order and the results of calls that no longer wait for unrelated ones. `bystanders.test.ts` tests their latency. */
 
-import { AsyncResource } from 'node:async_hooks';
 import test from 'ava';
 import type { RingletError } from '../../../lib/index.ts';
-import { expiredError } from '../../../lib/maps/contract/store/isolation-errors.ts';
-import type { MapEnvironment } from '../../../lib/maps/contract/store/map-environment.ts';
-import { SimulatedCluster } from '../../../lib/simulator.ts';
-import { replaceSequencer } from '../../helpers/cluster/replace-sequencer.ts';
+import { open, TIMEOUT_MS, UNCACHED } from '../../helpers/isolation/order-fixture.ts';
 import { keyAt, openTuned, upTo } from '../../helpers/isolation/tuned-cluster.ts';
-
-const TIMEOUT_MS = 5000;
-/** The caches would know all items of a new map, so no read would depend on an unavailable partition. */
-const UNCACHED = { nodes: 16, readsDirectly: false };
-
-/** @param internal Overrides for the internal limits of the sequencer. */
-function open(options = {}, internal?: object) {
-  const cluster = SimulatedCluster.open({
-    seed: 1,
-    readsDirectly: true,
-    syncMs: 1,
-    requestTimeoutMs: TIMEOUT_MS,
-    ...options,
-  });
-  if (internal !== undefined) {
-    Object.assign(Reflect.get(cluster, 'mapEnvironment'), internal);
-    replaceSequencer(cluster);
-  }
-  const map = cluster.map<number>('numbers');
-  const context = new AsyncResource('another request');
-  const nodesOf = (key: string) => cluster.preferenceList(map, key);
-  return {
-    cluster,
-    map,
-    outside: <Result>(call: () => Result): Result => context.runInAsyncScope(call),
-    run: (work: () => Promise<void>) => cluster.settle(work(), 600_000),
-    /** Returns keys that have no node in common. */
-    keysApart(count: number): string[] {
-      const keys: string[] = [];
-      for (let at = 0; keys.length < count; at++) {
-        const used = keys.flatMap(nodesOf);
-        if (!nodesOf(keyAt(at)).some((node) => used.includes(node))) keys.push(keyAt(at));
-      }
-      return keys;
-    },
-    control(key: string, action: 'pause' | 'resume'): void {
-      for (const node of nodesOf(key)) cluster.node(node)[action]();
-    },
-    /** Runs a transaction that increments `x`. Its retry, which has reserved `x`, first awaits `inRetry`. */
-    retried(inRetry: () => Promise<unknown>): Promise<number> {
-      let attemptCount = 0;
-      return cluster.transaction(async (tx) => {
-        const value = (await tx.map(map).get('x')) ?? 0;
-        if (++attemptCount === 1) await context.runInAsyncScope(() => map.set('x', 10));
-        else await inRetry();
-        await tx.map(map).set('x', value + 1);
-        return attemptCount;
-      });
-    },
-  };
-}
 
 for (const caller of ['get', 'getMany'])
   test(`a ${caller} overtakes a write that waits for the idle retry which awaits it`, async (t) => {
@@ -156,6 +101,23 @@ test('a getMany of an unavailable item neither delays nor sees the later writes 
     t.true(cluster.nowMs - startMs < TIMEOUT_MS / 2);
     control(dead, 'resume');
     t.deepEqual(new Set((await Promise.all(reads)).flat()), new Set([undefined, 1]));
+  });
+});
+
+test('a get does not wait for a getMany that follows a queued get of an unavailable item', async (t) => {
+  const { cluster, map, run, keysApart, control } = open(UNCACHED);
+  await run(async () => {
+    const [dead, live] = keysApart(2) as [string, string];
+    await map.set(live, 1);
+    control(dead, 'pause');
+    const reads: Promise<unknown>[] = upTo(20).map(() => map.get(dead));
+    await cluster.sleep(1000);
+    reads.push(map.get(dead), map.getMany([dead, live]));
+    const startMs = cluster.nowMs;
+    t.is(await map.get(live), 1);
+    t.true(cluster.nowMs - startMs < TIMEOUT_MS / 5, `it took ${cluster.nowMs - startMs} ms`);
+    control(dead, 'resume');
+    await Promise.all(reads);
   });
 });
 
@@ -289,59 +251,6 @@ test('a transaction can take a unique value that a queued delete frees', async (
     await Promise.all([users.delete('old'), take('new')]);
     await t.throwsAsync(take('other'), { code: 'RINGLET_UNIQUE_VIOLATION' });
     await Promise.all(burst);
-  });
-});
-
-test('a transaction deletes an item that an earlier, unfinished update creates', async (t) => {
-  const { cluster, map, run } = open(UNCACHED);
-  await run(async () => {
-    await map.set('other', 0);
-    await Promise.all([
-      map.update('y', () => 1),
-      cluster.transaction((tx) => tx.map(map).delete('y')),
-    ]);
-    t.false(await map.has('y'));
-  });
-});
-
-test('a transaction deletes an item that an earlier update creates after its timeout', async (t) => {
-  const { cluster, map, run } = open(UNCACHED);
-  await run(async () => {
-    await map.set('other', 0);
-    for (const id of cluster.nodeIds) cluster.node(id).slowDisk(300);
-    await Promise.all([
-      t.throwsAsync(
-        map.update('y', () => 1, { timeoutMs: 20 }),
-        { code: 'RINGLET_TIMEOUT' },
-      ),
-      cluster.transaction((tx) => tx.map(map).delete('y')),
-    ]);
-    t.false(await map.has('y'));
-  });
-});
-
-test('a delete that finds nothing follows a write in doubt, also after its first snapshot has expired', async (t) => {
-  const { cluster, map, run } = open(UNCACHED);
-  await run(async () => {
-    await map.set('other', 0);
-    for (const id of cluster.nodeIds) cluster.node(id).slowDisk(300);
-    await t.throwsAsync(
-      map.update('y', () => 1, { timeoutMs: 20 }),
-      { code: 'RINGLET_TIMEOUT' },
-    );
-    const { isolation } = (Reflect.get(cluster, 'mapEnvironment') as MapEnvironment).items;
-    const { readSnapshot } = isolation!;
-    isolation!.readSnapshot = () => {
-      isolation!.readSnapshot = readSnapshot;
-      return Promise.reject(expiredError('item'));
-    };
-    let attemptCount = 0;
-    await cluster.transaction((tx) => {
-      attemptCount++;
-      return tx.map(map).delete('y');
-    });
-    t.true(attemptCount > 1);
-    t.false(await map.has('y'));
   });
 });
 

@@ -14,6 +14,7 @@ import {
   RingletError,
 } from '../../../core/errors.ts';
 import type { TransactionPlace } from '../../contract/admission/admission.ts';
+import type { ItemLocation } from '../../contract/format/item.ts';
 import type { UsedItems } from '../../contract/order/call.ts';
 import type { StoreEnvironment } from '../../contract/store/map-environment.ts';
 import type { SnapshotSource } from '../../contract/store/snapshot-source.ts';
@@ -41,8 +42,8 @@ interface AttemptOptions {
   readonly endMs: number;
   /** The time at which the snapshot ends, which limits any extension of `endMs`. */
   readonly leaseEndMs: number;
-  /** True if an earlier attempt was not confirmed, and the transaction has then awaited the earlier calls on its items. */
-  readonly hasAwaitedEarlier: boolean;
+  /** After an unconfirmed attempt, it tells whether the snapshot may lack an earlier write of the client on some items. */
+  readonly mayHaveMissed: ((items: readonly ItemLocation[]) => boolean) | undefined;
 }
 
 export class Attempt {
@@ -124,8 +125,8 @@ export class Attempt {
   private get mayOvertake(): boolean {
     const { isolation, admission } = this.environment.items;
     const { unchangedItems } = this.state;
-    if (unchangedItems.length === 0 || isolation === undefined) return false;
-    return !this.options.hasAwaitedEarlier || admission?.order.isInDoubt(unchangedItems) === true;
+    if (unchangedItems.length === 0 || !isolation || !admission) return false;
+    return this.options.mayHaveMissed?.(unchangedItems) ?? true;
   }
 
   /**

@@ -89,6 +89,7 @@ async function runAttempts<Result>(
 ): Promise<Result> {
   const { time } = environment;
   const hasDeadline = Number.isFinite(endMs);
+  const order = environment.items.admission?.order;
   const stuck = StuckRanges.of(environment.items);
   let reserved: readonly KeyRange[] = [];
   let waitStartMs = Number.POSITIVE_INFINITY;
@@ -127,6 +128,8 @@ async function runAttempts<Result>(
     // A retry waits for other holders, and for the earlier writes of what it reserves.
     if (blocksOthers) admitted?.onWait('other');
     if (blocksOthers) waitStartMs = time.nowMs;
+    const mayHaveMissed =
+      maySeeStaged || !admitted ? undefined : order?.watchEarlier(admitted.call);
     const source = await openSource(
       environment,
       { leaseMs, reserved, held, patienceMs, idleMsMax },
@@ -149,7 +152,7 @@ async function runAttempts<Result>(
       hasDeadline,
       endMs: Math.min(endMs, startMs + durationMs),
       leaseEndMs: Math.min(endMs, startMs + leaseMs),
-      hasAwaitedEarlier: !maySeeStaged,
+      mayHaveMissed,
     });
     if (attemptCount > 1) attempt.state.enclosing = source.session;
     try {
@@ -175,7 +178,9 @@ async function runAttempts<Result>(
       const earlier = admitted && environment.items.admission!.beforeRetry(admitted, used, step);
       if (earlier) await earlier;
       // Durable state omits an earlier write that is still in doubt, which would then undo a delete that found nothing.
-      const mayOvertake = environment.items.admission?.order.isInDoubt(used.unchanged) === true;
+      // A second unconfirmed attempt also gets a reservation, because every retry could delete another item.
+      const mayOvertake =
+        (attempt.isUnconfirmed && !maySeeStaged) || order?.isInDoubt(used.unchanged) === true;
       if (attempt.isUnconfirmed && !mayOvertake) {
         maySeeStaged = false;
         reserved = [];

@@ -35,6 +35,7 @@ import { CallsByItem } from './calls-by-item.ts';
 import { CallsByMap } from './calls-by-map.ts';
 import { LaterWrites } from './later-writes.ts';
 import { LockWaiters } from './lock-waiters.ts';
+import { SettledWrites } from './settled-writes.ts';
 
 export type Outcome = 'done' | 'failed' | 'in doubt';
 
@@ -49,6 +50,7 @@ export class CallOrder {
   readonly deferred: InFlightSet<() => void> = new InFlightSet();
   private readonly items = new CallsByItem();
   private readonly maps = new CallsByMap();
+  private readonly settled = new SettledWrites();
   private lastOrdinal = 0;
   /** The items whose last write has an unknown outcome. It may still be waiting in the sequencer. */
   private readonly inDoubt = new Set<RecordKey>();
@@ -120,6 +122,18 @@ export class CallOrder {
     return this.inDoubt.size > 0 && items.some(({ recordKey }) => this.inDoubt.has(recordKey));
   }
 
+  /**
+   * Call this before a transaction opens a snapshot. The result tells whether that snapshot may lack a write of some items
+   * that was called before the transaction.
+   */
+  watchEarlier({ ordinal }: TransactionCall): (items: readonly ItemLocation[]) => boolean {
+    const mark = this.settled.mark(ordinal);
+    return (items) =>
+      items.some(({ recordKey }) => this.items.before(recordKey, ordinal) !== undefined) ||
+      this.isInDoubt(items) ||
+      this.settled.hasAny(mark, ordinal, items);
+  }
+
   /** Call this for each call, including an exempt one, before it can reach the store. */
   announce(call: Call): void {
     this.laterWrites.onCall(call, this.lastOrdinal);
@@ -182,6 +196,7 @@ export class CallOrder {
     if (call.kind !== 'stream') this.maps.addUnfinished(call);
     finished.onOpen = () => {
       for (const { recordKey } of items) this.items.remove(recordKey, call);
+      if (call.isWrite) this.settled.add(call.ordinal, items);
       if (get === null) return;
       // Gets that keep failing would otherwise form an endless chain.
       get.result ??= get.earlierGet?.result ?? null;
@@ -281,7 +296,9 @@ export class CallOrder {
       if (inDoubt.size >= IN_DOUBT_COUNT_MAX) inDoubt.clear();
       for (const { recordKey } of call.items.slice(0, IN_DOUBT_COUNT_MAX)) inDoubt.add(recordKey);
     } else if (outcome === 'done' && inDoubt.size > 0 && call.items.length <= GROUP_COUNT_MAX)
-      for (const { recordKey } of call.items) inDoubt.delete(recordKey);
+      // The ordinal of the write is unknown, so it counts as earlier than every transaction.
+      for (const item of call.items)
+        if (inDoubt.delete(item.recordKey)) this.settled.add(0, [item]);
     call.release();
   }
 }
@@ -292,6 +309,8 @@ function isGet(call: Call): call is Read {
 
 /** Returns the event for which a call must wait, given an earlier call on one of its items. */
 function latchOf(earlier: Call, call: Call): Latch {
+  // A get can be queued at an unavailable partition, which must not hold up the other items of a `getMany`.
+  if (call instanceof Part && call.kind === 'read' && earlier.kind === 'read') return earlier.ready;
   const mayOverlap = call.kind === 'read' ? earlier.kind === 'read' : earlier.isSequenced;
   return mayOverlap ? earlier.started : earlier.finished;
 }
