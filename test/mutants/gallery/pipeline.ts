@@ -20,6 +20,7 @@ const independence = detectedIn('sim/pipeline/independence');
 const detaching = detectedIn('sim/pipeline/detaching');
 const slowLinks = detectedIn('sim/pipeline/slow-links');
 const closing = detectedIn('sim/pipeline/closing');
+const sharedReads = detectedIn('sim/pipeline/shared-reads');
 const queueing = detectedIn('sim/pipeline/hot-keys');
 
 export const pipelineMutants: readonly Mutant[] = [
@@ -224,6 +225,24 @@ export const pipelineMutants: readonly Mutant[] = [
     'read-only transactions keep waiting at a hot key',
     'outnumber the writers',
     [hotKeys, 'hasWrites ? -1 : 1', '0'],
+  ),
+  sharedReads(
+    'retries-share-nothing',
+    'retries that only read a key run one at a time',
+    '20 transactions',
+    [attempts, 'mayShare ? onlyRead', 'false ? onlyRead'],
+  ),
+  sharedReads(
+    'shared-retry-overtakes-write',
+    'a retry starts before a waiting write, and conflicts again',
+    'keeps changing',
+    [reservations, 'yield* this.followWaitingWrites(reservation);', ';'],
+  ),
+  sharedReads(
+    'shared-retry-ignores-writer',
+    'a retry that reads a key runs beside one that writes it',
+    'exclude each other',
+    [reservations, 'other.exclusive.has(key)', 'false'],
   ),
   queueing(
     'pipeline-reader-blocks-writes',

@@ -23,6 +23,7 @@ import type { TransactionPlace } from '../../contract/admission/admission.ts';
 import type { KeyRange } from '../../contract/format/key-ranges.ts';
 import { mapRangeOf } from '../../contract/format/key-ranges.ts';
 import { RangeSet, rangeOfKey } from '../../contract/format/range-set.ts';
+import type { UsedItems } from '../../contract/order/call.ts';
 import type { StoreEnvironment } from '../../contract/store/map-environment.ts';
 import { readsOf } from '../reads/map-reads.ts';
 import { Attempt, stepSettingsOf, timeoutError } from './attempt.ts';
@@ -108,6 +109,7 @@ async function runAttempts<Result>(
       stuck.onProgress(wanted, time.nowMs, settings.timeoutMs);
     }
   };
+  let shared: readonly KeyRange[] = [];
   let held: readonly KeyRange[] = [];
   let idleMsMax: number | undefined;
   let maySeeStaged = environment.items.isolation !== undefined;
@@ -132,7 +134,7 @@ async function runAttempts<Result>(
       maySeeStaged || !admitted ? undefined : order?.watchEarlier(admitted.call);
     const source = await openSource(
       environment,
-      { leaseMs, reserved, held, patienceMs, idleMsMax },
+      { leaseMs, reserved, shared, held, patienceMs, idleMsMax },
       own,
       checkWaiting,
     ).catch((error) => {
@@ -183,7 +185,7 @@ async function runAttempts<Result>(
         (attempt.isUnconfirmed && !maySeeStaged) || order?.isInDoubt(used.unchanged) === true;
       if (attempt.isUnconfirmed && !mayOvertake) {
         maySeeStaged = false;
-        reserved = [];
+        reserved = shared = [];
         continue;
       }
       const isExpiry = conflicts.length === 0 && !isRingletError(error, 'RINGLET_CONTEXT_STALE');
@@ -195,6 +197,9 @@ async function runAttempts<Result>(
           rangeOfKey(recordKey),
         ),
       ];
+      // A retry can write other items than its predecessor did, so only an exclusive reservation guarantees progress.
+      const mayShare = attemptCount === 1 && attempt.state.expiry === null;
+      shared = mayShare ? onlyRead(conflicts, used) : [];
       reserved = widen(wanted, attemptCount >= NARROW_ATTEMPT_COUNT_MAX);
       const expiring = [...attempt.state.expiring.values()];
       if (
@@ -205,6 +210,13 @@ async function runAttempts<Result>(
       if (source.backOff) await source.backOff(attemptCount - 1, endMs - time.nowMs);
     }
   }
+}
+
+/** Returns the single keys among some ranges that an attempt has not tried to write, if it has written any other. */
+function onlyRead(ranges: readonly KeyRange[], { written, unchanged }: UsedItems): KeyRange[] {
+  if (written.length === 0) return [];
+  const rest = new RangeSet(ranges).without([...written, ...unchanged].map((one) => one.recordKey));
+  return Array.from(rest.keys, rangeOfKey);
 }
 
 function widen(ranges: readonly KeyRange[], toEntireMaps: boolean): KeyRange[] {

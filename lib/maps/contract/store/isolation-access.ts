@@ -43,6 +43,8 @@ export interface SnapshotRequest {
   readonly leaseMs: number;
   /** The ranges to reserve, or `null` if the snapshot does not belong to a transaction. */
   readonly reserved: readonly KeyRange[] | null;
+  /** The reserved single keys that the transaction is expected only to read. Other such readers can hold them too. */
+  readonly shared?: readonly KeyRange[] | undefined;
   /** True if a snapshot must not wait for held expiries. It cannot read those items. @default false */
   readonly isImmediate?: boolean | undefined;
   /** The ranges whose items stay live for the transaction until it has ended (`expiry-holds.ts`). */

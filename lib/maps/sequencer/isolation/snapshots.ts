@@ -86,7 +86,7 @@ export class Snapshots {
 
   /** Opens a snapshot or an attempt of a transaction, and returns its Unix time. */
   begin(id: number, request: SnapshotRequest, settings: RequestSettings): Steps<number> {
-    const open = this.add(id, request.reserved && new RangeSet(request.reserved));
+    const open = this.add(id, request.reserved && new RangeSet(request.reserved), request.shared);
     this.renew(id, settings.timeoutMs);
     return request.reserved === null
       ? this.beginSnapshot(id, open, request, settings)
@@ -182,8 +182,10 @@ export class Snapshots {
     }
   }
 
-  private add(id: number, reserved: RangeSet | null): OpenSnapshot {
-    const reservation = reserved?.size ? new Reservation(String(id), reserved, false) : null;
+  private add(id: number, reserved: RangeSet | null, shared?: readonly KeyRange[]): OpenSnapshot {
+    const reservation = reserved?.size
+      ? new Reservation(String(id), reserved, false, shared)
+      : null;
     const session = new SnapshotSession(this.context, reserved, () => {
       this.deadlines.cancel(open.deadline);
       this.unblock(open);

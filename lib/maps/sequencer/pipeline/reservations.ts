@@ -1,6 +1,7 @@
 /**
  * The leased locks for which contending transactions queue, so that they succeed one after the other instead of all
  * racing again. A retry reserves the keys that it writes and the ranges on which it has conflicted before it starts.
+ * The first retry *shares* the keys that it has only read with other such readers, so that those run concurrently.
  * A first attempt makes one *optional* reservation, when it first reads a hot key or range (`hot-keys.ts`). That
  * delays only other transactions, which go on without it if the wait takes too long, or if the holder is idle.
  *
@@ -16,7 +17,7 @@
  * Invariants:
  *
  * 1. A holder gets all of its ranges at once, and waits only for earlier requests, so holders cannot deadlock.
- * 2. Requests for the same key or range are granted in order, and waiting writes go ahead between two holders.
+ * 2. Exclusive requests for the same key or range are granted in order, and waiting writes go ahead between two holders.
  * 3. Ordinary writes of a key pass in the order of their calls, even if only the earlier one needs a reserved key.
  *
  * If retries reserved nothing, slow callbacks on one key would take 1.6 times as long (ablation `reservations`).
@@ -49,6 +50,11 @@ export class Reservation implements Contender {
   readonly name: string;
   readonly ranges: RangeSet;
   readonly lockNames: readonly string[];
+  /** The keys that the holder only reads, and its other ranges. */
+  readonly sharedKeys: readonly RecordKey[];
+  readonly exclusive: RangeSet;
+  /** The names of the exclusive ranges, for which requests queue. */
+  readonly queueNames: readonly string[];
   readonly isOptional: boolean;
   /** True once the holder needs a lock, which a write that waits for it may have. */
   isYielding = false;
@@ -59,7 +65,7 @@ export class Reservation implements Contender {
   readonly parked: (() => void)[] = [];
   /** The functions that let the waiting reads overtake. It is `null` once reads may do so. */
   reads: Set<() => void> | null = new Set();
-  /** The later requests whose ranges overlap these without being the same. */
+  /** The requests that wait for it outside the queue, because their ranges are shared or only overlap these. */
   readonly overlapping: (() => void)[] = [];
   isReleased = false;
   /** Ends the wait of a request that is released before it has been granted. */
@@ -68,10 +74,18 @@ export class Reservation implements Contender {
   /** True once the holder's commit is staged. It then stays in its client's line until its session ends. */
   isCommitting = false;
 
-  constructor(name: string, ranges: RangeSet, isOptional: boolean) {
+  constructor(
+    name: string,
+    ranges: RangeSet,
+    isOptional: boolean,
+    shared: readonly KeyRange[] = [],
+  ) {
     this.name = name;
     this.ranges = ranges;
-    this.lockNames = [...new Set([...ranges.keys, ...ranges.wide.map(lockNameOf)])];
+    this.lockNames = lockNamesOf(ranges);
+    this.sharedKeys = shared.map(({ from }) => from);
+    this.exclusive = shared.length === 0 ? ranges : ranges.without(this.sharedKeys);
+    this.queueNames = shared.length === 0 ? this.lockNames : lockNamesOf(this.exclusive);
     this.isOptional = isOptional;
   }
 
@@ -207,7 +221,8 @@ export class Reservations {
     const inLine = this.enterLine(reservation, origin);
     if (inLine !== null) yield* inLine;
     if (reservation.isReleased) return;
-    if (reservation.lockNames.some((name) => this.requests.isLocked(name))) origin?.onWait('queue');
+    if (reservation.queueNames.some((name) => this.requests.isLocked(name)))
+      origin?.onWait('queue');
     const aborter = new AbortController();
     reservation.cancel = () => aborter.abort(null);
     yield* this.enqueue(reservation, aborter.signal);
@@ -215,30 +230,31 @@ export class Reservations {
   }
 
   private enterLine(reservation: Reservation, origin: CallOrigin | undefined): Steps<void> | null {
-    const { lockNames } = reservation;
-    const name = lockNames.find((one) => this.hotKeys.isHot(one)) ?? lockNames[0]!;
+    const { lockNames, sharedKeys } = reservation;
+    const name = lockNames.find((one) => this.hotKeys.isHot(one)) ?? sharedKeys[0] ?? lockNames[0]!;
     const inLine = origin === undefined ? null : this.lines.enter(name, origin.client, reservation);
     if (inLine !== null) origin!.onWait('queue');
     return inLine;
   }
 
   private *enqueue(reservation: Reservation, signal: AbortSignal | null): Steps<void> {
-    const { ranges, lockNames } = reservation;
+    const { ranges, queueNames } = reservation;
     const isAdmitted = yield* wait<boolean>((onDone) =>
       this.requests.acquire(
-        lockNames,
+        queueNames,
         { operation: 'transaction', signal },
         () => onDone(true),
         () => onDone(false),
       ),
     );
     if (!isAdmitted) return;
-    if (reservation.isReleased) return this.requests.release(lockNames);
-    const earlier = [...this.admittedByKey.overlapping(ranges)];
+    if (reservation.isReleased) return this.requests.release(queueNames);
+    const earlier = this.predecessorsOf(reservation);
     this.admitted.add(reservation);
     this.admittedByKey.add(reservation);
     for (const other of earlier)
       if (this.admitted.has(other)) yield* wait<void>((onDone) => other.overlapping.push(onDone));
+    if (reservation.sharedKeys.length > 0) yield* this.followWaitingWrites(reservation);
     if (reservation.isReleased) return;
     assert(
       earlier.every(({ isReleased }) => isReleased),
@@ -254,6 +270,25 @@ export class Reservations {
     for (const passage of maps.size === 0 ? [] : [...this.passages]) {
       if (this.passages.has(passage) && passage.keys.some((key) => maps.has(key)))
         yield* wait<void>((onDone) => passage.waiters.push(onDone));
+    }
+  }
+
+  /** Returns the earlier requests that must end before a reservation is granted. */
+  private predecessorsOf({ exclusive, sharedKeys }: Reservation): Reservation[] {
+    const earlier = this.admittedByKey.overlapping(exclusive);
+    for (const key of sharedKeys)
+      for (const other of this.admittedByKey.ownersOf([key]))
+        if (other.exclusive.has(key)) earlier.add(other);
+    return [...earlier];
+  }
+
+  /** A waiting write waits only for the holders that it has found, so it would make a later one conflict. */
+  private *followWaitingWrites(reservation: Reservation): Steps<void> {
+    while (!reservation.isReleased) {
+      const awaited = reservation.sharedKeys.filter((key) => this.hasWaitingWrite(key));
+      const holder = this.holdersOf(awaited).at(-1);
+      if (holder === undefined) return;
+      yield* wait<void>((onDone) => holder.overlapping.push(onDone));
     }
   }
 
@@ -314,7 +349,7 @@ export class Reservations {
     reservation.yieldToWrites();
     if (this.holders.isLocked(reservation.name)) this.holders.release([reservation.name]);
     for (const resume of reservation.overlapping) resume();
-    this.requests.release(reservation.lockNames);
+    this.requests.release(reservation.queueNames);
   }
 
   /** True if an ordinary write of a key is waiting in {@link pass}. */
@@ -406,6 +441,10 @@ export class Reservations {
     this.passages.delete(passage);
     for (const resume of passage.waiters) resume();
   }
+}
+
+function lockNamesOf({ keys, wide }: RangeSet): string[] {
+  return [...new Set([...keys, ...wide.map(lockNameOf)])];
 }
 
 /**
