@@ -241,8 +241,19 @@ export const pipelineMutants: readonly Mutant[] = [
   sharedReads(
     'shared-retry-ignores-writer',
     'a retry that reads a key runs beside one that writes it',
-    'exclude each other',
+    'a range around it',
     [reservations, 'other.exclusive.has(key)', 'false'],
+  ),
+  sharedReads(
+    'shared-retry-overtakes-queue',
+    'retries that read a key overtake the queued ones that write it',
+    'does not starve',
+    [
+      reservations,
+      'const { ranges, lockNames, sharedKeys } = reservation;',
+      'const { ranges, exclusiveNames: lockNames, sharedKeys } = reservation;',
+    ],
+    [reservations, 'if (sharedKeys.length > 0) this.requests.release(sharedKeys);'],
   ),
   queueing(
     'pipeline-reader-blocks-writes',

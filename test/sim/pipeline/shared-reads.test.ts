@@ -79,6 +79,43 @@ test('the retries of readers and writers of a key exclude each other', async (t)
   });
 });
 
+test('a stream of slow readers does not starve a burst of writers', async (t) => {
+  const { cluster, map, run } = openShop();
+  await run(async () => {
+    const startMs = cluster.nowMs;
+    const slowly = (delayMs: number, key: string) =>
+      cluster.transaction(async (tx) => {
+        const price = (await tx.map(map).get('price')) ?? 0;
+        await cluster.sleep(delayMs);
+        await tx.map(map).set(key, price + 1);
+      });
+    const readers = upTo(100).map((at) =>
+      cluster.sleep(50 * at).then(() => slowly(200, `order ${at}`)),
+    );
+    await Promise.all(upTo(100).map(() => slowly(5, 'price')));
+    t.true(cluster.nowMs - startMs < 2000, `the writers took ${cluster.nowMs - startMs} ms`);
+    await Promise.all(readers);
+    t.is(await map.get('price'), 100);
+  });
+});
+
+test('a retry that reads a key waits for one that has reserved a range around it', async (t) => {
+  const { cluster, map, run, order, withConflict } = openShop();
+  await run(async () => {
+    let attemptCount = 0;
+    const counting = cluster.transaction(async (tx) => {
+      attemptCount++;
+      const count = await tx.map(map).count({ prefix: 'p' });
+      await cluster.sleep(CALLBACK_MS - 5);
+      if (attemptCount > 1) await tx.map(map).set('price', 101);
+      await tx.map(map).set('count', count);
+    });
+    const [prices] = await withConflict([order('order')]);
+    await counting;
+    t.deepEqual([attemptCount, prices], [2, [0, 101]]);
+  });
+});
+
 test('retries that go on to write a shared key succeed in their next attempt', async (t) => {
   const { map, run, order, withConflict } = openShop();
   await run(async () => {

@@ -17,7 +17,7 @@
  * Invariants:
  *
  * 1. A holder gets all of its ranges at once, and waits only for earlier requests, so holders cannot deadlock.
- * 2. Exclusive requests for the same key or range are granted in order, and waiting writes go ahead between two holders.
+ * 2. Requests for the same key or range are granted in order, and waiting writes go ahead between two holders.
  * 3. Ordinary writes of a key pass in the order of their calls, even if only the earlier one needs a reserved key.
  *
  * If retries reserved nothing, slow callbacks on one key would take 1.6 times as long (ablation `reservations`).
@@ -53,8 +53,8 @@ export class Reservation implements Contender {
   /** The keys that the holder only reads, and its other ranges. */
   readonly sharedKeys: readonly RecordKey[];
   readonly exclusive: RangeSet;
-  /** The names of the exclusive ranges, for which requests queue. */
-  readonly queueNames: readonly string[];
+  /** The locks that it keeps once it has left the queue. */
+  readonly exclusiveNames: readonly string[];
   readonly isOptional: boolean;
   /** True once the holder needs a lock, which a write that waits for it may have. */
   isYielding = false;
@@ -85,7 +85,7 @@ export class Reservation implements Contender {
     this.lockNames = lockNamesOf(ranges);
     this.sharedKeys = shared.map(({ from }) => from);
     this.exclusive = shared.length === 0 ? ranges : ranges.without(this.sharedKeys);
-    this.queueNames = shared.length === 0 ? this.lockNames : lockNamesOf(this.exclusive);
+    this.exclusiveNames = shared.length === 0 ? this.lockNames : lockNamesOf(this.exclusive);
     this.isOptional = isOptional;
   }
 
@@ -221,8 +221,7 @@ export class Reservations {
     const inLine = this.enterLine(reservation, origin);
     if (inLine !== null) yield* inLine;
     if (reservation.isReleased) return;
-    if (reservation.queueNames.some((name) => this.requests.isLocked(name)))
-      origin?.onWait('queue');
+    if (reservation.lockNames.some((name) => this.requests.isLocked(name))) origin?.onWait('queue');
     const aborter = new AbortController();
     reservation.cancel = () => aborter.abort(null);
     yield* this.enqueue(reservation, aborter.signal);
@@ -238,23 +237,25 @@ export class Reservations {
   }
 
   private *enqueue(reservation: Reservation, signal: AbortSignal | null): Steps<void> {
-    const { ranges, queueNames } = reservation;
+    const { ranges, lockNames, sharedKeys } = reservation;
     const isAdmitted = yield* wait<boolean>((onDone) =>
       this.requests.acquire(
-        queueNames,
+        lockNames,
         { operation: 'transaction', signal },
         () => onDone(true),
         () => onDone(false),
       ),
     );
     if (!isAdmitted) return;
-    if (reservation.isReleased) return this.requests.release(queueNames);
+    if (reservation.isReleased) return this.requests.release(lockNames);
     const earlier = this.predecessorsOf(reservation);
     this.admitted.add(reservation);
     this.admittedByKey.add(reservation);
+    // The next readers of these keys join it, but none overtakes a writer in the queue.
+    if (sharedKeys.length > 0) this.requests.release(sharedKeys);
     for (const other of earlier)
       if (this.admitted.has(other)) yield* wait<void>((onDone) => other.overlapping.push(onDone));
-    if (reservation.sharedKeys.length > 0) yield* this.followWaitingWrites(reservation);
+    if (sharedKeys.length > 0) yield* this.followWaitingWrites(reservation);
     if (reservation.isReleased) return;
     assert(
       earlier.every(({ isReleased }) => isReleased),
@@ -349,7 +350,7 @@ export class Reservations {
     reservation.yieldToWrites();
     if (this.holders.isLocked(reservation.name)) this.holders.release([reservation.name]);
     for (const resume of reservation.overlapping) resume();
-    this.requests.release(reservation.queueNames);
+    this.requests.release(reservation.exclusiveNames);
   }
 
   /** True if an ordinary write of a key is waiting in {@link pass}. */
