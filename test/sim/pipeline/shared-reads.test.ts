@@ -1,5 +1,8 @@
 /** Tests the retries of transactions that have conflicted on a key which they only read. */
 import test from 'ava';
+import type { RecordKey } from '../../../lib/core/base/address.ts';
+import { RangeSet, rangeOfKey } from '../../../lib/maps/contract/format/range-set.ts';
+import { Reservation } from '../../../lib/maps/sequencer/pipeline/reservations.ts';
 import { open } from '../../helpers/isolation/order-fixture.ts';
 import { upTo } from '../../helpers/isolation/tuned-cluster.ts';
 
@@ -124,4 +127,11 @@ test('retries that go on to write a shared key succeed in their next attempt', a
     t.is(Math.max(...prices.map(({ length }) => length)), 3);
     t.is(await map.get('price'), 108);
   });
+});
+
+test('a reservation shares only keys that it has reserved, and each of them once', (t) => {
+  const rangesOf = (...keys: string[]) => (keys as RecordKey[]).map(rangeOfKey);
+  const reserved = new RangeSet(rangesOf('a', 'b'));
+  const { sharedKeys } = new Reservation('1', reserved, false, rangesOf('a', 'a', 'c'));
+  t.deepEqual(sharedKeys, ['a']);
 });

@@ -50,8 +50,9 @@ export class Reservation implements Contender {
   readonly name: string;
   readonly ranges: RangeSet;
   readonly lockNames: readonly string[];
-  /** The keys that the holder only reads, and its other ranges. */
+  /** The keys that the holder only reads. */
   readonly sharedKeys: readonly RecordKey[];
+  /** Its ranges without those keys. */
   readonly exclusive: RangeSet;
   /** The locks that it keeps once it has left the queue. */
   readonly exclusiveNames: readonly string[];
@@ -83,7 +84,8 @@ export class Reservation implements Contender {
     this.name = name;
     this.ranges = ranges;
     this.lockNames = lockNamesOf(ranges);
-    this.sharedKeys = shared.map(({ from }) => from);
+    // The list can come from another process, and each of these locks is released exactly once.
+    this.sharedKeys = [...new RangeSet(shared).keys].filter((key) => ranges.keys.has(key));
     this.exclusive = shared.length === 0 ? ranges : ranges.without(this.sharedKeys);
     this.exclusiveNames = shared.length === 0 ? this.lockNames : lockNamesOf(this.exclusive);
     this.isOptional = isOptional;
