@@ -227,3 +227,22 @@ test('a map stores bytes as they were at the time of the call, even if the write
   await cluster.settle(Promise.all(sets));
   t.deepEqual([...(await cluster.settle(raw.get('k')))!], [1]);
 });
+
+test('a simulated cluster becomes idle after a transaction with a long timeout', async (t) => {
+  const cluster = SimulatedCluster.open({ nodes: 3 });
+  const users = cluster.map<number>('users');
+  const timeoutMs = 3_600_000;
+  await cluster.settle(cluster.transaction((tx) => tx.map(users).set('ann', 1), { timeoutMs }));
+  await t.notThrowsAsync(cluster.runUntilQuiet());
+});
+
+test('a timeout of several minutes expires on time', async (t) => {
+  const cluster = SimulatedCluster.open({ nodes: 3 });
+  const timeoutMs = 150_000;
+  const endless = cluster.transaction(() => new Promise(() => {}), { timeoutMs });
+  await t.throwsAsync(cluster.settle(endless), {
+    code: 'RINGLET_TIMEOUT',
+    message: /its callback/,
+  });
+  t.true(Math.abs(cluster.nowMs - timeoutMs) < 1000, `${cluster.nowMs} ms`);
+});

@@ -5,20 +5,23 @@
 import { runDetached } from './async-context.ts';
 import type { StepTiming } from './time.ts';
 
-/** The longest single sleep. Timers overflow at about 25 days. */
+/** The default for the longest single sleep. Timers overflow at about 25 days. */
 const WAIT_MS_MAX = 86_400_000;
 
 export class Alarm {
   private readonly time: StepTiming;
   private readonly callback: () => void;
+  private readonly waitMsMax: number;
   private dueMs = Number.POSITIVE_INFINITY;
 
   /**
    * @param callback Called when the alarm fires, which may be early. It must set the next deadline.
+   * @param waitMsMax The longest single sleep, after which the alarm fires early.
    */
-  constructor(time: StepTiming, callback: () => void) {
+  constructor(time: StepTiming, callback: () => void, waitMsMax: number = WAIT_MS_MAX) {
     this.time = time;
     this.callback = callback;
+    this.waitMsMax = waitMsMax;
   }
 
   /**
@@ -28,7 +31,7 @@ export class Alarm {
   set(timeMs: number): void {
     if (timeMs >= this.dueMs) return;
     this.dueMs = timeMs;
-    const waitMs = Math.max(1, Math.min(Math.ceil(timeMs - this.time.nowMs), WAIT_MS_MAX));
+    const waitMs = Math.max(1, Math.min(Math.ceil(timeMs - this.time.nowMs), this.waitMsMax));
     const onTimer = (): void => {
       // This timer is obsolete if an earlier deadline was set in the meantime.
       if (this.dueMs !== timeMs) return;

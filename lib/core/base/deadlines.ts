@@ -4,6 +4,12 @@ import { Alarm } from './alarm.ts';
 import { Heap, type HeapNode } from './heap.ts';
 import type { StepTiming } from './time.ts';
 
+/**
+ * The longest time for which the timer outlives a canceled deadline. A simulated cluster is not idle
+ * until the timer has fired.
+ */
+const TIMER_MS_MAX = 60_000;
+
 export interface Deadline {
   readonly endMs: number;
   readonly node: HeapNode<() => void>;
@@ -17,7 +23,7 @@ export class Deadlines {
 
   constructor(time: StepTiming) {
     this.time = time;
-    this.alarm = new Alarm(time, () => this.check());
+    this.alarm = new Alarm(time, () => this.check(), TIMER_MS_MAX);
   }
 
   add(endMs: number, onDue: () => void): Deadline {

@@ -54,9 +54,9 @@ export class ExpiryQueue {
       get nowMs() {
         return time.wallMs;
       },
-      sleep: (waitMs: number) => time.sleep(Math.min(waitMs, TIMER_MS_MAX), true),
+      sleep: (waitMs: number) => time.sleep(waitMs, true),
     };
-    this.alarm = new Alarm(wall, () => this.onAlarm());
+    this.alarm = new Alarm(wall, () => this.onAlarm(), TIMER_MS_MAX);
   }
 
   /** Sets an item's expiry as Unix time in milliseconds. `Infinity` cancels it. */
