@@ -85,9 +85,11 @@ export class Reservation implements Contender {
     this.ranges = ranges;
     this.lockNames = lockNamesOf(ranges);
     // The list can come from another process, and each of these locks is released exactly once.
-    this.sharedKeys = [...new RangeSet(shared).keys].filter((key) => ranges.keys.has(key));
-    this.exclusive = shared.length === 0 ? ranges : ranges.without(this.sharedKeys);
-    this.exclusiveNames = shared.length === 0 ? this.lockNames : lockNamesOf(this.exclusive);
+    const requested = shared.length === 0 ? [] : [...new RangeSet(shared).keys];
+    this.sharedKeys = requested.filter((key) => ranges.keys.has(key));
+    const isExclusive = this.sharedKeys.length === 0;
+    this.exclusive = isExclusive ? ranges : ranges.without(this.sharedKeys);
+    this.exclusiveNames = isExclusive ? this.lockNames : lockNamesOf(this.exclusive);
     this.isOptional = isOptional;
   }
 
