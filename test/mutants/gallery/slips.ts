@@ -2,6 +2,12 @@
 import { detectedIn, type Mutant } from '../mutant.ts';
 
 export const slipMutants: readonly Mutant[] = [
+  detectedIn('sim/simulated-maps')(
+    'canceled-deadline-keeps-timer',
+    'the timer of a canceled deadline keeps a simulated cluster from becoming idle',
+    'becomes idle after a transaction',
+    ['lib/core/base/deadlines.ts', 'this.check(), TIMER_MS_MAX)', 'this.check())'],
+  ),
   detectedIn('threads/files/disk')(
     'failure-notice-overtakes-replies',
     "the host handles a node's failure before the clients have read its last replies",
