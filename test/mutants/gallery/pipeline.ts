@@ -239,6 +239,12 @@ export const pipelineMutants: readonly Mutant[] = [
     [reservations, 'yield* this.followWaitingWrites(reservation);', ';'],
   ),
   sharedReads(
+    'shared-retry-follows-forever',
+    'a retry that reads many busy keys waits until the load ends',
+    'many busy keys',
+    [reservations, 'count < countMax && '],
+  ),
+  sharedReads(
     'shared-retry-ignores-writer',
     'a retry that reads a key runs beside one that writes it',
     'a range around it',

@@ -135,3 +135,30 @@ test('a reservation shares only keys that it has reserved, and each of them once
   const { sharedKeys } = new Reservation('1', reserved, false, rangesOf('a', 'a', 'c'));
   t.deepEqual(sharedKeys, ['a']);
 });
+
+test('a retry that reads many busy keys commits while the load continues [slow]', async (t) => {
+  const { cluster, map, run } = openShop();
+  const loadMs = 6000;
+  const keys = upTo(10).map((at) => `price ${at}`);
+  const order = (key: string, read: readonly string[]) =>
+    cluster.transaction(async (tx) => {
+      const [price = 0] = await tx.map(map).getMany(read);
+      await cluster.sleep(250);
+      await tx.map(map).set(key, price);
+    });
+  await run(async () => {
+    const every = (intervalMs: number, firstMs: number, call: (at: number) => Promise<unknown>) =>
+      upTo(loadMs / intervalMs).map((at) =>
+        cluster.sleep(firstMs + at * intervalMs).then(() => call(at)),
+      );
+    const load = keys.flatMap((key, number) => [
+      ...every(200, 37 * number, (at) => order(`order ${at} at ${key}`, [key])),
+      ...every(100, 13 * number, (at) => map.set(key, at)),
+    ]);
+    await cluster.sleep(1000);
+    const startMs = cluster.nowMs;
+    await order('order of all', keys);
+    t.true(cluster.nowMs - startMs < loadMs / 2, `it took ${cluster.nowMs - startMs} ms`);
+    await Promise.all(load);
+  });
+});

@@ -45,6 +45,8 @@ import { HotKeys } from './hot-keys.ts';
 const CHECK_MS = 10;
 /** No optional reservation is held or awaited while its holder is idle for longer than this. */
 const OPTIONAL_IDLE_MS = 30;
+/** The number of holders that a retry with several shared keys waits for, because writes wait for them. */
+const FOLLOWED_COUNT_MAX = 2;
 
 export class Reservation implements Contender {
   readonly name: string;
@@ -287,9 +289,14 @@ export class Reservations {
     return [...earlier];
   }
 
-  /** A waiting write waits only for the holders that it has found, so it would make a later one conflict. */
+  /**
+   * A waiting write waits only for the holders that it has found, so it would make a later one conflict.
+   * Several keys may never be free of waiting writes at the same time, so the wait for them is limited.
+   * If the retry then conflicts, its next attempt shares nothing.
+   */
   private *followWaitingWrites(reservation: Reservation): Steps<void> {
-    while (!reservation.isReleased) {
+    const countMax = reservation.sharedKeys.length > 1 ? FOLLOWED_COUNT_MAX : Infinity;
+    for (let count = 0; count < countMax && !reservation.isReleased; count++) {
       const awaited = reservation.sharedKeys.filter((key) => this.hasWaitingWrite(key));
       const holder = this.holdersOf(awaited).at(-1);
       if (holder === undefined) return;
