@@ -12,7 +12,6 @@
 
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import { equalBytes } from '../../lib/core/base/bytes.ts';
-import { isExpiring, willExpire } from '../../lib/maps/api/format/kept-expiry.ts';
 import type { Item, ItemLocation } from '../../lib/maps/contract/format/item.ts';
 import type { CallPort } from './call-port.ts';
 import { checkValid } from './formats.ts';
@@ -26,11 +25,13 @@ import {
   type ServerMethods,
 } from './item-messages.ts';
 import type { CallWait } from './pending-calls.ts';
+import { predictedExpiryOf } from './request-callbacks.ts';
 
 /** The result of running a callback on the value that its item is expected to have. */
 interface Prediction {
   readonly before: Uint8Array | null;
-  readonly hadExpiry: boolean;
+  /** The expiry time of that value, or `null` if the callback could not read it. */
+  readonly expiresMs: number | null;
   readonly next: SentValue | null;
 }
 
@@ -119,12 +120,12 @@ export class RemoteDecisions {
     const values = await this.calls.call('decideChain', { callbacks, item }, wait);
     checkValid(values.length > 0 && values.length <= chain.length, 'number of values');
     let before = item.value;
-    let hadExpiry = isExpiring(item);
+    let expiresMs: number | null = item.expiresMs;
     for (const [index, next] of values.entries()) {
-      if (index > 0) chain[index]!.precomputed = { before, hadExpiry, next };
+      if (index > 0) chain[index]!.precomputed = { before, expiresMs, next };
       if (next === null) continue;
       before = next.value;
-      hadExpiry = willExpire(next);
+      expiresMs = predictedExpiryOf(next);
     }
     const { successor } = chain[values.length - 1]!;
     if (successor !== null) successor.windowCount = Math.min(WINDOW_COUNT_MAX, 8 * values.length);
@@ -136,7 +137,7 @@ function isBasedOn(precomputed: Proposal | Prediction, item: Item): boolean {
   const { ticket, value } = item;
   if ('ticket' in precomputed)
     return precomputed.ticket === ticket && precomputed.hadValue === (value !== null);
-  const { before, hadExpiry } = precomputed;
-  if (hadExpiry !== isExpiring(item)) return false;
-  return before === null || value === null ? before === value : equalBytes(before, value);
+  const { before, expiresMs } = precomputed;
+  if (before === null || value === null) return before === value;
+  return (expiresMs ?? item.expiresMs) === item.expiresMs && equalBytes(before, value);
 }

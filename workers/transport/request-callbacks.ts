@@ -6,7 +6,7 @@
 import type { CallOrigin, WaitCause } from '../../lib/client/call-origin.ts';
 import type { Constraint } from '../../lib/client/request.ts';
 import { copyBytes } from '../../lib/core/base/bytes.ts';
-import { isExpiring, willExpire } from '../../lib/maps/api/format/kept-expiry.ts';
+import { NO_EXPIRY } from '../../lib/core/clock/version-set.ts';
 import type { Item, ItemLocation } from '../../lib/maps/contract/format/item.ts';
 import type { Indexer } from '../../lib/maps/contract/format/value-indexer.ts';
 import { isDefaultIndexer } from '../../lib/maps/contract/format/value-indexer.ts';
@@ -129,20 +129,20 @@ export function decideChain(
   const endMs = hostTime.nowMs + CHAIN_MS_MAX;
   const values: (SentValue | null)[] = [];
   let { value } = item;
-  let hasExpiry = isExpiring(item);
+  let expiresMs: number | null = item.expiresMs;
   let bytes = 0;
   for (const callbacks of [first, ...successors]) {
     if (callbacks === undefined) break;
     // A codec may pass the bytes to a callback that mutates them.
     const own = value && copyBytes(value);
     const next = callbacks.decideOne(
-      callbacks === first ? { ...item, value: own } : new PredictedItem(own, hasExpiry),
+      callbacks === first ? { ...item, value: own } : new PredictedItem(own, expiresMs),
     );
     if (callbacks.thrown?.error === NOT_PREDICTABLE) break;
     values.push(next);
     if (next !== null) {
       value = next.value;
-      hasExpiry = willExpire(next);
+      expiresMs = predictedExpiryOf(next);
     }
     bytes += value?.length ?? 0;
     if (bytes >= CHAIN_BYTES_MAX || hostTime.nowMs >= endMs) break;
@@ -150,18 +150,22 @@ export function decideChain(
   return values;
 }
 
+/** Returns the expiry time that a write will have, or `null` if the sequencer computes it from a TTL. */
+export function predictedExpiryOf({ ttlMs, expiresMs }: SentValue): number | null {
+  return ttlMs === NO_EXPIRY ? expiresMs : null;
+}
+
 /**
- * An item whose version and expiry time are unknown, because the sequencer assigns them. Changes with
- * `ifVersion`, `withEntry` or `keepExpiry` read them before any code of the application runs,
- * which ends the chain.
+ * An item whose version is unknown, because the sequencer assigns it. Its expiry time is unknown after a write with a
+ * TTL. A change that needs either reads it before any code of the application runs, which ends the chain.
  */
 class PredictedItem implements Item {
   readonly value: Uint8Array | null;
-  readonly hasExpiry: boolean;
+  private readonly predictedMs: number | null;
 
-  constructor(value: Uint8Array | null, hasExpiry: boolean) {
-    this.hasExpiry = hasExpiry;
+  constructor(value: Uint8Array | null, predictedMs: number | null) {
     this.value = value;
+    this.predictedMs = predictedMs;
   }
 
   get ticket(): number {
@@ -169,6 +173,7 @@ class PredictedItem implements Item {
   }
 
   get expiresMs(): number {
-    throw NOT_PREDICTABLE;
+    if (this.predictedMs === null) throw NOT_PREDICTABLE;
+    return this.predictedMs;
   }
 }

@@ -207,7 +207,7 @@ export interface Lifetime {
    * This value's time to live in milliseconds, or `Infinity` for no expiry. See
    * {@link BucketOptions.ttlMs}.
    *
-   * @default the bucket's `ttlMs`
+   * @default the bucket's `ttlMs`. If it has none, `update()` and a write with `ifContext` keep the key's expiry.
    */
   readonly ttlMs?: number | undefined;
 }

@@ -22,6 +22,7 @@
 import type { ActorAddress, RecordKey } from '../../core/base/address.ts';
 import { inspect } from '../../core/base/console.ts';
 import type { HostTime } from '../../core/base/time.ts';
+import { expiryOfRecord } from '../../core/clock/sibling-cursor.ts';
 import { NO_EXPIRY, vectorOf } from '../../core/clock/version-set.ts';
 import { descends, EMPTY_VECTOR, type VersionVector } from '../../core/clock/version-vector.ts';
 import { isRingletError, RingletError, withCaller } from '../../core/errors.ts';
@@ -55,6 +56,8 @@ interface KeyWrite {
   readonly value: Uint8Array | null;
   /** The value's time to live in milliseconds, counted from when the write is sent. */
   readonly ttlMs: number;
+  /** The expiry time that the value takes over from the one that it replaces. It overrides the TTL. */
+  readonly keptMs?: number | undefined;
 }
 
 /** A write whose arguments have been validated. */
@@ -66,6 +69,8 @@ export interface CheckedWrite extends KeyWrite {
    * {@link seen}.
    */
   readonly isConditional: boolean;
+  /** True for a conditional write for which neither the call nor the bucket gives a TTL. */
+  readonly keepsExpiry: boolean;
 }
 
 const NO_CONTEXT: SeenContext = Object.freeze({ vector: EMPTY_VECTOR, preferred: null });
@@ -200,9 +205,12 @@ export class BucketRequests {
     const { located, seen, isConditional } = write;
     const endMs = this.environment.time.nowMs + settings.timeoutMs;
     const first = { ...settings, caller: `${settings.caller ?? 'put'}, while reading the key` };
+    let keptMs: number | undefined;
     const reading = this.read<SeenContext>(located, 'quorum', first, ({ record, preferred }) => {
       const vector = vectorOf(record);
       if (isConditional) checkCurrent(seen!.vector, vector);
+      const expiresMs = write.keepsExpiry && record !== null ? expiryOfRecord(record) : 0;
+      if (expiresMs > this.environment.time.wallMs) keptMs = expiresMs;
       return { vector, preferred };
     });
     const found = isConditional
@@ -212,7 +220,8 @@ export class BucketRequests {
           isReplacing = true;
           return this.contextOfCorruptKey(error, located, first, endMs);
         });
-    return this.write(write, seen ?? found, settings, isReplacing);
+    const own = keptMs === undefined ? write : { ...write, keptMs };
+    return this.write(own, seen ?? found, settings, isReplacing);
   }
 
   private async contextOfCorruptKey(
@@ -267,7 +276,7 @@ export class BucketRequests {
    * @param known The session's state for the key, which is updated if the write succeeds.
    */
   private send(
-    { located, value, ttlMs }: KeyWrite,
+    { located, value, ttlMs, keptMs }: KeyWrite,
     { vector, preferred }: SeenContext,
     settings: Settings,
     isReplacing: boolean,
@@ -284,7 +293,7 @@ export class BucketRequests {
       preferred: isReplacing ? 'first' : (preferred ?? previous),
       lastWriterWins: this.lastWriterWins,
       // The client computes the expiry time as an integer, so every resend carries the same one.
-      expiresMs: ttlMs === NO_EXPIRY ? NO_EXPIRY : Math.ceil(time.wallMs + ttlMs),
+      expiresMs: keptMs ?? (ttlMs === NO_EXPIRY ? NO_EXPIRY : Math.ceil(time.wallMs + ttlMs)),
       isReplacing,
     };
     return new Promise((resolve) => {

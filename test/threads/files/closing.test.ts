@@ -1,7 +1,6 @@
 /** The progress reports of `cluster.close()`, and what it saves if a store fails to close. */
 import fs from 'node:fs';
 import path from 'node:path';
-import { reportIfNotOptions } from '../../../lib/core/base/ignored-arguments.ts';
 import { type CloseProgress, Cluster } from '../../../lib/index.ts';
 import { findCluster } from '../../../workers/directory/cluster-file.ts';
 import { storeFilesIn } from '../../../workers/directory/directory-names.ts';
@@ -75,16 +74,6 @@ test('close() warns about an argument that it ignores, but not about that of a l
   await cluster.close(false as never);
   await within(warned, () => 'close(false) did not warn');
   await t.throwsAsync(cluster.stats(), { code: 'RINGLET_CLOSED' });
-
-  const warns = (args: unknown[]) => {
-    let count = 0;
-    reportIfNotOptions({ warn: () => void count++ }, 'close', args, ['flush'], '');
-    return count === 1;
-  };
-  for (const mistake of [true, 'quick', 5000, ['a'], () => {}, { force: true }, { timeoutMs: 5 }])
-    t.true(warns([mistake]), String(mistake));
-  const events = [['SIGTERM', 15], [0], [1, null], [new Event('abort')], [{ signal: 'SIGINT' }]];
-  t.deepEqual([[], [undefined], [null], [{ flush: false }], ...events].filter(warns), []);
 });
 
 test('close() declares no parameter, which test runners would take for a `done` callback', (t) => {

@@ -108,7 +108,8 @@ export interface ReadOptions extends ItemOptions {
 export interface RemoveOptions extends ItemOptions {
   /**
    * The version that the item must still have, from `map.entry()` or `map.set()`. If the item has
-   * another version, the write fails with RINGLET_CONTEXT_STALE (compare-and-set).
+   * another version, the write fails with RINGLET_CONTEXT_STALE (compare-and-set). A `set()` with
+   * this option keeps the item's expiry, unless the call or the map gives another one.
    *
    * @default an unconditional write
    */
@@ -159,7 +160,7 @@ export interface ItemUpdateOptions extends ChangeOptions {
    * Whether an existing item keeps its expiry time, or its lack of one. `ttlMs`, `expiresMs` and the
    * map's TTL then apply only to a new item. `withExpiry()` overrides this option.
    *
-   * @default false, but making an expiring item permanent is then a [suspicious call](configuration.md#strict-mode)
+   * @default an item keeps its expiry unless the call or the map gives another one
    */
   readonly keepExpiry?: boolean | undefined;
 }
@@ -183,7 +184,7 @@ export interface TransactionOptions extends ItemOptions {
    * Whether the existing items that the callback changes keep their expiry times, or their lack of
    * one. The TTL of a map then applies only to new items. `withExpiry()` overrides this option.
    *
-   * @default false, but making an expiring item permanent is then a [suspicious call](configuration.md#strict-mode)
+   * @default an item keeps its expiry unless the call or the map gives another one
    */
   readonly keepExpiry?: boolean | undefined;
 }

@@ -37,8 +37,6 @@ export interface Item extends ItemValue {
    * It is 0 if there is no record. The name `ticket` is part of the protocol between processes.
    */
   readonly ticket: number;
-  /** Whether the item expires. Only a predicted item has it, whose `expiresMs` is not known yet. */
-  readonly hasExpiry?: boolean;
 }
 
 /** The newest write in an item's record, with what the read learned about that record. */
