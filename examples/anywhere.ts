@@ -15,8 +15,8 @@ import { Cluster, type MapStore } from '../lib/index.ts'; // In your application
 
 const table = process.env.TABLE;
 const store: MapStore = table
-  ? await openTable({ client: new DynamoDBClient({}), table, create: true, strictMode: true })
-  : await Cluster.open({ dataDir: './anywhere', strictMode: true });
+  ? await openTable({ client: new DynamoDBClient({}), table, create: true })
+  : await Cluster.open({ dataDir: './anywhere' });
 
 const stock = store.map<number>('stock');
 const orders = store.map<{ tea: string }>('orders', { indexes: { tea: 'tea' } });

@@ -39,7 +39,7 @@ export async function backUp(
   }
 }
 
-const cluster = await Cluster.open({ dataDir: './data', nodes: 3, strictMode: true });
+const cluster = await Cluster.open({ dataDir: './data', nodes: 3 });
 await cluster.map('teas').set('green', { minutes: 2 });
 const stop = new AbortController();
 const done = backUp(cluster, { folder: './backups', everyMs: 50, keep: 2 }, stop.signal);
@@ -51,6 +51,6 @@ await cluster.close();
 const backups = await fs.readdir('./backups');
 console.log(backups.length); // 2
 await Cluster.restore('./backups', './restored');
-const restored = await Cluster.open({ dataDir: './restored', strictMode: true });
+const restored = await Cluster.open({ dataDir: './restored' });
 console.log(await restored.map('teas').get('green')); // { minutes: 2 }
 await restored.close();

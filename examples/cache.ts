@@ -40,7 +40,6 @@ const cluster = await Cluster.open({
   dataDir: './cache',
   nodes: 3,
   durability: 'normal',
-  strictMode: true,
 });
 let count = 0;
 const weather = cached(cluster.map<string>('weather', { ttlMs: 600_000 }), async (city) => {

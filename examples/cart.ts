@@ -12,7 +12,7 @@ type Cart = readonly string[];
 /** Resolves a conflict by taking the union of the items in all siblings. */
 const mergeCarts = (siblings: readonly Cart[]): Cart => [...new Set(siblings.flat())].sort();
 
-const cluster = await Cluster.open({ nodes: 5, strictMode: true });
+const cluster = await Cluster.open({ nodes: 5 });
 const carts = cluster.bucket('carts', { codec: json<Cart>(), resolve: mergeCarts });
 await carts.set('ada', ['book']);
 

@@ -28,7 +28,7 @@ export async function checkOut(
   });
 }
 
-const cluster = await Cluster.open({ nodes: 3, strictMode: true });
+const cluster = await Cluster.open({ nodes: 3 });
 const stock = cluster.map<number>('stock');
 const carts = cluster.map<Cart>('carts');
 await stock.setMany([

@@ -7,7 +7,7 @@
 import { JobQueue } from '../lib/embedding/adapters/jobs.ts'; // In your application, import from 'ringlet/jobs'.
 import { Cluster } from '../lib/index.ts'; // In your application, import from 'ringlet'.
 
-const cluster = await Cluster.open({ nodes: 3, strictMode: true });
+const cluster = await Cluster.open({ nodes: 3 });
 const mails = new JobQueue<string>(cluster, 'mails', { attemptsMax: 3, retryMs: 10 });
 const done = new AbortController();
 const sent: string[] = [];

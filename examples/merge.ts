@@ -23,7 +23,6 @@ function mergeTasks(siblings: readonly Tasks[]): Tasks {
 test('no task is lost, and completed tasks stay completed', async () => {
   const options = { codec: json<Tasks>(), resolve: mergeTasks };
   const { failures } = await simulate({
-    strictMode: true,
     seeds: 5, // Allow about one second per seed. More seeds find more bugs.
     sessions: 3,
     // Three users edit one list concurrently. Returns the tasks whose completion was acknowledged.

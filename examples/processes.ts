@@ -13,7 +13,7 @@ import { Cluster } from '../lib/index.ts'; // In your application, import from '
 
 const PROCESS_COUNT = 3;
 
-const options = { dataDir: './data', nodes: 3, shared: true, strictMode: true };
+const options = { dataDir: './data', nodes: 3, shared: true };
 
 async function main(): Promise<void> {
   const cluster = await Cluster.open(options);

@@ -53,7 +53,7 @@ export class RateLimit {
   }
 }
 
-const cluster = await Cluster.open({ nodes: 3, strictMode: true });
+const cluster = await Cluster.open({ nodes: 3 });
 const limit = new RateLimit(cluster, 'requests', 3, 0.1);
 const results = await Promise.all(Array.from({ length: 5 }, () => limit.allows('ann')));
 console.log(results); // [ true, true, true, false, false ]

@@ -15,7 +15,7 @@ import {
 import { Cluster } from '../lib/index.ts'; // In your application, import from 'ringlet'.
 import { serve } from '../lib/testing/serve/serve.ts'; // In your application, import from 'ringlet/serve'.
 
-const cluster = await Cluster.open({ nodes: 3, limits: { keyBytesMax: 8192 }, strictMode: true });
+const cluster = await Cluster.open({ nodes: 3, limits: { keyBytesMax: 8192 } });
 const server = await serve(cluster, { port: 0 });
 
 const credentials = { accessKeyId: 'any', secretAccessKey: 'any' };

@@ -63,7 +63,7 @@ async function openFastify(cluster: Cluster) {
 for (const open of [openExpress, openFastify]) {
   let header = '';
   for (let round = 0; round < 2; round++) {
-    const cluster = await Cluster.open({ dataDir: './sessions', nodes: 3, strictMode: true });
+    const cluster = await Cluster.open({ dataDir: './sessions', nodes: 3 });
     const server = await open(cluster);
     const response = await fetch(server.url, { headers: { cookie: header, connection: 'close' } });
     header = response.headers.get('set-cookie') ?? header;

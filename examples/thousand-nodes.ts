@@ -7,7 +7,6 @@
 import { Cluster } from '../lib/index.ts'; // In your application, import from 'ringlet'.
 
 const cluster = await Cluster.open({
-  strictMode: true,
   nodes: 1000,
   zones: 10,
   durability: 'memory', // A killed node loses all of its data.

@@ -10,7 +10,7 @@ import { isMainThread, type MessagePort, Worker, workerData } from 'node:worker_
 import { Cluster, connect } from '../lib/index.ts'; // In your application, import from 'ringlet'.
 
 async function main(): Promise<void> {
-  const cluster = await Cluster.open({ nodes: 3, strictMode: true });
+  const cluster = await Cluster.open({ nodes: 3 });
   const port = await cluster.client();
   const worker = new Worker(new URL(import.meta.url), { workerData: port, transferList: [port] });
   await once(worker, 'exit');

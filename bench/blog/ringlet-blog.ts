@@ -1,4 +1,4 @@
-/** The blog of `examples/blog/` on a cluster in strict mode, with a bulk load of its maps. */
+/** The blog of `examples/blog/` on a cluster, with a bulk load of its maps. */
 import type * as BlogModule from '../../examples/blog/blog.ts';
 import type * as SchemaModule from '../../examples/blog/schema.ts';
 import { importExample, importPackage } from '../harness/package.ts';
@@ -16,7 +16,7 @@ export async function importRingletBlog(
   const { createBlog } = await importExample<typeof BlogModule>('blog/blog', isBuilt, directory);
   const { openMaps } = await importExample<typeof SchemaModule>('blog/schema', isBuilt, directory);
   return async (dataDir) => {
-    const cluster = await Cluster.open({ strictMode: true, ...options, dataDir });
+    const cluster = await Cluster.open({ ...options, dataDir });
     return {
       blog: createBlog(cluster),
       load: (contents) => load(openMaps(cluster), contents),

@@ -1,4 +1,4 @@
-/** Order entry on a cluster in strict mode, with a map for each table and callback transactions. */
+/** Order entry on a cluster, with a map for each table and callback transactions. */
 import type { Cluster, ItemKey, Transaction } from '../../lib/index.ts';
 import { importPackage } from '../harness/package.ts';
 import type { Checkout } from '../stages/sides.ts';
@@ -31,7 +31,7 @@ export async function importRingletStore(
 ): Promise<OpenStore> {
   const ringlet = await importPackage(isBuilt, directory);
   return async (dataDir, onAttempt) =>
-    createStore(await ringlet.Cluster.open({ strictMode: true, ...options, dataDir }), onAttempt);
+    createStore(await ringlet.Cluster.open({ ...options, dataDir }), onAttempt);
 }
 
 /** Returns a key that sorts in the order of its IDs. */

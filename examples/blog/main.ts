@@ -6,7 +6,7 @@
 import { Cluster } from '../../lib/index.ts'; // In your application, import from 'ringlet'.
 import { createBlog } from './blog.ts';
 
-const cluster = await Cluster.open({ nodes: 3, strictMode: true });
+const cluster = await Cluster.open({ nodes: 3 });
 const blog = createBlog(cluster);
 const firstPage = { offset: 0, limit: 20 };
 

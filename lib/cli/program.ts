@@ -164,7 +164,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
   const start = addCommand(program, 'start', help.startHelp)
     .addOption(new Option('--map <name>', 'map that commands read and write').conflicts('bucket'))
     .option('--bucket <name>', 'bucket that commands read and write')
-    .option('--strict-mode', 'fail suspicious commands instead of warning')
+    .addOption(new Option('--strict-mode').hideHelp())
     .option('--no-history', 'do not record requests for `explain`, which slows a busy cluster down')
     .option(
       '--port [port]',
@@ -194,7 +194,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .addOption(new Option('--map <name>', 'map that commands read and write').conflicts('bucket'))
     .option('--bucket <name>', 'bucket that commands read and write (default: entries)')
     .option('--location <zone|node>', 'zone or node from which commands read and write')
-    .option('--strict-mode', 'fail suspicious commands instead of warning')
+    .addOption(new Option('--strict-mode').hideHelp())
     .option('--json', JSON_DESCRIPTION)
     .action(run(async () => (await import('./ctl.ts')).ctl));
 

@@ -73,7 +73,7 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
     const collection = initialCollection(given, { maps, buckets }, isInteractive);
     const target = replTargetOf(cluster, collection);
     const isDefault = !isInteractive && given.bucket === undefined && given.data !== undefined;
-    target.checkCommand = commandCheck(cluster, output, collection, isDefault);
+    target.checkCommand = commandCheck(cluster, collection, isDefault);
     await using _recording = given.history === false ? null : await recordRequests(cluster);
     await using server = await openServers(given, cluster, output);
     await using _page = await openPage(given.page, cluster, output, server);

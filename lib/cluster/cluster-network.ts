@@ -5,10 +5,10 @@
 import type { ActorAddress } from '../core/base/address.ts';
 import { checkFunction, invalidOption, readOptions, show } from '../core/base/check.ts';
 import { inspect } from '../core/base/console.ts';
-import { reportIfIgnored } from '../core/base/ignored-arguments.ts';
+import { rejectIfIgnored } from '../core/base/ignored-arguments.ts';
 import { guardListener, type OnListenerError } from '../core/base/listener-guard.ts';
 import { suggestion } from '../core/base/suggestion.ts';
-import type { CallPolicy } from '../core/base/suspicious-call.ts';
+import type { Clock } from '../core/base/yielding-calls.ts';
 import { yieldBetweenCalls } from '../core/base/yielding-calls.ts';
 import { RingletError } from '../core/errors.ts';
 import type { LinkCounters } from '../core/network/link.ts';
@@ -122,7 +122,7 @@ export type NetworkHost = Pick<
 export class ClusterNetwork {
   private readonly names: NodeNames;
   private readonly host: NetworkHost;
-  private readonly time: CallPolicy;
+  private readonly time: Clock;
   private readonly onListenerError: OnListenerError | undefined;
 
   static {
@@ -139,7 +139,7 @@ export class ClusterNetwork {
     names: NodeNames,
     host: NetworkHost,
     onListenerError?: OnListenerError,
-    time: CallPolicy = {},
+    time: Clock = {},
   ) {
     this.time = time;
     this.onListenerError = onListenerError;
@@ -153,7 +153,7 @@ export class ClusterNetwork {
    */
   partition(groups: readonly (readonly string[])[]): Promise<void>;
   async partition(groups: readonly (readonly string[])[], ...extra: unknown[]): Promise<void> {
-    reportIfIgnored(this.time, 'partition', extra, 'Pass all groups in one array.');
+    rejectIfIgnored('partition', extra, 'Pass all groups in one array.');
     const lists = checkList('groups', groups, 'arrays of node ids');
     await this.apply({ type: 'partition', groups: lists.map((ids) => this.addresses(ids)) });
   }
@@ -182,7 +182,7 @@ export class ClusterNetwork {
    */
   link(from: string, to: string): LinkControl;
   link(from: string, to: string, ...extra: unknown[]): LinkControl {
-    reportIfIgnored(this.time, 'link', extra, 'Pass the settings to link(from, to).set().');
+    rejectIfIgnored('link', extra, 'Pass the settings to link(from, to).set().');
     const [sources, targets] = [this.addresses([from]), this.addresses([to])];
     const all = sources.flatMap((source) => targets.map((target) => ({ source, target })));
     // A single link from a node to itself is kept, so that it is rejected as invalid.
@@ -194,7 +194,7 @@ export class ClusterNetwork {
         awaitAll(links.map((link) => this.apply({ type: 'set-link', ...link, settings }))),
       reset: () => applyToAll('reset-link'),
       hold: async (...args: unknown[]) => {
-        reportIfIgnored(this.time, 'hold', args, 'It holds all messages until release().');
+        rejectIfIgnored('hold', args, 'It holds all messages until release().');
         return applyToAll('hold');
       },
       release: () => applyToAll('release'),
@@ -232,7 +232,7 @@ export class ClusterNetwork {
   /** Removes all network faults and rules, and delivers any held messages. */
   heal(): Promise<void>;
   async heal(...args: unknown[]): Promise<void> {
-    reportIfIgnored(this.time, 'heal', args, 'It removes all network faults.');
+    rejectIfIgnored('heal', args, 'It removes all network faults.');
     await this.apply({ type: 'heal' });
   }
 

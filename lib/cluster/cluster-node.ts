@@ -3,8 +3,8 @@
 import type { ActorAddress } from '../core/base/address.ts';
 import { invalidOption } from '../core/base/check.ts';
 import { inspect } from '../core/base/console.ts';
-import { rejectRestriction, reportIfIgnored } from '../core/base/ignored-arguments.ts';
-import type { CallPolicy } from '../core/base/suspicious-call.ts';
+import { rejectIfIgnored, rejectRestriction } from '../core/base/ignored-arguments.ts';
+import type { Clock } from '../core/base/yielding-calls.ts';
 import { yieldBetweenCalls } from '../core/base/yielding-calls.ts';
 import { checkDiskDelay } from '../core/config/disk-delay.ts';
 import type { Durability } from '../core/config/durability.ts';
@@ -27,7 +27,7 @@ export class ClusterNode<NodeStats> {
   readonly id: string;
   private readonly address: ActorAddress;
   private readonly durability: Durability;
-  private readonly time: CallPolicy;
+  private readonly time: Clock;
   private readonly host: ClusterHost<readonly HostThreadStats<NodeStats>[]>;
 
   static {
@@ -42,7 +42,7 @@ export class ClusterNode<NodeStats> {
     address: ActorAddress,
     host: ClusterHost<readonly HostThreadStats<NodeStats>[]>,
     durability: Durability,
-    time: CallPolicy = {},
+    time: Clock = {},
   ) {
     this.id = id;
     this.address = address;
@@ -65,7 +65,7 @@ export class ClusterNode<NodeStats> {
    */
   kill(): Promise<void>;
   async kill(...args: unknown[]): Promise<void> {
-    reportIfIgnored(this.time, 'kill', args, 'It stops the node until restart().');
+    rejectIfIgnored('kill', args, 'It stops the node until restart().');
     await this.host.killNode(this.address);
   }
 
@@ -79,7 +79,7 @@ export class ClusterNode<NodeStats> {
    */
   restart(): Promise<void>;
   async restart(...args: unknown[]): Promise<void> {
-    reportIfIgnored(this.time, 'restart', args, 'It restarts the node immediately with its files.');
+    rejectIfIgnored('restart', args, 'It restarts the node immediately with its files.');
     await this.host.restartNode(this.address);
   }
 
@@ -121,7 +121,7 @@ export class ClusterNode<NodeStats> {
    */
   pause(): Promise<void>;
   async pause(...args: unknown[]): Promise<void> {
-    reportIfIgnored(this.time, 'pause', args, 'It suspends the node until resume().');
+    rejectIfIgnored('pause', args, 'It suspends the node until resume().');
     await this.host.pauseNode(this.address);
   }
 

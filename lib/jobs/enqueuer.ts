@@ -48,8 +48,8 @@ import {
   DELAY_MS_MAX,
   isSameRepetition,
   nextTime,
-  reportAbbreviation,
-  reportWeekdayNumber,
+  rejectAbbreviation,
+  rejectWeekdayNumber,
 } from './repetition.ts';
 
 /** The id and the stored fields of a new job, without its task. */
@@ -305,8 +305,8 @@ export class Enqueuer<Task> {
     const given = readMethodOptions('repeat option', options, repeatOptionNames);
     const sinceMs = store.wallMs;
     const repeat = checkRepetition(given, sinceMs);
-    reportAbbreviation(given.timeZone, repeat, store.environment.time);
-    reportWeekdayNumber(repeat, store.environment.time);
+    rejectAbbreviation(given.timeZone, repeat);
+    rejectWeekdayNumber(repeat);
     const dueMs = nextTime(repeat, sinceMs, sinceMs)!;
     const times = { dueMs, sinceMs, place: store.newSortKey(dueMs) };
     const wanted = { ...checkJobOptions(given), repeat };

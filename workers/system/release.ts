@@ -11,7 +11,7 @@ declare const RINGLET_BUILD: string | undefined;
  * The version of all messages between processes. Code that runs from a source checkout has no build
  * hash, so raise this number with every incompatible change.
  */
-const PROTOCOL = 20;
+const PROTOCOL = 21;
 
 const sourceName = `${packageVersion} (protocol ${PROTOCOL})`;
 

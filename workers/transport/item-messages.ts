@@ -12,7 +12,6 @@ import type { MapIndex } from '../../lib/maps/contract/format/map-index.ts';
 import type { ItemEntries } from '../../lib/maps/contract/format/value-indexer.ts';
 import type { StoredChange, WatchRequest } from '../../lib/maps/contract/store/change-source.ts';
 import type { NewValue } from '../../lib/maps/contract/store/item-change.ts';
-import type { Suspicion } from '../../lib/maps/contract/store/suspicious-writes.ts';
 
 /** A request to the sequencer. The type of `body` depends on the method. */
 export interface ItemRequest<Body = unknown> {
@@ -150,8 +149,6 @@ export interface ClientMethods {
   reportWait(request: { readonly callbacks: number; readonly cause: WaitCause }): Promise<void>;
   /** Reports a change of the host's `Client.slowDiskMs`. It has no response. */
   reportSlowDisks(delayMs: number): Promise<void>;
-  /** Warns about a suspicious write, or rejects it if the client is in strict mode. */
-  reportSuspicion(suspicion: Suspicion): Promise<void>;
   /** Extracts the index entries from a value, using one of the request's indexer functions. */
   readIndexed(request: {
     readonly callbacks: number;

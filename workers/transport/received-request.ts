@@ -11,7 +11,6 @@ import type { Indexer } from '../../lib/maps/contract/format/value-indexer.ts';
 import type { ItemAccess } from '../../lib/maps/contract/store/item-access.ts';
 import type { Decide, Decision, NewValue } from '../../lib/maps/contract/store/item-change.ts';
 import type { PlannedWrite } from '../../lib/maps/contract/store/many-writes.ts';
-import type { Suspicion } from '../../lib/maps/contract/store/suspicious-writes.ts';
 import { hostTime } from '../system/host-time.ts';
 import type { CallPort } from './call-port.ts';
 import type { ClientSessions } from './client-sessions.ts';
@@ -73,8 +72,6 @@ export class ReceivedRequest implements Receiver, CallOrigin {
         index,
         onMissing: (cause) => calls.call('reportMissing', { callbacks, at, cause }, this.waitOf()),
       })),
-      onSuspicious: (suspicion) =>
-        calls.call('reportSuspicion', suspicion as Suspicion, this.waitOf()),
     };
   }
 

@@ -23,7 +23,7 @@ import { checkTimeout } from '../../core/config/durations.ts';
 import type { Given } from '../../core/config/option-group.ts';
 import type { Replication } from '../../core/config/replication.ts';
 import { isRingletError, RingletError, typeName } from '../../core/errors.ts';
-import { type Bucket, policyOfBucket } from './bucket.ts';
+import { type Bucket, clockOfBucket } from './bucket.ts';
 import { guardWrites } from './nested-writes.ts';
 import type { BucketOptions } from './options.ts';
 
@@ -123,8 +123,8 @@ export class Counters {
   private readonly writers = new Map<string, CounterWriter>();
 
   static {
-    yieldBetweenCalls(Counters.prototype, ['get', 'add'], ({ bucket }) => policyOfBucket(bucket));
-    guardWrites(Counters.prototype, 'counters', ['add'], ({ bucket }) => policyOfBucket(bucket));
+    yieldBetweenCalls(Counters.prototype, ['get', 'add'], ({ bucket }) => clockOfBucket(bucket));
+    guardWrites(Counters.prototype, 'counters', ['add']);
   }
 
   /**

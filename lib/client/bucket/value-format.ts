@@ -14,12 +14,10 @@ import {
 import { PART_COUNT_MAX, partsOfKey } from '../../core/base/item-key.ts';
 import type { MapKey } from '../../core/base/key.ts';
 import { copyPadded } from '../../core/base/padded-bytes.ts';
-import type { CallPolicy } from '../../core/base/suspicious-call.ts';
 import { isRingletError, RingletError, typeName, withCaller } from '../../core/errors.ts';
 
 interface ValueEnvironment {
   readonly limits: { readonly valueBytesMax: number };
-  readonly time: CallPolicy;
 }
 
 export class ValueFormat<T> {
@@ -27,19 +25,13 @@ export class ValueFormat<T> {
   private readonly kind: 'bucket' | 'map';
   private readonly name: string;
   private readonly valueBytesMax: number;
-  private readonly policy: CallPolicy;
   private readonly boundedEncode: BoundedEncode<unknown> | null;
 
   /**
    * @param kind Identifies the bucket or map in error messages, together with `name`.
    * @throws {RingletError} RINGLET_OPTION_INVALID
    */
-  constructor(
-    kind: 'bucket' | 'map',
-    name: string,
-    codec: Codec<T>,
-    { limits, time }: ValueEnvironment,
-  ) {
+  constructor(kind: 'bucket' | 'map', name: string, codec: Codec<T>, { limits }: ValueEnvironment) {
     if (typeof codec?.encode !== 'function' || typeof codec.decode !== 'function') {
       throw invalidOption('codec', codec, 'a codec, such as json()');
     }
@@ -47,7 +39,6 @@ export class ValueFormat<T> {
     this.kind = kind;
     this.name = name;
     this.valueBytesMax = limits.valueBytesMax;
-    this.policy = time;
     this.boundedEncode = boundedEncodeOf<unknown>(codec);
   }
 
@@ -62,10 +53,7 @@ export class ValueFormat<T> {
     let encoded: unknown;
     try {
       rejectWrapper(value);
-      encoded =
-        boundedEncode === null
-          ? codec.encode(value)
-          : boundedEncode(value, valueBytesMax, this.policy);
+      encoded = boundedEncode === null ? codec.encode(value) : boundedEncode(value, valueBytesMax);
     } catch (cause) {
       // A custom codec or a getter in the value can throw anything.
       if (isRingletError(cause)) throw withCaller(cause);

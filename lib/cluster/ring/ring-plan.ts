@@ -13,7 +13,7 @@ import type { Client } from '../../client/client.ts';
 import type { ActorAddress } from '../../core/base/address.ts';
 import { readOptions, show } from '../../core/base/check.ts';
 import { inspect } from '../../core/base/console.ts';
-import { rejectRestriction, reportIfIgnored } from '../../core/base/ignored-arguments.ts';
+import { rejectIfIgnored, rejectRestriction } from '../../core/base/ignored-arguments.ts';
 import type { StepTiming } from '../../core/base/time.ts';
 import type { ClusterConfig } from '../../core/config/cluster-config.ts';
 import { findBudgetProblem } from '../../core/config/memory-minimum.ts';
@@ -193,7 +193,7 @@ export class RingPlan {
    */
   leave(id: string): this;
   leave(id: string, ...extra: unknown[]): this {
-    reportIfIgnored(this.scope.time, 'leave', extra, 'Call leave() once for each node.');
+    rejectIfIgnored('leave', extra, 'Call leave() once for each node.');
     return this.addFor(id, ({ address }) => ({ type: 'leave', address }));
   }
 
@@ -229,8 +229,7 @@ export class RingPlan {
    */
   remove(id: string): this;
   remove(id: string, ...extra: unknown[]): this {
-    reportIfIgnored(
-      this.scope.time,
+    rejectIfIgnored(
       'remove',
       extra,
       'Call remove() once for each node, and use preview() for a dry run.',

@@ -1,7 +1,6 @@
 /** The interface of codecs, which convert an application's values to bytes and back. */
 import { RingletError } from '../errors.ts';
 import { copyBytes } from './bytes.ts';
-import type { CallPolicy } from './suspicious-call.ts';
 
 /**
  * Serializes values of type `T` to bytes and back. The built-in codecs are `json()`, `string`,
@@ -42,9 +41,8 @@ export interface Codec<T> {
  * references, so a write can use them without a copy.
  *
  * @param bytesMax The size limit. The function fails before it encodes a much larger value.
- * @param policy Receives the report of a suspicious value.
  */
-export type BoundedEncode<T> = (value: T, bytesMax?: number, policy?: CallPolicy) => Uint8Array;
+export type BoundedEncode<T> = (value: T, bytesMax?: number) => Uint8Array;
 
 const bounded = new WeakMap<object, unknown>();
 

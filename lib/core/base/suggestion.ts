@@ -22,7 +22,6 @@ const otherNames: Readonly<Record<string, string>> = {
   memoryBytesMax: 'memoryBudget memoryLimit maxMemory',
   create: 'createIfMissing fileMustExist',
   flushOnClose: 'flush quickClose fastShutdown avoidFlushDuringShutdown',
-  strictMode: 'strict',
   keepExpiry: 'keepTtl',
   flush: 'flushOnClose quick',
   requestTimeoutMs: 'timeout commandTimeout',

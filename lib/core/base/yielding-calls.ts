@@ -7,7 +7,7 @@
  */
 import type { HostTime } from './time.ts';
 
-type Clock = Pick<HostTime, 'yieldIfDue'>;
+export type Clock = Pick<HostTime, 'yieldIfDue'>;
 type Method<Target> = (this: Target, ...args: unknown[]) => unknown;
 
 /** The clock of the call that has just used {@link skipYield}. */

@@ -51,8 +51,6 @@ export interface ClusterConfig {
   readonly warmUpMs: number;
   /** Whether closing the cluster flushes the write buffers by default. */
   readonly flushOnClose: boolean;
-  /** Whether this client rejects suspicious calls. */
-  readonly strictMode: boolean;
   /** Whether a new cluster is created if the data directory does not contain one. */
   readonly create: boolean;
   /** Whether multiple processes can open the data directory at the same time. */

@@ -37,12 +37,7 @@ export interface ClusterOptions {
    * @default a temporary directory that is deleted on close
    */
   readonly dataDir?: string | undefined;
-  /**
-   * Rejects [suspicious calls](configuration.md#strict-mode) with RINGLET_SUSPICIOUS_CALL instead of
-   * emitting a warning. It applies only to this client.
-   *
-   * @default false
-   */
+  /** For internal use. It has no effect, because suspicious calls always fail. */
   readonly strictMode?: boolean | undefined;
   /**
    * The number of nodes, from 1 to 1024, or an array of node options such as

@@ -186,9 +186,7 @@ export class SessionStore extends EventEmitter {
       for await (const [id] of this.entries('clear')) ids.push(id);
       await requestEach('sessions', ids, (id) => this.markDestroyed(id));
     };
-    respond(callback, () =>
-      startWrite(environmentOf(this.sessions).time, 'SessionStore.clear()', clear),
-    );
+    respond(callback, () => startWrite('SessionStore.clear()', clear));
   }
 
   /** Replaces the session of a request with a new one. Express calls it for `regenerate()`. */
@@ -270,8 +268,7 @@ export class SessionStore extends EventEmitter {
 
   private reportForeign(call: string): void {
     const { sessions } = this;
-    const policy = environmentOf(sessions).time;
-    reportForeignValues({ policy, kind: 'map', name: sessions.name }, call);
+    reportForeignValues({ kind: 'map', name: sessions.name }, call);
   }
 
   private async markDestroyed(id: string): Promise<void> {

@@ -15,7 +15,6 @@ import type { RequestSettings } from '../../client/client.ts';
 import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { withOwnBuffer } from '../../core/base/bytes.ts';
 import { KeyQueue } from '../../core/base/key-queue.ts';
-import type { CallPolicy } from '../../core/base/suspicious-call.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { indefinite, isRingletError, RingletError } from '../../core/errors.ts';
 import { isQueueIndex } from '../../maps/contract/format/internal-indexes.ts';
@@ -35,7 +34,7 @@ import {
   type PlannedWrite,
   writeMany,
 } from '../../maps/contract/store/many-writes.ts';
-import { checkQueueWrite, reportSharedName } from '../../maps/contract/store/queue-maps.ts';
+import { checkQueueWrite } from '../../maps/contract/store/queue-maps.ts';
 import { type IndexEntries, NO_ENTRIES } from './index-entries.ts';
 import type { CachedMap, MapCatalog } from './map-catalog.ts';
 import { checkFits, NO_RECORD, recordAt, type TableRecord } from './table-format.ts';
@@ -58,7 +57,6 @@ interface TableItemsOptions {
   readonly entries: IndexEntries;
   readonly uniqueWrites: UniqueWrites;
   readonly archive: TombstoneArchive;
-  readonly policy: CallPolicy;
   readonly checkKeys: KeyCheck;
   /** Called for each write that was applied. */
   readonly onWrite: (write: RecordWrite) => void;
@@ -415,14 +413,7 @@ export class TableItems {
     const known = await catalog.prepare(name, hasExpiry, call);
     const own = known.map.indexes.some(isQueueIndex) ? name : null;
     const queues = [own, await catalog.queueOf(name, call)].filter((queue) => queue !== null);
-    const shared = checkQueueWrite(
-      queues,
-      location.recordKey,
-      record.value,
-      before,
-      hostTime.wallMs,
-    );
-    if (shared !== null) reportSharedName(this.options.policy, shared);
+    checkQueueWrite(queues, location.recordKey, record.value, before, hostTime.wallMs);
     return known;
   }
 

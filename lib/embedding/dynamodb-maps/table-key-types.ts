@@ -6,13 +6,11 @@ import { hostTime } from '../../../workers/system/host-time.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { flatten } from '../../core/base/batches.ts';
-import type { CallPolicy } from '../../core/base/suspicious-call.ts';
 import { asDefinite } from '../../core/errors.ts';
 import { signatureOf } from '../../maps/contract/format/key-type.ts';
 import type { Decision } from '../../maps/contract/store/item-change.ts';
 import type { ItemReader } from '../../maps/contract/store/item-reads.ts';
 import { type EndCheck, KeyTypeGuard } from '../../maps/contract/store/key-type-guard.ts';
-import { reportSuspicion } from '../../maps/contract/store/suspicious-writes.ts';
 import { type MapCatalog, withKeyType } from './map-catalog.ts';
 import { type Call, callOf } from './table-requests.ts';
 
@@ -41,11 +39,7 @@ export function createKeyTypeGuard(
   });
 }
 
-export function keyCheckOf(
-  guard: KeyTypeGuard<Call>,
-  catalog: MapCatalog,
-  policy: CallPolicy,
-): KeyCheck {
+export function keyCheckOf(guard: KeyTypeGuard<Call>, catalog: MapCatalog): KeyCheck {
   return async (keys, decision, call) => {
     const preparing = decision.map((next, at) => {
       const { kind, name } = splitRecordKey(keys[at]!);
@@ -55,9 +49,7 @@ export function keyCheckOf(
     });
     try {
       await Promise.all(preparing);
-      return await guard.check(keys, decision, call, (mismatch) =>
-        reportSuspicion(policy, mismatch),
-      );
+      return await guard.check(keys, decision, call);
     } catch (error) {
       throw asDefinite(error);
     }

@@ -89,12 +89,7 @@ for (const strictMode of [false, true]) {
     const cluster = await open(t, strictMode);
     const map = { kind: 'map', name: 'json' } as const;
     const warnings: string[] = [];
-    const check = commandCheck(
-      cluster,
-      { remark: (line: string) => warnings.push(line) } as never,
-      map,
-      false,
-    );
+    const check = commandCheck(cluster, map, false);
     for (const text of ['tea', '"{quoted"', '{"title":"Ho"}']) await check(map, 'set', ['k', text]);
     t.deepEqual(warnings, []);
     for (const text of ['{"title":"Ho"', '{title: 1}', '"title":"Ho"}', '[1,]', `'{"a":1}'`]) {

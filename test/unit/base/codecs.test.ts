@@ -306,7 +306,6 @@ test('the JSON codec never calls Buffer.toJSON, and rejects oversized Buffers ea
   }
   const format = new ValueFormat('map', 'photos', json<unknown>(), {
     limits: { valueBytesMax: 1000 },
-    time: {},
   });
   t.true(format.encode({ photo: Buffer.alloc(600) }).length > 800);
   const large = { photos: [Buffer.alloc(400), Buffer.alloc(400)] };

@@ -3,7 +3,6 @@
  * corruption, and retention.
  */
 
-import type { CallPolicy } from '../../../lib/core/base/suspicious-call.ts';
 import { adviceOf, isRingletError } from '../../../lib/core/errors.ts';
 import { readUnrepairedNodes, unrepairedLossError } from '../writer/backup-loss.ts';
 import {
@@ -24,7 +23,6 @@ const ATTEMPT_COUNT_MAX = 3;
 
 export interface BackupSource {
   backUp(name: string, options: SnapshotOptions): Promise<BackupResult>;
-  readonly policy?: CallPolicy;
   repair(options: Pick<BackupOptions, 'signal'>): Promise<unknown>;
 }
 
@@ -36,8 +34,8 @@ export async function backUpAndRetain(
 ): Promise<BackupResult> {
   const isRetained = keep !== undefined && typeof target === 'string';
   const name = isRetained ? nextBackupPath(target) : target;
-  // Strict mode must reject an ignored `keep` before the backup is written.
-  if (isRetained) retainedCount(name, keep, source.policy);
+  // A `keep` that cannot apply must be rejected before the backup is written.
+  if (isRetained) retainedCount(name, keep);
   const result = await backUpOrRepair(source, name, options).catch((error: unknown) => {
     if (isRetained) removeIfEmpty(name);
     throw error;

@@ -71,10 +71,9 @@ export class HostedCluster {
   /** Opens a client. Only those of the application's options apply that concern the client alone. */
   async connect(given: ClusterOptions): Promise<Cluster> {
     resolveConfig(given, { coreCount: 1, randomSeed: 0 });
-    const { strictMode, requestTimeoutMs } = given;
+    const { requestTimeoutMs } = given;
     const client = await openCluster({
       ...this.options,
-      ...(strictMode !== undefined && { strictMode }),
       ...(requestTimeoutMs !== undefined && { requestTimeoutMs }),
       host: false,
     });

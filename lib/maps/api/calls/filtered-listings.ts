@@ -37,7 +37,7 @@ import {
   isQuery,
   listedItem,
   listRecords,
-  reportIgnored,
+  rejectIgnored,
   runQuery,
 } from './listings.ts';
 import type { MapParts } from './map-parts.ts';
@@ -129,7 +129,7 @@ function prepare<T, K extends MapKey>(
   const given = isQuery(options)
     ? readSelection<object>('query option', options, queryNames)
     : readSelection('scan option', options, scanNames);
-  reportIgnored(map, call, options);
+  rejectIgnored(map, call, options);
   const {
     filter: own = (options as FilterOptions<T, K>).filter,
     offset,

@@ -5,8 +5,8 @@
 
 import { type Page, readPage } from '../../../client/bucket/page.ts';
 import {
-  reportIfInherited,
-  reportIfUnrestricted,
+  rejectIfInherited,
+  rejectIfUnrestricted,
 } from '../../../client/bucket/undefined-options.ts';
 import type { Batches } from '../../../core/base/batches.ts';
 import { checkInteger, noOptions, readOptions } from '../../../core/base/check.ts';
@@ -52,7 +52,7 @@ export async function* listItems<T, K extends MapKey, Listed>(
   options: ItemListOptions | IndexQuery,
   view: ItemView<T, K, Listed>,
 ): AsyncGenerator<Listed, void, void> {
-  reportIgnored(map, call, options);
+  rejectIgnored(map, call, options);
   const batches = listRecords(map, options);
   for await (const batch of countedListing(map.environment, options, 'items', batches)) {
     for (const found of batch) {
@@ -76,7 +76,7 @@ export async function* listKeys<T, K extends MapKey>(
   map: MapParts<T>,
   options: ItemListOptions | IndexQuery,
 ): AsyncGenerator<K, void, void> {
-  reportIgnored(map, 'map.keys()', options);
+  rejectIgnored(map, 'map.keys()', options);
   if (isQuery(options)) {
     const batches = queried(map, options, (query, limit) => query.keys(limit));
     for await (const batch of countedListing(map.environment, options, 'keys', batches))
@@ -108,7 +108,7 @@ export async function firstItem<T, K extends MapKey>(
 ): Promise<ListedItem<T, K> | undefined> {
   const meter = countCall();
   try {
-    reportIgnored(map, 'map.first()', options);
+    rejectIgnored(map, 'map.first()', options);
     const found = await (isQuery(options)
       ? firstQueried(map, options)
       : firstScanned(map, options));
@@ -174,7 +174,7 @@ export function countItems<T>(
 }
 
 async function totalOf<T>(map: MapParts<T>, options: ClearOptions | IndexQuery): Promise<number> {
-  reportIgnored(map, 'map.count()', options);
+  rejectIgnored(map, 'map.count()', options);
   if (!isQuery(options)) return await map.reads.count(options);
   const { given, limit } = readQuery(options);
   try {
@@ -188,7 +188,7 @@ async function recordPage<T>(
   map: MapParts<T>,
   options: MapPageOptions,
 ): Promise<Page<ListedRecord>> {
-  reportIgnored(map, 'map.page()', options);
+  rejectIgnored(map, 'map.page()', options);
   if (isQuery(options)) {
     const given = readOptions('page option', options, queryPageOptionNames);
     return runQuery(map, given, (query) => readPage(query.listing('page'), given));
@@ -258,14 +258,10 @@ export function listedItem<T, K extends MapKey>(
   return { key, value, version, expiresMs: expiresMs === NO_EXPIRY ? null : expiresMs };
 }
 
-/** Reports the restrictions of a listing that have no effect. */
-export function reportIgnored<T>(
-  { environment, name }: MapParts<T>,
-  call: string,
-  options: object,
-): void {
-  if (isQuery(options)) reportIfInherited(environment.time, name, call, options);
-  else reportIfUnrestricted(environment.time, name, call, options);
+/** Rejects the restrictions of a listing that would have no effect. */
+export function rejectIgnored<T>({ name }: MapParts<T>, call: string, options: object): void {
+  if (isQuery(options)) rejectIfInherited(name, call, options);
+  else rejectIfUnrestricted(name, call, options);
 }
 
 function readQuery(options: IndexQuery): { readonly given: IndexQuery; readonly limit: number } {

@@ -151,7 +151,7 @@ export class ClusterMap<
     ] as const;
     trackCalls(ClusterMap.prototype, long, (map) => map.parts.environment.items.admission?.tracked);
     yieldBetweenCalls(ClusterMap.prototype, [...reads, ...iterators, ...writes], timeOf);
-    guardWrites(ClusterMap.prototype, 'map', writes, timeOf);
+    guardWrites(ClusterMap.prototype, 'map', writes);
     partsOf = (map) => map.parts;
   }
 

@@ -334,6 +334,6 @@ export abstract class MapAccess {
         (options === undefined && shedTransaction(access, items)) ||
           transact(access, items, change, options),
       );
-    return change === undefined ? start() : startWrite(time, 'transaction()', start);
+    return change === undefined ? start() : startWrite('transaction()', start);
   }
 }

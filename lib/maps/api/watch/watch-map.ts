@@ -1,8 +1,8 @@
 /** Implements `map.watch()`: it converts the options to a watch of the store, and decodes the changes. */
 
 import {
-  reportIfInherited,
-  reportIfUnrestricted,
+  rejectIfInherited,
+  rejectIfUnrestricted,
 } from '../../../client/bucket/undefined-options.ts';
 import { keyAfter } from '../../../core/base/address.ts';
 import { checkBoolean, conflictingOptions, readOptions } from '../../../core/base/check.ts';
@@ -18,8 +18,8 @@ export function watchMap<T, K extends MapKey>(
   options: WatchOptions,
 ): ItemChanges<T, K> {
   const given = readOptions('watch option', options, watchOptionNames);
-  reportIfUnrestricted(map.environment.time, map.name, 'map.watch()', options);
-  reportIfInherited(map.environment.time, map.name, 'map.watch()', options, ['filter']);
+  rejectIfUnrestricted(map.name, 'map.watch()', options);
+  rejectIfInherited(map.name, 'map.watch()', options, ['filter']);
   const { key, group, initial = false, latestOnly = false, signal, ...bounds } = given;
   const isInitial = checkBoolean('initial', initial);
   const isLatestOnly = checkBoolean('latestOnly', latestOnly);

@@ -15,6 +15,7 @@ import { publicItemKey } from '../../../core/base/item-key.ts';
 import { isRingletError } from '../../../core/errors.ts';
 import { canList, type KeySignature, keyTypeOf, keyTypeOfSignature } from '../format/key-type.ts';
 import type { Decision, NewValue } from './item-change.ts';
+import { type KeyMismatch, keyMismatchError } from './key-mismatch.ts';
 import {
   KeySamples,
   type Sample,
@@ -22,9 +23,11 @@ import {
   timeoutOf,
   WAIT_MS_MAX,
 } from './key-samples.ts';
-import type { KeyMismatch } from './suspicious-writes.ts';
 
-/** A verdict is reused for this long, so that the writes of a map with mixed keys do not each need a sample. */
+/**
+ * The verdict that a map with mixed keys accepts a write is reused for this long, so that its writes do not each need a
+ * sample. Only a current sample may reject a write.
+ */
 const VERDICT_MS = 10_000;
 const VERDICT_COUNT_MAX = 1000;
 
@@ -60,7 +63,6 @@ interface CheckedChange<Call> {
   readonly ends: EndCheck[];
   /** Resolves when the change must go on without its samples. */
   timeout(): Promise<null>;
-  report(key: RecordKey, mismatch: Mismatch): unknown;
 }
 
 export class KeyTypeGuard<Call extends { readonly endMs: number }> {
@@ -73,8 +75,8 @@ export class KeyTypeGuard<Call extends { readonly endMs: number }> {
   private readonly replacements = new Map<string, Promise<unknown>>();
   /** For each map, the key of a committed write that records its type if a late sample allows it. */
   private readonly unsampled = new Map<string, RecordKey>();
-  /** The results of recent checks, by {@link situationOf}. */
-  private readonly verdicts = new Map<string, { mismatch: Mismatch | null; untilMs: number }>();
+  /** The times until which writes are accepted without a sample, by {@link situationOf}. */
+  private readonly verdicts = new Map<string, number>();
   /** The sampled keys on which the verdicts depend. */
   private readonly evidence = new Set<RecordKey>();
 
@@ -115,31 +117,20 @@ export class KeyTypeGuard<Call extends { readonly endMs: number }> {
   }
 
   /**
-   * Reports the first key of each map in a change that does not suit that map. Writes with a type are checked
+   * Rejects a change with a key that does not suit its map. Writes with a type are checked
    * first, so the order within a transaction does not matter. All maps are sampled concurrently.
    *
-   * @throws {RingletError} the error of `report`
+   * @throws {RingletError} RINGLET_SUSPICIOUS_CALL
    */
-  async check(
-    keys: readonly RecordKey[],
-    decision: Decision,
-    call: Call,
-    report: (mismatch: KeyMismatch) => unknown,
-  ): Promise<EndCheck> {
+  async check(keys: readonly RecordKey[], decision: Decision, call: Call): Promise<EndCheck> {
     const deleted = new Set(keys.filter((_, at) => decision[at]?.value === null));
     for (const key of deleted) this.onDelete(key);
-    const reports = new Map<string, Promise<unknown>>();
     let timeout: Promise<null> | undefined;
     const change: CheckedChange<Call> = {
       call,
       deleted,
       ends: [],
       timeout: () => (timeout ??= this.timeoutOf(call)),
-      report: (key, mismatch) => {
-        const { map } = mismatch;
-        if (!reports.has(map)) reports.set(map, (async () => report({ ...mismatch, key }))());
-        return reports.get(map);
-      },
     };
     const end: EndCheck = (isCommitted) => {
       const records = change.ends.flatMap((one) => one(isCommitted) ?? []);
@@ -176,32 +167,14 @@ export class KeyTypeGuard<Call extends { readonly endMs: number }> {
       await Promise.race([firstChecks.get(map), change.timeout()]);
       if (!this.concerns(key, next)) return;
     }
-    const last = this.verdicts.get(this.situationOf(key, next));
-    if (last !== undefined && last.untilMs > store.time.nowMs) {
-      if (last.mismatch === null) return;
-      // In strict mode, only a current sample may reject a write.
-      if (await this.isOnlyWarned(key, last.mismatch, change)) return;
-    }
+    if ((this.verdicts.get(this.situationOf(key, next)) ?? 0) > store.time.nowMs) return;
     const finding = this.findMismatch(key, next, change);
     if (next.keyType !== undefined && store.known(map) === null && !firstChecks.has(map)) {
       const end = () => firstChecks.delete(map);
       firstChecks.set(map, finding.then(end, end));
     }
     const mismatch = await finding;
-    if (mismatch !== null) await change.report(key, mismatch);
-  }
-
-  private async isOnlyWarned(
-    key: RecordKey,
-    mismatch: Mismatch,
-    change: CheckedChange<Call>,
-  ): Promise<boolean> {
-    try {
-      await change.report(key, mismatch);
-      return true;
-    } catch {
-      return false;
-    }
+    if (mismatch !== null) throw keyMismatchError({ ...mismatch, key });
   }
 
   private async findMismatch(
@@ -231,8 +204,10 @@ export class KeyTypeGuard<Call extends { readonly endMs: number }> {
         const kept = sample.filter((one) => !change.deleted.has(one));
         const other = kept.findLast((one) => !canList(declared, one));
         if (other !== undefined) {
-          const mismatch = { map, expected: typeOfStored(other), isRecorded: false };
-          return this.remember(key, next, isRefuted(declared, kept) ? mismatch : null, other);
+          if (isRefuted(declared, kept))
+            return { map, expected: typeOfStored(other), isRecorded: false };
+          this.accept(key, next, other);
+          return null;
         }
         provisional.set(map, { type: declared, writeCount: 0 });
       }
@@ -240,10 +215,7 @@ export class KeyTypeGuard<Call extends { readonly endMs: number }> {
     }
     const type = store.known(map) ?? provisional.get(map)?.type;
     if (type === undefined || canList(type, key)) return null;
-    const mismatch = { map, expected: keyTypeOfSignature(type), isRecorded: true };
-    // Without such a key, the next write may have to remove the record.
-    const matching = sample?.findLast((one) => canList(type, one));
-    return matching === undefined ? mismatch : this.remember(key, next, mismatch, matching);
+    return { map, expected: keyTypeOfSignature(type), isRecorded: true };
   }
 
   /** Keeps the provisional type of a map until it is recorded, or until all of its writes have failed. */
@@ -296,19 +268,13 @@ export class KeyTypeGuard<Call extends { readonly endMs: number }> {
     return replacing ?? null;
   }
 
-  /** Stores a verdict, and returns its mismatch. */
-  private remember(
-    key: RecordKey,
-    next: NewValue,
-    mismatch: Mismatch | null,
-    evidence: RecordKey,
-  ): Mismatch | null {
+  /** Accepts similar writes for a while, unless the sampled key that shows the mixed types is deleted. */
+  private accept(key: RecordKey, next: NewValue, evidence: RecordKey): void {
     if (Math.max(this.verdicts.size, this.evidence.size) >= VERDICT_COUNT_MAX)
       this.forgetVerdicts();
     const untilMs = this.store.time.nowMs + VERDICT_MS;
-    this.verdicts.set(this.situationOf(key, next), { mismatch, untilMs });
+    this.verdicts.set(this.situationOf(key, next), untilMs);
     this.evidence.add(evidence);
-    return mismatch;
   }
 
   private forgetVerdicts(): void {

@@ -42,11 +42,7 @@ import {
   pendingIds,
 } from '../../contract/format/map-index.ts';
 import type { Indexer, ItemEntries } from '../../contract/format/value-indexer.ts';
-import {
-  checkQueueWrite,
-  possibleQueuesOf,
-  type SharedName,
-} from '../../contract/store/queue-maps.ts';
+import { checkQueueWrite, possibleQueuesOf } from '../../contract/store/queue-maps.ts';
 import type { CarriedEntries } from '../intents/carried-entries.ts';
 import type { ItemRequests } from '../requests/item-requests.ts';
 import type { TimedSettings } from '../requests/timed-settings.ts';
@@ -81,8 +77,6 @@ interface ItemIndexesOptions {
   readonly ring: Ring;
   readonly time: Clocks;
   readonly nextSequenceNumber: (above: number, settings: TimedSettings) => number;
-  /** Reports a write of this thread's client to a job queue's map. It may reject it by throwing. */
-  readonly report: (shared: SharedName, settings: TimedSettings) => Promise<void>;
 }
 
 export class ItemIndexes {
@@ -107,8 +101,7 @@ export class ItemIndexes {
   ): Steps<EntryChange> {
     const queues = possibleQueuesOf(map.name).filter((name) => this.options.indexes.isQueue(name));
     const { wallMs } = this.options.time;
-    const shared = checkQueueWrite(queues, location.recordKey, write.value, before, wallMs);
-    if (shared !== null) yield* awaited(this.options.report(shared, settings));
+    checkQueueWrite(queues, location.recordKey, write.value, before, wallMs);
     let entries: ItemEntries | null;
     try {
       entries = yield* this.read(map, write.value, indexer);

@@ -13,7 +13,6 @@ import { isTransient } from '../../../core/base/transient.ts';
 import type { Decision, NewValue } from '../../contract/store/item-change.ts';
 import { timeoutOf, WAIT_MS_MAX } from '../../contract/store/key-samples.ts';
 import { type EndCheck, KeyTypeGuard } from '../../contract/store/key-type-guard.ts';
-import type { KeyMismatch } from '../../contract/store/suspicious-writes.ts';
 import type { ItemRequests, ScanRecords } from '../requests/item-requests.ts';
 import type { TimedSettings } from '../requests/timed-settings.ts';
 import type { IndexDefinitions } from './index-definitions.ts';
@@ -26,7 +25,6 @@ interface KeyTypesOptions {
   readonly requests: ItemRequests;
   /** Without it, every map counts as empty. */
   readonly scanRecords: ScanRecords | undefined;
-  readonly report: (mismatch: KeyMismatch, settings: TimedSettings) => Promise<void>;
   /** Returns the settings of work that belongs to no call. */
   readonly settings: () => TimedSettings;
 }
@@ -84,8 +82,7 @@ export class KeyTypes {
   ): Steps<EndCheck | null> {
     // An import checks its keys itself, because it must restore a map whose keys have several types.
     if (settings.caller === 'import') return null;
-    const report = (mismatch: KeyMismatch) => this.options.report(mismatch, settings);
-    return yield* awaited(this.guard.check(keys, decision, settings, report));
+    return yield* awaited(this.guard.check(keys, decision, settings));
   }
 
   /** True if a record is being stored. */
