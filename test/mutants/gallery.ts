@@ -7,6 +7,7 @@
 
 import { admissionMutants } from './gallery/admission.ts';
 import { antiEntropyMutants } from './gallery/anti-entropy.ts';
+import { arrayPathMutants } from './gallery/array-paths.ts';
 import { availabilityMutants } from './gallery/availability.ts';
 import { benchmarkMutants } from './gallery/benchmarks.ts';
 import { bulkMutants } from './gallery/bulk.ts';
@@ -100,6 +101,7 @@ export const gallery: readonly Mutant[] = [
   ...admissionMutants,
   ...waitingMutants,
   ...uniqueMutants,
+  ...arrayPathMutants,
   ...indexCountMutants,
   ...indexQueryMutants,
   ...indexExpiryMutants,

@@ -24,9 +24,11 @@ import {
 } from '../../maps/contract/format/key-type.ts';
 import {
   type DeclaredIndexes,
+  hasNestedPath,
   hasUniqueIndex,
   IndexLevel,
   indexLevelOf,
+  withNestedIndexesReplaced,
 } from '../../maps/contract/format/map-index.ts';
 import { IndexRemovals, isInForce } from '../../maps/contract/store/constraints.ts';
 import type { ItemScan } from '../../maps/contract/store/item-reads.ts';
@@ -102,6 +104,9 @@ const GUARDED_PREFIX = 'Format 2: ';
 
 /** The prefix for each `IndexLevel`. It likewise locks out the processes of earlier formats. */
 const INDEX_PREFIXES = ['', 'Format 4: ', 'Format 5: '];
+
+/** The prefix if an index has a nested path. In a record without it, such an index must be rebuilt. */
+const NESTED_PREFIX = 'Format 6: ';
 
 /** The largest difference between the clocks of two processes that the table accepts. */
 const CLOCK_SKEW_MS = 120_000;
@@ -299,11 +304,16 @@ export function withKeyType(map: MapRecord, keyType: KeySignature | null): MapRe
 
 function encode(map: MapRecord): Uint8Array {
   const guarded = map.archivesFromMs === undefined ? '' : GUARDED_PREFIX;
-  return encoder.encode((INDEX_PREFIXES[indexLevelOf(map)] || guarded) + JSON.stringify(map));
+  const prefix = map.indexes.some(hasNestedPath)
+    ? NESTED_PREFIX
+    : INDEX_PREFIXES[indexLevelOf(map)];
+  return encoder.encode((prefix || guarded) + JSON.stringify(map));
 }
 
 function decode(value: Uint8Array): MapRecord {
   const text = decoder.decode(value);
-  const prefix = [...INDEX_PREFIXES, GUARDED_PREFIX].findLast((one) => text.startsWith(one))!;
-  return JSON.parse(text.slice(prefix.length));
+  const prefixes = [...INDEX_PREFIXES, GUARDED_PREFIX, NESTED_PREFIX];
+  const prefix = prefixes.findLast((one) => text.startsWith(one))!;
+  const stored: MapRecord = JSON.parse(text.slice(prefix.length));
+  return prefix === NESTED_PREFIX ? stored : withNestedIndexesReplaced(stored);
 }

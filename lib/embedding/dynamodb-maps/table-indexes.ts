@@ -106,7 +106,13 @@ export function openTableIndexes(options: TableIndexesOptions): IndexAccess {
     },
     async beginFill(name, settings) {
       const read = async () => (await catalog.read(name, callOf('map', settings))).map;
-      const map = await read();
+      // An index may have been replaced only in memory, when a record of an earlier format was decoded. Storing
+      // the record stops the writers of earlier releases, whose items the backfill could otherwise miss.
+      const map = await change(name, settings, (found) =>
+        pendingIds(found.indexes).length > 0 && replacedIds(found).length > 0
+          ? { ...found }
+          : found,
+      );
       const ids = pendingIds(map.indexes);
       if (ids.length === 0) return null;
       await awaitWriters(settings);

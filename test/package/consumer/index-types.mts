@@ -51,8 +51,9 @@ export function checkPaths(store: MapStore): void {
   map.withIndexes({ a: 'customer' });
   // @ts-expect-error: The elements have no sort order.
   map.withIndexes({ a: 'lines' });
-  // @ts-expect-error: A path cannot lead through an array.
-  map.withIndexes({ a: 'lines.sku' });
+  map.withIndexes({ a: 'lines.sku', b: { fields: 'status', where: { 'lines.sku': 'tea' } } });
+  // @ts-expect-error: The field of the elements is misspelled.
+  map.withIndexes({ a: 'lines.skew' });
   // @ts-expect-error: The element's field is misspelled.
   map.withIndexes({ a: 'lines.0.skew' });
   // @ts-expect-error: The tuple has two elements.

@@ -4,6 +4,7 @@
  */
 import test from 'ava';
 import type { Ability } from '../exceptions.ts';
+import { testArrayPaths } from './array-paths.ts';
 import { testBulkUpdates } from './bulk-updates.ts';
 import { testConstraints } from './constraints.ts';
 import { testEventLoop } from './event-loop.ts';
@@ -52,6 +53,7 @@ const topics = [
   testIndexes,
   testIndexChanges,
   testPartialIndexes,
+  testArrayPaths,
   testPages,
   testQueryModel,
   testSqliteModel,

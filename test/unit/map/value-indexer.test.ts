@@ -42,19 +42,3 @@ test('the indexer does not use its JSON shortcut for a custom codec named json',
   const codec = { name: 'json', encode: () => encode('{}'), decode: () => ({ rank: 1 }) };
   t.is(indexerOf(codec, 1024)(encode('{}'), [indexOn('rank')])?.[0]?.length, 1);
 });
-
-test('the indexer warns of a path that leads through an array, and of no other missing field', (t) => {
-  const value = encode('{"lines":[{"sku":"a"}],"none":[],"order":{"parts":[[{"id":1}]]}}');
-  const cases = [
-    ...['lines.sku', 'lines.*.sku', 'lines[].sku', 'lines[0].sku', 'order.parts.id'].map(
-      (path) => [path, 0, 1] as const,
-    ),
-    ...['lines.1.sku', 'lines.0.size', 'none.sku', 'order.id'].map((path) => [path, 0, 0] as const),
-    ['lines.0.sku', 1, 0] as const,
-  ];
-  for (const [path, ...counts] of cases) {
-    const codes: string[] = [];
-    const indexer = indexerOf(json(), 1024, { warn: (code) => void codes.push(code) });
-    t.deepEqual([indexer(value, [indexOn(path)])![0]!.length, codes.length], counts, path);
-  }
-});

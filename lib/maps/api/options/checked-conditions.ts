@@ -6,7 +6,7 @@
  * a wrong value, instead of naming the expected type.
  */
 import type { IndexedValue } from '../../../core/base/ordered-value.ts';
-import type { FieldType } from './checked-indexes.ts';
+import type { ElementOf, FieldType } from './checked-indexes.ts';
 import type { IndexConditions } from './options.ts';
 
 /**
@@ -42,8 +42,6 @@ type ValueAt<T, Path> = unknown extends T
   : Path extends `${infer Name}.${infer Rest}`
     ? ValueAt<FieldType<T, Name>, Rest>
     : Indexed<ElementOf<FieldType<T, Path>>>;
-
-type ElementOf<Field> = Field extends readonly (infer Element)[] ? Element : Field;
 
 type Indexed<Field> = unknown extends Field
   ? IndexedValue

@@ -80,16 +80,45 @@ type PathsInto<T, Prefix extends string> = [FieldName<T>, Prefix] extends [never
 type FieldName<T> = T extends IndexedValue | ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>
   ? never
   : T extends readonly unknown[]
-    ? 'length' | (number extends T['length'] ? `${number}` : Extract<keyof T, `${number}`>)
+    ? ArrayName<T> | PropertyName<InnermostElement<T>>
+    : PropertyName<T>;
+
+type ArrayName<T extends readonly unknown[]> =
+  | 'length'
+  | (number extends T['length'] ? `${number}` : Extract<keyof T, `${number}`>);
+
+type PropertyName<T> = unknown extends T
+  ? string
+  : T extends
+        | IndexedValue
+        | ReadonlyMap<unknown, unknown>
+        | ReadonlySet<unknown>
+        | readonly unknown[]
+    ? never
     : Exclude<`${Exclude<keyof T, symbol>}`, `${string}.${string}`>;
 
+/** The elements of an array, or of an array of arrays. The depth is limited because `T` can be recursive. */
+type InnermostElement<T> = ElementOf<ElementOf<ElementOf<T>>>;
+
+export type ElementOf<Field> = Field extends readonly (infer Element)[] ? Element : Field;
+
 /** The type of a field in those members of the union `T` that have it. */
-export type FieldType<T, Name> = T extends unknown
-  ? Name extends FieldName<T>
-    ? T[keyof T &
-        (Name extends keyof T ? Name : Name extends `${infer N extends number}` ? N : never)]
-    : never
-  : never;
+export type FieldType<T, Name> = T extends readonly unknown[]
+  ? Name extends ArrayName<T>
+    ? PropertyType<T, Name>
+    : ElementFieldType<InnermostElement<T>, Name>
+  : ElementFieldType<T, Name>;
+
+type ElementFieldType<T, Name> = unknown extends T
+  ? unknown
+  : T extends unknown
+    ? Name extends PropertyName<T>
+      ? PropertyType<T, Name>
+      : never
+    : never;
+
+type PropertyType<T, Name> = T[keyof T &
+  (Name extends keyof T ? Name : Name extends `${infer N extends number}` ? N : never)];
 
 /** Includes `true` if a member of the union `T` can be indexed, apart from `null`. */
 type IsIndexable<T> = T extends readonly (infer Element)[] ? IsSortable<Element> : IsSortable<T>;

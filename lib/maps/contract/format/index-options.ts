@@ -9,7 +9,8 @@ import { fieldsOf, INDEX_COUNT_MAX, type RequiredValue, type WantedIndex } from 
  * as `'owner.id'`, to an array of up to 8 paths for a compound index, or to an {@link IndexDefinition}.
  * A map can have up to 32 indexes.
  *
- * An array field has one entry for each element. An item can have 5,000 entries in an index, or 100
+ * An array field has one entry for each element, and so has a path through an array, such as `'lines.sku'`.
+ * Paths through the same array, in `fields` or in `where`, refer to the same element. An item can have 5,000 entries in an index, or 100
  * on a DynamoDB table. If it has more than 100, their values can total up to 1 MiB. Indexed strings
  * and bytes have the size limit of keys. A path can select an array position, as in
  * `'lines.0.sku'`.

@@ -10,6 +10,7 @@
  */
 import { show } from '../../../core/base/check.ts';
 import { type ErrorCode, RingletError } from '../../../core/errors.ts';
+import { mayCrossArray } from './field-paths.ts';
 import { isInternalIndex } from './internal-indexes.ts';
 import type { KeyType } from './key-type.ts';
 
@@ -140,6 +141,38 @@ export function indexLevelOf({
   if ([...indexes, ...dropped].some(({ folded, where }) => folded || where))
     return IndexLevel.foldedOrPartial;
   return indexes.some(({ unique }) => unique) ? IndexLevel.unique : IndexLevel.plain;
+}
+
+/** True if a path of an index may lead through an array. Releases up to 0.11.0 omitted such items. */
+export function hasNestedPath(index: WantedIndex): boolean {
+  const paths = [...index.fields, ...(index.where ?? []).map(([path]) => path)];
+  return !isInternalIndex(index) && paths.some(mayCrossArray);
+}
+
+/**
+ * Upgrades the definitions that a release up to 0.11.0 has stored. Each index with a nested path is replaced
+ * by an incomplete one. It needs a new ID, because a backfill cannot overwrite the tombstone of an entry that
+ * was removed when its field moved into an array.
+ *
+ * The result depends only on `stored`, so it need not be saved before entries are written.
+ */
+export function withNestedIndexesReplaced<Declared extends DeclaredIndexes>(
+  stored: Declared,
+): Declared {
+  const outdated = stored.indexes.filter(hasNestedPath);
+  if (outdated.length === 0) return stored;
+  let { lastId } = stored;
+  const indexes = stored.indexes.map((index) => {
+    if (!outdated.includes(index)) return index;
+    lastId = nextId(lastId);
+    return { ...asIncomplete(index), id: lastId };
+  });
+  return {
+    ...stored,
+    lastId,
+    indexes,
+    dropped: [...stored.dropped, ...outdated.map(withoutFailure)],
+  };
 }
 
 /** The index definitions and the key type of a map, in their stored form. */

@@ -11,10 +11,8 @@ import {
 import { bytes, string } from '../../../core/base/codecs.ts';
 import { json } from '../../../core/base/json.ts';
 import { mapList } from '../../../core/base/map-list.ts';
-import type { HostTime } from '../../../core/base/time.ts';
 import { RingletError } from '../../../core/errors.ts';
 import { entriesOf } from './entry-keys.ts';
-import { isQueueIndex } from './internal-indexes.ts';
 import { lacksField } from './json-fields.ts';
 import type { MapIndex } from './map-index.ts';
 
@@ -72,14 +70,8 @@ export function isDefaultIndexer(indexer: Indexer): boolean {
  *
  * @param codec The codec that the map was opened with. The REPL, the web UI and imports write raw
  * bytes.
- * @param host Receives the warning about a path through an array.
  */
-export function indexerOf<T>(
-  codec: Codec<T>,
-  keyBytesMax: number,
-  host?: Pick<HostTime, 'warn'>,
-  isTable = false,
-): LocalIndexer {
+export function indexerOf<T>(codec: Codec<T>, keyBytesMax: number, isTable = false): LocalIndexer {
   const isJson =
     codec.name === usual.name && boundedEncodeOf(codec) !== null && !hasCustomFields(codec);
   const indexer: LocalIndexer = (value, indexes, given) => {
@@ -101,14 +93,7 @@ export function indexerOf<T>(
       });
     }
     return mapList(indexes, (index) =>
-      entriesOf(
-        index,
-        decoded,
-        keyBytesMax,
-        reader.fieldAt,
-        isQueueIndex(index) ? undefined : host,
-        isTable,
-      ),
+      entriesOf(index, decoded, keyBytesMax, reader.fieldAt, isTable),
     );
   };
   if (isJson && codec.decode === usual.decode) defaultIndexers.add(indexer);
