@@ -30,6 +30,7 @@ import { MapIndexes } from '../index/map-indexes.ts';
 import { uniqueDeclarationsOf } from '../index/unique-declarations.ts';
 import { type MapOptions, mapOptionNames } from '../options/options.ts';
 import { MapReads } from '../reads/map-reads.ts';
+import { expectKeyType } from '../reads/recorded-type.ts';
 
 export class MapParts<T> {
   readonly name: string;
@@ -55,6 +56,7 @@ export class MapParts<T> {
     this.options = { codec, ttlMs, keyType, location, onBackfillProgress };
     this.format = new MapFormat(name, environment, given.keyType);
     this.reads = new MapReads(environment, this.format, given.location);
+    expectKeyType(environment, this.format);
     this.values = new MapValues(this.format, codec, ttlMs, environment);
     this.wantedIndexes = checkIndexes(indexes, codec.name);
     if (given.onBackfillProgress !== undefined) {

@@ -60,6 +60,7 @@ import { NodeReads } from './node-reads.ts';
 import { isLoop, type ListingUse, listInOneState, untilAborted } from './one-state.ts';
 import { readInOrder } from './ordered-reads.ts';
 import { readerAsOf } from './reader-as-of.ts';
+import { RecordedType } from './recorded-type.ts';
 import {
   LISTED_COUNT_MAX,
   listItemsAtOnce,
@@ -75,11 +76,29 @@ export class MapReads {
   readonly store: ItemReads;
   readonly format: MapFormat;
   private hasCheckedKey = false;
+  private ownRecordedType: RecordedType | null = null;
 
   constructor(environment: StoreEnvironment, format: MapFormat, location?: string | null) {
     this.environment = environment;
     this.store = readsOf(environment, location);
     this.format = format;
+  }
+
+  get recordedType(): RecordedType {
+    this.ownRecordedType ??= new RecordedType(this.environment, this.format, this.store.settings);
+    return this.ownRecordedType;
+  }
+
+  /** Opens a listing once its range has passed the check against the recorded key type. */
+  private checked<Found>(
+    group: KeyPart | undefined,
+    bounds: Bounds,
+    open: () => Batches<Found>,
+  ): Batches<Found> {
+    const checking = this.recordedType.checkRange(group, bounds);
+    // The listing may be closed before it awaits the check.
+    checking?.catch(() => {});
+    return checking === null ? open() : listAfter(checking, open);
   }
 
   settingsOf(given: ItemOptions): RequestSettings {
@@ -126,7 +145,9 @@ export class MapReads {
     const slice = { after: null, offset: checkOffset(offset), limit: scan.limit };
     const reader = this.readerOf(copy, settings);
     return this.admitted(scan, '', slice, settings, reader, () =>
-      this.scanNow(reader, scan, slice, settings, list, rowsOf, use),
+      this.checked(group, bounds, () =>
+        this.scanNow(reader, scan, slice, settings, list, rowsOf, use),
+      ),
     );
   }
 
@@ -229,6 +250,8 @@ export class MapReads {
       const total = await (admitted
         ? (readObserver?.onCount(scan, admitted) ?? admitted)
         : count());
+      const checking = this.recordedType.checkRange(group, bounds);
+      if (checking !== null) await checking;
       // A count reads no keys, so the first one with bounds checks that the `keyType` is right.
       if (!this.hasCheckedKey && !this.format.keys.arePlain && total > 0 && hasBounds(bounds)) {
         const found = await runUncounted(() => this.listing(given).first());
@@ -268,9 +291,11 @@ export class MapReads {
     const list = (after: string | null, limit: number): Batches<ListedRecord> => {
       const slice = { after, offset: after === null ? skippedCount : 0, limit };
       return this.admitted(scan, start, slice, settings, reader, () =>
-        use === 'page' && isShort(reader, slice)
-          ? listShort(reader, scan, start, slice, listSteps)
-          : listSteps(slice),
+        this.checked(group, bounds, () =>
+          use === 'page' && isShort(reader, slice)
+            ? listShort(reader, scan, start, slice, listSteps)
+            : listSteps(slice),
+        ),
       );
     };
     const read = async (after: string | null): Promise<ListedRecord | undefined> => {
@@ -329,6 +354,7 @@ export class MapReads {
   async has(key: MapKey, options: ReadOptions, meter?: WorkMeter): Promise<boolean> {
     try {
       const { value } = await this.read('has option', key, options);
+      if (value === null) await this.recordedType.checkKeys([key]);
       meter?.addRows(1, value === null ? 0 : 1);
       return value !== null;
     } catch (error) {
@@ -389,6 +415,11 @@ function sourceOf<Found extends Row>(
     rowsOf,
     asOf: (wallMs) => sourceOf(readerAsOf(reader, wallMs), scan, keyStart, rowsOf, list),
   };
+}
+
+async function* listAfter<Found>(check: Promise<void>, open: () => Batches<Found>): Batches<Found> {
+  await check;
+  yield* open();
 }
 
 function firstOf(items: readonly Item[]): Item {

@@ -7,10 +7,11 @@ import {
 import { keyAfter } from '../../../core/base/address.ts';
 import { checkBoolean, conflictingOptions, readOptions } from '../../../core/base/check.ts';
 import type { MapKey } from '../../../core/base/key.ts';
-import type { ItemRange, StoredChange } from '../../contract/store/change-source.ts';
+import type { ChangeSource, ItemRange, StoredChange } from '../../contract/store/change-source.ts';
 import type { MapParts } from '../calls/map-parts.ts';
 import { RANGE_NAMES } from '../format/key-bounds.ts';
 import { type WatchOptions, watchOptionNames } from '../options/options.ts';
+import type { TypeCheck } from '../reads/recorded-type.ts';
 import { type ItemChange, type ItemChanges, readChanges } from './changes.ts';
 
 export function watchMap<T, K extends MapKey>(
@@ -27,9 +28,30 @@ export function watchMap<T, K extends MapKey>(
   const settings = map.reads.settingsOf({ signal });
   const request = { ...range, isInitial, isLatestOnly };
   const source = map.environment.items.watch(request, settings);
-  return readChanges(source, map.environment.time, settings.signal, (change) =>
-    changeOf<T, K>(map, change),
+  const { recordedType } = map.reads;
+  const check = () =>
+    key === undefined ? recordedType.checkRange(group, bounds) : recordedType.checkKeys([key]);
+  return readChanges(
+    checkedSource(source, check),
+    map.environment.time,
+    settings.signal,
+    (change) => changeOf<T, K>(map, change),
   );
+}
+
+/** Returns a source whose first batch waits for a check, and fails with it. */
+function checkedSource(source: ChangeSource, check: () => TypeCheck): ChangeSource {
+  let isChecked = false;
+  return {
+    started: source.started,
+    take: async () => {
+      // The record is known once the watch has started.
+      if (!isChecked) await Promise.resolve(source.started).then(check);
+      isChecked = true;
+      return source.take();
+    },
+    close: () => source.close(),
+  };
 }
 
 function changeOf<T, K extends MapKey>(
