@@ -29,10 +29,8 @@ export interface BucketOptions<T> {
   /**
    * The replication factor and quorums of this bucket.
    *
-   * If you increase N, reads can miss a key that was written with the lower N until it has been
-   * read once with `r` set to the new N. `cluster.events` emits a `copies` event when a read finds
-   * such a key, and the read is a [suspicious call](configuration.md#strict-mode). Strict mode also
-   * samples 32 keys before the first read. A bucket that is opened with the cluster's N is not checked.
+   * With a greater N than the cluster's, R and W default to a majority. If keys were written with a lower N, a read that
+   * could miss them fails with RINGLET_SUSPICIOUS_CALL until you [add their replicas](buckets.md#raise-the-replication-factor).
    *
    * @default the cluster's `replication`
    */

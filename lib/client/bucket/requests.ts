@@ -78,7 +78,7 @@ const NO_CONTEXT: SeenContext = Object.freeze({ vector: EMPTY_VECTOR, preferred:
 export class BucketRequests {
   private readonly environment: RequestEnvironment;
   private readonly lastWriterWins: boolean;
-  /** It is `null` if the bucket has the cluster's N. */
+  /** It is `null` if the application has confirmed a change of the cluster's N. */
   readonly replicationCheck: ReplicationCheck | null;
   /**
    * The last acknowledged write without a context. If the next one has the same key, it goes to the

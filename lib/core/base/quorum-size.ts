@@ -12,8 +12,6 @@
  */
 export type Quorum = number;
 
-/** Two replicas, or one while there is only one. */
-export const UP_TO_TWO: Quorum = 253;
 export const MAJORITY: Quorum = 254;
 export const ALL_REPLICAS: Quorum = 255;
 
@@ -21,7 +19,7 @@ export const ALL_REPLICAS: Quorum = 255;
 export const NO_RULE = 0;
 
 export function isRule(quorum: Quorum): boolean {
-  return quorum >= UP_TO_TWO;
+  return quorum >= MAJORITY;
 }
 
 /**
@@ -31,6 +29,5 @@ export function isRule(quorum: Quorum): boolean {
  */
 export function quorumSize(quorum: Quorum, replicaCount: number): number {
   if (!isRule(quorum)) return quorum;
-  if (quorum === MAJORITY) return (replicaCount >> 1) + 1;
-  return Math.max(1, quorum === ALL_REPLICAS ? replicaCount : Math.min(2, replicaCount));
+  return quorum === MAJORITY ? (replicaCount >> 1) + 1 : Math.max(1, replicaCount);
 }

@@ -51,6 +51,8 @@ export interface ClusterConfig {
   readonly warmUpMs: number;
   /** Whether closing the cluster flushes the write buffers by default. */
   readonly flushOnClose: boolean;
+  /** Whether `replication.n` may differ from the N with which the data directory was created. */
+  readonly allowReplicationChange: boolean;
   /** Whether a new cluster is created if the data directory does not contain one. */
   readonly create: boolean;
   /** Whether multiple processes can open the data directory at the same time. */
