@@ -345,7 +345,8 @@ export class ClusterMap<
    * result, but all of them fail with `definite: false` if the outcome of that write is unknown.
    *
    * @param change A synchronous callback that receives the current value, or `undefined` if the key
-   * does not exist, and returns the new value. Wrap the result in `withExpiry()` to set its expiry.
+   * does not exist, and returns the new value. The item keeps its expiry, unless the map or the call has
+   * another one, or you wrap the result in `withExpiry()`.
    * With `withEntry`, the callback also receives the result of {@link entry}. If it throws, nothing
    * is written and `update()` rethrows the error. It may be retried, so keep it free of side
    * effects.
@@ -658,7 +659,7 @@ export class ClusterMap<
    * A write that was never acknowledged because its process was killed counts as concurrent.
    *
    * @param options The group, range or index query to delete. An option that is present but `undefined` is
-   * rejected, so that an unset variable cannot clear the whole map.
+   * rejected, and so is an empty prefix, so that an unset variable cannot clear the whole map.
    * @returns The number of deleted items.
    * @throws {RingletError} The same errors as {@link entries} and {@link delete}.
    * @example await orders.clear({ group: 'ann' });
@@ -697,8 +698,7 @@ export class ClusterMap<
    * `ready` promise.
    *
    * @throws {RingletError} The iterator throws RINGLET_WATCH_BEHIND if the consumer is too slow, and
-   * RINGLET_CLOSED if the cluster was already closed. A closed client from `connect()` only warns,
-   * unless it has `strictMode`. With `initial`, the iterator can also throw the same errors as
+   * RINGLET_CLOSED if the cluster or the client was already closed. With `initial`, the iterator can also throw the same errors as
    * {@link entries}.
    * @example
    * for await (const { key, value, before } of jobs.watch({ group: 'open' })) {
