@@ -58,6 +58,8 @@ export interface MapStore extends Pick<MapAccess, 'map'> {
 export abstract class MapAccess {
   /** Internal. The services that all maps of this cluster or client share. */
   protected abstract readonly mapEnvironment: StoreEnvironment;
+  /** Internal. Receives the name of each map that is opened. */
+  protected onMapOpened?(name: string): void;
 
   // All overloads have the type parameter `K`, so that an application's own function with a single
   // signature, such as a wrapper of `map`, is assignable to them.
@@ -196,7 +198,9 @@ export abstract class MapAccess {
     options?: MapOptions<T>,
   ): ClusterMap<T, NoInfer<K> & ItemKey>;
   map<T>(name: string, options: MapOptions<T> = {}): ClusterMap<T, MapKey> {
-    return new ClusterMap<T, MapKey>(name, options, this.mapEnvironment);
+    const map = new ClusterMap<T, MapKey>(name, options, this.mapEnvironment);
+    this.onMapOpened?.(name);
+    return map;
   }
 
   /**
@@ -252,7 +256,7 @@ export abstract class MapAccess {
    * On a DynamoDB table, the item can expire during the commit.
    *
    * Await every call. If the callback returns early, the commit waits for the chains that await only
-   * `tx` calls. Strict mode rejects a chain that is still reading. Any later call fails and warns.
+   * `tx` calls. The transaction fails if such a chain is still reading. Any later call fails.
    *
    * A write that exceeds the [size limit](configuration.md#fixed-limits) aborts the transaction, even if
    * you catch its error. A DynamoDB table has [lower
