@@ -188,8 +188,8 @@ export const errorCodes = {
     advice: 'Correct the name. The message suggests the closest match or lists the valid names.',
   },
   /**
-   * The client was opened with `strictMode`, and the call is probably a mistake. See
-   * [Strict mode](configuration.md#strict-mode).
+   * The call would probably give a wrong result or lose data, so it has changed nothing. See
+   * [Suspicious calls](configuration.md#suspicious-calls).
    */
   RINGLET_SUSPICIOUS_CALL: {
     definite: true,

@@ -44,7 +44,7 @@ export type ItemView<T, K, Listed> = (key: K, value: T, item: Item) => Listed;
 /**
  * Runs a scan or an index query, and yields `view`'s result for each item.
  *
- * @param call The name of the public method, for warnings.
+ * @param call The name of the public method, for error messages.
  */
 export async function* listItems<T, K extends MapKey, Listed>(
   map: MapParts<T>,

@@ -22,7 +22,7 @@ export interface MapOptions<T> {
    * The type of the keys that this map object accepts and returns: `'string'`, `'number'`, `'bytes'`, or an
    * array of two to eight of these for [tuples](maps.md#keys), whose first part is the group. Using or listing a
    * key of another type fails with RINGLET_KEY_TYPE. The first write with a number or tuple type records it with
-   * the map, and a later write of a key that this type cannot list is a [suspicious call](configuration.md#strict-mode).
+   * the map, and a later call with a key that this type cannot list [is rejected](maps.md#the-recorded-key-type).
    *
    * `'any'` is for tools, for repairs and for maps with keys of several types. It records no type, and its bounds must be entire keys.
    *

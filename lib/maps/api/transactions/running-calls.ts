@@ -19,11 +19,8 @@ const MICROTASK_COUNT = 40;
 export class RunningCalls {
   runningCount = 0;
   readonly failures: FailedCall[] = [];
-  /** True if a read was running after the callback had returned, and if any call has started since then. */
+  /** True if a read was running after the callback had returned. */
   hasLateRead = false;
-  hasLateCall = false;
-  /** True once the callback and all of its calls have ended. */
-  hasDrained = false;
   /** Returns a promise if the callback must let others run before it continues. */
   pace: (() => Promise<void> | undefined) | undefined = undefined;
   /** Called whenever the last running call has ended. */
@@ -75,13 +72,11 @@ export class RunningCalls {
       if (time.afterMicrotasks !== undefined) await time.afterMicrotasks();
       else for (let round = 0; round < MICROTASK_COUNT; round++) await time.onProgress?.();
     }
-    this.hasDrained = true;
   }
 
   private start(): void {
     this.runningCount++;
     this.startedCount++;
-    this.hasLateCall ||= this.hasReturned;
   }
 
   private readonly end = (): void => {

@@ -91,11 +91,7 @@ export class ViewState {
 
   checkActive(): void {
     if (this.endReason === null) return this.environment.time.onProgress?.();
-    const error = this.endReason();
-    // Nothing may await this call, and many servers only log an unhandled rejection.
-    if (this.calls.hasDrained)
-      this.environment.time.warn?.('RINGLET_TRANSACTION_BYPASSED', error.message);
-    throw error;
+    throw this.endReason();
   }
 
   // -------------------------------------------------------------------------------------- Reads
