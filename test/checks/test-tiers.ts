@@ -35,7 +35,7 @@ export const featureFiles = words(`
   threads/programs/metrics threads/programs/page-items threads/programs/recipes
   threads/programs/session threads/programs/trace threads/requests/client
   threads/requests/full-export threads/requests/maps threads/requests/requests
-  threads/requests/strict-mode threads/serve/dynamo-faults threads/serve/dynamo-indexes
+  threads/requests/suspicious-calls threads/serve/dynamo-faults threads/serve/dynamo-indexes
   threads/serve/dynamo-server threads/serve/dynamo-statements threads/serve/dynamo-streams
   threads/serve/dynamo-transactions threads/serve/redis-clients threads/serve/redis-faults
   threads/serve/testing threads/shared/cache threads/shared/hermitage threads/shared/isolation
@@ -65,7 +65,7 @@ export const smokeTests: readonly (readonly [name: string, ...titles: string[]])
   ['unit/bucket/bucket'],
   ['sim/jobs/order'],
   ['sim/jobs/time'],
-  ['threads/requests/strict-mode'],
+  ['threads/requests/suspicious-calls'],
   // Files, threads, a second process and a kill.
   ['threads/disks/running'],
   ['threads/nodes/life'],

@@ -24,7 +24,7 @@ import { listOf } from '../helpers/runner/list-of.ts';
 const numbers = { keyType: 'number' } as const;
 
 function open(options = {}) {
-  const cluster = SimulatedCluster.open({ nodes: 5, partitions: 16, strictMode: true, ...options });
+  const cluster = SimulatedCluster.open({ nodes: 5, partitions: 16, ...options });
   const run = <Result>(work: () => Promise<Result>) => cluster.settle(work(), 3_600_000);
   const recorded = (name = 'm'): Promise<string | null> => recordedKeyTypeOf(cluster.map(name));
   return { cluster, run, recorded, sequencer: replaceSequencer(cluster) };

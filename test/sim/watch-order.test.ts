@@ -67,7 +67,7 @@ test('a resumed watch reads a message that the listing has skipped, and passes a
 });
 
 async function openRoom() {
-  const cluster = SimulatedCluster.open({ seed, nodes: 3, strictMode: true });
+  const cluster = SimulatedCluster.open({ seed, nodes: 3 });
   const chat = await openChat(cluster);
   const errors: unknown[] = [];
   const onError = async (error: unknown) => {

@@ -5,7 +5,7 @@ import { clusterOptions } from './suite/fixture.ts';
 import { openSuite } from './suite/open-suite.ts';
 
 const cluster = await Cluster.open(clusterOptions);
-const open = async (own = {}) => connect(await cluster.client(), own);
+const open = async () => connect(await cluster.client());
 
 openSuite({
   traits: traitsOf.client,

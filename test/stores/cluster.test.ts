@@ -11,5 +11,5 @@ openSuite({
   one: cluster,
   other: await connect(await cluster.client()),
   hasSeparateSpares: true,
-  openSpare: (own) => Cluster.open({ ...clusterOptions, ...own, nodes: 1 }),
+  openSpare: () => Cluster.open({ ...clusterOptions, nodes: 1 }),
 });

@@ -35,11 +35,6 @@ export interface Traits {
   readonly hasNodes: boolean;
   /** True if a map with indexes accepts values that the writer's codec cannot decode. */
   readonly takesUnreadableValues: boolean;
-  /**
-   * True if a watch that is opened after `close` fails with RINGLET_CLOSED. Otherwise it ends
-   * immediately.
-   */
-  readonly refusesLateWatches: boolean;
 }
 
 const cluster: Traits = {
@@ -55,7 +50,6 @@ const cluster: Traits = {
   watchesAtOnce: true,
   hasNodes: true,
   takesUnreadableValues: true,
-  refusesLateWatches: true,
 };
 
 const client: Traits = {
@@ -63,8 +57,6 @@ const client: Traits = {
   // A watch is opened by a message to the cluster's thread, which another thread's write can
   // overtake.
   watchesAtOnce: false,
-  // Without `strictMode`, a watch on a closed client ends with a warning.
-  refusesLateWatches: false,
 };
 
 const guest: Traits = {

@@ -10,7 +10,7 @@ const endings: (() => unknown)[] = [];
 const file = { teardown: (work: () => unknown) => void endings.unshift(work) };
 const options = { ...clusterOptions, shared: true, dataDir: temporaryFolder(file) };
 await SharedProcess.start(file, options);
-const open = (own = {}) => Cluster.open({ ...options, ...own, host: false });
+const open = () => Cluster.open({ ...options, host: false });
 
 openSuite({
   traits: traitsOf.guest,

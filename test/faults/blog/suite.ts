@@ -23,7 +23,6 @@ export const suite: Suite = {
     const options: ClusterOptions = {
       dataDir,
       shared: true,
-      strictMode: true,
       nodes: 3,
       partitions: 16,
       requestTimeoutMs: 60_000,

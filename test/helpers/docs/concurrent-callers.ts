@@ -23,7 +23,7 @@ export interface Round {
   ): Promise<Result[]>;
 }
 
-/** Runs `check` on a new cluster in strict mode, restarts the cluster, and runs `check` again. */
+/** Runs `check` on a new cluster, restarts the cluster, and runs `check` again. */
 export async function acrossRestart(
   t: ExecutionContext,
   check: (round: Round) => Promise<void>,
@@ -31,14 +31,12 @@ export async function acrossRestart(
   const dataDir = quickFolder(t);
   const options = { nodes: 3, partitions: 8, threads: 1, requestTimeoutMs: 60_000 };
   for (const round of [1, 2]) {
-    await using cluster = await Cluster.open({ ...options, dataDir, strictMode: true });
+    await using cluster = await Cluster.open({ ...options, dataDir });
     using stack = new DisposableStack();
     const stores: (Cluster | RemoteClient)[] = [];
     for (const caller of upTo(CALLER_COUNT)) {
       const isRemote = caller % 2 === 0;
-      stores.push(
-        isRemote ? stack.use(await connect(await cluster.client(), { strictMode: true })) : cluster,
-      );
+      stores.push(isRemote ? stack.use(await connect(await cluster.client())) : cluster);
     }
     const first = (round - 1) * CALLER_COUNT + 1;
     await check({

@@ -12,7 +12,6 @@ import { descriptionOf, tagsOf } from './doc-comments.ts';
 /** The cluster options that most applications set, which the configuration page lists first. */
 const commonOptions = [
   'dataDir',
-  'strictMode',
   'nodes',
   'replication',
   'durability',

@@ -32,7 +32,6 @@ export async function startOwnServer(
   options: ServeOptions = {},
 ): Promise<TableServer & { readonly served: ServedCluster }> {
   const cluster = await Cluster.open({
-    strictMode: true,
     nodes: 1,
     threads: 1,
     durability: 'memory',

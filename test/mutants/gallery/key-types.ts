@@ -163,7 +163,7 @@ export const keyTypeMutants: readonly Mutant[] = [
   ),
   imports(
     'full-export-loses-mixed-keys',
-    'strict mode rejects the mixed keys of a full export',
+    'an import rejects the mixed keys of a full export',
     'imported whole',
     [importedKeys, '=== true && !isFullExport', '=== true'],
   ),

@@ -20,7 +20,7 @@ function orderTest(
 ): void {
   for (const [path, tuning] of readPaths)
     test(`${title} (${path})`, async (t) => {
-      const tuned = openTuned({ ...tuning, strictMode: false, clientRunningCountMax: 8 });
+      const tuned = openTuned({ ...tuning, clientRunningCountMax: 8 });
       await tuned.run(async () => {
         await tuned.rows.set('first', { value: -1 });
         await tuned.cluster.sleep(1000);

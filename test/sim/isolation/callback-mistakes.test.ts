@@ -6,8 +6,8 @@ import { listOf } from '../../helpers/runner/list-of.ts';
 
 const suspicious = { code: 'RINGLET_SUSPICIOUS_CALL' } as const;
 
-test('strict mode rejects a transaction that reads a map without `tx` and writes it', async (t) => {
-  const { cluster, rows, numbers, run } = openRows({ strictMode: true });
+test('a transaction that reads a map without `tx` and writes it is rejected', async (t) => {
+  const { cluster, rows, numbers, run } = openRows();
   const reads = [
     () => rows.get('a'),
     () => rows.getMany(['a', 'b']),
@@ -29,8 +29,8 @@ test('strict mode rejects a transaction that reads a map without `tx` and writes
   });
 });
 
-test('strict mode rejects a transaction that returns while a helper is reading', async (t) => {
-  const { cluster, numbers, run } = openRows({ strictMode: true });
+test('a transaction that returns while a helper is reading is rejected', async (t) => {
+  const { cluster, numbers, run } = openRows();
   const debit = async (tx: Transaction) => {
     const balance = (await tx.map(numbers).get('ann')) ?? 0;
     await tx.map(numbers).set('ann', balance - 1);
@@ -78,7 +78,7 @@ test('closing the cluster rejects a transaction whose callback is running', asyn
 });
 
 test('a read of an earlier snapshot is reported only inside the transaction', async (t) => {
-  const { cluster, numbers, run } = openRows({ strictMode: true });
+  const { cluster, numbers, run } = openRows();
   await run(() =>
     cluster.snapshot(async (view) => {
       const old = view.map(numbers);

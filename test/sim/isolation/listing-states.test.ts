@@ -107,7 +107,7 @@ test('a listing of 1,000 items sees one state, and leaving it early reads little
 });
 
 for (const hasHistory of [true, false]) {
-  test(`a limited listing of large values ${hasHistory ? 'sees one state' : 'warns in strict mode if it loses its history'}`, async (t) => {
+  test(`a limited listing of large values ${hasHistory ? 'sees one state' : 'warns if it loses its history'}`, async (t) => {
     const { texts, warnings, run } = openTuned({
       memoryBytesMax: 2 ** 20,
       pageCountMax: 2,

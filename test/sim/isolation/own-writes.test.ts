@@ -64,7 +64,7 @@ for (const [path, tuning] of readPaths) {
   });
 
   test(`${path}: an own write that has already expired does not count toward a limit`, async (t) => {
-    const { cluster, rows, run } = openTuned({ ...tuning, strictMode: false });
+    const { cluster, rows, run } = openTuned({ ...tuning });
     await run(async () => {
       await rows.set('z', { value: 100 });
       const expiresMs = cluster.wallMs;

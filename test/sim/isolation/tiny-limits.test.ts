@@ -13,7 +13,6 @@ for (const [path, tuning] of readPaths) {
         ...tuning,
         pageCountMax,
         historyBytesMax: 400_000,
-        strictMode: false,
       });
       const posts = cluster.map<Post>('posts', { indexes });
       /** Overflows the history, which then compacts the writes of the posts. */

@@ -201,7 +201,7 @@ test('a transaction that writes too many items fails with a definite error', asy
 });
 
 test('use after the end, nesting, a bypassing write and invalid arguments have clear errors', async (t) => {
-  const { cluster, numbers, run } = openRows({ strictMode: true });
+  const { cluster, numbers, run } = openRows();
   const fails = (callback: (tx: Transaction) => unknown, message: RegExp, options = {}) =>
     t.throwsAsync(cluster.transaction(callback, options), { message });
   await run(async () => {

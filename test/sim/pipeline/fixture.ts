@@ -37,7 +37,7 @@ export function outcomesOf(calls: readonly Promise<unknown>[]): Promise<unknown[
 
 /** In the map `numbers`, the items `a`, `b` and `c` are 0, and `a` and `b` are hot. */
 export async function openPipeline(tuning: Tuning) {
-  const tuned = openTuned({ ...tuning, strictMode: false });
+  const tuned = openTuned({ ...tuning });
   const { cluster, numbers } = tuned;
   const environment = Reflect.get(cluster, 'mapEnvironment') as MapEnvironment & { client: Client };
   const { client, time } = environment;

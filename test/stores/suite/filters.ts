@@ -1,7 +1,7 @@
 /** Tests the limits and the errors of `filter`. `sqlite-model.ts` compares its results with SQLite. */
 import type { Cluster, ListedItem, Page } from '../../../lib/index.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
-import { invalid, numbered, openStrict, type Suite, suspicious, upTo } from './fixture.ts';
+import { invalid, numbered, openOwn, type Suite, suspicious, upTo } from './fixture.ts';
 
 export function testFilters(test: Suite): void {
   test('a page examines 1,000 items, and its cursor keeps the rest of the offset [slow]', async (t, {
@@ -96,7 +96,7 @@ export function testFilters(test: Suite): void {
         return value > this.#min;
       }
     }
-    const map = (await openStrict(t, stores)).map<number>(stores.name, { indexes: { v: 'v' } });
+    const map = (await openOwn(t, stores)).map<number>(stores.name, { indexes: { v: 'v' } });
     await stores.one.map<number>(`${stores.name}n`).setMany(numbered(4));
     const numbers = stores.one.map<number>(`${stores.name}n`);
     t.deepEqual(await listOf(numbers.values(new Above())), [2, 3]);
@@ -120,7 +120,7 @@ export function testFilters(test: Suite): void {
   test('first() with a filter also reports `null` in a unique index', async (t, stores) => {
     if (!stores.traits.hasNodes) return void t.pass('Not every table has unique indexes.');
     const indexes = { email: { fields: 'email', unique: true } };
-    const map = (await openStrict(t, stores)).map(stores.name, { indexes });
+    const map = (await openOwn(t, stores)).map(stores.name, { indexes });
     await t.throwsAsync(
       map.first({ index: 'email', equals: null, filter: () => true }),
       suspicious,

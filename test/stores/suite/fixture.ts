@@ -15,7 +15,7 @@ export interface Fixture {
   /** A second store with the same items as `one`, as another thread or process would have. */
   readonly other: MapStore;
   /** Opens a store of the same kind, for a test that closes it. */
-  openSpare(options?: { readonly strictMode?: boolean }): Promise<MapStore>;
+  openSpare(): Promise<MapStore>;
   /** True if each spare store has its own items. */
   readonly hasSeparateSpares?: true;
   /** Called after the last test, when both stores are closed. */
@@ -58,9 +58,9 @@ export const invalid = { code: 'RINGLET_OPTION_INVALID' };
 
 export const suspicious = { code: 'RINGLET_SUSPICIOUS_CALL' };
 
-/** Opens another store in strict mode, until the test ends. */
-export async function openStrict(t: ExecutionContext, { openSpare }: Stores): Promise<MapStore> {
-  const store = await openSpare({ strictMode: true });
+/** Opens another store until the test ends. */
+export async function openOwn(t: ExecutionContext, { openSpare }: Stores): Promise<MapStore> {
+  const store = await openSpare();
   t.teardown(async () => store.close());
   return store;
 }

@@ -170,7 +170,7 @@ export function testInterruptions(test: Suite): void {
         .watch()
         .next()
         .catch(({ code }) => code);
-      t.deepEqual(late, stores.traits.refusesLateWatches ? 'RINGLET_CLOSED' : end);
+      t.is(late, 'RINGLET_CLOSED');
     },
   );
 }

@@ -17,6 +17,7 @@ import { testInterruptions } from './interruptions.ts';
 import { testIsolation } from './isolation.ts';
 import { testItems } from './items.ts';
 import { testJobs } from './jobs.ts';
+import { testKeptExpiry } from './kept-expiry.ts';
 import { testKeyTypes } from './key-types.ts';
 import { testLists } from './lists.ts';
 import { testManyItems } from './many-items.ts';
@@ -27,7 +28,7 @@ import { testQueryModel } from './query-model.ts';
 import { testQueueNames } from './queue-names.ts';
 import { testRecordedKeyTypes } from './recorded-key-types.ts';
 import { testSqliteModel } from './sqlite-model.ts';
-import { testStrictMode } from './strict-mode.ts';
+import { testSuspiciousCalls } from './suspicious-calls.ts';
 import { testTransactions } from './transactions.ts';
 import { testTypedIndexes } from './typed-indexes.ts';
 import { testWatches } from './watches.ts';
@@ -60,7 +61,8 @@ const topics = [
   testFilters,
   testTransactions,
   testIsolation,
-  testStrictMode,
+  testSuspiciousCalls,
+  testKeptExpiry,
   testConstraints,
   testEventLoop,
 ];

@@ -1,10 +1,9 @@
-/** A job queue and a map can share a name on every kind of store, but cannot overwrite each other. */
+/** A job queue and a map cannot take each other's name. If they already share one, neither deletes the other's data. */
 
 import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
-import { within } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
-import { nextWarning } from '../../helpers/runner/next-warning.ts';
-import { invalid, type Suite } from './fixture.ts';
+import { shareQueueName } from '../../helpers/store/shared-queue-name.ts';
+import { invalid, type Suite, suspicious } from './fixture.ts';
 
 const suffixes = ['', ': dead', ': done', ': held'];
 const collision = { code: 'RINGLET_VALUE_TYPE', message: /the job queue/ };
@@ -12,22 +11,18 @@ const collision = { code: 'RINGLET_VALUE_TYPE', message: /the job queue/ };
 export function testQueueNames(suite: Suite): void {
   const test = suite.needing('transactions');
 
-  test('a queue and a map share a name with a warning, whichever comes first', async (t, {
-    one,
-    other,
-  }) => {
-    for (const suffix of suffixes) {
+  test('a queue and a map cannot share a name, whichever comes first', async (t, stores) => {
+    const { one, other } = stores;
+    for (const [at, suffix] of suffixes.entries()) {
       for (const isMapFirst of [true, false]) {
-        // A warning is emitted only once, and all kinds of stores run this test in one process.
-        const name = crypto.randomUUID();
-        const warned = nextWarning(new RegExp(`^RINGLET_NAME_SHARED .*${name}`));
-        const map = one.map(name + suffix);
-        if (isMapFirst) await map.set('first', 'Hello');
-        const queue = new JobQueue(other, name);
-        await queue.add('task', { id: 'job' });
-        if (!isMapFirst) await map.set('first', 'Hello');
-        await within(warned, () => 'the warning is missing');
-        t.deepEqual([await queue.cancel('job'), await map.get('first')], [1, 'Hello']);
+        const name = `${stores.name} ${at} ${isMapFirst}`;
+        const writes = [
+          () => one.map(name + suffix).set('first', 'Hello'),
+          () => new JobQueue(other, name).add('task', { id: 'job' }),
+        ];
+        const [first, second] = isMapFirst ? writes : writes.reverse();
+        await first!();
+        await t.throwsAsync<ErrorConstructor>(second!, suspicious, `${suffix} ${isMapFirst}`);
       }
     }
   });
@@ -68,10 +63,11 @@ export function testQueueNames(suite: Suite): void {
     name,
   }) => {
     const [posts, archive] = [one.map(name), one.map(`${name}: dead`)];
-    await posts.set('first', 'Hello');
-    await archive.set('old', 'Bye');
+    await shareQueueName(one, name, async () => {
+      await posts.set('first', 'Hello');
+      await archive.set('old', 'Bye');
+    });
     const queue = new JobQueue(other, name);
-    await queue.add('task', { id: 'job' });
     await queue.cancel('job');
     t.deepEqual([await queue.remove('first'), await queue.remove('job')], [0, 1]);
     const job = queue.prepare({ id: 'first' });
@@ -86,34 +82,20 @@ export function testQueueNames(suite: Suite): void {
     await queue.add('task', { id: 'old' });
     await t.throwsAsync(queue.cancel('old'), collision);
     t.is(await queue.remove({ state: 'dead', id: 'old' }), 0);
-    t.deepEqual([await queue.jobs.clear(), await queue.dead.clear()], [1, 0]);
+    for (const map of [queue.jobs, queue.dead]) await t.throwsAsync(map.clear(), suspicious);
     t.deepEqual([await posts.get('first'), await archive.get('old')], ['Hello', 'Bye']);
   });
 
-  test('clearing a shared map by an index query keeps the jobs', async (t, {
-    one,
-    other,
-    name,
-  }) => {
-    const queue = new JobQueue(other, name);
-    await queue.add('task', { id: 'job' });
+  test('a shared map cannot be cleared or dropped', async (t, { one, name }) => {
     const posts = one.map(name, { indexes: { state: 'state' } });
-    await posts.set('first', { state: 'waiting' });
+    const queue = await shareQueueName(one, name, () => posts.set('first', { state: 'waiting' }));
     const query = { index: 'state', equals: 'waiting' };
+    for (const call of [() => posts.clear(query), () => posts.clear(), () => posts.drop()])
+      await t.throwsAsync(call, {
+        ...suspicious,
+        message: /would also delete the queue's records/,
+      });
     t.deepEqual(await listOf(posts.keys(query)), ['first', 'job']);
-    t.deepEqual([await posts.clear(query), await listOf(posts.keys())], [1, ['job']]);
-    t.is(await queue.cancel('job'), 1);
-  });
-
-  test('clearing or dropping a shared map keeps the jobs', async (t, { one, other, name }) => {
-    const queue = new JobQueue(other, name);
-    await queue.add('task', { id: 'job' });
-    const posts = one.map(name, { indexes: { title: 'title' } });
-    for (const method of ['clear', 'drop'] as const) {
-      await posts.set('first', { title: 'Hello' });
-      t.deepEqual([await posts[method](), await listOf(posts.keys())], [1, ['job']]);
-    }
-    t.deepEqual(await posts.indexNames(), ['line']);
-    t.is(await queue.cancel('job'), 1);
+    t.deepEqual([await posts.clear({ prefix: 'f' }), await queue.cancel('job')], [1, 1]);
   });
 }

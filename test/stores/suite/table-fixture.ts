@@ -6,8 +6,7 @@ import type { Fixture } from './fixture.ts';
 export async function tableFixture(server: TableServer, traits: Traits): Promise<Fixture> {
   // The index delay is long enough for a store to write with outdated index definitions. The other
   // options save requests.
-  const open = (own = {}) =>
-    storeOn(server, 'maps', { indexDelayMs: 200, partitions: 2, pollMs: 20, ...own });
+  const open = () => storeOn(server, 'maps', { indexDelayMs: 200, partitions: 2, pollMs: 20 });
   const [one, other] = await Promise.all([open(), open()]);
   return { traits, one, other, openSpare: open, end: () => server[Symbol.asyncDispose]() };
 }

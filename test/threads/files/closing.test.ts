@@ -5,7 +5,6 @@ import { type CloseProgress, Cluster } from '../../../lib/index.ts';
 import { findCluster } from '../../../workers/directory/cluster-file.ts';
 import { storeFilesIn } from '../../../workers/directory/directory-names.ts';
 import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
-import { within } from '../../helpers/runner/ask-until.ts';
 import { nextWarning } from '../../helpers/runner/next-warning.ts';
 import test from '../../helpers/runner/serial.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
@@ -54,26 +53,12 @@ test('close() rejects an invalid callback, but still works as a signal listener'
   await listener('SIGTERM');
 });
 
-test('close() warns about a misspelled option', async (t) => {
-  const cluster = await Cluster.open(options);
-  const warned = nextWarning(/ignores the option "onProgres"/);
-  await cluster.close({ onProgres() {} } as never);
-  t.like((await warned)[0], { code: 'RINGLET_OPTION_SUSPICIOUS' });
-});
-
-test('close() warns about the option `flushOnClose`, which belongs to open()', async (t) => {
-  const cluster = await Cluster.open(options);
-  const warned = nextWarning(/ignores the option "flushOnClose". Did you mean `flush`/);
-  await cluster.close({ flushOnClose: false } as never);
-  t.like((await warned)[0], { code: 'RINGLET_OPTION_SUSPICIOUS' });
-});
-
-test('close() warns about an argument that it ignores, but not about that of a listener', async (t) => {
-  const cluster = await Cluster.open(options);
-  const warned = nextWarning(/SUSPICIOUS close.. ignores the argument false.*flush: false/);
-  await cluster.close(false as never);
-  await within(warned, () => 'close(false) did not warn');
-  await t.throwsAsync(cluster.stats(), { code: 'RINGLET_CLOSED' });
+test('close() shuts the cluster down whatever else it receives', async (t) => {
+  for (const argument of [{ onProgres() {} }, { force: true }, false, () => {}]) {
+    const cluster = await Cluster.open(options);
+    await cluster.close(argument as never);
+    await t.throwsAsync(cluster.stats(), { code: 'RINGLET_CLOSED' });
+  }
 });
 
 test('close() declares no parameter, which test runners would take for a `done` callback', (t) => {

@@ -16,7 +16,6 @@ test("a call that inherits a transaction's async context is told to bind its own
     nodes: 1,
     threads: 0,
     durability: 'memory',
-    strictMode: true,
   });
   const tasks: (() => Promise<unknown>)[] = [
     () => cluster.transaction(async () => {}),

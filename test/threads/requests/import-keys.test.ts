@@ -1,15 +1,14 @@
 /** Tests how an import treats the `keyType` field, and keys that contradict it. */
 import test, { type ExecutionContext } from 'ava';
 import { Cluster } from '../../../lib/index.ts';
-import { recordedKeyTypeOf } from '../../../lib/maps/api/internal.ts';
+import { recordedKeyTypeOf, recordKeyType } from '../../../lib/maps/api/internal.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
-import { nextWarning } from '../../helpers/runner/next-warning.ts';
 
 const suspicious = { code: 'RINGLET_SUSPICIOUS_CALL' };
 const keyType = 'number';
 
-async function open(t: ExecutionContext, strictMode: boolean) {
-  const cluster = await Cluster.open({ nodes: 1, threads: 1, partitions: 8, strictMode });
+async function open(t: ExecutionContext) {
+  const cluster = await Cluster.open({ nodes: 1, threads: 1, partitions: 8 });
   t.teardown(() => cluster.close());
   const recorded = (name: string): Promise<string | null> => recordedKeyTypeOf(cluster.map(name));
   const keysOf = (name: string) => listOf(cluster.map(name, { keyType: 'any' }).keys());
@@ -21,32 +20,27 @@ function linesOf(map: string, ...lines: object[]): string[] {
 }
 
 test('an import does not record a type that contradicts the existing keys', async (t) => {
-  const [lenient, strict] = [await open(t, false), await open(t, true)];
-  const warned = nextWarning(/cannot record `keyType: 'number'` for the map "strings"/);
-  for (const { cluster } of [lenient, strict]) await cluster.map('strings').set('3', 1);
+  const { cluster, recorded, keysOf } = await open(t);
+  await cluster.map('strings').set('3', 1);
   for (const lines of [
     linesOf('strings', { key: '5', keyType }),
     linesOf('strings', { keyType }),
   ]) {
-    await lenient.cluster.import(lines);
-    await t.throwsAsync(strict.cluster.import(lines), { ...suspicious, message: /^Line 1: / });
-    t.like(await strict.cluster.import(lines, { onBadLine: () => {} }), { badCount: 1 });
-    await strict.cluster.import(lines, { checkEncoding: false });
-    t.deepEqual(
-      [await lenient.recorded('strings'), await strict.recorded('strings')],
-      [null, null],
-    );
+    await t.throwsAsync(cluster.import(lines), { ...suspicious, message: /^Line 1: / });
+    t.like(await cluster.import(lines, { onBadLine: () => {} }), { badCount: 1 });
+    await cluster.import(lines, { checkEncoding: false });
+    t.is(await recorded('strings'), null);
   }
-  await warned;
-  t.deepEqual(await lenient.keysOf('strings'), ['3', '5']);
-  await lenient.cluster.import(linesOf('late', { key: 'a' }, { keyType }));
-  await lenient.cluster.import(linesOf('mixed', { key: 'a' }, { key: 1 }));
-  await lenient.cluster.import(linesOf('mixed', { key: 2, keyType }));
-  t.deepEqual([await lenient.recorded('late'), await lenient.recorded('mixed')], [null, null]);
+  t.deepEqual(await keysOf('strings'), ['3', '5']);
+  const unchecked = { checkEncoding: false };
+  await cluster.import(linesOf('late', { key: 'a' }, { keyType }), unchecked);
+  await cluster.import(linesOf('mixed', { key: 'a' }, { key: 1 }));
+  await cluster.import(linesOf('mixed', { key: 2, keyType }));
+  t.deepEqual([await recorded('late'), await recorded('mixed')], [null, null]);
 });
 
 test('an import reports a type that contradicts the record', async (t) => {
-  const { cluster, recorded } = await open(t, true);
+  const { cluster, recorded } = await open(t);
   await cluster.map('m', { keyType }).set(1, 1);
   const lines = linesOf('m', { key: 2, keyType: ['string', 'number'] });
   await t.throwsAsync(cluster.import(lines), { message: /which has `keyType: 'number'`/ });
@@ -54,40 +48,37 @@ test('an import reports a type that contradicts the record', async (t) => {
 });
 
 test('an import checks its keys against its own type', async (t) => {
-  const [lenient, strict] = [await open(t, false), await open(t, true)];
+  const { cluster, keysOf } = await open(t);
   const inputs = {
     first: linesOf('first', { key: '6', keyType }),
     later: linesOf('later', { key: 5, keyType }, { key: '6' }),
   };
   for (const [map, lines] of Object.entries(inputs)) {
-    await t.throwsAsync(strict.cluster.import(lines), { ...suspicious, message: /The key "6"/ });
-    t.false(await strict.cluster.map(map).has('6'));
-    const warned = nextWarning(new RegExp(`An imported key of the map "${map}" does not match`));
-    t.like(await lenient.cluster.import(lines), { writtenCount: lines.length });
-    await warned;
+    await t.throwsAsync(cluster.import(lines), { ...suspicious, message: /The key "6"/ });
+    t.false((await keysOf(map)).includes('6'));
+    await cluster.import(lines, { checkEncoding: false });
+    t.true((await keysOf(map)).includes('6'));
   }
 });
 
-test('a full export with mixed keys is imported whole in strict mode', async (t) => {
-  const [{ cluster: source }, { cluster, recorded, keysOf }] = [
-    await open(t, false),
-    await open(t, true),
-  ];
+test('a full export with mixed keys is imported whole', async (t) => {
+  const [{ cluster: source }, { cluster, recorded, keysOf }] = [await open(t), await open(t)];
   await source.map('copy', { keyType }).set(1, 1);
   for (const key of ['a', 'b']) {
+    await recordKeyType(source.map('copy'), null);
     await source.map('copy').set(key, 1);
+    await recordKeyType(source.map('copy'), keyType as never);
     await cluster.import(source.export({ full: true }));
   }
   t.deepEqual([await keysOf('copy'), await recorded('copy')], [['a', 'b', 1], keyType]);
 });
 
 test('an imported integer key beyond 2^53 is suspicious', async (t) => {
-  const [lenient, strict] = [await open(t, false), await open(t, true)];
+  const { cluster } = await open(t);
   const lines = linesOf('large', { key: 1234567890123456800, keyType });
-  await t.throwsAsync(strict.cluster.import(lines), { ...suspicious, message: /800 .* rounded/ });
-  t.like(await strict.cluster.import(lines, { checkEncoding: false }), { writtenCount: 1 });
-  t.like(await lenient.cluster.import(lines), { writtenCount: 1 });
-  await t.throwsAsync(lenient.cluster.import([lines[0]!.replace('800', '801')]), {
+  await t.throwsAsync(cluster.import(lines), { ...suspicious, message: /800 .* rounded/ });
+  t.like(await cluster.import(lines, { checkEncoding: false }), { writtenCount: 1 });
+  await t.throwsAsync(cluster.import([lines[0]!.replace('800', '801')]), {
     message: /into a map whose keys are strings/,
   });
 });

@@ -172,7 +172,7 @@ test('they survive a backup and a migration, which raise the formats [slow]', as
     path.join(folder, 'progress.json'),
   ];
   await runCommand(['move', '--maps', ...route, '--quiet', '0']);
-  await using table = await storeOn(server, 'moved', { indexDelayMs: undefined, strictMode: true });
+  await using table = await storeOn(server, 'moved', { indexDelayMs: undefined });
   for (const name of ['lines', 'ids'])
     await t.throwsAsync(table.map(name).set('a', {}), { code: 'RINGLET_SUSPICIOUS_CALL' });
   const lines = table.map('lines', tuples);

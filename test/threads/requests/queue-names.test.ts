@@ -1,21 +1,22 @@
-/** With `strictMode`, a job queue and a map cannot share a name. */
+/** A job queue and a map cannot share a name. */
 import test, { type ExecutionContext } from 'ava';
 import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
 import { Cluster, connect, type MapStore } from '../../../lib/index.ts';
 import { SharedProcess } from '../../helpers/shared/shared-process.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
+import { shareQueueName } from '../../helpers/store/shared-queue-name.ts';
 import { startOwnServer, storeOn } from '../../helpers/table/table-servers.ts';
 
-const small = { nodes: 1, threads: 1, partitions: 8, strictMode: true, requestTimeoutMs: 30_000 };
+const small = { nodes: 1, threads: 1, partitions: 8, requestTimeoutMs: 30_000 };
 const reserved = { code: 'RINGLET_SUSPICIOUS_CALL', message: /records of the job queue "posts"/ };
 
 test("a queue's name stays reserved after a restart and an import, and older items survive both", async (t) => {
   const options = { ...small, dataDir: quickFolder(t) };
   {
-    await using first = await Cluster.open({ ...options, strictMode: false });
-    await first.map('posts').set('old', 'Hello');
-    await new JobQueue(first, 'posts').add('publish', { id: 'job' });
-    await new JobQueue(first, 'posts').pause();
+    await using first = await Cluster.open(options);
+    await (
+      await shareQueueName(first, 'posts', () => first.map('posts').set('old', 'Hello'))
+    ).pause();
   }
   await using reopened = await Cluster.open(options);
   await using copy = await Cluster.open(small);
@@ -24,7 +25,7 @@ test("a queue's name stays reserved after a restart and an import, and older ite
     for (const name of ['posts', 'posts: held'])
       await t.throwsAsync(cluster.map(name).set('new', 'World'), reserved);
     t.is(await cluster.map('posts').get('old'), 'Hello');
-    t.like(await new JobQueue(cluster, 'posts').get('job'), { task: 'publish' });
+    t.like(await new JobQueue(cluster, 'posts').get('job'), { task: 'task' });
   }
 });
 
@@ -106,23 +107,19 @@ test('a cluster rejects a shared name in either order', async (t) => {
 });
 
 test("another thread's client rejects a shared name in either order", async (t) => {
-  await using cluster = await Cluster.open({ ...small, strictMode: false });
-  await checkRejections(t, await connect(await cluster.client(), { strictMode: true }));
+  await using cluster = await Cluster.open(small);
+  await checkRejections(t, await connect(await cluster.client()));
 });
 
 test('a table rejects a shared name in either order [slow]', async (t) => {
   await using server = await startOwnServer();
-  await using table = await storeOn(server, 'names', { strictMode: true });
+  await using table = await storeOn(server, 'names');
   await checkRejections(t, table);
 });
 
-for (const strictMode of [true, false]) {
-  test(`a process with strictMode: ${strictMode} ignores the mode of its host [slow]`, async (t) => {
-    const options = { ...small, shared: true, dataDir: quickFolder(t) };
-    await SharedProcess.start(t, { ...options, strictMode: !strictMode });
-    await using client = await Cluster.open({ ...options, host: false, strictMode });
-    if (strictMode) return await checkRejections(t, client);
-    await new JobQueue(client, 'posts').add('task');
-    t.true(await client.map('posts').add('new', 1));
-  });
-}
+test('another process rejects a shared name in either order [slow]', async (t) => {
+  const options = { ...small, shared: true, dataDir: quickFolder(t) };
+  await SharedProcess.start(t, options);
+  await using client = await Cluster.open({ ...options, host: false });
+  await checkRejections(t, client);
+});

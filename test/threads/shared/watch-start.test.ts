@@ -169,20 +169,3 @@ test('a watch that is opened during a failover is ready once the next host has i
   await second.call((own) => own.map('m').delete('a'));
   t.like((await changes.next()).value, { key: 'a', before: 1, value: undefined });
 });
-
-test('a watch on a closed client fails in strict mode, and otherwise ends with a warning', async (t) => {
-  await using cluster = await Cluster.open(inMemory);
-  const codes: unknown[] = [];
-  const onWarning = (warning: Error & { code?: string }) => codes.push(warning.code);
-  process.on('warning', onWarning);
-  t.teardown(() => void process.off('warning', onWarning));
-  const lateWatch = async (strictMode: boolean) => {
-    using client = await connect(await cluster.client(), { strictMode });
-    const map = client.map('m');
-    client.close();
-    return map.watch().next();
-  };
-  await t.throwsAsync(lateWatch(true), { code: 'RINGLET_CLOSED' });
-  t.deepEqual(await lateWatch(false), { done: true, value: undefined });
-  await askUntil(() => codes.includes('RINGLET_WATCH_CLOSED'));
-});

@@ -29,7 +29,7 @@ const dates: Date[] = ['new', 'own'].flatMap((realm) =>
   ),
 );
 
-const open = () => SimulatedCluster.open({ nodes: 1, partitions: 8, strictMode: true });
+const open = () => SimulatedCluster.open({ nodes: 1, partitions: 8 });
 
 for (const codec of [json<unknown>(), structured<unknown>()]) {
   test(`${codec.name}: every kind of date is stored and queried as a Date`, async (t) => {
@@ -56,12 +56,12 @@ for (const codec of [json<unknown>(), structured<unknown>()]) {
   });
 }
 
-test('a date whose toJSON method returns no timestamp is converted, except in strict mode', async (t) => {
+test('a date whose toJSON method returns no timestamp is rejected', async (t) => {
   const cluster = open();
   const codec = json<unknown>();
   for (const result of ['2026-01-31', TIME_MS, { zone: 'UTC' }]) {
     const date = subclassed(new Date(TIME_MS), { toJSON: () => result });
-    t.deepEqual(codec.decode(codec.encode(date)), result);
+    t.throws(() => codec.encode(date), { code: 'RINGLET_SUSPICIOUS_CALL' });
     for (const store of [cluster.map('m'), cluster.bucket('b', { codec })]) {
       await t.throwsAsync(cluster.settle<unknown>(store.set('k', date)), {
         code: 'RINGLET_SUSPICIOUS_CALL',

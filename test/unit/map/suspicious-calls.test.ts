@@ -1,4 +1,4 @@
-/** Tests that each suspicious call warns, or fails without any change in strict mode. */
+/** Tests that each suspicious call fails without any change. */
 
 import test from 'ava';
 import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
@@ -9,9 +9,9 @@ import { nextWarning } from '../../helpers/runner/next-warning.ts';
 
 const suspicious = { code: 'RINGLET_SUSPICIOUS_CALL' };
 
-async function open(strictMode: boolean) {
+async function open() {
   const codes: string[] = [];
-  const cluster = Object.assign(SimulatedCluster.open({ nodes: 3, partitions: 8, strictMode }), {
+  const cluster = Object.assign(SimulatedCluster.open({ nodes: 3, partitions: 8 }), {
     warn: (code: string) => void codes.push(code),
   });
   const map = cluster.map<{ n: number }>('m', { indexes: { n: 'n' } });
@@ -48,94 +48,64 @@ class Tenant {
   }
 }
 
-const calls: Record<string, Record<string, Call>> = {
-  RINGLET_OPTION_UNDEFINED: {
-    'an inherited group': ({ map }) => map.page(new Tenant()),
-    'an undefined ifContext': ({ bucket }) => bucket.put('k', 2, { ifContext: undefined }),
-    'a delete with an undefined context': ({ bucket }) =>
-      bucket.delete('k', { context: undefined }),
-  },
-  RINGLET_OPTION_SUSPICIOUS: {
-    'a third element': ({ map }) => map.setMany([['a', { n: 1 }], ['b', { n: 1 }, {}] as never]),
-    'a missing return': ({ map }) => map.updateMany((value) => void value.n++),
-    'a pair of bounds with two types': ({ map }) => map.count({ index: 'n', gt: 0, lt: 'z' }),
-    'an extra argument': ({ cluster }) => cluster.network.heal(...(['a'] as unknown as [])),
-  },
-  RINGLET_INDEX_EMPTY_EQUALS: {
-    'an empty equals': ({ map }) => map.count({ index: 'n', equals: [] }),
-  },
-  RINGLET_DATE_CONVERTED: {
-    'a converted date late in an array': ({ cluster }) =>
-      cluster.map('dates').setMany([
-        ['a', 1],
-        ['z', new Day()],
-      ]),
-  },
-  RINGLET_INDEX_TYPE_MISMATCH: {
-    'a range from null to another type': ({ map }) => map.count({ index: 'n', gte: null, lt: 'z' }),
-    'a string for a number': ({ map }) => listOf(map.keys({ index: 'n', equals: '1' })),
-  },
-  RINGLET_EXPIRY_DROPPED: {
-    'a compare-and-set of an expiring item': async ({ map }) =>
-      map.set('k', { n: 2 }, { ifVersion: (await map.entry('k')).version }),
-    'an update of an expiring item': ({ map }) => map.update('k', () => ({ n: 2 })),
-    'a transaction on an expiring item': ({ cluster, map }) =>
-      cluster.transaction([[map, 'k']], () => [{ n: 2 }]),
-    'an update of an expiring bucket key': ({ bucket }) => bucket.update('k', () => 2),
-  },
-  RINGLET_NESTED_WRITE: {
-    'a nested delete': nested(({ map }) => map.delete('k')),
-    'a nested put': nested(({ bucket }) => bucket.put('other', 1)),
-    'a nested transaction': nested(({ cluster, map }) =>
-      cluster.transaction([[map, 'k']], () => [undefined]),
-    ),
-    'a nested job': nested(({ cluster }) => new JobQueue(cluster, 'q').add(1)),
-    'a nested counter': nested(({ cluster }) => new Counters(cluster, 'c').add('k')),
-    'a write inside a bucket update': ({ bucket, map }) =>
-      bucket.update('other', () => {
-        void map.clear();
-        return 1;
-      }),
-  },
+const calls: Record<string, Call> = {
+  'an inherited group': ({ map }) => map.page(new Tenant()),
+  'an undefined ifContext': ({ bucket }) => bucket.put('k', 2, { ifContext: undefined }),
+  'a delete with an undefined context': ({ bucket }) => bucket.delete('k', { context: undefined }),
+  'a third element': ({ map }) => map.setMany([['a', { n: 1 }], ['b', { n: 1 }, {}] as never]),
+  'a missing return': ({ map }) => map.updateMany((value) => void value.n++),
+  'a pair of bounds with two types': ({ map }) => map.count({ index: 'n', gt: 0, lt: 'z' }),
+  'an extra argument': ({ cluster }) => cluster.network.heal(...(['a'] as unknown as [])),
+  'an empty equals': ({ map }) => map.count({ index: 'n', equals: [] }),
+  'a converted date late in an array': ({ cluster }) =>
+    cluster.map('dates').setMany([
+      ['a', 1],
+      ['z', new Day()],
+    ]),
+  'a range from null to another type': ({ map }) => map.count({ index: 'n', gte: null, lt: 'z' }),
+  'a string for a number': ({ map }) => listOf(map.keys({ index: 'n', equals: '1' })),
+  'a nested delete': nested(({ map }) => map.delete('k')),
+  'a nested put': nested(({ bucket }) => bucket.put('other', 1)),
+  'a nested transaction': nested(({ cluster, map }) =>
+    cluster.transaction([[map, 'k']], () => [undefined]),
+  ),
+  'a nested job': nested(({ cluster }) => new JobQueue(cluster, 'q').add(1)),
+  'a nested counter': nested(({ cluster }) => new Counters(cluster, 'c').add('k')),
+  'a write inside a bucket update': ({ bucket, map }) =>
+    bucket.update('other', () => {
+      void map.clear();
+      return 1;
+    }),
 };
 
-for (const [code, cases] of Object.entries(calls)) {
-  for (const [title, call] of Object.entries(cases)) {
-    test(`${title} warns, and fails in strict mode`, async (t) => {
-      const lenient = await open(false);
-      await lenient.cluster.settle(call(lenient));
-      t.deepEqual(lenient.codes, [code]);
-      const strict = await open(true);
-      const before = await strict.state();
-      t.like(await t.throwsAsync(strict.cluster.settle(call(strict))), {
-        ...suspicious,
-        definite: true,
-      });
-      await strict.cluster.run(100);
-      t.deepEqual([await strict.state(), strict.codes], [before, []]);
+for (const [title, call] of Object.entries(calls)) {
+  test(`${title} fails without any change`, async (t) => {
+    const opened = await open();
+    const before = await opened.state();
+    t.like(await t.throwsAsync(opened.cluster.settle(call(opened))), {
+      ...suspicious,
+      definite: true,
     });
-  }
+    await opened.cluster.run(100);
+    t.deepEqual([await opened.state(), opened.codes], [before, []]);
+  });
 }
 
 test('`first` with null in `equals` is suspicious only on a unique index', async (t) => {
-  for (const strictMode of [false, true]) {
-    const { cluster, codes } = await open(strictMode);
-    const indexes = { plain: 'email', unique: { fields: ['team', 'email'], unique: true } };
-    const users = cluster.map('users', { indexes });
-    await cluster.settle(users.set('ann', { team: 1, email: null }));
-    const first = async (query: IndexQuery) => (await cluster.settle(users.first(query)))?.key;
-    t.is(await first({ index: 'plain', equals: null }), 'ann');
-    t.is(await first({ index: 'unique', equals: 1 }), 'ann');
-    t.is(await first({ index: 'unique', anyOf: [[1, null]] }), 'ann');
-    t.deepEqual(codes, []);
-    const lookup = first({ index: 'unique', equals: [1, null] });
-    if (strictMode) await t.throwsAsync(lookup, { ...suspicious, message: /is not unique/ });
-    else t.deepEqual([await lookup, codes], ['ann', ['RINGLET_OPTION_SUSPICIOUS']]);
-  }
+  const { cluster } = await open();
+  const indexes = { plain: 'email', unique: { fields: ['team', 'email'], unique: true } };
+  const users = cluster.map('users', { indexes });
+  await cluster.settle(users.set('ann', { team: 1, email: null }));
+  const first = async (query: IndexQuery) => (await cluster.settle(users.first(query)))?.key;
+  t.is(await first({ index: 'plain', equals: null }), 'ann');
+  t.is(await first({ index: 'unique', equals: 1 }), 'ann');
+  t.is(await first({ index: 'unique', anyOf: [[1, null]] }), 'ann');
+  const lookup = first({ index: 'unique', equals: [1, null] });
+  await t.throwsAsync(lookup, { ...suspicious, message: /is not unique/ });
 });
 
 test('`updateMany` advises its cursor only after it has reached an item', async (t) => {
-  const { cluster, map } = await open(true);
+  const { cluster, map } = await open();
   const update = (equals: unknown) =>
     cluster.settle(map.updateMany(() => JSON.parse('{'), { index: 'n', equals } as never));
   t.notRegex((await t.throwsAsync(update('1'), suspicious)).message, /cursor/);
@@ -144,14 +114,15 @@ test('`updateMany` advises its cursor only after it has reached an item', async 
 
 test('a simulated cluster emits process warnings', async (t) => {
   const cluster = SimulatedCluster.open({ nodes: 1 });
-  const map = cluster.map('simulated codes');
+  const unique = { code: { fields: 'code', unique: true } };
+  await cluster.settle(cluster.map('simulated codes', { indexes: unique }).set('k', {}));
   const warned = nextWarning(/"simulated codes"/);
-  await cluster.settle(map.set('k', 1, { ttlMs: 1e9 }).then(() => map.update('k', () => 2)));
-  t.like((await warned)[0], { code: 'RINGLET_EXPIRY_DROPPED' });
+  await cluster.settle(cluster.map('simulated codes', { indexes: { code: 'code' } }).set('k', {}));
+  t.like((await warned)[0], { code: 'RINGLET_INDEX_STILL_UNIQUE' });
 });
 
 test('a condition is suspicious only if its field has values, and none of its type', async (t) => {
-  const { cluster } = await open(true);
+  const { cluster } = await open();
   const many = (a: unknown, b: unknown): unknown[][] => Array.from({ length: 20 }, () => [a, b]);
   const cases: [rows: unknown[][], Omit<IndexQuery, 'index'>, isSuspicious: boolean][] = [
     [[], { lt: 1 }, false],
@@ -183,7 +154,7 @@ test('a condition is suspicious only if its field has values, and none of its ty
 });
 
 test('a repeated query without results causes no extra requests', async (t) => {
-  const { cluster, map } = await open(true);
+  const { cluster, map } = await open();
   const spansOf = async (mixedTypes: boolean): Promise<number> => {
     const traced = cluster.trace(() => map.page({ index: 'n', equals: 2, mixedTypes }));
     return (await cluster.settle(traced)).spans.length;
@@ -194,8 +165,8 @@ test('a repeated query without results causes no extra requests', async (t) => {
   t.is(await spansOf(false), unchecked);
 });
 
-test('queries of an empty index do not postpone the type check in strict mode', async (t) => {
-  const { cluster } = await open(true);
+test('queries of an empty index do not postpone the type check', async (t) => {
+  const { cluster } = await open();
   const map = cluster.map('tasks', { indexes: { due: 'due' } });
   const count = () => cluster.settle(map.count({ index: 'due', lt: 9 }));
   for (let round = 0; round < 6; round++) await count();
@@ -203,13 +174,13 @@ test('queries of an empty index do not postpone the type check in strict mode', 
   await t.throwsAsync(count(), suspicious);
 });
 
-test('a message names its map, so that the warnings of two maps differ', async (t) => {
-  const { map } = await open(true);
+test('a message names its map', async (t) => {
+  const { map } = await open();
   await t.throwsAsync(map.count({ group: undefined }), { message: /on "m"/ });
 });
 
 test('an equal copy of a structured value is not a change', async (t) => {
-  const { cluster } = await open(true);
+  const { cluster } = await open();
   const map = cluster.map('copies', { codec: structured<object>() });
   const copy = (fields: object) =>
     cluster.settle(cluster.transaction([[map, 'k']], ([old]) => [{ ...old, ...fields }]));
@@ -217,33 +188,23 @@ test('an equal copy of a structured value is not a change', async (t) => {
     const version = await cluster.settle(map.set('k', value, { ttlMs: 1e9 }));
     await copy({});
     t.like(await cluster.settle(map.entry('k')), { version });
-    await t.throwsAsync(copy({ pattern: /b/ }), suspicious);
+    await copy({ pattern: /b/ });
+    t.not((await cluster.settle(map.entry('k'))).version, version);
   }
 });
 
-test('a bucket with a raised N is reported until its keys have their new replicas', async (t) => {
-  for (const strictMode of [true, false]) {
-    const codes = new Set<string>();
-    const cluster = Object.assign(SimulatedCluster.open({ nodes: 7, partitions: 16, strictMode }), {
-      warn: (code: string) => void codes.add(code),
-    });
-    const withN = (n: number) => cluster.bucket('b', { codec: json(), replication: { n, r: 2 } });
-    const keys = [...'abcdefghijkl'];
-    for (const key of keys) await cluster.settle(withN(3).set(key, 1));
-    const wide = withN(7);
-    if (strictMode) {
-      for (const key of [...keys, 'missing'])
-        await t.throwsAsync(cluster.settle(wide.get(key)), suspicious);
-      await t.throwsAsync(cluster.settle(listOf(wide.keys())), suspicious);
-      await t.throwsAsync(cluster.settle(wide.delete('a')), suspicious);
-    } else {
-      await cluster.settle(wide.getMany(keys));
-      t.true(codes.delete('RINGLET_REPLICATION_CHANGED'));
-    }
-    for (const key of await cluster.settle(listOf(wide.keys({ r: 7 }))))
-      await cluster.settle(wide.get(key, { r: 7 }));
-    await cluster.run(1000);
-    t.true((await cluster.settle(wide.getMany(keys))).every(({ value }) => value === 1));
-    t.is(codes.size, 0);
-  }
+test('a bucket with a raised N rejects reads until its keys have their new replicas', async (t) => {
+  const cluster = SimulatedCluster.open({ nodes: 7, partitions: 16 });
+  const withN = (n: number) => cluster.bucket('b', { codec: json(), replication: { n } });
+  const keys = [...'abcdefghijkl'];
+  for (const key of keys) await cluster.settle(withN(3).set(key, 1));
+  const wide = withN(7);
+  for (const key of [...keys, 'missing'])
+    await t.throwsAsync(cluster.settle(wide.get(key)), suspicious);
+  await t.throwsAsync(cluster.settle(listOf(wide.keys())), suspicious);
+  await t.throwsAsync(cluster.settle(wide.delete('a')), suspicious);
+  for (const key of await cluster.settle(listOf(wide.keys({ r: 7 }))))
+    await cluster.settle(wide.get(key, { r: 7 }));
+  await cluster.run(1000);
+  t.true((await cluster.settle(wide.getMany(keys))).every(({ value }) => value === 1));
 });

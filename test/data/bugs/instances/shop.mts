@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Cluster } from '../../../../lib/index.ts';
 
-const cluster = await Cluster.open({ dataDir: './data', shared: true, strictMode: true });
+const cluster = await Cluster.open({ dataDir: './data', shared: true });
 const orders = cluster.map<true>('orders');
 const parcels = cluster.map<true>('parcels');
 
