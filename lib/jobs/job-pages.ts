@@ -65,7 +65,7 @@ export async function readJobPage<Task>(
 ): Promise<Page<ListedJob<Task>>> {
   const given = readOptions('page option', options, { ...pageOptionNames, state: true });
   const state = given.state === undefined ? null : checkOneOf('state', given.state, jobStates);
-  const { keyBytesMax } = environmentOf(store.jobs).limits;
+  const { limits, cursorCipher } = environmentOf(store.jobs);
   return readPage(
     {
       scope: {
@@ -73,7 +73,8 @@ export async function readJobPage<Task>(
         name: store.jobs.name,
         selection: state ?? '',
         order: 'ascending',
-        positionBytesMax: keyBytesMax,
+        positionBytesMax: limits.keyBytesMax,
+        cipher: cursorCipher,
       },
       list: (after, limit) =>
         inBatches(

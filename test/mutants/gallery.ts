@@ -14,6 +14,7 @@ import { bulkMutants } from './gallery/bulk.ts';
 import { cacheMutants } from './gallery/caches.ts';
 import { codecMutants } from './gallery/codecs.ts';
 import { comparisonMutants } from './gallery/comparisons.ts';
+import { cursorMutants } from './gallery/cursors.ts';
 import { deleteMutants } from './gallery/deletes.ts';
 import { directReadMutants } from './gallery/direct-reads.ts';
 import { directWriteMutants } from './gallery/direct-writes.ts';
@@ -101,6 +102,7 @@ export const gallery: readonly Mutant[] = [
   ...admissionMutants,
   ...waitingMutants,
   ...uniqueMutants,
+  ...cursorMutants,
   ...arrayPathMutants,
   ...indexCountMutants,
   ...indexQueryMutants,

@@ -12,9 +12,8 @@
 import path from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { NodeConfig } from '../../lib/core/config/node-options.ts';
-import { adviceOf, problemOf, RingletError } from '../../lib/core/errors.ts';
 import type { DirectoryProblem, FolderReport } from '../../lib/core/runtime/host.ts';
-import type { IndexLevel } from '../../lib/maps/contract/format/map-index.ts';
+import { newCursorKey } from '../system/cursor-key.ts';
 import { hostTime } from '../system/host-time.ts';
 import {
   CLUSTER_FORMAT_VERSION,
@@ -84,8 +83,6 @@ export class ClusterDirectories implements DirectoryContext {
   private directories: readonly NodeDirectory[];
   /** The writer for {@link home}, while that is the only directory. */
   private readonly writer: ClusterFileWriter;
-  /** The format of `cluster.json` that is known to be durable. */
-  private savedFormat: number;
   private readonly onChanged: HeldCluster['onChanged'];
 
   constructor(
@@ -97,7 +94,6 @@ export class ClusterDirectories implements DirectoryContext {
     this.onLost = resolve;
     this.cluster = cluster;
     this.writer = new ClusterFileWriter(isMissing ? null : home.path, cluster.revision);
-    this.savedFormat = cluster.format;
     this.onChanged = onChanged;
     this.lockOptions = { sharing };
     this.home = home;
@@ -219,33 +215,14 @@ export class ClusterDirectories implements DirectoryContext {
    * started, so that a cluster that fails to open keeps its original file.
    */
   renewFile(): void {
-    const { format, revision } = this.cluster;
+    const { format, revision, cursorKey = newCursorKey() } = this.cluster;
     const file = path.join(this.home.path, CLUSTER_FILE);
-    if (this.areSeveral || format < CLUSTER_FORMAT_VERSION || !isReadable(file)) {
-      this.changeIfPossible({ format: Math.max(format, CLUSTER_FORMAT_VERSION) });
+    const isCurrent = format === CLUSTER_FORMAT_VERSION && cursorKey === this.cluster.cursorKey;
+    if (this.areSeveral || !isCurrent || !isReadable(file)) {
+      this.changeIfPossible({ format: CLUSTER_FORMAT_VERSION, cursorKey });
     } else if (findSpare(this.home.path)?.revision !== revision) {
       writeSpare(this.home.path, this.cluster);
     }
-  }
-
-  /**
-   * Durably raises the format, so that earlier releases refuse the cluster. A directory that is
-   * unavailable gets the new file when it returns, before its nodes start.
-   *
-   * @throws {RingletError} RINGLET_DATADIR, RINGLET_DISK_FULL; the next call retries the write
-   */
-  async requireFormat(level: IndexLevel): Promise<void> {
-    const format = Math.max(this.cluster.format, CLUSTER_FORMAT_VERSION + level);
-    if (this.savedFormat >= CLUSTER_FORMAT_VERSION + level) return;
-    const changed = this.changeInBackground({ format });
-    const { revision } = this.cluster;
-    await changed;
-    await (this.areSeveral ? this.saved() : this.writer.syncSpare());
-    const usable = this.directories.filter(({ isUsable }) => isUsable);
-    const required = usable.length > 0 ? usable : this.directories;
-    const failed = required.find(({ savedRevision }) => savedRevision < revision);
-    if (failed !== undefined) throw unsavedError(failed);
-    this.savedFormat = Math.max(this.savedFormat, format);
   }
 
   /**
@@ -433,13 +410,6 @@ export class ClusterDirectories implements DirectoryContext {
     if (!this.areSeveral) this.home.close();
     for (const directory of this.directories) directory.close();
   }
-}
-
-/** Returns the error for a directory that could not save `cluster.json`. */
-function unsavedError({ entry, trouble }: NodeDirectory): Error {
-  const error = troubleError(entry.path, trouble ?? MISSING);
-  if (trouble?.status !== 'full') return error;
-  return new RingletError('RINGLET_DISK_FULL', problemOf(error), { advice: adviceOf(error) });
 }
 
 function reportOf({ entry, trouble }: NodeDirectory): FolderReport {

@@ -7,13 +7,7 @@
 import path from 'node:path';
 import { Disk } from '../wal/disk.ts';
 import { runInBackground } from '../wal/disk-steps.ts';
-import {
-  type ClusterFile,
-  syncSpareSteps,
-  writeCluster,
-  writeClusterSteps,
-  writeSpare,
-} from './cluster-file.ts';
+import { type ClusterFile, writeCluster, writeClusterSteps, writeSpare } from './cluster-file.ts';
 import { explainError } from './directory-error.ts';
 import { CLUSTER_FILE } from './directory-names.ts';
 
@@ -69,15 +63,6 @@ export class ClusterFileWriter {
     this.savedRevision = cluster.revision;
     if (this.unsaved !== null && this.unsaved.revision <= cluster.revision) this.unsaved = null;
     if (this.directory !== null) writeSpare(this.directory, cluster);
-  }
-
-  /** Makes the spare copy durable, so that a power loss cannot bring back an earlier one. */
-  async syncSpare(): Promise<void> {
-    try {
-      if (this.directory !== null) await runInBackground(syncSpareSteps(this.directory), this.disk);
-    } catch {
-      // The cluster works without the spare, and the next open rewrites an outdated one.
-    }
   }
 
   cancel(): void {

@@ -21,10 +21,12 @@ import type { RedundancyState } from '../../lib/core/runtime/disk-redundancy.ts'
 import { haveAllWrites } from '../../lib/core/runtime/loss-tolerance.ts';
 import type { RecordedState } from '../../lib/core/store/opening.ts';
 import { isReadError } from '../store/store-errors.ts';
+import { isCursorKey, newCursorKey } from '../system/cursor-key.ts';
 import { randomBytes } from '../system/random.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { sha256 } from '../system/sha256.ts';
 import { createPrivateFile } from '../system/sync-files.ts';
+import { virtualHost } from '../system/virtual-host.ts';
 import {
   type DiskSteps,
   runBlocking,
@@ -37,17 +39,16 @@ import { checkFinished } from './restore-marker.ts';
 import { listWithoutSystemEntries } from './system-entries.ts';
 
 /**
- * The version in which `cluster.json` is written. The highest `IndexLevel` that the cluster has ever had is
- * added to it, which changes no other field. Earlier releases then refuse the cluster instead of writing wrong
- * index entries.
+ * The format of a cluster that this release has created or opened, and the newest one that it can read. Format 8
+ * adds the key of cursors, and indexes the elements of arrays.
  */
-export const CLUSTER_FORMAT_VERSION = 5;
+export const CLUSTER_FORMAT_VERSION = 8;
 
-/** The version of a cluster that has had a unique index. */
+/** The first format with a checksum. A copy of an older cluster is written in it, because it has no key yet. */
+export const CHECKSUM_FORMAT_VERSION = 5;
+
+/** Format 6 has the fields of format 5, and marks a cluster with a unique index. Format 7 marks a folded or partial one. */
 export const UNIQUE_FORMAT_VERSION = 6;
-
-/** The version after a folded or partial index, and the newest one that this release can read. */
-export const CLUSTER_FORMAT_VERSION_MAX = 7;
 
 /**
  * The settings that are fixed when a cluster is created. They determine which nodes store each
@@ -129,6 +130,8 @@ const NO_HISTORY: ClusterHistory = {
 export interface ClusterFile extends ClusterShape, ClusterMembers, ClusterHistory {
   readonly format: number;
   readonly clusterId: string;
+  /** The secret key of the cluster's cursors, which no output may contain. Formats before 8 and simulations have none. */
+  readonly cursorKey?: string | undefined;
 }
 
 /**
@@ -183,14 +186,6 @@ export function writeSpare(directory: string, cluster: ClusterFile): void {
   }
 }
 
-/** Makes the spare `cluster.json` durable, or its absence if it could not be written. */
-export function* syncSpareSteps(directory: string): DiskSteps {
-  const marks = path.join(directory, MARKS_DIRECTORY);
-  const file = path.join(marks, CLUSTER_FILE);
-  if (fs.existsSync(file)) yield* syncFileSteps(file);
-  yield* syncDirectorySteps(marks);
-}
-
 /**
  * Checks that a directory has no files of nodes. Call this before writing a new `cluster.json`,
  * after which such files would appear to belong to another cluster.
@@ -220,6 +215,7 @@ export function newCluster(shape: ClusterShape): ClusterFile {
   return {
     format: CLUSTER_FORMAT_VERSION,
     clusterId: randomBytes(16).toString('hex'),
+    cursorKey: virtualHost === null ? newCursorKey() : undefined,
     ...shape,
     ...foundingMembers(shape.nodes),
     ...NO_HISTORY,
@@ -254,7 +250,7 @@ export function newProgressEntry(id: string): ProgressEntry {
 
 /**
  * Returns the hash with which `follow.json` identifies the members, the ring and the disk redundancy state.
- * It also covers formats after 5, so that a backup never pairs a unique index with an earlier format.
+ * It also covers formats after 5, so that a backup gets the `cluster.json` of an upgraded cluster.
  *
  * @param ring The membership, as it is encoded in `cluster.json`.
  */
@@ -316,7 +312,7 @@ export function* writeClusterSteps(
 export function textOfCluster({ membership, ...cluster }: ClusterFile): string {
   const encoded =
     membership === null ? null : Buffer.from(encodeMembershipState(membership)).toString('base64');
-  const format = Math.max(cluster.format, CLUSTER_FORMAT_VERSION);
+  const format = Math.max(cluster.format, CHECKSUM_FORMAT_VERSION);
   const content = { ...cluster, format, membership: encoded };
   const fields = JSON.stringify(content, null, 2).slice(0, -'\n}'.length);
   return `${fields},\n  "checksum": ${crc32(fields)}\n}\n`;
@@ -374,8 +370,8 @@ export function isReadable(file: string): boolean {
 function readCluster(file: string): ClusterFile {
   const cluster = parseCluster(readText(file));
   if (cluster === null) throw corruptError(file);
-  if (cluster.format > CLUSTER_FORMAT_VERSION_MAX) {
-    const problem = `the file has format version ${cluster.format}, but this release of Ringlet supports only versions up to ${CLUSTER_FORMAT_VERSION_MAX}`;
+  if (cluster.format > CLUSTER_FORMAT_VERSION) {
+    const problem = `the file has format version ${cluster.format}, but this release of Ringlet supports only versions up to ${CLUSTER_FORMAT_VERSION}`;
     const advice = 'Upgrade to the release of Ringlet that wrote the file, or a later one.';
     throw directoryError('RINGLET_FORMAT_NEWER', file, problem, advice);
   }
@@ -434,10 +430,11 @@ function parseCluster(text: string): ClusterFile | null {
   const { checksum: _, ...cluster } = parsed as Partial<ClusterFile> & { checksum?: unknown };
   if (!isCount(cluster.format) || cluster.format < 1) return null;
   // A newer format is believed without its checksum, unless one flipped bit explains its number.
-  const isNewer = cluster.format > CLUSTER_FORMAT_VERSION_MAX && !mayBeFlipped(cluster.format);
+  const isNewer = cluster.format > CLUSTER_FORMAT_VERSION && !mayBeFlipped(cluster.format);
   if (!isNewer && failsChecksum(text)) return null;
   const isReadable =
     typeof cluster.clusterId === 'string' &&
+    (cluster.cursorKey === undefined || isCursorKey(cluster.cursorKey)) &&
     isCount(cluster.seed) &&
     isCount(cluster.partitions) &&
     isCount(cluster.replicationFactor) &&
@@ -447,19 +444,16 @@ function parseCluster(text: string): ClusterFile | null {
         cluster.members.every(({ address }) => isCount(address)) &&
         isCount(cluster.nextAddress))) &&
     (cluster.format < 3 || isHistory(cluster));
-  return isReadable || cluster.format > CLUSTER_FORMAT_VERSION_MAX
-    ? (cluster as ClusterFile)
-    : null;
+  return isReadable || cluster.format > CLUSTER_FORMAT_VERSION ? (cluster as ClusterFile) : null;
 }
 
-/** True if a format differs in one bit from a format that this release writes. */
+/** True if a format differs in one bit from a format that has a checksum. */
 function mayBeFlipped(format: number): boolean {
-  return [CLUSTER_FORMAT_VERSION, UNIQUE_FORMAT_VERSION, CLUSTER_FORMAT_VERSION_MAX].some(
-    (written) => {
-      const flipped = format ^ written;
-      return (flipped & (flipped - 1)) === 0;
-    },
-  );
+  for (let known = CHECKSUM_FORMAT_VERSION; known <= CLUSTER_FORMAT_VERSION; known++) {
+    const flipped = format ^ known;
+    if ((flipped & (flipped - 1)) === 0) return true;
+  }
+  return false;
 }
 
 function areNodes(nodes: unknown): nodes is NodeConfig[] {

@@ -155,10 +155,19 @@ export function searchCluster(names: readonly string[]): FoundCluster | null {
     (examined) => available.includes(examined.path) && hasDiverged(examined.file, latest.file),
   );
   const diverged = apart.map(({ file }) => file.folderId!);
-  // After a split brain, the directory with a unique index need not have the latest revision.
-  const formats = own.flatMap(({ path, file }) => (available.includes(path) ? file.format : []));
-  const format = Math.max(latest.file.format, ...formats);
-  const cluster = { ...mergeSoleReplicaDisks(latest.file, apart), format };
+  // After a split brain, the directory that was upgraded need not have the latest revision.
+  const files = [
+    latest.file,
+    ...own.flatMap(({ path, file }) => (available.includes(path) ? file : [])),
+  ];
+  const { format, cursorKey } = files.reduce((newest, file) =>
+    file.format > newest.format ? file : newest,
+  );
+  const cluster = {
+    ...mergeSoleReplicaDisks(latest.file, apart),
+    format,
+    ...(cursorKey && { cursorKey }),
+  };
   return { cluster, folders, home, diverged };
 }
 

@@ -117,6 +117,7 @@ export class HostComponents {
       ring: () => this.ring.latest.ring,
       faults: () => this.network.activeFaultCommands(),
       down: () => this.supervisor.downNodes,
+      cursorKey: () => directory.directories.cluster.cursorKey ?? null,
     });
     this.history = new HostHistory(this.clients, this.network);
     const redundancy = new DiskRedundancy(cluster.cover);

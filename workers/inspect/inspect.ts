@@ -499,7 +499,9 @@ export function combineReports(
     }),
   ];
   const verdict = problems.length === 0 ? 'sound' : 'damaged';
-  const { path, isInUse, ownerPid, cluster, folders } = survey;
+  const { path, isInUse, ownerPid, folders } = survey;
+  // `ringlet inspect --json` prints the report, so it must not contain the secret key.
+  const cluster = survey.cluster && { ...survey.cluster, cursorKey: undefined };
   return { path, verdict, problems, isInUse, ownerPid, cluster, folders, nodes };
 }
 

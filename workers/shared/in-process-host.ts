@@ -180,8 +180,9 @@ export class InProcessHost {
     users: Opening['users'],
     started: StartedHost,
     server: ProcessServer | null,
-    { client, latencies }: ClientEndpoint,
+    endpoint: ClientEndpoint,
   ) {
+    const { client, latencies } = endpoint;
     const { config, ring, host } = started;
     this.directory = directory;
     this.lost = opened.directories.lost;
@@ -192,10 +193,9 @@ export class InProcessHost {
     this.tracers = new SequencerTracers(client);
     this.latencies = latencies;
     this.items = openItems({
-      ...environmentOf(config, ring, client),
+      ...environmentOf(config, ring, endpoint),
       traceScope,
       restored: host.restored,
-      requireFormat: (level) => host.requireFormat(level),
       ...cacheSettingsOf(config),
       openEvents: started.openEvents,
       ...findVirtualDirectory(directory)?.onSequencer(client, host),

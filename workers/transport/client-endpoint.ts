@@ -11,6 +11,7 @@ import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import type { Message } from '../../lib/core/protocol/messages.ts';
+import { CursorKey } from '../system/cursor-key.ts';
 import {
   clearTimeout,
   type HostTimer,
@@ -29,6 +30,7 @@ const SWEEP_MS = 20;
 export class ClientEndpoint implements ClientLink {
   readonly client: Client;
   readonly latencies = new RequestLatencies();
+  readonly cursorCipher: CursorKey | undefined;
   private readonly config: ClusterConfig;
   private direct: DirectReads | null;
   private threads: number[];
@@ -70,7 +72,17 @@ export class ClientEndpoint implements ClientLink {
     return endpoint;
   }
 
-  private constructor({ address, config, ring, threadOf, down, randomSeed, memory }: ClientStart) {
+  private constructor({
+    address,
+    config,
+    ring,
+    threadOf,
+    down,
+    randomSeed,
+    memory,
+    cursorKey,
+  }: ClientStart) {
+    this.cursorCipher = cursorKey === null ? undefined : new CursorKey(cursorKey);
     this.config = config;
     this.threads = threadOf;
     this.direct = memory && new DirectReads(memory);
@@ -95,7 +107,8 @@ export class ClientEndpoint implements ClientLink {
     this.client.leaveHost();
   }
 
-  private moveTo({ address, ring, threadOf, memory }: ClientStart): void {
+  private moveTo({ address, ring, threadOf, memory, cursorKey }: ClientStart): void {
+    this.cursorCipher?.use(cursorKey);
     this.noticed.clear();
     this.threads = threadOf;
     this.direct = memory && new DirectReads(memory);

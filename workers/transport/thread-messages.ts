@@ -339,6 +339,8 @@ export interface ClientStart<Port = MessageLink> {
   readonly faults: readonly NetworkCommand[];
   readonly down: readonly ActorAddress[];
   readonly randomSeed: number;
+  /** The secret key of the cluster's cursors, or `null` in virtual time. */
+  readonly cursorKey: string | null;
   /**
    * The shared-memory read cache, or `null` if there is none, in which case every read is a
    * message.

@@ -29,8 +29,8 @@ export interface Page<Item> {
   /** The items on this page, in the order of the listing. */
   readonly items: Item[];
   /**
-   * The cursor for the next page, or `null` if this is the last page. It is a URL-safe string that
-   * stays valid across restarts and in other processes.
+   * The cursor for the next page, or `null` if this is the last page. It is an encrypted, URL-safe
+   * string that stays valid across restarts and in other processes of the same cluster or table.
    */
   readonly cursor: string | null;
 }
@@ -65,6 +65,7 @@ export async function readPage<Found>(
   { cursor = null, limit = LIMIT_DEFAULT }: PageOptions,
 ): Promise<Page<Found>> {
   checkInteger('limit', limit, 1, LIMIT_MAX);
+  if (scope.cipher?.hasKey === false) await scope.cipher.load?.();
   const after = cursor === null || ignoresCursor ? null : decodeCursor(scope, cursor);
   const items: Found[] = [];
   // One extra item tells whether another page follows, so that the last page is never empty.

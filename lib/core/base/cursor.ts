@@ -1,8 +1,8 @@
 /**
- * Pagination cursors. A cursor is the position of a page's last item, encoded as base64url. It refers
+ * Pagination cursors. A cursor is the position at which a page has ended, encoded as base64url. It refers
  * to no state in any process, so it stays valid across restarts.
  *
- * | bytes | contents |
+ * | bytes | contents of a plain cursor |
  * | --- | --- |
  * | 1 | the format: 1 for ascending order, 2 for descending order |
  * | 4 | a hash of the collection |
@@ -10,8 +10,13 @@
  * | any | the position |
  * | 4 | a checksum of all preceding bytes |
  *
- * Invariant: a cursor only narrows the range that the caller asked for. The checksum detects
- * accidents, not forgery, but even a forged cursor cannot reach items outside that range.
+ * A position contains a key and indexed values, which the holder of the cursor may not be allowed to see. A store
+ * with a key therefore returns format 3. That is the byte 3, followed by the encryption of a plain cursor, which is
+ * first padded with the byte 0x80 and zeros to hide its exact length. Plain cursors are still accepted, because
+ * applications have stored them. The simulators have no key, so that a seed determines their cursors.
+ *
+ * Invariant: a cursor only narrows the range that the caller asked for. A plain cursor can be forged, but even
+ * then it cannot reach items outside that range.
  */
 import { RingletError } from '../errors.ts';
 import type { KeyOrder } from './address.ts';
@@ -19,6 +24,18 @@ import { decodeBase64Url, encodeBase64Url } from './base64url.ts';
 import { binaryStringOf, bytesOfText, writeBinaryString } from './bytes.ts';
 import { show } from './check.ts';
 import { hashBytes, hashString } from './hash.ts';
+
+/** The authenticated encryption of cursors, which the host supplies. */
+export interface CursorCipher {
+  /** False for a table of an earlier format that this client may not write to. */
+  readonly hasKey: boolean;
+  /** Looks for a key that another client has stored since. */
+  readonly load?: (() => Promise<void>) | undefined;
+  /** @param isRepeatable True if equal inputs must give equal results. */
+  encrypt(plain: Uint8Array, isRepeatable: boolean): Uint8Array;
+  /** Returns `null` unless the message was encrypted with the same key. */
+  decrypt(message: Uint8Array): Uint8Array | null;
+}
 
 /** The listing that a cursor belongs to. */
 export interface CursorScope {
@@ -29,9 +46,16 @@ export interface CursorScope {
   readonly order: KeyOrder;
   /** The maximum length in bytes of an item's sort key, which a cursor stores as its position. */
   readonly positionBytesMax: number;
+  readonly cipher: CursorCipher | undefined;
 }
 
 const formatOf: Readonly<Record<KeyOrder, number>> = { ascending: 1, descending: 2 };
+
+const ENCRYPTED_FORMAT = 3;
+const PADDING_MARK = 0x80;
+const PADDED_BYTES = 16;
+/** An upper bound of what the format byte, the padding and the cipher add. */
+const ENCRYPTION_BYTES_MAX = 64;
 
 const COLLECTION_OFFSET = 1;
 const SELECTION_OFFSET = 5;
@@ -49,8 +73,25 @@ const selectionNames: Readonly<Record<CursorScope['kind'], string>> = {
   queue: '`state`',
 };
 
-/** @param position A binary string. */
-export function encodeCursor(scope: CursorScope, position: string): string {
+/**
+ * @param position A binary string.
+ * @param isHidden True if the caller was not given the item at this position. Each such cursor is different,
+ * because a client that compares the responses to forged cursors could otherwise search for the hidden keys.
+ */
+export function encodeCursor(scope: CursorScope, position: string, isHidden = false): string {
+  const plain = plainCursorOf(scope, position);
+  if (scope.cipher?.hasKey !== true) return encodeBase64Url(plain);
+  const padded = new Uint8Array(PADDED_BYTES * Math.ceil((plain.length + 1) / PADDED_BYTES));
+  padded.set(plain);
+  padded[plain.length] = PADDING_MARK;
+  const message = scope.cipher.encrypt(padded, !isHidden);
+  const bytes = new Uint8Array(1 + message.length);
+  bytes[0] = ENCRYPTED_FORMAT;
+  bytes.set(message, 1);
+  return encodeBase64Url(bytes);
+}
+
+function plainCursorOf(scope: CursorScope, position: string): Uint8Array {
   const end = POSITION_OFFSET + position.length;
   const bytes = new Uint8Array(end + CHECKSUM_BYTES);
   const view = new DataView(bytes.buffer);
@@ -59,7 +100,7 @@ export function encodeCursor(scope: CursorScope, position: string): string {
   view.setUint32(SELECTION_OFFSET, hashString(scope.selection, HASH_SEED));
   writeBinaryString(bytes, POSITION_OFFSET, position);
   view.setUint32(end, hashBytes(bytes, HASH_SEED, 0, end));
-  return encodeBase64Url(bytes);
+  return bytes;
 }
 
 /**
@@ -69,11 +110,12 @@ export function encodeCursor(scope: CursorScope, position: string): string {
  */
 export function decodeCursor(scope: CursorScope, cursor: unknown): string {
   if (typeof cursor !== 'string') throw malformed(`got ${show(cursor)}, expected a string`);
-  const bytesMax = POSITION_OFFSET + scope.positionBytesMax + CHECKSUM_BYTES;
+  const bytesMax = POSITION_OFFSET + scope.positionBytesMax + CHECKSUM_BYTES + ENCRYPTION_BYTES_MAX;
   if (cursor.length > Math.ceil((bytesMax * 4) / 3)) {
     throw malformed(`it has ${cursor.length} characters, which is more than any cursor has`);
   }
-  const bytes = decodeBase64Url(cursor) ?? new Uint8Array(0);
+  const given = decodeBase64Url(cursor) ?? new Uint8Array(0);
+  const bytes = given[0] === ENCRYPTED_FORMAT ? decrypt(scope, given) : given;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const end = bytes.length - CHECKSUM_BYTES;
   if (end <= POSITION_OFFSET || view.getUint32(end) !== hashBytes(bytes, HASH_SEED, 0, end)) {
@@ -89,6 +131,12 @@ export function decodeCursor(scope: CursorScope, cursor: unknown): string {
     throw foreign('it belongs to a listing in the opposite direction (`reverse`)');
   }
   return binaryStringOf(bytes.subarray(POSITION_OFFSET, end));
+}
+
+function decrypt({ cipher }: CursorScope, cursor: Uint8Array): Uint8Array {
+  const padded = cipher?.decrypt(cursor.subarray(1));
+  if (!padded) throw malformed('it is truncated or modified, or is from another cluster or table');
+  return padded.subarray(0, padded.lastIndexOf(PADDING_MARK));
 }
 
 function collectionHashOf({ kind, name }: CursorScope): number {

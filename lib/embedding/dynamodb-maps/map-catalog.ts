@@ -26,7 +26,6 @@ import {
   type DeclaredIndexes,
   hasNestedPath,
   hasUniqueIndex,
-  IndexLevel,
   indexLevelOf,
   withNestedIndexesReplaced,
 } from '../../maps/contract/format/map-index.ts';
@@ -35,13 +34,7 @@ import type { ItemScan } from '../../maps/contract/store/item-reads.ts';
 import { withoutQueueSuffix } from '../../maps/contract/store/queue-maps.ts';
 import { mergeRecords } from './emptied-table.ts';
 import { uniqueUnsupportedError } from './table-errors.ts';
-import {
-  ARCHIVE_FORMAT_VERSION,
-  INDEX_STATE_FORMAT_VERSION,
-  PARTIAL_FORMAT_VERSION,
-  type TableRecord,
-  UNIQUE_FORMAT_VERSION,
-} from './table-format.ts';
+import type { TableRecord } from './table-format.ts';
 import type { TableRecords } from './table-records.ts';
 import type { Call } from './table-requests.ts';
 
@@ -124,18 +117,11 @@ export class MapCatalog {
   readonly queueMaps = new Set<string>();
   readonly removals = new IndexRemovals();
   private readonly records: TableRecords;
-  private readonly raiseFormat: (version: number, call: Call) => Promise<void>;
   private readonly known = new Map<string, CachedMap>();
   private readonly onEmptied: (call: Call) => Promise<void>;
   private readonly queue = new KeyQueue({ time: hostTime });
 
-  constructor(
-    records: TableRecords,
-    leaseMs: number,
-    onEmptied: (call: Call) => Promise<void>,
-    raiseFormat: (version: number, call: Call) => Promise<void>,
-  ) {
-    this.raiseFormat = raiseFormat;
+  constructor(records: TableRecords, leaseMs: number, onEmptied: (call: Call) => Promise<void>) {
     this.records = records;
     this.leaseMs = leaseMs;
     this.onEmptied = onEmptied;
@@ -268,23 +254,14 @@ export class MapCatalog {
       if (map === found) break;
       if (found === NO_MAP) map = { ...map, origin: records.newEtag() };
       if (this.lacksGuards(name, map)) {
-        await this.raiseFormat(ARCHIVE_FORMAT_VERSION, call);
         const informedMs = Math.ceil(hostTime.wallMs + 2 * this.leaseMs + CLOCK_SKEW_MS);
         map = { ...map, archivesFromMs: found === NO_MAP ? 0 : informedMs };
       }
-      if (
-        map.dropped.some(({ failure }) => failure !== undefined) ||
-        map.indexes.some(({ isImported }) => isImported)
-      )
-        await this.raiseFormat(INDEX_STATE_FORMAT_VERSION, call);
       if (hasUniqueIndex(map)) {
         // This read reveals whether the server supports transactions.
         await records.getIsolated([location], call);
         if (!records.hasTransactions) throw uniqueUnsupportedError();
-        await this.raiseFormat(UNIQUE_FORMAT_VERSION, call);
       }
-      if (indexLevelOf(map) === IndexLevel.foldedOrPartial)
-        await this.raiseFormat(PARTIAL_FORMAT_VERSION, call);
       const value = encode(map);
       const record = records.next(before, { value, expiresMs: NO_EXPIRY });
       before = await records.put({ location, before, record }, call);

@@ -18,8 +18,9 @@
  * Format 2 added archived tombstones, `g`, and the prefix of a queue's map records
  * (`map-catalog.ts`). Format 3 added `failure` and `isImported` to index definitions. Format 4 added unique
  * indexes, with their claim records (`claim-records.ts`) and another prefix of map records. Format 5 added
- * folded and partial indexes, again with a prefix. A table of an earlier format is valid as it is, and
- * its format is raised just before the first write that needs it.
+ * folded and partial indexes, again with a prefix. Format 6 added `cursorKey` to the settings, and the entries
+ * for paths through arrays, again with a prefix. A table of an earlier format is valid as it is, and the first
+ * store that may write to it raises its format.
  *
  * Any change to this format, or to the hash that assigns partitions, must raise
  * {@link FORMAT_VERSION}.
@@ -40,16 +41,7 @@ import { RingletError } from '../../core/errors.ts';
 import { createMembers, createRing, type Ring } from '../../core/ring/ring.ts';
 import type { Item, ItemLocation, ItemValue } from '../../maps/contract/format/item.ts';
 
-export const FORMAT_VERSION = 5;
-
-/** The format of a new table, which earlier releases can open until it has a newer kind of index. */
-export const INITIAL_FORMAT_VERSION = 3;
-
-/** The formats that introduced archived tombstones, failed indexes, unique indexes, and folded or partial ones. */
-export const ARCHIVE_FORMAT_VERSION = 2;
-export const INDEX_STATE_FORMAT_VERSION = 3;
-export const UNIQUE_FORMAT_VERSION = 4;
-export const PARTIAL_FORMAT_VERSION = 5;
+export const FORMAT_VERSION = 6;
 
 export type Attributes = Record<string, AttributeValue>;
 

@@ -17,17 +17,13 @@ import {
   type TableDescription,
   UpdateTimeToLiveCommand,
 } from '@aws-sdk/client-dynamodb';
+import { newCursorKey } from '../../../workers/system/cursor-key.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import { problemOf, RingletError } from '../../core/errors.ts';
 import { fitPartitions, isOwnItem } from './emptied-table.ts';
 import { rejectionOf } from './table-errors.ts';
-import {
-  FORMAT_VERSION,
-  INITIAL_FORMAT_VERSION,
-  SETTINGS_KEY,
-  TIME_TO_LIVE,
-} from './table-format.ts';
+import { type Attributes, FORMAT_VERSION, SETTINGS_KEY, TIME_TO_LIVE } from './table-format.ts';
 import type { Call, TableRequests } from './table-requests.ts';
 
 /** The settings that the first store to open a table saves in it. */
@@ -36,8 +32,13 @@ export interface TableSettings {
   readonly indexDelayMs: number;
 }
 
+interface StoredSettings extends TableSettings {
+  /** The secret key of the table's cursors, or `null` if the table has an earlier format. */
+  readonly cursorKey: string | null;
+}
+
 /** The stored settings, and what is known about the server. */
-export interface OpenedTable extends TableSettings {
+export interface OpenedTable extends StoredSettings {
   /** False if the server's TTL must not be used, so that stores remove old records themselves. */
   readonly hasSafeTtl: boolean;
 }
@@ -75,30 +76,41 @@ export async function setUpTable(setup: Setup, wanted: TableSettings): Promise<O
   const hasSafeTtl = !table.TableArn?.startsWith('arn:scylla:');
   await (hasSafeTtl ? checkTimeToLive(setup) : disableTimeToLive(setup));
   warnOfReplicas(setup, table);
-  return { ...settings, hasSafeTtl };
+  const cursorKey = settings.cursorKey ?? (await upgrade(setup, settings));
+  return { ...settings, cursorKey, hasSafeTtl };
 }
 
-/** Raises a table's format to at least `version`, so that releases without that format reject it. */
-export async function raiseFormat(
-  requests: TableRequests,
-  version: number,
-  call: Call,
-): Promise<void> {
-  const { table: TableName } = requests;
-  const get = new GetItemCommand({ TableName, Key: SETTINGS_KEY, ConsistentRead: true });
-  const { Item } = await requests.read<GetItemCommandOutput>(get, call);
-  if (Item?.format === undefined || Number(Item.format.N) >= version) return;
-  const format = { N: String(version) };
+/**
+ * Raises a table to the current format, which earlier releases reject, and returns its key. The result is `null` if
+ * the write fails, because a client that may only read must still open the table.
+ */
+async function upgrade(setup: Setup, settings: TableSettings): Promise<string | null> {
+  const { requests, nextCall } = setup;
+  const Item = settingsItemOf(settings, newCursorKey());
   const put = new PutItemCommand({
-    TableName,
-    Item: { ...Item, format },
+    TableName: requests.table,
+    Item,
     ConditionExpression: '#format < :format',
     ExpressionAttributeNames: { '#format': 'format' },
-    ExpressionAttributeValues: { ':format': format },
+    ExpressionAttributeValues: { ':format': Item.format! },
   });
-  await requests.write(put, call).catch((error: unknown) => {
-    if (rejectionOf(error, 'ConditionalCheckFailedException') === null) throw error;
-  });
+  // Another process may have stored its key first, so the stored one is read in any case.
+  await requests.write(put, nextCall()).catch(() => {});
+  return readCursorKey(requests, nextCall());
+}
+
+export async function readCursorKey(requests: TableRequests, call: Call): Promise<string | null> {
+  const settings = await readSettings({ requests, nextCall: () => call, mayCreate: false });
+  return settings?.cursorKey ?? null;
+}
+
+function settingsItemOf(
+  { partitions, indexDelayMs }: TableSettings,
+  cursorKey: string,
+): Attributes {
+  const numbers = Object.entries({ format: FORMAT_VERSION, partitions, indexDelayMs });
+  const own = Object.fromEntries(numbers.map(([name, value]) => [name, { N: String(value) }]));
+  return { ...SETTINGS_KEY, ...own, cursorKey: { S: cursorKey } };
 }
 
 async function findTable(setup: Setup): Promise<TableDescription> {
@@ -166,7 +178,7 @@ function checkKeys({ requests }: Setup, table: TableDescription): void {
   throw new RingletError('RINGLET_TABLE', problem, { advice: ownTableAdvice });
 }
 
-async function readSettings({ requests, nextCall }: Setup): Promise<TableSettings | null> {
+async function readSettings({ requests, nextCall }: Setup): Promise<StoredSettings | null> {
   const input = { TableName: requests.table, Key: SETTINGS_KEY, ConsistentRead: true };
   const { Item } = await requests.read<GetItemCommandOutput>(new GetItemCommand(input), nextCall());
   if (Item?.format?.N === undefined) return null;
@@ -175,14 +187,18 @@ async function readSettings({ requests, nextCall }: Setup): Promise<TableSetting
     const advice = 'Upgrade Ringlet to the release that wrote this table, or a later one.';
     throw new RingletError('RINGLET_FORMAT_NEWER', problem, { advice });
   }
-  return { partitions: Number(Item.partitions?.N), indexDelayMs: Number(Item.indexDelayMs?.N) };
+  return {
+    partitions: Number(Item.partitions?.N),
+    indexDelayMs: Number(Item.indexDelayMs?.N),
+    cursorKey: Item.cursorKey?.S ?? null,
+  };
 }
 
 /**
  * Stores the settings of a table that has none. Other processes may do so concurrently. The table
  * must be empty, or contain only what stores have written since it was emptied.
  */
-async function claim(setup: Setup, wanted: TableSettings): Promise<TableSettings> {
+async function claim(setup: Setup, wanted: TableSettings): Promise<StoredSettings> {
   const { requests, nextCall } = setup;
   const { table: TableName } = requests;
   const scan = new ScanCommand({ TableName, Limit: SAMPLE_COUNT, ConsistentRead: true });
@@ -203,11 +219,10 @@ async function claim(setup: Setup, wanted: TableSettings): Promise<TableSettings
 /** Stores the settings unless the table already has some. */
 async function addSettings(
   { requests, nextCall }: Setup,
-  { partitions, indexDelayMs }: TableSettings,
+  settings: TableSettings & Partial<StoredSettings>,
 ): Promise<void> {
-  const numbers = Object.entries({ format: INITIAL_FORMAT_VERSION, partitions, indexDelayMs });
-  const own = Object.fromEntries(numbers.map(([name, value]) => [name, { N: String(value) }]));
-  const input = { TableName: requests.table, Item: { ...SETTINGS_KEY, ...own } };
+  const Item = settingsItemOf(settings, settings.cursorKey ?? newCursorKey());
+  const input = { TableName: requests.table, Item };
   const put = new PutItemCommand({ ...input, ConditionExpression: 'attribute_not_exists(p)' });
   await requests.write(put, nextCall()).catch((error: unknown) => {
     if (rejectionOf(error, 'ConditionalCheckFailedException') === null) throw error;
@@ -215,15 +230,16 @@ async function addSettings(
 }
 
 /**
- * Stores the settings of an open store again after its table was emptied.
+ * Stores the settings of an open store again after its table was emptied, and returns the key that
+ * the table has now.
  *
  * @throws {RingletError} RINGLET_TABLE if the table has since been opened with other settings
  */
 export async function restoreSettings(
   requests: TableRequests,
-  own: TableSettings,
+  own: StoredSettings,
   call: Call,
-): Promise<void> {
+): Promise<string | null> {
   const setup = { requests, nextCall: () => call, mayCreate: false };
   await addSettings(setup, own);
   const stored = (await readSettings(setup)) ?? own;
@@ -233,6 +249,7 @@ export async function restoreSettings(
     const advice = 'Close this store, and open the table again.';
     throw new RingletError('RINGLET_TABLE', problem, { advice });
   }
+  return stored.cursorKey;
 }
 
 /**

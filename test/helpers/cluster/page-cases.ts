@@ -37,7 +37,11 @@ function queryOn(fieldCount: number) {
     const tuple = fc.array(fieldValue, { minLength: 1, maxLength: fieldCount - equals.length });
     const bound = fc.option(fc.oneof(fieldValue, tuple), { freq: 2, nil: undefined });
     const bounds = fc.record({ gt: bound, gte: bound, lt: bound, lte: bound }, some);
-    const index = fc.record({ index: fc.constant('i'), reverse: fc.boolean() });
+    const index = fc.record({
+      index: fc.constant('i'),
+      mixedTypes: fc.constant(true),
+      reverse: fc.boolean(),
+    });
     const leading = equals.length > 0 ? { equals } : {};
     return fc.tuple(index, bounds).map((parts) => Object.assign({}, leading, ...parts));
   });

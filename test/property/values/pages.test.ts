@@ -4,7 +4,9 @@ import test from 'ava';
 import { type CursorScope, decodeCursor, encodeCursor } from '../../../lib/core/base/cursor.ts';
 import { json } from '../../../lib/index.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { CursorKey } from '../../../workers/system/cursor-key.ts';
 import { allPages, checkPages, pageCase } from '../../helpers/cluster/page-cases.ts';
+import { readText } from '../../helpers/project/project-files.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import '../../helpers/runner/same-cases.ts';
 
@@ -87,7 +89,7 @@ test('a forged cursor cannot widen the range of a listing', async (t) => {
     ['ascending', 'a'],
     ['descending', 'e'],
   ] as const) {
-    const cursor = encodeCursor({ ...scope, selection: 'group ', order }, position);
+    const cursor = encodeCursor({ ...plainScope, selection: 'group ', order }, position);
     const options = { gte: 'c', lte: 'c', reverse: order === 'descending', cursor };
     const { items } = await cluster.settle(map.page(options));
     t.deepEqual(
@@ -97,18 +99,31 @@ test('a forged cursor cannot widen the range of a listing', async (t) => {
   }
 });
 
-const scope: CursorScope = {
+const plainScope: CursorScope = {
   kind: 'map',
   name: 'm',
   selection: '',
   order: 'ascending',
   positionBytesMax: 40,
+  cipher: undefined,
 };
+const encryptedScope = { ...plainScope, cipher: new CursorKey('5a'.repeat(64)) };
+
+test('a stored cursor of each format holds its position', (t) => {
+  for (const [order, cursor] of JSON.parse(readText('test/data/cursor-formats.json')))
+    t.is(decodeCursor({ ...encryptedScope, order }, cursor), 'tea\x80\0');
+});
 
 testProp(
   'a cursor is URL-safe and holds its position, and any truncation or edit is rejected',
-  [fc.uint8Array({ minLength: 1, maxLength: 40 }), fc.nat(), fc.string({ maxLength: 2 })],
-  (t, bytes, place, replacement) => {
+  [
+    fc.uint8Array({ minLength: 1, maxLength: 40 }),
+    fc.nat(),
+    fc.string({ maxLength: 2 }),
+    fc.boolean(),
+  ],
+  (t, bytes, place, replacement, isEncrypted) => {
+    const scope = isEncrypted ? encryptedScope : plainScope;
     const position = String.fromCharCode(...bytes);
     const cursor = encodeCursor(scope, position);
     t.is(encodeURIComponent(cursor), cursor);

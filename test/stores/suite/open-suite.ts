@@ -27,6 +27,7 @@ import { testPartialIndexes } from './partial-indexes.ts';
 import { testQueryModel } from './query-model.ts';
 import { testQueueNames } from './queue-names.ts';
 import { testRecordedKeyTypes } from './recorded-key-types.ts';
+import { testSecretCursors } from './secret-cursors.ts';
 import { testSqliteModel } from './sqlite-model.ts';
 import { testSuspiciousCalls } from './suspicious-calls.ts';
 import { testTransactions } from './transactions.ts';
@@ -56,6 +57,7 @@ const topics = [
   testPartialIndexes,
   testArrayPaths,
   testPages,
+  testSecretCursors,
   testQueryModel,
   testSqliteModel,
   testFilters,

@@ -140,7 +140,7 @@ test('tables and items of other applications and of later releases are not modif
   await createTable('filled', 'B');
   await putItem('filled', 'user', 'ann');
   await t.throwsAsync(storeOn(server, 'filled'), { code, message: /items of another application/ });
-  await putItem('filled', 'ringlet', '\0', { format: { N: '6' } });
+  await putItem('filled', 'ringlet', '\0', { format: { N: '7' } });
   await t.throwsAsync(storeOn(server, 'filled'), { code: 'RINGLET_FORMAT_NEWER' });
 
   await using store = await storeOn(server, 'mixed');

@@ -1,10 +1,12 @@
-/** Tests that archived tables of all formats open, and that a format is raised only when necessary. */
+/** Tests that archived tables of all formats open, and are raised to the current one. */
 import { GetItemCommand, PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb';
 import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
 import { FORMAT_VERSION, SETTINGS_KEY } from '../../../lib/embedding/dynamodb-maps/table-format.ts';
+import { indexesOf } from '../../../lib/maps/api/internal.ts';
 import { readText } from '../../helpers/project/project-files.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import test from '../../helpers/runner/serial.ts';
+import { InterceptedClient, refusal } from '../../helpers/table/intercepted-client.ts';
 import { catalogRecordOf } from '../../helpers/table/table-contents.ts';
 import { clientOf, startOwnServer, storeOn } from '../../helpers/table/table-servers.ts';
 
@@ -16,10 +18,14 @@ test.after.always(() => server[Symbol.asyncDispose]());
 const fromText = (name: string, value: unknown) =>
   name === 'B' ? Buffer.from(value as string, 'base64') : value;
 
-async function openArchive(TableName: string, format: number) {
+async function createArchive(TableName: string, format: number): Promise<void> {
   await (await storeOn(server, TableName)).close();
   for (const Item of JSON.parse(readText(`test/threads/table/format-${format}.json`), fromText))
     await client.send(new PutItemCommand({ TableName, Item }));
+}
+
+async function openArchive(TableName: string, format: number) {
+  await createArchive(TableName, format);
   return storeOn(server, TableName, { indexDelayMs: undefined });
 }
 
@@ -37,6 +43,7 @@ for (let format = 1; format <= FORMAT_VERSION; format++) {
     const keys = ['assam', ['green', 'sencha'], 'oolong', Uint8Array.of(255, 0)] as const;
     t.deepEqual(await store.maps(), [
       ...(format >= 5 ? ['lines'] : []),
+      ...(format >= 6 ? ['orders'] : []),
       ...(format >= 4 ? ['people'] : []),
       ...(format >= 2 ? ['q'] : []),
       'tées',
@@ -51,21 +58,16 @@ for (let format = 1; format <= FORMAT_VERSION; format++) {
     }
     for (const key of keys) await teas.update(key, (tea) => ({ cups: -tea!.cups }));
     t.is((await client.send(new ScanCommand({ TableName }))).Count, Count);
-    t.is(await formatOf(TableName), format);
+    t.is(await formatOf(TableName), FORMAT_VERSION);
   });
 }
 
-test('a table of format 2 keeps its jobs, and is raised to format 3 by its first failed index', async (t) => {
+test('a table of format 2 keeps its jobs', async (t) => {
   await using store = await openArchive('raised', 2);
   const stop = new AbortController();
   await new JobQueue(store, 'q').work((task) => stop.abort(task), { signal: stop.signal });
   t.is(stop.signal.reason, 'brew');
   await new JobQueue(store, 'another').add('pour');
-  await store.map('pots').set('clay', { owner: { id: 1 } });
-  t.is(await store.map('pots', { indexes: { id: 'owner.id' } }).count({ index: 'id' }), 1);
-  t.is(await formatOf('raised'), 2);
-  await t.throwsAsync(store.map('pots', { indexes: { owner: 'owner' } }).count({ index: 'owner' }));
-  t.is(await formatOf('raised'), 3);
 });
 
 test('a failed index in a table of format 3 is rebuilt after its item was deleted', async (t) => {
@@ -78,13 +80,11 @@ test('a failed index in a table of format 3 is rebuilt after its item was delete
   t.deepEqual(await listOf(teas.keys({ index: 'origin' })), ['assam']);
 });
 
-test('a new table has format 3 until its first unique index, whose map record is not plain JSON', async (t) => {
+test('the record of a map with a unique index is not plain JSON', async (t) => {
   await using store = await storeOn(server, 'constrained');
   await store.map('plain', { indexes: { email: 'email' } }).set('ann', { email: 'a' });
-  t.is(await formatOf('constrained'), 3);
   const indexes = { email: { fields: 'email', unique: true } };
   await store.map('users', { indexes }).set('ann', { email: 'a' });
-  t.is(await formatOf('constrained'), 4);
   t.regex(await catalogRecordOf(client, 'constrained', 'users'), /^Format 4: \{/);
   t.regex(await catalogRecordOf(client, 'constrained', 'plain'), /^\{/);
 });
@@ -101,12 +101,9 @@ test('a table of format 4 enforces its complete and its failed unique index', as
   t.is(await people.count({ index: 'city' }), 1);
 });
 
-test('a folded or partial index raises a table to format 5, whose archive has one', async (t) => {
+test('a folded or partial index has the prefix of format 5, whose archive has one', async (t) => {
   await using store = await storeOn(server, 'partial');
-  await store.map('ids', { keyType: 'number' }).set(1, 1);
-  t.is(await formatOf('partial'), 3);
   await store.map('m', { indexes: { a: { fields: 'a', where: { b: 1 } } } }).set('k', {});
-  t.is(await formatOf('partial'), 5);
   t.regex(await catalogRecordOf(client, 'partial', 'm'), /^Format 5: \{/);
 
   await using archive = await openArchive('folded', 5);
@@ -116,4 +113,45 @@ test('a folded or partial index raises a table to format 5, whose archive has on
     ['ann', 2],
     ['ann', 10],
   ]);
+});
+
+test('a table of format 6 has a complete index through an array, and accepts its saved cursor', async (t) => {
+  await using store = await openArchive('nested', 6);
+  const orders = store.map('orders');
+  t.like(await indexesOf(orders), [{ isWhole: true }]);
+  const cursor = (await orders.get('cursor')) as string;
+  t.like((await orders.page({ index: 'sku', cursor })).items, [{ key: 'o2' }]);
+});
+
+test('stores that upgrade a table concurrently agree on the key of its cursors', async (t) => {
+  await createArchive('raced', 5);
+  const open = () => storeOn(server, 'raced', { indexDelayMs: undefined });
+  const stores = await Promise.all([open(), open(), open()]);
+  const pages = await Promise.all(stores.map((store) => store.map('tées').page({ limit: 1 })));
+  t.is(new Set(pages.map(({ cursor }) => cursor)).size, 1);
+  for (const store of stores) await store.close();
+});
+
+test('a store that may only read pages through an earlier format, and later uses its key', async (t) => {
+  const TableName = 'read-only';
+  await using filler = await storeOn(server, TableName);
+  const entries = Array.from({ length: 1100 }, (_, at) => [`k${1000 + at}`, at] as const);
+  await filler.map<number>('m').setMany(entries);
+  const { Item } = await client.send(new GetItemCommand({ TableName, Key: SETTINGS_KEY }));
+  const { cursorKey: _, ...settings } = Item!;
+  await client.send(new PutItemCommand({ TableName, Item: { ...settings, format: { N: '5' } } }));
+  const reader = new InterceptedClient(server.url);
+  reader.intercept = async (operation, _body, send) =>
+    /^(?:Get|Query|Describe)/.test(operation) ? send() : refusal('AccessDeniedException', 'denied');
+  await using store = await storeOn(server, TableName, { client: reader.client });
+  const map = store.map<number>('m');
+  const query = { filter: (value: number) => value >= 1050, limit: 1 };
+  // A plain cursor must not hold a rejected key, so the page does not end before its first match.
+  const { items, cursor } = await map.page(query);
+  t.like(items, [{ value: 1050 }]);
+
+  await using writer = await storeOn(server, TableName);
+  const next = await writer.map<number>('m').page({ ...query, cursor });
+  t.like((await map.page({ ...query, cursor: next.cursor })).items, [{ value: 1052 }]);
+  t.deepEqual((await map.page(query)).items, []);
 });

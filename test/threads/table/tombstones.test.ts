@@ -216,14 +216,11 @@ test('a queue in a table of format 1 keeps its jobs, and locks out earlier relea
   await earlier.map('q', { indexes: { line: ['priority', 'place'] } }).set('job', job);
   await earlier.map('numbers').set('gone', 1);
   await earlier.map('numbers').delete('gone');
-  const formatOf = async () => (await itemsUnder(TableName, /^ringlet$/))[0]!.format!.N;
-  t.is(await formatOf(), '1');
 
   await using store = await storeOn(server, TableName);
   const stop = new AbortController();
   await new JobQueue(store, 'q').work((task) => stop.abort(task), { signal: stop.signal });
   t.is(stop.signal.reason, 'ann');
-  t.is(await formatOf(), '2');
   const map = queueMapOf(store);
   await map.set('new', 1);
   await map.delete('new');

@@ -5,12 +5,11 @@ import test from 'ava';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import {
   asCopy,
+  CHECKSUM_FORMAT_VERSION,
   CLUSTER_FORMAT_VERSION,
-  CLUSTER_FORMAT_VERSION_MAX,
   type ClusterFile,
   findCluster,
   textOfCluster,
-  UNIQUE_FORMAT_VERSION,
 } from '../../../workers/directory/cluster-file.ts';
 import { searchCluster } from '../../../workers/directory/cluster-search.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
@@ -23,7 +22,7 @@ function archived(format: number): string {
   );
 }
 
-for (let format = 2; format <= CLUSTER_FORMAT_VERSION_MAX; format++) {
+for (let format = 2; format <= CLUSTER_FORMAT_VERSION; format++) {
   test(`cluster.json of format ${format} is read, and its nodes count as started`, (t) => {
     const folder = temporaryFolder(t);
     fs.writeFileSync(path.join(folder, 'cluster.json'), archived(format));
@@ -74,7 +73,7 @@ function archivedFile(folder: string, format: number): { file: string; cluster: 
   return { file, cluster: findCluster(folder)! };
 }
 
-for (const format of [CLUSTER_FORMAT_VERSION, UNIQUE_FORMAT_VERSION, CLUSTER_FORMAT_VERSION_MAX]) {
+for (let format = CHECKSUM_FORMAT_VERSION; format <= CLUSTER_FORMAT_VERSION; format++) {
   test(`a flipped bit in cluster.json of format ${format} never changes its meaning`, (t) => {
     const folder = quickFolder(t);
     const { file, cluster } = archivedFile(folder, format);

@@ -127,7 +127,7 @@ test('inspect reports a cleanly closed directory as intact, with its record coun
   const report = await inspect(t, copyOf(t, 'clean'));
   t.like(report, { verdict: 'sound', ownerPid: null });
   t.deepEqual(report.problems, []);
-  t.like(report.cluster, { format: 5, seed: 42, partitions: 64, replicationFactor: 3 });
+  t.like(report.cluster, { format: 8, seed: 42, partitions: 64, replicationFactor: 3 });
   t.deepEqual(
     report.nodes.map(({ id, weight }) => [id, weight]),
     [

@@ -35,6 +35,7 @@ test('a client uses one timer for request timeouts, however often nodes reject i
     down: [],
     faults: [],
     randomSeed: 1,
+    cursorKey: null,
     memory: null,
   });
   t.teardown(() => endpoint.close());
@@ -69,6 +70,7 @@ test('failover: a client that reconnects keeps the quorum exclusions that the ne
     faults: [],
     threadOf: [0, 0, 0],
     randomSeed: 1,
+    cursorKey: null,
     memory: null,
   };
   const endpoint = ClientEndpoint.attach({ ...state, address: clientAddress(0), links: [] });

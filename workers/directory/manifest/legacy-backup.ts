@@ -2,7 +2,7 @@
  * Finds the files that are missing from a backup of release 0.7.0 or earlier. Those releases opened such a
  * backup as long as enough replicas remained, so it causes a warning instead of counting as a torn copy.
  *
- * A backup of 0.8.0 that has lost its manifest looks the same, unless the cluster has had a unique index.
+ * A backup of 0.8.0 that has lost its manifest looks the same, unless its `cluster.json` has a format after 5.
  */
 import fs from 'node:fs';
 import path from 'node:path';

@@ -3,7 +3,7 @@
  *
  * A page stops after a fixed number of items. Its cursor then holds the last item that it has examined,
  * followed by a period and the rest of the offset, if there is any. A cursor may come from a URL, so it never
- * raises that number.
+ * raises that number. If the store has no key to encrypt such a cursor, the page continues until it is full.
  */
 
 import {
@@ -79,6 +79,7 @@ export class ItemFilter<T, K extends MapKey> implements LongFilter {
     async function* listMatches(after: string | null, count: number): Batches<Match<T, K>> {
       // The count includes one item of the next page.
       let leftCount = Math.max(EXAMINED_COUNT_MIN, EXAMINED_FACTOR * (offset + count - 1));
+      if (listing.scope.cipher?.hasKey === false) leftCount = Number.POSITIVE_INFINITY;
       let last: ListedRecord | undefined;
       for await (const batch of list(after, leftCount + 1)) {
         for (const found of batch) {
@@ -99,7 +100,7 @@ export class ItemFilter<T, K extends MapKey> implements LongFilter {
     const items = page.items.map(({ item }) => item);
     if (stop === undefined) return { items, cursor: page.cursor };
     const rest = this.offset > 0 ? `.${this.offset}` : '';
-    return { items, cursor: encodeCursor(listing.scope, positionOf(stop)) + rest };
+    return { items, cursor: encodeCursor(listing.scope, positionOf(stop), true) + rest };
   }
 
   /** Returns the item, unless it does not match or is skipped. */

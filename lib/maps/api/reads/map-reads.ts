@@ -304,7 +304,14 @@ export class MapReads {
       return first;
     };
     return {
-      scope: { kind: 'map', name, selection, order: range.order, positionBytesMax },
+      scope: {
+        kind: 'map',
+        name,
+        selection,
+        order: range.order,
+        positionBytesMax,
+        cipher: this.environment.cursorCipher,
+      },
       list,
       first: () =>
         reader.first === undefined || skippedCount > 0

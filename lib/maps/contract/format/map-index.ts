@@ -124,8 +124,8 @@ export function isSameDefinition(one: WantedIndex, other: WantedIndex): boolean 
 }
 
 /**
- * The newest kind of index in some definitions. Each level raises the format of a cluster, a table or an export
- * by one, because earlier releases would ignore what it adds.
+ * The newest kind of index in some definitions. Each level has its own format of stored definitions
+ * and of exports, because earlier releases would ignore what it adds.
  */
 export const IndexLevel = { plain: 0, unique: 1, foldedOrPartial: 2 } as const;
 export type IndexLevel = (typeof IndexLevel)[keyof typeof IndexLevel];

@@ -2,6 +2,7 @@
 
 import type { Client } from '../../../client/client.ts';
 import type { RecordKey } from '../../../core/base/address.ts';
+import type { CursorCipher } from '../../../core/base/cursor.ts';
 import type { Prng } from '../../../core/base/prng.ts';
 import type { HostTime } from '../../../core/base/time.ts';
 import type { Limits } from '../../../core/config/limits.ts';
@@ -49,6 +50,8 @@ export interface MapServices {
   /** Caps the rows that a listing reads in one step, so that tests with few items need many steps. @default none */
   readonly pageCountMax?: number | undefined;
   readonly queues?: QueueSupport;
+  /** Encrypts the cursors of listings. The simulators have none. */
+  readonly cursorCipher?: CursorCipher | undefined;
   /** Opens a snapshot of a store that has no sequencer. */
   readonly openSnapshot?: OpenSnapshot;
   /** The sequencer's change feed. Only the maps of a service have it (see `services.ts`). */

@@ -29,10 +29,8 @@ import {
   type DeclaredIndexes,
   type Duplicate,
   type FailedIndex,
-  type IndexLevel,
   indexesExcept,
   indexesNamed,
-  indexLevelOf,
   listIndexes,
   type MapIndex,
   nextId,
@@ -79,8 +77,6 @@ interface IndexDefinitionsOptions extends CollectionSource {
     sequenceNumber: number,
     settings: TimedSettings,
   ) => Promise<boolean>;
-  /** Makes earlier releases refuse the cluster's files. It is called before a newer kind of index is stored. */
-  readonly requireFormat: ((level: IndexLevel) => Promise<void>) | undefined;
   /** Acquires the lock of a key. The caller must {@link unlock} it. */
   readonly lock: (key: RecordKey, settings: TimedSettings) => Steps<void>;
   readonly unlock: (key: RecordKey) => void;
@@ -206,11 +202,6 @@ export class IndexDefinitions {
   *load(location: ListedRecord, settings: TimedSettings): Steps<void> {
     if (this.loadKeyTypeOnly(location)) return;
     this.setLoaded(location, yield* this.readDefinitions(location, settings));
-    const map = this.maps.get(location.recordKey.slice(INDEXED_PREFIX.length));
-    // The format is behind if `cluster.json` was replaced by an older copy. Earlier releases cannot parse
-    // the definitions either, so recovery neither waits for this nor fails because of it.
-    if (map && indexLevelOf(map) > 0)
-      this.options.requireFormat?.(indexLevelOf(map)).catch(() => {});
   }
 
   /**
@@ -326,9 +317,6 @@ export class IndexDefinitions {
     const present = this.presentOf(map, settings);
     const next = withIndexes(present, wanted);
     if (next === present) return;
-    const { requireFormat } = this.options;
-    const level = indexLevelOf(next);
-    if (level > 0 && requireFormat) yield* awaited(requireFormat(level));
     const sequenceNumber = yield* this.save(next, settings);
     for (const index of indexesExcept(next.indexes, present.indexes))
       this.declarations.set(index, sequenceNumber);
