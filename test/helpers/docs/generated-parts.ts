@@ -8,6 +8,7 @@ import type { ErrorCode } from '../../../lib/core/errors.ts';
 import { readText } from '../project/project-files.ts';
 import { parseSource, walk } from '../project/tidy-sources.ts';
 import { descriptionOf, tagsOf } from './doc-comments.ts';
+import { isInternal } from './public-declarations.ts';
 
 /** The cluster options that most applications set, which the configuration page lists first. */
 const commonOptions = [
@@ -111,16 +112,19 @@ export function configMembers(interfaceName: string): ConfigMember[] {
   if (declared === undefined || !ts.isInterfaceDeclaration(declared)) {
     throw new Error(`lib/core/config/ has no interface ${interfaceName}`);
   }
-  return declared.members.filter(ts.isPropertySignature).map((member) => {
-    const typeText = member.type?.getText().replace(/ \| undefined$/, '') ?? '';
-    const type = types.find(({ name }) => [name.text, `Given<${name.text}>`].includes(typeText));
-    const own = descriptionOf(member);
-    return {
-      name: member.name.getText(),
-      byDefault: tagsOf(member, 'default')[0] ?? '',
-      meaning: own === '' && type !== undefined ? descriptionOf(type) : own,
-    };
-  });
+  return declared.members
+    .filter(ts.isPropertySignature)
+    .filter((member) => !isInternal(member))
+    .map((member) => {
+      const typeText = member.type?.getText().replace(/ \| undefined$/, '') ?? '';
+      const type = types.find(({ name }) => [name.text, `Given<${name.text}>`].includes(typeText));
+      const own = descriptionOf(member);
+      return {
+        name: member.name.getText(),
+        byDefault: tagsOf(member, 'default')[0] ?? '',
+        meaning: own === '' && type !== undefined ? descriptionOf(type) : own,
+      };
+    });
 }
 
 function table(head: readonly string[], rows: readonly (readonly string[])[]): string {

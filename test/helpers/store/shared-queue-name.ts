@@ -8,6 +8,6 @@ export async function shareQueueName(store: MapStore, name: string, write: () =>
   await store.map(name).removeIndex('line');
   await write();
   const queue = new JobQueue(store, name);
-  await queue.counts();
+  await queue.add('task', { id: 'job' });
   return queue;
 }

@@ -4,9 +4,7 @@ import { HOUR_MS, type Suite, upTo } from './fixture.ts';
 
 const increment = (count = 0): number => count + 1;
 
-export function testKeptExpiry(suite: Suite): void {
-  const test = suite.needing('transactions');
-
+export function testKeptExpiry(test: Suite): void {
   test('each kind of change keeps the expiry by default', async (t, { one, name }) => {
     const map = one.map<number>(name);
     const changes = [
@@ -61,7 +59,7 @@ export function testKeptExpiry(suite: Suite): void {
     }
   });
 
-  suite('an update keeps the expiry that a concurrent one has just set', async (t, {
+  test('an update keeps the expiry that a concurrent one has just set', async (t, {
     one,
     name,
   }) => {

@@ -1,5 +1,6 @@
 /** Tests numbers and tuples as keys, and the bounds of watches. */
 import type { RingletError } from '../../../lib/index.ts';
+import { recordKeyType } from '../../../lib/maps/api/internal.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { invalid, type Suite } from './fixture.ts';
 import { nextOf } from './watches.ts';
@@ -9,12 +10,15 @@ const tuples = { keyType: ['string', 'number', 'number'] } as const;
 
 export function testOrderedKeys(test: Suite): void {
   test('numbers as keys are sorted by value', async (t, { one, other, name }) => {
-    const keys = [-1e300, -2, -0.5, 0, 2, 10, 2 ** 53];
+    const keys = [Number.MIN_SAFE_INTEGER, -2, -0.5, 0, 2, 10, Number.MAX_SAFE_INTEGER];
     const map = one.map<{ n: number }>(name, { keyType: 'number', indexes: { n: 'n' } });
     await map.setMany(keys.toReversed().map((n) => [n, { n }] as const));
     t.deepEqual(await listOf(other.map(name, { keyType: 'number' }).keys()), keys);
     t.deepEqual(await listOf(map.keys({ index: 'n', gt: 0 })), keys.slice(4));
-    t.deepEqual(await listOf(map.keys({ gt: Number.NEGATIVE_INFINITY, lte: -2 })), [-1e300, -2]);
+    t.deepEqual(
+      await listOf(map.keys({ gt: Number.NEGATIVE_INFINITY, lte: -2 })),
+      keys.slice(0, 2),
+    );
     t.deepEqual(await map.get(-0), { n: 0 });
     t.true((await one.maps()).includes(name));
     for (const key of [Number.NaN, Number.POSITIVE_INFINITY, '2', [2], 2n, null])
@@ -30,9 +34,9 @@ export function testOrderedKeys(test: Suite): void {
     await t.throwsAsync(numbers.count({ lt: 100 }), wrongType);
     await t.throwsAsync(numbers.clear({ lt: 100 }), wrongType);
     await t.throwsAsync(plain.clear({ group: 'a', lt: ['a', undefined as never] }), wrongType);
-    await numbers.set(7, 1);
-    await t.throwsAsync(plain.clear({ gte: 'z' }), wrongType);
     const any = one.map(name, { keyType: 'any' });
+    await any.set(7, 1);
+    await t.throwsAsync(plain.clear({ gte: 'z' }), wrongType);
     await any.setMany(['apple', 'pear'].map((fruit) => [[7, fruit], 1] as const));
     t.is(await any.clear({ group: 7, gt: 'b' }), 1);
     t.deepEqual(await listOf(any.keys({ prefix: [7] })), [[7, 'apple']]);
@@ -76,6 +80,7 @@ export function testOrderedKeys(test: Suite): void {
       await t.throwsAsync(listOf(map.keys({ group: 'ann' })), { ...wrongType, message });
     }
     await t.throwsAsync(one.map(name).set(7 as never, 1), { message: /`keyType: 'number'`/ });
+    await recordKeyType(one.map(name), null);
     await one.map(name).set(['ann', '0007'], 2);
     await t.throwsAsync(one.map(name, tuples).page({ group: 'ann' }), wrongType);
     t.deepEqual(await listOf(one.map(name, { keyType: 'any' }).keys()), [

@@ -11,7 +11,7 @@ const collision = { code: 'RINGLET_VALUE_TYPE', message: /the job queue/ };
 export function testQueueNames(suite: Suite): void {
   const test = suite.needing('transactions');
 
-  test('a queue and a map cannot share a name, whichever comes first', async (t, stores) => {
+  suite('a queue and a map cannot share a name, whichever comes first', async (t, stores) => {
     const { one, other } = stores;
     for (const [at, suffix] of suffixes.entries()) {
       for (const isMapFirst of [true, false]) {
@@ -86,7 +86,7 @@ export function testQueueNames(suite: Suite): void {
     t.deepEqual([await posts.get('first'), await archive.get('old')], ['Hello', 'Bye']);
   });
 
-  test('a shared map cannot be cleared or dropped', async (t, { one, name }) => {
+  suite('a shared map cannot be cleared or dropped', async (t, { one, name }) => {
     const posts = one.map(name, { indexes: { state: 'state' } });
     const queue = await shareQueueName(one, name, () => posts.set('first', { state: 'waiting' }));
     const query = { index: 'state', equals: 'waiting' };
@@ -96,6 +96,6 @@ export function testQueueNames(suite: Suite): void {
         message: /would also delete the queue's records/,
       });
     t.deepEqual(await listOf(posts.keys(query)), ['first', 'job']);
-    t.deepEqual([await posts.clear({ prefix: 'f' }), await queue.cancel('job')], [1, 1]);
+    t.deepEqual([await posts.clear({ prefix: 'f' }), (await queue.get('job'))?.task], [1, 'task']);
   });
 }

@@ -6,7 +6,7 @@
  *
  * Invariants:
  * 1. Only a current record rejects a call.
- * 2. A call whose keys suit the remembered type waits only for the client's first request for that map, and at most for
+ * 2. A call whose keys suit the remembered types waits only for the client's first request for that map, and at most for
  *    {@link WAIT_MS_MAX}. It passes if the record is unavailable.
  */
 import { showKey } from '../../../client/bucket/value-format.ts';
@@ -34,8 +34,10 @@ const ANSWER_MS = 1000;
 const ANSWER_COUNT_MAX = 10_000;
 
 interface Answer {
-  /** The last type that the map has recorded, or that this client has opened it with. */
-  signature: KeySignature | null;
+  /** The type that the map had recorded at the last request. */
+  recorded: KeySignature | null;
+  /** The last type with which this client has opened the map. */
+  expected: KeySignature | null;
   /** The time of the last request, or `null` before the first. */
   askedMs: number | null;
   /** The first request, while it is in flight. */
@@ -54,7 +56,7 @@ export type TypeCheck = Promise<void> | null;
 /** Call this when a map is opened. It may record its type at any time, and the client's other objects must notice. */
 export function expectKeyType({ items }: MapServices, { name, keys }: MapFormat): void {
   if (keys.signature !== undefined && items.host === null)
-    answerOf(items.indexes, name).signature = keys.signature;
+    answerOf(items.indexes, name).expected = keys.signature;
 }
 
 export class RecordedType {
@@ -106,7 +108,9 @@ export class RecordedType {
     const answer = answerOf(environment.items.indexes, format.name);
     if (answer.askedMs === null)
       answer.first = this.ask(answer).finally(() => (answer.first = null));
-    const isSuspect = this.mismatchOf(answer.signature, findMismatch) !== undefined;
+    const isSuspect = [answer.recorded, answer.expected].some(
+      (type) => this.mismatchOf(type, findMismatch) !== undefined,
+    );
     const asking = isSuspect ? this.ask(answer) : answer.first;
     if (asking !== null) return asking.then((recorded) => this.verify(recorded, findMismatch));
     if (environment.time.nowMs - answer.askedMs! >= ANSWER_MS) void this.ask(answer);
@@ -135,7 +139,7 @@ export class RecordedType {
     const settings = { ...this.settings, origin: undefined, location: undefined };
     const asking = items.indexes.keyTypeOf(this.format.name, settings).then(
       (recorded) => {
-        answer.signature = recorded ?? answer.signature;
+        answer.recorded = recorded;
         return recorded;
       },
       () => null,
@@ -149,7 +153,7 @@ function answerOf(store: IndexAccess, map: string): Answer {
   const byMap = answers.get(store)!;
   if (!byMap.has(map)) {
     if (byMap.size === ANSWER_COUNT_MAX) byMap.clear();
-    byMap.set(map, { signature: null, askedMs: null, first: null });
+    byMap.set(map, { recorded: null, expected: null, askedMs: null, first: null });
   }
   return byMap.get(map)!;
 }
