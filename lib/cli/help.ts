@@ -111,6 +111,7 @@ the cluster, only root can control or stop it.
 
 Examples:
   ringlet ctl --data ./data status
+  ringlet ctl --data ./data page
   ringlet ctl --data ./data partition 'a,b|c,d,e'
   ringlet ctl --data ./data --map users set ann 'Ann Lee'
   printf 'join f\\nwait\\n' | ringlet ctl --data ./data
@@ -187,8 +188,9 @@ Tests can change the faults, or empty all tables, while the server runs:
   curl -X PUT --json '{"staleReads":0.5}' http://127.0.0.1:8000/ringlet/faults
   curl -X DELETE http://127.0.0.1:8000/ringlet/items
 
-The server has no authentication or encryption. With --host 0.0.0.0, anyone who
-can reach its ports can read, change and delete all data.
+The server has no passwords or encryption. On Linux, it accepts only you and
+root. On other systems, and with --host 127.0.0.1, every user of the machine can
+read, change and delete all data. With --host 0.0.0.0, so can other machines.
 
 Examples:
   ringlet serve --data ./tables

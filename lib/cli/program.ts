@@ -95,6 +95,8 @@ const timeoutMs = durationMs('0ms', '1h', 'ms');
 const delayMs = durationMs('0ms', '1m', 'ms');
 const fraction = number(0, 1);
 
+const HOST_DESCRIPTION =
+  'address of the DynamoDB and Redis servers, which then accept all users (default: localhost, and on Linux only you and root)';
 const PAGE_DESCRIPTION = 'also serve the web UI on localhost (default port: any free port)';
 const RUNNING_DATA_DESCRIPTION = 'data directory of the running cluster (required)';
 const FAULT_SEED_DESCRIPTION = 'random seed that selects the requests that get faults';
@@ -176,6 +178,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
       `also serve the Redis protocol on localhost; 0 picks a free port (default port: ${REDIS_PORT})`,
       port,
     )
+    .option('--host <address>', HOST_DESCRIPTION)
     .option('--page [port]', PAGE_DESCRIPTION, port)
     .addOption(
       new Option(
@@ -263,7 +266,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
       `Redis port (default: ${REDIS_PORT}, or a free port if ${REDIS_PORT} is in use or --port is 0)`,
       port,
     )
-    .option('--host <address>', 'address to listen on (default: localhost only)')
+    .option('--host <address>', HOST_DESCRIPTION)
     .option('--data <dir>', 'data directory (default: a temporary directory, deleted on exit)')
     .addOption(new Option('--memory', 'keep all data in memory, which is faster').conflicts('data'))
     .addOption(

@@ -92,7 +92,7 @@ export async function serveCluster(
   });
   // The web UI opens before the addresses are printed, because scripts treat that line as the
   // signal that startup has succeeded.
-  await using _page = await openPage(pagePort, cluster, output, server);
+  await using _page = await openPage({ page: pagePort, host }, cluster, output, server);
   output.say(`DynamoDB ${server.url}  Redis ${server.redisUrl}`);
   if (redisPort === undefined && port !== 0 && !server.redisUrl.endsWith(`:${REDIS_PORT}`)) {
     output.remark(

@@ -76,7 +76,7 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
     target.checkCommand = commandCheck(cluster, collection, isDefault);
     await using _recording = given.history === false ? null : await recordRequests(cluster);
     await using server = await openServers(given, cluster, output);
-    await using _page = await openPage(given.page, cluster, output, server);
+    await using _page = await openPage(given, cluster, output, server);
     const files = given.data === undefined ? 'temporary data directory' : 'data directory';
     const isAsTyped = collection.kind === initialCollection(given, { maps, buckets }, true).kind;
     const difference = isAsTyped

@@ -92,6 +92,8 @@ test('the servers are ready when `start --background` returns, and closed when `
   t.is(await redis.set('tea', 'green'), 'OK');
   t.is((await fetch(`${url}/ringlet/faults`)).status, 200);
   t.is((await fetch(pageUrl)).status, 200);
+  t.is((await ctl(data, 'page')).stdout, `${pageUrl}\n`);
+  t.false(fs.readFileSync(logFile, 'utf8').includes(new URL(pageUrl).pathname));
   t.is((await ctl(data, 'kill', 'b,c')).status, 0);
   await t.throwsAsync(redis.set('tea', 'black'));
   t.regex((await start(t, data)).stderr, /already running/);

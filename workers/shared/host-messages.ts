@@ -100,6 +100,8 @@ export interface StopResponse {
 export interface HostMethods extends CommitMethods, ObserverMethods {
   /** Asks the host process to exit. It needs no handshake, so it also works after an upgrade. */
   stop(request: null): Promise<StopResponse>;
+  /** Returns the URL of the web UI that the host process serves, or `null`. It needs no handshake. */
+  pageUrl(request: null): Promise<string | null>;
   /**
    * The handshake, which must be the first call.
    *

@@ -234,6 +234,11 @@ export class ProcessClient implements CurrentHost {
     return this.call('stop', null);
   }
 
+  /** Returns the URL of the web UI that the host process serves, or `null`. */
+  pageUrl(): Promise<string | null> {
+    return this.call('pageUrl', null);
+  }
+
   close(): void {
     this.wire.close();
   }

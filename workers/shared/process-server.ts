@@ -29,6 +29,7 @@ import {
   ITEMS_CHANNEL,
   NOTIFICATION_CHANNEL,
 } from './host-messages.ts';
+import { findPageUrl } from './page-urls.ts';
 import { Relay } from './relay.ts';
 import type { SequencerTracers } from './sequencer-tracers.ts';
 import { handleStopRequest } from './stop-requests.ts';
@@ -37,7 +38,7 @@ import { FRAME_BYTES_MAX, Wire } from './wire.ts';
 
 /**
  * The maximum frame size before the handshake. The only valid frames at that point are the small
- * `join` and `stop` requests.
+ * `join`, `stop` and `pageUrl` requests.
  */
 const JOIN_BYTES_MAX = 4096;
 
@@ -187,6 +188,7 @@ export class ProcessServer {
       ...commits.methods,
       ...observers.methods,
       stop: async () => handleStopRequest(),
+      pageUrl: async () => findPageUrl(this.paths()),
       join: async ({ version, mayHost, ageMs }) => {
         checkVersion(version);
         const openedMs = hostTime.nowMs - (nonNegative(ageMs) ? ageMs : 0);

@@ -66,7 +66,10 @@ export async function runBackgroundProcess(
           process.exit(ExitStatus.Failed);
         });
         await using server = await openServers(given, cluster, output);
-        await using page = await openPage(given.page, cluster, output, server);
+        // The URL has a secret, so it is not logged.
+        const unlogged = { remark: (line = '') => void send({ type: 'remark', line }) };
+        await using page = await openPage(given, cluster, unlogged, server);
+        if (page !== null) log('The web UI is running, and `ringlet ctl page` prints its URL.');
         output.say(`${clusterLine(cluster.config)}; data directory ${cluster.dataDir}`);
         log(`Process ${process.pid} is ready.`);
         logEvents(cluster, terminal.output);

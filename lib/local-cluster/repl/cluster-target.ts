@@ -7,6 +7,7 @@ import {
   type KeyReport,
   readFailedIndexes,
 } from '../../../workers/internal.ts';
+import { findPageUrl } from '../../../workers/shared/page-urls.ts';
 import { bytes } from '../../core/base/codecs.ts';
 import { clusterQuorums, listingQuorum } from '../../core/config/replication.ts';
 import type { Cluster } from '../../index.ts';
@@ -72,6 +73,7 @@ export function replTargetOf(
     verify: (options) => cluster.verify(options),
     repair: (options) => cluster.repair(options),
     trace: (work) => cluster.trace(work, { useCoordinators: true }),
+    pageUrl: async () => findPageUrl([cluster.dataDir]),
     backup: (directory) => cluster.backup(directory),
   };
 }

@@ -169,6 +169,8 @@ export interface ReplTarget {
   verify(options?: VerifyOptions): Promise<VerifyReport>;
   repair(options?: RepairOptions): Promise<RepairResult>;
   trace<T>(work: () => Promise<T>): Promise<Trace<T>>;
+  /** Returns the URL of the cluster's web UI, or `null` if it has none. */
+  pageUrl?(): Promise<string | null>;
   backup(directory: string): Promise<{ readonly path: string; readonly bytes: number }>;
 }
 

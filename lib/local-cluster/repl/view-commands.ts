@@ -7,6 +7,7 @@ import { describeMemoryUse } from '../../core/base/memory-use.ts';
 import { LIST_LENGTH_MAX } from '../../core/base/short-list.ts';
 import type { RepairResult } from '../../index.ts';
 import { topologyOf } from '../../scenarios/topology.ts';
+import { InputError } from '../../terminal/exit.ts';
 import { formatTable, plural, round } from '../../terminal/output.ts';
 import type { ReplCommand, ReplCommands, ReplTarget } from './command.ts';
 import { nameOfItem } from './map-keys.ts';
@@ -31,7 +32,7 @@ const REPAIR_NOTE = [
   'true if all nodes are up and all replicas are now intact and identical.',
 ];
 
-/** Creates the commands `verify`, `repair`, `backup` and `stats`. */
+/** Creates the commands `verify`, `repair`, `backup`, `page` and `stats`. */
 export function viewCommands(target: ReplTarget): ReplCommands {
   const report = <Result extends object>(
     about: string,
@@ -61,6 +62,15 @@ export function viewCommands(target: ReplTarget): ReplCommands {
       async run(directory) {
         const result = await target.backup(directory!);
         return { text: [`Backed up to ${result.path} (${plural(result.bytes, 'byte')}).`], result };
+      },
+    },
+    page: {
+      about: 'print the URL of the web UI, which contains its secret',
+      async run() {
+        const url = (await target.pageUrl?.()) ?? null;
+        if (url === null)
+          throw new InputError('This cluster has no web UI. Start the cluster with --page.');
+        return { text: [url], result: { url } };
       },
     },
     stats: {

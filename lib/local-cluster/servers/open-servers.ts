@@ -11,6 +11,7 @@ import type { ServedCluster } from '../../testing/serve/serve.ts';
 export interface ServerArguments {
   readonly port?: number | true;
   readonly redisPort?: number | true;
+  readonly host?: string;
 }
 
 function hasServers({ port, redisPort }: ServerArguments): boolean {
@@ -39,7 +40,7 @@ export async function openServers(
   const { listen, remarkOnQuorums } = await import('../../testing/listen.ts');
   const port = given.port === true ? DYNAMO_PORT : (given.port ?? 0);
   const redisPort = given.redisPort === true ? REDIS_PORT : (given.redisPort ?? 0);
-  const server = await listen(cluster, { port, redisPort }, null, 'own');
+  const server = await listen(cluster, { port, redisPort, host: given.host }, null, 'own');
   const addresses = `DynamoDB ${server.url}  Redis ${server.redisUrl}`;
   if (output.isJson) output.remark(addresses);
   else output.say(addresses);

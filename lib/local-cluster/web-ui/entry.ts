@@ -17,11 +17,21 @@ export interface PageOptions {
    * it adds the Faults tab, where you can inject faults and see which requests they affected.
    */
   readonly server?: ServedCluster | undefined;
+  /**
+   * True to accept every user of the machine who has the URL, for example if the application runs as
+   * a service account. It matters only on Linux, because other systems cannot tell the users apart.
+   *
+   * @default false
+   */
+  readonly allowOtherUsers?: boolean | undefined;
 }
 
 /** A running web UI server, as returned by {@link openPage}. */
 export interface ClusterPage {
-  /** The URL to open in a browser, such as `http://127.0.0.1:40123/`. */
+  /**
+   * The URL to open in a browser, such as `http://127.0.0.1:40123/SECRET/`. Its random secret grants
+   * access to all data, so keep it out of logs that others can read.
+   */
   readonly url: string;
   /** Stops the web UI server and closes its connections. The cluster stays open. */
   close(): Promise<void>;
@@ -33,8 +43,8 @@ export interface ClusterPage {
  * Starts a web UI on localhost for monitoring the cluster, editing its data and injecting faults.
  * It is the same UI that `ringlet start --page` opens.
  *
- * The web UI has no authentication, so every user and process on this machine can use it. Other
- * machines cannot connect to it, and requests from other websites are rejected.
+ * Every request needs the secret in the returned URL. On Linux, it must also come from the user of
+ * this process or from root. Other machines cannot connect, and requests from other websites are rejected.
  *
  * @throws {RingletError} RINGLET_OPTION_INVALID or RINGLET_OPTION_UNKNOWN if an option is invalid
  * or unknown.
@@ -42,9 +52,14 @@ export interface ClusterPage {
  * @example console.log((await openPage(cluster)).url);
  */
 export async function openPage(cluster: Cluster, options: PageOptions = {}): Promise<ClusterPage> {
-  const { port = 0, server } = readOptions('openPage() option', options, {
+  const {
+    port = 0,
+    server,
+    allowOtherUsers = false,
+  } = readOptions('openPage() option', options, {
     port: true,
     server: true,
+    allowOtherUsers: true,
   });
   if (typeof Object(cluster).events?.on !== 'function') {
     throw invalidOption('cluster', cluster, 'the cluster that Cluster.open() resolves to');
@@ -53,5 +68,7 @@ export async function openPage(cluster: Cluster, options: PageOptions = {}): Pro
   if (server !== undefined && typeof Object(server).faultsMet !== 'function') {
     throw invalidOption('server', server, 'the server object that serve() returns');
   }
-  return PageServer.open(cluster, { port, server: server ?? null });
+  if (typeof allowOtherUsers !== 'boolean')
+    throw invalidOption('allowOtherUsers', allowOtherUsers, 'true or false');
+  return PageServer.open(cluster, { port, server: server ?? null, allowOtherUsers });
 }

@@ -8,7 +8,7 @@
  * | `POST /calls/act` | Applies the action in the body, such as `{"argument":{"type":"kill","nodes":["b"]}}` |
  * | `POST /calls/…` | The other calls in `calls.ts` |
  *
- * A request body may also contain the equivalent `code`, which the activity log shows to all
+ * The paths are relative to the web UI's URL. A request body may also contain the equivalent `code`, which the activity log shows to all
  * browsers. The underlying local HTTP server enforces access control.
  *
  * Invariants:
@@ -19,6 +19,7 @@
 
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { registerPageUrl } from '../../../workers/shared/page-urls.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
 import { hostOf, nodeNames } from '../../cluster/internal.ts';
 import { jsonLimitError } from '../../core/base/json-limits.ts';
@@ -56,6 +57,8 @@ interface PageServerOptions {
   readonly port?: number;
   /** The cluster's DynamoDB and Redis server, if it has one. */
   readonly server?: FaultInjectingServer | null;
+  /** True to accept every user of the machine who has the URL. */
+  readonly allowOtherUsers?: boolean;
 }
 
 export class PageServer {
@@ -65,6 +68,7 @@ export class PageServer {
   private readonly local: LocalHttpServer;
   private readonly activityLog: ActivityLog;
   private readonly isServed: boolean;
+  private readonly registration: Disposable;
   private readonly pages = new Set<ServerResponse>();
   /** The loop that sends views, or `null` while no browser is connected. */
   private sending: Promise<void> | null = null;
@@ -77,12 +81,12 @@ export class PageServer {
    */
   static async open(
     cluster: Cluster,
-    { port = 0, server = null }: PageServerOptions = {},
+    { port = 0, server = null, allowOtherUsers = false }: PageServerOptions = {},
   ): Promise<PageServer> {
     const opened = Promise.withResolvers<PageServer>();
     const handle = async (request: IncomingMessage, response: ServerResponse) =>
       (await opened.promise).handle(request, response);
-    const local = await LocalHttpServer.open({ port, files: pageFiles, handle });
+    const local = await LocalHttpServer.open({ port, files: pageFiles, handle, allowOtherUsers });
     opened.resolve(new PageServer(cluster, local, server));
     return opened.promise;
   }
@@ -108,18 +112,20 @@ export class PageServer {
     });
     this.isServed = server !== null;
     this.local = local;
+    this.registration = registerPageUrl(cluster.dataDir, local.url);
     this.activityLog = new ActivityLog(cluster.events, hostTime, () =>
       listZones(cluster.ring().members ?? []),
     );
   }
 
-  /** The URL of the web UI, such as `http://127.0.0.1:40123/`. */
+  /** The URL of the web UI, which contains its secret. */
   get url(): string {
     return this.local.url;
   }
 
   /** Stops the server and closes all connections. The cluster stays open. */
   close(): Promise<void> {
+    this.registration[Symbol.dispose]();
     this.load.switch(false);
     this.activityLog.close();
     return this.local.close();

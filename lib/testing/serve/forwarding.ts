@@ -1,6 +1,7 @@
-/** TCP port forwarding, which makes a local server reachable on additional ports. */
+/** TCP port forwarding, which makes the DynamoDB server reachable on additional ports. */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { closeServer, listenLocally } from './loopback.ts';
+import { dynamoRejection } from './rejections.ts';
 
 export class Forwarding {
   private readonly servers: Server[] = [];
@@ -14,7 +15,9 @@ export class Forwarding {
     const forwarding = new Forwarding();
     for (const port of ports) {
       const create = () => createServer((socket) => forwarding.join(socket, to));
-      const servers = await listenLocally(create, { port }).catch(() => []);
+      const servers = await listenLocally(create, { port, rejection: dynamoRejection }).catch(
+        () => [],
+      );
       forwarding.servers.push(...servers);
     }
     return forwarding;

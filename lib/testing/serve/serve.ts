@@ -10,7 +10,8 @@ export { ServedCluster, type ServeOptions } from './served-cluster.ts';
 
 /**
  * Starts DynamoDB-compatible and Redis-compatible servers for a cluster. By default they listen on
- * the loopback interface. They accept any credentials and any region.
+ * the loopback interface, and on Linux accept only the user of this process and root. They accept
+ * any credentials and any region.
  *
  * Open the cluster with `limits: { keyBytesMax: 8192 }`, because DynamoDB keys can be up to 3 KB.
  *

@@ -263,6 +263,8 @@ const guestImports = [
   'lib/maps/api/internal.ts',
   'lib/sim/internal.ts',
   'workers/internal.ts',
+  // An application loads this file with its web UI, which does not need the rest of `workers/internal.ts`.
+  'workers/shared/page-urls.ts',
   // These utilities would be in `lib/core/base/` if that layer could use Node.js modules.
   'workers/system/heap-limit.ts',
   'workers/system/host-time.ts',

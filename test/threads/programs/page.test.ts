@@ -26,9 +26,11 @@ interface Sent {
   readonly body?: string;
 }
 
+const root = new URL(page.url).pathname.slice(0, -1);
+
 /** Returns only the status, because the response may be an endless stream. */
 async function send(path: string, { method = 'GET', headers = {}, body = '' }: Sent = {}) {
-  const sent = request(new URL(page.url), { path, method, headers, agent: false });
+  const sent = request(new URL(page.url), { path: root + path, method, headers, agent: false });
   sent.end(body);
   const [answer] = (await once(sent, 'response')) as [IncomingMessage];
   answer.on('error', () => {});
@@ -80,6 +82,28 @@ test.serial(
     t.is(await send('/calls/act', { ...kill, headers: own }), 200);
     t.false(cluster.node('a').isUp);
     await cluster.node('a').restart();
+  },
+);
+
+test.serial(
+  'web UI: a request without the secret is rejected, and does not learn it',
+  async (t) => {
+    await using other = await openPage(cluster);
+    const wrong = new URL(other.url).pathname;
+    t.regex(wrong, /^\/[\da-f]{32}\/$/);
+    for (const start of ['/', wrong, `${root.slice(0, -1)}/`, `${root}0/`]) {
+      for (const [path, sent] of [
+        ['', {}],
+        ['view', {}],
+        ['calls/act', kill],
+      ] as const) {
+        const response = await fetch(`http://${host}${start}${path}`, sent);
+        t.is(response.status, 403, start + path);
+        t.false((await response.text()).includes(root));
+      }
+    }
+    t.true(cluster.node('a').isUp);
+    t.is((await fetch(page.url)).headers.get('referrer-policy'), 'same-origin');
   },
 );
 

@@ -101,7 +101,7 @@ export function showCluster(source: ViewSource): void {
     if (next === null) {
       setText(
         byId('summary'),
-        'The cluster is not responding. Its process may have exited. Reconnecting…',
+        'The cluster is not responding. If its process has restarted, open the new URL. Reconnecting…',
       );
       return;
     }

@@ -18,6 +18,7 @@ import { type FaultDraws, noFaults } from '../faults.ts';
 import { authorityOf, closeServer, listenLocally } from '../loopback.ts';
 import { MemoryBudget, serverBudgetOf } from '../memory-budget.ts';
 import { DYNAMO_PORT } from '../ports.ts';
+import { dynamoRejection } from '../rejections.ts';
 import { DynamoError } from './errors.ts';
 import {
   type ApiResponse,
@@ -135,7 +136,8 @@ export class DynamoServer {
       return server;
     };
     try {
-      return new DynamoServer(await listenLocally(create, { port, host }), namespaces);
+      const servers = await listenLocally(create, { port, host, rejection: dynamoRejection });
+      return new DynamoServer(servers, namespaces);
     } catch (error) {
       namespaces.close();
       throw error;

@@ -8,6 +8,7 @@ import { type FaultDraws, noFaults, undisturbed } from '../faults.ts';
 import { authorityOf, closeServer, listenLocally } from '../loopback.ts';
 import { MemoryBudget, serverBudgetOf } from '../memory-budget.ts';
 import { REDIS_PORT } from '../ports.ts';
+import { redisRejection } from '../rejections.ts';
 import type { ClientState } from './commands/command.ts';
 import { Connection, type ServerState } from './connection.ts';
 import { keyIn } from './key-names.ts';
@@ -93,7 +94,8 @@ export class RedisServer {
       server.maxConnections = CONNECTION_COUNT_MAX;
       return server;
     };
-    return new RedisServer(state, await listenLocally(create, { port, host }), sockets);
+    const servers = await listenLocally(create, { port, host, rejection: redisRejection });
+    return new RedisServer(state, servers, sockets);
   }
 
   private constructor(
