@@ -78,7 +78,8 @@ async function writePages(directory: string): Promise<void> {
   const advice = 'Choose a writable directory with --out.';
   const create = () => fs.mkdirSync(directory, { recursive: true });
   asInput(`Cannot write to ${quote(directory)}`, create, advice);
-  for (const { target, file } of files) writeOutputFile(target, await file.read(), advice);
+  for (const { target, file } of files)
+    writeOutputFile(target, await file.read(), { advice, isPublic: true });
 }
 
 function hasPages(directory: string): boolean {

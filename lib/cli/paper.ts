@@ -36,8 +36,11 @@ export async function paper(
     csv: resolve(out, `${experiment.name}.csv`),
     svg: resolve(out, `${experiment.name}.svg`),
   };
-  writeOutputFile(files.csv, formatCsv(report.csv ?? report.table), advice);
-  writeOutputFile(files.svg, drawChart({ ...report.chart, panels: [report.chart] }), advice);
+  writeOutputFile(files.csv, formatCsv(report.csv ?? report.table), { advice, isPublic: true });
+  writeOutputFile(files.svg, drawChart({ ...report.chart, panels: [report.chart] }), {
+    advice,
+    isPublic: true,
+  });
 
   const { table, chart, notes = [], result, deviations } = report;
   const { expected } = experiment;

@@ -141,7 +141,7 @@ function updateBaseline(
     ...done.findings.map((finding) => ({ ...accepted.get(finding), ...entryOf(finding) })),
     ...unused.filter((entry) => !isTested(entry, given, done)),
   ];
-  writeOutputFile(given.baseline!, formatBaseline(updated));
+  writeOutputFile(given.baseline!, formatBaseline(updated), { isPublic: true });
   output.remark(`Wrote ${plural(updated.length, 'accepted finding')} to ${given.baseline}.`);
   return updated;
 }
@@ -186,7 +186,9 @@ function writeReports(
   for (const line of linesOfOutcome(outcome, only !== undefined)) output.say(line);
   output.result(jsonOf(outcome, invocation, directory));
   if (sarif === undefined) return;
-  writeOutputFile(sarif, `${JSON.stringify(sarifOf(outcome, pathOf), null, 2)}\n`);
+  writeOutputFile(sarif, `${JSON.stringify(sarifOf(outcome, pathOf), null, 2)}\n`, {
+    isPublic: true,
+  });
 }
 
 function openDirectory(given: string | undefined): string {

@@ -39,6 +39,7 @@ test('export writes a data directory to JSON Lines, and import reads them from s
   const session = createSession();
   t.is(await exportDirectory(from!, file, { bucket: ['notes'] }, session), ExitStatus.Ok);
   t.deepEqual(session.remarks, ['Exported 1 key.']);
+  if (process.platform !== 'win32') t.is(fs.statSync(file!).mode & 0o777, 0o600);
   const text = fs.readFileSync(file!, 'utf8');
   t.is(text, '{"bucket":"notes","key":"n","text":"milk\\u2028 of notes"}\n');
   const zipped = createSession();

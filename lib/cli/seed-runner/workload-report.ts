@@ -136,9 +136,7 @@ export function reportFailure(
   output.result({ ...totals, failure: { ...failure, command, benchCommand, link } });
   if (out === undefined) return;
   const comments = [title, command, benchCommand, message].map((line) => `# ${printable(line)}`);
-  writeOutputFile(
-    out,
-    `${[...comments, ...events].join('\n')}\n`,
-    'Choose another file with --out.',
-  );
+  writeOutputFile(out, `${[...comments, ...events].join('\n')}\n`, {
+    advice: 'Choose another file with --out.',
+  });
 }

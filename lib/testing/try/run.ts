@@ -8,6 +8,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { type InputError, inputErrorOf } from '../../terminal/exit.ts';
+import { PRIVATE_MODE } from '../../terminal/output-file.ts';
 import { listen } from '../listen.ts';
 import type { FaultOptions, FaultsMet } from '../serve/fault-options.ts';
 import { Forwarding } from '../serve/forwarding.ts';
@@ -217,7 +218,7 @@ function startCommand(
   logFile: string,
 ): ChildProcess {
   const { file, args, options } = launchOf(command, env);
-  const log = fs.openSync(logFile, 'w');
+  const log = fs.openSync(logFile, 'w', PRIVATE_MODE);
   try {
     // A process group lets `killProcessTree` reach the processes that a test runner starts.
     const detached = process.platform !== 'win32';
@@ -272,5 +273,5 @@ function writeFaultLog({ last }: FaultsMet, file: string): void {
     const time = new Date(timeMs).toISOString().slice(11, -1);
     return `${time} ${fault} ${operation} ${about}\n`;
   });
-  fs.writeFileSync(file, lines.join(''));
+  fs.writeFileSync(file, lines.join(''), { mode: PRIVATE_MODE });
 }

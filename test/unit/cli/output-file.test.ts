@@ -53,3 +53,13 @@ posixTest('a replaced file keeps its mode and its symbolic link', (t) => {
   t.is(fs.readlinkSync(link), 'report');
   t.deepEqual(fs.readdirSync(folder).sort(), ['link', 'report']);
 });
+
+posixTest('only the owner can read a new output file, unless it is public', (t) => {
+  const folder = quickFolder(t);
+  const [own, shared, usual] = ['own', 'shared', 'usual'].map((name) => path.join(folder, name));
+  writeOutputFile(own!, 'values');
+  writeOutputFile(shared!, 'figures', { isPublic: true });
+  fs.writeFileSync(usual!, '');
+  t.is(fs.statSync(own!).mode & 0o777, 0o600);
+  t.is(fs.statSync(shared!).mode, fs.statSync(usual!).mode);
+});

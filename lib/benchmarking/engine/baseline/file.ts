@@ -89,7 +89,7 @@ export function saveBaseline(file: string, result: object): void {
   const text = `${JSON.stringify(result, null, 2)}\n`;
   asInput(`Cannot save the baseline to ${quote(file)}`, () => parse(text));
   checkBaselineTarget(file);
-  writeOutputFile(file, text);
+  writeOutputFile(file, text, { isPublic: true });
 }
 
 function holdsResult(file: string): boolean {

@@ -62,7 +62,7 @@ export function saveCounts(file: string, { scope, settings, setup, operations }:
       [...operations].map(([name, totals]) => [name, withoutZeros(totals)]),
     ),
   };
-  writeOutputFile(file, `${JSON.stringify(saved, null, 2)}\n`);
+  writeOutputFile(file, `${JSON.stringify(saved, null, 2)}\n`, { isPublic: true });
 }
 
 function textOf(file: string): Promise<string> {

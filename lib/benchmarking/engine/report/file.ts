@@ -43,7 +43,7 @@ export function checkReportFile(
 
 /** @throws {InputError} if the report cannot be written */
 export function writeReportFile(file: string, text: string): void {
-  writeOutputFile(file, text, REPORT_ADVICE);
+  writeOutputFile(file, text, { advice: REPORT_ADVICE });
 }
 
 function readHead(file: string): string {
