@@ -7,7 +7,8 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { quoteNodeOption } from '../../../workers/system/node-options.ts';
-import { clearAddresses, redirectClients, TRY_MARK } from '../serve/test-environment.ts';
+import { readEnvFiles } from '../serve/endpoint-variables.ts';
+import { clearMarker, redirectClients, TRY_MARK } from '../serve/test-environment.ts';
 import { quoteForSh } from './command-line.ts';
 
 type Environment = NodeJS.ProcessEnv;
@@ -39,21 +40,20 @@ const withoutCaches = (directory: string) => ({
  * Returns the environment variables for the test command.
  * @param given Variables to set in addition to the server's addresses.
  * @param directory The run's directory.
- * @param names Further variables in which this project expects the DynamoDB endpoint.
  * @param setsRegion False to leave `AWS_REGION` as it is.
  */
 export function environmentOf(
   server: Addresses,
   given: Readonly<Record<string, string>>,
   directory: string,
-  names: readonly string[],
   setsRegion = true,
 ): Environment {
   const env: Environment = { ...process.env };
-  clearAddresses(env);
-  redirectClients(env, server, TRY_MARK);
+  clearMarker(env);
+  redirectClients(env, server, TRY_MARK, readEnvFiles(process.cwd()));
+  // Other AWS services use this endpoint too, and the preload module redirects only DynamoDB's requests.
+  env.AWS_ENDPOINT_URL = process.env.AWS_ENDPOINT_URL;
   if (!setsRegion && !process.env.AWS_REGION) delete env.AWS_REGION;
-  for (const name of names) env[name] = server.url;
   // Python's clients would otherwise send even loopback requests through a configured proxy.
   for (const name of ['NO_PROXY', 'no_proxy'])
     env[name] = joined(process.env[name], ',', '127.0.0.1,localhost');

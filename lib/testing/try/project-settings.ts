@@ -1,18 +1,15 @@
 /**
- * Reads a project's configuration files to find the ports on which its tests expect DynamoDB, and
- * the environment variables that hold its endpoint.
+ * Reads a project's configuration files to find the ports on which its tests expect DynamoDB.
  */
 import fs from 'node:fs';
 import path from 'node:path';
 
 export interface ProjectSettings {
   readonly ports: readonly number[];
-  /** The names of the environment variables that hold the DynamoDB endpoint. */
-  readonly variables: readonly string[];
 }
 
 /** The settings when `--port` is given, in which case no configuration files are read. */
-export const NO_SETTINGS: ProjectSettings = { ports: [], variables: [] };
+export const NO_SETTINGS: ProjectSettings = { ports: [] };
 
 /** Files above this size are assumed not to be configuration files, and are skipped. */
 const FILE_BYTES_MAX = 1024 * 1024;
@@ -26,32 +23,21 @@ const kinds: readonly (readonly [name: RegExp, findPorts: (text: string) => stri
   [/^\.env/, (text) => capture(text, /^\s*(?:export\s+)?\w*dynamo\w*\s*=.*:(\d+)/gim)],
 ];
 
-const VARIABLE =
-  /^\s*(?:export\s+)?(\w*DYNAMO\w*(?:URL|ENDPOINT)\w*|\w*ENDPOINT\w*DYNAMO\w*)\s*=/gim;
-
-/**
- * Variables that are always set to the endpoint, because they are common and have no other meaning.
- */
-const usualVariables = ['DYNAMODB_ENDPOINT', 'DYNAMODB_URL', 'DYNAMODB_ENDPOINT_URL'] as const;
-
 /**
  * Reads the settings from the configuration files in `root`, the directory in which the tests are
  * started.
  */
 export function readSettings(root: string): ProjectSettings {
   const ports = new Set<number>();
-  const variables = new Set<string>(usualVariables);
   for (const name of listFiles(root)) {
     const kind = kinds.find(([pattern]) => pattern.test(name));
     if (kind === undefined) continue;
     const text = readText(path.join(root, name));
     const [, findPorts] = kind;
     for (const port of findPorts(text)) ports.add(Number(port));
-    if (name.startsWith('.env')) for (const found of capture(text, VARIABLE)) variables.add(found);
   }
   return {
     ports: [...ports].filter((port) => port > 0 && port <= PORT_MAX),
-    variables: [...variables],
   };
 }
 

@@ -108,7 +108,7 @@ export async function runPlan(plan: RunPlan, options: RunOptions): Promise<Run> 
     ownPort,
   );
   const runVariables = writeRunConfig(reports, { faults, seed, trial: trialOptions, files, test });
-  const env = environmentOf(server, runVariables, reports, settings.variables, options.setsRegion);
+  const env = environmentOf(server, runVariables, reports, options.setsRegion);
   const startMs = performance.now();
   const status = await runCommand(options, env, logFile);
   const endedBy = signalOf(status);

@@ -45,9 +45,10 @@ test('ringlet/testing allows a test to close the server [slow]', async (t) => {
   t.regex(stdout, /^# pass 1$/m);
 });
 
-test('ringlet/testing rejects calls after close(), and warns if REDIS_URL is already set [slow]', async (t) => {
+test('ringlet/testing rejects calls after close(), and replaces a REDIS_URL that is already set [slow]', async (t) => {
   const program = `
     import { server } from ${JSON.stringify(entry)};
+    console.log(process.env.REDIS_URL === server.redisUrl);
     await Promise.allSettled([server.clear(), server.close()]);
     console.log(await server.reset().catch(({ code }) => code));`;
   const args = ['--input-type=module', '--eval', program];
@@ -55,8 +56,8 @@ test('ringlet/testing rejects calls after close(), and warns if REDIS_URL is alr
     timeout: END_MS_MAX,
     env: { ...process.env, REDIS_URL: 'redis://127.0.0.1:1' },
   });
-  t.is(stdout, 'RINGLET_CLOSED\n');
-  t.regex(stderr, /^ringlet\/testing: the environment already sets REDIS_URL, .*\n$/);
+  t.is(stdout, 'true\nRINGLET_CLOSED\n');
+  t.is(stderr, '');
 });
 
 test('the server is reset even if its report for ringlet try cannot be written [slow]', async (t) => {

@@ -1,13 +1,22 @@
 /** The endpoints and credentials that the clients of a test find in the environment. */
+import fs from 'node:fs';
 import os from 'node:os';
+import path from 'node:path';
 import test from 'ava';
+import { readEnvFiles } from '../../../lib/testing/serve/endpoint-variables.ts';
 import { redirectClients } from '../../../lib/testing/serve/test-environment.ts';
+import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
 const server = { url: 'http://127.0.0.1:1', redisUrl: 'redis://127.0.0.1:2' };
 const led = {
   AWS_ENDPOINT_URL_DYNAMODB: server.url,
   AWS_ENDPOINT_URL_DYNAMODB_STREAMS: server.url,
+  DYNAMODB_ENDPOINT: server.url,
+  DYNAMODB_ENDPOINT_URL: server.url,
+  DYNAMODB_URL: server.url,
   REDIS_URL: server.redisUrl,
+  REDIS_HOST: '127.0.0.1',
+  REDIS_PORT: '2',
   AWS_REGION: 'local',
   AWS_DEFAULT_REGION: 'local',
   AWS_ACCESS_KEY_ID: 'test',
@@ -37,23 +46,45 @@ test('ringlet/testing points clients at the test server, and replaces real crede
     REDIS_URL: '',
   };
   const region = { AWS_REGION: 'eu-west-1', AWS_DEFAULT_REGION: 'eu-west-1' };
-  t.deepEqual(redirectClients(env, server, '1.0'), []);
+  redirectClients(env, server, '1.0');
   t.deepEqual(env as object, { ...led, HOME: '/users/ann', ...region });
 });
 
-test('an endpoint that was already set is kept, along with its credentials', (t) => {
-  const given = {
-    AWS_ENDPOINT_URL_DYNAMODB: 'http://127.0.0.1:3',
-    AWS_ACCESS_KEY_ID: 'real',
-    AWS_PROFILE: 'staging',
+test('every address of DynamoDB or Redis that was already set is replaced', (t) => {
+  const changes: readonly (readonly [name: string, before: string, after: string])[] = [
+    ['AWS_ENDPOINT_URL', 'http://real', server.url],
+    ['AWS_ENDPOINT_URL_DYNAMODB', 'http://real', server.url],
+    ['AWS_ENDPOINT_URL_DYNAMODB_STREAMS', 'http://real', server.url],
+    ['AWS_ACCESS_KEY_ID', 'real', 'test'],
+    ['DYNAMO_LOCAL_URL', 'http://real', server.url],
+    ['DDB_ENDPOINT', 'http://real', server.url],
+    ['REDIS_URL', 'redis://real/3', server.redisUrl],
+    ['REDIS_PORT', '6379', '2'],
+    ['REDIS_URI', 'real:6379', server.redisUrl],
+    ['SESSION_STORE', 'rediss://ann:secret@real:6380/3', `${server.redisUrl}/3`],
+    ['CACHE_REDIS_HOST', 'real', '127.0.0.1'],
+  ];
+  const kept = {
+    AWS_ENDPOINT_URL_S3: 'http://real',
+    DATABASE_URL: 'postgres://real',
+    DYNAMODB_TABLE: 'users',
+    REDIS_COMMANDER_URL: 'http://real',
+    REDIS_TRANSPORT: 'tcp',
+    SMTP_HOST: 'real',
   };
-  const env: Record<string, string> = { ...given };
-  t.deepEqual(redirectClients(env, server, '1.0'), ['AWS_ENDPOINT_URL_DYNAMODB']);
-  t.like(env, { ...given, REDIS_URL: server.redisUrl });
-  t.is(env.AWS_ENDPOINT_URL_DYNAMODB_STREAMS, given.AWS_ENDPOINT_URL_DYNAMODB);
-  const cache = { REDIS_URL: 'redis://cache' };
-  t.deepEqual(redirectClients(cache, server, '1.0'), ['REDIS_URL']);
-  t.like(cache, { ...led, ...cache });
+  const env = { ...kept, ...Object.fromEntries(changes.map(([name, before]) => [name, before])) };
+  redirectClients(env, server, '1.0');
+  const changed = Object.fromEntries(changes.map(([name, , after]) => [name, after]));
+  t.deepEqual(env as object, { ...led, ...kept, ...changed, CACHE_REDIS_PORT: '2' });
+});
+
+test('the addresses in .env files are replaced before the application loads them', (t) => {
+  const folder = quickFolder(t);
+  fs.writeFileSync(path.join(folder, '.env.local'), 'export CACHE="redis://real"\nTOKEN=secret\n');
+  fs.mkdirSync(path.join(folder, '.env'));
+  const env = {};
+  redirectClients(env, server, '1.0', readEnvFiles(folder));
+  t.deepEqual(env, { ...led, CACHE: server.redisUrl });
 });
 
 test('a child process of a test uses the same server as the test', (t) => {
@@ -61,9 +92,9 @@ test('a child process of a test uses the same server as the test', (t) => {
   redirectClients(env, server, '1.0');
   const before = { ...env };
   const other = { url: 'http://127.0.0.1:4', redisUrl: 'redis://127.0.0.1:5' };
-  t.deepEqual(redirectClients(env, other, '2.0'), []);
+  redirectClients(env, other, '2.0');
   t.deepEqual(env, before);
   // The same thread now has a new server, so its earlier settings are outdated.
-  t.deepEqual(redirectClients(env, other, '1.0'), []);
+  redirectClients(env, other, '1.0');
   t.like(env, { AWS_ENDPOINT_URL_DYNAMODB: other.url, REDIS_URL: other.redisUrl });
 });
