@@ -186,6 +186,11 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
         'run the cluster in a background process, and return when it is ready; requires --data',
       ).conflicts(['map', 'bucket']),
     )
+    .hook('preAction', (command) => {
+      // Only an explicit --durability keeps the REPL from joining an application with a weaker one.
+      if (command.getOptionValueSource('durability') === 'default')
+        command.setOptionValue('durability', undefined);
+    })
     .action(run(async () => (await import('./start.ts')).start));
   addLocationOption(addClusterOptions(start), 'the servers and the REPL')
     .addOption(partitionsOption())

@@ -54,14 +54,15 @@ export async function withCluster<T>(
   const { dataDir, ...others } = options;
   const { shared = false } = others;
   // If an application hosts the shared directory, the command joins only as a client process. It
-  // never takes over the nodes, even if the application exits first.
+  // never takes over the nodes, even if the application exits first. It accepts the application's
+  // durability, unless it has asked for one.
   const isClientProcess = shared && dataDir !== undefined && (await hasHostProcess(dataDir));
   const cluster = await open({
     ...remarkOnMigration(output),
     // A command gains nothing from a lower latency of its first requests.
     warmUpMs: 0,
     ...withMemoryBudget(dataDir === undefined ? others : options, { memoryBudget }),
-    ...(isClientProcess && { host: false }),
+    ...(isClientProcess && { host: false, durability: options.durability ?? 'normal' }),
   });
   remarkOnLostData(cluster, output, reportsStores);
   remarkOnIgnoredZones(options, cluster.config, output);

@@ -2,6 +2,7 @@
  * Finds the host process of a shared directory, or makes this process the host. The directory's lock
  * decides the election, and the ranks of the clients (`successors.ts`) decide which one tries first.
  */
+import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
 import { isRingletError, problemOf, quote, RingletError } from '../../lib/core/errors.ts';
 import { lockedError } from '../directory/directory-lock.ts';
@@ -35,7 +36,7 @@ export const CONTROL_TIMEOUT_MS = 20_000;
 
 export class HostElection {
   private readonly location: ClusterLocation;
-  private readonly options: ClusterOptions;
+  private options: ClusterOptions;
   private readonly openedMs = hostTime.nowMs;
   /**
    * How long this process lets other client processes try to become the host first in the current
@@ -71,7 +72,9 @@ export class HostElection {
     this.urgentMs = Math.min(this.urgentMs, hostTime.nowMs + timeoutMs / 2);
   }
 
-  onHostFound(): void {
+  /** Notes the new host. If it has the durability `full`, this process keeps that after a failover. */
+  onHostFound({ durability }: ClusterConfig): void {
+    if (durability === 'full') this.options = { ...this.options, durability };
     this.urgentMs = Number.POSITIVE_INFINITY;
   }
 

@@ -19,10 +19,12 @@ function hasServers({ port, redisPort }: ServerArguments): boolean {
 }
 
 /** Returns the cluster options that the servers need. */
-export async function serverOptionsOf(given: ServerArguments): Promise<ClusterOptions> {
+export async function serverOptionsOf(
+  given: ServerArguments & Pick<ClusterOptions, 'durability'>,
+): Promise<ClusterOptions> {
   if (!hasServers(given)) return {};
   const { KEY_BYTES_MAX } = await import('../../testing/serve/own-cluster.ts');
-  return { limits: { keyBytesMax: KEY_BYTES_MAX } };
+  return { limits: { keyBytesMax: KEY_BYTES_MAX }, durability: given.durability ?? 'full' };
 }
 
 /**

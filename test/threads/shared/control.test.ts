@@ -13,7 +13,13 @@ async function start(t: ExecutionContext, options: ClusterOptions = {}) {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const host = await SharedProcess.start(t, { dataDir, durability: 'normal', ...options });
   const connect = async () => {
-    const cluster = await Cluster.open({ ...sharedOptions, ...options, dataDir, host: false });
+    const cluster = await Cluster.open({
+      ...sharedOptions,
+      durability: 'normal',
+      ...options,
+      dataDir,
+      host: false,
+    });
     t.teardown(() => cluster.close());
     return cluster;
   };

@@ -126,6 +126,8 @@ async function openDirectory(dataDir: string, opening: Opening): Promise<OpenedS
         dataDir,
         shared: true,
         host,
+        // As a client, this command accepts the durability that the application has chosen.
+        durability: host ? 'full' : 'normal',
         ...withMemoryBudget(own, opening),
         ...remarkOnMigration(output),
       });
