@@ -362,7 +362,7 @@ ${exitStatuses({ 0: 'the backup is complete', 1: 'the backup failed, or is missi
 export const restoreHelp: CommandHelp = {
   summary: 'Restore a data directory from a backup',
   description:
-    'Restore a backup into a data directory. Stop the application first. If the source holds several backups, the newest intact one is restored.',
+    'Restore a backup into a data directory. Stop the application first. If the source holds several backups, the newest intact one is restored. If they belong to several clusters, pass the path of one backup.',
   details: `
 The backup is copied and verified before anything is replaced, so the disk needs
 space for it next to the existing data. That data is then moved to

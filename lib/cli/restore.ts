@@ -1,6 +1,6 @@
 /** `ringlet restore`: replaces the content of a data directory with a verified backup, or lists backups. */
 import path from 'node:path';
-import { listBackups, restoreBackup } from '../../workers/internal.ts';
+import { listBackups, newestOfEachCluster, restoreBackup } from '../../workers/internal.ts';
 import type { BackupInfo } from '../index.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
 import { formatTable, type Output, plural } from '../terminal/output.ts';
@@ -22,7 +22,9 @@ export async function restore(
 ): Promise<ExitStatus> {
   // A backup is named when it starts, so its snapshot is later than the time in its name.
   const isNamed = (backup: BackupInfo): boolean => path.basename(backup.path) === given?.text;
-  const at = given && (listBackups(source).find(isNamed) ?? given).time;
+  const all = given === undefined ? [] : listBackups(source);
+  const named = all.find(isNamed);
+  const at = (named ?? given)?.time;
   if (list) return printBackups(listBackups(source, at), output);
   if (dataDir === undefined) {
     throw new InputError(
@@ -30,7 +32,9 @@ export async function restore(
     );
   }
   const { onProgress, stop } = showCopyProgress('restore');
-  const result = await restoreBackup(source, dataDir, { at, signal, onProgress })
+  // Among the backups of several clusters, a name selects that backup alone.
+  const from = named !== undefined && newestOfEachCluster(all).length > 1 ? named.path : source;
+  const result = await restoreBackup(from, dataDir, { at, signal, onProgress })
     .finally(stop)
     .catch((error: unknown) => {
       if (signal.aborted) output.remark('Nothing was restored. Run the command again to restore.');

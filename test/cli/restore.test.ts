@@ -6,6 +6,7 @@ import { backup } from '../../lib/cli/backup.ts';
 import { importDirectory } from '../../lib/cli/import.ts';
 import { inspect } from '../../lib/cli/inspect.ts';
 import { recover } from '../../lib/cli/recover.ts';
+import { Cluster } from '../../lib/index.ts';
 import { ExitStatus } from '../../lib/terminal/exit.ts';
 import { createOutput } from '../../lib/terminal/output.ts';
 import { runBriefly } from '../helpers/command/command.ts';
@@ -68,4 +69,24 @@ test('an import of a backup refers to `ringlet restore`', async (t) => {
     await t.throwsAsync(importDirectory(dataDir, one, { durability: 'full' }, terminal), {
       message: /ringlet restore/,
     });
+});
+
+test('a source with the backups of two clusters is rejected, unless one backup is named', async (t) => {
+  const { source, dataDir, first, second } = await setUp(t);
+  {
+    await using other = await openVersioned(dataDir);
+    await writeVersion(other, 'other');
+    await other.backup(source, { keep: 2 });
+  }
+  for (const at of [undefined, new Date()]) {
+    const error = await t.throwsAsync(Cluster.restore(source, dataDir, { at }), {
+      code: 'RINGLET_DATADIR',
+    });
+    t.true(error.message.includes(path.basename(second)));
+  }
+  t.is(await readVersion(dataDir), 'other');
+  await Cluster.restore(second, dataDir);
+  t.is(await readVersion(dataDir), '2');
+  t.is((await runBriefly(['restore', source, dataDir, '--at', path.basename(first)])).status, 0);
+  t.is(await readVersion(dataDir), '1');
 });
