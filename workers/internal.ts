@@ -23,6 +23,7 @@ export { backUpSnapshot } from './backup/snapshot/snapshot-backup.ts';
 export { createTemporarySnapshot } from './backup/snapshot/temporary-snapshot.ts';
 export { readUnrepairedNodes, unrepairedLossError } from './backup/writer/backup-loss.ts';
 export {
+  checkRetention,
   deleteOldBackups,
   describeModified,
   findMissingNodes,
@@ -30,7 +31,6 @@ export {
   newTimedName,
   nextBackupPath,
   removeIfEmpty,
-  retainedCount,
 } from './backup/writer/backup-retention.ts';
 export { acceptLosses } from './directory/accept-losses.ts';
 export {

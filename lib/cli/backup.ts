@@ -5,6 +5,7 @@
 import path from 'node:path';
 import {
   checkName,
+  checkRetention,
   deleteOldBackups,
   describeModified,
   findMissingNodes,
@@ -12,7 +13,6 @@ import {
   nextBackupPath,
   readUnrepairedNodes,
   removeIfEmpty,
-  retainedCount,
   unrepairedLossError,
   writeGuardedCopy,
 } from '../../workers/internal.ts';
@@ -49,6 +49,7 @@ export async function backup(
   const survey = surveyDataDirectory(directory);
   const { output } = terminal;
   const backupPath = keep === undefined ? target : nextBackupPath(target);
+  if (keep !== undefined) checkRetention(backupPath);
   const write = (to: string) => takeBackup(directory, to, terminal);
   const written =
     keep === undefined
@@ -77,9 +78,7 @@ export async function backup(
     output.remark(errorLine(unrepairedLossError(result.path, unrepairedNodes)));
   }
   const retention =
-    keep === undefined
-      ? null
-      : await deleteOldBackups(result.path, retainedCount(result.path, keep), survey.path);
+    keep === undefined ? null : await deleteOldBackups(result.path, keep, survey.path);
   const { removed = [], foreign = [], modified = [], error = null } = retention ?? {};
   if (removed.length > 0) output.say(`Deleted old backups: ${removed.join(', ')}`);
   if (foreign.length > 0) {

@@ -6,10 +6,10 @@
 import { adviceOf, isRingletError } from '../../../lib/core/errors.ts';
 import { readUnrepairedNodes, unrepairedLossError } from '../writer/backup-loss.ts';
 import {
+  checkRetention,
   deleteOldBackups,
   nextBackupPath,
   removeIfEmpty,
-  retainedCount,
 } from '../writer/backup-retention.ts';
 import {
   type BackupOptions,
@@ -34,16 +34,13 @@ export async function backUpAndRetain(
 ): Promise<BackupResult> {
   const isRetained = keep !== undefined && typeof target === 'string';
   const name = isRetained ? nextBackupPath(target) : target;
-  // A `keep` that cannot apply must be rejected before the backup is written.
-  if (isRetained) retainedCount(name, keep);
+  if (isRetained) checkRetention(name);
   const result = await backUpOrRepair(source, name, options).catch((error: unknown) => {
     if (isRetained) removeIfEmpty(name);
     throw error;
   });
   const unrepaired = readUnrepairedNodes(result.path);
-  const retention = isRetained
-    ? await deleteOldBackups(result.path, retainedCount(result.path, keep))
-    : null;
+  const retention = isRetained ? await deleteOldBackups(result.path, keep) : null;
   if (unrepaired.length > 0) throw unrepairedLossError(result.path, unrepaired);
   if (retention === null) return result;
   const { removed, modified, error } = retention;
