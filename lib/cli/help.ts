@@ -54,6 +54,8 @@ export const startHelp: CommandHelp = {
   details: `
 If stdin is a pipe or a file, it is run as a script with one command per line.
 With --json, the results of all its commands are printed together at the end.
+A script continues after a failure, except that of an unknown command, of "use",
+"location", "quorum" or "plan", or of a command within a plan.
 
 Commands read and write one map or one bucket. A map is linearizable. A bucket
 is eventually consistent, and accepts writes on both sides of a network

@@ -11,12 +11,11 @@ import { askUntil } from '../helpers/runner/ask-until.ts';
 import test from '../helpers/runner/serial.ts';
 import { quickFolder } from '../helpers/store/quick-folder.ts';
 
-async function start(t: ExecutionContext, strictMode = false) {
+async function start(t: ExecutionContext) {
   const dataDir = path.join(quickFolder(t), 'data');
   const cluster = await Cluster.open({
     dataDir,
     shared: true,
-    strictMode,
     nodes: 6,
     zones: 3,
     zoneLatencyMs: 1,
@@ -185,7 +184,7 @@ test('the exit status distinguishes failed commands from invalid ones', async (t
     [['set tea', 'green', 'leaves'], 2, /Usage: set KEY VALUE/],
     [['plan'], 2, /lasts only for one call/],
     [['--location', 'zone-9', 'status'], 2, /zone-1.*zone-2.*zone-3/],
-    [['use', 'users'], 0, /does not affect later calls/],
+    [['use', 'users'], 2, /does not affect later calls/],
   ] as const;
   for (const [args, status, message] of cases) {
     const result = await run(args);
@@ -194,25 +193,28 @@ test('the exit status distinguishes failed commands from invalid ones', async (t
   }
 });
 
-test('each command on the default bucket warns if the default map has its key', async (t) => {
+test('each command on the default bucket fails if it probably means the default map', async (t) => {
   const { dataDir, cluster, run } = await start(t);
+  const bucket = cluster.bucket('entries', { codec: string });
+  await bucket.set('tea', 'green');
   await cluster.map('entries').setMany([
     ['tea', 1],
     ['gone', 1],
   ]);
   await cluster.map('entries').delete('gone');
   await cluster.repair();
-  const warningsOf = ({ stderr }: { stderr: string }) =>
-    stderr.match(/^Warning: .*--map entries.*--bucket entries/gm)?.length;
+  const errorCountOf = ({ stderr }: { stderr: string }) =>
+    stderr.match(/--map entries.*--bucket entries/g)?.length;
   const suspicious = [
     'delete tea',
-    'delete tea',
+    'trace delete tea',
     'assert missing tea',
     'assert siblings tea 0',
     'get tea',
     'keys t',
     'set tea 2',
     'put tea 3',
+    'set new 1',
     'assert value tea 3',
   ];
   const input = [
@@ -223,32 +225,16 @@ test('each command on the default bucket warns if the default map has its key', 
     'use bucket entries',
     'get tea',
   ].join('\n');
-  const explicit = await run(['--bucket', 'entries', '--strict-mode'], input);
-  t.like(explicit, { status: 0, stderr: '' });
-  const implicit = await run([], input);
-  t.like(implicit, { status: 0, stdout: explicit.stdout });
-  t.is(warningsOf(implicit), suspicious.length);
-  t.is(warningsOf(await runCommand(['start', '--data', dataDir], { input })), suspicious.length);
-  t.is(warningsOf(await run([], 'kill zone-1\nfreeze zone-2\nreplicas tea\nthaw zone-2')), 1);
+  t.is(errorCountOf(await run([], input)), suspicious.length);
+  t.is(errorCountOf(await runCommand(['start', '--data', dataDir], { input })), suspicious.length);
+  t.regex((await run(['assert', 'fails', 'delete', 'tea'])).stderr, /could not be run/);
+  t.deepEqual((await bucket.get('tea')).siblings, ['green']);
+  t.like(await run(['--bucket', 'entries', '--strict-mode'], input), { status: 0, stderr: '' });
+  t.is(errorCountOf(await run([], 'kill zone-1\nfreeze zone-2\nreplicas tea\nthaw zone-2')), 1);
 });
 
-test('in strict mode, such a command fails before it changes the bucket', async (t) => {
-  for (const isHostStrict of [true, false]) {
-    const { dataDir, cluster, run } = await start(t, isHostStrict);
-    const bucket = cluster.bucket('entries', { codec: string });
-    await bucket.set('tea', 'green');
-    await cluster.map('entries').set('tea', 1);
-    const input = 'delete tea\ntrace delete tea\nassert fails delete tea';
-    const result = await run(isHostStrict ? [] : ['--strict-mode'], input);
-    t.like(result, { status: 1, stdout: '' });
-    t.is(result.stderr.match(/--map entries/g)?.length, 3);
-    t.is((await runCommand(['start', '--data', dataDir, '--strict-mode'], { input })).status, 1);
-    t.deepEqual((await bucket.get('tea')).siblings, ['green']);
-  }
-});
-
-test('a strict host makes suspicious edits, queries and deletes fail', async (t) => {
-  const { cluster, run } = await start(t, true);
+test('suspicious edits, queries and deletes fail, and `put` keeps an expiry', async (t) => {
+  const { cluster, run } = await start(t);
   const map = cluster.map('tasks', { indexes: { due: 'due' } });
   await map.set('k', { due: new Date(5) }, { ttlMs: 1e9 });
   const { expiresMs } = await map.entry('k');
@@ -258,11 +244,26 @@ test('a strict host makes suspicious edits, queries and deletes fail', async (t)
     'find due 5',
     'get k',
     ...['"soon"', '"2026/01/31"', '17'].map((due) => `put k {"due":${due}}`),
-    'set k {"due":"2026-01-30"}',
     'put k {"due":"2026-01-31"}',
   ];
   const { stderr } = await run(['--bucket', 'tasks'], lines.join('\n'));
-  t.is(stderr.match(/rejects this call/g)?.length, 6, stderr);
-  t.regex(stderr, /only the map.*as JSON(.*replaces a Date){3}.*permanent/s);
+  t.regex(stderr, /^.*only the map.*\n.*as JSON.*\n(.*replaces a Date.*\n){3}$/);
   t.like(await map.entry('k'), { value: { due: new Date('2026-01-31') }, expiresMs });
+  t.like(await run(['--map', 'tasks', 'force', 'set', 'k', '{"due": 17}']), { status: 0 });
+  t.like(await map.entry('k'), { value: { due: 17 }, expiresMs: null });
+});
+
+test('a script stops after a failure that would leave later commands with the wrong target', async (t) => {
+  const { cluster, run } = await start(t);
+  const users = cluster.map('users');
+  await users.set('ann', 1);
+  const runAfter = (lines: string) => run(['--map', 'users'], `${lines}\ndelete ann\n`);
+  for (const lines of ['use mpa sessions', 'location nowhere', 'plan\nleave nobody']) {
+    const { status, stderr } = await runAfter(lines);
+    t.is(status, 1);
+    t.regex(stderr, /The script has stopped/);
+  }
+  t.true(await users.has('ann'));
+  t.is((await runAfter('kill nobody')).status, 1);
+  t.false(await users.has('ann'));
 });

@@ -123,3 +123,20 @@ test.serial('in a client process, a failed assertion and Ctrl-C set the exit sta
   t.is(interrupted.status, 130);
   await run('assert down a', 'assert up b');
 });
+
+test('a script depends on the commands that change its session, and on unknown ones', async (t) => {
+  const repl = createRepl(createTarget());
+  for (const line of [
+    'use',
+    'use map',
+    'trace use a b',
+    'usr map a',
+    'quorum r=9',
+    'location x',
+    'plan x',
+  ])
+    t.true(repl.isPrerequisite(line), line);
+  for (const line of ['get', 'crash z', 'assert valeu k', 'assert fails nonsense', 'trace get k'])
+    t.false(repl.isPrerequisite(line), line);
+  await t.throwsAsync(repl.execute('use map'), { message: /name is missing/ });
+});

@@ -29,12 +29,13 @@ interface PlanStep {
  * Creates the commands `join`, `leave`, `replace`, `remove`, `weight`, `rack`, `plan`, `preview`,
  * `commit` and `discard`.
  * @param onCommit Receives each ring change when it starts.
- * @returns the commands, and a function that counts the changes that are waiting for `commit`
+ * @returns the commands, and a function that counts the changes that are waiting for `commit`, or
+ * returns `null` if no plan is open
  */
 export function planCommands(
   target: ReplTarget,
   onCommit: (change: RingTransition) => void,
-): { readonly commands: ReplCommands; countPlanned(): number } {
+): { readonly commands: ReplCommands; countPlanned(): number | null } {
   /**
    * The changes that are waiting for `commit`, or `null` if no plan is open and changes start
    * immediately.
@@ -187,7 +188,7 @@ export function planCommands(
       },
     },
   };
-  return { commands, countPlanned: () => steps?.length ?? 0 };
+  return { commands, countPlanned: () => steps?.length ?? null };
 }
 
 export function parseJoinOptions(text: string): JoinOptions {

@@ -2,10 +2,12 @@
  * The command interpreter of the REPL. It looks up the command of an input line, validates the
  * arguments and runs it. Reading from the terminal is left to `lib/local-cluster/repl/session.ts`.
  */
+import { faultNameIn } from '../../core/base/fault-names.ts';
 import { isRingletError, messageOf } from '../../core/errors.ts';
 import type { RingTransition } from '../../index.ts';
 import { topologyOf } from '../../scenarios/topology.ts';
 import { InputError } from '../../terminal/exit.ts';
+import { argumentsOfLine } from '../../terminal/shell-arguments.ts';
 import { assertCommands } from './assert-commands.ts';
 import { chaosCommand } from './chaos-command.ts';
 import { clientCommands } from './client-commands.ts';
@@ -25,7 +27,7 @@ import { explainCommand } from './explain-command.ts';
 import { faultCommands } from './fault-commands.ts';
 import { formatCommandHelp, formatHelp } from './help.ts';
 import { jobCommands } from './job-commands.ts';
-import { type ParsedCommand, parseLine } from './parse.ts';
+import { type ParsedCommand, parseLine, splitCommand, topLevelNames } from './parse.ts';
 import { planCommands } from './plan-commands.ts';
 import { replicasCommand } from './replicas-command.ts';
 import { changeCommands } from './ring-commands.ts';
@@ -33,6 +35,9 @@ import { Selection } from './selection.ts';
 import { statusCommand } from './status-command.ts';
 import { viewCommands } from './view-commands.ts';
 import { waitCommands } from './wait-commands.ts';
+
+/** The commands that change what the later commands of a session do. */
+const SESSION_COMMANDS: readonly string[] = ['use', 'location', 'quorum', 'plan'];
 
 export interface OpenPlan {
   readonly changeCount: number;
@@ -59,6 +64,11 @@ export interface Repl {
    * @throws {InputError} if the command is unknown or has the wrong number of arguments
    */
   parse(line: string): ParsedCommand;
+  /**
+   * True if later commands would act on the wrong map, nodes or plan after this line has failed. An
+   * unknown command counts too, because it may be a misspelled `use`.
+   */
+  isPrerequisite(line: string): boolean;
   /**
    * Completes the last word of a line for readline. Returns the candidates, each with a trailing
    * space, and that word.
@@ -178,13 +188,19 @@ export function createRepl(
     get openPlan() {
       const changeCount = planner.countPlanned();
       const isReviewed = ['preview', 'plan', 'commit'].includes(lastName);
-      return changeCount === 0 ? null : { changeCount, isReviewed };
+      return changeCount === null || changeCount === 0 ? null : { changeCount, isReviewed };
     },
     get quorums() {
       return selection.settings.quorums;
     },
     complete: (line) => completeLine(line, commands, topologyOf(target).names),
     parse: (line) => parseLine(line, commands),
+    isPrerequisite(line) {
+      const { name, rest } = splitCommand(argumentsOfLine(line)?.join(' ') ?? line, commands);
+      if (name === 'trace') return repl.isPrerequisite(rest);
+      const isKnown = topLevelNames(commands).includes(faultNameIn('command', name.split(' ')[0]!));
+      return !isKnown || SESSION_COMMANDS.includes(name) || planner.countPlanned() !== null;
+    },
     execute: async (line) => (await prepare(line))(),
   };
   return repl;

@@ -3,6 +3,7 @@
  * many nodes are down to list the existing ones.
  */
 import { isTransient } from '../../core/base/transient.ts';
+import { InputError } from '../../terminal/exit.ts';
 import { type CollectionRef, type ListOptions, type ReplTarget, usageError } from './command.ts';
 import { readNodes } from './status-command.ts';
 
@@ -28,6 +29,10 @@ export async function resolveCollection(
   target: ReplTarget,
   usedKinds: ReadonlyMap<string, Kind>,
 ): Promise<ResolvedCollection> {
+  if (second === undefined && (first === 'map' || first === 'bucket'))
+    throw new InputError(
+      `The name is missing. To use a map that is named "${first}", type \`use map ${first}\`.`,
+    );
   const name = second ?? first;
   const timeout = (await hasFaults(target)) ? { timeoutMs: FAULT_TIMEOUT_MS } : {};
   /** Resolves to `null` if the listing fails because nodes are unavailable. */
