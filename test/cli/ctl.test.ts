@@ -99,15 +99,13 @@ const STEPS: readonly (readonly [commands: string, output: RegExp])[] = [
   ['sleep 1ms\nhelp\nquit', /Fault injection/],
 ];
 
-test('every REPL command works from another process, in strict mode', async (t) => {
+test('every REPL command works from another process', async (t) => {
   const { dataDir, cluster, run, ctl } = await start(t);
   await cluster.map('users', { indexes: { city: ['city'] } }).set('ann', { city: 'Ulm' });
   await cluster.bucket('carts', { codec: string }).put('ann', 'tea');
   await new JobQueue(cluster, 'mails').add('hello', { id: 'one' });
   for (const [commands, output] of STEPS) {
-    const result = await (commands.includes('\n')
-      ? run(['--strict-mode'], commands)
-      : run(['--strict-mode', ...commands.split(' ')]));
+    const result = await (commands.includes('\n') ? run([], commands) : run(commands.split(' ')));
     t.like(result, { status: 0, stderr: '' }, commands);
     t.regex(result.stdout, output, commands);
   }

@@ -4,7 +4,6 @@ import type { Codec } from '../../core/base/codec.ts';
 import { string } from '../../core/base/codecs.ts';
 import { withoutTypeTags } from '../../core/base/json-editing.ts';
 import type { Cluster } from '../../index.ts';
-import { environmentOf } from '../../maps/api/internal.ts';
 import type { ClientSettings, Entries } from './command.ts';
 import { keepTypes } from './map-values.ts';
 
@@ -17,14 +16,12 @@ const shownText: Codec<string> = {
 export function bucketEntries(
   cluster: Cluster,
   name: string,
-  { location, quorums: replication }: ClientSettings,
+  { location, quorums: replication, isForced = false }: ClientSettings,
 ): Entries {
   const bucket = cluster.bucket(name, { codec: shownText, location, replication });
   const raw = cluster.bucket(name, { location, replication });
-  // Buckets and maps share the warnings and the mode of their client.
-  const { time } = environmentOf(cluster.map(name));
   const withTypes = (key: string, text: string): Promise<string> =>
-    keepTypes(text, async () => (await raw.get(key)).siblings, time);
+    keepTypes(text, async () => (await raw.get(key)).siblings, isForced);
   return {
     get: (key) => bucket.get(key),
     set: async (key, text) => bucket.set(key, await withTypes(key, text)),

@@ -37,6 +37,7 @@ export function replTargetOf(
       : mapEntries(
           cluster.map(name, { codec: bytes, keyType: 'any', location: settings.location }),
           keysOf(cluster, name),
+          settings.isForced,
         );
   return {
     collection,

@@ -90,6 +90,8 @@ export interface ClientSettings {
   readonly location: string | null;
   /** The quorums of buckets. Maps ignore them. */
   readonly quorums: Quorums;
+  /** True if writes skip the checks of their keys and values, as after `force`. */
+  readonly isForced?: boolean;
 }
 
 /** Overrides the read quorum or the timeout of a listing of maps or buckets. */
@@ -113,11 +115,12 @@ export interface ReplTarget {
   readonly zoneLatencies?: LatencyTable | undefined;
   /** The map or bucket that is selected when the REPL starts. */
   readonly collection: CollectionRef;
-  /** Reports a suspicious command before it runs. */
+  /** Rejects a suspicious command before it runs. */
   checkCommand?(
     selected: CollectionRef,
     command: string,
     words: readonly (string | undefined)[],
+    isForced?: boolean,
   ): Promise<void>;
   /** The entries of {@link collection}. */
   readonly entries: Entries;
@@ -231,3 +234,6 @@ export function usageError(name: string, usage = ''): InputError {
 export class CheckError extends Error {
   override readonly name = 'CheckError';
 }
+
+/** The advice for a write that a check has rejected, although the user may have meant it. */
+export const FORCE_ADVICE = 'To write it anyway, put `force` before the command.';

@@ -19,6 +19,7 @@ import type {
   ReplTarget,
   Screen,
 } from './command.ts';
+import { usageError } from './command.ts';
 import { type Completion, completeLine } from './completion.ts';
 import { ConvergenceCheck } from './convergence.ts';
 import { entryCommands } from './entry-commands.ts';
@@ -116,6 +117,16 @@ export function createRepl(
       }
     },
   };
+  const force: ReplCommand = {
+    usage: 'COMMAND',
+    about: 'run set or put even if the key or value is unlike those that the map or bucket has',
+    async run(line) {
+      const { name, words } = parseLine(line!, commands, selection.collection.kind === 'map');
+      if (name !== 'set' && name !== 'put') throw usageError('force', 'set|put KEY VALUE');
+      await target.checkCommand?.(selection.collection, name, words, true);
+      return selection.forced(() => commands[name]!.run(...words));
+    },
+  };
   const help: ReplCommand = {
     usage: '[COMMAND_NAME]',
     about: 'list all commands, or describe one',
@@ -141,6 +152,7 @@ export function createRepl(
   const sections: Record<string, ReplCommands> = {
     'Read and write': {
       ...entryCommands(target, screen, selection),
+      force,
       ...clientCommands(target, selection),
     },
     'Job queues': jobCommands(target, selection),

@@ -36,6 +36,15 @@ export class Selection {
     this.settings = settings;
   }
 
+  /** Runs a command with entries that do not check its writes. */
+  async forced<T>(run: () => Promise<T>): Promise<T> {
+    const { entries } = this;
+    this.entries = this.target.open(this.collection, { ...this.settings, isForced: true });
+    return run().finally(() => {
+      this.entries = entries;
+    });
+  }
+
   /** Returns the context with which the current location last read or wrote a key. */
   contextOf(key: string): string | undefined {
     return this.contexts.get(this.settings.location)?.get(key);

@@ -80,7 +80,7 @@ export function readEnvFiles(directory: string): Environment {
   );
   // A secrets manager may provide such a file as a named pipe, whose read would block.
   const read = (file: string) =>
-    fs.statSync(file).isFile() ? parseEnv(fs.readFileSync(file, 'utf8')) : {};
+    fs.statSync(file).isFile() ? parseEnv(new TextDecoder().decode(fs.readFileSync(file))) : {};
   return Object.assign(
     {},
     ...(files ?? []).map((name) => attempt(() => read(path.join(directory, name)))),

@@ -94,7 +94,8 @@ async function scan(
         const name = endpoints!.replace(MAPPED_PREFIX, '');
         if (missing.delete(name)) owners.set(name, Number(uid));
       }
-      if (readCount % READS_PER_SLICE === 0) await new Promise<void>((resolve) => setImmediate(resolve));
+      if (readCount % READS_PER_SLICE === 0)
+        await new Promise<void>((resolve) => setImmediate(resolve));
     }
   } finally {
     fs.closeSync(descriptor);

@@ -14,7 +14,6 @@ export async function openReplCluster(
 ) {
   const dataDir = path.join(quickFolder(t), 'data');
   const cluster = await Cluster.open({
-    strictMode: true,
     dataDir,
     threads: 1,
     seed: 1,

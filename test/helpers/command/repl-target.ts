@@ -32,7 +32,7 @@ interface TargetOptions {
   /** Receives a line for each injected fault. */
   readonly log?: string[];
   readonly entries?: ReplTarget['entries'];
-  readonly open?: (collection: ReplTarget['collection']) => ReplTarget['entries'];
+  readonly open?: ReplTarget['open'];
   /** A real cluster, for the job queue commands. */
   readonly queues?: QueueSource;
   readonly plan?: ReplTarget['plan'];
@@ -65,9 +65,9 @@ export function createTarget({
     config: { seed: 1, durability: 'full', requestTimeoutMs: 5000 },
     explain: async () => ({ requests: [], conclusions: [], notes: [] }),
     entries,
-    open({ kind, name }) {
+    open({ kind, name }, settings) {
       log.push(`open ${kind} ${name}`);
-      return open({ kind, name });
+      return open({ kind, name }, settings);
     },
     buckets: async () => ['carts', 'entries'],
     maps: async () => ['users'],

@@ -4,7 +4,6 @@ import { Cluster } from '../../../lib/index.ts';
 import { DynamoServer } from '../../../lib/testing/serve/dynamo/server.ts';
 
 export const cluster = await Cluster.open({
-  strictMode: true,
   nodes: 1,
   threads: 1,
   durability: 'memory',

@@ -19,7 +19,6 @@ interface Teardown {
 /** Opens a cluster and its Redis server, which are closed in the test's teardown. */
 export async function openRedis(t: Teardown, options: ClusterOptions = {}): Promise<RedisFixture> {
   const cluster = await Cluster.open({
-    strictMode: true,
     nodes: 3,
     threads: 1,
     durability: 'memory',

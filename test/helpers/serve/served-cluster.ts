@@ -7,7 +7,6 @@ import { Cluster } from '../../../lib/index.ts';
  */
 export function openServedCluster(): Promise<Cluster> {
   return Cluster.open({
-    strictMode: true,
     nodes: 3,
     threads: 1,
     durability: 'memory',

@@ -12,7 +12,6 @@ export type Call = <T = Record<string, unknown>>(operation: string, request: obj
  */
 export function openSimulatedService(): Call {
   const cluster = SimulatedCluster.open({
-    strictMode: true,
     nodes: 1,
     limits: { keyBytesMax: 8192 },
   });

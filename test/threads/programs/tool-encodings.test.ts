@@ -2,7 +2,9 @@
 import test, { type ExecutionContext } from 'ava';
 import { structured } from '../../../lib/embedding/adapters/structured.ts';
 import { bytes, Cluster, json, string } from '../../../lib/index.ts';
+import { replTargetOf } from '../../../lib/local-cluster/repl/cluster-target.ts';
 import { mapEntries } from '../../../lib/local-cluster/repl/map-entries.ts';
+import { createRepl } from '../../../lib/local-cluster/repl/repl.ts';
 import { commandCheck } from '../../../lib/local-cluster/repl/suspicious-commands.ts';
 import { createItemCalls } from '../../../lib/local-cluster/web-ui/items/item-calls.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
@@ -23,13 +25,12 @@ const mismatches = [
   ['binary', 'text', '{}'],
 ] as const;
 
-async function open(t: ExecutionContext, strictMode: boolean): Promise<Cluster> {
+async function open(t: ExecutionContext): Promise<Cluster> {
   const cluster = await Cluster.open({
     nodes: 1,
     threads: 0,
     durability: 'memory',
     requestTimeoutMs: 60_000,
-    strictMode,
   });
   t.teardown(() => cluster.close());
   await cluster.map('json').set('k', POST);
@@ -45,7 +46,7 @@ async function open(t: ExecutionContext, strictMode: boolean): Promise<Cluster> 
 }
 
 test('the web UI saves another encoding only after a confirmation', async (t) => {
-  const cluster = await open(t, false);
+  const cluster = await open(t);
   const calls = createItemCalls(cluster, hostTime);
   const itemOf = async (name: string, key: string, kind: 'map' | 'bucket' = 'map') => {
     const item = await calls.readItem({ store: { kind, name }, key });
@@ -74,7 +75,7 @@ test('the web UI saves another encoding only after a confirmation', async (t) =>
 });
 
 test('the REPL rejects unreadable values, and an earlier typo does not hide the codec', async (t) => {
-  const cluster = await open(t, false);
+  const cluster = await open(t);
   const set = (name: string, text: string) =>
     mapEntries(cluster.map(name, { codec: bytes })).set('new', text);
   await t.throwsAsync(set('structured', '{}'), { message: /`structured` codec/ });
@@ -84,44 +85,55 @@ test('the REPL rejects unreadable values, and an earlier typo does not hide the 
   t.is(await cluster.map('json').get('new'), 'tea');
 });
 
-for (const strictMode of [false, true]) {
-  test(`mistyped JSON in the REPL ${strictMode ? 'fails in strict mode' : 'warns'}`, async (t) => {
-    const cluster = await open(t, strictMode);
-    const map = { kind: 'map', name: 'json' } as const;
-    const warnings: string[] = [];
-    const check = commandCheck(cluster, map, false);
-    for (const text of ['tea', '"{quoted"', '{"title":"Ho"}']) await check(map, 'set', ['k', text]);
-    t.deepEqual(warnings, []);
-    for (const text of ['{"title":"Ho"', '{title: 1}', '"title":"Ho"}', '[1,]', `'{"a":1}'`]) {
-      const checking = check(map, 'set', ['k', text]);
-      const message = strictMode
-        ? (await t.throwsAsync(checking)).message
-        : await checking.then(() => warnings.pop()!);
-      t.regex(message, /not valid JSON/);
-    }
-  });
-}
+test('mistyped JSON fails in the REPL', async (t) => {
+  const map = { kind: 'map', name: 'json' } as const;
+  const check = commandCheck(await open(t), map, false);
+  for (const text of ['tea', '"{quoted"', '{"title":"Ho"}']) await check(map, 'set', ['k', text]);
+  for (const text of ['{"title":"Ho"', '{title: 1}', '"title":"Ho"}', '[1,]', `'{"a":1}'`])
+    await t.throwsAsync(check(map, 'set', ['k', text]), { message: /not valid JSON/ });
+});
+
+test('`force` writes each key and value that the REPL would otherwise reject', async (t) => {
+  const cluster = await open(t);
+  await cluster.map('untyped', { keyType: 'any' }).set(1, 1);
+  const writes = [
+    ['bucket json', 'k', 'tea'],
+    ['map json', 'k', '{"at":"2026-13-01"}'],
+    ['map json', 'k', '{title: 1}'],
+    ['map binary', 'k', 'tea'],
+    ['map structured', 'k', 'tea'],
+    ['map untyped', 'word', '2'],
+    ['map untyped', '9007199254740992', '2'],
+  ];
+  const target = replTargetOf(cluster, { kind: 'map', name: 'json' });
+  target.checkCommand = commandCheck(cluster, target.collection, false);
+  const repl = createRepl(target);
+  for (const [collection, key, value] of writes) {
+    await repl.execute(`use ${collection}`);
+    await t.throwsAsync(repl.execute(`set ${key} ${value}`), undefined, `${collection} ${key}`);
+    await repl.execute(`force set ${key} ${value}`);
+    t.deepEqual((await repl.execute(`get ${key}`)).text, [value]);
+  }
+  await t.throwsAsync(repl.execute('force drop json'), { message: /Usage: force set/ });
+});
 
 test('an import checks values against the existing items of their maps', async (t) => {
   const lines = mismatches.map(([map, format, text], at) =>
     JSON.stringify({ map, key: `${at}`, [format]: text }),
   );
   const onBadLine = () => {};
-  const strict = await open(t, true);
-  t.like(await strict.import(lines, { onBadLine }), {
+  const cluster = await open(t);
+  t.like(await cluster.import(lines, { onBadLine }), {
     writtenCount: 1,
     badCount: lines.length - 1,
   });
-  t.like(await strict.import(lines, { checkEncoding: false }), { writtenCount: lines.length - 1 });
+  t.like(await cluster.import(lines, { checkEncoding: false }), { writtenCount: lines.length - 1 });
   const fresh = lines.map((line) => line.replace(/"map":"\w+"/, '"map":"empty"'));
-  t.like(await strict.import(fresh), { writtenCount: lines.length });
-  const lenient = await open(t, false);
-  t.like(await lenient.import(lines, { onBadLine, checkEncoding: true }), { badCount: 5 });
-  t.like(await lenient.import(lines), { writtenCount: 5 });
+  t.like(await cluster.import(fresh), { writtenCount: lines.length });
 });
 
 test('an import accepts unusual values that the readers of their maps can decode', async (t) => {
-  const cluster = await open(t, true);
+  const cluster = await open(t);
   await cluster
     .map('string', { codec: string })
     .setMany(Array.from({ length: 40 }, (_, at) => [`${at}`, '{}'] as const));
@@ -145,7 +157,7 @@ test('an import accepts unusual values that the readers of their maps can decode
 });
 
 test('the REPL adds no quotes in a map of strings that have brackets', async (t) => {
-  const cluster = await open(t, false);
+  const cluster = await open(t);
   const log = cluster.map('log', { codec: string });
   await log.setMany([
     ['a', '{}'],

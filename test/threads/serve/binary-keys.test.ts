@@ -30,7 +30,7 @@ const KEYS = [
 
 async function open(t: ExecutionContext) {
   const options = { nodes: 3, partitions: 8, threads: 0, durability: 'memory' } as const;
-  const cluster = await Cluster.open({ ...options, requestTimeoutMs: 60_000, strictMode: true });
+  const cluster = await Cluster.open({ ...options, requestTimeoutMs: 60_000 });
   const server = await serve(cluster, { port: 0, redisPort: 0 });
   const redis = new Redis(server.redisUrl!);
   const client = new dynamo.DynamoDBClient(settingsOf(server.url));

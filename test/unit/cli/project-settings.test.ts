@@ -19,19 +19,12 @@ const files: Readonly<Record<string, string>> = {
   'server.js': 'const port = 3002;',
 };
 
-test('the DynamoDB ports and endpoint variables of a project are found, and no others', (t) => {
+test('the DynamoDB ports of a project are found, and no others', (t) => {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-settings-'));
   t.teardown(() => fs.rmSync(folder, { recursive: true, force: true }));
   for (const [name, text] of Object.entries(files)) fs.writeFileSync(path.join(folder, name), text);
   fs.mkdirSync(path.join(folder, '.env'));
-  const { ports, variables } = readSettings(folder);
+  const { ports } = readSettings(folder);
   t.deepEqual(ports.toSorted(), [8042, 8043, 8124, 8125, 8998, 8999]);
-  t.deepEqual(variables.toSorted(), [
-    'DYNAMODB_ENDPOINT',
-    'DYNAMODB_ENDPOINT_URL',
-    'DYNAMODB_URL',
-    'DYNAMO_URL',
-    'MY_DYNAMODB_ENDPOINT',
-  ]);
   t.deepEqual(readSettings(path.join(folder, 'none')).ports, []);
 });

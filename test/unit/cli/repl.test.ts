@@ -15,7 +15,6 @@ import { openItems } from '../../../lib/maps/sequencer/access/open-items.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 import { openReplCluster } from '../../helpers/command/repl-cluster.ts';
 import { createTarget, openEntries, openRepl } from '../../helpers/command/repl-target.ts';
-import { nextWarning } from '../../helpers/runner/next-warning.ts';
 
 test('REPL: `trace` prints the requests that a command sends', async (t) => {
   const run = openRepl();
@@ -215,18 +214,28 @@ test('REPL: a write during an outage does not make later writes use the wrong co
   t.is(await cluster.settle(notes.get('k')), 'more text');
 });
 
-test('REPL: a write warns if it adds quotes without knowing the codec', async (t) => {
+test('REPL: a write of plain text fails if the codec is unknown, unless it is forced', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 3, nodes: 1 });
-  const warned = nextWarning(/RINGLET_CODEC_UNKNOWN.*unscanned/);
-  for (const text of ['5', 'tea']) {
-    const map = cluster.map(`unscanned ${text}`, { codec: bytes });
-    map.values = () => {
-      throw new RingletError('RINGLET_UNAVAILABLE', 'A partition is unavailable');
-    };
-    await cluster.settle(mapEntries(map).set('k', text));
-  }
-  const first = await Promise.race([warned, new Promise<void>((resolve) => setImmediate(resolve))]);
-  t.regex(first?.[0].message ?? '', /"unscanned tea"/);
+  const map = cluster.map('unscanned', { codec: bytes });
+  map.values = () => {
+    throw new RingletError('RINGLET_TIMEOUT', 'A partition is unavailable');
+  };
+  const run = openRepl({
+    entries: mapEntries(map),
+    open: (_, { isForced }) => mapEntries(map, undefined, isForced),
+  });
+  const stored = () => cluster.settle(cluster.map('unscanned', { codec: string }).get('k'));
+  const unknown = { code: 'RINGLET_UNAVAILABLE', message: /codec .* is unknown.*`force`/ };
+  await t.throwsAsync(cluster.settle(run('set k tea')), unknown);
+  t.is(await stored(), undefined);
+  await cluster.settle(run('set k "tea"'));
+  t.is(await stored(), '"tea"');
+  await cluster.settle(run('force set k tea'));
+  t.is(await stored(), 'tea');
+  // The value that is replaced now shows the codec.
+  await cluster.settle(run('set k milk'));
+  t.is(await stored(), 'milk');
+  await t.throwsAsync(cluster.settle(run('set other tea')), unknown);
 });
 
 test('REPL: `drop` rejects the maps of the DynamoDB server', async (t) => {

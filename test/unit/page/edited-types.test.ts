@@ -19,7 +19,7 @@ const later = new Date('2027-01-31T12:00:00.000Z');
 const value = { at, text: ISO, id: Buffer.of(1, 2, 3) };
 
 function open() {
-  const cluster = SimulatedCluster.open({ nodes: 1, partitions: 8, strictMode: true });
+  const cluster = SimulatedCluster.open({ nodes: 1, partitions: 8 });
   const map = cluster.map('m', { indexes: { at: 'at', both: ['id', 'at'] } });
   return { cluster, map, raw: cluster.map('m', { codec: bytes }) };
 }
