@@ -92,7 +92,7 @@ test('web UI: types survive a change of format and an edit', async (t) => {
   const store = openMapStore(() => raw);
   await cluster.settle(map.set('k', value));
   const { values, version } = (await cluster.settle(store.read('k')))!;
-  const text = convertValue(values[0]!, 'json');
+  const text = convertValue(values[0]!, 'json')!;
   t.deepEqual(json().decode(bytesOfValue({ format: 'json', text })), value);
   const save = (date: string) =>
     cluster.settle(

@@ -4,10 +4,12 @@
  *
  * Invariant: the code makes the same write as the web UI, except that long values are truncated.
  */
-import { withoutTypeTags, withTypesOf } from '../../../core/base/json-editing.ts';
+import { isJson } from '../../../core/base/json-editing.ts';
+import { isPlainJson } from '../../../core/base/json-form.ts';
 import { findExceededLimit } from '../../../core/base/json-limits.ts';
 import { quoted } from '../code-text.ts';
 import type { ItemKeyJson, StoreName, ValueText } from './item-view.ts';
+import { compactJson, isJsonDocument } from './json-layout.ts';
 
 export interface ItemChange {
   readonly store: StoreName;
@@ -17,6 +19,8 @@ export interface ItemChange {
   readonly isNew: boolean;
   /** The item's TTL in milliseconds, or `null` if it never expires. */
   readonly ttlMs: number | null;
+  /** True if the item has an expiry, which a compare-and-set would keep by default. */
+  readonly isExpiring?: boolean;
 }
 
 const SHOWN_LENGTH_MAX = 400;
@@ -34,24 +38,30 @@ export function codeOfChange(change: ItemChange): string {
   }
 }
 
-function codeOfBucket({ store, key, value, ttlMs }: ItemChange): string {
+function ttlCode({ ttlMs, isExpiring = false }: ItemChange): string {
+  return ttlMs === null && !isExpiring ? '' : `, ttlMs: ${ttlMs ?? Number.POSITIVE_INFINITY}`;
+}
+
+function codeOfBucket(change: ItemChange): string {
+  const { store, key, value } = change;
   const name = quoted(store.name);
   const [codec, literal] = value === null ? ['bytes', ''] : codecFor(value);
   const write = value === null ? `delete(${keyCode(key)}` : `put(${keyCode(key)}, ${literal}`;
-  const ttl = ttlMs === null || value === null ? '' : `, ttlMs: ${ttlMs}`;
+  const ttl = value === null ? '' : ttlCode(change);
   return `const bucket = cluster.bucket(${name}, { codec: ${codec} });
 const { context } = await bucket.get(${keyCode(key)});
 await bucket.${write}, { ifContext: context${ttl} });`;
 }
 
-function codeOfMap({ store, key, value, isNew, ttlMs }: ItemChange): string {
+function codeOfMap(change: ItemChange): string {
+  const { store, key, value, isNew } = change;
   const name = quoted(store.name);
   const keyType = keyTypeCode(key);
   if (value === null)
     return `await cluster.map(${name}${keyType && `, { ${keyType} }`}).delete(${keyCode(key)});`;
   const [codec, literal] = codecFor(value);
   const map = `cluster.map(${name}, { codec: ${codec}${keyType && `, ${keyType}`} })`;
-  const ttl = ttlMs === null ? '' : `, ttlMs: ${ttlMs}`;
+  const ttl = ttlCode(change);
   if (isNew)
     return `await ${map}.add(${keyCode(key)}, ${literal}${ttl && `, {${ttl.slice(1)} }`});`;
   return `const map = ${map};
@@ -60,8 +70,9 @@ await map.set(${keyCode(key)}, ${literal}, { ifVersion: version${ttl} });`;
 }
 
 function codecFor({ format, text }: ValueText): readonly [codec: string, literal: string] {
-  // An object literal would lose the tags of dates and Buffers.
-  if (format === 'json' && withoutTypeTags(text) !== text) return ['string', quoted(compact(text))];
+  // An object literal would lose the tags of dates and Buffers, and the spelling of numbers.
+  if (format === 'json' && isJson(text) && !isPlainJson(compactJson(text)))
+    return ['string', quoted(compact(text))];
   if (format === 'json') return ['json()', compact(text)];
   if (format === 'text') return ['string', quoted(shortened(text))];
   return ['bytes', bytesCode(shortened(text))];
@@ -156,8 +167,7 @@ function bytesCode(base64: string): string {
  * typing.
  */
 function compact(text: string): string {
-  const value = parsed(text);
-  return shortened(value === undefined ? text : withTypesOf([text], JSON.stringify(value)));
+  return shortened(isJsonDocument(text) && isJson(text) ? compactJson(text) : text);
 }
 
 function parsed(text: string): unknown {

@@ -1,39 +1,47 @@
-/** Converts the text of a value when the user selects another format in the item editor. */
+/**
+ * Converts the text of a value when the user selects another format in the item editor.
+ *
+ * Invariant: a conversion changes nothing but the layout of JSON. A value that the new format cannot
+ * represent keeps its old format.
+ */
 
-import { withTypesOf } from '../../../core/base/json-editing.ts';
+import { isJson } from '../../../core/base/json-editing.ts';
 import { textOf } from '../../../core/base/json-form.ts';
 import { findExceededLimit } from '../../../core/base/json-limits.ts';
-import { parsePlainJson } from '../../../core/base/json-marks.ts';
 import { itemOfText, textOfItem } from './dynamo-json.ts';
 import type { ValueFormat, ValueText } from './item-view.ts';
-import { base64Of, bytesOfValue, INDENTED_LIMITS } from './value-text.ts';
+import { compactJson, indentJson, isJsonDocument } from './json-layout.ts';
+import { base64Of, bytesOfValue, INDENTED_LIMITS, lineBreakOf } from './value-text.ts';
 
 /**
- * Returns the value's text in another format. Text that cannot be converted is returned unchanged,
- * and saving it reports the error.
+ * Returns the value's text in another format, or `null` if that format cannot represent it. Text that
+ * is invalid in its own format is returned unchanged, because it may have been typed for the new one.
  */
-export function convertValue(value: ValueText, format: ValueFormat): string {
+export function convertValue(value: ValueText, format: ValueFormat): string | null {
   try {
-    return convert(value, format) ?? value.text;
+    return convert(value, format);
   } catch {
     return value.text;
   }
 }
 
 function convert(value: ValueText, format: ValueFormat): string | null {
-  if (format === 'hash' || value.format === 'hash') return null;
-  if (
-    findExceededLimit(value.text, INDENTED_LIMITS) !== null &&
-    format !== 'base64' &&
-    format !== 'text'
-  )
-    return null;
-  if (format === 'dynamodb') return JSON.stringify(itemOfText(value), null, 2);
-  if (value.format === 'dynamodb') return textOfItem(itemOfText(value) as never).text;
-  const bytes = bytesOfValue(value);
+  if (format === 'hash' || value.format === 'hash') return value.text;
+  const canIndent = (text: string): boolean => findExceededLimit(text, INDENTED_LIMITS) === null;
+  if (format === 'dynamodb')
+    return canIndent(value.text) ? JSON.stringify(itemOfText(value), null, 2) : null;
+  if (value.format === 'dynamodb') {
+    const plain = canIndent(value.text) ? textOfItem(itemOfText(value) as never) : null;
+    return plain?.format === 'json' ? plain.text : null;
+  }
+  const bytes = bytesOfValue(value.format === 'json' ? asText(value.text) : value);
   if (format === 'base64') return base64Of(bytes).text;
   const text = textOf(bytes);
-  if (format === 'text' || text === null || findExceededLimit(text, INDENTED_LIMITS) !== null)
-    return text;
-  return withTypesOf([text], JSON.stringify(parsePlainJson(text), null, 2));
+  if (text === null || lineBreakOf(text) === null) return null;
+  return format === 'json' && isJson(text) && canIndent(text) ? indentJson(text) : text;
+}
+
+/** Unlike a save, this accepts JSON that is invalid or that JavaScript cannot represent. */
+function asText(json: string): ValueText {
+  return { format: 'text', text: isJsonDocument(json) && isJson(json) ? compactJson(json) : json };
 }

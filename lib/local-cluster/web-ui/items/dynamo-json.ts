@@ -22,7 +22,10 @@ export function textOfItem(item: TypedItem): ValueText {
 
 /** Parses the editor's text into an item in DynamoDB JSON. The attributes are not validated yet. */
 export function itemOfText({ format, text }: ValueText): unknown {
-  const value = parseJson(text);
+  const value = parseJson(
+    text,
+    'Write a long number in the format DynamoDB JSON, as in {"N": "1"}.',
+  );
   if (typeof value !== 'object' || value === null || Array.isArray(value)) {
     throw invalidInput('A DynamoDB item must be a JSON object, such as {"id": "ann"}');
   }

@@ -133,12 +133,11 @@ export function openMapStore(
         if (!(await map.add(key, value, { ttlMs }))) throw stale('exists');
         return;
       }
-      const { value: old, expiresMs } = await map.entry(key);
+      const { value: old } = await map.entry(key);
       if (old === undefined) throw stale('deleted');
       const value = bytesOfValue(text, [old]);
       if (!isConfirmed) await checkEncoding(value, [old], sample);
-      const keptMs = ttlMs === undefined ? expiresMs : undefined;
-      await unlessChanged(map.set(key, value, { ifVersion: version, ttlMs, expiresMs: keptMs }));
+      await unlessChanged(map.set(key, value, { ifVersion: version, ttlMs }));
     },
     async remove(json, version) {
       const key = keyOfJson(json);

@@ -30,6 +30,7 @@ import {
 } from './value-text.ts';
 
 const NO_TEXT = 'This hash is read-only here, because some of its field names are not valid UTF-8.';
+const SORTED_SET = 'A sorted set is read-only here. Change it with a Redis client.';
 
 export function openRedisStore(keyspace: Keyspace, database: number, copy?: ReadMode): Store {
   /**
@@ -71,19 +72,18 @@ export function openRedisStore(keyspace: Keyspace, database: number, copy?: Read
       const choice = { copy, onStale() {} };
       const value = await keyspace.read([keyName(database, key)], find, undefined, choice);
       if (value === undefined) return null;
-      const isText = !value.isHash || namesIn(value).every((name) => typeof name === 'string');
       return {
         ...summaryOf([key, value]),
-        values: [value.isHash ? textOfHash(value) : valueTextOf(value.bytes)],
-        lock: readOnlyReasonOf(value.bytes) ?? (isText ? null : NO_TEXT),
+        values: [textOfValue(value)],
+        lock: lockOf(value),
         version: versionOf(value),
       };
     },
     async save(json, { version, value: text, ttlMs }) {
-      const value = text.format === 'hash' ? hashOf(text.text) : { bytes: bytesOfValue(text) };
       await change(bytesOfKey(json), version, (old) => ({
-        ...value,
-        endMs: ttlMs === undefined ? (old?.endMs ?? NO_EXPIRY) : hostTime.wallMs + ttlMs,
+        ...editedValue(text, old),
+        endMs:
+          ttlMs === undefined ? (old?.endMs ?? NO_EXPIRY) : Math.round(hostTime.wallMs + ttlMs),
       }));
     },
     async remove(json, version) {
@@ -94,6 +94,27 @@ export function openRedisStore(keyspace: Keyspace, database: number, copy?: Read
       };
     },
   };
+}
+
+function lockOf(value: StoredValue): string | null {
+  if (value.isSorted) return SORTED_SET;
+  const isText = !value.isHash || namesIn(value).every((name) => typeof name === 'string');
+  return readOnlyReasonOf(value.bytes) ?? (isText ? null : NO_TEXT);
+}
+
+function textOfValue(value: StoredValue): ValueText {
+  if (!value.isHash && !value.isSorted) return valueTextOf(value.bytes);
+  return { format: 'hash', text: JSON.stringify(membersOf(value), null, 2) };
+}
+
+/** @throws {RingletError} RINGLET_OPTION_INVALID */
+function editedValue(edited: ValueText, old: StoredValue | undefined): Omit<StoredValue, 'endMs'> {
+  const lock = old === undefined ? null : lockOf(old);
+  if (lock !== null) throw invalidInput(lock);
+  if (edited.format !== 'hash')
+    return { bytes: bytesOfValue(edited, old === undefined || old.isHash ? [] : [old.bytes]) };
+  // JSON would change the order of fields whose names are numbers.
+  return old?.isHash && textOfValue(old).text === edited.text ? old : hashOf(edited.text);
 }
 
 function keyOf(bytes: Uint8Array): Key {
@@ -120,7 +141,7 @@ function bytesOfKey(json: ItemKeyJson): Buffer {
 function summaryOf([name, value]: readonly [Buffer, StoredValue]): ItemSummary {
   const endMs = value.endMs === NO_EXPIRY ? null : Number(value.endMs);
   const summary = summarize(keyOf(name), value.bytes, endMs);
-  return value.isHash ? { ...summary, preview: previewOfHash(value) } : summary;
+  return value.isHash || value.isSorted ? { ...summary, preview: previewOfHash(value) } : summary;
 }
 
 function previewOfHash(value: StoredValue): string {
@@ -131,16 +152,17 @@ function namesIn({ bytes }: StoredValue): Key[] {
   return [...decodeFields(bytes).keys()].map((name) => keyOf(Buffer.from(name, 'latin1')));
 }
 
-/** Returns a hash's fields as a JSON object. Values that are not UTF-8 become `{"base64": "…"}`. */
+/**
+ * Returns the fields of a hash, or the scores of a sorted set, as a JSON object. Values that are not
+ * UTF-8 become `{"base64": "…"}`.
+ */
 function membersOf(value: StoredValue): Record<string, unknown> {
-  const contents = [...decodeFields(value.bytes).values()].map((bytes) => jsonOfKey(keyOf(bytes)));
+  const contents = [...decodeFields(value.bytes).values()].map((bytes) =>
+    value.isSorted ? String(Buffer.from(bytes).readDoubleBE(0)) : jsonOfKey(keyOf(bytes)),
+  );
   return Object.fromEntries(
     namesIn(value).map((name, index) => [labelOf(name)[0], contents[index]]),
   );
-}
-
-function textOfHash(value: StoredValue): ValueText {
-  return { format: 'hash', text: JSON.stringify(membersOf(value), null, 2) };
 }
 
 /**
@@ -149,15 +171,23 @@ function textOfHash(value: StoredValue): ValueText {
  * @throws {RingletError} RINGLET_OPTION_INVALID
  */
 function hashOf(text: string): Pick<StoredValue, 'bytes' | 'isHash'> {
-  const members = parseJson(text);
-  if (typeof members !== 'object' || members === null || Object.keys(members).length === 0) {
+  parseJson(text, 'Put a long number in quotes.');
+  // Redis stores a number as text, so it keeps the digits that were typed.
+  const members: unknown = JSON.parse(text, (_, member: unknown, context?: { source: string }) =>
+    typeof member === 'number' ? context!.source : member,
+  );
+  if (
+    typeof members !== 'object' ||
+    members === null ||
+    Array.isArray(members) ||
+    Object.keys(members).length === 0
+  ) {
     throw invalidInput(
       'A hash must be a JSON object with at least one field, such as {"name": "Ann"}',
     );
   }
   const fields = Object.entries(members).map(([name, member]) => {
-    const content = typeof member === 'number' ? String(member) : member;
-    return [Buffer.from(name).toString('latin1'), bytesOfKey(content)] as const;
+    return [Buffer.from(name).toString('latin1'), bytesOfKey(member)] as const;
   });
   return { bytes: encodeFields(new Map(fields)), isHash: true };
 }

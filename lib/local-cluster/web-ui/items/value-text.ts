@@ -1,7 +1,9 @@
 /**
  * Converts keys and values to and from the text that the user reads and edits.
  *
- * Invariant: a value that is displayed and saved without edits keeps exactly the same bytes.
+ * Invariants:
+ * 1. A value that is displayed and saved without edits keeps exactly the same bytes.
+ * 2. Edited text is stored as it was typed, except for the layout of JSON and the tags of dates and Buffers.
  */
 
 import { binaryStringOf, isBytes } from '../../../core/base/bytes.ts';
@@ -20,6 +22,7 @@ import { MARK, parsePlainJson } from '../../../core/base/json-marks.ts';
 import type { MapKey } from '../../../core/base/key.ts';
 import { messageOf } from '../../../core/errors.ts';
 import type { ItemKeyJson, ItemSummary, ValueText } from './item-view.ts';
+import { compactJson, indentJson, isJsonDocument } from './json-layout.ts';
 import { invalidInput } from './store.ts';
 
 /** Values larger than this are truncated and read-only. */
@@ -103,13 +106,22 @@ export function valueTextOf(bytes: Uint8Array): ValueText {
     return text === null ? base64Of(bytes.subarray(0, 3072)) : { format: 'text', text };
   }
   const text = textOf(bytes);
-  if (text === null) return base64Of(bytes);
+  if (text === null || lineBreakOf(text) === null) return base64Of(bytes);
   // JSON is shown as plain text if parsing and serializing would change it, for example its
   // whitespace or large numbers.
   const plain = withoutTypeTags(text);
   return isPlainJson(plain, INDENTED_LIMITS) && withTypesOf([text], plain) === text
-    ? { format: 'json', text: withTypesOf([text], JSON.stringify(parsePlainJson(text), null, 2)) }
+    ? { format: 'json', text: indentJson(text) }
     : { format: 'text', text };
+}
+
+/**
+ * Returns the line break of a text, or `null` if it has several kinds. A browser's text area turns
+ * all of them into LF, so the editor could not restore such a mixture.
+ */
+export function lineBreakOf(text: string): string | null {
+  const [first = '\n', ...others] = new Set(text.match(/\r\n?|\n/g));
+  return others.length === 0 ? first : null;
 }
 
 export function base64Of(bytes: Uint8Array): ValueText {
@@ -128,8 +140,10 @@ export function bytesOfValue(
 ): Uint8Array {
   try {
     if (format !== 'json' && format !== 'text') return parseBytes({ [format]: text });
-    const edited = format === 'json' ? withTypesOf([text], JSON.stringify(parseJson(text))) : text;
     const originals = replaced.map((value) => textOf(value) ?? '');
+    if (format === 'json') parseJson(text, 'To store it as it is, select the format Text.');
+    const edited = format === 'json' && isCompacted(text, originals) ? compactJson(text) : text;
+    if (originals.includes(edited)) return parseBytes({ text: edited });
     const reject = (problem: string, advice: string): never => {
       throw new Error(`${problem}. ${advice}`);
     };
@@ -140,12 +154,21 @@ export function bytesOfValue(
 }
 
 /**
+ * True if the editor's JSON loses its whitespace. A document that replaces a number or a string keeps
+ * it, because the editor has not indented anything, and the value may be plain text to its readers.
+ */
+function isCompacted(json: string, originals: readonly string[]): boolean {
+  return isJsonDocument(json) && (originals.length === 0 || originals.some(isJsonDocument));
+}
+
+/**
  * Parses JSON without losing data.
  *
+ * @param lossAdvice How to store a text that JavaScript cannot represent.
  * @throws {RingletError} RINGLET_OPTION_INVALID if the text is invalid, or if JavaScript cannot
  * represent all of it.
  */
-export function parseJson(text: string): unknown {
+export function parseJson(text: string, lossAdvice?: string): unknown {
   const exceeded = jsonLimitError('The value', text);
   if (exceeded !== null) throw invalidInput(exceeded.message);
   let value: unknown;
@@ -159,5 +182,8 @@ export function parseJson(text: string): unknown {
   }
   const loss = findJsonLoss(text);
   if (loss === null) return value;
-  throw invalidInput(`The value cannot be parsed in JavaScript without losing data: ${loss}`);
+  throw invalidInput(
+    `The value cannot be parsed in JavaScript without losing data: ${loss}`,
+    lossAdvice,
+  );
 }

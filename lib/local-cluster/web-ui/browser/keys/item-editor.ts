@@ -1,4 +1,6 @@
 /** The editor that adds, changes and deletes an item, with a preview of the equivalent code. */
+
+import { findJsonLoss } from '../../../../core/base/json-loss.ts';
 import { messageOf } from '../../../../core/errors.ts';
 import { codeOfChange } from '../../items/change-code.ts';
 import { convertValue } from '../../items/convert-value.ts';
@@ -12,9 +14,11 @@ import type {
 } from '../../items/item-view.ts';
 import { UNREADABLE_NOTE } from '../../items/item-view.ts';
 import { conflictMessages } from '../../items/store.ts';
+import { lineBreakOf } from '../../items/value-text.ts';
 import type { ViewSource } from '../../view.ts';
 import { createButton, html, setText } from '../dom.ts';
 import { createExplanationView } from '../explanation-view.ts';
+import { createTtlField } from './ttl-field.ts';
 
 const formatNames: Readonly<Record<ValueFormat, string>> = {
   json: 'JSON',
@@ -78,36 +82,39 @@ export function createItemEditor(
     { 'aria-label': 'Format' },
     ...formats[store.kind].map((name) => html('option', { value: name }, formatNames[name])),
   );
-  const ttl = html('input', {
-    type: 'number',
-    min: 1,
-    placeholder: 'none',
-    'aria-label': 'TTL (seconds until the item expires)',
-  });
-  const endMs = item?.expiresMs ?? null;
-  if (endMs !== null) ttl.value = String(Math.max(1, Math.round((endMs - Date.now()) / 1000)));
-  const ttlBefore = ttl.value;
+  const ttl = createTtlField(item?.expiresMs ?? null);
   const code = html('code');
   const problem = html('p', { role: 'alert' });
   const lock = item?.lock ?? null;
-  const valueNow = (): ValueText => ({ format: format.value as ValueFormat, text: text.value });
-  let formatBefore = values[0]!.format;
+  let shownFormat = values[0]!.format;
+  /** The line break of the value, which the text area has replaced with LF. */
+  let lineBreak = '\n';
+  const valueNow = (): ValueText => ({
+    format: shownFormat,
+    text: text.value.replaceAll('\n', lineBreak),
+  });
 
   const keyNow = (): unknown => {
     if (item !== null) return item.key;
     const parts = keyInputs.filter(({ value }) => value !== '').map(keyPartOf);
     return parts.length > 1 ? parts : (parts[0] ?? null);
   };
-  const ttlNow = () => (ttl.value === '' ? null : Number(ttl.value) * 1000);
+  /** Identifies the key and the value, so that a confirmation cannot apply to later edits. */
+  const editNow = (): string => JSON.stringify([keyNow(), valueNow()]);
   const showCode = (value: ValueText | null): void => {
     const key = keyNow();
-    const ttlMs = ttlNow();
-    const isNamed = key !== null || store.kind === 'table';
-    setText(code, isNamed ? codeOfChange({ store, key, value, isNew: item === null, ttlMs }) : '');
+    const isValid =
+      (key !== null || store.kind === 'table') && (value === null || ttl.problem === null);
+    const expiry = { ttlMs: ttl.ttlMs, isExpiring: item !== null && item.expiresMs !== null };
+    setText(
+      code,
+      isValid ? codeOfChange({ store, key, value, isNew: item === null, ...expiry }) : '',
+    );
   };
   const showSaved = () => (lock === null ? showCode(valueNow()) : setText(code, ''));
   const show = (value: ValueText): void => {
-    formatBefore = value.format;
+    shownFormat = value.format;
+    lineBreak = lineBreakOf(value.text) ?? '\n';
     format.value = value.format;
     text.value = value.text;
     text.setSelectionRange(0, 0);
@@ -120,6 +127,7 @@ export function createItemEditor(
     if (editor.ariaBusy === 'true') return;
     editor.ariaBusy = 'true';
     const shown = code.textContent;
+    const sent = editNow();
     problem.replaceChildren();
     try {
       await run(shown);
@@ -129,20 +137,20 @@ export function createItemEditor(
       editor.ariaBusy = 'false';
       if (isOld && readAgain !== undefined) problem.append(' ', createButton('Reload', readAgain));
       if (messageOf(error).includes(UNREADABLE_NOTE)) {
-        const rejected = text.value;
         problem.append(
           ' ',
-          createButton('Save anyway', () => save(text.value === rejected)),
+          createButton('Save anyway', () => save(editNow() === sent)),
         );
       }
     }
   };
   const save = (isConfirmed = false): void => {
     if (lock !== null) return;
-    const keyInput = keyInputs.find(({ required, value }) => required && value === '');
-    if (keyInput !== undefined) {
-      problem.replaceChildren('Enter a key.');
-      keyInput.focus();
+    const checks = [...keyInputs.map((input) => ({ input, problem: keyProblemOf(input) })), ttl];
+    const invalid = checks.find((check) => check.problem !== null);
+    if (invalid !== undefined) {
+      problem.replaceChildren(invalid.problem!);
+      invalid.input.focus();
       return;
     }
     showSaved();
@@ -153,7 +161,7 @@ export function createItemEditor(
       value: valueNow(),
       isConfirmed,
       // An unedited TTL is omitted so that the item keeps its exact expiry time.
-      ...(ttl.value === ttlBefore ? {} : { ttlMs: ttlNow() }),
+      ...(ttl.isEdited && { ttlMs: ttl.ttlMs }),
     };
     void change(async (shown) => {
       await source.call('saveItem', request, shown);
@@ -172,7 +180,7 @@ export function createItemEditor(
   const saveButton = createButton('Save', () => save());
   const removeButton = createButton('Delete', remove);
   removeButton.className = 'remove';
-  for (const control of [format, ttl, saveButton]) control.disabled = lock !== null;
+  for (const control of [format, ttl.input, saveButton]) control.disabled = lock !== null;
   for (const type of ['pointerenter', 'focus']) {
     removeButton.addEventListener(type, () => showCode(null));
     saveButton.addEventListener(type, showSaved);
@@ -182,7 +190,12 @@ export function createItemEditor(
   text.readOnly = lock !== null;
   format.addEventListener('change', () => {
     const next = format.value as ValueFormat;
-    show({ format: next, text: convertValue({ format: formatBefore, text: text.value }, next) });
+    const converted = convertValue(valueNow(), next);
+    if (converted !== null) return show({ format: next, text: converted });
+    format.value = shownFormat;
+    problem.replaceChildren(
+      `The format ${formatNames[next]} cannot represent this value. To replace the value, clear it first.`,
+    );
   });
   const canExplain = item !== null && (store.kind === 'map' || store.kind === 'bucket');
   const explanation = createExplanationView(source, () => ({ store, key: item!.key }));
@@ -202,7 +215,7 @@ export function createItemEditor(
         ...(canExplain ? [explanation.button] : []),
         createButton('Close', close),
         format,
-        ...(store.kind === 'table' ? [] : [html('label', {}, 'TTL (seconds) ', ttl)]),
+        ...(store.kind === 'table' ? [] : [html('label', {}, 'TTL (seconds) ', ttl.input)]),
       ],
     ),
     ...[problem, code, explanation.view],
@@ -246,6 +259,14 @@ function createKeyInputs(kind: StoreKind, types: KeyTypes): HTMLInputElement[] {
   if (types === null) return [create(OPTIONAL_GROUP), create('Key')];
   if (types.length === 1) return [create('Key', types[0])];
   return types.map((type, at) => create(at === 0 ? 'Group' : `Part ${at + 1}`, type));
+}
+
+/** Returns why a part of a new key cannot be saved, or `null` if it can. */
+function keyProblemOf({ required, value, type }: HTMLInputElement): string | null {
+  if (required && value === '') return 'Enter a key.';
+  const isRounded =
+    type === 'number' && findJsonLoss(value.replace(/^(-?)0+(?=\d)/, '$1')) !== null;
+  return isRounded ? 'JavaScript would round this number, so it would name another item.' : null;
 }
 
 /** Returns the JSON form of a part of a key. Text stands for its UTF-8 bytes in a binary part. */

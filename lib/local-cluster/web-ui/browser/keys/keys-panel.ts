@@ -2,8 +2,11 @@
  * The Keys panel, which browses and edits the cluster's buckets, maps, DynamoDB tables and Redis
  * databases.
  *
- * Invariant: the panel does not poll. It requests one page of items at a time, and only after a
- * user action or after the read quorum was lost or regained.
+ * Invariants:
+ * 1. The panel does not poll. It requests one page of items at a time, and only after a user action
+ *    or after the read quorum was lost or regained.
+ * 2. Every row and editor belongs to the selected store. Selecting another one removes them at once,
+ *    and the responses for the previous one are ignored.
  */
 import { messageOf } from '../../../../core/errors.ts';
 import type { KeyTypes, StoreKind, StoreName } from '../../items/item-view.ts';
@@ -72,6 +75,8 @@ export function createKeysPanel(
   );
 
   let stores: readonly StoreName[] = [];
+  /** Each selection creates a new object, so identity detects outdated responses. */
+  let selected: StoreName | null = null;
   let keyNames: readonly string[] = [];
   let inputs: readonly HTMLInputElement[] = [];
   /** The filter inputs for index values, by index name. */
@@ -96,9 +101,17 @@ export function createKeysPanel(
       if (asked === requestCount && !container.hidden) void read();
     }, RETRY_DELAY_MS);
   };
+  const select = (store: StoreName): void => {
+    selected = { ...store };
+    list.clear(store);
+    adding.replaceChildren();
+    showFilters([], []);
+    more.hidden = true;
+    setText(status, '');
+  };
   const readItems = async (after: unknown): Promise<void> => {
-    const store = stores.find((one) => idOf(one) === choice.value);
-    if (store === undefined) return;
+    const store = selected;
+    if (store === null) return;
     const asked = ++requestCount;
     const filter = inputs.map(({ value }) => value);
     const [name, input] = wantedIndex() ?? [];
@@ -157,37 +170,47 @@ export function createKeysPanel(
       if (wasOneCopy === isOneCopy) scheduleRetry(error, readStores);
       return;
     }
-    const before = choice.value;
+    const kept = selected;
+    const isListed = stores.some((store) => kept !== null && idOf(store) === idOf(kept));
+    // A store that has become empty stays selected while the user adds an item to it.
+    if (!isListed && kept !== null && adding.hasChildNodes()) stores = [...stores, kept];
+    else if (!isListed) select(stores[0]!);
     const groups = Map.groupBy(stores, ({ kind }) => kind);
     const options = [...groups].map(([kind, members]) =>
       html('optgroup', { label: kindNames[kind] }, ...members.map(optionOf)),
     );
     choice.replaceChildren(...options);
-    if (stores.some((store) => idOf(store) === before)) choice.value = before;
+    choice.value = idOf(selected!);
     await readItems(null);
   };
 
   const openNew = async (): Promise<void> => {
     const close = () => {
-      adding.replaceChildren();
+      editor.remove();
       add.focus();
     };
-    const store = stores.find((one) => idOf(one) === choice.value);
-    if (store === undefined) return;
+    const store = selected;
+    if (store === null) return;
     const onSaved = () => {
-      close();
+      if (store !== selected) return;
+      if (editor.isConnected) close();
       void readItems(null);
     };
     let keyTypes: KeyTypes;
     try {
       keyTypes = await call('readKeyTypes', { store });
     } catch (error) {
-      return adding.replaceChildren(html('p', { role: 'alert' }, messageOf(error)));
+      if (store === selected)
+        adding.replaceChildren(html('p', { role: 'alert' }, messageOf(error)));
+      return;
     }
     // A new value defaults to the format of the first listed item.
     const like = await list.readFirst().catch(() => null);
+    if (store !== selected) return;
     // JSON is the default codec of maps, so it is the default format for an empty map.
-    const format = like?.values[0]?.format ?? (store.kind === 'map' ? 'json' : 'text');
+    const usual = like?.values[0]?.format ?? (store.kind === 'map' ? 'json' : 'text');
+    // A Redis string is text, even if the first one happens to be JSON.
+    const format = store.kind === 'redis' && usual === 'json' ? 'text' : usual;
     const editor = createItemEditor(source, {
       store,
       item: null,
@@ -204,12 +227,13 @@ export function createKeysPanel(
   let timer = 0;
   filters.addEventListener('input', () => {
     showOrder();
+    // The cursor belongs to the previous filter.
+    more.hidden = true;
     clearTimeout(timer);
     timer = setTimeout(() => void readItems(null), DEBOUNCE_MS);
   });
   choice.addEventListener('change', () => {
-    for (const input of [...inputs, ...indexInputs.values()]) input.value = '';
-    adding.replaceChildren();
+    select(stores.find((store) => idOf(store) === choice.value)!);
     void readItems(null);
   });
   reload.addEventListener('click', () => void readStores());
