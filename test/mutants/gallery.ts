@@ -55,6 +55,7 @@ import { rowCacheMutants } from './gallery/row-cache.ts';
 import { slipMutants } from './gallery/slips.ts';
 import { storeMutants } from './gallery/stores.ts';
 import { tableMutants } from './gallery/tables.ts';
+import { toolMutants } from './gallery/tools.ts';
 import { transactionMutants } from './gallery/transactions.ts';
 import { uniqueMutants } from './gallery/unique.ts';
 import { versionMutants } from './gallery/versions.ts';
@@ -114,6 +115,7 @@ export const gallery: readonly Mutant[] = [
   ...benchmarkMutants,
   ...comparisonMutants,
   ...explanationMutants,
+  ...toolMutants,
   ...evidenceMutants,
   ...restartMutants,
   ...fenceMutants,
