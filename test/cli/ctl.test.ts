@@ -5,6 +5,7 @@ import type { ExecutionContext } from 'ava';
 import { JobQueue } from '../../lib/embedding/adapters/jobs.ts';
 import { Cluster, string } from '../../lib/index.ts';
 import { parseCommand } from '../../lib/local-cluster/repl/repl.ts';
+import { openPage } from '../../lib/local-cluster/web-ui/entry.ts';
 import { hostOf } from '../../workers/internal.ts';
 import { runBriefly, runCommand } from '../helpers/command/command.ts';
 import { askUntil } from '../helpers/runner/ask-until.ts';
@@ -40,6 +41,9 @@ const STEPS: readonly (readonly [commands: string, output: RegExp])[] = [
   ['assert siblings tea 2', /ok/],
   ['get tea\nput tea white', /stored\n$/],
   ['assert value tea white', /ok/],
+  ['force set tea black', /stored/],
+  ['set tea white', /stored/],
+  ['page', /^http:\/\/127\.0\.0\.1:\d+\/[\da-f]{32}\/$/m],
   ['keys', /^tea$/m],
   ['replicas tea', /white/],
   ['explain tea', /has not recorded any requests/],
@@ -101,6 +105,7 @@ const STEPS: readonly (readonly [commands: string, output: RegExp])[] = [
 
 test('every REPL command works from another process', async (t) => {
   const { dataDir, cluster, run, ctl } = await start(t);
+  await using _page = await openPage(cluster);
   await cluster.map('users', { indexes: { city: ['city'] } }).set('ann', { city: 'Ulm' });
   await cluster.bucket('carts', { codec: string }).put('ann', 'tea');
   await new JobQueue(cluster, 'mails').add('hello', { id: 'one' });

@@ -31,9 +31,9 @@ test('a start reports other latencies, with options that restore them', async (t
 test('a start reports that it lacks the quorums of an import', async (t) => {
   const data = quickFolder(t);
   const input = '{"map":"stock","key":"tea","json":1}\n';
-  const imported = await runBriefly(['import', data, '--replication', '5,3,3'], { input });
+  const imported = await runBriefly(['import', data, '--replication', '5,2,4'], { input });
   t.is(imported.status, 0, imported.stderr);
-  t.regex(await start(t, data), /N=5 R=2 W=2.* used N=5 R=3 W=3.*--replication 5,3,3/);
+  t.regex(await start(t, data), /N=5 R=3 W=3.* used N=5 R=2 W=4.*--replication 5,2,4/);
   fs.writeFileSync(path.join(data, 'last-run.json'), '{');
   t.regex(await start(t, data), /do not overlap.*--replication 5,3,3/);
 });

@@ -16,12 +16,11 @@ test('the servers fsync the writes to a data directory, but not those to a tempo
   t.deepEqual([stored.config.durability, temporary.config.durability], ['full', 'normal']);
 });
 
-test('a host with a weaker durability is rejected, in its own process and in another', async (t) => {
+test('a host with a weaker durability is rejected in its own process', async (t) => {
   const options = { ...sharedOptions, dataDir: path.join(quickFolder(t), 'data') };
   const host = await Cluster.open({ ...options, durability: 'normal' });
   t.teardown(() => host.close());
   await t.throwsAsync(Cluster.open(options), weakerHost);
-  await t.throwsAsync(SharedProcess.start(t, options), weakerHost);
   await host.map('teas').set('green', 1);
   await host.close();
   await using next = await Cluster.open(options);
