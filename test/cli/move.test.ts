@@ -146,6 +146,23 @@ test.serial(
   },
 );
 
+test.serial('table migration: a target is not empty because its first page is', async (t) => {
+  const [from, to] = [await openSource(t, 'users'), await openSource(t, 'users')];
+  from.write('ann', 'test');
+  to.write('ann', 'paid');
+  to.startsWithEmptyPage = true;
+  const moving = moveTables({
+    tables: ['users'],
+    clients: { from: clientOf(from), to: clientOf(to) },
+    progress: ProgressFile.open(path.join(quickFolder(t), 'progress.json'), from.url, to.url),
+    isReplacing: false,
+    quietMs: 0,
+    remark: () => {},
+    onStep: () => {},
+  });
+  await t.throwsAsync(moving, { message: /already has items in the target/ });
+});
+
 test.serial(
   'table migration: the command waits for the --quiet period, which TTL deletes do not extend [slow]',
   async (t) => {

@@ -199,10 +199,8 @@ async function readSettings({ requests, nextCall }: Setup): Promise<StoredSettin
  * must be empty, or contain only what stores have written since it was emptied.
  */
 async function claim(setup: Setup, wanted: TableSettings): Promise<StoredSettings> {
-  const { requests, nextCall } = setup;
-  const { table: TableName } = requests;
-  const scan = new ScanCommand({ TableName, Limit: SAMPLE_COUNT, ConsistentRead: true });
-  const { Items: sample = [] } = await requests.read<ScanCommandOutput>(scan, nextCall());
+  const { table: TableName } = setup.requests;
+  const sample = await readSample(setup);
   const isOwn = sample.every(isOwnItem);
   if (isOwn && fitPartitions(sample, wanted.partitions)) await addSettings(setup, wanted);
   const settings = await readSettings(setup);
@@ -214,6 +212,24 @@ async function claim(setup: Setup, wanted: TableSettings): Promise<StoredSetting
   }
   const problem = `openTable(): the table "${TableName}" already contains items of another application`;
   throw new RingletError('RINGLET_TABLE', problem, { advice: ownTableAdvice });
+}
+
+/** Reads the first items of a table. A page can be short or empty although more items follow. */
+async function readSample({ requests, nextCall }: Setup): Promise<Attributes[]> {
+  const sample: Attributes[] = [];
+  let after: Attributes | undefined;
+  do {
+    const scan = new ScanCommand({
+      TableName: requests.table,
+      Limit: SAMPLE_COUNT - sample.length,
+      ConsistentRead: true,
+      ExclusiveStartKey: after,
+    });
+    const page = await requests.read<ScanCommandOutput>(scan, nextCall());
+    sample.push(...(page.Items ?? []));
+    after = page.LastEvaluatedKey;
+  } while (after !== undefined && sample.length < SAMPLE_COUNT);
+  return sample;
 }
 
 /** Stores the settings unless the table already has some. */

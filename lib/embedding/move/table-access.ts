@@ -47,9 +47,20 @@ export class TableAccess {
     return keyOf(item, this.keyNames);
   }
 
+  /** A page can be empty although items follow, as in ScyllaDB before a long run of deleted items. */
   async isEmpty(): Promise<boolean> {
-    const request = { TableName: this.name, Limit: 1, ConsistentRead: true };
-    return (await this.client.request<Page>('Scan', request)).Items.length === 0;
+    let after: Item | undefined;
+    do {
+      const page = await this.client.request<Page>('Scan', {
+        TableName: this.name,
+        Limit: 1,
+        ConsistentRead: true,
+        ExclusiveStartKey: after,
+      });
+      if (page.Items.length > 0) return false;
+      after = page.LastEvaluatedKey;
+    } while (after !== undefined);
+    return true;
   }
 
   /** Chooses the number of segments in which to scan the table. */

@@ -1,6 +1,6 @@
 /**
- * A mock DynamoDB server with one table and its stream. It returns short pages and partial batches,
- * closes shards and expires iterators, so that a client must handle all of these cases. A test can
+ * A mock DynamoDB server with one table and its stream. It returns short or empty pages and partial
+ * batches, closes shards and expires iterators, so that a client must handle all of these cases. A test can
  * write between any two requests.
  */
 import { createHash } from 'node:crypto';
@@ -39,6 +39,8 @@ export class StreamedTable {
   onRequest: (operation: string) => void | Promise<void> = () => {};
   /** The table's TTL attribute, or `null` if the server does not support `DescribeTimeToLive`. */
   expiryAttribute: string | null = null;
+  /** Whether each scan starts with an empty page, as in ScyllaDB before a long run of deleted items. */
+  startsWithEmptyPage = false;
   private readonly name: string;
   private readonly shards: Shard[] = [{ records: [], isEnded: false }];
   private readonly server: Server;
@@ -177,6 +179,8 @@ export class StreamedTable {
   }
 
   private scan({ Segment = 0, TotalSegments = 1, ExclusiveStartKey: after }: Request): object {
+    if (this.startsWithEmptyPage && after === undefined)
+      return { Items: [], LastEvaluatedKey: { id: { S: '' } } };
     const ids = [...this.items.keys()]
       .filter((id) => hashOf(id) % TotalSegments === Segment)
       .sort()

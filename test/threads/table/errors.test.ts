@@ -130,6 +130,18 @@ test('a table opens with a warning if its TTL setting cannot be read', async (t)
   t.regex((await warned)[0].detail, /Rate exceeded/);
 });
 
+test('a table of another application is rejected although its first page is empty', async (t) => {
+  await createTable('sparse', 'B');
+  await putItem('sparse', 'user', 'ann');
+  const own = new InterceptedClient(server.url);
+  const LastEvaluatedKey = { p: { S: 'user' }, s: { B: Buffer.from('a').toString('base64') } };
+  own.once('Scan', async () => answerOf(200, { Items: [], LastEvaluatedKey }));
+  await t.throwsAsync(storeOn(server, 'sparse', { client: own.client }), {
+    message: /items of another application/,
+  });
+  t.false(own.operations.includes('PutItem'));
+});
+
 test('tables and items of other applications and of later releases are not modified', async (t) => {
   const code = 'RINGLET_TABLE';
   await createTable('keyed', 'S');
