@@ -13,6 +13,7 @@ import { createOutput } from '../../lib/terminal/output.ts';
 import { DynamoService } from '../../lib/testing/serve/dynamo/service.ts';
 import { noFaults } from '../../lib/testing/serve/faults.ts';
 import { openOwnCluster } from '../../lib/testing/serve/own-cluster.ts';
+import { needing } from '../helpers/runner/prerequisites.ts';
 import { quickFolder } from '../helpers/store/quick-folder.ts';
 
 function createSession() {
@@ -143,6 +144,22 @@ test('tables round-trip through `export --dynamodb` and `import` with their item
   const found = await readTables(to!);
   t.deepEqual(found, await readTables(from!));
   t.deepEqual(found.orders!.keys, ['who', 'day']);
+});
+
+needing(
+  'POSIX file modes',
+  process.platform !== 'win32',
+  test,
+)('only the owner can read the files of `export --dynamodb`', async (t) => {
+  const parent = quickFolder(t);
+  const [from, file, out] = ['from', 'items.json', 'out'].map((name) => path.join(parent, name));
+  fs.writeFileSync(file!, linesOf(items.map((Item) => ({ Item }))));
+  await importFile(from!, file!, { table: 'teas', keys: ['id'] });
+  await exportDirectory(from!, undefined, { bucket: [], dynamodb: out! }, createSession());
+  for (const name of ['.', ...fs.readdirSync(out!, { recursive: true, encoding: 'utf8' })]) {
+    const stats = fs.statSync(path.join(out!, name));
+    t.is(stats.mode & 0o777, stats.isDirectory() ? 0o700 : 0o600, name);
+  }
 });
 
 test('several exports of a table are imported in chronological order, with a warning about gaps', async (t) => {

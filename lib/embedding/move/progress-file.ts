@@ -162,7 +162,11 @@ export class ProgressFile {
     while (this.isDirty) {
       this.isDirty = false;
       try {
-        await writeFile(`${this.path}.new`, JSON.stringify(this.content), { flush: true });
+        // The scan positions are keys of the source's items, so only the owner may read them.
+        await writeFile(`${this.path}.new`, JSON.stringify(this.content), {
+          flush: true,
+          mode: 0o600,
+        });
         await renameFileAsync(`${this.path}.new`, this.path);
         if (!this.isDurable) syncDirectory(dirname(this.path));
         this.isDurable = true;

@@ -47,7 +47,7 @@ export class WrittenItems implements Disposable {
     this.path = path;
     const { O_RDWR, O_CREAT, O_TRUNC } = fs.constants;
     this.file = withProgressErrors(() =>
-      fs.openSync(path, O_RDWR | O_CREAT | (isResumed ? 0 : O_TRUNC)),
+      fs.openSync(path, O_RDWR | O_CREAT | (isResumed ? 0 : O_TRUNC), 0o600),
     );
     const part = Buffer.alloc(READ_BYTES);
     for (let length = READ_BYTES; length === READ_BYTES; ) {

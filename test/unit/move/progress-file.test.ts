@@ -4,6 +4,8 @@ import { type FileHandle, open } from 'node:fs/promises';
 import path from 'node:path';
 import test from 'ava';
 import { ProgressFile } from '../../../lib/embedding/move/progress-file.ts';
+import { WrittenItems } from '../../../lib/embedding/move/written-items.ts';
+import { needing } from '../../helpers/runner/prerequisites.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 test('a finished migration does not fail because its progress file cannot be saved', async (t) => {
@@ -61,3 +63,14 @@ test.serial(
     }
   },
 );
+
+needing(
+  'POSIX file modes',
+  process.platform !== 'win32',
+  test.serial,
+)('migration: only the owner can read the progress files', async (t) => {
+  const name = path.join(temporaryFolder(t), 'progress.json');
+  await ProgressFile.open(name, 'a', 'b').save();
+  using _ = new WrittenItems(`${name}.items`, false);
+  for (const file of [name, `${name}.items`]) t.is(fs.statSync(file).mode & 0o777, 0o600);
+});
