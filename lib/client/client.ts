@@ -247,6 +247,14 @@ export class Client {
     return this.gets.caches?.takeCollectedExpiryMs() ?? 0;
   }
 
+  /** True if any node holds a hint. It is false if the client shares no memory with the nodes. */
+  get hasHints(): boolean {
+    const { gate } = this.nodes.health;
+    for (let partition = 0; partition < this.ring.partitionCount; partition++)
+      if (gate?.hasHints(partition as PartitionId, null)) return true;
+    return false;
+  }
+
   /** See `ReadGate.repairCount`. It is 0 if the client shares no memory with the nodes. */
   get repairCount(): number {
     return this.nodes.health.gate?.repairCount ?? 0;

@@ -97,7 +97,7 @@ test.serial(
     t.is(await table.map('teas').count({ index: 'kind', equals: 'black', timeoutMs: 4000 }), 2);
     t.regex(
       stdout,
-      /buckets were not migrated.*: carts\. The Keyv.*\nAn application still has the source directory open/,
+      /buckets were not migrated.*: carts\. If an adapter.*\nAn application still has the source directory open/,
     );
     t.regex(stdout, /openTable\(\{ client, table: 'killed' \}\);\n$/);
     const mistyped = await runBriefly([...args, 'tees']);

@@ -5,6 +5,7 @@
  * mutant reveals a bug in a checker.
  */
 
+import { adapterMutants } from './gallery/adapters.ts';
 import { admissionMutants } from './gallery/admission.ts';
 import { antiEntropyMutants } from './gallery/anti-entropy.ts';
 import { arrayPathMutants } from './gallery/array-paths.ts';
@@ -111,6 +112,7 @@ export const gallery: readonly Mutant[] = [
   ...keyMutants,
   ...keyTypeMutants,
   ...recipeMutants,
+  ...adapterMutants,
   ...passMutants,
   ...benchmarkMutants,
   ...comparisonMutants,

@@ -3,6 +3,8 @@
  *
  * - Each session is one map item. A destroyed session is replaced with `null` for a day, and no
  *   write replaces that marker, so a request that was in flight during a logout cannot undo it.
+ * - The frameworks save a session when the response is sent, which can happen in the callback of a
+ *   transaction. Such a write is not rejected, because its error would come too late for the response.
  * - Neither framework appears in the type declarations. `express-session` is loaded only if it uses
  *   the store, and Fastify never is.
  */
@@ -10,15 +12,16 @@
 import { EventEmitter } from 'node:events';
 import type { Store } from 'express-session';
 import { hostTime } from '../../../workers/system/host-time.ts';
-import { invalidOption, noOptions, readOptions } from '../../core/base/check.ts';
+import { invalidOption, noOptions, readOptions, show } from '../../core/base/check.ts';
 import { valueTooLarge } from '../../core/base/codec.ts';
 import { rejectRestriction } from '../../core/base/ignored-arguments.ts';
 import { parsePlainJson } from '../../core/base/json-marks.ts';
 import { requestEach } from '../../core/base/lists.ts';
 import { isRingletError, messageOf, RingletError } from '../../core/errors.ts';
 import type { ClusterMap, MapStore } from '../../index.ts';
-import { environmentOf, startWrite } from '../../maps/api/internal.ts';
-import { reportForeignValues } from './foreign-values.ts';
+import { environmentOf, startSideEffect, startWrite } from '../../maps/api/internal.ts';
+import { foreignValuesError } from './foreign-values.ts';
+import { warnOfFailedWrite } from './unreported-failures.ts';
 
 /** A session as the store holds it: the cookie's attributes, plus your application's fields. */
 export interface StoredSession {
@@ -54,7 +57,7 @@ const skipWrite = new Error('The session no longer exists');
  * a cluster or DynamoDB table. A session expires together with its cookie.
  *
  * The methods report the errors of `map.get()` and `map.update()` to their callbacks, except for
- * {@link touch}.
+ * {@link touch}. A write that fails without a callback emits the process warning `RINGLET_WRITE_FAILED`.
  *
  * @example app.use(session({ store: new SessionStore(cluster), secret, resave: false }));
  */
@@ -107,10 +110,36 @@ export class SessionStore extends EventEmitter {
    * session that was destroyed within the last 24 hours succeeds but has no effect.
    */
   set(id: string, session: StoredSession, callback?: (error?: unknown) => void): void {
-    respond(callback, () => {
+    respond(callback ?? this.warnOfFailure, async () => {
       const data = dataOf(session, this.sessions);
       this.hasOmittedCookie ||= !hasCookie(data);
-      return this.write(id, data, (current) => (current === DESTROYED ? undefined : data));
+      await this.write(id, data, (current) => (current === DESTROYED ? undefined : data));
+    });
+  }
+
+  /**
+   * Atomically replaces a session if it still has the expected generation, which changes with each
+   * `regenerate()` of `@fastify/session`. Otherwise, the callback receives an error with the code `ENOENT`.
+   */
+  compareAndSet(
+    id: string,
+    expectedGeneration: string,
+    session: StoredSession,
+    callback?: (error?: unknown) => void,
+  ): void {
+    const accepted = new Set([expectedGeneration]);
+    respond(callback ?? this.warnOfFailure, async () => {
+      const data = dataOf(session, this.sessions);
+      const replace = (current: SessionItem | undefined): StoredSession | undefined =>
+        current && accepted.has(generationOf(current, id)) ? data : undefined;
+      const isWritten = await this.write(id, data, replace).catch((error: unknown) => {
+        // The write may have been applied, so a retry can find the new generation.
+        accepted.add(generationOf(data, id));
+        throw error;
+      });
+      if (isWritten) return;
+      const error = new Error('The session does not exist or has been regenerated');
+      throw Object.assign(error, { code: 'ENOENT' });
     });
   }
 
@@ -126,9 +155,9 @@ export class SessionStore extends EventEmitter {
       callback?.();
       if (error !== null) this.emit('touchError', error);
     };
-    respond(onDone, () => {
+    respond(onDone, async () => {
       const renewed = dataOf({ cookie: session.cookie }, this.sessions);
-      return this.write(id, renewed, (current) =>
+      await this.write(id, renewed, (current) =>
         current ? { ...current, ...renewed } : undefined,
       );
     });
@@ -136,17 +165,17 @@ export class SessionStore extends EventEmitter {
 
   /** Destroys a session. Requests that are still in flight cannot save it again. */
   destroy(id: string, callback?: (error?: unknown) => void): void {
-    respond(callback, async () => {
+    respond(callback ?? this.warnOfFailure, async () => {
       const destroy = (current: SessionItem | undefined): SessionItem => {
         this.checkReplaced('SessionStore.destroy()', current);
         return DESTROYED;
       };
       try {
-        await this.sessions.update(id, destroy, { ttlMs: DAY_MS });
+        await startSideEffect(() => this.sessions.update(id, destroy, { ttlMs: DAY_MS }));
       } catch (error) {
         if (isRingletError(error, 'RINGLET_VALUE_UNREADABLE'))
-          this.reportForeign('SessionStore.destroy()');
-        else if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
+          throw this.foreignError('SessionStore.destroy()');
+        if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
         // A logout must succeed even if the session cannot be read.
         await this.markDestroyed(id);
       }
@@ -177,7 +206,7 @@ export class SessionStore extends EventEmitter {
 
   /**
    * Destroys all sessions. It is not atomic, so a session that is created concurrently may remain. If
-   * the map holds other items too, it emits a warning, or fails without destroying anything in strict mode.
+   * the map holds other items too, it fails without destroying anything.
    */
   clear(callback?: (error?: unknown) => void): void {
     rejectRestriction('clear', 'destroys all sessions', [callback]);
@@ -186,7 +215,7 @@ export class SessionStore extends EventEmitter {
       for await (const [id] of this.entries('clear')) ids.push(id);
       await requestEach('sessions', ids, (id) => this.markDestroyed(id));
     };
-    respond(callback, () => startWrite('SessionStore.clear()', clear));
+    respond(callback ?? this.warnOfFailure, () => startWrite('SessionStore.clear()', clear));
   }
 
   /** Replaces the session of a request with a new one. Express calls it for `regenerate()`. */
@@ -238,12 +267,14 @@ export class SessionStore extends EventEmitter {
   /**
    * Atomically writes the result of `change`, unless it is `undefined`. The item expires with
    * `cookie`, which must have passed through {@link dataOf}.
+   *
+   * @returns true if it has written the item
    */
   private async write(
     id: string,
     { cookie }: StoredSession,
     change: (current: SessionItem | undefined) => StoredSession | undefined,
-  ): Promise<void> {
+  ): Promise<boolean> {
     // A map rejects times before 2001, and `new Date(0)` is a common way to expire a cookie.
     const expiry = cookie?.expires
       ? { expiresMs: Math.max(hostTime.wallMs, Date.parse(cookie.expires as string)) }
@@ -255,24 +286,31 @@ export class SessionStore extends EventEmitter {
       return next;
     };
     try {
-      await this.sessions.update(id, changeOrSkip, expiry);
+      await startSideEffect(() => this.sessions.update(id, changeOrSkip, expiry));
+      return true;
     } catch (error) {
       if (error !== skipWrite) throw error;
+      return false;
     }
   }
 
   private checkReplaced(call: string, current: SessionItem | undefined): void {
     if (current === undefined || current === DESTROYED) return;
-    if (!hasCookie(current) && !this.hasOmittedCookie) this.reportForeign(call);
+    if (!hasCookie(current) && !this.hasOmittedCookie) throw this.foreignError(call);
   }
 
-  private reportForeign(call: string): void {
-    const { sessions } = this;
-    reportForeignValues({ kind: 'map', name: sessions.name }, call);
+  private foreignError(call: string): RingletError {
+    return foreignValuesError({ kind: 'map', name: this.sessions.name }, call);
   }
+
+  private readonly warnOfFailure = (error?: unknown): void => {
+    if (error === null) return;
+    const subject = `the SessionStore ${show(this.sessions.name)}`;
+    warnOfFailedWrite(subject, error, 'Pass a callback to receive such errors.');
+  };
 
   private async markDestroyed(id: string): Promise<void> {
-    await this.sessions.set(id, DESTROYED, { ttlMs: DAY_MS });
+    await startSideEffect(() => this.sessions.set(id, DESTROYED, { ttlMs: DAY_MS }));
   }
 
   private async *entries(
@@ -281,10 +319,18 @@ export class SessionStore extends EventEmitter {
     for await (const { key, value, expiresMs } of this.sessions.items()) {
       if (value === DESTROYED) continue;
       const isOwn = hasCookie(value) || (this.hasOmittedCookie && expiresMs !== null);
-      if (!isOwn) this.reportForeign(`SessionStore.${method}()`);
+      if (!isOwn) throw this.foreignError(`SessionStore.${method}()`);
       yield [key as string, value];
     }
   }
+}
+
+/** A session from before `@fastify/session` 11.2 has no metadata, and its ID is its generation. */
+function generationOf(session: StoredSession, id: string): string {
+  const stored = session as {
+    readonly __fastifySessionMetadata?: { readonly generation?: string };
+  };
+  return stored.__fastifySessionMetadata?.generation ?? id;
 }
 
 function hasCookie(session: StoredSession): boolean {

@@ -7,10 +7,12 @@ import KeyvHq from '@keyvhq/core';
 import test, { type ExecutionContext } from 'ava';
 import Keyv from 'keyv';
 import { Keyv as Keyv5 } from 'keyv-redis-4';
+import { bytesOfNumberKey } from '../../../lib/core/base/item-key.ts';
 import { RingletStore } from '../../../lib/embedding/adapters/keyv.ts';
 import { RingletLevel } from '../../../lib/embedding/adapters/level.ts';
 import { Cluster, type RingletError, string } from '../../../lib/index.ts';
-import { askUntil } from '../../helpers/runner/ask-until.ts';
+import { askUntil, within } from '../../helpers/runner/ask-until.ts';
+import { nextWarning } from '../../helpers/runner/next-warning.ts';
 import { Tape } from '../../helpers/runner/tape.ts';
 import { startDynalite, storeOn } from '../../helpers/table/table-servers.ts';
 
@@ -19,7 +21,7 @@ const tooLong = 'k'.repeat(2000);
 
 let cluster: Cluster;
 const server = await startDynalite();
-const table = await storeOn(server, 'keyv', { strictMode: true });
+const table = await storeOn(server, 'keyv');
 
 test.before(async () => {
   cluster = await Cluster.open({
@@ -27,7 +29,6 @@ test.before(async () => {
     threads: 1,
     partitions: 8,
     durability: 'memory',
-    strictMode: true,
   });
 });
 
@@ -62,10 +63,11 @@ function runSuite(name: string, openStore: () => RingletStore): void {
   (require('@keyvhq/test-suite') as KeyvSuite)(suiteTest, KeyvHq, openStore);
 }
 
-runSuite('bucket', () => new RingletStore(cluster, 'keyvhq'));
+runSuite('map', () => new RingletStore(cluster, 'keyvhq'));
+runSuite('bucket', () => new RingletStore(cluster, 'keyvhq', { inMap: false }));
 runSuite('table', () => new RingletStore(table, 'keyvhq'));
 
-test('Keyv: the inMap option stores values in a map instead of a bucket', async (t) => {
+test('Keyv: with `inMap: true`, the values are in the map of the plain name', async (t) => {
   const store = new RingletStore(cluster, 'mapped', { inMap: true });
   await store.setMany([
     { key: 'a', value: '1', ttl: 60_000 },
@@ -77,7 +79,7 @@ test('Keyv: the inMap option stores values in a map instead of a bucket', async 
   t.throws(() => new RingletStore(table, 'mapped', { inMap: false }), { message: /with buckets/ });
 });
 
-/** Keyv reports errors of its store to listeners, and does not throw them. */
+/** Keyv 6 reports the errors of its store to its listeners, if it has any. */
 function openKeyv(t: ExecutionContext, options: { store: RingletStore; namespace?: string }): Keyv {
   const keyv = new Keyv(options);
   keyv.on('error', (error) => t.fail(String(error)));
@@ -107,7 +109,7 @@ test('Keyv: single and batch operations store, read and delete values', async (t
   t.deepEqual(await listOf(keyv), []);
 });
 
-test('Keyv: values expire in the underlying bucket, and values without a TTL do not', async (t) => {
+test('Keyv: values expire in the underlying map, and values without a TTL do not', async (t) => {
   const store = new RingletStore(cluster, 'expired');
   await store.set('stays', 'v');
   await store.set('late', 'v', -5);
@@ -208,6 +210,33 @@ test('Keyv: disconnect() leaves the cluster open, and a failed batch write has a
   }
 });
 
+test('Keyv 5: a write whose error it discards emits a warning', async (t) => {
+  const keyv = new Keyv5({ store: new RingletStore(cluster, 'discarded') });
+  const warned = nextWarning(/^RINGLET_WRITE_FAILED .*"discarded".*RINGLET_KEY_TOO_LARGE/);
+  t.deepEqual([await keyv.set(tooLong, 1), await keyv.get(tooLong)], [false, undefined]);
+  await within(warned, () => 'the warning is missing');
+});
+
+test('in an outage, neither Keyv nor abstract-level reports a stored key as missing [slow]', async (t) => {
+  await using own = await Cluster.open({ nodes: 5, threads: 0, requestTimeoutMs: 30_000 });
+  const level = new RingletLevel(own, 'level');
+  const caches = [
+    new Keyv({ store: new RingletStore(own, 'six') }),
+    new Keyv5({ store: new RingletStore(own, 'five') }),
+    new KeyvHq({ store: new RingletStore(own, 'fork') as never }),
+  ] as Keyv[];
+  const keys = putsOf(40, 'v').map(({ key }) => key);
+  await level.batch(putsOf(40, 'v'));
+  for (const cache of caches) await Promise.all(keys.map((key) => cache.set(key, 'v')));
+  for (const id of ['a', 'b', 'c']) await own.node(id).kill();
+  for (const reader of [level, ...caches] as Pick<RingletLevel, 'get' | 'has'>[]) {
+    const reads = keys.flatMap((key) => [reader.get(key), reader.has(key)]);
+    const outcomes = reads.map((read) => read.catch((error: RingletError) => error.code));
+    const seen = [...new Set(await Promise.all(outcomes))].sort();
+    t.deepEqual(seen, ['RINGLET_UNAVAILABLE', true, 'v']);
+  }
+});
+
 // --- abstract-level ------------------------------------------------------------------------------------
 
 type LevelSuite = (options: {
@@ -215,24 +244,78 @@ type LevelSuite = (options: {
   readonly factory: (options?: object) => RingletLevel;
 }) => void;
 
-test('abstract-level: the adapter passes the abstract-level test suite [slow]', async (t) => {
-  const tape = new Tape();
-  let databaseCount = 0;
-  (require('abstract-level/test') as LevelSuite)({
-    test: tape.test,
-    factory: (options) => new RingletLevel(cluster, `level-${databaseCount++}`, options),
-  });
-  const { count, failures } = await tape.run();
-  t.deepEqual(failures, []);
-  t.true(count > 1000);
+for (const [kind, inMap] of [['map', true] as const, ['bucket', false] as const]) {
+  // The suite keeps its database in a module variable.
+  test.serial(
+    `abstract-level: a ${kind} passes the abstract-level test suite [slow]`,
+    async (t) => {
+      const tape = new Tape();
+      let databaseCount = 0;
+      (require('abstract-level/test') as LevelSuite)({
+        test: tape.test,
+        factory: (options) =>
+          new RingletLevel(cluster, `${kind}-${databaseCount++}`, { ...options, inMap }),
+      });
+      const { count, failures } = await tape.run();
+      t.deepEqual(failures, []);
+      t.true(count > 1000);
+    },
+  );
+}
+
+test('abstract-level: entries are stored in a map or a bucket, and close() leaves the cluster open', async (t) => {
+  for (const inMap of [true, false]) {
+    const level = new RingletLevel(cluster, 'level', { inMap });
+    await level.put('ada', `${inMap}`);
+    await level.close();
+  }
+  t.is(await cluster.map('level: level', { codec: string }).get('ada'), 'true');
+  t.is((await cluster.bucket('level', { codec: string }).get('ada')).value, 'false');
 });
 
-test('abstract-level: entries are stored in the bucket, and close() leaves the cluster open', async (t) => {
-  const level = new RingletLevel(cluster, 'level');
-  await level.put('ada', '1815');
-  await level.close();
-  const bucket = cluster.bucket('level', { codec: string });
-  t.is((await bucket.get('ada')).value, '1815');
+test('abstract-level: keys keep their order, even those that maps reserve or escape', async (t) => {
+  const parts = ['', '00', '01', '61', 'ff', 'f4', 'fff5c0fbc1', hexOf(bytesOfNumberKey(7))];
+  const keys = [...new Set(parts.flatMap((one) => parts.map((other) => one + other)))].sort();
+  const level = new RingletLevel(cluster, 'order', { keyEncoding: 'hex' });
+  await level.batch(keys.map((key) => ({ type: 'put', key, value: key })));
+  t.deepEqual(
+    await level.iterator().all(),
+    keys.map((key) => [key, key]),
+  );
+  for (const [at, key] of keys.entries()) {
+    t.deepEqual(await level.keys({ gt: key, limit: 2 }).all(), keys.slice(at + 1, at + 3));
+    t.deepEqual(await level.keys({ lte: key }).all(), keys.slice(0, at + 1));
+  }
+});
+
+function hexOf(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString('hex');
+}
+
+function putsOf(count: number, value: string) {
+  return Array.from({ length: count }, (_, at) => ({ type: 'put', key: `k${at}`, value }) as const);
+}
+
+test('abstract-level: no read sees a part of a batch', async (t) => {
+  const level = new RingletLevel(cluster, 'atomic');
+  const keys = putsOf(600, '').map(({ key }) => key);
+  let isDone = false;
+  const batches = Promise.all(['a', 'b'].map((value) => level.batch(putsOf(600, value))));
+  const ended = batches.finally(() => (isDone = true));
+  do t.is(new Set(await level.getMany(keys)).size, 1);
+  while (!isDone);
+  await ended;
+});
+
+test('abstract-level: a batch that exceeds a transaction writes nothing', async (t) => {
+  for (const [store, count] of [[cluster, 5001] as const, [table, 101] as const]) {
+    const level = new RingletLevel(store, 'large');
+    const error = await t.throwsAsync<RingletError>(level.batch(putsOf(count, 'v')), {
+      message: new RegExp(`${count} .*${count - 1}.* Split it`),
+    });
+    t.true(error?.definite);
+    t.deepEqual(await level.keys().all(), []);
+  }
 });
 
 test('abstract-level: a batch with an invalid key writes nothing', async (t) => {

@@ -12,8 +12,9 @@ import fastify from 'fastify';
 import { SessionStore, type StoredSession } from '../../../lib/embedding/adapters/session.ts';
 import { Cluster, connect, type MapStore, RingletError } from '../../../lib/index.ts';
 import { projectFolder } from '../../helpers/project/project-files.ts';
-import { askUntil } from '../../helpers/runner/ask-until.ts';
+import { askUntil, within } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
+import { nextWarning } from '../../helpers/runner/next-warning.ts';
 import test from '../../helpers/runner/serial.ts';
 import { startOwnServer, storeOn } from '../../helpers/table/table-servers.ts';
 
@@ -24,10 +25,9 @@ const cluster = await Cluster.open({
   nodes: 3,
   threads: 1,
   requestTimeoutMs: 30_000,
-  strictMode: true,
 });
 const tableServer = await startOwnServer();
-const table = await storeOn(tableServer, 'sessions', { strictMode: true });
+const table = await storeOn(tableServer, 'sessions');
 test.after.always(async () => {
   await table.close();
   await Promise.all([cluster.close(), tableServer[Symbol.asyncDispose]()]);
@@ -197,6 +197,63 @@ test('session store: all(), length(), load() and clear() skip destroyed and expi
   await call('clear');
   await call('set', 'ann', { cookie: {} });
   t.is<unknown, unknown>(await call('length'), 0);
+});
+
+function generation(name: string, visits: number): StoredSession {
+  return { cookie: {}, visits, __fastifySessionMetadata: { generation: name } } as StoredSession;
+}
+
+test('session store: compareAndSet() replaces only the expected generation', async (t) => {
+  const call = promisesOf(new SessionStore(cluster, 'generations'));
+  const missing = { code: 'ENOENT' };
+  await t.throwsAsync(call('compareAndSet', 'ann', 'ann', generation('ann', 1)), missing);
+  // A session that an earlier release of the plugin has saved has no generation.
+  await call('set', 'ann', { cookie: {} });
+  await call('compareAndSet', 'ann', 'ann', generation('second', 2));
+  await t.throwsAsync(call('compareAndSet', 'ann', 'ann', generation('second', 3)), missing);
+  t.like(await call('get', 'ann'), { visits: 2 });
+  await call('destroy', 'ann');
+  await t.throwsAsync(call('compareAndSet', 'ann', 'second', generation('second', 4)), missing);
+  t.is<unknown, unknown>(await call('get', 'ann'), null);
+});
+
+test('session store: compareAndSet() succeeds if a failover has hidden its result', async (t) => {
+  const map = cluster.map('failover');
+  await map.set('ann', generation('first', 1));
+  const { update } = map;
+  map.update = (async (...args: unknown[]) => {
+    map.update = update;
+    await Reflect.apply(update, map, args);
+    throw new RingletError('RINGLET_NODE_STOPPED', 'The host has exited');
+  }) as never;
+  const call = promisesOf(new SessionStore({ map: () => map } as never));
+  await t.notThrowsAsync(call('compareAndSet', 'ann', 'first', generation('second', 2)));
+});
+
+test('session store: a response that is sent inside a transaction saves its session', async (t) => {
+  const store = new SessionStore(cluster, 'nested');
+  const server = express()
+    .use(expressSession({ store, secret, resave: false, saveUninitialized: false }))
+    .use((request, response) =>
+      cluster.transaction(async () => {
+        visit(request.session as Session);
+        await once(response.send('sent'), 'close');
+      }),
+    )
+    .listen(0, '127.0.0.1');
+  t.teardown(() => server.close().closeAllConnections());
+  await once(server, 'listening');
+  await (await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)).text();
+  t.like(await promisesOf(store)('all'), [{ visits: 1 }]);
+});
+
+test('session store: a logout that fails without a callback emits a warning', async (t) => {
+  const client = await connect(await cluster.client());
+  const store = new SessionStore(client, 'unreported');
+  client.close();
+  const warned = nextWarning(/^RINGLET_WRITE_FAILED .*"unreported".*RINGLET_CLOSED/);
+  store.destroy('ann');
+  await t.notThrowsAsync(within(warned, () => 'the warning is missing'));
 });
 
 test('ttlMs sets the lifetime of a session whose cookie has none', async (t) => {

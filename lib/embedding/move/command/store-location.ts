@@ -187,7 +187,7 @@ async function openDirectory(dataDir: string, opening: Opening): Promise<OpenedS
 async function describeBuckets(cluster: Cluster): Promise<string[]> {
   try {
     const buckets = await cluster.buckets({ r: listingQuorum(cluster) });
-    const line = `These buckets were not migrated, because only maps are: ${buckets.join(', ')}. The Keyv adapter uses a bucket unless it has \`inMap: true\`.`;
+    const line = `These buckets were not migrated, because only maps are: ${buckets.join(', ')}. If an adapter for Keyv or abstract-level has not been used since release 0.11.0, use it once to move its values to a map, and run this command again.`;
     return buckets.length === 0 ? [] : [line];
   } catch (error) {
     return [

@@ -75,6 +75,7 @@ export interface MapEnvironment extends MapServices {
         | 'readCounts'
         | 'lostKeys'
         | 'shareItems'
+        | 'hasHints'
         | 'hasSlowLinks'
         | 'collectedExpiryMs'
         | 'slowDiskMs'

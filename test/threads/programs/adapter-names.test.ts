@@ -1,4 +1,4 @@
-/** The adapters and the job queue work with `strictMode`, and do not clear the application's data. */
+/** The adapters and the job queue keep clear of application data with their name, and make no suspicious calls. */
 import { promisify } from 'node:util';
 import KeyvHq from '@keyvhq/core';
 import test from 'ava';
@@ -9,18 +9,16 @@ import { RingletStore } from '../../../lib/embedding/adapters/keyv.ts';
 import { RingletLevel } from '../../../lib/embedding/adapters/level.ts';
 import { SessionStore } from '../../../lib/embedding/adapters/session.ts';
 import { bytes, Cluster, json, string } from '../../../lib/index.ts';
-import { within } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
-import { nextWarning } from '../../helpers/runner/next-warning.ts';
 import { startOwnServer, storeOn } from '../../helpers/table/table-servers.ts';
 
 const HOUR_MS = 3_600_000;
 const suspicious = { code: 'RINGLET_SUSPICIOUS_CALL' };
 const small = { nodes: 1, partitions: 8, requestTimeoutMs: 30_000 };
 
-const cluster = await Cluster.open({ ...small, strictMode: true });
+const cluster = await Cluster.open(small);
 const server = await startOwnServer();
-const table = await storeOn(server, 'strict', { strictMode: true });
+const table = await storeOn(server, 'names');
 test.after.always(async () => {
   await table.close();
   await Promise.all([cluster.close(), server[Symbol.asyncDispose]()]);
@@ -49,8 +47,21 @@ for (const [kind, store] of Object.entries({ cluster, table })) {
     }
   });
 
+  test(`${kind}: an adapter leaves the application's map of the same name alone`, async (t) => {
+    for (const name of ['books', 'b'.repeat(64)]) {
+      const books = store.map(name);
+      await books.set('a', { price: 12 });
+      const cache = new Keyv({ store: new RingletStore(store, name) });
+      const level = new RingletLevel(store, name);
+      await Promise.all([cache.set('a', 'cached'), level.put('a', 'level')]);
+      t.deepEqual([await cache.get('a'), await level.get('a')], ['cached', 'level']);
+      await Promise.all([cache.clear(), level.clear()]);
+      t.deepEqual(await listOf(books.entries()), [['a', { price: 12 }]]);
+    }
+  });
+
   test(`${kind}: Keyv clears its own values, also after a restart`, async (t) => {
-    const open = (): RingletStore => new RingletStore(store, 'own');
+    const open = (): RingletStore => new RingletStore(store, 'own', { inMap: true });
     const caches = [
       new Keyv({ store: open() }),
       new Keyv5({ store: open() }),
@@ -86,12 +97,7 @@ for (const [kind, store] of Object.entries({ cluster, table })) {
   });
 
   test(`${kind}: a job queue makes no suspicious call`, async (t) => {
-    // The dispatcher is never in strict mode, so its suspicious calls would be warnings.
     const name = crypto.randomUUID();
-    const warnings: string[] = [];
-    const listener = ({ message }: Error): void => void warnings.push(message);
-    process.on('warning', listener);
-    t.teardown(() => process.off('warning', listener));
     const queue = new JobQueue<Date | null>(store, name, {
       attemptsMax: 2,
       retryMs: 1,
@@ -130,10 +136,6 @@ for (const [kind, store] of Object.entries({ cluster, table })) {
       [1, 1, 1],
     );
     for (const suffix of [': dead', ': done', ': held', '']) await store.map(name + suffix).drop();
-    t.deepEqual(
-      warnings.filter((message) => message.includes(name)),
-      [],
-    );
   });
 }
 
@@ -157,8 +159,8 @@ test('Keyv and Level do not clear a bucket of the application', async (t) => {
   })) {
     const bucket = cluster.bucket(name, { codec: json(), ...options });
     await bucket.put('z', name === 'carts' ? { value: 1 } : ['book']);
-    await t.throwsAsync(new RingletStore(cluster, name).clear(), suspicious);
-    const level = new RingletLevel(cluster, name);
+    await t.throwsAsync(new RingletStore(cluster, name, { inMap: false }).clear(), suspicious);
+    const level = new RingletLevel(cluster, name, { inMap: false });
     await level.put('a', 'own');
     await t.throwsAsync(level.clear(), suspicious);
     t.deepEqual(await listOf(bucket.keys()), ['a', 'z']);
@@ -167,12 +169,24 @@ test('Keyv and Level do not clear a bucket of the application', async (t) => {
   }
 });
 
-test('without strictMode, the same check warns', async (t) => {
-  await using lenient = await Cluster.open(small);
-  await lenient.map('prices').set('tea', 3);
-  const warned = nextWarning(/^RINGLET_NAME_SHARED RingletStore.clear.*"prices"/);
-  await new RingletStore(lenient, 'prices', { inMap: true }).clear();
-  await t.notThrowsAsync(within(warned, () => 'the warning is missing'));
+test('Keyv clears opaque values after a restart, except in a map that may be shared', async (t) => {
+  for (const inMap of [undefined, false]) {
+    const open = (): RingletStore => new RingletStore(cluster, 'opaque', { inMap });
+    await open().set('a', 'compressed');
+    await open().clear();
+    t.false(await open().has('a'));
+  }
+});
+
+test('on a table, Keyv keeps using the map in which it has stored values before', async (t) => {
+  await new Keyv({ store: new RingletStore(table, 'earlier', { inMap: true }) }).set('a', 1);
+  const open = (): Keyv => new Keyv({ store: new RingletStore(table, 'earlier') });
+  t.is(await open().get('a'), 1);
+  await open().clear();
+  await open().set('b', 2);
+  t.deepEqual(await listOf(table.map('earlier').keys()), ['b']);
+  await table.map('earlier').set('price', { amount: 12 });
+  await t.throwsAsync(open().clear(), suspicious);
 });
 
 test('suspicious job options add no job', async (t) => {
@@ -187,33 +201,48 @@ test('suspicious job options add no job', async (t) => {
   t.deepEqual([await queue.jobs.count(), await cluster.map('unlimited').indexNames()], [0, []]);
 });
 
-test('a Keyv write is rejected inside a callback, but not directly after it', async (t) => {
+test('a Keyv write takes effect inside a callback, where Keyv could swallow a rejection', async (t) => {
   const open = (): RingletStore => new RingletStore(cluster, crypto.randomUUID());
-  const map = cluster.map('aborted');
-  for (const cache of [
+  const map = cluster.map<number>('enclosing');
+  const caches = [
     new Keyv({ store: open() }),
     new Keyv5({ store: open() }),
     new KeyvHq({ store: open() as never }),
-  ]) {
-    for (const write of [() => cache.set('k', 2), () => cache.delete('k'), () => cache.clear()]) {
+  ] as Keyv[];
+  for (const cache of caches) {
+    const writes = new Map<() => Promise<unknown>, unknown>([
+      [() => cache.set('k', 2), 2],
+      [() => cache.delete('k'), undefined],
+      [() => cache.clear(), undefined],
+    ]);
+    for (const [write, expected] of writes) {
+      await cluster.transaction(write);
+      t.is(await cache.get('k'), expected, `${write} in a transaction`);
       await cache.set('k', 1);
       let nested: Promise<unknown> | undefined;
-      const abort = (): never => {
-        nested = write().catch(() => {});
-        throw new Error('Aborted');
-      };
-      await cluster.transaction([[map, 'k']], abort).catch(() => cache.set('after', 1));
+      await map.update('k', () => {
+        nested = write();
+        return 1;
+      });
       await nested;
-      t.deepEqual(
-        [await (cache as Keyv).get('k'), await cache.delete('after')],
-        [1, true],
-        `${write}`,
-      );
+      t.is(await cache.get('k'), expected, `${write} in an update`);
+      await cache.set('k', 1);
     }
   }
 });
 
-test('Level rejects an empty selection as invalid, which does not depend on the mode', async (t) => {
+test('a write of Level is rejected inside a transaction, but its first read is not', async (t) => {
+  const level = new RingletLevel(cluster, 'nested');
+  await level.open();
+  t.is(await cluster.transaction(() => level.get('k')), undefined);
+  await t.throwsAsync(
+    cluster.transaction(() => level.put('k', 'v')),
+    suspicious,
+  );
+  t.is(await level.get('k'), undefined);
+});
+
+test('Level rejects an empty selection as invalid', async (t) => {
   const level = new RingletLevel(cluster, 'selections');
   for (const selection of ['', { prefix: undefined }, { prefix: '' }, { key: null }])
     await t.throwsAsync(level.clear(selection as never), { code: 'RINGLET_OPTION_INVALID' });
