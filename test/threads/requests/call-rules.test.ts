@@ -152,6 +152,8 @@ test('a new client sends an eighth of a window before the host has responded', a
 
 test('a client lets only a few transactions wait in the host for one lock', async (t) => {
   const { client, rows } = await open(t, 'a client');
+  // The first transaction on a map waits for its key type.
+  await client.transaction([[rows, 'hot']]);
   const calls = upTo(30).map((at) =>
     client.transaction(
       [

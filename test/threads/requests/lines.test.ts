@@ -12,7 +12,6 @@ import {
   string,
 } from '../../../lib/index.ts';
 import { keysOf } from '../../helpers/cluster/cluster-threads.ts';
-import { nextWarning } from '../../helpers/runner/next-warning.ts';
 
 const KEY_COUNT = 500;
 
@@ -59,7 +58,7 @@ test('importing an export reproduces the buckets of the source, and is idempoten
   t.true(lines.includes('{"bucket":"single","key":"k","n":1,"text":"alone"}'));
   const [untilWhen] = await linesOf(source, { buckets: ['brief'] });
   t.regex(untilWhen!, /^{"bucket":"brief","key":"k","text":"for an hour","expiresMs":\d+}$/);
-  t.is((await linesOf(source, { buckets: ['notes', 'bytes', 'notes', 'none'] })).length, 2);
+  t.is((await linesOf(source, { buckets: ['notes', 'bytes', 'notes'] })).length, 2);
 
   // The cluster has fewer nodes than its replication factor, as if it were going to grow.
   const replication = { n: 3, r: 1, w: 1 };
@@ -106,7 +105,7 @@ test('export and import preserve the groups and expiry times of map items', asyn
   t.is(lines[0], '{"bucket":"users","key":"ann","base64":"/w=="}');
   t.is(lines[1], '{"map":"users","key":"ann","json":{"name":"Ann"}}');
   t.regex(lines.join('\n'), /^{"map":"orders","key":\["ann","7"\],"text":"tea","expiresMs":\d+}$/m);
-  t.deepEqual(await linesOf(source, { maps: ['users', 'none'] }), [lines[1]]);
+  t.deepEqual(await linesOf(source, { maps: ['users'] }), [lines[1]]);
   t.deepEqual(await linesOf(source, { buckets: ['users'] }), [lines[0]]);
   t.deepEqual(await linesOf(source, { buckets: ['users'], maps: ['users'] }), lines.slice(0, 2));
 
@@ -178,7 +177,7 @@ test('an import rejects an expiry in seconds, and counts expired keys separately
       message: /^Line 1: .*milliseconds, not seconds/,
     });
     await cluster.import([lineOf('replaced', null)]);
-    const lines = [lineOf('replaced', pastMs), lineOf('absent', 1), lineOf('live', futureMs)];
+    const lines = [lineOf('replaced', pastMs), lineOf('absent', pastMs), lineOf('live', futureMs)];
     const counts = { badCount: 0, expiredCount: 2 };
     t.deepEqual(await cluster.import(lines), { ...counts, writtenCount: 1, unchangedCount: 0 });
     t.deepEqual(await cluster.import(lines), { ...counts, writtenCount: 0, unchangedCount: 1 });
@@ -190,12 +189,10 @@ test('an import rejects an expiry in seconds, and counts expired keys separately
   t.like(await cluster.import(partlyExpired), { unchangedCount: 1 });
 });
 
-test('an import warns of an expiry that looks like a duration', async (t) => {
+test('an import rejects an expiry that looks like a duration', async (t) => {
   await using cluster = await Cluster.open({ ...inMemory, nodes: 1 });
-  const warned = nextWarning(/^RINGLET_OPTION_SUSPICIOUS .*"durations".*not a duration/);
   const line = JSON.stringify({ map: 'durations', key: 'k', json: 1, expiresMs: 3_600_000 });
-  t.like(await cluster.import([line]), { expiredCount: 1 });
-  await warned;
+  await t.throwsAsync(cluster.import([line]), { message: /"durations".*not a duration/ });
 });
 
 test('an import rewrites a key whose value is the same but whose settings are not', async (t) => {
@@ -235,9 +232,6 @@ test('an export warns about each name that has nothing to export', async (t) => 
   t.regex(warnings[0]!, /^The bucket "zzz" is not in the export.* Check the name\.$/);
   t.regex(warnings[1]!, /^The map "order" .* Did you mean "orders"\?$/);
   t.regex(warnings[2]!, /^The map "carts" .* Did you mean the bucket with that name\?$/);
-  const warned = nextWarning(/RINGLET_EXPORT_EMPTY The map "ordres"/);
-  await linesOf(cluster, { maps: ['ordres'] });
-  await warned;
 });
 
 test('an import that waits for an idle stream fails when the cluster closes', async (t) => {

@@ -184,7 +184,11 @@ test.serial(
       );
     }
     // Most replica nodes would be missing an item that was written with a lower replication factor.
-    await using other = await Cluster.open({ dataDir, replication: { n: 2 } });
+    await using other = await Cluster.open({
+      dataDir,
+      replication: { n: 2 },
+      allowReplicationChange: true,
+    });
     const error = await t.throwsAsync(other.map('counts').get('k1'));
     t.like(error, { code: 'RINGLET_OPTION_N', definite: true });
     t.regex(error.message, /have a replication factor of 3, but `replication\.n` is 2/);

@@ -100,7 +100,10 @@ for (const keyType of ['number', 'any'] as const) {
       await rejects(`set ${absent} 1`, /key type of the map "m" cannot be determined/);
     else await run(`set ${absent} 1`);
     await run(`set ${stored} 2`);
-    t.deepEqual([await map.get(stored), await cluster.map('m').has(String(absent))], [2, false]);
+    t.deepEqual(
+      [await map.get(stored), await cluster.map('m', { keyType: 'any' }).has(String(absent))],
+      [2, false],
+    );
     await run('use map empty');
     await rejects('set 7 1', /key type of the map "empty" cannot be determined/);
   });

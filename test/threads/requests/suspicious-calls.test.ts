@@ -48,16 +48,6 @@ test('another N is suspicious, unless the change is allowed', async (t) => {
   t.is((await raised.bucket('b', { codec: string }).get('k', { r: 3 })).value, 'v');
 });
 
-test('an import rejects an expiry that is a duration', async (t) => {
-  await using cluster = await Cluster.open(usual);
-  await cluster.import(['{"map":"m","key":"k","json":1}']);
-  await t.throwsAsync(
-    cluster.import(['{"map":"m","key":"k","json":2,"expiresMs":5000}']),
-    suspicious,
-  );
-  t.deepEqual(await listOf(cluster.export()), ['{"map":"m","key":"k","json":1}']);
-});
-
 test('an export rejects an unknown name, but accepts an empty map or bucket', async (t) => {
   const options = { ...usual, dataDir: temporaryFolder(t) };
   {
@@ -80,7 +70,8 @@ test('a bucket rejects the reads that could miss its keys with a lower N', async
   const options = { ...usual, dataDir: temporaryFolder(t) };
   {
     await using first = await Cluster.open(options);
-    await first.bucket('b', { codec: string, replication: { n: 1 } }).set('k', 'v');
+    const narrow = first.bucket('b', { codec: string, replication: { n: 1 } });
+    for (const key of ['k', 'other']) await narrow.set(key, 'v');
     await t.throwsAsync(first.bucket('b').get('absent'), { ...suspicious, message: /with N=1/ });
   }
   await using cluster = await Cluster.open(options);

@@ -133,7 +133,7 @@ const derived: readonly [title: string, options: ClusterOptions, expected: objec
   [
     'only N is set, above its default',
     { replication: { n: 5 } },
-    { replication: { n: 5, r: 2, w: 2 } },
+    { replication: { n: 5, r: 3, w: 3 } },
   ],
   ['only R is set', { replication: { r: 3 } }, { replication: { n: 3, r: 3, w: 2 } }],
   ['only PW is set', { replication: { pw: 2 } }, { replication: { w: 2, pr: 0, pw: 2 } }],
@@ -210,7 +210,7 @@ const bad: readonly [options: object, code: ErrorCode, message: RegExp][] = [
   [{ replication: { r: 1.5 } }, 'RINGLET_OPTION_N', /r: got 1\.5/],
   [{ replication: { r: 4 } }, 'RINGLET_QUORUM_IMPOSSIBLE', /r=4 is greater than .* n=3/],
   [{ replication: { w: 4 } }, 'RINGLET_QUORUM_IMPOSSIBLE', /w=4 is greater than .* n=3/],
-  [{ replication: { n: 9, w: 6 } }, 'RINGLET_QUORUM_IMPOSSIBLE', /r=2 and w=6 .* nodes is 5/],
+  [{ replication: { n: 9, w: 6 } }, 'RINGLET_QUORUM_IMPOSSIBLE', /r=3 and w=6 .* nodes is 5/],
   [{ replication: { pr: -1 } }, 'RINGLET_OPTION_N', /pr: got -1, .* from 0 to 16/],
   [{ replication: { pw: '1' } }, 'RINGLET_OPTION_N', /pw: got "1"/],
   [{ replication: { pr: 3 } }, 'RINGLET_QUORUM_IMPOSSIBLE', /pr=3 is greater than .* r=2/],

@@ -56,7 +56,7 @@ test('blind writes become siblings, and a write with their context replaces them
   t.deepEqual((await cluster.settle(bucket.get('k'))).siblings, [['x', 'y', 'z']]);
 });
 
-test('a bucket reopened with a higher N warns, and finds all keys after each is read from all replicas', async (t) => {
+test('a bucket reopened with a higher N rejects reads, and finds all keys after each is read from all replicas', async (t) => {
   const { cluster } = open({ nodes: 6 });
   const opened = (n: number) =>
     cluster.bucket('b', { codec: string, replication: { n, r: Math.min(n, 2), w: 1 } });
@@ -70,7 +70,8 @@ test('a bucket reopened with a higher N warns, and finds all keys after each is 
   const told: unknown[] = [];
   cluster.events.on('copies', ({ bucket, reason }) => told.push(`${bucket} ${reason}`));
   t.is(await foundCount(narrow), keys.length);
-  t.true((await foundCount(wide)) < keys.length);
+  await t.throwsAsync(foundCount(wide), { code: 'RINGLET_SUSPICIOUS_CALL' });
+  await cluster.settle(wide.get('k0', { r: 5 }));
   t.deepEqual(told, [
     'b the bucket was opened with N=5, but some of its keys were written with N=1 and reads may miss them. Read each key once with r=5 to add the missing replicas.',
   ]);
