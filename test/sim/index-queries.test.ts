@@ -107,7 +107,7 @@ test('a bulk change rejects a query that would select everything by mistake', as
 });
 
 test('an alternative of the wrong type is suspicious, but an empty list is not', async (t) => {
-  const { run, posts } = await open(3, { strictMode: true });
+  const { run, posts } = await open(3);
   await run(async () => {
     for (const anyOf of [['1'], [1, '2']])
       await t.throwsAsync(posts.page({ index: 'by', anyOf }), { code: 'RINGLET_SUSPICIOUS_CALL' });

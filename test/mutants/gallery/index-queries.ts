@@ -1,11 +1,35 @@
 /** Mutants of `anyOf`, `offset`, bulk changes by index query, and the shortcuts of snapshots. */
-import type { Mutant } from '../mutant.ts';
+import { detectedIn, type Mutant } from '../mutant.ts';
 
 const file = 'test/sim/index-queries.test.ts';
 const suite = 'test/stores/cluster.test.ts';
 const query = 'lib/maps/api/index/prepared-query.ts';
 
+const inConditions = detectedIn('sim/index-conditions');
+const types = 'lib/maps/api/index/condition-types.ts';
+
 export const indexQueryMutants: readonly Mutant[] = [
+  inConditions(
+    'unique-lookup-matches-null',
+    'only `first()` rejects a unique lookup of null',
+    'every method',
+    [
+      'lib/maps/api/index/index-queries.ts',
+      'if (prepared.isInKeyOrder) prepared.rejectNullLookup();',
+    ],
+  ),
+  inConditions(
+    'type-check-ignores-leading-values',
+    'the type of a field is compared across leading values',
+    'later field',
+    [types, 'entry.startsWith(parent) && '],
+  ),
+  inConditions(
+    'type-check-misses-first-value',
+    'a write does not end the delay of a type check',
+    'polling',
+    [types, 'for (const schedule of schedules) schedule.nextMs = 0;'],
+  ),
   {
     id: 'any-of-counts-item-twice',
     bug: 'the count of `anyOf` includes an item once for each alternative that its array matches',

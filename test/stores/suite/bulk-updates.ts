@@ -59,7 +59,9 @@ export function testBulkUpdates(test: Suite): void {
     await map.setMany(numbered(3));
     let concurrent: Promise<unknown> | undefined;
     const result = await map.updateMany((value) => {
-      concurrent ??= Promise.all([map.delete(keyAt(1)), map.set(keyAt(2), 50)]);
+      concurrent ??= Promise.resolve().then(() =>
+        Promise.all([map.delete(keyAt(1)), map.set(keyAt(2), 50)]),
+      );
       return value + 100;
     });
     await concurrent;
@@ -109,7 +111,7 @@ export function testBulkUpdates(test: Suite): void {
     const rejected = await fail((n) => (n === 6 || n === 8 ? { tag: {} } : undefined));
     t.is(rejected.code, 'RINGLET_VALUE_TYPE');
     const earlier = mine.updateMany(() => ({ n: -1 }), { ...range, lt: keyAt(3), cursor });
-    t.like(await earlier, { updated: 0 });
+    await t.throwsAsync(earlier, { code: 'RINGLET_SUSPICIOUS_CALL' });
     const later = { group: 'g', gt: keyAt(11), cursor };
     t.like(await mine.updateMany(() => ({ n: -1 }), later), { updated: 0 });
     await theirs.delete(keys[8]!);

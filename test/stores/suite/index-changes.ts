@@ -1,12 +1,11 @@
 /** Tests indexes that are declared on a map with existing items, failed indexes, and removals. */
 
 import { Prng } from '../../../lib/core/base/prng.ts';
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
 import { json, string } from '../../../lib/index.ts';
 import { itemCodec } from '../../../lib/testing/serve/dynamo/tables/item-codec.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
-import { nextWarning } from '../../helpers/runner/next-warning.ts';
 import { seed } from '../../helpers/runner/seed.ts';
+import { shareQueueName } from '../../helpers/store/shared-queue-name.ts';
 import { HOUR_MS, keyAt, type Suite, upTo } from './fixture.ts';
 import { found } from './indexes.ts';
 
@@ -96,10 +95,13 @@ export function testIndexChanges(test: Suite): void {
     name,
   }) => {
     const foreign = { priority: {}, place: 'shelf' };
-    await one.map(name).set('foreign', foreign);
-    for (const each of [name, `${name}t`]) await one.map(each, { codec: string }).set('text', '{');
-    await new JobQueue(other, name).add('task', { id: 'job', priority: 1 });
-    t.is(await found(one.map(name), { index: 'line' }), 'job');
+    const queue = await shareQueueName(other, name, async () => {
+      await other.map(name).set('foreign', foreign);
+      for (const each of [name, `${name}t`])
+        await other.map(each, { codec: string }).set('text', '{');
+    });
+    await queue.add('task', { id: 'next', priority: 1 });
+    t.is(await found(one.map(name), { index: 'line' }), 'job next');
     await t.throwsAsync(one.map(name).set('foreign', foreign), { code: 'RINGLET_VALUE_TYPE' });
     const table = other.map(`${name}t`, { codec: itemCodec, indexes: { global: 'key' } });
     t.is(await table.count({ index: 'global' }), 0);
@@ -148,9 +150,7 @@ export function testIndexChanges(test: Suite): void {
   });
 
   test('a map object rejects queries of an index that no longer has the declared definition', async (t, stores) => {
-    const { one, other } = stores;
-    // A warning is emitted only once, and all kinds of stores run this test in one process.
-    const name = crypto.randomUUID();
+    const { one, other, name } = stores;
     const map = one.map(name, { indexes: { i: ['a', 'b'] } });
     await map.setMany(Object.entries({ x: { a: 1, b: 2 }, y: { a: 2, b: 1 } }));
     const redefine = async (fields: string[]) => {
@@ -168,10 +168,8 @@ export function testIndexChanges(test: Suite): void {
 
     await redefine(['a', 'b']);
     t.is(await found(map, { index: 'i' }), 'z x y');
-    // An object without a declaration follows the stored definition.
-    const warned = nextWarning(new RegExp(`^RINGLET_INDEX_REDEFINED .*${name}`));
-    t.is(await found(plain, { index: 'i' }), 'z x y');
-    await warned;
+    await t.throwsAsync(found(plain, { index: 'i' }), { code: 'RINGLET_SUSPICIOUS_CALL' });
+    t.is(await found(one.map(name), { index: 'i' }), 'z x y');
   });
 
   test('a query with a limit returns no further batch once its index is redefined', async (t, stores) => {

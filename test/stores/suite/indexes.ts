@@ -3,7 +3,6 @@ import { structured } from '../../../lib/embedding/adapters/structured.ts';
 import { bytes, type ClusterMap, type IndexQuery, string } from '../../../lib/index.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
-import { nextWarning } from '../../helpers/runner/next-warning.ts';
 import { HOUR_MS, invalid, itemsOf, keyAt, type Suite, upTo } from './fixture.ts';
 
 interface Job {
@@ -133,7 +132,8 @@ export function testIndexes(test: Suite): void {
       t.is(await found(theirs, { index: 'v', equals: v }), order[index]!);
       if (index % 8 !== 0) continue;
       const [above, below] = [order.slice(index + 1), order.slice(0, index)];
-      t.is(await found(theirs, { index: 'v', gt: v, lte: Uint8Array.of(255) }), above.join(' '));
+      const mixed = { index: 'v', mixedTypes: true };
+      t.is(await found(theirs, { ...mixed, gt: v, lte: Uint8Array.of(255) }), above.join(' '));
       t.is(await found(theirs, { index: 'v', gte: null, lt: v }), below.join(' '));
     }
   });
@@ -150,7 +150,7 @@ export function testIndexes(test: Suite): void {
       [{ index: 'end', lt: '2010' }, 'text'],
       [{ index: 'end', gt: 0 }, 'number'],
       [{ index: 'end', gt: null }, 'number early late text'],
-      [{ index: 'end', gt: 0, lt: late }, 'number early'],
+      [{ index: 'end', gt: 0, lt: late, mixedTypes: true }, 'number early'],
       [{ index: 'ofPlan', equals: 'pro', lte: late }, 'early late'],
       [{ index: 'ofPlan', lt: ['pro', late] }, 'free early'],
       [{ index: 'ofPlan', lte: ['pro', late], reverse: true, limit: 2 }, 'late early'],
@@ -159,22 +159,13 @@ export function testIndexes(test: Suite): void {
       t.is(await found(theirs, query), keys, JSON.stringify(query));
   });
 
-  test('an empty array for `equals` matches every item, with a warning', async (t, stores) => {
-    const index = `empty ${crypto.randomUUID()}`;
-    const [map] = stores.both({ indexes: { [index]: 'tags' } });
-    await map.set('k', { tags: ['x'] });
-    const warned = nextWarning(new RegExp(`^RINGLET_INDEX_EMPTY_EQUALS .*${index}`));
-    t.is(await found(map, { index, equals: [] }), 'k');
-    await warned;
-  });
-
-  test('two bounds of different types span those types, with a warning', async (t, stores) => {
-    const index = `mixed ${crypto.randomUUID()}`;
-    const [map] = stores.both({ indexes: { [index]: 'at' } });
+  test('an empty array for `equals` is rejected, and so are bounds of two types without `mixedTypes`', async (t, stores) => {
+    const [map] = stores.both({ indexes: { at: 'at' } });
     await map.set('k', { at: new Date('2020') });
-    const warned = nextWarning(new RegExp(`^RINGLET_OPTION_SUSPICIOUS .*${index}`));
-    t.is(await found(map, { index, gte: new Date('2009'), lt: '2010' }), 'k');
-    await warned;
+    const mixed = { index: 'at', gte: new Date('2009'), lt: '2010' };
+    for (const query of [{ index: 'at', equals: [] }, mixed])
+      await t.throwsAsync(found(map, query), { code: 'RINGLET_SUSPICIOUS_CALL' });
+    t.is(await found(map, { ...mixed, mixedTypes: true }), 'k');
   });
 
   test('a bound without a sort order is rejected', async (t, stores) => {

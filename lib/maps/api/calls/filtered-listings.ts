@@ -80,7 +80,7 @@ export async function firstMatch<T, K extends MapKey>(
   if (isQuery(selected)) checkLookup(selected);
   if (checkLimit(limit) === 0) return undefined;
   return await withListing(map, selected, async ({ list }, query) => {
-    query?.reportNullLookup();
+    query?.rejectNullLookup();
     for await (const { item } of filter.matches(list(null, Number.POSITIVE_INFINITY), 1)) {
       meter?.addRows(0, 1);
       return item;

@@ -25,6 +25,7 @@ import { withConstraints } from '../../contract/store/constraints.ts';
 import type { StoreEnvironment } from '../../contract/store/map-environment.ts';
 import { MapFormat } from '../format/map-format.ts';
 import { MapValues } from '../format/map-values.ts';
+import { onPossibleValues } from '../index/condition-types.ts';
 import { IndexQueries } from '../index/index-queries.ts';
 import { MapIndexes } from '../index/map-indexes.ts';
 import { uniqueDeclarationsOf } from '../index/unique-declarations.ts';
@@ -123,6 +124,7 @@ export class MapParts<T> {
    */
   ensureIndexes(settings: RequestSettings): Promise<void> | null {
     this.ownIndexes?.onWrite();
+    onPossibleValues(this.environment.items.indexes, this.format.name);
     // Other calls share the declaration, so one that can wait in admission control must not end it early.
     const shared = this.environment.items.admission ? this.reads.store.settings : settings;
     const own = this.ownIndexes?.isMissing ? this.ownIndexes.ensureDefined(shared) : null;

@@ -248,6 +248,8 @@ export interface IndexQuery
   readonly index: string;
   /**
    * The value that the index's first field must have, or an array of values for its leading fields.
+   * `undefined` and an empty array are rejected. So is `null` among the values for all fields of a unique
+   * index, because any number of items can have it. Select those items with `anyOf`.
    *
    * @default all items in the index
    */
