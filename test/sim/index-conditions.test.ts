@@ -68,3 +68,30 @@ test('a map object that has removed an index without declaring it follows the ne
     await cluster.settle(plain.removeIndex('i'));
   }
 });
+
+test('the cursor of `updateMany` resumes a range with another end, but no wider or disjoint one', async (t) => {
+  const cluster = SimulatedCluster.open({ nodes: 1 });
+  const map = cluster.map('m', { indexes: { n: 'n' } });
+  await cluster.settle(map.setMany(['a', 'b', 'c'].map((key, n) => [key, { n }])));
+  const resume = async (first: object, second: object): Promise<unknown> => {
+    const cursors: (string | null)[] = [];
+    const onProgress = (progress: { cursor: string | null }) => cursors.push(progress.cursor);
+    await cluster.settle(map.updateMany(() => undefined, { ...first, onProgress }));
+    return cluster.settle(map.updateMany(() => undefined, { ...second, cursor: cursors[0] }));
+  };
+  const byN = (bounds: object) => ({ index: 'n', ...bounds });
+  for (const [first, second] of [
+    [{ prefix: 'b' }, {}],
+    [{ gt: 'a' }, { gte: 'a' }],
+    [byN({ gte: 1 }), byN({})],
+    [byN({ lt: 1 }), byN({ gte: 1 })],
+  ] as const)
+    await t.throwsAsync(resume(first, second), { ...suspicious, message: /another range/ });
+  for (const [first, second] of [
+    [{ prefix: 'b' }, { gte: 'b' }],
+    [{}, { gte: 'b' }],
+    [byN({ gte: 1, lte: 1 }), byN({ gte: 1, lte: 1 })],
+    [byN({ gte: 0, lt: 2 }), byN({ gte: 1, lt: 3 })],
+  ] as const)
+    await t.notThrowsAsync(resume(first, second));
+});

@@ -24,6 +24,12 @@ export const cursorMutants: readonly Mutant[] = [
     'may only read',
     [filter, 'listing.scope.cipher?.hasKey === false', 'false'],
   ),
+  detectedIn('sim/index-conditions')(
+    'update-cursor-widens',
+    '`updateMany` accepts the cursor of a range that starts later',
+    'disjoint',
+    ['lib/maps/api/bulk/update-cursor.ts', 'ownStart < start || '],
+  ),
   inFiles('report-has-cursor-key', '`ringlet inspect` prints the key', 'shows the key', [
     'workers/inspect/inspect.ts',
     ', cursorKey: undefined',

@@ -110,16 +110,17 @@ test('`clear` and `updateMany` reject a group that is a getter of a class', asyn
   await t.throwsAsync(cluster.settle(map.updateMany(() => 2, new Tenant())), inherited);
 });
 
-test('`updateMany` warns of a cursor that is past the end of its range', async (t) => {
-  const { cluster, warnings, map } = open();
+test('`updateMany` rejects a cursor that is past the end of its range', async (t) => {
+  const { cluster, map } = open();
   await cluster.settle(map.set('z', 1));
   const cursors: (string | null)[] = [];
   await cluster.settle(
     map.updateMany(() => 2, { onProgress: ({ cursor }) => void cursors.push(cursor) }),
   );
   const [cursor] = cursors;
-  t.like(await cluster.settle(map.updateMany(() => 3, { lt: 'm', cursor })), { updated: 0 });
-  t.regex(warnings.join(), /the cursor is past the end of the range/);
+  await t.throwsAsync(cluster.settle(map.updateMany(() => 3, { lt: 'm', cursor })), {
+    message: /past the end/,
+  });
 });
 
 test('`json()` ignores an unknown option', (t) => {

@@ -15,6 +15,7 @@ import type { KeyRange } from '../../contract/format/key-ranges.ts';
 import { readWindowOf } from '../../contract/reads/read-window.ts';
 import type { ListedRecord } from '../../contract/store/item-reads.ts';
 import type { MapParts } from '../calls/map-parts.ts';
+import { limitsOf } from '../index/entry-ranges.ts';
 import type { CheckedQuery } from '../index/index-queries.ts';
 import type { PreparedQuery } from '../index/prepared-query.ts';
 import type { ClearOptions, IndexFilter } from '../options/options.ts';
@@ -25,6 +26,8 @@ export interface UpdateSource extends KeyRange {
   readonly scope: CursorScope;
   /** The common prefix of the keys, which a cursor omits. */
   readonly prefix: string;
+  /** The inclusive start of the selected keys or indexed values, and the exclusive end of those values, as far as they are limited. */
+  readonly limits: readonly string[];
   /** Waits for the index, if there is one. It must be called before the other methods. */
   open?(): Promise<void>;
   /** Yields the selected items after a position. */
@@ -44,11 +47,14 @@ export function rangeSourceOf({ format, reads }: UpdatedMap, options: ClearOptio
   const { group, timeoutMs: _, signal: __, ...bounds } = options;
   const { from, to } = reads.rangeOf(group, bounds);
   const { scope, list } = reads.listing(options);
+  const prefix = format.rangeOf(group).start;
+  const start = from.slice(prefix.length);
   return {
     from,
     to,
     scope,
-    prefix: format.rangeOf(group).start,
+    prefix,
+    limits: start === '' ? [] : [start],
     list: (after) => list(after, Number.POSITIVE_INFINITY),
     matches: () => true,
   };
@@ -59,6 +65,7 @@ export class QuerySource implements UpdateSource {
   readonly to: RecordKey;
   readonly scope: CursorScope;
   readonly prefix: string;
+  readonly limits: readonly string[];
   private readonly map: UpdatedMap;
   private readonly checked: CheckedQuery;
   private readonly entireMap: UpdateSource;
@@ -74,6 +81,7 @@ export class QuerySource implements UpdateSource {
     this.to = this.entireMap.to;
     this.prefix = this.entireMap.prefix;
     const { name, conditions } = this.checked;
+    this.limits = limitsOf(conditions);
     // With further alternatives, a call would skip their items before the cursor.
     const alternatives = conditions.alternatives.map((values) => values.join('')).sort();
     const index = binaryKey(`update ${JSON.stringify(String(name))}`, Number.POSITIVE_INFINITY);

@@ -143,6 +143,17 @@ export function equalsNull({ alternatives, isAnyOf }: Conditions): boolean {
   return !isAnyOf && alternatives[0]!.includes(ENCODED_NULL);
 }
 
+/** Returns the inclusive start and the exclusive end of the encoded values after `equals`, as far as they are limited. */
+export function limitsOf({ bounds, prefix }: Conditions): string[] {
+  const [starts, ends] = prefix === null ? [[''], []] : [[prefix], [keyAfterPrefix(prefix)]];
+  for (const { values, isLower, isInclusive } of bounds) {
+    const key = values.join('');
+    (isLower ? starts : ends).push(isLower === isInclusive ? key : keyAfterPrefix(key));
+  }
+  const start = starts.sort().at(-1)!;
+  return start === '' && ends.length === 0 ? [] : [start, ...ends.sort().slice(0, 1)];
+}
+
 export function hasNullBound({ bounds }: Conditions): boolean {
   return bounds.some(({ values }) => values[0] === ENCODED_NULL);
 }
