@@ -102,7 +102,7 @@ export function testIndexChanges(test: Suite): void {
     });
     await queue.add('task', { id: 'next', priority: 1 });
     t.is(await found(one.map(name), { index: 'line' }), 'job next');
-    await t.throwsAsync(one.map(name).set('foreign', foreign), { code: 'RINGLET_VALUE_TYPE' });
+    await t.throwsAsync(one.map(name).set('foreign', foreign), { code: 'RINGLET_SUSPICIOUS_CALL' });
     const table = other.map(`${name}t`, { codec: itemCodec, indexes: { global: 'key' } });
     t.is(await table.count({ index: 'global' }), 0);
   });
