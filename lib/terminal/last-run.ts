@@ -61,16 +61,10 @@ function quorumWarning(
   isDefault: boolean,
   last: LastRun | null,
 ): string | null {
-  const current = replicationText(replication);
-  if (last !== null && !(isDefault && last.hasDefaultQuorums)) {
-    const previous = replicationText(last.replication);
-    if (previous === current) return null;
-    return `this run uses ${current}, but the last run of this data directory used ${previous}. To keep those quorums, pass --replication ${replicationFlag(last.replication)}.`;
-  }
-  const { n, r, w } = replication;
-  if (!isDefault || n <= 3 || r + w > n) return null;
-  const majority = Math.floor(n / 2) + 1;
-  return `this run uses ${current}, because a data directory stores only N. These quorums do not overlap, so bucket reads can be stale. For majorities, pass --replication ${n},${majority},${majority}.`;
+  if (last === null || (isDefault && last.hasDefaultQuorums)) return null;
+  const [current, previous] = [replication, last.replication].map(replicationText);
+  if (previous === current) return null;
+  return `this run uses ${current}, but the last run of this data directory used ${previous}. To keep those quorums, pass --replication ${replicationFlag(last.replication)}.`;
 }
 
 function latencyWarning(config: ClusterConfig, last: LastRun | null): string | null {

@@ -35,5 +35,5 @@ test('a start reports that it lacks the quorums of an import', async (t) => {
   t.is(imported.status, 0, imported.stderr);
   t.regex(await start(t, data), /N=5 R=3 W=3.* used N=5 R=2 W=4.*--replication 5,2,4/);
   fs.writeFileSync(path.join(data, 'last-run.json'), '{');
-  t.regex(await start(t, data), /do not overlap.*--replication 5,3,3/);
+  t.is(await start(t, data), '');
 });
