@@ -22,7 +22,12 @@ import { createOutputFile } from '../terminal/output-file.ts';
 import { showProgress } from '../terminal/progress.ts';
 import { waitForHints } from '../terminal/repair.ts';
 import { type SourceOptions, useOrCopy } from '../terminal/use-or-copy.ts';
-import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
+import {
+  clientOptionsOf,
+  hasHostProcess,
+  type Terminal,
+  withCluster,
+} from '../terminal/with-cluster.ts';
 import { DynamoService } from '../testing/serve/dynamo/service.ts';
 import { noFaults } from '../testing/serve/faults.ts';
 import { openOwnCluster } from '../testing/serve/own-cluster.ts';
@@ -174,7 +179,10 @@ async function writeTables(
     ...source,
     seed: 1,
     memoryBytesMax: memoryBudget,
-    overrides: remarkOnMigration(output),
+    overrides: {
+      ...remarkOnMigration(output),
+      ...((await hasHostProcess(source.dataDir)) && clientOptionsOf()),
+    },
   });
   remarkOnLostData(cluster, output);
   const service = new DynamoService(cluster, noFaults);

@@ -186,11 +186,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
         'run the cluster in a background process, and return when it is ready; requires --data',
       ).conflicts(['map', 'bucket']),
     )
-    .hook('preAction', (command) => {
-      // Only an explicit --durability keeps the REPL from joining an application with a weaker one.
-      if (command.getOptionValueSource('durability') === 'default')
-        command.setOptionValue('durability', undefined);
-    })
+    .hook('preAction', omitDefaultDurability)
     .action(run(async () => (await import('./start.ts')).start));
   addLocationOption(addClusterOptions(start), 'the servers and the REPL')
     .addOption(partitionsOption())
@@ -483,6 +479,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
       "for a DynamoDB export: the table's partition key and optional sort key, such as customer,day",
       splitList,
     )
+    .hook('preAction', omitDefaultDurability)
     .action(run(async () => (await import('./import.ts')).importDirectory));
   addZonesOption(addClusterOptionsWithoutData(importCommand))
     .addOption(partitionsOption())
@@ -609,4 +606,10 @@ function rejectUnknownCommand({ command }: { readonly command: Command }): strin
   const word = command.args.find((one) => one !== 'help' && !one.startsWith('-'));
   if (word !== undefined && command.commands.length > 0) command.parse([word], { from: 'user' });
   return '';
+}
+
+/** Lets a command join an application with a weaker durability, unless `--durability` is given. */
+function omitDefaultDurability(command: Command): void {
+  if (command.getOptionValueSource('durability') === 'default')
+    command.setOptionValue('durability', undefined);
 }

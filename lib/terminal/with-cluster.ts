@@ -53,16 +53,13 @@ export async function withCluster<T>(
   signal.throwIfAborted();
   const { dataDir, ...others } = options;
   const { shared = false } = others;
-  // If an application hosts the shared directory, the command joins only as a client process. It
-  // never takes over the nodes, even if the application exits first. It accepts the application's
-  // durability, unless it has asked for one.
   const isClientProcess = shared && dataDir !== undefined && (await hasHostProcess(dataDir));
   const cluster = await open({
     ...remarkOnMigration(output),
     // A command gains nothing from a lower latency of its first requests.
     warmUpMs: 0,
     ...withMemoryBudget(dataDir === undefined ? others : options, { memoryBudget }),
-    ...(isClientProcess && { host: false, durability: options.durability ?? 'normal' }),
+    ...(isClientProcess && clientOptionsOf(options)),
   });
   remarkOnLostData(cluster, output, reportsStores);
   remarkOnIgnoredZones(options, cluster.config, output);
@@ -82,6 +79,14 @@ export async function withCluster<T>(
   }
   await close();
   return result;
+}
+
+/**
+ * Returns the options with which a command joins an application that hosts a shared directory. The
+ * command never takes over the nodes, and accepts the application's durability unless it has asked for one.
+ */
+export function clientOptionsOf({ durability = 'normal' }: ClusterOptions = {}): ClusterOptions {
+  return { host: false, durability };
 }
 
 /** Settles as `work` does, but rejects with the signal's reason `graceMs` after the signal aborts. */
@@ -107,7 +112,8 @@ function lostHostError(dataDir: string, cause: unknown): RingletError {
   return new RingletError('RINGLET_UNAVAILABLE', problem, { cause, advice, definite: false });
 }
 
-async function hasHostProcess(dataDir: string): Promise<boolean> {
+/** True if another process shares the directory. */
+export async function hasHostProcess(dataDir: string): Promise<boolean> {
   const { isServed } = await import('../../workers/internal.ts');
   return isServed(dataDir);
 }

@@ -22,7 +22,7 @@ import { remarkOnLostData } from '../../terminal/lost-data.ts';
 import { remarkOnMigration } from '../../terminal/migration-progress.ts';
 import { plural } from '../../terminal/output.ts';
 import { showProgress } from '../../terminal/progress.ts';
-import type { Terminal } from '../../terminal/with-cluster.ts';
+import { clientOptionsOf, hasHostProcess, type Terminal } from '../../terminal/with-cluster.ts';
 import { DynamoService } from '../serve/dynamo/service.ts';
 import { noFaults } from '../serve/faults.ts';
 import { openOwnCluster } from '../serve/own-cluster.ts';
@@ -74,7 +74,10 @@ export async function importTables(
     dataDir: directory,
     seed: 1,
     memoryBytesMax: memoryBudget,
-    overrides: remarkOnMigration(output),
+    overrides: {
+      ...remarkOnMigration(output),
+      ...((await hasHostProcess(directory)) && clientOptionsOf()),
+    },
   });
   remarkOnLostData(cluster, output);
   const service = new DynamoService(cluster, noFaults);

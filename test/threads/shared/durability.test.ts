@@ -34,6 +34,10 @@ test('a command accepts the durability of an application, unless it serves clien
   const statusOf = async (...args: string[]) => (await runBriefly(args, { input: '' })).status;
   t.is(await statusOf('export', dataDir), 0);
   t.is(await statusOf('start', '--data', dataDir), 0);
+  t.is(
+    (await runBriefly(['import', dataDir], { input: '{"map":"m","key":"k","json":1}' })).status,
+    0,
+  );
   t.is(await statusOf('start', '--data', dataDir, '--durability', 'full'), 2);
   t.is(await statusOf('start', '--data', dataDir, '--port', '0'), 2);
   t.is(await statusOf('serve', '--data', dataDir, '--port', '0'), 2);
