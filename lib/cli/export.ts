@@ -7,7 +7,7 @@
 import { kindOfExportedLine } from '../../workers/internal.ts';
 import { shortList } from '../core/base/short-list.ts';
 import { zonesOptionOf } from '../core/config/zone-options.ts';
-import { codeOf } from '../core/errors.ts';
+import { adviceOf, codeOf, isRingletError, problemOf, reworded } from '../core/errors.ts';
 import { writeImportFiles, writeTableExports } from '../embedding/move/import-files.ts';
 import type { Item } from '../embedding/move/items.ts';
 import { listTables } from '../embedding/move/move.ts';
@@ -42,6 +42,7 @@ export interface ExportArguments {
   /** The directory to which the tables of `ringlet serve` are exported. */
   readonly dynamodb?: string;
   /** The command has no `--json` option, because stdout carries the exported lines. */
+  readonly allowEmpty?: boolean;
   readonly json?: never;
 }
 
@@ -55,6 +56,8 @@ interface Export {
   /** True if the lines are written to a terminal, in which case no progress bar is shown. */
   readonly isShown: boolean;
 }
+
+const EMPTY_ADVICE = 'If it may be empty, pass --allow-empty.';
 
 /** Lines are buffered and written in chunks of about this many characters. */
 const CHUNK_LENGTH = 64 * 1024;
@@ -77,7 +80,9 @@ export async function exportDirectory(
       throw new InputError(
         '--dynamodb writes to its own directory, so it cannot be used with an output file. Remove the file argument.',
       );
-    await useOrCopy(directory, terminal, (source) => writeTables(source, dynamodb, terminal));
+    await useOrCopy(directory, terminal, (source) =>
+      writeTables(source, dynamodb, given, terminal),
+    );
     return ExitStatus.Ok;
   }
   if (file?.endsWith('.gz') === true) {
@@ -88,9 +93,16 @@ export async function exportDirectory(
   const isShown = file === undefined && process.stdout.isTTY === true;
   const run = (write: WriteText) =>
     useOrCopy(directory, terminal, (source) =>
-      writeLines(source, { given, terminal, write, isShown }),
+      writeLines(source, { given, terminal, write, isShown }).catch(withEmptyAdvice),
     );
   return file === undefined ? run(toStdout) : createOutputFile(file, failToWrite, run);
+}
+
+/** Replaces the library's advice for a name with nothing to export, which names its option. */
+function withEmptyAdvice(error: unknown): never {
+  if (!isRingletError(error, 'RINGLET_SUSPICIOUS_CALL') || !adviceOf(error)?.includes('onWarning'))
+    throw error;
+  throw reworded(error, problemOf(error), { advice: EMPTY_ADVICE });
 }
 
 /** Opens the data directory and writes its keys as JSON Lines. */
@@ -116,7 +128,9 @@ async function writeLines(
     const lines = cluster.export({
       signal,
       full: given.full,
-      onWarning: (message) => output.remark(`Warning: ${message}`),
+      ...(given.allowEmpty === true && {
+        onWarning: (message: string) => output.remark(`Warning: ${message}`),
+      }),
       ...(bucket.length > 0 && { buckets: bucket }),
       ...(map.length > 0 && { maps: map }),
       ...(r !== undefined && { r }),
@@ -173,6 +187,7 @@ function remarkOnPlacement({ nodes }: ClusterConfig, output: Output): void {
 async function writeTables(
   source: SourceOptions,
   target: string,
+  { allowEmpty = false }: ExportArguments,
   { output, signal, memoryBudget }: Terminal,
 ): Promise<void> {
   await using cluster = await openOwnCluster({
@@ -199,9 +214,10 @@ async function writeTables(
     } while (after !== undefined);
   };
   const names = await listTables(caller);
-  if (names.length === 0) {
-    output.remark(
-      'Warning: nothing was exported, because the data directory has no tables. To export its maps and buckets, omit --dynamodb.',
+  if (names.length === 0 && !allowEmpty) {
+    await service.close();
+    throw new InputError(
+      `The data directory has no tables. To export its maps and buckets, omit --dynamodb. ${EMPTY_ADVICE}`,
     );
   }
   await writeTableExports(target, names, async (name) => {

@@ -446,6 +446,10 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .option('--bucket <name>', 'export only this bucket; repeatable', addValue, [])
     .option('--map <name>', 'export only this map; repeatable', addValue, [])
     .option(
+      '--allow-empty',
+      'succeed even if a --map, --bucket or --dynamodb has nothing to export',
+    )
+    .option(
       '--replication <n,r,w>',
       'read only r of the n replicas of each key, so that a node with lost files does not prevent the export; w is ignored (default: read all replicas)',
       parseReplication,

@@ -46,7 +46,18 @@ test('export writes a data directory to JSON Lines, and import reads them from s
   await exportDirectory(from!, `${file}.gz`, { bucket: ['notes'] }, zipped);
   t.regex(zipped.remarks[0]!, /^Warning: The file is not compressed/);
   const misspelt = createSession();
-  t.is(await exportDirectory(from!, `${file}-0`, { bucket: ['note'] }, misspelt), ExitStatus.Ok);
+  await t.throwsAsync(exportDirectory(from!, `${file}-0`, { bucket: ['note'] }, misspelt), {
+    message: /Did you mean "notes".*--allow-empty/,
+  });
+  await t.throwsAsync(
+    exportDirectory(from!, undefined, { bucket: [], dynamodb: `${file}-0` }, misspelt),
+    { message: /no tables/ },
+  );
+  t.false(fs.existsSync(`${file}-0`));
+  t.is(
+    await exportDirectory(from!, `${file}-0`, { bucket: ['note'], allowEmpty: true }, misspelt),
+    ExitStatus.Ok,
+  );
   t.deepEqual(misspelt.remarks, [
     'Warning: The bucket "note" is not in the export, because it is empty or does not exist. Did you mean "notes"?',
     'Exported 0 keys.',
