@@ -447,7 +447,7 @@ with it.
 An incremental export updates an existing table. AWS puts its data files in
 AWSDynamoDB/data, so download that directory too. From a directory with several
 exports, the command imports the latest full one and the incremental ones after
-it, and reports any gaps between them.
+it, and fails if there is a gap between them.
 
 Examples:
   ringlet import ./data all.jsonl

@@ -185,9 +185,13 @@ test('several exports of a table are imported in chronological order, with a war
   full('08', 2);
   full('11', 4);
   const tables = path.join(parent, 'tables');
+  await t.throwsAsync(importFile(tables, parent, { keys: ['id'] }), {
+    message: /"teas" covers the changes from 2026-01-14T12:00:00.000Z to 2026-01-14T13:00:00.000Z/,
+  });
+  t.false(fs.existsSync(tables));
+  incremental('12', '13', 7);
   t.deepEqual((await importFile(tables, parent, { keys: ['id'] })).lines, [
-    'Warning: no export of the table "teas" covers the changes from 2026-01-14T12:00:00.000Z to 2026-01-14T13:00:00.000Z.',
-    'Imported 3 items into the table teas.',
+    'Imported 4 items into the table teas.',
   ]);
   t.deepEqual((await readTables(tables)).teas!.items, [cups(6)]);
   const data = path.join(parent, 'AWSDynamoDB', 'data');

@@ -25,8 +25,6 @@ export interface ExportedTable {
   readonly definition: TableCreation | null;
   /** The data files, in the order in which they must be imported. */
   readonly files: readonly ExportedFile[];
-  /** Warnings to print before the import, for example about gaps between incremental exports. */
-  readonly remarks: readonly string[];
 }
 
 interface ExportedFile {
@@ -83,7 +81,7 @@ export function findTables(exportPath: string): ExportedTable[] {
   const stats = attempt(() => fs.statSync(exportPath));
   if (!stats.isDirectory()) {
     const file = describe(exportPath);
-    return [{ name: null, definition: null, files: [file], remarks: [] }];
+    return [{ name: null, definition: null, files: [file] }];
   }
   const exports = attempt(() => findSummaries(exportPath, DEPTH_MAX));
   if (exports.length > 0) return joinExports(exports.map(readExport));
@@ -94,7 +92,7 @@ export function findTables(exportPath: string): ExportedTable[] {
     .filter((name) => /\.json(\.gz)?$/.test(name) && !name.startsWith('manifest-'))
     .sort()
     .map((name) => describe(path.join(directory, name)));
-  if (files.length > 0) return [{ name: null, definition: null, files, remarks: [] }];
+  if (files.length > 0) return [{ name: null, definition: null, files }];
   throw new InputError(
     `${exportPath} contains no ${SUMMARY} and no .json or .json.gz files. Pass the directory that contains the DynamoDB export.`,
   );
@@ -139,7 +137,7 @@ function readExport(directory: string): TimedExport {
   }
   const { tableId = null, exportTime, exportFromTime, exportToTime = exportTime } = summary;
   return {
-    ...{ name, definition, remarks: [], tableId },
+    ...{ name, definition, tableId },
     fromMs: exportFromTime === undefined ? null : Date.parse(exportFromTime),
     toMs: exportToTime === undefined ? null : Date.parse(exportToTime),
     files: entries.map((entry) => findData(directory, entry)),
@@ -241,12 +239,13 @@ function join(exports: readonly TimedExport[]): ExportedTable {
   const inOrder = exports.toSorted((a, b) => a.toMs! - b.toMs!);
   const lastFull = inOrder.findLastIndex(({ fromMs }) => fromMs === null);
   const used = inOrder.slice(Math.max(lastFull, 0));
-  const gaps = used.slice(1).flatMap(({ name, fromMs }, index) => {
+  for (const [index, { name, fromMs }] of used.slice(1).entries()) {
     const { toMs } = used[index]!;
+    if (fromMs! <= toMs!) continue;
     const [from, to] = [toMs!, fromMs!].map((timeMs) => new Date(timeMs).toISOString());
-    return fromMs! > toMs!
-      ? [`Warning: no export of the table "${name}" covers the changes from ${from} to ${to}.`]
-      : [];
-  });
-  return { ...used[0]!, files: used.flatMap(({ files }) => files), remarks: gaps };
+    throw new InputError(
+      `No export of the table "${name}" covers the changes from ${from} to ${to}. Add the missing export. To accept the loss of those changes, import the directory of each export separately, in order.`,
+    );
+  }
+  return { ...used[0]!, files: used.flatMap(({ files }) => files) };
 }

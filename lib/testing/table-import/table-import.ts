@@ -61,7 +61,6 @@ export async function importTables(
   const tables = findTables(exportPath);
   for (const table of tables) await untilAborted(verifyChecksums(table, signal), signal);
   const planned = await untilAborted(plan(tables, given, bad), signal);
-  for (const remark of planned.flatMap(({ remarks }) => remarks)) output.remark(remark);
   const hasCluster = fs.existsSync(directory) && surveyDirectory(directory) !== null;
   // A new data directory has no tables, so every key schema must come from the export or from the
   // user.
