@@ -3,6 +3,9 @@ import { isJson, parseTyped } from '../core/base/json-editing.ts';
 
 type Value = string | number | boolean | null | Date | Uint8Array;
 
+/** The advice for a query without results whose value has another type than the indexed field. */
+export const TYPE_ADVICE = 'Write the value as JSON, such as 5, "5" or "2026-01-31T12:00:00Z".';
+
 /** No index has more fields. A longer array is passed on unchanged, and the query rejects it. */
 const VALUE_COUNT_MAX = 8;
 

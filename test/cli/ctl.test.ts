@@ -270,3 +270,14 @@ test('a script stops after a failure that would leave later commands with the wr
   t.is((await runAfter('kill nobody')).status, 1);
   t.false(await users.has('ann'));
 });
+
+test('a bucket with fewer replicas is read after `quorum n=`, which its error suggests', async (t) => {
+  const { cluster, run } = await start(t);
+  const cache = cluster.bucket('cache', { codec: string, replication: { n: 1, r: 1, w: 1 } });
+  for (const key of 'abcdefghijklmnop') await cache.set(key, 'v');
+  // A read notices the other N only if its quorum includes the key's one replica.
+  const gets = [...'abcdefghijklmnop'].map((key) => `get ${key}\n`).join('');
+  const { stdout, stderr } = await run(['--bucket', 'cache'], `${gets}quorum n=1\n${gets}`);
+  t.regex(stderr, /Run `quorum n=1` first/);
+  t.regex(stdout, /n=1 r=1 w=1\n(?:v\n){16}$/);
+});

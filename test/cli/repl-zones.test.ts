@@ -128,7 +128,7 @@ test.serial(
     const { run, rejects } = await openReplCluster(t, { nodes: 3 });
     t.deepEqual(await run('quorum r=1', 'quorum W=1', 'quorum'), ['n=3 r=1 w=1']);
     await t.throwsAsync(run('quorum r=2 w=4'), { code: 'RINGLET_QUORUM_IMPOSSIBLE' });
-    await rejects('quorum n=1', /^Invalid quorum setting "n=1"/);
+    await rejects('quorum x=1', /^Invalid quorum setting "x=1"/);
     await run('use map users');
     await rejects('quorum r=1', /^A map always reads and writes a majority/);
     await run('use bucket carts', 'kill a,b', 'put k v', 'assert value k v');

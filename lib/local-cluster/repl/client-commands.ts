@@ -6,8 +6,7 @@ import { parseSettings } from '../../terminal/settings.ts';
 import type { Quorums, ReplCommands, ReplTarget } from './command.ts';
 import type { Selection } from './selection.ts';
 
-/** N is not among these, because it determines where existing keys are stored. */
-const QUORUM_NAMES: readonly string[] = ['r', 'w', 'pr', 'pw', 'dw', 'strict', 'local'];
+const QUORUM_NAMES: readonly string[] = ['n', 'r', 'w', 'pr', 'pw', 'dw', 'strict', 'local'];
 
 export const MAP_QUORUM_PROBLEM =
   'A map always reads and writes a majority of its replicas, so it has no quorums to set.';
@@ -28,7 +27,7 @@ export function clientCommands(target: ReplTarget, selection: Selection): ReplCo
     quorum: {
       usage: '[r=NUMBER] [w=NUMBER] [local=true]',
       about:
-        'show or set the quorums of your requests to buckets, including pr, pw, dw and strict; `quorum default` resets them',
+        'show or set the quorums of your requests to buckets, including pr, pw, dw, strict and the n that the application uses; `quorum default` resets them',
       async run(text) {
         if (selection.collection.kind === 'map') {
           throw new InputError(

@@ -82,7 +82,7 @@ export interface CollectionRef {
 }
 
 /** The replication settings that `quorum` has changed from those of the cluster. */
-export type Quorums = Partial<Omit<Replication, 'n'>>;
+export type Quorums = Partial<Replication>;
 
 /** The settings of a session's requests. */
 export interface ClientSettings {

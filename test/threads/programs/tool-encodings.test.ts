@@ -124,10 +124,10 @@ test('an import checks values against the existing items of their maps', async (
   const onBadLine = () => {};
   const cluster = await open(t);
   t.like(await cluster.import(lines, { onBadLine }), {
-    writtenCount: 1,
-    badCount: lines.length - 1,
+    writtenCount: 0,
+    badCount: lines.length,
   });
-  t.like(await cluster.import(lines, { checkEncoding: false }), { writtenCount: lines.length - 1 });
+  t.like(await cluster.import(lines, { checkEncoding: false }), { writtenCount: lines.length });
   const fresh = lines.map((line) => line.replace(/"map":"\w+"/, '"map":"empty"'));
   t.like(await cluster.import(fresh), { writtenCount: lines.length });
 });
@@ -165,4 +165,24 @@ test('the REPL adds no quotes in a map of strings that have brackets', async (t)
   ]);
   await mapEntries(cluster.map('log', { codec: bytes })).set('new', 'tea');
   t.is(await log.get('new'), 'tea');
+});
+
+test('the web UI lists and edits a bucket whose keys have fewer replicas than the default', async (t) => {
+  await using cluster = await Cluster.open({
+    nodes: 5,
+    threads: 0,
+    durability: 'memory',
+    requestTimeoutMs: 60_000,
+  });
+  const calls = createItemCalls(cluster, hostTime);
+  for (const name of ['single', 'mixed']) {
+    const store = { kind: 'bucket', name } as const;
+    if (name === 'mixed') await cluster.bucket(name, { codec: string }).set('a', 'tea');
+    const own = cluster.bucket(name, { codec: string, replication: { n: 1, r: 1, w: 1 } });
+    await own.set('k', 'tea');
+    t.is((await calls.listItems({ store, filter: [''], after: null })).items.at(-1)?.key, 'k');
+    const { version } = (await calls.readItem({ store, key: 'k' }))!;
+    await calls.saveItem({ store, key: 'k', version, value: { format: 'text', text: 'milk' } });
+    t.is((await own.get('k')).value, 'milk');
+  }
 });

@@ -6,6 +6,7 @@ import { bytes } from '../../../core/base/codecs.ts';
 import type { Key } from '../../../core/base/key.ts';
 import { MAJORITY, quorumSize } from '../../../core/base/quorum-size.ts';
 import { SAMPLE_COUNT } from '../../../core/base/value-encoding.ts';
+import { isRingletError } from '../../../core/errors.ts';
 import type { Bucket, BucketOptions, ListedKey, Replication } from '../../../simulator.ts';
 import { checkEncoding } from './encoding-check.ts';
 import type { ItemKeyJson, ItemSummary } from './item-view.ts';
@@ -38,7 +39,21 @@ export function openBucketStore(
   copy?: ReadMode,
 ): Store {
   const r = copy === undefined ? undefined : 1;
-  const findOne = async (key: Key) => first((await openOwn()).items({ gte: key, lte: key, r }));
+  const findOne = async (key: Key) =>
+    readCompletely(await openOwn(), (own, options) =>
+      first(own.items({ gte: key, lte: key, ...options })),
+    );
+
+  /** Repeats a read on all replicas if it was rejected, because some keys have fewer replicas than the others. */
+  function readCompletely<T>(
+    bucket: Bucket<Uint8Array>,
+    read: (bucket: Bucket<Uint8Array>, options: { r: number | undefined }) => Promise<T>,
+  ): Promise<T> {
+    return read(bucket, { r }).catch((error: unknown) => {
+      if (!isRingletError(error, 'RINGLET_SUSPICIOUS_CALL')) throw error;
+      return read(open({ codec: bytes, replication: { local: false } }), { r: replication.n });
+    });
+  }
 
   /**
    * Opens the bucket with the same replication factor and conflict mode that the application uses.
@@ -49,7 +64,7 @@ export function openBucketStore(
     const usual = open({ codec: bytes });
     const fromAll = { limit: 1, r: replication.n, local: false, timeoutMs: allOwnersTimeoutMs };
     const found =
-      (await first(usual.items({ limit: 1, r }))) ??
+      (await readCompletely(usual, (own, quorum) => first(own.items({ limit: 1, ...quorum })))) ??
       // Reading from all replica nodes fails while a node is down, so errors are ignored.
       (await first(usual.items(fromAll)).catch(() => null));
     return found === null ? usual : openAs(found);
@@ -65,8 +80,10 @@ export function openBucketStore(
   return {
     async list([prefix], after) {
       const gt = after === null ? undefined : bucketKey(after);
-      const options = { prefix: prefix ?? '', gt, limit: PAGE_COUNT + 1, r };
-      return takePage((await openOwn()).items(options), summaryOf, ['Key']);
+      const options = { prefix: prefix ?? '', gt, limit: PAGE_COUNT + 1 };
+      return readCompletely(await openOwn(), (own, quorum) =>
+        takePage(own.items({ ...options, ...quorum }), summaryOf, ['Key']),
+      );
     },
     async read(json) {
       const found = await findOne(bucketKey(json));

@@ -10,9 +10,10 @@ import {
   type KeyType,
   type KnownKeys,
   partTypesOf,
+  setTypeAdvice,
 } from '../../../maps/api/internal.ts';
 import type { ClusterMap, ListedItem } from '../../../simulator.ts';
-import { indexConditionsOf } from '../../index-input.ts';
+import { indexConditionsOf, TYPE_ADVICE } from '../../index-input.ts';
 import { checkEncoding } from './encoding-check.ts';
 import { type ItemSummary, UNREADABLE_NOTE, type WantedByIndex } from './item-view.ts';
 import {
@@ -90,6 +91,7 @@ export function openMapStore(
   async function listByIndex({ name, value }: WantedByIndex, after: unknown) {
     const [, first = 0, from = after] = /^(\d+):(.*)$/.exec(String(after)) ?? [];
     const items: ItemSummary[] = [];
+    setTypeAdvice(map, TYPE_ADVICE);
     for (const [at, condition] of indexConditionsOf(value).entries()) {
       if (at < Number(first)) continue;
       const cursor = at === Number(first) ? (from as string | null) : null;
