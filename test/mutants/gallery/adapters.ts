@@ -10,13 +10,13 @@ export const adapterMutants: readonly Mutant[] = [
   inMove(
     'adapter-move-ignores-hints',
     'a bucket is moved before hinted handoff, so its latest writes are lost',
-    'the move keeps all values',
+    'a cluster waits for hinted handoff',
     [`${adapters}/bucket-reader.ts`, 'await awaitHandoff(source, target);'],
   ),
   inMove(
     'adapter-move-trusts-a-majority',
     'a move with a node down misses the writes that only one replica node has',
-    'without a node that holds hints',
+    'that only one replica node has',
     [`${adapters}/bucket-reader.ts`, 'await this.source.repair({ bucket: this.bucket.name });'],
   ),
   inMove(

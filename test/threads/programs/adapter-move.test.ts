@@ -2,7 +2,7 @@
 import type { ExecutionContext } from 'ava';
 import { RingletStore } from '../../../lib/embedding/adapters/keyv.ts';
 import { RingletLevel } from '../../../lib/embedding/adapters/level.ts';
-import { Cluster, type ClusterOptions, connect, json, string } from '../../../lib/index.ts';
+import { Cluster, connect, json, string } from '../../../lib/index.ts';
 import {
   archivedKeyvValues,
   archivedLevelEntries,
@@ -19,10 +19,10 @@ type Source = Pick<Cluster, 'map' | 'transaction' | 'bucket'>;
 
 const options = { nodes: 5, partitions: 16, threads: 1, requestTimeoutMs: 30_000 };
 
-/** Hinted handoff starts late, so that the archive's hints are still pending at the adapters' first call. */
-function openArchive(t: ExecutionContext, others: ClusterOptions = {}): Promise<Cluster> {
-  const dataDir = unpackAdapters(quickFolder(t));
-  return Cluster.open({ ...options, dataDir, background: { handoffMs: 1000 }, ...others });
+const withoutRepairs = { ...options, background: { antiEntropyMs: 3_600_000 } };
+
+function openArchive(t: ExecutionContext): Promise<Cluster> {
+  return Cluster.open({ ...options, dataDir: unpackAdapters(quickFolder(t)) });
 }
 
 async function readKeyv(source: Source): Promise<Record<string, string>> {
@@ -78,22 +78,53 @@ test("the move keeps all values with their expiry, and the application's data [s
   t.deepEqual(values, ['"secret"', 'old 0']);
 });
 
-test('the move works in a client of another thread [slow]', async (t) => {
+test('the move works with a node down [slow]', async (t) => {
   await using cluster = await openArchive(t);
-  using client = await connect(await cluster.client());
-  await assertArchived(t, client);
+  await cluster.node('c').kill();
+  await assertArchived(t, cluster);
 });
 
-for (const [id, role] of [
-  ['a', 'holds hints'],
-  ['c', 'has missed writes'],
-] as const) {
-  test(`the move works without a node that ${role} [slow]`, async (t) => {
-    await using cluster = await openArchive(t);
-    await cluster.node(id).kill();
-    await assertArchived(t, cluster);
+/** Writes keys to a bucket while only the nodes a and b are up. Their hints stay until the network is healed. */
+async function writeHints(cluster: Cluster): Promise<string[]> {
+  const others = ['c', 'd', 'e'];
+  const keys = Array.from({ length: 200 }, (_, index) => `k${index}`).sort();
+  for (const id of others) await cluster.node(id).kill();
+  const level = new RingletLevel(cluster, 'hinted', { inMap: false });
+  await level.batch(keys.map((key) => ({ type: 'put', key, value: 'v' })));
+  await cluster.network.rule(
+    'hints',
+    { from: ['a', 'b'], kinds: ['ReplicaPut'] },
+    { type: 'hold' },
+  );
+  for (const id of others) await cluster.node(id).restart();
+  return keys;
+}
+
+for (const kind of ['cluster', 'client']) {
+  test(`a ${kind} waits for hinted handoff before the move [slow]`, async (t) => {
+    await using cluster = await Cluster.open(withoutRepairs);
+    using client = await connect(await cluster.client());
+    const keys = await writeHints(cluster);
+    const source = kind === 'cluster' ? cluster : client;
+    // The move opens the bucket first. The hints are released only after it has had the chance to scan it.
+    const { bucket } = source;
+    const level = new RingletLevel(source, 'hinted');
+    source.bucket = ((name: string, given: object) => {
+      const opened = bucket.call(source, name, given);
+      void listOf(opened.keys({ r: 3 })).then(() => cluster.network.heal());
+      return opened;
+    }) as never;
+    t.deepEqual(await level.keys().all(), keys);
   });
 }
+
+test('the move finds the writes that only one replica node has while another node is down [slow]', async (t) => {
+  await using cluster = await Cluster.open(withoutRepairs);
+  const keys = await writeHints(cluster);
+  await cluster.node('a').kill();
+  await cluster.network.heal();
+  t.deepEqual(await new RingletLevel(cluster, 'hinted').keys().all(), keys);
+});
 
 test('in an outage, calls fail, and a later call resumes the move [slow]', async (t) => {
   await using cluster = await openArchive(t);
