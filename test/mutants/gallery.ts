@@ -53,6 +53,7 @@ import { requestMutants } from './gallery/requests.ts';
 import { restartMutants } from './gallery/restarts.ts';
 import { ringMutants } from './gallery/ring.ts';
 import { rowCacheMutants } from './gallery/row-cache.ts';
+import { safeDefaultMutants } from './gallery/safe-defaults.ts';
 import { slipMutants } from './gallery/slips.ts';
 import { storeMutants } from './gallery/stores.ts';
 import { tableMutants } from './gallery/tables.ts';
@@ -134,6 +135,7 @@ export const gallery: readonly Mutant[] = [
   ...watchMutants,
   ...jobMutants,
   ...tableMutants,
+  ...safeDefaultMutants,
   ...slipMutants,
   ...hostMutants,
   ...realHostMutants,

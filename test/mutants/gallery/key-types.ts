@@ -165,7 +165,7 @@ export const keyTypeMutants: readonly Mutant[] = [
     'full-export-loses-mixed-keys',
     'an import rejects the mixed keys of a full export',
     'imported whole',
-    [importedKeys, '=== true && !isFullExport', '=== true'],
+    [importedKeys, 'null || isFullExport) return', 'null) return'],
   ),
   tools(
     'repl-ignores-key-type',

@@ -17,8 +17,9 @@ import {
   readOnlyDecode,
   valueTooLarge,
 } from '../../../lib/core/base/codec.ts';
-import { classOf, hidesContent } from '../../../lib/core/base/json.ts';
+import { classOf, convertedDateError, hidesContent } from '../../../lib/core/base/json.ts';
 import { JSON_DEPTH_MAX } from '../../../lib/core/base/json-limits.ts';
+import { markedDateOf } from '../../../lib/core/base/json-marks.ts';
 import { RingletError, typeName } from '../../../lib/core/errors.ts';
 
 /** The default nesting depth that the codec accepts. */
@@ -44,6 +45,7 @@ export function referenceJson<T>(options: { readonly depthMax?: number } = {}): 
     encode: builtInEncode((value: T, bytesMax?: number): Uint8Array => {
       const check = new JsonCheck(depthMax, bytesMax ?? Number.POSITIVE_INFINITY);
       check.value(value);
+      if (check.convertedDate !== null) throw convertedDateError(check.convertedDate);
       const marked = check.hasMarks ? withMarkedBuffers({ value }).value : value;
       const text = JSON.stringify(marked, check.hasMarks ? mark : undefined);
       // Only Ringlet passes `bytesMax`, and it accepts bytes in a pooled buffer. An application
@@ -148,6 +150,8 @@ class JsonCheck {
    * decoding restores their types.
    */
   hasMarks = false;
+  /** The last date that would be read back as another type. */
+  convertedDate: Date | null = null;
   private readonly depthMax: number;
   private readonly bytesMax: number;
   /** The total base64 size in bytes of the Buffers found so far. */
@@ -212,6 +216,8 @@ class JsonCheck {
       if (isDate(value) && Number.isNaN(value.getTime())) {
         throw this.unsupported('an invalid Date', 'Use a valid Date or null.');
       }
+      if (isDate(value) && markedDateOf(value, value.toJSON(this.name)) === null)
+        this.convertedDate = value;
       if (isBuffer(value)) this.buffer(value);
       else if (value.toJSON === RealDate.prototype.toJSON) this.count(DATE_BYTES_MIN);
       if (isDate(value) || isBuffer(value)) this.hasMarks = rawJSON !== undefined;

@@ -7,6 +7,7 @@ import { Prng } from '../../../lib/core/base/prng.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { createDispatchService } from '../../../lib/jobs/dispatch/service.ts';
 import { never, range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
+import { shareQueueName } from '../../helpers/store/shared-queue-name.ts';
 
 test('jobs that are added together run in order on an idle worker in another process [slow]', async (t) => {
   const jobs = new SimulatedJobs<number>();
@@ -255,14 +256,13 @@ test('a worker ignores items that are not jobs', async (t) => {
   const jobs = new SimulatedJobs<string>();
   const map = jobs.cluster.map('jobs');
   const others = [{ state: 'waiting', priority: 1, place: 'Bonn' }, { name: 'Ann' }, null];
-  await jobs.settle(map.setMany(others.map((value, index) => [`${index}`, value])));
+  const write = () => map.setMany([...others, 5].map((value, index) => [`${index}`, value]));
+  await jobs.settle(shareQueueName(jobs.cluster, 'jobs', write));
   jobs.work();
-  await jobs.add('job');
-  await jobs.settle(map.set('3', 5));
   await jobs.drain();
   t.is(await jobs.settle(jobs.queue.remove({ state: 'waiting' })), 0);
   t.deepEqual(await jobs.settle(map.getMany(['0', '1', '2', '3'])), [...others, 5]);
-  t.deepEqual(jobs.begun, ['job']);
+  t.deepEqual(jobs.begun, ['task']);
 });
 
 test('competing dispatchers divide the jobs between them, with few conflicting claims', async (t) => {

@@ -8,13 +8,9 @@ import { listed, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
 function openJobs() {
   const jobs = new SimulatedJobs<string>();
   const { producer, queue } = jobs;
-  const warnings: string[] = [];
-  const warn = (code: string) => warnings.push(code);
-  for (const { time } of [producer, producer.host]) Object.assign(time, { warn });
   return {
     jobs,
     queue,
-    warnings,
     orders: producer.map<number>('orders'),
     transact: <Result>(callback: (tx: Transaction) => Promise<Result>) =>
       jobs.settle(producer.transaction(callback)),
@@ -23,7 +19,7 @@ function openJobs() {
 }
 
 test('a job in a transaction wakes a worker at the commit, even after newer jobs have run', async (t) => {
-  const { jobs, queue, orders, transact, warnings } = openJobs();
+  const { jobs, queue, orders, transact } = openJobs();
   jobs.work();
   const commit = Promise.withResolvers<void>();
   const committed = jobs.producer.transaction(async (tx) => {
@@ -40,7 +36,6 @@ test('a job in a transaction wakes a worker at the commit, even after newer jobs
   await jobs.run(100);
   t.deepEqual(jobs.begun, ['outside', 'inside']);
   t.is(await transact((tx) => tx.map(orders).get('a')), 1);
-  t.deepEqual(warnings, []);
 });
 
 test('an aborted transaction adds no job', async (t) => {
@@ -127,14 +122,15 @@ test('the option `transaction` accepts only a running transaction of the same st
 });
 
 test('adding a job inside a transaction without `transaction` is a suspicious call', async (t) => {
-  const { queue, transact, warnings } = openJobs();
-  await transact(() => queue.add('x', { id: 'a' }));
-  await transact(() => queue.enqueue('x', { transaction: undefined }));
-  t.deepEqual(warnings, ['RINGLET_NESTED_WRITE', 'RINGLET_NESTED_WRITE']);
+  const { queue, transact, tasks } = openJobs();
+  const calls = [() => queue.add('x'), () => queue.enqueue('x', { transaction: undefined })];
+  for (const call of calls)
+    await t.throwsAsync(transact<unknown>(call), { code: 'RINGLET_SUSPICIOUS_CALL' });
+  t.deepEqual(await tasks(), []);
 });
 
 test('a worker and a dispatcher that start inside a transaction are not part of it', async (t) => {
-  const { jobs, orders, transact, warnings } = openJobs();
+  const { jobs, orders, transact } = openJobs();
   // With a concurrency limit, claims and completions are transactions.
   const queue = new JobQueue<string>(jobs.producer, 'limited', { runningMax: 1 });
   await jobs.settle(queue.add('a', { attemptsMax: 1 }));
@@ -142,12 +138,12 @@ test('a worker and a dispatcher that start inside a transaction are not part of 
     void queue.work((key) => jobs.producer.transaction((tx) => tx.map(orders).set(key, 1)));
     await queue.drain();
   });
-  t.deepEqual([await jobs.settle(orders.get('a')), warnings], [1, []]);
+  t.is(await jobs.settle(orders.get('a')), 1);
 });
 
 test('a service that is called inside a transaction is not part of it', async (t) => {
-  const { orders, transact, warnings } = openJobs();
+  const { orders, transact } = openJobs();
   const call = serviceCallerOf(orders, { name: 'writer', start: () => () => orders.set('a', 1) });
   await transact(() => call(null));
-  t.deepEqual(warnings, []);
+  t.is(await transact((tx) => tx.map(orders).get('a')), 1);
 });

@@ -5,13 +5,11 @@ import { json } from '../../../lib/core/base/json.ts';
 import { SimulatedCluster, withExpiry } from '../../../lib/simulator.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 
-/** Opens a cluster that records the call and the option of each warning. */
+const suspicious = { code: 'RINGLET_SUSPICIOUS_CALL' };
+
 function open() {
-  const warnings: string[] = [];
-  const cluster = Object.assign(SimulatedCluster.open({ seed: 5, nodes: 3 }), {
-    warn: (_: string, message: string) => warnings.push(message.split(' is undefined')[0]!),
-  });
-  return { cluster, warnings, map: cluster.map<unknown>('m') };
+  const cluster = SimulatedCluster.open({ seed: 5, nodes: 3 });
+  return { cluster, map: cluster.map<unknown>('m') };
 }
 
 /** A codec that stores any object without complaint. */
@@ -20,46 +18,43 @@ const lenient: Codec<unknown> = {
   encode: (value) => new TextEncoder().encode(JSON.stringify(String(value))),
 };
 
-test('each kind of read warns of an undefined group or prefix', async (t) => {
-  const { cluster, warnings, map } = open();
-  await cluster.settle(map.set(['ann', '1'], 1));
-  const methods = ['entries', 'items', 'keys', 'values', 'page', 'count', 'watch'];
-  for (const options of [{ group: undefined }, { prefix: undefined }]) {
-    for (const method of ['entries', 'items', 'keys', 'values'] as const)
-      t.is((await cluster.settle(listOf<unknown>(map[method](options)))).length, 1);
-    await cluster.settle(map.page(options));
-    await cluster.settle(map.count(options));
-    await map.watch(options).return();
+test('each kind of read rejects an undefined group or prefix', async (t) => {
+  const { cluster, map } = open();
+  for (const name of ['group', 'prefix']) {
+    for (const method of ['entries', 'items', 'keys', 'values', 'page', 'count', 'watch'] as const) {
+      const read = async () => {
+        const result = map[method]({ [name]: undefined });
+        await ('next' in result ? result.next() : result);
+      };
+      const message = new RegExp(`^map.${method}\\(\\): \`${name}\` is undefined`);
+      await t.throwsAsync(cluster.settle(read()), { ...suspicious, message });
+    }
   }
-  const expected = (name: string) => methods.map((method) => `map.${method}(): \`${name}\``);
-  t.deepEqual(warnings, [...expected('group'), ...expected('prefix')]);
 });
 
-test('an undefined version, watched key or bucket prefix causes a warning', async (t) => {
-  const { cluster, warnings, map } = open();
-  await cluster.settle(map.set('k', 1, { ifVersion: undefined }));
-  t.true(await cluster.settle(map.delete('k', { ifVersion: undefined })));
-  await map.watch({ key: undefined }).return();
-  await cluster.settle(listOf(cluster.bucket('b').keys({ prefix: undefined })));
+test('an undefined version, watched key or bucket prefix is rejected', async (t) => {
+  const { cluster, map } = open();
   const indexed = cluster.map('indexed', { indexes: { a: 'a' } });
-  await cluster.settle(indexed.count({ index: 'a', prefix: undefined }));
-  t.deepEqual(warnings, [
-    'map.set(): `ifVersion`',
-    'map.delete(): `ifVersion`',
-    'map.watch(): `key`',
-    'Bucket scan: `prefix`',
-    'Index query: `prefix`',
-  ]);
+  const calls = {
+    'map.set(): `ifVersion`': () => map.set('k', 1, { ifVersion: undefined }),
+    'map.delete(): `ifVersion`': () => map.delete('k', { ifVersion: undefined }),
+    'map.watch(): `key`': async () => map.watch({ key: undefined }),
+    'Bucket scan: `prefix`': async () => listOf(cluster.bucket('b').keys({ prefix: undefined })),
+    'Index query: `prefix`': () => indexed.count({ index: 'a', prefix: undefined }),
+  };
+  for (const [start, call] of Object.entries(calls)) {
+    const { message } = await t.throwsAsync(cluster.settle<unknown>(call()), suspicious);
+    t.true(message.startsWith(start), message);
+  }
 });
 
-test('an undefined bound, or an undefined prefix in a group, causes no warning', async (t) => {
-  const { cluster, warnings, map } = open();
+test('an undefined bound, or an undefined prefix in a group, counts as omitted', async (t) => {
+  const { cluster, map } = open();
   for (const options of [{}, { gt: undefined }, { prefix: '' }, { group: 'g', prefix: undefined }])
     await cluster.settle(map.count(options));
   await cluster.settle(map.set('k', 1, { ttlMs: undefined }));
   await cluster.settle(map.updateMany(() => 2));
-  await cluster.settle(map.clear());
-  t.deepEqual(warnings, []);
+  t.is(await cluster.settle(map.clear()), 1);
 });
 
 test('no codec stores a Promise, or a `withExpiry` wrapper in a bucket', async (t) => {
@@ -77,12 +72,6 @@ test('no codec stores a Promise, or a `withExpiry` wrapper in a bucket', async (
     await t.throwsAsync(cluster.settle<unknown>(write()), { code: 'RINGLET_VALUE_TYPE' });
 });
 
-test('`setMany` stores an entry with a third element, and warns that it ignores the element', async (t) => {
-  const { cluster, warnings, map } = open();
-  await cluster.settle(map.setMany([['token', 1, { ttlMs: 1000 }] as never]));
-  t.is(await cluster.settle(map.get('token')), 1);
-  t.regex(warnings.join(), /^setMany\(\) ignores the third element/);
-});
 
 test('a write keeps its key if the caller reuses the buffer while indexes are declared', async (t) => {
   const { cluster } = open();
