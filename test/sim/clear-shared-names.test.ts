@@ -1,11 +1,10 @@
 /** Tests that a corrupt item does not hide that a job queue and the application share a map. */
 import test from 'ava';
-import { JobQueue } from '../../lib/embedding/adapters/jobs.ts';
 import { MapFormat } from '../../lib/maps/api/format/map-format.ts';
 import { environmentOfMap } from '../../lib/maps/api/public/cluster-map.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
-import { shareQueueName } from '../helpers/store/shared-queue-name.ts';
 import { rotRecord } from '../helpers/store/rot-record.ts';
+import { shareQueueName } from '../helpers/store/shared-queue-name.ts';
 
 for (const method of ['clear', 'drop'] as const) {
   test(`${method}() keeps the jobs if a corrupt item precedes the application's items`, async (t) => {

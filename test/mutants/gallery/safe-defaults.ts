@@ -26,7 +26,10 @@ export const safeDefaultMutants: readonly Mutant[] = [
     'a chain of remote updates forgets the expiry that one of them has set',
     'a concurrent one has just set',
     ['workers/transport/request-callbacks.ts', '? expiresMs : null', '? expiresMs : NO_EXPIRY'],
-    ['workers/transport/remote-decisions.ts', '(expiresMs ?? item.expiresMs) === item.expiresMs &&'],
+    [
+      'workers/transport/remote-decisions.ts',
+      '(expiresMs ?? item.expiresMs) === item.expiresMs &&',
+    ],
   ),
   buckets(
     'bucket-update-drops-expiry',
@@ -40,12 +43,11 @@ export const safeDefaultMutants: readonly Mutant[] = [
     'does not pass on its expiry',
     ['lib/client/bucket/requests.ts', 'expiresMs > this.environment.time.wallMs', 'expiresMs > 0'],
   ),
-  buckets(
-    'quorums-stay-at-two',
-    'R and W do not grow with N',
-    'strict quorums overlap',
-    ['lib/core/config/replication.ts', 'n > defaults.n &&', 'false &&'],
-  ),
+  buckets('quorums-stay-at-two', 'R and W do not grow with N', 'strict quorums overlap', [
+    'lib/core/config/replication.ts',
+    'n > defaults.n &&',
+    'false &&',
+  ]),
   clusters(
     'lower-n-goes-unnoticed',
     "a bucket with the cluster's N misses the keys that have a lower one",

@@ -42,7 +42,10 @@ test('an export of all replicas fails if hinted handoff is stuck, but not if it 
     message: /may be incomplete, because 2 hints were not delivered/,
   });
   t.deepEqual(await cluster.settle(linesOf(own, { r: 2 }, stuck)), []);
-  t.deepEqual(await cluster.settle(linesOf(own, { maps: ['users'], onWarning: () => {} }, stuck)), []);
+  t.deepEqual(
+    await cluster.settle(linesOf(own, { maps: ['users'], onWarning: () => {} }, stuck)),
+    [],
+  );
   const endMs = own.time.nowMs + 15_000;
   const slow = () => [0, Math.max(0, Math.ceil((endMs - own.time.nowMs) / 5000)), 0];
   t.deepEqual(await cluster.settle(linesOf(own, {}, slow)), []);

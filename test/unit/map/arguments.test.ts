@@ -21,9 +21,17 @@ const lenient: Codec<unknown> = {
 test('each kind of read rejects an undefined group or prefix', async (t) => {
   const { cluster, map } = open();
   for (const name of ['group', 'prefix']) {
-    for (const method of ['entries', 'items', 'keys', 'values', 'page', 'count', 'watch'] as const) {
+    for (const method of [
+      'entries',
+      'items',
+      'keys',
+      'values',
+      'page',
+      'count',
+      'watch',
+    ] as const) {
       const read = async () => {
-        const result = map[method]({ [name]: undefined });
+        const result = Reflect.apply(map[method], map, [{ [name]: undefined }]);
         await ('next' in result ? result.next() : result);
       };
       const message = new RegExp(`^map.${method}\\(\\): \`${name}\` is undefined`);
@@ -71,7 +79,6 @@ test('no codec stores a Promise, or a `withExpiry` wrapper in a bucket', async (
   for (const write of writes)
     await t.throwsAsync(cluster.settle<unknown>(write()), { code: 'RINGLET_VALUE_TYPE' });
 });
-
 
 test('a write keeps its key if the caller reuses the buffer while indexes are declared', async (t) => {
   const { cluster } = open();
