@@ -16,7 +16,8 @@
  * applications have stored them. The simulators have no key, so that a seed determines their cursors.
  *
  * Invariant: a cursor only narrows the range that the caller asked for. A plain cursor can be forged, but even
- * then it cannot reach items outside that range.
+ * then it cannot reach items outside that range. The results for forged positions still show roughly how many
+ * rejected keys lie between them.
  */
 import { RingletError } from '../errors.ts';
 import type { KeyOrder } from './address.ts';

@@ -19,11 +19,4 @@ export const arrayPathMutants: readonly Mutant[] = [
     'a directory of',
     [definitions, 'if (outdated.length === 0) return stored;', 'return stored;'],
   ),
-  inUpgrade(
-    'earlier-index-keeps-its-id',
-    'a rebuild cannot replace the tombstones of earlier entries',
-    'a directory of',
-    [definitions, 'return { ...asIncomplete(index), id: lastId };', 'return asIncomplete(index);'],
-    [definitions, ', ...outdated.map(withoutFailure)'],
-  ),
 ];

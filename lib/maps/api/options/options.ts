@@ -308,7 +308,7 @@ export interface IndexQuery
   readonly prefix?: string | Uint8Array | undefined;
   /**
    * Confirms that the indexed fields can have several types. Otherwise, bounds of different types and
-   * a condition whose type is not in the index are [suspicious](configuration.md#strict-mode). The
+   * a condition whose type is not in the index are [suspicious](configuration.md#suspicious-calls). The
    * option does not change the result.
    *
    * The type of a condition is checked only after an empty result or if a bound is `null`, because the

@@ -485,7 +485,7 @@ export class ClusterMap<
   /**
    * Returns the first item of a scan or an index query, as {@link items} yields it, or `undefined` if
    * there is none. Use it to look up an item by a unique value. `null` is not unique, so looking it up
-   * with `equals` in a unique index is a [suspicious call](configuration.md#strict-mode).
+   * with `equals` in a unique index is a [suspicious call](configuration.md#suspicious-calls).
    *
    * @throws {RingletError} The same errors as {@link entries}, and RINGLET_OPTION_INVALID if `equals` is
    * an empty array.

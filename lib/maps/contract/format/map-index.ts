@@ -151,8 +151,8 @@ export function hasNestedPath(index: WantedIndex): boolean {
 
 /**
  * Upgrades the definitions that a release up to 0.11.0 has stored. Each index with a nested path is replaced
- * by an incomplete one. It needs a new ID, because a backfill cannot overwrite the tombstone of an entry that
- * was removed when its field moved into an array.
+ * by an incomplete one. It needs a new ID, because a query may have removed a needed entry as stale, and
+ * a backfill cannot overwrite a tombstone that is newer than the item.
  *
  * The result depends only on `stored`, so it need not be saved before entries are written.
  */
