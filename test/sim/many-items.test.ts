@@ -1,6 +1,7 @@
 /** `setMany`, `getMany` and `count` of maps, in virtual time. */
 import test from 'ava';
 import type { ClusterMap, RingletError } from '../../lib/index.ts';
+import { startSideEffect } from '../../lib/maps/api/internal.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 
 function open() {
@@ -109,7 +110,7 @@ test('updateMany() does not bring back an item that is deleted after its scan', 
   await cluster.settle(map.setMany(numbered(2)));
   let deleted: Promise<boolean> | undefined;
   const update = map.updateMany(() => {
-    deleted ??= map.delete('k1');
+    deleted ??= startSideEffect(() => map.delete('k1'));
     return 'new';
   });
   await cluster.settle(update);

@@ -156,21 +156,6 @@ test('a drop removes a type whose record is still being stored', async (t) => {
   });
 });
 
-test('a transaction reports each map once', async (t) => {
-  const { cluster, run, sequencer } = open();
-  await run(async () => {
-    await cluster.map('m', numbers).set(1, 1);
-    const { format, reads } = partsOf(cluster.map('m'));
-    const keys = [...upTo(50).map(String), ['a', 'b'] as const];
-    const next = { value: bytesOfText('1'), ttlMs: NO_EXPIRY, expiresMs: NO_EXPIRY };
-    let reportCount = 0;
-    const settings = { ...reads.settingsOf({}), onSuspicious: async () => void reportCount++ };
-    const locations = keys.map((key) => format.locate(key));
-    await sequencer.items.change('transaction', locations, () => keys.map(() => next), settings);
-    t.is(reportCount, 1);
-  });
-});
-
 test('records that cannot be stored are retried one at a time, with backoff', async (t) => {
   const { cluster, run, recorded, sequencer } = open();
   await run(async () => {

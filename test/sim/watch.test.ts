@@ -140,10 +140,14 @@ test('if an update races with expiry, a watch reports the same previous value th
   for (const key of keys) {
     await cluster.run(1);
     changes.push(
-      map.update(key, (value) => {
-        found.set(key, value);
-        return 2;
-      }),
+      map.update(
+        key,
+        (value) => {
+          found.set(key, value);
+          return 2;
+        },
+        { keepExpiry: false },
+      ),
     );
   }
   await cluster.settle(Promise.all(changes));

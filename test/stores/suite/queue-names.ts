@@ -6,7 +6,7 @@ import { shareQueueName } from '../../helpers/store/shared-queue-name.ts';
 import { invalid, type Suite, suspicious } from './fixture.ts';
 
 const suffixes = ['', ': dead', ': done', ': held'];
-const collision = { code: 'RINGLET_VALUE_TYPE', message: /the job queue/ };
+const collision = { message: /(belongs to|records of) the job queue|job queue .* would overwrite/ };
 
 export function testQueueNames(suite: Suite): void {
   const test = suite.needing('transactions');

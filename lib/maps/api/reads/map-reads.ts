@@ -93,9 +93,10 @@ export class MapReads {
   private checked<Found>(
     group: KeyPart | undefined,
     bounds: Bounds,
+    copy: CopyChoice | undefined,
     open: () => Batches<Found>,
   ): Batches<Found> {
-    const checking = this.recordedType.checkRange(group, bounds);
+    const checking = this.recordedType.checkRange(group, bounds, copy === undefined);
     // The listing may be closed before it awaits the check.
     checking?.catch(() => {});
     return checking === null ? open() : listAfter(checking, open);
@@ -145,7 +146,7 @@ export class MapReads {
     const slice = { after: null, offset: checkOffset(offset), limit: scan.limit };
     const reader = this.readerOf(copy, settings);
     return this.admitted(scan, '', slice, settings, reader, () =>
-      this.checked(group, bounds, () =>
+      this.checked(group, bounds, copy, () =>
         this.scanNow(reader, scan, slice, settings, list, rowsOf, use),
       ),
     );
@@ -291,7 +292,7 @@ export class MapReads {
     const list = (after: string | null, limit: number): Batches<ListedRecord> => {
       const slice = { after, offset: after === null ? skippedCount : 0, limit };
       return this.admitted(scan, start, slice, settings, reader, () =>
-        this.checked(group, bounds, () =>
+        this.checked(group, bounds, copy, () =>
           use === 'page' && isShort(reader, slice)
             ? listShort(reader, scan, start, slice, listSteps)
             : listSteps(slice),
@@ -361,7 +362,7 @@ export class MapReads {
   async has(key: MapKey, options: ReadOptions, meter?: WorkMeter): Promise<boolean> {
     try {
       const { value } = await this.read('has option', key, options);
-      if (value === null) await this.recordedType.checkKeys([key]);
+      if (value === null) await this.recordedType.checkKeys([key], options.copy === undefined);
       meter?.addRows(1, value === null ? 0 : 1);
       return value !== null;
     } catch (error) {

@@ -70,18 +70,19 @@ export class RecordedType {
     this.settings = settings;
   }
 
-  checkKeys(keys: readonly MapKey[]): TypeCheck {
-    return this.check((recorded) => {
+  /** @param mayAsk False for a read of one replica, which must not wait for the sequencer. */
+  checkKeys(keys: readonly MapKey[], mayAsk = true): TypeCheck {
+    return this.check(mayAsk, (recorded) => {
       const key = keys.find((one) => !canList(recorded, this.format.locate(one).recordKey));
       return key === undefined ? undefined : `the key ${showKey(key)}`;
     });
   }
 
   /** Numbers and other parts are encoded differently, so a bound of one kind says nothing about keys of the other. */
-  checkRange(group: KeyPart | undefined, bounds: Bounds): TypeCheck {
+  checkRange(group: KeyPart | undefined, bounds: Bounds, mayAsk = true): TypeCheck {
     const name = RANGE_NAMES.findLast((one) => (bounds[one] ?? '') !== '');
     if (group === undefined && name === undefined) return null;
-    return this.check((recorded) => {
+    return this.check(mayAsk, (recorded) => {
       const types = recorded.split(',');
       const own = this.format.keys.types ?? ['string', 'string'];
       const differs = (count: number): boolean =>
@@ -97,7 +98,7 @@ export class RecordedType {
     });
   }
 
-  private check(findMismatch: FindMismatch): TypeCheck {
+  private check(mayAsk: boolean, findMismatch: FindMismatch): TypeCheck {
     const { environment, format } = this;
     if (format.keys.types === null && !format.keys.arePlain) return null;
     const known = environment.items.knownKeyType?.(format.name);
@@ -105,6 +106,7 @@ export class RecordedType {
       this.verify(known, findMismatch);
       return null;
     }
+    if (!mayAsk) return null;
     const answer = answerOf(environment.items.indexes, format.name);
     if (answer.askedMs === null)
       answer.first = this.ask(answer).finally(() => (answer.first = null));
