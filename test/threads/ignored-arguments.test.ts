@@ -1,4 +1,4 @@
-/** An argument that would be ignored or misread is rejected, or causes a warning. */
+/** An argument that would be ignored or misread is rejected. */
 import { promisify } from 'node:util';
 import test from 'ava';
 import { JobQueue, jobMetrics } from '../../lib/embedding/adapters/jobs.ts';
@@ -8,10 +8,9 @@ import { SessionStore } from '../../lib/embedding/adapters/session.ts';
 import { Cluster, string } from '../../lib/index.ts';
 import { handleOf } from '../../lib/maps/api/public/cluster-map.ts';
 import { serve } from '../../lib/testing/serve/serve.ts';
-import { within } from '../helpers/runner/ask-until.ts';
-import { nextWarning } from '../helpers/runner/next-warning.ts';
 
 const invalid = { code: 'RINGLET_OPTION_INVALID' };
+const suspicious = { code: 'RINGLET_SUSPICIOUS_CALL' };
 
 async function call(target: object, method: string, ...args: unknown[]): Promise<unknown> {
   return Reflect.apply(Reflect.get(target, method), target, args);
@@ -47,7 +46,7 @@ test('pause(), wipe() and similar methods reject a filter argument, but ignore e
   t.deepEqual(await Promise.all(['b', 'a'].map(queue.remove, queue)), [0, 1]);
 });
 
-test('faults and ring plans take effect despite an extra argument, and warn of it', async (t) => {
+test('faults and ring plans reject an extra argument', async (t) => {
   await using cluster = await Cluster.open({ nodes: 3, threads: 1, partitions: 8 });
   const [node, { network }] = [cluster.node('a'), cluster];
   const calls: [object, string, ...unknown[]][] = [
@@ -62,14 +61,12 @@ test('faults and ring plans take effect despite an extra argument, and warn of i
     [cluster.plan(), 'remove', 'a', { dryRun: true }],
   ];
   for (const args of calls) {
-    const warned = nextWarning(new RegExp(`SUSPICIOUS ${args[1]}.. ignores an extra argument`));
-    await call(...args);
-    await within(warned, () => `${args[1]}() did not warn`);
+    const message = new RegExp(`^${args[1]}.. would ignore an extra argument`);
+    await t.throwsAsync(call(...args), { ...suspicious, message });
   }
-  await network.heal();
-  await call(node, 'kill', 'test');
-  t.false(node.isUp);
-  await Promise.resolve('a version').then(node.restart.bind(node));
+  t.true(node.isUp);
+  await node.kill();
+  await Promise.resolve(new Event('timeout')).then(node.restart.bind(node));
   t.true(node.isUp);
 });
 
@@ -80,12 +77,10 @@ test('replicas() rejects a map, and serve() rejects an invalid port or seed', as
   await t.throwsAsync(serve(cluster, { port: 0, seed: Number.NaN }), invalid);
 });
 
-test('serve() uses the default host instead of a null host, and warns of it', async (t) => {
+test('serve() uses the default host instead of a null host', async (t) => {
   await using cluster = await Cluster.open({ nodes: 1, partitions: 8 });
-  const warned = nextWarning(/SUSPICIOUS.*`host` is null/);
   await using served = await serve(cluster, { port: 0, host: null as never });
   t.is(new URL(served.url).hostname, '127.0.0.1');
-  await within(warned, () => 'serve() did not warn');
 });
 
 test('preferenceList() locates the item of a map, and replace() inherits undefined options', async (t) => {
@@ -130,26 +125,22 @@ test('the session store lists and clears a session that has no cookie', async (t
   t.falsy(await promisify(sessions.get).call(sessions, 'ann'));
 });
 
-test('an option that is probably a mistake is accepted with a warning', async (t) => {
-  const patterns = [
-    /UNDEFINED.*`dataDir`/,
-    /UNDEFINED bucket.put.*`ifContext`/,
-    /SUSPICIOUS.*`rateMs`/,
-    /SUSPICIOUS.*`dueMs`/,
-    /SUSPICIOUS.*"BST".*Dhaka/,
-  ];
-  const warnings = Promise.all(patterns.map(nextWarning));
-  await using cluster = await Cluster.open({ nodes: 1, partitions: 8, dataDir: undefined });
-  await cluster.bucket('teas', { codec: string }).put('green', 'hot', { ifContext: undefined });
-  const queue = new JobQueue(cluster, 'reports', { rateMs: 1000 });
-  for (const dueMs of [1_700_000_000, 60_000]) t.true(await queue.add('task', { dueMs }));
-  await queue.repeat('nightly', 'task', { cron: '0 2 * * *', timeZone: 'BST' });
-  await within(warnings, () => 'a warning is missing');
+test('a queue rejects the options that would run a job at the wrong time', async (t) => {
+  await using cluster = await Cluster.open({ nodes: 1, partitions: 8 });
+  t.throws(() => new JobQueue(cluster, 'reports', { rateMs: 1000 }), suspicious);
+  const queue = new JobQueue(cluster, 'reports');
+  for (const dueMs of [1_700_000_000, 60_000])
+    await t.throwsAsync(queue.add('task', { dueMs }), suspicious);
+  await t.throwsAsync(queue.repeat('nightly', 'task', { cron: '0 2 * * *', timeZone: 'BST' }), {
+    ...suspicious,
+    message: /Dhaka/,
+  });
+  t.is(await queue.jobs.count(), 0);
+  t.true(await queue.add('task', { dueMs: 0 }));
 });
 
-test('updateMany warns only if the callback modifies a value without returning it', async (t) => {
+test('updateMany fails only if the callback modifies a value without returning it', async (t) => {
   await using cluster = await Cluster.open({ nodes: 1, partitions: 8 });
-  const warned = nextWarning(/SUSPICIOUS updateMany.*returned undefined/);
   await cluster.map('untouched', { codec: string }).setMany([
     ['compact', '{"cups":1}'],
     ['spaced', '{ "cups": 1 }'],
@@ -159,15 +150,17 @@ test('updateMany warns only if the callback modifies a value without returning i
 
   const modified = cluster.map<{ cups: number }>('modified');
   await modified.set('green', { cups: 1 });
-  t.like(await modified.updateMany((tea) => void tea.cups++), { skipped: 1 });
-  t.regex(String(await within(warned, () => 'the warning is missing')), /"modified"/);
+  await t.throwsAsync(
+    modified.updateMany((tea) => void tea.cups++),
+    { ...suspicious, message: /"modified"/ },
+  );
 });
 
-test('repeat warns only if a Quartz-style cron expression has a numeric day of week', async (t) => {
+test('repeat rejects a Quartz-style cron expression with a numeric day of week', async (t) => {
   await using cluster = await Cluster.open({ nodes: 1, partitions: 8 });
-  const warned = nextWarning(/SUSPICIOUS.*Sunday in Quartz/);
   const queue = new JobQueue(cluster, 'reports');
-  for (const cron of ['0 12 * * 1', '0 0 12 ? * MON#2', '0 0 12 1 * ?', '0 0 12 ? * 2-6'])
+  for (const cron of ['0 12 * * 1', '0 0 12 ? * MON#2', '0 0 12 1 * ?', '0 0 12 ? * 0-5'])
     await queue.repeat('noon', 'task', { cron });
-  t.regex(String(await within(warned, () => 'the warning is missing')), /2-6/);
+  for (const cron of ['0 0 12 ? * 2-6', '0 0 12 ? * MON,3'])
+    await t.throwsAsync(queue.repeat('noon', 'task', { cron }), { message: /Sunday in Quartz/ });
 });

@@ -33,7 +33,13 @@ const query = fc.array(value, { maxLength: 2 }).chain((equals) => {
       reverse: fc.boolean(),
     })
     .map(
-      (options): IndexQuery => ({ index: 'i', ...(equals.length > 0 && { equals }), ...options }),
+      ({ prefix, ...options }): IndexQuery => ({
+        index: 'i',
+        mixedTypes: true,
+        ...(equals.length > 0 && { equals }),
+        ...(prefix !== undefined && { prefix }),
+        ...options,
+      }),
     );
 });
 

@@ -204,5 +204,5 @@ test('a client in another thread watches items, and does not slow others down if
   const waiting = remote.watch().next();
   client.close();
   t.deepEqual(await waiting, { done: true, value: undefined });
-  t.deepEqual(await remote.watch().next(), { done: true, value: undefined });
+  await t.throwsAsync(remote.watch().next(), { code: 'RINGLET_CLOSED' });
 });
