@@ -188,18 +188,26 @@ test.serial(
 );
 
 test.serial(
-  'map migration: a queue that shares its maps with other items is copied completely [slow]',
+  "map migration: the application's items in the map of a queue are reported, and all others are copied [slow]",
   async (t) => {
     const { dataDir, args, openTarget } = routeOf(t, 'mixed');
-    {
+    // Release 0.11.0 allowed such items. A queue that has jobs declares its index again without a check.
+    for (const id of ['first', 'second']) {
       await using home = await Cluster.open({ dataDir, ...small });
-      for (const name of ['posts', 'posts: done']) await home.map(name).set('first', 'Hello');
-      await new JobQueue(home, 'posts').add('publish', { id: 'job' });
+      await new JobQueue(home, 'posts').add('publish', { id });
+      if (id === 'second') break;
+      await home.map('posts').removeIndex('line');
+      await home.map('posts').set('welcome', 'Hello');
+      await home.map('users').set('ann', 'Ann');
     }
-    t.like(await runBriefly(args), { status: 0 });
+    const { status, stdout } = await runBriefly(args);
+    t.is(status, 1);
+    t.regex(stdout, /missing in the target: "welcome" \(.*the job queue "posts"/);
     await using table = await openTarget();
-    for (const name of ['posts', 'posts: done']) t.is(await table.map(name).get('first'), 'Hello');
-    t.deepEqual(await table.map('posts').indexNames(), ['line']);
+    t.deepEqual(
+      [await table.map('posts').count(), await table.map('users').get('ann')],
+      [2, 'Ann'],
+    );
   },
 );
 

@@ -46,6 +46,7 @@ const NO_VERSION = '0';
 /** The error codes with which the target permanently rejects an item. */
 const rejectionCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'RINGLET_KEY_TOO_LARGE',
+  'RINGLET_SUSPICIOUS_CALL',
   'RINGLET_UNIQUE_VIOLATION',
   'RINGLET_VALUE_TOO_LARGE',
   'RINGLET_VALUE_TYPE',
