@@ -54,7 +54,11 @@ export {
   UNFINISHED_FILE,
 } from './directory/directory-names.ts';
 export { directoryOfNode, locateNode } from './directory/node-location.ts';
-export { isUnmigrated, lacksMigrationSpace } from './directory/pending-migrations.ts';
+export {
+  isOfEarlierRelease,
+  isUnmigrated,
+  lacksMigrationSpace,
+} from './directory/pending-migrations.ts';
 export { RESTORE_MARKER } from './directory/restore-marker.ts';
 export { isServed } from './directory/socket-path.ts';
 export { listWithoutSystemEntries } from './directory/system-entries.ts';

@@ -7,7 +7,7 @@ import {
   createTemporarySnapshot,
   isExpiringBackup,
   isFollowerCopy,
-  isUnmigrated,
+  isOfEarlierRelease,
   isWritable,
   lacksMigrationSpace,
 } from '../../workers/internal.ts';
@@ -77,6 +77,6 @@ function findReasonToCopy(directory: string): string | null {
   // Opening a backup would end its continuous updates, or exempt it from retention.
   if (isFollowerCopy(directory) || isExpiringBackup(directory)) return 'is a backup';
   // Opening the data of an earlier release would migrate it, after which that release rejects it.
-  if (isUnmigrated(directory)) return 'was written by an earlier release';
+  if (isOfEarlierRelease(directory)) return 'was written by an earlier release';
   return lacksMigrationSpace(directory) ? 'has no space for its migration' : null;
 }

@@ -3,12 +3,14 @@ import fs from 'node:fs';
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { backup } from '../../lib/cli/backup.ts';
+import { exportDirectory } from '../../lib/cli/export.ts';
 import { importDirectory } from '../../lib/cli/import.ts';
 import { inspect } from '../../lib/cli/inspect.ts';
 import { recover } from '../../lib/cli/recover.ts';
 import { Cluster } from '../../lib/index.ts';
 import { ExitStatus } from '../../lib/terminal/exit.ts';
 import { createOutput } from '../../lib/terminal/output.ts';
+import { findCluster, writeCluster } from '../../workers/directory/cluster-file.ts';
 import { runBriefly } from '../helpers/command/command.ts';
 import { openVersioned, readVersion, writeVersion } from '../helpers/restore/versioned-data.ts';
 import test from '../helpers/runner/serial.ts';
@@ -89,4 +91,19 @@ test('a source with the backups of two clusters is rejected, unless one backup i
   t.is(await readVersion(dataDir), '2');
   t.is((await runBriefly(['restore', source, dataDir, '--at', path.basename(first)])).status, 0);
   t.is(await readVersion(dataDir), '1');
+});
+
+test('a backup or an export leaves a directory of the previous release in its format', async (t) => {
+  const { dataDir, source, first } = await setUp(t);
+  await Cluster.restore(first, dataDir);
+  await readVersion(dataDir);
+  writeCluster(dataDir, { ...findCluster(dataDir)!, format: 7, cursorKey: undefined });
+  const copy = path.join(source, 'copy');
+  t.is(await backup(dataDir, copy, {}, terminal), ExitStatus.Ok);
+  t.is(await exportDirectory(dataDir, `${copy}.jsonl`, { bucket: [] }, terminal), ExitStatus.Ok);
+  t.deepEqual(
+    [dataDir, copy].map((one) => findCluster(one)!.format),
+    [7, 7],
+  );
+  t.is(await readVersion(copy), '1');
 });

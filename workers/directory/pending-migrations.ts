@@ -6,6 +6,7 @@ import { stampOf } from '../store/legacy/migration-state.ts';
 import { formatInHeader, hasOlderFormat } from '../store/store-file.ts';
 import { STORE_FORMAT_VERSION } from '../store/store-format.ts';
 import { migrationSuffixes } from '../wal/file-names.ts';
+import { CLUSTER_FORMAT_VERSION } from './cluster-file.ts';
 import { searchCluster } from './cluster-search.ts';
 import { storeFilesIn } from './directory-names.ts';
 import { locateNode } from './node-location.ts';
@@ -16,6 +17,16 @@ export function isUnmigrated(directory: string): boolean {
   return (
     stores.some(({ file }) => hasOlderFormat(file)) &&
     stores.every(({ file, isUsable }) => isUsable && formatInHeader(file) < STORE_FORMAT_VERSION)
+  );
+}
+
+/** Returns true if all disks of a cluster are present, and opening it would make its own release reject it. */
+export function isOfEarlierRelease(directory: string): boolean {
+  if (isUnmigrated(directory)) return true;
+  const stores = findStores(directory);
+  if (stores.length === 0 || stores.some(({ isUsable }) => !isUsable)) return false;
+  return (
+    (searchCluster([directory])?.cluster.format ?? CLUSTER_FORMAT_VERSION) < CLUSTER_FORMAT_VERSION
   );
 }
 
