@@ -72,6 +72,12 @@ export const safeDefaultMutants: readonly Mutant[] = [
     'notices the key type',
     [recordedType, '[answer.recorded, answer.expected]', '[answer.recorded]'],
   ),
+  detectedIn('sim/isolation/callback-mistakes')(
+    'caught-bypass-commits',
+    'a transaction commits although one of its writes was rejected',
+    'even if its error is caught',
+    ['lib/maps/api/transactions/callback-checks.ts', 'state.bypassError !== null', 'false'],
+  ),
   clusters(
     'export-rejects-empty-map',
     'an export takes an empty map for a misspelled one',

@@ -92,3 +92,23 @@ test('a read of an earlier snapshot is reported only inside the transaction', as
     }),
   );
 });
+
+test('a write without `tx` fails its transaction, even if its error is caught or ignored', async (t) => {
+  const { cluster, numbers, texts, run } = openRows();
+  const bypasses = [
+    () => texts.set('a', 'lost').catch(() => {}),
+    () => void texts.set('a', 'lost'),
+  ];
+  await run(async () => {
+    for (const bypass of bypasses) {
+      const writing = cluster.transaction(async (tx) => {
+        await bypass();
+        await tx.map(numbers).set('a', 1);
+      });
+      const reading = cluster.transaction(async () => bypass());
+      for (const outcome of await Promise.allSettled([writing, reading]))
+        t.like(outcome, { reason: { code: 'RINGLET_SUSPICIOUS_CALL', definite: true } });
+    }
+    t.deepEqual(await cluster.maps(), []);
+  });
+});

@@ -154,7 +154,7 @@ const mapCases: Cases<Pick<MapStore, 'map' | 'transaction'>> = {
       await map.setMany(entries(), { onProgress: see });
       let concurrent: Promise<string> | undefined;
       const change = (n: number) => {
-        concurrent ??= map.set([name, 'b'], 1);
+        concurrent ??= Promise.resolve().then(() => map.set([name, 'b'], 1));
         return see(n + 1);
       };
       await map.updateMany(change, { group: name, onProgress: see });

@@ -48,6 +48,7 @@ export class ViewState {
   /** The transaction's session if it is a retry. */
   enclosing: number | undefined;
   readonly usedReads = new Set<object>();
+  bypassError: unknown = null;
   /** See `UsedItems`. */
   readonly readItems: ItemLocation[] = [];
   readonly unchangedItems: ItemLocation[] = [];
