@@ -239,23 +239,23 @@ export function testRecordedKeyTypes(test: Suite): void {
     t.is(await first.map(stores.name, anyKeys).count(), 1);
   });
 
-  test('an integer beyond 2^53 is suspicious as a key, but not as a bound', async (t, stores) => {
+  test('an integer beyond 2^53 cannot be written as a key, but can be read', async (t, stores) => {
     const own = await openOwn(t, stores);
     const map = own.map(stores.name, { keyType: ['number', 'number'] });
     const large = 2 ** 53;
     const calls = [
       () => map.set([1, -large], 1),
-      () => map.get([large, 1]),
-      () => map.getMany([[1, large]]),
-      () => map.delete([large, 1]),
-      () => map.page({ group: large }),
-      () => map.clear({ prefix: [large] }),
+      () => map.add([large, 1], 1),
+      () => map.update([large, 1], () => 1),
+      () => map.setMany([[[1, large], 1]]),
+      () => own.transaction([[map, [large, 1]]], () => [1]),
     ];
     for (const call of calls)
       await t.throwsAsync<ErrorConstructor>(call, { message: /rounded/ }, String(call));
     await map.set([large - 1, 0.5], 1);
     await own.map(stores.name, anyKeys).set([large, 1], 1);
     t.is((await listOf(map.keys({ lt: [Number.MAX_VALUE] }))).length, 2);
-    t.is(await map.clear(), 2);
+    t.deepEqual([await map.get([large, 1]), await map.count({ group: large })], [1, 1]);
+    t.deepEqual([await map.delete([large, 1]), await map.clear()], [true, 1]);
   });
 }

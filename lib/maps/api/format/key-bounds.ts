@@ -52,9 +52,6 @@ export function scanOf(
 ): Scan & ItemRange {
   const { keys } = format;
   if (group !== undefined) checkGroup(format, group);
-  // A bound may be any number, whereas a group or a prefix names keys.
-  for (const named of [group, bounds.prefix])
-    if (named !== undefined) format.checkExact(named as MapKey);
   if (keys.arePlain && keys.types?.length !== 2) return plainScanOf(format, group, bounds);
   const spans = RANGE_NAMES.flatMap((name) => {
     const span = spanOf(format, group, name, bounds[name]);
