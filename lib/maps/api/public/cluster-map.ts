@@ -209,7 +209,7 @@ export class ClusterMap<
     const { reads, values } = this.parts;
     const meter = countCall();
     const { value } = await reads.read('get option', key, options);
-    if (value === null) await reads.recordedType.checkKeys([key], options.copy === undefined);
+    if (value === null) await reads.recordedType.checkKeys([key], options);
     meter?.addLookup(value);
     return values.decode(key, value);
   }
@@ -231,7 +231,7 @@ export class ClusterMap<
     try {
       const items = await reads.readMany(locations, options);
       const absent = own.filter((_, at) => items[at]!.value === null);
-      if (absent.length > 0) await reads.recordedType.checkKeys(absent, options.copy === undefined);
+      if (absent.length > 0) await reads.recordedType.checkKeys(absent, options);
       if (meter !== undefined) for (const { value } of items) meter.addLookup(value);
       return checkEach('keys', items, ({ value }, index) => values.decode(own[index]!, value));
     } catch (error) {
@@ -263,8 +263,7 @@ export class ClusterMap<
     const meter = countCall();
     try {
       const item = await reads.read('entry option', key, options);
-      if (item.value === null)
-        await reads.recordedType.checkKeys([key], options.copy === undefined);
+      if (item.value === null) await reads.recordedType.checkKeys([key], options);
       meter?.addLookup(item.value);
       return values.entryOf(key, item);
     } catch (error) {

@@ -60,7 +60,7 @@ import { NodeReads } from './node-reads.ts';
 import { isLoop, type ListingUse, listInOneState, untilAborted } from './one-state.ts';
 import { readInOrder } from './ordered-reads.ts';
 import { readerAsOf } from './reader-as-of.ts';
-import { RecordedType } from './recorded-type.ts';
+import { type CallLimits, RecordedType } from './recorded-type.ts';
 import {
   LISTED_COUNT_MAX,
   listItemsAtOnce,
@@ -93,10 +93,10 @@ export class MapReads {
   private checked<Found>(
     group: KeyPart | undefined,
     bounds: Bounds,
-    copy: CopyChoice | undefined,
+    call: CallLimits,
     open: () => Batches<Found>,
   ): Batches<Found> {
-    const checking = this.recordedType.checkRange(group, bounds, copy === undefined);
+    const checking = this.recordedType.checkRange(group, bounds, call);
     // The listing may be closed before it awaits the check.
     checking?.catch(() => {});
     return checking === null ? open() : listAfter(checking, open);
@@ -146,7 +146,7 @@ export class MapReads {
     const slice = { after: null, offset: checkOffset(offset), limit: scan.limit };
     const reader = this.readerOf(copy, settings);
     return this.admitted(scan, '', slice, settings, reader, () =>
-      this.checked(group, bounds, copy, () =>
+      this.checked(group, bounds, { copy, timeoutMs }, () =>
         this.scanNow(reader, scan, slice, settings, list, rowsOf, use),
       ),
     );
@@ -251,7 +251,7 @@ export class MapReads {
       const total = await (admitted
         ? (readObserver?.onCount(scan, admitted) ?? admitted)
         : count());
-      const checking = this.recordedType.checkRange(group, bounds);
+      const checking = this.recordedType.checkRange(group, bounds, { timeoutMs });
       if (checking !== null) await checking;
       // A count reads no keys, so the first one with bounds checks that the `keyType` is right.
       if (!this.hasCheckedKey && !this.format.keys.arePlain && total > 0 && hasBounds(bounds)) {
@@ -292,7 +292,7 @@ export class MapReads {
     const list = (after: string | null, limit: number): Batches<ListedRecord> => {
       const slice = { after, offset: after === null ? skippedCount : 0, limit };
       return this.admitted(scan, start, slice, settings, reader, () =>
-        this.checked(group, bounds, copy, () =>
+        this.checked(group, bounds, { copy, timeoutMs }, () =>
           use === 'page' && isShort(reader, slice)
             ? listShort(reader, scan, start, slice, listSteps)
             : listSteps(slice),
@@ -362,7 +362,7 @@ export class MapReads {
   async has(key: MapKey, options: ReadOptions, meter?: WorkMeter): Promise<boolean> {
     try {
       const { value } = await this.read('has option', key, options);
-      if (value === null) await this.recordedType.checkKeys([key], options.copy === undefined);
+      if (value === null) await this.recordedType.checkKeys([key], options);
       meter?.addRows(1, value === null ? 0 : 1);
       return value !== null;
     } catch (error) {

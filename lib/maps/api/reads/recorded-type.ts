@@ -7,7 +7,7 @@
  * Invariants:
  * 1. Only a current record rejects a call.
  * 2. A call whose keys suit the remembered types waits only for the client's first request for that map, and at most for
- *    {@link WAIT_MS_MAX}. It passes if the record is unavailable.
+ *    {@link WAIT_MS_MAX} or a quarter of its timeout. It passes if the record is unavailable.
  */
 import { showKey } from '../../../client/bucket/value-format.ts';
 import type { RequestSettings } from '../../../client/client.ts';
@@ -26,6 +26,7 @@ import { timeoutOf, WAIT_MS_MAX } from '../../contract/store/key-samples.ts';
 import type { MapServices } from '../../contract/store/map-environment.ts';
 import { type Bounds, RANGE_NAMES } from '../format/key-bounds.ts';
 import type { MapFormat } from '../format/map-format.ts';
+import type { ReadOptions } from '../options/options.ts';
 
 /** An older answer is refreshed in the background. */
 const ANSWER_MS = 1000;
@@ -50,6 +51,9 @@ const answers = new WeakMap<IndexAccess, Map<string, Answer>>();
 /** Describes the argument of a call that contradicts a type, or returns `undefined` if there is none. */
 type FindMismatch = (recorded: KeySignature) => string | undefined;
 
+/** The options of a call that limit its wait for the record. */
+export type CallLimits = Pick<ReadOptions, 'copy' | 'timeoutMs'>;
+
 /** A check throws or rejects with RINGLET_SUSPICIOUS_CALL. It returns `null` if it has passed at once. */
 export type TypeCheck = Promise<void> | null;
 
@@ -70,19 +74,18 @@ export class RecordedType {
     this.settings = settings;
   }
 
-  /** @param mayAsk False for a read of one replica, which must not wait for the sequencer. */
-  checkKeys(keys: readonly MapKey[], mayAsk = true): TypeCheck {
-    return this.check(mayAsk, (recorded) => {
+  checkKeys(keys: readonly MapKey[], call: CallLimits): TypeCheck {
+    return this.check(call, (recorded) => {
       const key = keys.find((one) => !canList(recorded, this.format.locate(one).recordKey));
       return key === undefined ? undefined : `the key ${showKey(key)}`;
     });
   }
 
   /** Numbers and other parts are encoded differently, so a bound of one kind says nothing about keys of the other. */
-  checkRange(group: KeyPart | undefined, bounds: Bounds, mayAsk = true): TypeCheck {
+  checkRange(group: KeyPart | undefined, bounds: Bounds, call: CallLimits): TypeCheck {
     const name = RANGE_NAMES.findLast((one) => (bounds[one] ?? '') !== '');
     if (group === undefined && name === undefined) return null;
-    return this.check(mayAsk, (recorded) => {
+    return this.check(call, (recorded) => {
       const types = recorded.split(',');
       const own = this.format.keys.types ?? ['string', 'string'];
       const differs = (count: number): boolean =>
@@ -98,7 +101,7 @@ export class RecordedType {
     });
   }
 
-  private check(mayAsk: boolean, findMismatch: FindMismatch): TypeCheck {
+  private check({ copy, timeoutMs }: CallLimits, findMismatch: FindMismatch): TypeCheck {
     const { environment, format } = this;
     if (format.keys.types === null && !format.keys.arePlain) return null;
     const known = environment.items.knownKeyType?.(format.name);
@@ -106,7 +109,8 @@ export class RecordedType {
       this.verify(known, findMismatch);
       return null;
     }
-    if (!mayAsk) return null;
+    // A read of one replica must not depend on the sequencer.
+    if (copy !== undefined) return null;
     const answer = answerOf(environment.items.indexes, format.name);
     if (answer.askedMs === null)
       answer.first = this.ask(answer).finally(() => (answer.first = null));
@@ -114,7 +118,11 @@ export class RecordedType {
       (type) => this.mismatchOf(type, findMismatch) !== undefined,
     );
     const asking = isSuspect ? this.ask(answer) : answer.first;
-    if (asking !== null) return asking.then((recorded) => this.verify(recorded, findMismatch));
+    if (asking !== null) {
+      const waitMs = Math.min(WAIT_MS_MAX, (timeoutMs ?? this.settings.timeoutMs) / 4);
+      const timely = Promise.race([asking, timeoutOf(environment.time, waitMs)]);
+      return timely.then((recorded) => this.verify(recorded, findMismatch));
+    }
     if (environment.time.nowMs - answer.askedMs! >= ANSWER_MS) void this.ask(answer);
     return null;
   }

@@ -30,7 +30,9 @@ export function watchMap<T, K extends MapKey>(
   const source = map.environment.items.watch(request, settings);
   const { recordedType } = map.reads;
   const check = () =>
-    key === undefined ? recordedType.checkRange(group, bounds) : recordedType.checkKeys([key]);
+    key === undefined
+      ? recordedType.checkRange(group, bounds, {})
+      : recordedType.checkKeys([key], {});
   return readChanges(
     checkedSource(source, check),
     map.environment.time,
