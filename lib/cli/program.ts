@@ -447,7 +447,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .option('--map <name>', 'export only this map; repeatable', addValue, [])
     .option(
       '--allow-empty',
-      'succeed even if a --map, --bucket or --dynamodb has nothing to export',
+      'accept an empty --map or --bucket that resembles another, or --dynamodb without tables',
     )
     .option(
       '--replication <n,r,w>',

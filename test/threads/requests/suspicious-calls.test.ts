@@ -48,22 +48,22 @@ test('another N is suspicious, unless the change is allowed', async (t) => {
   t.is((await raised.bucket('b', { codec: string }).get('k', { r: 3 })).value, 'v');
 });
 
-test('an export rejects an unknown name, but accepts an empty map or bucket', async (t) => {
+test('an export rejects a misspelled name, but accepts an empty map or bucket', async (t) => {
   const options = { ...usual, dataDir: temporaryFolder(t) };
   {
     await using first = await Cluster.open(options);
     await first.map('prices').set('pen', 1);
-    await first.map('indexed', { indexes: { a: 'a' } }).count({ index: 'a' });
+    await first.map('priced', { indexes: { a: 'a' } }).count({ index: 'a' });
   }
   await using cluster = await Cluster.open(options);
   const linesOf = (wanted: object) => listOf(cluster.export(wanted));
   await t.throwsAsync(linesOf({ maps: ['price'] }), { ...suspicious, message: /mean "prices"/ });
   await t.throwsAsync(linesOf({ buckets: ['prices'] }), { ...suspicious, message: /the map with/ });
-  await t.throwsAsync(linesOf({ maps: ['other'] }), suspicious);
-  t.deepEqual(await linesOf({ maps: ['other'], onWarning: () => {} }), []);
-  cluster.map('other');
-  cluster.bucket('carts');
-  t.deepEqual(await linesOf({ maps: ['other', 'indexed'], buckets: ['carts'] }), []);
+  t.deepEqual(await linesOf({ maps: ['other', 'priced'], buckets: ['carts'] }), []);
+  t.deepEqual(await linesOf({ maps: ['price'], onWarning: () => {} }), []);
+  cluster.map('price');
+  cluster.bucket('prices');
+  t.deepEqual(await linesOf({ maps: ['price'], buckets: ['prices'] }), []);
 });
 
 test('a bucket rejects the reads that could miss its keys with a lower N', async (t) => {
