@@ -94,7 +94,8 @@ test('a read of an earlier snapshot is reported only inside the transaction', as
 });
 
 test('a write without `tx` fails its transaction, even if its error is caught or ignored', async (t) => {
-  const { cluster, numbers, texts, run } = openRows();
+  const { cluster, numbers, run } = openRows();
+  const texts = cluster.map('texts');
   const bypasses = [
     () => texts.set('a', 'lost').catch(() => {}),
     () => void texts.set('a', 'lost'),
