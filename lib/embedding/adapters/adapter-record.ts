@@ -6,7 +6,7 @@
  * is complete.
  */
 import { RingletError } from '../../core/errors.ts';
-import type { ClusterMap, ItemOf, MapStore, ValueWithExpiry } from '../../index.ts';
+import type { ClusterMap, ItemOf, MapKey, MapStore, ValueWithExpiry } from '../../index.ts';
 
 const RECORDS_MAP = 'ringlet adapters';
 const FORMAT = 1;
@@ -21,7 +21,10 @@ export interface AdapterState {
 
 type StoredState = AdapterState & { readonly format: number };
 
-export type MovedItem = readonly [item: ItemOf<Uint8Array>, value: ValueWithExpiry<Uint8Array>];
+export type MovedItem = readonly [
+  item: ItemOf<Uint8Array, MapKey>,
+  value: ValueWithExpiry<Uint8Array>,
+];
 
 export class AdapterRecord {
   private readonly store: Pick<MapStore, 'map' | 'transaction'>;
@@ -60,7 +63,7 @@ export class AdapterRecord {
     next: AdapterState,
     moved: readonly MovedItem[],
   ): Promise<boolean> {
-    const items: ItemOf[] = [[this.records, this.key], ...moved.map(([item]) => item)];
+    const items = [[this.records, this.key], ...moved.map(([item]) => item)] as ItemOf[];
     let isCurrent = false;
     await this.store.transaction(items, (values) => {
       const [state, ...present] = values as [StoredState | undefined, ...Uint8Array[]];

@@ -11,7 +11,7 @@
 import { bytes } from '../../core/base/codecs.ts';
 import type { Key } from '../../core/base/key.ts';
 import { RingletError } from '../../core/errors.ts';
-import type { BucketSource, ClusterMap, ListedKey, MapStore } from '../../index.ts';
+import type { BucketSource, ClusterMap, ListedKey, MapKey, MapStore } from '../../index.ts';
 import { withExpiry } from '../../maps/api/internal.ts';
 import type { AdapterRecord, AdapterState, MovedItem } from './adapter-record.ts';
 import { BucketReader, type ReplicaSource } from './bucket-reader.ts';
@@ -26,8 +26,8 @@ type Listed = ListedKey<Uint8Array>;
 
 /** Describes the values that an adapter has stored in a bucket. */
 export interface BucketValues {
-  /** Returns a value's key in the map, or `null` if the adapter cannot have written the value. */
-  readonly keyInMap: (listed: Listed) => Key | null;
+  /** Returns false if the adapter cannot have written a value. */
+  readonly mayBeOwn: (listed: Listed) => boolean;
   /** Returns true if the form of a value shows that only the adapter can have written it. */
   readonly isRecognized: (listed: Listed) => boolean;
 }
@@ -36,7 +36,7 @@ interface Move {
   readonly source: MoveSource;
   /** The name of the bucket. */
   readonly name: string;
-  readonly target: ClusterMap<Uint8Array>;
+  readonly target: ClusterMap<Uint8Array, MapKey>;
   readonly record: AdapterRecord;
   readonly values: BucketValues;
 }
@@ -57,10 +57,10 @@ export async function moveBucket(move: Move, start: AdapterState | undefined): P
     const next = isLast
       ? { map: target.name, isComplete: true }
       : { map: target.name, isComplete: false, after: base64Of(found.at(-1)!.key) };
-    const own = found.filter((listed) => values.keyInMap(listed) !== null);
+    const own = found.filter(values.mayBeOwn);
     const moved = own.map((listed): MovedItem => {
       const { value, expiresMs } = listed.siblings[0]!;
-      return [[target, values.keyInMap(listed)!], withExpiry(value, { expiresMs })];
+      return [[target, listed.key], withExpiry(value, { expiresMs })];
     });
     if (!(await record.advance(state, next, moved))) continue;
     const recognized = own.filter(values.isRecognized);

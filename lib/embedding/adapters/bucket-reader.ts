@@ -7,7 +7,7 @@
  */
 import { isTransient } from '../../core/base/transient.ts';
 import { RingletError } from '../../core/errors.ts';
-import type { Bucket, Cluster, ClusterMap, ListedKey, ScanOptions } from '../../index.ts';
+import type { Bucket, Cluster, ClusterMap, ListedKey, MapKey, ScanOptions } from '../../index.ts';
 import { environmentOf, replicasOf } from '../../maps/api/internal.ts';
 
 /** A client from `connect()` has neither method. */
@@ -39,7 +39,8 @@ export class BucketReader {
   private readonly source: ReplicaSource;
   private readonly bucket: Bucket<Uint8Array>;
   private readonly replicaCount: number;
-  private readsAll = true;
+  private readsAll: boolean;
+  private isRepaired = false;
 
   /**
    * Waits for hinted handoff, and returns a reader.
@@ -50,16 +51,24 @@ export class BucketReader {
   static async open(
     source: ReplicaSource,
     bucket: Bucket<Uint8Array>,
-    target: ClusterMap<Uint8Array>,
+    target: ClusterMap<Uint8Array, MapKey>,
   ): Promise<BucketReader> {
     await awaitHandoff(source, target);
-    return new BucketReader(source, bucket, replicasOf(target).count);
+    const { count, memberCount } = replicasOf(target);
+    const running = (await source.stats?.())?.flatMap(({ nodes }) => nodes);
+    return new BucketReader(source, bucket, count, (running?.length ?? memberCount) >= memberCount);
   }
 
-  private constructor(source: ReplicaSource, bucket: Bucket<Uint8Array>, replicaCount: number) {
+  private constructor(
+    source: ReplicaSource,
+    bucket: Bucket<Uint8Array>,
+    replicaCount: number,
+    readsAll: boolean,
+  ) {
     this.source = source;
     this.bucket = bucket;
     this.replicaCount = replicaCount;
+    this.readsAll = readsAll;
   }
 
   /** Returns the keys after `gt`, or the first keys. */
@@ -67,17 +76,18 @@ export class BucketReader {
     const { replicaCount } = this;
     const range = gt === undefined ? {} : { gt };
     const majority = { ...range, r: Math.floor(replicaCount / 2) + 1 };
-    if (!this.readsAll) return this.scan(majority);
     try {
-      return await this.scan({ ...range, r: replicaCount, timeoutMs: ALL_REPLICAS_MS });
+      if (this.readsAll)
+        return await this.scan({ ...range, r: replicaCount, timeoutMs: ALL_REPLICAS_MS });
     } catch (error) {
       if (!isTransient(error)) throw error;
+      this.readsAll = false;
     }
-    this.readsAll = false;
     const page = await this.scan(majority);
     // A repair checks the files of all nodes, which a new adapter need not wait for.
-    if (page.found.length === 0 || this.source.repair === undefined) return page;
+    if (this.isRepaired || page.found.length === 0 || this.source.repair === undefined) return page;
     await this.source.repair({ bucket: this.bucket.name });
+    this.isRepaired = true;
     return this.scan(majority);
   }
 
@@ -94,7 +104,7 @@ export class BucketReader {
 }
 
 /** Resolves when only unreachable nodes are missing writes. Each of those writes has another replica or hint. */
-async function awaitHandoff<T>(source: ReplicaSource, map: ClusterMap<T>): Promise<void> {
+async function awaitHandoff<T>(source: ReplicaSource, map: ClusterMap<T, MapKey>): Promise<void> {
   const { time } = environmentOf(map);
   let [lowestCount, endMs] = [Number.POSITIVE_INFINITY, 0];
   for (;;) {
@@ -111,7 +121,10 @@ async function awaitHandoff<T>(source: ReplicaSource, map: ClusterMap<T>): Promi
   }
 }
 
-async function findPending<T>(source: ReplicaSource, map: ClusterMap<T>): Promise<PendingHints> {
+async function findPending<T>(
+  source: ReplicaSource,
+  map: ClusterMap<T, MapKey>,
+): Promise<PendingHints> {
   if (source.stats === undefined)
     return { count: replicasOf(map).hasHints ? 1 : 0, areDeliverable: false };
   const nodes = (await source.stats()).flatMap((thread) => thread.nodes);

@@ -1,15 +1,16 @@
 /** The storage behind the abstract-level adapter, which is either a map or a bucket. */
 
 import { bytes } from '../../core/base/codecs.ts';
-import type { ItemKey, Key } from '../../core/base/key.ts';
+import type { MapKey } from '../../core/base/key.ts';
 import { requestEach } from '../../core/base/lists.ts';
+import { REQUEST_TIMEOUT_MS_MAX } from '../../core/config/durations.ts';
 import { indefinite, RingletError } from '../../core/errors.ts';
 import type { BucketSource, ClusterMap, ItemOf, ListedKey } from '../../index.ts';
-import { ITEM_COUNT_MAX, startWrite } from '../../maps/api/internal.ts';
+import { ITEM_COUNT_MAX, requestTimeoutMsOf, startWrite } from '../../maps/api/internal.ts';
 import type { MoveSource } from './bucket-move.ts';
 import { foreignValuesError, hasForeignValue } from './foreign-values.ts';
 import { deleteRange, lastValues, writeAll } from './last-values.ts';
-import { bucketKeys, type KeyFormat, mapKeys } from './level-keys.ts';
+import type { ListedLevelKey } from './level-keys.ts';
 import { OwnMap } from './own-map.ts';
 
 /** A range of stored keys. */
@@ -21,10 +22,9 @@ export type StoredRange = { [Bound in 'gt' | 'gte' | 'lt' | 'lte']?: Uint8Array 
 /** A write to a stored key. Without a value, it deletes the key. */
 export type StoredWrite = readonly [key: Uint8Array, value: Uint8Array | undefined];
 
-export type StoredEntry = readonly [key: Key, value: Uint8Array | undefined];
+export type StoredEntry = readonly [key: ListedLevelKey, value: Uint8Array | undefined];
 
 export interface LevelEntries {
-  readonly keys: KeyFormat;
   get(key: Uint8Array): Promise<Uint8Array | undefined>;
   getMany(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]>;
   has(key: Uint8Array): Promise<boolean>;
@@ -35,21 +35,26 @@ export interface LevelEntries {
   list(range: StoredRange, hasValues: boolean): AsyncGenerator<StoredEntry, void, void>;
 }
 
+/** The size of a batch that gets the time of one request. */
+const COUNT_PER_TIMEOUT = 1000;
+const BYTES_PER_TIMEOUT = 2 * 2 ** 20;
+
 export function entriesInMap(source: MoveSource, name: string): LevelEntries {
   const own = new OwnMap(source, name, {
     suffix: 'level',
     codec: bytes,
-    keyInMap: (listed) => (isForeign(listed) ? null : mapKeys.store(bucketKeys.load(listed.key))),
+    keyType: 'any',
+    mayBeOwn: (listed) => !isForeign(listed),
     // Any bytes can be a value, so an application's values look the same as the adapter's.
     isRecognized: () => false,
   });
   /** A write that waits for the map must be checked before, while its callback is still running. */
-  const start = (call: (map: ClusterMap<Uint8Array>) => Promise<unknown>): Promise<unknown> =>
-    startWrite('A write of a RingletLevel', async () => own.use(call));
+  const start = (
+    call: (map: ClusterMap<Uint8Array, MapKey>) => Promise<unknown>,
+  ): Promise<unknown> => startWrite('A write of a RingletLevel', async () => own.use(call));
   const write = ([key, value]: StoredWrite): Promise<unknown> =>
     start((map) => (value === undefined ? map.delete(key) : map.set(key, value)));
   return {
-    keys: mapKeys,
     get: async (key) => own.use((map) => map.get(key)),
     getMany: async (keys) => own.use((map) => map.getMany(keys)),
     has: async (key) => own.use((map) => map.has(key)),
@@ -59,8 +64,9 @@ export function entriesInMap(source: MoveSource, name: string): LevelEntries {
       if (writes.length === 1) return write(writes[0]!);
       return start((map) =>
         source.transaction(
-          writes.map(([key]): ItemOf => [map, key]),
+          writes.map(([key]): ItemOf<Uint8Array, MapKey> => [map, key]),
           () => writes.map(([, value]) => value),
+          timeoutOf(map, writes),
         ),
       );
     },
@@ -68,15 +74,31 @@ export function entriesInMap(source: MoveSource, name: string): LevelEntries {
     async *list(range, hasValues) {
       const map = await own.use((opened) => opened);
       if (hasValues) yield* map.entries(range) as AsyncIterable<StoredEntry>;
-      else for await (const key of map.keys(range)) yield [key as Key, undefined];
+      else for await (const key of map.keys(range)) yield [key as ListedLevelKey, undefined];
     },
   };
 }
 
-async function clearRange(map: ClusterMap<Uint8Array>, range: StoredRange): Promise<unknown> {
+/** A transaction has one deadline, which the caller of a batch cannot raise. It therefore grows with the batch. */
+function timeoutOf(
+  map: ClusterMap<Uint8Array, MapKey>,
+  writes: readonly StoredWrite[],
+): { readonly timeoutMs?: number } {
+  const byteCount = writes.reduce((sum, [, value]) => sum + (value?.length ?? 0), 0);
+  const factor = Math.ceil(
+    Math.max(writes.length / COUNT_PER_TIMEOUT, byteCount / BYTES_PER_TIMEOUT),
+  );
+  if (factor === 1) return {};
+  return { timeoutMs: Math.min(factor * requestTimeoutMsOf(map), REQUEST_TIMEOUT_MS_MAX) };
+}
+
+async function clearRange(
+  map: ClusterMap<Uint8Array, MapKey>,
+  range: StoredRange,
+): Promise<unknown> {
   const { reverse: _, limit, ...bounds } = range;
   if (limit === undefined) return map.clear(bounds);
-  const keys: ItemKey[] = [];
+  const keys: MapKey[] = [];
   for await (const key of map.keys(range)) keys.push(key);
   try {
     return await requestEach('keys', keys, (key) => map.delete(key));
@@ -94,7 +116,6 @@ function tooManyWrites(count: number): RingletError {
 export function entriesInBucket(cluster: BucketSource, name: string): LevelEntries {
   const bucket = lastValues(cluster, name, bytes);
   return {
-    keys: bucketKeys,
     get: async (key) => (await bucket.get(key)).value,
     getMany: async (keys) => (await bucket.getMany(keys)).map(({ value }) => value),
     has: (key) => bucket.has(key),

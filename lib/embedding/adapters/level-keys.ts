@@ -1,39 +1,23 @@
 /**
- * The stored form of abstract-level's keys, which can be any bytes. Most keys are stored unchanged.
- *
- * - Neither buckets nor maps allow an empty key, so it is stored as a zero byte. Keys that start with a
- *   zero byte get another one prepended.
- * - Maps reserve some keys that start with the bytes FF F5 for numbers. In a map, the keys from FF F5 on
- *   therefore get another FF prepended.
- *
- * Invariant: stored keys are distinct, and have the same order as the keys of abstract-level.
+ * The stored form of abstract-level's keys, which can be any bytes. They are stored unchanged, with one
+ * exception. Neither maps nor buckets allow an empty key, so it is stored as a zero byte. Keys that start
+ * with a zero byte get another one prepended, which avoids a collision and preserves the sort order.
  */
+import { bytesOfNumberKey } from '../../core/base/item-key.ts';
 import type { Key } from '../../core/base/key.ts';
 
-export interface KeyFormat {
-  store(key: Uint8Array): Uint8Array;
-  load(stored: Key): Uint8Array;
-}
+/** A map lists the bytes that encode a number as that number. */
+export type ListedLevelKey = Key | number;
 
 const encoder = new TextEncoder();
+const ZERO = Uint8Array.of(0);
 
-function formatOf(isEscaped: (key: Uint8Array) => boolean): KeyFormat {
-  return {
-    store: (key) => (isEscaped(key) ? Buffer.concat([Uint8Array.of(key[0] ?? 0), key]) : key),
-    load(stored) {
-      const key = typeof stored === 'string' ? encoder.encode(stored) : stored;
-      return isEscaped(key) ? key.subarray(1) : key;
-    },
-  };
+export function storedKey(key: Uint8Array): Uint8Array {
+  return key.length === 0 || key[0] === 0 ? Buffer.concat([ZERO, key]) : key;
 }
 
-function isLow(key: Uint8Array): boolean {
-  return key.length === 0 || key[0] === 0;
+export function levelKey(key: ListedLevelKey): Uint8Array {
+  if (typeof key === 'number') return bytesOfNumberKey(key);
+  const stored = typeof key === 'string' ? encoder.encode(key) : key;
+  return stored[0] === 0 ? stored.subarray(1) : stored;
 }
-
-function isHigh(key: Uint8Array): boolean {
-  return key.length > 1 && key[0] === 0xff && key[1]! >= 0xf5;
-}
-
-export const bucketKeys: KeyFormat = formatOf(isLow);
-export const mapKeys: KeyFormat = formatOf((key) => isLow(key) || isHigh(key));

@@ -12,7 +12,7 @@
 import { createHash } from 'node:crypto';
 import { bytes } from '../../core/base/codecs.ts';
 import { isRingletError } from '../../core/errors.ts';
-import type { ClusterMap, Codec } from '../../index.ts';
+import type { ClusterMap, Codec, MapKey, MapOptions } from '../../index.ts';
 import { startSideEffect } from '../../maps/api/internal.ts';
 import { AdapterRecord } from './adapter-record.ts';
 import { type BucketValues, type MoveSource, moveBucket } from './bucket-move.ts';
@@ -20,40 +20,45 @@ import { type BucketValues, type MoveSource, moveBucket } from './bucket-move.ts
 export interface OwnMapOptions<T> extends BucketValues {
   readonly suffix: 'keyv' | 'level';
   readonly codec: Codec<T>;
+  /** With `'any'`, the map also accepts the bytes that are reserved for number keys. */
+  readonly keyType?: 'any';
   /** Returns true if a table's map with the adapter's plain name holds the adapter's values. */
-  readonly isUsed?: (map: ClusterMap<T>) => Promise<boolean>;
+  readonly isUsed?: (map: ClusterMap<T, MapKey>) => Promise<boolean>;
 }
 
 const NAME_BYTES_MAX = 64;
 
 export class OwnMap<T> {
   /** The map with the suffix. Only {@link use} knows whether it has the adapter's values. */
-  readonly suffixed: ClusterMap<T>;
+  readonly suffixed: ClusterMap<T, MapKey>;
   private readonly source: MoveSource;
-  private readonly plain: ClusterMap<T>;
+  private readonly plain: ClusterMap<T, MapKey>;
   private readonly options: OwnMapOptions<T>;
-  private opening: Promise<ClusterMap<T>> | null = null;
-  private opened: ClusterMap<T> | null = null;
+  private opening: Promise<ClusterMap<T, MapKey>> | null = null;
+  private opened: ClusterMap<T, MapKey> | null = null;
   private waitingCount = 0;
 
   /** @throws {RingletError} RINGLET_OPTION_INVALID if the name is invalid */
   constructor(source: MoveSource, name: string, options: OwnMapOptions<T>) {
-    const { codec, suffix } = options;
+    const { codec, keyType, suffix } = options;
+    const mapOptions = { codec, keyType } as MapOptions<T> & { keyType: 'any' };
     this.source = source;
     this.options = options;
-    this.plain = source.map(name, { codec });
+    this.plain = source.map(name, mapOptions);
     const isShort = Buffer.byteLength(`${name}: ${suffix}`) <= NAME_BYTES_MAX;
     const stem = isShort ? name : createHash('sha256').update(name).digest('hex').slice(0, 32);
-    this.suffixed = source.map(`${stem}: ${suffix}`, { codec });
+    this.suffixed = source.map(`${stem}: ${suffix}`, mapOptions);
   }
 
   /** Passes the map to `call` once it has all values. After a failure, the next call resumes the move. */
-  use<Result>(call: (map: ClusterMap<T>) => Result | Promise<Result>): Result | Promise<Result> {
+  use<Result>(
+    call: (map: ClusterMap<T, MapKey>) => Result | Promise<Result>,
+  ): Result | Promise<Result> {
     return this.opened !== null && this.waitingCount === 0 ? call(this.opened) : this.wait(call);
   }
 
   private async wait<Result>(
-    call: (map: ClusterMap<T>) => Result | Promise<Result>,
+    call: (map: ClusterMap<T, MapKey>) => Result | Promise<Result>,
   ): Promise<Result> {
     this.opening ??= startSideEffect(() => this.openWithRetry());
     const { opening } = this;
@@ -70,7 +75,7 @@ export class OwnMap<T> {
   }
 
   /** A failover fails the requests that are in flight, and the move can be repeated safely. */
-  private async openWithRetry(): Promise<ClusterMap<T>> {
+  private async openWithRetry(): Promise<ClusterMap<T, MapKey>> {
     try {
       return await this.open();
     } catch (error) {
@@ -79,7 +84,7 @@ export class OwnMap<T> {
     }
   }
 
-  private async open(): Promise<ClusterMap<T>> {
+  private async open(): Promise<ClusterMap<T, MapKey>> {
     const { source, plain, suffixed, options } = this;
     const record = new AdapterRecord(source, suffixed.name);
     let state = await record.read();
@@ -88,7 +93,7 @@ export class OwnMap<T> {
       state = await record.create(isPlain ? plain.name : suffixed.name);
     }
     if (state?.isComplete === true) return state.map === plain.name ? plain : suffixed;
-    const target = source.map(suffixed.name, { codec: bytes });
+    const target = source.map(suffixed.name, { codec: bytes, keyType: 'any' });
     await moveBucket({ source, name: plain.name, target, record, values: options }, state);
     return suffixed;
   }

@@ -275,7 +275,8 @@ test('abstract-level: entries are stored in a map or a bucket, and close() leave
 
 test('abstract-level: keys keep their order, even those that maps reserve or escape', async (t) => {
   const parts = ['', '00', '01', '61', 'ff', 'f4', 'fff5c0fbc1', hexOf(bytesOfNumberKey(7))];
-  const keys = [...new Set(parts.flatMap((one) => parts.map((other) => one + other)))].sort();
+  const pairs = parts.flatMap((one) => parts.map((other) => one + other));
+  const keys = [...new Set(pairs), 'ff'.repeat(1024)].sort();
   const level = new RingletLevel(cluster, 'order', { keyEncoding: 'hex' });
   await level.batch(keys.map((key) => ({ type: 'put', key, value: key })));
   t.deepEqual(
