@@ -312,10 +312,8 @@ export interface IndexQuery
    * option does not change the result.
    *
    * The type of a condition is checked only after an empty result or if a bound is `null`, because the
-   * check scans the index. After three checks without a mismatch, their interval grows from one second to
-   * one minute. Strict mode counts only checks that find the type, so each query of an empty index costs
-   * an extra scan without this option. A check that fails is skipped. For a later field of a compound
-   * index, it searches the entries that match the earlier fields, and the first 10,000 of the index.
+   * check scans the index. After three checks without a mismatch, it is repeated less often, and at least once a
+   * minute. A check that fails is skipped.
    *
    * @default false
    */
