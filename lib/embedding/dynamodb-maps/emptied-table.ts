@@ -54,7 +54,7 @@ export function mergeRecords<Declared extends DeclaredIndexes>(
       (old) => old.unique && old.name === index.name && isSameDefinition(old, index),
     );
   const rebuilt = [...found.indexes.filter((index) => !shared.includes(index)), ...lost].map(
-    ({ failure: _, ...index }) =>
+    ({ failure: _, replacesId: __, ...index }) =>
       asIncomplete(wasUnique(index) ? { ...index, unique: true } : index),
   );
   if (rebuilt.length === 0) return found;

@@ -21,6 +21,7 @@ import {
   withCompleteIndexes,
   withFailures,
   withIndexes,
+  withoutDropped,
   withoutIndex,
   withRebuiltIndex,
 } from '../../maps/contract/format/map-index.ts';
@@ -99,17 +100,14 @@ export function openTableIndexes(options: TableIndexesOptions): IndexAccess {
         catalog.recent(name) ?? (await catalog.read(name, callOf('map', settings)));
       if (known.dropped.some((index) => index.id === id && index.unique))
         await claims.purge(name, id, settings);
-      await change(name, settings, (map) => ({
-        ...map,
-        dropped: map.dropped.filter((index) => index.id !== id),
-      }));
+      await change(name, settings, (map) => withoutDropped(map, id));
     },
     async beginFill(name, settings) {
       const read = async () => (await catalog.read(name, callOf('map', settings))).map;
       // An index may have been replaced only in memory, when a record of an earlier format was decoded. Storing
       // the record stops the writers of earlier releases, whose items the backfill could otherwise miss.
       const map = await change(name, settings, (found) =>
-        pendingIds(found.indexes).length > 0 && replacedIds(found).length > 0
+        pendingIds(found.indexes).length > 0 && found.indexes.some(({ replacesId }) => replacesId)
           ? { ...found }
           : found,
       );

@@ -4,6 +4,7 @@ import test, { type ExecutionContext } from 'ava';
 import { readFailedIndexes } from '../../../lib/cluster/failed-indexes.ts';
 import { Cluster, type MapStore } from '../../../lib/index.ts';
 import { indexesOf } from '../../../lib/maps/api/internal.ts';
+import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { SharedProcess } from '../../helpers/shared/shared-process.ts';
 import {
@@ -86,6 +87,28 @@ test('a rebuild that SIGKILL has interrupted starts again', async (t) => {
   await checkAll(t, cluster, ORDER_COUNT);
 });
 
+test('the entries of a replaced index are deleted after the rebuild, also by a later process', async (t) => {
+  const { dataDir } = unpackRelease(temporaryFolder(t));
+  const child = await SharedProcess.start(t, { dataDir, nodes: 1 });
+  const querying = child.call(async (cluster) => {
+    await cluster.map('users').count({ index: 'byEmail' });
+    await cluster.map('orders').count({ index: 'bySku', limit: 0 });
+    process.kill(process.pid, 'SIGKILL');
+  });
+  await t.throwsAsync(querying, { message: 'the process has ended' });
+  await using cluster = await Cluster.open({ ...options, dataDir });
+  const byEmail = { fields: 'emails.address', unique: true };
+  const maps = [
+    cluster.map('orders', { indexes: orderIndexes }),
+    cluster.map('users', { indexes: { byEmail } }),
+  ];
+  for (const map of maps) {
+    await map.set('late', {});
+    await askUntil(async () => (await indexesOf(map)).every(({ replacesId }) => !replacesId));
+  }
+  await checkAll(t, cluster, ORDER_COUNT);
+});
+
 test('a restored backup of 0.11.0 rebuilds its indexes', async (t) => {
   const folder = temporaryFolder(t);
   const dataDir = path.join(folder, 'restored');
@@ -107,6 +130,9 @@ test('a table of 0.11.0 rebuilds its indexes, and locks out the writers of that 
   await using store = await storeOn(server, 'old');
   await checkAll(t, store, TABLE_ORDER_COUNT);
   t.regex(await catalogRecordOf(clientOf(server.url), 'old', 'orders'), /^Format 6: \{/);
+  const users = store.map('users');
+  await askUntil(async () => (await indexesOf(users)).every(({ replacesId }) => !replacesId));
+  await t.throwsAsync(users.set('eve', { emails: { address: 'bob@example.com' } }), violation);
   await using other = await storeOn(server, 'old');
   t.true((await indexesOf(other.map('orders'))).every(({ isWhole }) => isWhole));
 });

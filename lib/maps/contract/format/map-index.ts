@@ -46,6 +46,11 @@ export interface MapIndex {
    * application's codec of the same name may decode other fields, so its first query rebuilds it.
    */
   readonly isImported?: boolean;
+  /**
+   * The ID of the dropped index that this one has replaced in an upgrade. Its entries are deleted after the
+   * backfill, because deleting them first adds a third to the work for which queries wait.
+   */
+  readonly replacesId?: number;
 }
 
 /** A value in the `where` option of a partial index. */
@@ -165,7 +170,7 @@ export function withNestedIndexesReplaced<Declared extends DeclaredIndexes>(
   const indexes = stored.indexes.map((index) => {
     if (!outdated.includes(index)) return index;
     lastId = nextId(lastId);
-    return { ...asIncomplete(index), id: lastId };
+    return { ...asIncomplete(index), id: lastId, replacesId: index.id };
   });
   return {
     ...stored,
@@ -320,9 +325,24 @@ export function pendingUniqueIndexes(indexes: readonly MapIndex[]): MapIndex[] {
   return indexes.filter(({ id, unique }) => unique && ids.includes(id));
 }
 
-/** Returns the IDs of the dropped indexes whose name now belongs to another index. */
+/** Returns the IDs of the dropped indexes whose name now belongs to another index, apart from any `replacesId`. */
 export function replacedIds({ indexes, dropped }: DeclaredIndexes): number[] {
-  return dropped.flatMap(({ id, name }) => (indexesNamed(indexes, name).length > 0 ? [id] : []));
+  return dropped.flatMap(({ id, name }) =>
+    indexesNamed(indexes, name).some(({ replacesId }) => replacesId !== id) ? [id] : [],
+  );
+}
+
+/** Returns the definitions without a dropped index whose entries have been deleted. */
+export function withoutDropped<Declared extends DeclaredIndexes>(
+  present: Declared,
+  id: number,
+): Declared {
+  const unlink = (index: MapIndex): MapIndex => {
+    const { replacesId, ...rest } = index;
+    return replacesId === id ? rest : index;
+  };
+  const dropped = present.dropped.filter((index) => index.id !== id).map(unlink);
+  return { ...present, indexes: present.indexes.map(unlink), dropped };
 }
 
 /**

@@ -41,6 +41,7 @@ import {
   withCompleteIndexes,
   withFailures,
   withIndexes,
+  withoutDropped,
   withoutIndex,
   withRebuiltIndex,
 } from '../../contract/format/map-index.ts';
@@ -360,10 +361,7 @@ export class IndexDefinitions {
    * Removes the definition of a dropped index. Call it after all of its entries have been deleted.
    */
   forget(map: string, id: number, settings: TimedSettings): Steps<void> {
-    return this.update(map, settings, (present) => ({
-      ...present,
-      dropped: present.dropped.filter((index) => index.id !== id),
-    }));
+    return this.update(map, settings, (present) => withoutDropped(present, id));
   }
 
   *fail(map: string, failed: readonly FailedIndex[], settings: TimedSettings): Steps<void> {
