@@ -57,6 +57,8 @@ export class ReceivedValue<T> {
 
   /** True if the value has certainly been modified. */
   isModified(): boolean {
+    // For JSON, encoding takes less than a third of the time of a comparison.
+    if (this.codec.decode === decodeJson && this.encodesAsBefore()) return false;
     return this.compare() === 'different';
   }
 
