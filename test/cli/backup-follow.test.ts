@@ -35,7 +35,7 @@ test('restore points are saved after changes, a signal triggers a final pass, an
   t.deepEqual(await followed.read(), { black: 2 });
 });
 
-test('another backup with `keep` does not delete the restore points in its target', async (t) => {
+test('another backup with `keep` is rejected in a target with restore points', async (t) => {
   const followed = new FollowedCluster(t);
   const { dataDir, target } = followed;
   await followed.write({ green: 1 });
@@ -44,10 +44,12 @@ test('another backup with `keep` does not delete the restore points in its targe
   const saved = await follower.next('saved');
   await follower.end('SIGTERM');
 
-  t.like(await runBriefly(['backup', dataDir, target, '--keep', '1']), { status: 0 });
+  const before = fs.readdirSync(target);
+  t.like(await runBriefly(['backup', dataDir, target, '--keep', '1']), { status: 1 });
   t.true(fs.existsSync(saved.path!));
   await using cluster = await followed.open();
-  t.deepEqual((await cluster.backup(target, { keep: 1 })).removed, []);
+  await t.throwsAsync(cluster.backup(target, { keep: 1 }), { code: 'RINGLET_SUSPICIOUS_CALL' });
+  t.deepEqual(fs.readdirSync(target), before);
 });
 
 test('retention keeps a restore point that was written to, and deletes the others [slow]', async (t) => {

@@ -21,7 +21,7 @@ function spawnCommand(args: readonly string[]) {
 test.serial('a command continues when the reader of stderr is gone', async (t) => {
   const child = spawnCommand(start);
   child.stderr.destroy();
-  child.stdin.end('nonsense\nset tea green\nget tea\n');
+  child.stdin.end('kill nobody\nset tea green\nget tea\n');
   t.regex(await text(child.stdout), /green/);
 });
 

@@ -86,7 +86,7 @@ test.serial('inspect reports an intact data directory without modifying it [slow
   t.is(status, 0);
   t.is(stderr, '');
   t.true(stdout.startsWith(`path     ${JSON.stringify(fs.realpathSync(clean))}\n`));
-  t.regex(stdout, /^cluster {2}[0-9a-f]{32}, format 5$/m);
+  t.regex(stdout, /^cluster {2}[0-9a-f]{32}, format 8$/m);
   t.regex(stdout, /^ring {5}64 partitions, N=3, seed 42$/m);
   t.regex(stdout, /^in use {3}no$/m);
   const [file, content] = wordsOf(stdout, 'a ');

@@ -21,7 +21,7 @@ const COMPLETE_LINES = [
   ...['verify', 'repair', 'stats a', 'trace get k', 'sleep 1ms', 'converge 1s', 'help', 'quit'],
   ...['assert converged', 'assert siblings k 0', 'assert missing k', 'assert fails get k'],
   ...['assert up a', 'assert down a', 'corrupt a', 'events timeline', 'drop m'],
-  ...['count k', 'count-group g', 'explain k', 'chaos kill for 1s'],
+  ...['count k', 'count-group g', 'explain k', 'chaos kill for 1s', 'page'],
 ];
 
 test('every REPL command rejects an extra word, unless it ends with a value', async (t) => {
@@ -42,7 +42,7 @@ test('every REPL command rejects an extra word, unless it ends with a value', as
   const names = lines.map((line) => parseCommand(line).name);
   const untested = ((await repl.execute('help')).result as { usage: string }[]).filter(
     ({ usage }) =>
-      !usage.includes('VALUE') && !names.some((name) => `${usage} `.startsWith(`${name} `)),
+      !/VALUE|^force /.test(usage) && !names.some((name) => `${usage} `.startsWith(`${name} `)),
   );
   t.deepEqual(untested, []);
 });

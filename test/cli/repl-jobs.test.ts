@@ -98,7 +98,10 @@ test.serial('other maps are not mistaken for queues, and a queue summary is boun
   const cutStates = ['waiting', 'delayed', 'running', 'failed'];
   t.like(await look(3, 1e6), { stats: { waiting: 3 }, cutStates, jobs: { length: 2 } });
   t.like(await look(9, 1500), { stats: { waiting: 2 }, cutStates });
-  await cluster.map('buried', { codec: string }).set('d by hand', '"no job"');
+  // An earlier release could write an item that is no job to a queue's map.
+  await shareQueueName(cluster, 'buried', () =>
+    cluster.map('buried', { codec: string }).set('d by hand', '"no job"'),
+  );
   const found = await look(3, 1e6, 'd');
   t.like(found, { stats: { waiting: 1 }, jobs: [{ task: `"${'d'.repeat(199)}…` }] });
   t.deepEqual(found.cutStates, []);

@@ -151,7 +151,7 @@ test('serve: help has an example of each fault', async (t) => {
     const flag = name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
     t.regex(stdout, new RegExp(`^  --${flag}(?: [\\w.,]+)?\\s{2,}\\w`, 'm'), name);
   }
-  t.regex(stdout, /no authentication or encryption/);
+  t.regex(stdout, /no passwords or encryption/);
 });
 
 const badInput: [args: string[], message: RegExp][] = [
