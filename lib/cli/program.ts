@@ -97,6 +97,8 @@ const fraction = number(0, 1);
 
 const HOST_DESCRIPTION =
   'address of the DynamoDB and Redis servers, which then accept all users (default: localhost, and on Linux only you and root)';
+const REPLICATION_CHANGE_DESCRIPTION =
+  'accept an N other than that of the data directory; its maps then fail, and bucket reads can miss keys';
 const PAGE_DESCRIPTION = 'also serve the web UI on localhost (default port: any free port)';
 const RUNNING_DATA_DESCRIPTION = 'data directory of the running cluster (required)';
 const FAULT_SEED_DESCRIPTION = 'random seed that selects the requests that get faults';
@@ -189,6 +191,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .hook('preAction', omitDefaultDurability)
     .action(run(async () => (await import('./start.ts')).start));
   addLocationOption(addClusterOptions(start), 'the servers and the REPL')
+    .option('--allow-replication-change', REPLICATION_CHANGE_DESCRIPTION)
     .addOption(partitionsOption())
     .addOption(quickCloseOption());
 
@@ -486,6 +489,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .hook('preAction', omitDefaultDurability)
     .action(run(async () => (await import('./import.ts')).importDirectory));
   addZonesOption(addClusterOptionsWithoutData(importCommand))
+    .option('--allow-replication-change', REPLICATION_CHANGE_DESCRIPTION)
     .addOption(partitionsOption())
     .option(
       '--max-value-size <size>',

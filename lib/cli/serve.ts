@@ -11,7 +11,7 @@ import { ExitStatus, InputError } from '../terminal/exit.ts';
 import { remarkOnLostData } from '../terminal/lost-data.ts';
 import { remarkOnMigration } from '../terminal/migration-progress.ts';
 import { type ClusterArguments, clusterLine } from '../terminal/options.ts';
-import type { Terminal } from '../terminal/with-cluster.ts';
+import { type Terminal, withReplicationAdvice } from '../terminal/with-cluster.ts';
 import { remarkOnIgnoredZones, zoneOptionsOf } from '../terminal/zones.ts';
 import { listen, remarkOnQuorums } from '../testing/listen.ts';
 import { type FaultOptions, openOwnCluster } from '../testing/serve/own-cluster.ts';
@@ -72,7 +72,7 @@ export async function serveCluster(
     seed: given.seed,
     overrides: { ...overrides, flushOnClose, ...remarkOnMigration(output) },
     ...timeouts,
-  });
+  }).catch(withReplicationAdvice);
   remarkOnLostData(cluster, output);
   remarkOnIgnoredZones(overrides, cluster.config, output);
   if (data !== undefined && replication !== undefined) await checkReplicationFactor(cluster);

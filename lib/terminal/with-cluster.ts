@@ -4,10 +4,10 @@
  */
 
 import { untilAborted } from '../core/base/until-aborted.ts';
-import { quote, RingletError } from '../core/errors.ts';
+import { adviceOf, problemOf, quote, RingletError } from '../core/errors.ts';
 import type { ClusterOptions } from '../index.ts';
 import { Cluster, isRingletError } from '../index.ts';
-import { errorLine } from './exit.ts';
+import { errorLine, InputError } from './exit.ts';
 import { remarkOnLostData } from './lost-data.ts';
 import { type MemoryArguments, withMemoryBudget } from './memory-option.ts';
 import { remarkOnMigration } from './migration-progress.ts';
@@ -60,7 +60,7 @@ export async function withCluster<T>(
     warmUpMs: 0,
     ...withMemoryBudget(dataDir === undefined ? others : options, { memoryBudget }),
     ...(isClientProcess && clientOptionsOf(options)),
-  });
+  }).catch(withReplicationAdvice);
   remarkOnLostData(cluster, output, reportsStores);
   remarkOnIgnoredZones(options, cluster.config, output);
   const close = () =>
@@ -87,6 +87,14 @@ export async function withCluster<T>(
  */
 export function clientOptionsOf({ durability = 'normal' }: ClusterOptions = {}): ClusterOptions {
   return { host: false, durability };
+}
+
+/** Rethrows an error of `Cluster.open`, and names the flags for another N instead of the options. */
+export function withReplicationAdvice(error: unknown): never {
+  if (!isRingletError(error) || !adviceOf(error)?.includes('allowReplicationChange')) throw error;
+  throw new InputError(
+    `${problemOf(error)}. Omit --replication, or pass that N. To use buckets with another N anyway, pass --allow-replication-change to \`ringlet start\` or \`ringlet import\`.`,
+  );
 }
 
 /** Settles as `work` does, but rejects with the signal's reason `graceMs` after the signal aborts. */

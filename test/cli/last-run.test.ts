@@ -37,3 +37,13 @@ test('a start reports that it lacks the quorums of an import', async (t) => {
   fs.writeFileSync(path.join(data, 'last-run.json'), '{');
   t.is(await start(t, data), '');
 });
+
+test('a start with another N fails, unless the change is allowed', async (t) => {
+  const data = quickFolder(t);
+  await start(t, data);
+  const args = ['start', '--data', data, '--replication', '1,1,1'];
+  const { status, stderr } = await runBriefly(args, { input: '' });
+  t.is(status, 2);
+  t.regex(stderr, /--allow-replication-change/);
+  t.is((await runBriefly([...args, '--allow-replication-change'], { input: '' })).status, 0);
+});

@@ -121,7 +121,7 @@ test('serve: a replication factor that differs from that of the stored tables is
   const args = ['serve', '--port', '0', ...data, '--replication', '1,1,1'];
   const { status, stderr } = await runCommand(args, { signalAfter });
   t.is(status, 2);
-  t.regex(stderr, /have a replication factor of 3/);
+  t.regex(stderr, /a replication factor of 3.*Omit --replication/);
 });
 
 test('serve: flags inject faults, and --host sets the listen address', async (t) => {
