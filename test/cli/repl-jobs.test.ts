@@ -1,4 +1,5 @@
 /** The REPL's commands for job queues, and the queue discovery and summaries that they use. */
+
 import path from 'node:path';
 import test from 'ava';
 import { JobQueue } from '../../lib/embedding/adapters/jobs.ts';
@@ -11,6 +12,7 @@ import { openAllStates, PROBLEM } from '../helpers/jobs/all-states.ts';
 import { askUntil } from '../helpers/runner/ask-until.ts';
 import { sharedOptions } from '../helpers/shared/shared-process.ts';
 import { quickFolder } from '../helpers/store/quick-folder.ts';
+import { shareQueueName } from '../helpers/store/shared-queue-name.ts';
 
 test.serial('the REPL shows and changes jobs, also from another process', async (t) => {
   const dataDir = path.join(quickFolder(t), 'data');
