@@ -58,7 +58,7 @@ export const safeDefaultMutants: readonly Mutant[] = [
     'empty-prefix-clears-map',
     'clear() takes an empty prefix for none',
     'an empty prefix or lower bound',
-    ['lib/maps/api/bulk/defined-bounds.ts', '!isEmpty(options[name])', 'true'],
+    ['lib/maps/api/bulk/defined-bounds.ts', '!matchesAll(name, options)', 'true'],
   ),
   stores(
     'read-ignores-key-type',

@@ -24,10 +24,12 @@ export function testSuspiciousCalls(test: Suite): void {
       { prefix: new Uint8Array() },
       { group: 'g', prefix: '' },
       { index: 'tag', prefix: '' },
+      { index: 'tag', gte: '' },
+      { index: 'tag', gte: null },
       { gte: '' },
       { gt: '' },
     ];
-    const empty = { ...invalid, message: /is empty, which matches every item/ };
+    const empty = { ...invalid, message: /is (empty|null), which matches every item/ };
     for (const selection of selections) {
       await t.throwsAsync(map.clear(selection as never), empty);
       await t.throwsAsync(
