@@ -27,12 +27,12 @@ const USUAL_NAMES: readonly string[] = [
 
 /** Matches a name such as `CACHE_REDIS_HOST` or `DYNAMO_ENDPOINT`, and captures its service and its last word. */
 const SERVICE_NAME =
-  /(REDIS|VALKEY|DYNAMO(?:_?DB)?|(?<![A-Z])DDB)(?:\w*_)?(URL|URI|ENDPOINT|HOST|HOSTNAME|PORT)$/i;
+  /(REDIS|VALKEY|DYNAMO(?:_?DB)?|(?<![A-Z])DDB)(?:\w*_)?(URL|URI|ENDPOINT|HOST|HOSTNAME|PORT|ADDR|ADDRESS|SERVER|SOCKET|SOCKET_PATH)$/i;
 
 const DYNAMO_ENDPOINT_NAME = /^AWS_ENDPOINT_URL$|ENDPOINT\w*DYNAMO|DYNAMO\w*ENDPOINT/i;
 
 /** Matches a Redis URL, and captures the number of its database. */
-const REDIS_URL = /^(?:redis|valkey)s?:\/\/[^/]*(\/\d+)?/i;
+const REDIS_URL = /^(?:redis|valkey)s?(?:\+\w+)?:\/\/[^/]*(\/\d+)?/i;
 
 /** Returns the values that point the usual variables, and those that an environment has, at a server. */
 export function endpointsOf(env: Environment, server: Addresses): Record<string, string> {
@@ -62,6 +62,9 @@ function endpointOf(name: string, value: string, { url, redisUrl }: Addresses): 
   // An HTTP address is that of a console or a REST API, which the Redis server cannot stand in for.
   if (isHttp) return isDynamo ? url : null;
   const address = isDynamo ? url : redisUrl;
+  // The server has no Unix socket. An empty variable counts as unset, and dotenv does not override it.
+  if (last.startsWith('SOCKET')) return '';
+  if (last.startsWith('ADDR') || last === 'SERVER') return new URL(address).host;
   if (last === 'PORT') return new URL(address).port;
   return last.startsWith('HOST') ? new URL(address).hostname : address;
 }

@@ -20,7 +20,10 @@ test('a host with a weaker durability is rejected in its own process', async (t)
   const options = { ...sharedOptions, dataDir: path.join(quickFolder(t), 'data') };
   const host = await Cluster.open({ ...options, durability: 'normal' });
   t.teardown(() => host.close());
-  await t.throwsAsync(Cluster.open(options), weakerHost);
+  await t.throwsAsync(
+    Cluster.open(options).then((opened) => opened.close()),
+    weakerHost,
+  );
   await host.map('teas').set('green', 1);
   await host.close();
   await using next = await Cluster.open(options);
