@@ -322,7 +322,7 @@ export class BulkWorkload implements Workload {
     const decisions = keys.map((): Decision[] => []);
     const change = (values: readonly (Value | undefined)[]) =>
       values.map((found, index) => {
-        const value = this.newValue(null);
+        const value = this.newValue(found === undefined ? null : this.expiries[found.id]!);
         decisions[index]!.push({ found: found?.id ?? ABSENT, writes: value.id });
         return value;
       });
