@@ -112,6 +112,7 @@ export class RecordedType {
     // A read of one replica must not depend on the sequencer.
     if (copy !== undefined) return null;
     const answer = answerOf(environment.items.indexes, format.name);
+    if (answer.recorded === format.keys.signature) return null;
     if (answer.askedMs === null)
       answer.first = this.ask(answer).finally(() => (answer.first = null));
     const isSuspect = [answer.recorded, answer.expected].some(
