@@ -114,15 +114,25 @@ const mapCases: Cases<Pick<MapStore, 'map' | 'transaction'>> = {
     },
   },
   'the session store': {
-    covers: ['get', 'set', 'touch', 'destroy', 'all', 'length', 'clear', 'regenerate', 'load'].map(
-      (method) => `SessionStore.${method}`,
-    ),
+    covers: [
+      'get',
+      'set',
+      'compareAndSet',
+      'touch',
+      'destroy',
+      'all',
+      'length',
+      'clear',
+      'regenerate',
+      'load',
+    ].map((method) => `SessionStore.${method}`),
     async run(store, { see }) {
       const sessions = new SessionStore(store);
       const call = (start: (done: () => void) => void) =>
         new Promise((resolve) => start(() => resolve(see(null))));
       for (const method of ['set', 'touch'] as const)
         await call((done) => sessions[method]('id', session, done));
+      await call((done) => sessions.compareAndSet('id', 'other', session, done));
       for (const method of ['get', 'destroy'] as const)
         await call((done) => sessions[method]('id', done));
       for (const method of ['all', 'length', 'clear'] as const)

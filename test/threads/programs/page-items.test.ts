@@ -480,7 +480,7 @@ test('web UI: invalid item requests are rejected with an explanation', async (t)
     [/./, () => save(own, 'a', 'yaml')],
     [/./, () => save(own, '1', 'json', 5)],
     [/groups/, () => save(own, '1', 'json', ['a', 'b'])],
-    [/a hash/i, () => save(keysOfRedis, '{}', 'hash')],
+    [/a hash/i, () => save(keysOfRedis, '{}', 'hash', 'no fields')],
     [/kind/, () => save({ kind: 'file', name: 'a' }, '1')],
     [/name/, () => save({ kind: 'bucket' }, '1')],
     [/./, () => save(bucketOf(''), '1')],

@@ -121,6 +121,8 @@ async function openBoth(server: DynamoServer): Promise<{ client: Socket; socket:
   const connected = once(servers[0], 'connection');
   const client = (await open(server)).pause().on('error', () => {});
   const [socket] = await connected;
+  // The server reads from a connection only after it has checked the client's user.
+  if (socket.isPaused()) await once(socket, 'resume');
   return { client, socket };
 }
 

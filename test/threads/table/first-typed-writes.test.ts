@@ -27,7 +27,8 @@ test('concurrent first writes share the requests for the record', async (t) => {
     };
     const [first, second] = [await costOf(upTo(50)), await costOf(upTo(100).slice(50))];
     // The catalog record is read and written twice: once to create it, and once for the type.
-    t.is(first - second, 4, name);
+    // A transaction also reads it for the keys that it may only read.
+    t.is(first - second, name === 'transaction' ? 5 : 4, name);
   }
 });
 

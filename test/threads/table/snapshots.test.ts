@@ -75,7 +75,9 @@ test('a snapshot cannot be read after its timeout', async (t) => {
 });
 
 test('concurrent reads of a snapshot share one request', async (t) => {
-  const [mine] = mapsOf('shared');
+  const [mine, theirs] = mapsOf('shared');
+  // A read that finds nothing would also read the key type.
+  await Promise.all(keysOf(10).map((key) => theirs.set(key, 1)));
   own.operations.length = 0;
   await store.snapshot((view) => Promise.all(keysOf(10).map((key) => view.map(mine).get(key))));
   t.deepEqual(own.operations, ['TransactGetItems']);
