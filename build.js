@@ -54,6 +54,10 @@ const GROUP_PATTERNS = [
   /^lib\/(core|client|maps|cluster)\//,
   /^workers\//,
 ];
+/** Small modules that every host loads on demand, and that would otherwise each become a chunk. */
+const SYSTEM_GROUP = new Set(
+  ['random', 'boot-id', 'processes', 'cursor-key'].map((name) => `workers/system/${name}.ts`),
+);
 const entryFiles = Object.values(entries)
   .map((entry) => entry.default?.replace('./dist/', ''))
   .filter((file) => file !== undefined && file !== TESTING);
@@ -65,7 +69,7 @@ await bundle(
     'lib/cli/seed-runner/workload-worker.js',
     'lib/testing/setup/test-thread.js',
   ],
-  await chunkGroups(),
+  [...(await chunkGroups()), SYSTEM_GROUP],
 );
 await bundle(['workers/thread/thread-entry.js']);
 const declarations = reachableDeclarations(Object.values(entries));
