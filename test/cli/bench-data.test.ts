@@ -112,7 +112,8 @@ test.serial('YCSB can keep its own table next to application data', async (t) =>
   const { status, stderr } = await bench('--no-load');
   t.is(status, 0, stderr);
   t.notRegex(stderr, COPY);
-  t.regex((await bench(...WIPE, '--replication', '2,1,1')).stderr, /could destroy "orders"/);
+  t.regex((await bench(...WIPE)).stderr, /could destroy "orders"/);
+  t.regex((await bench(...WIPE, '--replication', '2,1,1')).stderr, /replication factor of 3/);
 });
 
 test.serial(

@@ -56,7 +56,7 @@ export const keyTypeMutants: readonly Mutant[] = [
   stores(
     'key-verdict-outlives-delete',
     'a verdict is reused after the key on which it depends has been deleted',
-    'removes the record',
+    'once the other keys are gone',
     [guard, 'this.evidence.has(key)', 'false'],
   ),
   stores(

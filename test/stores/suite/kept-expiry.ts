@@ -79,6 +79,6 @@ export function testKeptExpiry(test: Suite): void {
       { value: 20, expiresMs: fixedMs },
       { value: 20, expiresMs: null },
     ]);
-    t.true(seen[0]!.expiresMs! < fixedMs - 7 * HOUR_MS);
+    t.true((seen[0]!.expiresMs ?? Infinity) < fixedMs - 7 * HOUR_MS);
   });
 }
