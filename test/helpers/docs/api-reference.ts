@@ -66,7 +66,7 @@ class Reference {
     // The loop also visits the types that it adds to the map.
     for (const [symbol, module] of this.homes) {
       const members = this.declarations.membersOf(symbol);
-      for (const node of [...symbol.declarations!, ...members]) {
+      for (const node of [...publicDeclarationsOf(symbol), ...members]) {
         this.place(this.declarations.signatureOf(node).types, module);
       }
       for (const member of members) {
@@ -106,7 +106,7 @@ class Reference {
 
   private place(symbols: readonly ts.Symbol[], module: Module): void {
     for (const symbol of symbols) {
-      if (this.homes.has(symbol) || symbol.declarations!.some(isInternal)) continue;
+      if (this.homes.has(symbol) || publicDeclarationsOf(symbol).length === 0) continue;
       this.homes.set(symbol, module);
     }
   }
@@ -128,7 +128,7 @@ class Reference {
   private describeSymbol(symbol: ts.Symbol, page: string): string {
     return paragraphs([
       `### ${symbol.name}`,
-      ...symbol.declarations!.flatMap((node) => [this.code(node), commentOf(node)]),
+      ...publicDeclarationsOf(symbol).flatMap((node) => [this.code(node), commentOf(node)]),
       configurationTypes.includes(symbol.name)
         ? this.describeRemarks(symbol)
         : this.describeMembers(symbol, page),
@@ -210,4 +210,9 @@ function commentOf(node: ts.Declaration): string {
   ]
     .join(' ')
     .trim();
+}
+
+/** A function can have both public and internal overloads. */
+function publicDeclarationsOf(symbol: ts.Symbol): ts.Declaration[] {
+  return symbol.declarations!.filter((node) => !isInternal(node));
 }

@@ -36,7 +36,7 @@ test('API reference: clusters, maps and buckets are on separate pages', (t) => {
   ]);
 });
 
-test('API reference: every export has a section, except for the internal simulation engine', (t) => {
+test('API reference: every export has a section, except for the internal ones', (t) => {
   const names = entryPoints.flatMap(({ record }) => {
     const [exported] = readText(record).split('\n## ');
     return exported!.match(
@@ -45,7 +45,7 @@ test('API reference: every export has a section, except for the internal simulat
   });
   t.deepEqual(
     names.filter((name) => !reference.includes(`\n### ${name}\n`)),
-    ['World', 'WorldObserver'],
+    ['ConnectOptions', 'World', 'WorldObserver'],
   );
 });
 
