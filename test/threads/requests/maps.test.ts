@@ -23,17 +23,18 @@ test.serial('a bucket and a map with the same name are independent', async (t) =
 test.serial('a cursor stays valid after a restart, and in later releases', async (t) => {
   const options = { dataDir: temporaryFolder(t), nodes: 3, threads: 0 };
   const query = { index: 'age', limit: 1 };
+  const cursors = ['AYqbnmIZCI8XBMA-AP8A_wD_AP8A_wD_AAFhbm60HDXl'];
   {
     await using cluster = await Cluster.open(options);
     const users = cluster.map('users', { indexes: { age: 'age' } });
     await users.setMany(['ann', 'bob'].map((name) => [name, { age: 30 }]));
-    t.is((await users.page(query)).cursor, 'AYqbnmIZCI8XBMA-AP8A_wD_AP8A_wD_AAFhbm60HDXl');
+    cursors.push((await users.page(query)).cursor!);
   }
   await using cluster = await Cluster.open(options);
-  const page = await cluster
-    .map('users')
-    .page({ ...query, cursor: 'AYqbnmIZCI8XBMA-AP8A_wD_AP8A_wD_AAFhbm60HDXl' });
-  t.like(page, { items: [{ key: 'bob' }], cursor: null });
+  for (const cursor of cursors) {
+    const page = await cluster.map('users').page({ ...query, cursor });
+    t.like(page, { items: [{ key: 'bob' }], cursor: null });
+  }
 });
 
 test.serial("only a bucket's error advises lowering the quorum when nodes are down", async (t) => {
