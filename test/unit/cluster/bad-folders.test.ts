@@ -91,11 +91,11 @@ const folderRows: readonly FolderRow[] = [
   {
     title: 'a newer format',
     code: 'RINGLET_FORMAT_NEWER',
-    message: /cluster\.json": the file has format version 99, .* up to 7/,
+    message: /cluster\.json": the file has format version 99, .* up to 8/,
     spoil: (folder) => {
       const file = path.join(folder, 'cluster.json');
       const text = fs.readFileSync(file, 'utf8');
-      fs.writeFileSync(file, text.replace('"format": 5', '"format": 99'));
+      fs.writeFileSync(file, text.replace('"format": 8', '"format": 99'));
       return { undo: () => fs.writeFileSync(file, text) };
     },
   },
