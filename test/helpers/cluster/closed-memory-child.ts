@@ -33,12 +33,24 @@ async function retainedBytes(): Promise<number> {
   return sizes.reduce((sum, size) => sum + size, process.memoryUsage().arrayBuffers);
 }
 
-const initialBytes = await retainedBytes();
-const cluster = await Cluster.open({ requestTimeoutMs: 60_000, ...JSON.parse(process.argv[2]!) });
-const map = cluster.map('items', { codec: bytes });
-await map.setMany(
-  Array.from({ length: 1000 }, (_, index) => [`k${index}`, new Uint8Array(4000)] as const),
-);
-await cluster.close();
-Object.assign(globalThis, { cluster, map });
-console.log(String((await retainedBytes()) - initialBytes));
+const references: object[] = [];
+
+async function fillAndClose(): Promise<WeakRef<Cluster>> {
+  const options = { requestTimeoutMs: 60_000, ...JSON.parse(process.argv[2]!) };
+  const cluster = await Cluster.open(options);
+  const map = cluster.map('items', { codec: bytes });
+  await map.setMany(
+    Array.from({ length: 1000 }, (_, index) => [`k${index}`, new Uint8Array(4000)] as const),
+  );
+  await cluster.close();
+  references.push(cluster, map);
+  return new WeakRef(cluster);
+}
+
+// The difference excludes the thread's shared buffers, whose sizes depend on the timing of batches.
+const closed = await fillAndClose();
+const referencedBytes = await retainedBytes();
+references.length = 0;
+const releasedBytes = await retainedBytes();
+if (closed.deref() !== undefined) throw new Error('The closed cluster was not collected.');
+console.log(String(referencedBytes - releasedBytes));

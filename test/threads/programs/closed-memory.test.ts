@@ -12,7 +12,7 @@ for (const options of [{ threads: 1 }, { threads: 0 }, { threads: 0, durability:
   const json = JSON.stringify(options);
   test(`a closed cluster releases its caches and buffers with ${json}`, async (t) => {
     const { stdout } = await promisify(execFile)(process.execPath, ['--expose-gc', program, json]);
-    // The items take 4 MB. A thread keeps smaller scratch buffers, which all of its clusters share.
+    // The items take 4 MB.
     t.true(Number.parseInt(stdout, 10) < 3 * 2 ** 20, `${stdout.trim()} bytes are retained`);
   });
 }
