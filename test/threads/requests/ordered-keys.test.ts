@@ -1,3 +1,4 @@
+/** Tests that the tools keep numbers and tuples as keys, and folded and partial indexes. */
 import path from 'node:path';
 import test from 'ava';
 import { bytes, Cluster } from '../../../lib/index.ts';
