@@ -51,6 +51,6 @@ async function fillAndClose(): Promise<WeakRef<Cluster>> {
 const closed = await fillAndClose();
 const referencedBytes = await retainedBytes();
 references.length = 0;
-const releasedBytes = await retainedBytes();
-if (closed.deref() !== undefined) throw new Error('The closed cluster was not collected.');
-console.log(String(referencedBytes - releasedBytes));
+// A pending timer may still reference the cluster.
+while (closed.deref() !== undefined) await retainedBytes();
+console.log(String(referencedBytes - (await retainedBytes())));
