@@ -28,7 +28,7 @@ import { type Bounds, RANGE_NAMES } from '../format/key-bounds.ts';
 import type { MapFormat } from '../format/map-format.ts';
 import type { ReadOptions } from '../options/options.ts';
 
-/** An older answer is refreshed in the background. */
+/** An older answer is refreshed in the background, unless it is the type with which the map was opened. */
 const ANSWER_MS = 1000;
 
 /** Bounds the memory of an application that creates a map for each customer. */
@@ -83,8 +83,8 @@ export class RecordedType {
 
   /** Numbers and other parts are encoded differently, so a bound of one kind says nothing about keys of the other. */
   checkRange(group: KeyPart | undefined, bounds: Bounds, call: CallLimits): TypeCheck {
-    const name = RANGE_NAMES.findLast((one) => (bounds[one] ?? '') !== '');
-    if (group === undefined && name === undefined) return null;
+    const hasBound = RANGE_NAMES.some((one) => (bounds[one] ?? '') !== '');
+    if (group === undefined && !hasBound) return null;
     return this.check(call, (recorded) => {
       const types = recorded.split(',');
       const own = this.format.keys.types ?? ['string', 'string'];
