@@ -76,7 +76,11 @@ test('a bucket rejects the reads that could miss its keys with a lower N', async
   }
   await using cluster = await Cluster.open(options);
   const bucket = cluster.bucket('b', { codec: string });
+  // The two replicas that lack the key could otherwise form the quorum.
+  const last = cluster.node(cluster.preferenceList(bucket, 'k')[2]!);
+  await last.pause();
   await t.throwsAsync(bucket.get('k', { fanout: 'all' }), suspicious);
+  await last.resume();
   await t.throwsAsync(bucket.get('absent'), suspicious);
   t.is((await bucket.get('k', { r: 3 })).value, 'v');
 });
