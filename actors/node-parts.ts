@@ -384,7 +384,7 @@ export abstract class NodeParts {
  */
 export function createReplicaParts(
   options: Pick<NodePartsOptions, 'address' | 'config' | 'store' | 'memory' | 'loss'>,
-  ring: Pick<RingView, 'owners' | 'firstFactor' | 'partitionsOf'>,
+  ring: Pick<RingView, 'owners' | 'firstFactor' | 'settledFactor' | 'partitionsOf'>,
 ) {
   const { address: self, config, store, memory = null } = options;
   const { limits, background, partitions: partitionCount } = config;

@@ -14,6 +14,10 @@
  * - Whether the node is rejoining, which means that it does not yet know which GC rounds it has
  *   lost (see `actors/maintenance/rejoin-check.ts`).
  *
+ * A partition also needs anti-entropy if a ring change assigns more of it to this node (`assigned`).
+ * That is no loss, because the node keeps the records that it already replicates. The mark is not
+ * stored, because a node that restarts before it is ready for the next ring sets it again.
+ *
  * For example, a store is restored from yesterday's backup, so its node marks all partitions as
  * behind and suspect. A client then writes key `a`, which is marked as written. The partition's
  * current GC epoch arrives and is higher than yesterday's. The node therefore discards all keys
@@ -26,6 +30,8 @@
  *    replica nodes.
  * 3. Every record in a suspect partition either predates the loss or is marked as written. Marked
  *    records are never discarded.
+ * 4. A ring change never makes a node behind in a partition that it replicates at the default
+ *    replication factor. Reads of maps would otherwise need all replica nodes (`lib/client/reread.ts`).
  */
 
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
@@ -55,7 +61,7 @@ import { GapTable } from './gap-table.ts';
 import type { PendingWrites } from './pending-writes.ts';
 
 /** The reason why a partition needs anti-entropy with its other replica nodes. */
-type SyncReason = 'behind' | 'missed';
+type SyncReason = 'behind' | 'assigned' | 'missed';
 
 type Interval = Pick<Gap, 'partition' | 'from' | 'to'>;
 
@@ -76,7 +82,7 @@ interface PartitionMetadataOptions {
   readonly self: ActorAddress;
   readonly store: PartitionStore;
   readonly pending: Pick<PendingWrites, 'onEpoch'>;
-  readonly ring: Pick<RingView, 'firstFactor' | 'partitionsOf'>;
+  readonly ring: Pick<RingView, 'firstFactor' | 'settledFactor' | 'partitionsOf'>;
   /** The cluster's default replication factor. */
   readonly replicationFactor: number;
   /** The kind of data loss that the store may have had since it was last open. */
@@ -94,6 +100,7 @@ export class PartitionMetadata {
   readonly gaps: GapTable;
   /** The partitions that have the row {@link UNREPLICATED_KEY}. */
   readonly unreplicated = new Set<PartitionId>();
+  private readonly assigned = new Set<PartitionId>();
   private readonly missed = new Set<PartitionId>();
   /** The partitions whose records may predate a data loss. See {@link markSuspect}. */
   readonly suspects = new Set<PartitionId>();
@@ -268,15 +275,19 @@ export class PartitionMetadata {
     this.metadata.put(partition, MISSED, PRESENT);
   }
 
-  /**
-   * Marks partitions as possibly missing records (behind) until anti-entropy has run, because the
-   * node has just become their replica node or has replaced a corrupt record.
-   */
-  requireSyncOfNew(partitions: readonly PartitionId[]): void {
+  /** Marks partitions for anti-entropy because the next ring assigns more of their records to this node. */
+  markAssigned(partitions: readonly PartitionId[]): void {
     for (const partition of partitions) {
       this.syncRequests.set(partition, ++this.syncRequestCount);
-      this.behind.add(partition);
+      this.assigned.add(partition);
     }
+    this.toSyncInOrder = null;
+  }
+
+  /** Marks a partition as possibly missing acknowledged writes until anti-entropy has run. */
+  markBehind(partition: PartitionId): void {
+    this.syncRequests.set(partition, ++this.syncRequestCount);
+    this.behind.add(partition);
     this.toSyncInOrder = null;
     this.isSaved = false;
     this.save();
@@ -284,7 +295,7 @@ export class PartitionMetadata {
 
   /** Clears the anti-entropy marks of partitions that this node no longer replicates. */
   onRingChanged(): void {
-    for (const partition of [...this.behind, ...this.missed]) {
+    for (const partition of this.owed) {
       if (!this.isOwned(partition)) this.finishSync(partition);
     }
   }
@@ -335,6 +346,7 @@ export class PartitionMetadata {
 
   syncReason(partition: PartitionId): SyncReason | null {
     if (this.behind.has(partition)) return 'behind';
+    if (this.assigned.has(partition)) return 'assigned';
     return this.missed.has(partition) ? 'missed' : null;
   }
 
@@ -343,7 +355,17 @@ export class PartitionMetadata {
    * missing, and garbage-collected ones may have reappeared.
    */
   isBehind(partition: PartitionId): boolean {
-    return this.behind.has(partition) || this.suspects.has(partition);
+    return this.behind.has(partition) || this.suspects.has(partition) || this.isNew(partition);
+  }
+
+  /**
+   * True if the node is still fetching a partition that it does not replicate in the settled ring. A
+   * ring change also moves nodes up in preference lists. Such a node fetches only the keys with a lower
+   * replication factor, and its replicas of all other keys remain valid.
+   */
+  private isNew(partition: PartitionId): boolean {
+    const { ring, self, replicationFactor } = this.options;
+    return this.assigned.has(partition) && ring.settledFactor(partition, self) > replicationFactor;
   }
 
   get amnesicPartitions(): PartitionId[] {
@@ -379,7 +401,7 @@ export class PartitionMetadata {
     return { hasAmnesia, gaps: gaps.map(encodeGap) };
   }
 
-  /** The number of partitions in which this node may be missing records. */
+  /** The number of partitions in which this node may have lost records. */
   get behindCount(): number {
     const repairing = this.gaps.partitions.filter(
       (partition) =>
@@ -389,9 +411,13 @@ export class PartitionMetadata {
     return this.behind.size + repairing.length;
   }
 
-  /** The number of partitions that need anti-entropy, for either reason. */
+  /** The number of partitions that need anti-entropy, for any reason. */
   get owedCount(): number {
-    return this.behind.union(this.missed).size;
+    return this.owed.size;
+  }
+
+  private get owed(): Set<PartitionId> {
+    return this.behind.union(this.assigned).union(this.missed);
   }
 
   /**
@@ -407,6 +433,7 @@ export class PartitionMetadata {
     if (!this.clearSuspect(partition)) return;
     this.syncRequests.delete(partition);
     this.toSyncInOrder = null;
+    this.assigned.delete(partition);
     if (this.missed.delete(partition)) this.metadata.remove(partition, MISSED);
     if (!this.behind.delete(partition) || this.behind.size > 0) return;
     this.isSaved = false;
@@ -418,7 +445,7 @@ export class PartitionMetadata {
    * If `after` is `null`, the search starts at the beginning.
    */
   nextToSync(after: PartitionId | null): PartitionId | null {
-    this.toSyncInOrder ??= [...this.behind.union(this.missed)].sort((a, b) => a - b);
+    this.toSyncInOrder ??= [...this.owed].sort((a, b) => a - b);
     return this.toSyncInOrder[after === null ? 0 : upperBound(this.toSyncInOrder, after)] ?? null;
   }
 

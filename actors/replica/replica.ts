@@ -607,7 +607,7 @@ export class Replica {
       counters.replacedCount++;
       // The new record may be older than the corrupt one, and thus older than what this node has
       // acknowledged, so the partition needs anti-entropy.
-      if (hintFor === null) metadata.requireSyncOfNew([partition]);
+      if (hintFor === null) metadata.markBehind(partition);
     }
     return 'stored';
   }

@@ -30,7 +30,7 @@ interface PartitionFillOptions {
   readonly trees: Pick<RangeTrees, 'isComplete' | 'factorsOf'>;
   readonly metadata: Pick<
     PartitionMetadata,
-    'requireSync' | 'requireSyncOfNew' | 'syncReason' | 'gaps'
+    'requireSync' | 'markAssigned' | 'syncReason' | 'gaps'
   >;
   readonly transfers: Pick<Transfers, 'fill'>;
   /** The partitions in which anti-entropy last found corrupt data on another replica node. */
@@ -67,7 +67,7 @@ export class PartitionFill {
     const { metadata, corruptOnPeers } = this.options;
     if (this.partitions === null) return [];
     const incomplete = this.partitions.filter(
-      (partition) => corruptOnPeers.has(partition) && metadata.syncReason(partition) !== 'behind',
+      (partition) => corruptOnPeers.has(partition) && !this.awaitsSync(partition),
     );
     return [
       ...incomplete,
@@ -93,11 +93,11 @@ export class PartitionFill {
       this.shrinking = all.filter((partition) => this.shrinks(partition));
       for (const partition of this.shrinking) metadata.requireSync(partition);
       this.lacking = all.filter((partition) => ring.isNewOwner(partition, self));
-      metadata.requireSyncOfNew(this.lacking);
+      metadata.markAssigned(this.lacking);
       transfers.fill(this.lacking);
     }
     this.lacking = this.lacking.filter(
-      (partition) => metadata.syncReason(partition) === 'behind' || corruptOnPeers.has(partition),
+      (partition) => this.awaitsSync(partition) || corruptOnPeers.has(partition),
     );
     // Only another comparison can show that the corruption is gone.
     for (const partition of this.lacking) {
@@ -107,6 +107,12 @@ export class PartitionFill {
       (partition) => metadata.syncReason(partition) !== null || metadata.gaps.hasAny(partition),
     );
     return this.lacking.length === 0 && this.shrinking.length === 0;
+  }
+
+  /** True until the partition has been compared with all its other replica nodes. */
+  private awaitsSync(partition: PartitionId): boolean {
+    const reason = this.options.metadata.syncReason(partition);
+    return reason === 'behind' || reason === 'assigned';
   }
 
   /** True if this node may store records of the partition that will have fewer replicas without it. */

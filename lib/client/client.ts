@@ -280,6 +280,11 @@ export class Client {
     return this.nodes.health.outageCount;
   }
 
+  /** The nodes whose last status was not `up`. They need not be members of {@link ring}. */
+  get downNodes(): readonly ActorAddress[] {
+    return this.nodes.health.downNodes;
+  }
+
   /** True if the quorums exclude a node, because its disk has failed. */
   get isAnyExcused(): boolean {
     return this.nodes.health.isAnyExcused;

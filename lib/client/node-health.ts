@@ -96,6 +96,10 @@ export class NodeHealth extends PeerTable<NodeRecord> {
     return this.downCount === 0 ? nodes : nodes.filter((node) => this.isUp(node));
   }
 
+  get downNodes(): ActorAddress[] {
+    return this.known.filter((node) => !this.isUp(node));
+  }
+
   isReturning(node: ActorAddress): boolean {
     return this.of(node).status === 'returning';
   }

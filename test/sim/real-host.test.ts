@@ -47,6 +47,10 @@ test.serial('a seed repeats exactly, although processes fail in it', async (t) =
   t.deepEqual(await runHostSeed(1, { plan }, ['I34']), first);
 });
 
+test.serial('calls succeed while a node is down during a ring change [slow]', async (t) => {
+  for (const seed of [1, 2, 3]) t.is((await runHostSeed(seed, {}, ['I28'])).violation, null);
+});
+
 test.serial(
   'a read that is in flight when the host is killed sees no later write of its client',
   async (t) => {

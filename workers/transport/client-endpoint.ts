@@ -118,10 +118,11 @@ export class ClientEndpoint implements ClientLink {
 
   /**
    * Completes a failover by applying the new host's member statuses, which releases the queued
-   * requests.
+   * requests. This also covers the nodes outside the host's ring: one may be joining, and this client may
+   * already use the next ring.
    */
-  arrive({ ring, down }: ClientStart): void {
-    for (const { address } of ring.members) {
+  arrive({ down }: ClientStart): void {
+    for (const address of new Set([...this.client.downNodes, ...down])) {
       if (this.noticed.has(address)) continue;
       this.client.onMemberStatus(address, down.includes(address) ? 'down' : 'up');
     }

@@ -88,6 +88,11 @@ export abstract class PeerTable<Peer extends PeerRecord> {
     return this.records[node] ?? this.reset(node);
   }
 
+  /** The nodes that have a record. */
+  protected get known(): ActorAddress[] {
+    return this.records.flatMap((record, node) => (record ? [node as ActorAddress] : []));
+  }
+
   protected find(node: ActorAddress): Peer | undefined {
     return this.records[node];
   }

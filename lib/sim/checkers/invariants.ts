@@ -30,7 +30,7 @@
  * | I25 | Zone latency alone causes no hint, hedged request, failover or suspicion of a peer. | without faults | `lib/sim/swarm/healthy-zones.ts` |
  * | I26 | A read does not wait for a zone if nearer ones have R replicas. | without faults | same as above |
  * | I27 | A local quorum takes less than one crossing between zones, and its writes reach all zones. | without faults, and while the zones are partitioned | same as above |
- * | I28 | A request succeeds well before its deadline if its own keys have a responsive quorum. | while a minority is dead, frozen or cut off | `lib/sim/swarm/availability/availability.ts` |
+ * | I28 | A request succeeds well before its deadline if its own keys have a responsive quorum. | while a minority is dead, frozen or cut off, and on the real host during ring changes | `lib/sim/swarm/availability/availability.ts` |
  * | I29 | `updateMany` and `drop` change each item atomically, and miss no item once they complete. An index contains every item, and its counts are exact. | in a separate run with faults | `lib/sim/bulk/bulk-workload.ts` |
  * | I30 | A frozen node is marked down by its neighbors and by a peer that waits for it, and no healthy node is. | in a separate large cluster | `lib/sim/swarm/large-cluster.ts` |
  * | I31 | After faults are healed, all members agree on a ring that includes every accepted change, and consider each other up. | in a separate large cluster | same as above |

@@ -43,7 +43,7 @@ export interface ReplicaMachineOptions {
   /** @default 4 */
   readonly partitionCount?: number;
   /** @default the node is a replica node of partitions 0 to 3, and leads none of them */
-  readonly ring?: Pick<RingView, 'owners' | 'firstFactor' | 'partitionsOf'>;
+  readonly ring?: Pick<RingView, 'owners' | 'firstFactor' | 'settledFactor' | 'partitionsOf'>;
   /** @default false */
   readonly isBehind?: boolean;
   readonly limits?: Partial<Limits>;
@@ -59,11 +59,14 @@ export interface ReplicaMachineOptions {
  */
 export function owning(
   owned: readonly number[],
-): Pick<RingView, 'owners' | 'firstFactor' | 'partitionsOf'> {
+): Pick<RingView, 'owners' | 'firstFactor' | 'settledFactor' | 'partitionsOf'> {
+  const factorOf = (partition: PartitionId) =>
+    owned.includes(partition) ? 1 : REPLICATION_FACTOR_MAX + 1;
   return {
     owners: () => [],
     partitionsOf: () => owned as readonly PartitionId[],
-    firstFactor: (partition) => (owned.includes(partition) ? 1 : REPLICATION_FACTOR_MAX + 1),
+    firstFactor: factorOf,
+    settledFactor: factorOf,
   };
 }
 

@@ -29,6 +29,9 @@ const FAULT_MS_MAX = 1500;
 /** The fraction of new hosts that start with a node down or frozen. */
 const IMPAIRED_RATE = 0.5;
 const PAUSED_CLIENT_RATE = 0.25;
+/** The fraction of ring changes that a crash interrupts, and the longest time until it does. */
+const RING_CRASH_RATE = 0.5;
+const RING_CRASH_MS_MAX = 600;
 
 export class HostFaults implements Faults {
   readonly durationMs = 6000;
@@ -210,23 +213,28 @@ export class HostFaults implements Faults {
     );
   }
 
-  /** Adds or removes a node from any process. The change continues by itself once it is committed. */
+  /**
+   * Adds, removes or replaces a node from any process. The change continues by itself once it is committed. The
+   * host may crash soon afterward, and the next one then starts with a node down or frozen.
+   */
   private async changeRing({ process, cluster }: Application): Promise<void> {
     const { deployment, random } = this.options;
     if (this.hasMovedData || cluster === null) return;
     this.hasMovedData = true;
     await sleepIn(deployment.machine.loop, process, 0);
-    const removed =
-      cluster.nodeIds.length > 3 && random.chance(0.5) ? random.pick(cluster.nodeIds) : null;
-    this.announce(
-      'change ring',
-      `${process.name} ${removed ? `removes ${removed}` : 'adds a node'}`,
-    );
+    const leaving = random.chance(0.6) ? random.pick(cluster.nodeIds) : null;
+    const joining = !leaving || cluster.nodeIds.length <= 3 || random.chance(0.3) ? 'added' : null;
+    this.announce('change ring', `${process.name}, joining: ${joining}, leaving: ${leaving}`);
     const change = async () => {
       const plan = cluster.plan();
-      await (removed === null ? plan.join('added') : plan.leave(removed)).commit();
+      if (joining !== null) plan.join(joining);
+      if (leaving !== null) plan.leave(leaving);
+      await plan.commit();
     };
     change().catch(ignoreExpected);
+    if (!random.chance(RING_CRASH_RATE)) return;
+    await deployment.sleep(random.int(RING_CRASH_MS_MAX));
+    this.inject(random.pick(CRASHES), random.pick(deployment.ring.members).address);
   }
 }
 

@@ -30,6 +30,7 @@ import { preloadServices } from '../../../workers/transport/load-service.ts';
 import { HostDeployment } from './host-deployment.ts';
 import { HostFaults } from './host-faults.ts';
 import { calmPlanOf, drawHostPlan, type HostPlan } from './host-plan.ts';
+import { RING_CHANGE_CHECKER, RingChangeWorkload } from './ring-change-workload.ts';
 
 export interface HostHooks {
   /** Called with one line of text for each fault and each call. */
@@ -56,6 +57,7 @@ export function runHostSeed(
   return runSelected(
     [
       ...WORKLOADS.map((kind) => [kind.checker, () => runWorkload(kind, seed, hooks)] as const),
+      [RING_CHANGE_CHECKER, () => runRingChange(seed, hooks)],
       [BYSTANDER_CHECKER, () => runBystanders(seed, hooks)],
     ],
     invariants,
@@ -91,6 +93,18 @@ function runWorkload(
     await playSteps(workload.finalSteps(), faults, scene);
     workload.check();
   });
+}
+
+/** The workload injects its own faults. Its calls must succeed, so they have the default timeout and limits. */
+function runRingChange(seed: number, hooks: HostHooks): Promise<BulkReport> {
+  const random = new Prng(seed).split(`real host: ${RING_CHANGE_CHECKER}`);
+  const drawn = drawHostPlan(random.split('plan'), seed, 1);
+  const nodes = random.pick([4, 4, 5, 6]);
+  const cluster = { ...drawn.cluster, nodes, requestTimeoutMs: 5000, limits: {} };
+  const plan = { ...drawn, cluster, faults: [], ...hooks.plan };
+  return run(RING_CHANGE_CHECKER, plan, random, runMsMaxOf(0), hooks, (scene) =>
+    new RingChangeWorkload(scene).play(),
+  );
 }
 
 /** The two measurements must be comparable, so this run has default limits and constant delays. */

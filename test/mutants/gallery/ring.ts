@@ -1,7 +1,7 @@
 /** Mutants of the ring: replica placement and membership changes. */
 import type { Plan } from '../../../lib/sim/plan/plan.ts';
 import { healthy, quorums } from '../bucket-plans.ts';
-import type { Mutant } from '../mutant.ts';
+import { detectedIn, type Mutant, sweptOnHost } from '../mutant.ts';
 
 const handoff = 'actors/maintenance/hinted-handoff.ts';
 const replicaServer = 'actors/request/replica-server.ts';
@@ -12,6 +12,7 @@ const membership = 'lib/core/ring/membership.ts';
 const intake = 'actors/ring/partition-fill.ts';
 const release = 'actors/ring/partition-handover.ts';
 const pageReader = 'actors/replica/page-reader.ts';
+const metadata = 'actors/replica/partition-metadata.ts';
 const backgroundTasks = 'actors/maintenance/background-tasks.ts';
 
 /** The ring keeps changing, and no second replica can mask a record that a transfer has missed. */
@@ -49,6 +50,38 @@ export const ringMutants: readonly Mutant[] = [
     ],
     scenario: 'ring/transfer-without-source',
   },
+  // ---------------------------------------------------------------------------- availability
+  {
+    id: 'moving-up-counts-as-loss',
+    bug: 'a node that only moves up in a preference list stops counting as an intact replica',
+    checkers: ['scenario'],
+    changes: [
+      {
+        file: metadata,
+        replace: ' && ring.settledFactor(partition, self) > replicationFactor;',
+        by: ';',
+      },
+    ],
+    scenario: 'ring/restart-during-leave',
+  },
+  sweptOnHost(
+    'ring-change-counts-as-loss',
+    'a node stores its new partitions as lost, so reads of maps need all replicas even after a restart',
+    'I28',
+    {},
+    [metadata, 'this.assigned.add(partition);', 'this.markBehind(partition);'],
+  ),
+  detectedIn('unit/thread/client-endpoint')(
+    'failover-skips-joining-nodes',
+    "after a failover, a client keeps its old status of the nodes outside the new host's ring",
+    'nodes that are not in the ring of the new host',
+    ['workers/transport/client-endpoint.ts', 'arrive({ down }:', 'arrive({ ring, down }:'],
+    [
+      'workers/transport/client-endpoint.ts',
+      'new Set([...this.client.downNodes, ...down])',
+      'ring.members.map((member) => member.address)',
+    ],
+  ),
   // ------------------------------------------------------------------------------- placement
   {
     id: 'copies-on-one-node',

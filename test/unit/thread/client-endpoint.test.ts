@@ -87,3 +87,22 @@ test('failover: a client that reconnects keeps the quorum exclusions that the ne
   const read = endpoint.client.get(0 as PartitionId, key, 'quorum', settings);
   await t.notThrowsAsync(Promise.race([read, once(port2, 'message')]));
 });
+
+test('failover: a client learns the status of the nodes that are not in the ring of the new host', (t) => {
+  const config = resolveConfig({ nodes: 3 }, { coreCount: 1, randomSeed: 1 });
+  const hashSeed = { high: 1, low: 2 };
+  const ringOf = (count: number) =>
+    createRing({ partitionCount: 8, replicationFactor: 3, members: equalMembers(count), hashSeed });
+  const state = {
+    ...{ config, ring: ringOf(3), address: clientAddress(0), links: [], faults: [] },
+    ...{ threadOf: [0, 0, 0, 0, 0, 0], randomSeed: 1, cursorKey: null, memory: null },
+  };
+  const endpoint = ClientEndpoint.attach({ ...state, down: [nodeAddress(4)] });
+  t.teardown(() => endpoint.close());
+  // Nodes 3, 4 and 5 are joining, and the client already reads from a ring with node 3.
+  endpoint.onNotice({ type: 'ring', ring: { ...ringOf(4), epoch: 2 } });
+  endpoint.leave();
+  const start = { ...state, down: [nodeAddress(5)] };
+  ClientEndpoint.attach(start, endpoint).arrive(start);
+  t.deepEqual(endpoint.client.downNodes, [nodeAddress(5)]);
+});
