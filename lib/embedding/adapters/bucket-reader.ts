@@ -5,6 +5,7 @@
  * Invariant: the reader returns every acknowledged write that a reachable node has. With a node down, a
  * client from `connect()` finds only those that a majority of the replica nodes has, because it cannot repair.
  */
+import { MAJORITY, quorumSize } from '../../core/base/quorum-size.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import { RingletError } from '../../core/errors.ts';
 import type { Bucket, Cluster, ClusterMap, ListedKey, MapKey, ScanOptions } from '../../index.ts';
@@ -75,7 +76,7 @@ export class BucketReader {
   async read(gt: Uint8Array | undefined): Promise<BucketPage> {
     const { replicaCount } = this;
     const range = gt === undefined ? {} : { gt };
-    const majority = { ...range, r: Math.floor(replicaCount / 2) + 1 };
+    const majority = { ...range, r: quorumSize(MAJORITY, replicaCount) };
     try {
       if (this.readsAll)
         return await this.scan({ ...range, r: replicaCount, timeoutMs: ALL_REPLICAS_MS });
