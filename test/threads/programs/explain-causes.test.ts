@@ -23,6 +23,8 @@ async function open(kind: 'map' | 'bucket', options: ClusterOptions) {
   const [A, B, C, X, Y, Z] = ids as [string, string, string, string, string, string];
   const { network } = cluster;
   await recordRequests(cluster);
+  // This write precedes the faults, because a quorum can finish before the slow disk of A has synced it.
+  if (kind === 'map') await map.set('k', 1);
   await cluster.node(Z).wipe();
   await cluster.node(A).slowDisk(1);
   await cluster.node(Y).skewClock(7);
@@ -317,7 +319,6 @@ const situations: Record<string, Situation> = {
   'a map call on replicas that are down': {
     kind: 'map',
     async plant({ node, map, B, C }) {
-      await map.set('k', 1);
       for (const id of [B, C]) await node(id).kill();
       await fails(map.set('k', 2, SHORT));
     },
@@ -326,7 +327,6 @@ const situations: Record<string, Situation> = {
   'a map call on frozen replicas': {
     kind: 'map',
     async plant({ node, map, B, C, X }) {
-      await map.set('k', 1);
       for (const id of [B, C, X]) await node(id).pause();
       await fails(map.update('k', () => 2, SHORT));
     },
@@ -335,7 +335,6 @@ const situations: Record<string, Situation> = {
   'a map call over lossy links': {
     kind: 'map',
     async plant({ network, map }) {
-      await map.set('k', 1);
       await network.setDefault({ loss: 0.999999 });
       await fails(map.set('k', 2, SHORT));
     },
