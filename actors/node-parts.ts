@@ -14,6 +14,7 @@ import type { MembershipRecord } from '../lib/core/ring/membership.ts';
 import type { RingCache } from '../lib/core/ring/ring-cache.ts';
 import type { RingView } from '../lib/core/ring/ring-view.ts';
 import type { Context } from '../lib/core/runtime/actor.ts';
+import type { LowFactor, LowFactors } from '../lib/core/runtime/low-factors.ts';
 import type { StoreLoss } from '../lib/core/store/opening.ts';
 import type { PartitionStore } from '../lib/core/store/partition-store.ts';
 import { AntiEntropy } from './maintenance/anti-entropy.ts';
@@ -32,6 +33,7 @@ import { DotFloor } from './replica/dot-floor.ts';
 import { FailureDetector } from './replica/failure-detector.ts';
 import { HintTable } from './replica/hint-table.ts';
 import { LossDetector } from './replica/loss-detector.ts';
+import { LowFactorSearch } from './replica/low-factor-search.ts';
 import { MemberProgress } from './replica/member-progress.ts';
 import { OwnRecords } from './replica/own-records.ts';
 import { PageReader } from './replica/page-reader.ts';
@@ -92,6 +94,8 @@ interface NodePartsOptions {
   readonly mayBeCorrupt: boolean;
   /** The delay between the node's start and its first scrub. @default 0 */
   readonly scrubDelayMs?: number;
+  /** Called when the node first stores a bucket's record with a lower replication factor than the cluster's. */
+  readonly onLowFactor?: ((found: LowFactor) => void) | undefined;
 }
 
 /**
@@ -118,6 +122,7 @@ export abstract class NodeParts {
   readonly hints: HintTable;
   readonly trees: RangeTrees;
   readonly replica: Replica;
+  readonly lowFactors: LowFactors;
   protected readonly recordCount: RecordCount;
   protected readonly snapshot: ShutdownSnapshot;
   private readonly readCache: ReadCachePublisher | null;
@@ -187,6 +192,8 @@ export abstract class NodeParts {
     this.replica = replica;
     this.snapshot = new ShutdownSnapshot({ store, trees, search, partitionCount, limits });
     this.snapshot.restore();
+    parts.lowFactors.sample(ring.partitionsOf(self), metadata.unreplicated.size > 0);
+    this.lowFactors = parts.lowFactors.found;
 
     // Build the components that coordinate client requests.
     const pages = new PageReader({ store, hints, deletedRanges, countIndex: parts.countIndex });
@@ -383,7 +390,10 @@ export abstract class NodeParts {
  * function.
  */
 export function createReplicaParts(
-  options: Pick<NodePartsOptions, 'address' | 'config' | 'store' | 'memory' | 'loss'>,
+  options: Pick<
+    NodePartsOptions,
+    'address' | 'config' | 'store' | 'memory' | 'loss' | 'onLowFactor'
+  >,
   ring: Pick<RingView, 'owners' | 'firstFactor' | 'settledFactor' | 'partitionsOf'>,
 ) {
   const { address: self, config, store, memory = null } = options;
@@ -425,7 +435,13 @@ export function createReplicaParts(
   const { siblingCountMax } = limits;
   const deletedRanges = new DeletedRanges(store);
   const countIndex = new CountIndex(store);
+  const lowFactors = new LowFactorSearch({
+    store,
+    replicationFactor,
+    onFound: options.onLowFactor,
+  });
   const records = new OwnRecords({
+    lowFactors,
     pending,
     store,
     copies,
@@ -460,6 +476,7 @@ export function createReplicaParts(
     countIndex,
     search,
     deletedRanges,
+    lowFactors,
     records,
     removal,
     replica,

@@ -1,7 +1,8 @@
 /**
  * The single write path for a node's own records, as opposed to hints. It keeps all derived state
  * up to date: the read cache, the pending writes, the Merkle trees, the record count, the summaries
- * for counts, the deleted ranges for scans, and the candidates for tombstone garbage collection.
+ * for counts, the deleted ranges for scans, the candidates for tombstone garbage collection, and the
+ * buckets with a low replication factor.
  *
  * Invariant: the node's own records change only here, so all derived state matches the store at the
  * end of each turn.
@@ -15,6 +16,7 @@ import type {
 } from '../../lib/core/store/partition-store.ts';
 import type { CountIndex } from './count-index.ts';
 import type { DeletedRanges } from './deleted-ranges.ts';
+import type { LowFactorSearch } from './low-factor-search.ts';
 import type { PendingWrites } from './pending-writes.ts';
 import type { RangeTrees } from './range-trees.ts';
 import type { RecordCount } from './record-count.ts';
@@ -30,6 +32,7 @@ interface OwnRecordsOptions {
   readonly countIndex: Pick<CountIndex, 'onChange'>;
   readonly search: Pick<TombstoneSearch, 'onChange'>;
   readonly deletedRanges: Pick<DeletedRanges, 'onChange'>;
+  readonly lowFactors: Pick<LowFactorSearch, 'onChange'>;
 }
 
 export class OwnRecords {
@@ -67,6 +70,7 @@ export class OwnRecords {
     if (after === null) return true;
     deletedRanges.onChange(partition, key, after);
     search.onChange(partition, after);
+    this.options.lowFactors.onChange(key, after);
     return true;
   }
 }

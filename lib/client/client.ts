@@ -31,6 +31,7 @@ import type { MembershipState } from '../core/ring/membership.ts';
 import { decodeMembershipState, decodeRing } from '../core/ring/membership-codec.ts';
 import type { Ring } from '../core/ring/ring.ts';
 import type { Probe } from '../core/runtime/actor.ts';
+import { LowFactors } from '../core/runtime/low-factors.ts';
 import type { DirectPage } from '../core/scan/compare-rows.ts';
 import {
   type ClientLink,
@@ -112,6 +113,7 @@ export class Client {
   /** Buckets and maps add to these counts, because one of their reads can take several requests. */
   readonly readCounts: ReadCounts = new ReadCounts();
   readonly lostKeys: LostKeys = new LostKeys();
+  readonly lowFactors: LowFactors = new LowFactors();
   private readonly options: ClientOptions;
   private readonly nodes: NodeSelector;
   private readonly shortcuts: ReadShortcuts;

@@ -25,6 +25,7 @@ import type { RecordKey } from '../core/base/address.ts';
 import { queueMicrotask } from '../core/base/time.ts';
 import type { RingletError } from '../core/errors.ts';
 import type { Ring } from '../core/ring/ring.ts';
+import { LowFactors } from '../core/runtime/low-factors.ts';
 import type { DirectPage } from '../core/scan/compare-rows.ts';
 import type { ActionTarget, RecordedWorld } from './recorded-world.ts';
 import type { RequestChecker, TrackedRequest } from './request-checker.ts';
@@ -68,6 +69,7 @@ interface RecordedClientOptions {
  * A client that records its requests for replay. Its methods behave like those of {@link Client}.
  */
 export class RecordedClient {
+  readonly lowFactors: LowFactors = new LowFactors();
   private readonly recorded: RecordedWorld;
   private readonly index: number;
   private readonly options: RecordedClientOptions;

@@ -128,6 +128,7 @@ export class HostComponents {
       migrations: options.migrations,
       storeSettings: experiment.storeSettings ?? {},
       ring: () => this.ring,
+      onLowFactor: (found) => this.clients.onLowFactor(found),
       onStatus: (address, status, reason) => this.notices.onStatus(address, status, reason),
     });
     this.corruption = new HostCorruption({ ...shared, supervisor: this.supervisor });

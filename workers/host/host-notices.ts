@@ -63,6 +63,8 @@ export class HostNotices {
     const { network, ring, migrations } = this.options;
     if (notice.type === 'verdicts') {
       network.onVerdicts(notice);
+    } else if (notice.type === 'low-factor') {
+      this.options.clients.onLowFactor(notice.found);
     } else if (notice.type === 'salvage') {
       migrations.reportSalvage(notice.node, notice.progress);
     } else if (notice.type === 'closing') {

@@ -26,6 +26,7 @@ import {
 } from '../../lib/core/ring/membership-codec.ts';
 import type { LostStore } from '../../lib/core/runtime/host.ts';
 import { haveAllWrites } from '../../lib/core/runtime/loss-tolerance.ts';
+import type { LowFactor } from '../../lib/core/runtime/low-factors.ts';
 import { setTimeout } from '../system/host-time.ts';
 import { ioThreadLimitOf, ioThreads } from '../system/io-threads.ts';
 import { virtualHost } from '../system/virtual-host.ts';
@@ -54,6 +55,7 @@ interface NodeSupervisorOptions extends HostParts {
    * partition transfers are paused.
    */
   readonly ring: () => { readonly latest: MembershipState; readonly areTransfersPaused: boolean };
+  readonly onLowFactor: (found: LowFactor) => void;
   /**
    * Called when a node has gone up or down, after the threads were notified.
    *
@@ -187,8 +189,11 @@ export class NodeSupervisor {
       memory: memory && shareOf(memory, address),
     });
     if (node.skewMs !== 0) threads.notify(thread, [], 'skewClock', address, node.skewMs);
-    const { open, state, ...report } = await started.finally(() => phase.checkNotClosed());
+    const { open, state, lowFactors, ...report } = await started.finally(() =>
+      phase.checkNotClosed(),
+    );
     this.checkLife(node, life);
+    for (const found of lowFactors) this.options.onLowFactor(found);
     node.lastState = state;
     node.isStoreGivenUp = false;
     // While the cluster is opening, the latest commits of all nodes are saved later, in a single

@@ -133,7 +133,7 @@ export class NodeLifecycle {
       const { openReport: open, isRestored = false } = store;
       const roots = isRestored ? rootsOf(cell, task.config.partitions) : null;
       const ring = encodeMembershipState(actor.gossip.record.state);
-      return { address, open, state, ring, isRestored, roots };
+      return { address, open, state, ring, isRestored, roots, lowFactors: actor.lowFactors.all };
     } finally {
       if (this.starts.get(address) === start) this.starts.delete(address);
     }

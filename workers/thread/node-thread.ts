@@ -168,6 +168,7 @@ export class NodeThread {
       fsyncScheduler: this.fsyncScheduler,
       onProgress: this.reportProgress,
       onSalvageProgress: (node, progress) => this.notify({ type: 'salvage', node, progress }),
+      onLowFactor: (found) => this.notify({ type: 'low-factor', found }),
       onStarted: (address) => {
         this.ringNotifier.forget(address);
         this.scheduleTurn();

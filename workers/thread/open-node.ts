@@ -8,6 +8,7 @@ import { drawIncarnation } from '../../lib/core/clock/version-vector.ts';
 import { isRingletError } from '../../lib/core/errors.ts';
 import { decodeMembershipState } from '../../lib/core/ring/membership-codec.ts';
 import type { RingCache } from '../../lib/core/ring/ring-cache.ts';
+import type { LowFactor } from '../../lib/core/runtime/low-factors.ts';
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import { isAmnesia, lossOf, mayBeCorrupt } from '../../lib/core/store/opening.ts';
 import { type NodeStore, type NodeStoreOptions, openStoreSteps } from '../store/open-store.ts';
@@ -46,6 +47,7 @@ export interface NodeEnvironment {
   /** Called periodically while the store is being opened or closed. */
   readonly onProgress: () => void;
   readonly onSalvageProgress: (node: string, progress: StoreProgress) => void;
+  readonly onLowFactor: (found: LowFactor) => void;
   /** Overrides for the store's options, for tests. */
   readonly storeOptions: Partial<NodeStoreOptions>;
 }
@@ -65,7 +67,7 @@ export function* openNode(
   signal.throwIfAborted();
   ioThreads.raiseLimit(start.ioThreadLimit ?? 0);
   const { address } = start.node;
-  const { task, rings, needsOtherThread } = environment;
+  const { task, rings, needsOtherThread, onLowFactor } = environment;
   const isSuspect = start.isSuspect || isSecond;
   const memory = memoryOf(start.memory, address, environment.nodeCount());
   // The node would otherwise clear its cache in one step, which blocks the thread's other nodes.
@@ -84,7 +86,10 @@ export function* openNode(
   try {
     signal.throwIfAborted();
     const parts = { address, config, membership, rings, store, memory, needsOtherThread };
-    return { store, actor: new Node({ ...parts, ...found, scrubDelayMs: SCRUB_DELAY_MS }) };
+    return {
+      store,
+      actor: new Node({ ...parts, ...found, onLowFactor, scrubDelayMs: SCRUB_DELAY_MS }),
+    };
   } catch (error) {
     yield* store.discardSteps();
     const isDone =

@@ -68,6 +68,7 @@ export class ClientEndpoint implements ClientLink {
     endpoint.client.setZoneLatency(start.config);
     // The faults of an earlier host have ended with it.
     endpoint.client.onNetworkCommands([{ type: 'heal' }, ...start.faults]);
+    for (const found of start.lowFactors) endpoint.client.lowFactors.add(found);
     for (const { threadIndex, port } of start.links) endpoint.attachThread(threadIndex, port);
     return endpoint;
   }
@@ -157,6 +158,8 @@ export class ClientEndpoint implements ClientLink {
         return this.client.updateRing(notice.ring);
       case 'network':
         return this.client.onNetworkCommands([notice.command]);
+      case 'low-factor':
+        return void this.client.lowFactors.add(notice.found);
       case 'member':
         this.noticed.add(notice.member);
         return this.client.onMemberStatus(notice.member, notice.status);

@@ -21,6 +21,7 @@ import type { RangeName } from '../../lib/core/protocol/messages.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import type { NodeCondition } from '../../lib/core/runtime/disk-redundancy.ts';
 import type { CloseProgress } from '../../lib/core/runtime/host.ts';
+import type { LowFactor } from '../../lib/core/runtime/low-factors.ts';
 import type { TransferStatus } from '../../lib/core/runtime/transfer.ts';
 import type { Digest } from '../../lib/core/store/digest.ts';
 import type { HighWaterMark, OpenReport, RecordedState } from '../../lib/core/store/opening.ts';
@@ -169,6 +170,7 @@ export interface NodeStartReport {
    * cover all of its data. Otherwise it is `null`.
    */
   readonly roots: readonly (RangeName & { readonly root: Digest })[] | null;
+  readonly lowFactors: readonly LowFactor[];
 }
 
 /** The state of a node that the host uses to monitor the node's disk. */
@@ -318,6 +320,7 @@ export type ThreadNotice =
     }
   | { readonly type: 'closing'; readonly threadIndex: number; readonly progress: CloseProgress }
   | { readonly type: 'salvage'; readonly node: string; readonly progress: StoreProgress }
+  | { readonly type: 'low-factor'; readonly found: LowFactor }
   | { readonly type: 'verdicts'; readonly id: number; readonly events: readonly VerdictEvent[] };
 
 /** The heartbeat that a thread sends during a long call to show that it is still working. */
@@ -338,6 +341,7 @@ export interface ClientStart<Port = MessageLink> {
   /** The commands that reproduce the active network faults. */
   readonly faults: readonly NetworkCommand[];
   readonly down: readonly ActorAddress[];
+  readonly lowFactors: readonly LowFactor[];
   readonly randomSeed: number;
   /** The secret key of the cluster's cursors, or `null` in virtual time. */
   readonly cursorKey: string | null;
@@ -376,6 +380,7 @@ export type ClientNotice<Port = MessageLink> =
       readonly copies: SharedArrayBuffer | null;
     }
   | { readonly type: 'ring'; readonly ring: Ring }
+  | { readonly type: 'low-factor'; readonly found: LowFactor }
   | { readonly type: 'network'; readonly command: NetworkCommand }
   | { readonly type: 'member'; readonly member: ActorAddress; readonly status: NodeStatus }
   | { readonly type: 'close' };

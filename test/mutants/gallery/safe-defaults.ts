@@ -52,7 +52,25 @@ export const safeDefaultMutants: readonly Mutant[] = [
     'lower-n-goes-unnoticed',
     "a bucket with the cluster's N misses the keys that have a lower one",
     'keys with a lower N',
-    ['lib/client/bucket/replication-check.ts', ' || suspects.has(this.name)'],
+    ['lib/client/bucket/replication-check.ts', ' && this.foundN === undefined'],
+  ),
+  clusters(
+    'stored-lower-n-goes-unnoticed',
+    'a node that starts does not report the buckets whose records have a lower N',
+    'keys with a lower N',
+    ['workers/thread/node-lifecycle.ts', 'actor.lowFactors.all', '[]'],
+  ),
+  clusters(
+    'new-lower-n-goes-unnoticed',
+    'a running node does not report the first record of a bucket with a lower N',
+    'another client has written with a lower N',
+    ['actors/replica/own-records.ts', 'this.options.lowFactors.onChange(key, after);'],
+  ),
+  clusters(
+    'failed-sample-clears-bucket',
+    'a bucket is taken to have no keys with a lower N because a node was down during its sample',
+    'keys with a lower N',
+    ['lib/client/bucket/replication-check.ts', 'this.foundN ?? lowest', 'lowest'],
   ),
   stores(
     'empty-prefix-clears-map',

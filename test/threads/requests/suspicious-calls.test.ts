@@ -70,17 +70,40 @@ test('a bucket rejects the reads that could miss its keys with a lower N', async
   const options = { ...usual, dataDir: temporaryFolder(t) };
   {
     await using first = await Cluster.open(options);
+    // The nodes must skip the rest of this bucket to find the next one.
+    const wide = first.bucket('a', { codec: string });
+    await Promise.all(Array.from({ length: 100 }, (_, id) => wide.set(`key ${id}`, 'v')));
     const narrow = first.bucket('b', { codec: string, replication: { n: 1 } });
     for (const key of ['k', 'other']) await narrow.set(key, 'v');
     await t.throwsAsync(first.bucket('b').get('absent'), { ...suspicious, message: /with N=1/ });
   }
   await using cluster = await Cluster.open(options);
   const bucket = cluster.bucket('b', { codec: string });
-  // The two replicas that lack the key could otherwise form the quorum.
-  const last = cluster.node(cluster.preferenceList(bucket, 'k')[2]!);
-  await last.pause();
-  await t.throwsAsync(bucket.get('k', { fanout: 'all' }), suspicious);
-  await last.resume();
+  // Only the two replicas that lack the key can form the quorum.
+  const only = cluster.node(cluster.preferenceList(bucket, 'k')[0]!);
+  await only.kill();
+  await t.throwsAsync(bucket.get('k'), suspicious);
+  await only.restart();
   await t.throwsAsync(bucket.get('absent'), suspicious);
-  t.is((await bucket.get('k', { r: 3 })).value, 'v');
+  await t.throwsAsync(listOf(bucket.keys({ r: 2 })), suspicious);
+
+  const scanCount = async () =>
+    (await cluster.stats())[0]!.nodes.reduce((sum, { counters }) => sum + counters.scanCount, 0);
+  const countBefore = await scanCount();
+  t.is((await cluster.bucket('a').get('absent')).value, undefined);
+  t.is(await scanCount(), countBefore, 'other buckets are not sampled');
+
+  for (const key of ['k', 'other']) t.is((await bucket.get(key, { r: 3 })).value, 'v');
+});
+
+test('a bucket rejects the reads of keys that another client has written with a lower N', async (t) => {
+  await using cluster = await Cluster.open(usual);
+  using earlier = await connect(await cluster.client());
+  t.is((await earlier.bucket('b').get('absent')).value, undefined);
+  await cluster.bucket('b', { codec: string, replication: { n: 1 } }).set('k', 'v');
+  using later = await connect(await cluster.client());
+  await t.throwsAsync(later.bucket('b').get('absent'), suspicious);
+  // This response follows the host's notice on the same port.
+  await earlier.map('m').set('k', 'v');
+  await t.throwsAsync(earlier.bucket('b').get('absent'), suspicious);
 });

@@ -33,6 +33,7 @@ test('a client uses one timer for request timeouts, however often nodes reject i
     ring: createRing({ partitionCount: 8, replicationFactor: 1, members, hashSeed }),
     threadOf: [0],
     down: [],
+    lowFactors: [],
     faults: [],
     randomSeed: 1,
     cursorKey: null,
@@ -67,6 +68,7 @@ test('failover: a client that reconnects keeps the quorum exclusions that the ne
     config,
     ring,
     down,
+    lowFactors: [],
     faults: [],
     threadOf: [0, 0, 0],
     randomSeed: 1,
@@ -94,7 +96,14 @@ test('failover: a client learns the status of the nodes that are not in the ring
   const ringOf = (count: number) =>
     createRing({ partitionCount: 8, replicationFactor: 3, members: equalMembers(count), hashSeed });
   const state = {
-    ...{ config, ring: ringOf(3), address: clientAddress(0), links: [], faults: [] },
+    ...{
+      config,
+      ring: ringOf(3),
+      address: clientAddress(0),
+      links: [],
+      faults: [],
+      lowFactors: [],
+    },
     ...{ threadOf: [0, 0, 0, 0, 0, 0], randomSeed: 1, cursorKey: null, memory: null },
   };
   const endpoint = ClientEndpoint.attach({ ...state, down: [nodeAddress(4)] });
