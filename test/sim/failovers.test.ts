@@ -144,3 +144,21 @@ test.serial('a join that reaches the members after a failover is completed', asy
   }
   t.true(acceptedCount > 0);
 });
+
+test.serial('a client notices that another process has replaced the key type of a map', (t) =>
+  play(t, async ({ deployment, host, client }) => {
+    const old = (await enter(client)).map({ keyType: 'number' } as object);
+    await old.set(7 as never, 1);
+    t.is(await old.get(8 as never), undefined);
+    const pairs = (await enter(host)).map({ keyType: ['string', 'number'] } as object);
+    await pairs.drop();
+    await pairs.set(['ann', 7] as never, 1);
+    // The first call that finds the remembered type outdated refreshes it in the background.
+    await deployment.sleep(1000);
+    await enter(client);
+    await old.get(8 as never).catch(() => {});
+    await deployment.clock.sleep(10);
+    for (const call of [() => old.get(8 as never), () => old.delete(8 as never)])
+      await t.throwsAsync<ErrorConstructor>(call, { code: 'RINGLET_SUSPICIOUS_CALL' });
+  }),
+);

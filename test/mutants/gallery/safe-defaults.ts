@@ -90,6 +90,16 @@ export const safeDefaultMutants: readonly Mutant[] = [
     'notices the key type',
     [recordedType, '[answer.recorded, answer.expected]', '[answer.recorded]'],
   ),
+  detectedIn('sim/failovers')(
+    'client-keeps-dropped-key-type',
+    'a client stops asking for the key type once it has matched, although the map can be dropped',
+    'has replaced the key type',
+    [
+      recordedType,
+      'if (answer.askedMs === null)',
+      'if (answer.recorded === format.keys.signature) return null; if (answer.askedMs === null)',
+    ],
+  ),
   detectedIn('sim/isolation/callback-mistakes')(
     'caught-bypass-commits',
     'a transaction commits although one of its writes was rejected',

@@ -88,6 +88,15 @@ export function testRecordedKeyTypes(test: Suite): void {
     await t.throwsAsync(one.map(name).get('7'), mismatch);
   });
 
+  test('a client notices that it has replaced the key type', async (t, { name, one }) => {
+    const old = one.map(name, numbers);
+    await old.set(7, 41);
+    t.is(await old.get(8), undefined);
+    await old.drop();
+    await one.map(name, pairs).set(['ann', 7], 1);
+    await t.throwsAsync(old.get(8), suspicious);
+  });
+
   test('a group or prefix passes if it has the type of its part', async (t, { name, one }) => {
     await one.map(name, pairs).set(['ann', 7], 1);
     const map = one.map(name);

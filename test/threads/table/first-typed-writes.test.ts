@@ -1,6 +1,7 @@
 /** Tests the requests with which a table records a key type. */
 import test from 'ava';
 import { recordedKeyTypeOf } from '../../../lib/maps/api/internal.ts';
+import { environmentOfMap } from '../../../lib/maps/api/public/cluster-map.ts';
 import { upTo } from '../../helpers/isolation/tuned-cluster.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { InterceptedClient } from '../../helpers/table/intercepted-client.ts';
@@ -11,6 +12,14 @@ test('concurrent first writes share the requests for the record', async (t) => {
   const { client, operations } = new InterceptedClient(server.url);
   await using store = await storeOn(server, 'first', { client, indexDelayMs: 60_000 });
   const open = (name: string) => store.map(name, { keyType: 'number' });
+  // A transaction also asks for the type of the keys that it only reads. It repeats that once a second, so
+  // those requests are counted separately.
+  let askedCount = 0;
+  environmentOfMap(open('sets')).items.indexes.keyTypeOf = async () => {
+    askedCount++;
+    return null;
+  };
+  const startMs = performance.now();
   const bursts = {
     sets: (keys: number[]) => Promise.all(keys.map((key) => open('sets').set(key, 1))),
     transaction: (keys: number[]) =>
@@ -27,9 +36,9 @@ test('concurrent first writes share the requests for the record', async (t) => {
     };
     const [first, second] = [await costOf(upTo(50)), await costOf(upTo(100).slice(50))];
     // The catalog record is read and written twice: once to create it, and once for the type.
-    // A transaction also reads it for the keys that it may only read.
-    t.is(first - second, name === 'transaction' ? 5 : 4, name);
+    t.is(first - second, 4, name);
   }
+  t.true(askedCount >= 1 && askedCount <= 1 + (performance.now() - startMs) / 1000);
 });
 
 test('a sample that arrives during a drop records no type', async (t) => {

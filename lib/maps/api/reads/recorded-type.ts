@@ -28,7 +28,7 @@ import { type Bounds, RANGE_NAMES } from '../format/key-bounds.ts';
 import type { MapFormat } from '../format/map-format.ts';
 import type { ReadOptions } from '../options/options.ts';
 
-/** An older answer is refreshed in the background, unless it is the type with which the map was opened. */
+/** An older answer is refreshed in the background, because another client may have dropped the map. */
 const ANSWER_MS = 1000;
 
 /** Bounds the memory of an application that creates a map for each customer. */
@@ -112,7 +112,6 @@ export class RecordedType {
     // A read of one replica must not depend on the sequencer.
     if (copy !== undefined) return null;
     const answer = answerOf(environment.items.indexes, format.name);
-    if (answer.recorded === format.keys.signature) return null;
     if (answer.askedMs === null)
       answer.first = this.ask(answer).finally(() => (answer.first = null));
     const isSuspect = [answer.recorded, answer.expected].some(
