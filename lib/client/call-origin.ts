@@ -13,6 +13,10 @@ export type WaitCause =
 export interface CallOrigin {
   /** Identifies the client. All of its calls have the same object. */
   readonly client: object;
+  /** True once the caller has its outcome. Only the caller's own thread knows that. */
+  readonly hasEnded?: boolean;
   /** Reports that the call has begun to wait. It starts no other call synchronously, and may be called repeatedly. */
   onWait(cause: WaitCause): void;
+  /** Reports that a request which has waited for a partition has succeeded. It starts no other call synchronously. */
+  onAvailable(partition: PartitionId): void;
 }

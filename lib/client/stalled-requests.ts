@@ -1,6 +1,6 @@
 /**
  * Keeps the requests of partitions without a quorum out of the send window. They cost the nodes no work, and would
- * otherwise fill the window until they time out. Their calls are told too, so that those leave their own windows.
+ * otherwise fill the window until they time out. Their calls are told when that wait begins and when it succeeds, so that those leave their own windows.
  *
  * A partition is *stalled* if a coordinator has recently reported that too few nodes respond to it, or if too few of the
  * replica nodes respond to this client although another node does. A total outage therefore stalls nothing, and
@@ -62,7 +62,9 @@ export class StalledRequests {
   }
 
   onSuccess(request: ClientRequest): void {
-    if (this.reports.size > 0 && needsQuorum(request)) this.reports.delete(keyOf(request));
+    if (!needsQuorum(request)) return;
+    if (this.reports.size > 0) this.reports.delete(keyOf(request));
+    if (request.hasReportedOutage) request.settings.origin?.onAvailable(partitionOf(request));
   }
 
   /** Checks a request that a coordinator has, or that waits for nodes to restart. */
@@ -109,7 +111,8 @@ export class StalledRequests {
 
   private stall(request: QuorumRequest): void {
     const { window } = this;
-    request.settings.origin?.onWait(isTypical(request) ? partitionOf(request) : 'other');
+    request.hasReportedOutage = isTypical(request);
+    request.settings.origin?.onWait(request.hasReportedOutage ? partitionOf(request) : 'other');
     if (request.place !== 'window' || !window.fitsIn(WINDOW_COUNT_MAX, this.count, this.bytes))
       return;
     window.onEnded(request.bytes);

@@ -1,7 +1,10 @@
 /**
  * Makes a client's calls on one job take effect in the order of the calls. A call can have several steps, and an
  * addition first waits for its batch, so the order of the underlying map calls is not enough.
+ *
+ * If a call times out, so do those that have waited for it since it started. Each would otherwise need its own timeout.
  */
+import { adviceOf, isRingletError, RingletError } from '../core/errors.ts';
 
 /** Returns an object that is the same for the calls that may run together, such as the additions of one batch. */
 export type GroupOf = () => object;
@@ -12,13 +15,18 @@ interface Group {
   /** The result of `groupOf` when its first call started, or `null` while that waits. */
   identity: object | null;
   /** Resolves when the earlier calls have settled. It is `null` if there were none. */
-  readonly gate: Promise<unknown> | null;
+  readonly gate: Promise<Stall[]> | null;
   settled: Promise<unknown>;
+  stall: Stall;
 }
+
+/** The error of a call that has got no response, and the last call that had been made when it started. */
+type Stall = { readonly cause: RingletError; readonly lastOrdinal: number } | null;
 
 /** Reads need not wait for each other. */
 export const READS: GroupOf = () => READS;
 
+let lastOrdinal = 0;
 const bySource = new WeakMap<object, Map<string, Group>>();
 
 export class JobOrder {
@@ -53,14 +61,33 @@ export class JobOrder {
       open !== undefined &&
       open.groupOf === groupOf &&
       (open.identity ?? groupOf!()) === groupOf!();
-    const earlier = mayJoin ? [] : ids.flatMap((id) => this.earlierOf(id) ?? []);
-    const gate = earlier.length === 0 ? null : Promise.all(earlier);
+    const earlier = mayJoin ? [] : keys.flatMap((key) => last.get(key) ?? []);
+    const gate =
+      earlier.length === 0
+        ? null
+        : Promise.all(earlier.map((one) => one.settled.then(() => one.stall)));
+    const ordinal = ++lastOrdinal;
     const group: Group = mayJoin
       ? open
-      : { groupOf, identity: null, gate, settled: Promise.resolve() };
-    const begin = async (): Promise<Result> => {
+      : { groupOf, identity: null, gate, settled: Promise.resolve(), stall: null };
+    const begin = async (stalls: readonly Stall[] = []): Promise<Result> => {
       group.identity ??= groupOf?.() ?? group;
-      return await start();
+      const stall = stalls.find((one) => one !== null && ordinal <= one.lastOrdinal);
+      if (stall) {
+        group.stall = stall;
+        throw stalledError(stall.cause);
+      }
+      const startOrdinal = lastOrdinal;
+      try {
+        return await start();
+      } catch (cause) {
+        if (
+          isRingletError(cause, 'RINGLET_TIMEOUT') ||
+          isRingletError(cause, 'RINGLET_UNAVAILABLE')
+        )
+          group.stall = { cause, lastOrdinal: startOrdinal };
+        throw cause;
+      }
     };
     const result = group.identity === null ? (group.gate?.then(begin) ?? begin()) : begin();
     const settled = Promise.allSettled([group.settled, result]).then(() => {
@@ -71,4 +98,9 @@ export class JobOrder {
     for (const key of keys) last.set(key, group);
     return result;
   }
+}
+
+function stalledError(cause: RingletError): RingletError {
+  const problem = 'The call did not start, because an earlier call on the same job got no response';
+  return new RingletError(cause.code, problem, { definite: true, cause, advice: adviceOf(cause) });
 }

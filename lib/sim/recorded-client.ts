@@ -10,7 +10,7 @@
  *    the middle of a step.
  */
 
-import type { CallOrigin, WaitCause } from '../client/call-origin.ts';
+import type { CallOrigin } from '../client/call-origin.ts';
 import type {
   Client,
   ClientPutResult,
@@ -284,12 +284,16 @@ export class RecordedClient {
 
   /** Only the original cluster reports a wait, and it then pauses so that the caller can start other calls. */
   private originIn(target: ActionTarget, origin: CallOrigin): CallOrigin {
-    const onWait = (cause: WaitCause): void => {
+    const report = (send: () => void): void => {
       if (target !== this.recorded.target || this.options.crashSignal?.aborted) return;
-      origin.onWait(cause);
+      send();
       this.options.onEnded();
     };
-    return { client: origin.client, onWait };
+    return {
+      client: origin.client,
+      onWait: (cause) => report(() => origin.onWait(cause)),
+      onAvailable: (partition) => report(() => origin.onAvailable(partition)),
+    };
   }
 
   /**

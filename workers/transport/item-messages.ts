@@ -5,7 +5,7 @@
 
 import type { WaitCause } from '../../lib/client/call-origin.ts';
 import type { Constraint, RemovalCause } from '../../lib/client/request.ts';
-import type { RecordKey } from '../../lib/core/base/address.ts';
+import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import type { Replication } from '../../lib/core/config/replication.ts';
 import type { Item } from '../../lib/maps/contract/format/item.ts';
 import type { MapIndex } from '../../lib/maps/contract/format/map-index.ts';
@@ -119,6 +119,8 @@ export interface ServerMethods {
   startCache(isFileOpen: boolean): Promise<void>;
   /** Returns the number of busy clients, including this one (`host-share.ts`). */
   reportBusy(request: null): Promise<number>;
+  /** Shows that the host responds (`call-deadlines.ts`). */
+  ping(request: null): Promise<void>;
 }
 
 /** The callbacks that a client offers to the cluster's thread. */
@@ -147,6 +149,11 @@ export interface ClientMethods {
   }): Promise<void>;
   /** Reports that a request has begun to wait. It has no response. */
   reportWait(request: { readonly callbacks: number; readonly cause: WaitCause }): Promise<void>;
+  /** Reports that the partition for which a request has waited has a quorum again. It has no response. */
+  reportAvailable(request: {
+    readonly callbacks: number;
+    readonly partition: PartitionId;
+  }): Promise<void>;
   /** Reports a change of the host's `Client.slowDiskMs`. It has no response. */
   reportSlowDisks(delayMs: number): Promise<void>;
   /** Extracts the index entries from a value, using one of the request's indexer functions. */

@@ -87,6 +87,7 @@ export class ItemServer implements Connection {
       takeChanges: async (watch) => (await this.watches.get(watch)?.take()) ?? null,
       endWatch: async (watch) => this.endWatch(watch),
       createStampFile: async () => this.createStampFile(),
+      ping: async () => {},
       reportBusy: () => {
         this.reportSlowDisks();
         return countBusyClients(items, this.connection);

@@ -2,6 +2,7 @@
 import type { CallOrigin, WaitCause } from '../../lib/client/call-origin.ts';
 import type { RequestSettings } from '../../lib/client/request.ts';
 import { closedError } from '../../lib/client/request-errors.ts';
+import type { PartitionId } from '../../lib/core/base/address.ts';
 import { equalBytes } from '../../lib/core/base/bytes.ts';
 import { callName } from '../../lib/core/base/check.ts';
 import { EMPTY_VECTOR } from '../../lib/core/clock/version-vector.ts';
@@ -84,6 +85,12 @@ export class ReceivedRequest implements Receiver, CallOrigin {
     if (this.reported.has(cause)) return;
     this.reported.add(cause);
     this.connection.calls.notify('reportWait', { callbacks: this.request.callbacks, cause });
+  }
+
+  onAvailable(partition: PartitionId): void {
+    if (this.reported?.delete(partition) !== true) return;
+    const { callbacks } = this.request;
+    this.connection.calls.notify('reportAvailable', { callbacks, partition });
   }
 
   sessionOf(sent: number): number {

@@ -26,7 +26,7 @@ export class RequestCallbacks {
   readonly indexers: Indexer[] = [];
   constraints: readonly Constraint[] | undefined;
   origin: CallOrigin | undefined;
-  /** True once the request has queued behind other transactions. */
+  /** True once the request has queued behind other transactions. It then lasts as long as its call. */
   isQueued = false;
   /** The items that the request writes, and the size of the values that it has sent. */
   written: readonly ItemLocation[] = [];

@@ -40,6 +40,7 @@
  * | I35 | No write adds a duplicate to a unique index, and none is rejected without a conflict. | in a separate run with faults | `lib/sim/checkers/unique-history.ts` |
  * | I36 | A client's calls on an item take effect in their order, and a caller that gives up affects no other. Errors end within two timeouts after a stall, and `close()` settles every call. | in a separate run with faults | `lib/sim/checkers/call-order.ts`, `lib/sim/bulk/rules-workload.ts` |
  * | I37 | While an outage, an import, a hot key, a backfill or an idle callback holds up some calls, calls on other healthy items keep their latency. | in a separate run without random faults | `lib/sim/bulk/bystander-workload.ts` |
+ * | I38 | Every call of another thread or process ends by its deadline, and one that has failed with a definite error is never applied. | on the real host, while the host is frozen | `test/helpers/real-host/deadline-workload.ts` |
  */
 import { isBucketKey } from '../../core/base/address.ts';
 import { decodeVersionSet } from '../../core/clock/version-set.ts';

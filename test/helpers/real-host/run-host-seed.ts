@@ -27,6 +27,7 @@ import type { Violation } from '../../../lib/sim/swarm/run-seed.ts';
 import { SwarmProbe } from '../../../lib/sim/swarm/swarm-probe.ts';
 import { loadInlineHost } from '../../../workers/internal.ts';
 import { preloadServices } from '../../../workers/transport/load-service.ts';
+import { DEADLINE_CHECKER, DeadlineWorkload, drawDeadlineScenario } from './deadline-workload.ts';
 import { HostDeployment } from './host-deployment.ts';
 import { HostFaults } from './host-faults.ts';
 import { calmPlanOf, drawHostPlan, type HostPlan } from './host-plan.ts';
@@ -59,6 +60,7 @@ export function runHostSeed(
       ...WORKLOADS.map((kind) => [kind.checker, () => runWorkload(kind, seed, hooks)] as const),
       [RING_CHANGE_CHECKER, () => runRingChange(seed, hooks)],
       [BYSTANDER_CHECKER, () => runBystanders(seed, hooks)],
+      [DEADLINE_CHECKER, () => runDeadlines(seed, hooks)],
     ],
     invariants,
   );
@@ -122,6 +124,22 @@ function runBystanders(seed: number, hooks: HostHooks): Promise<BulkReport> {
   return run(BYSTANDER_CHECKER, plan, random, BYSTANDER_MS_MAX, hooks, async (scene) => {
     scene.deployment.mayReserve = (_, isHost) => !(isRemote && isHost);
     const problem = await new BystanderWorkload(scenario, scene).play();
+    if (problem !== null) scene.report(problem);
+  });
+}
+
+/** The freeze is the only fault of this run, and the workload decides which process it hits. */
+function runDeadlines(seed: number, hooks: HostHooks): Promise<BulkReport> {
+  const random = new Prng(seed).split(`real host: ${DEADLINE_CHECKER}`);
+  const drawn = drawHostPlan(random.split('plan'), seed, 2);
+  const plan = { ...drawn, ...hooks.plan, processCount: 2, hasThreadClient: false };
+  const { requestTimeoutMs } = plan.cluster;
+  const scenario = drawDeadlineScenario(random.split('scenario'), requestTimeoutMs);
+  return run(DEADLINE_CHECKER, plan, random, runMsMaxOf(requestTimeoutMs), hooks, async (scene) => {
+    const problem = await new DeadlineWorkload(scenario, {
+      ...scene,
+      cluster: plan.cluster,
+    }).play();
     if (problem !== null) scene.report(problem);
   });
 }

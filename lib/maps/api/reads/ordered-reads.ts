@@ -38,12 +38,11 @@ export function readInOrder(
   const { writeCount } = order;
   let pinned = null as PinnedRead | null;
   const start = async (own: RequestSettings): Promise<readonly Item[]> => {
-    const startMs = own.countsWaiting ? admission.time.nowMs : 0;
-    if (pinned?.needsSnapshot) return pinned.read(own, startMs);
+    if (pinned?.needsSnapshot) return pinned.read(own);
     const isLocked = write !== null || (mayLock && order.isInDoubt(locations));
     const locked = isLocked ? await readLocked(items, locations, own) : null;
     const found = locked ?? (await read(own));
-    if (pinned?.needsSnapshot) return pinned.read(own, startMs);
+    if (pinned?.needsSnapshot) return pinned.read(own);
     // Later writes do not wait for an ordered read, so an ordinary one in its place may have seen them.
     if (locked === null && write !== null && order.writeCount !== writeCount)
       throw new RingletError(

@@ -51,13 +51,10 @@ export class PinnedRead {
     return this.source !== null && (this.hadSuccessor || laterWrites.hasAny(this.call));
   }
 
-  /** @param startMs The time at which the call started. */
-  async read(settings: RequestSettings, startMs: number): Promise<readonly Item[]> {
-    const leftMs = startMs + settings.timeoutMs - this.admission.time.nowMs;
-    const timeoutMs = settings.countsWaiting ? Math.max(1, leftMs) : settings.timeoutMs;
+  async read(settings: RequestSettings): Promise<readonly Item[]> {
     try {
       const source = await this.source!;
-      return (await source.read(this.call.items, { ...settings, timeoutMs })).map(ownCopy);
+      return (await source.read(this.call.items, settings)).map(ownCopy);
     } catch (cause) {
       if (!isRingletError(cause, 'RINGLET_SNAPSHOT_EXPIRED')) throw cause;
       const problem =

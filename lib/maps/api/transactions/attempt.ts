@@ -176,7 +176,7 @@ export class Attempt {
       else stop(() => timeoutError('a request of its callback', TIMEOUT_ADVICE));
     };
     let deadline = deadlines.add(this.options.endMs, onDue);
-    if (admitted !== undefined) admitted.activity = state.calls;
+    if (admitted !== undefined) [admitted.activity, admitted.stop] = [state.calls, stop];
     const onAbort = () => stop(() => abortError('transaction()', signal!, true));
     const onClosed = () => stop(() => closedError('transaction'));
     addAbortListener(signal, onAbort);
@@ -186,6 +186,7 @@ export class Attempt {
     try {
       checkAborted('transaction()', signal);
       if (closed?.aborted === true) throw closedError('transaction');
+      if (admitted?.expiry) throw admitted.expiry;
       this.call(callback).then(resolve, reject);
       result = await promise;
       const startMs = this.startMs + this.queuedMs - earlierQueuedMs;
@@ -206,7 +207,7 @@ export class Attempt {
       removeAbortListener(closed, onClosed);
       state.end();
       endTransaction(state);
-      if (admitted !== undefined) admitted.activity = null;
+      if (admitted !== undefined) admitted.activity = admitted.stop = null;
     }
     return result;
   }

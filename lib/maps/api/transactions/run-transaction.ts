@@ -98,6 +98,7 @@ async function runAttempts<Result>(
     !hasDeadline && stuck.isStuck(reserved, waitStartMs, time.nowMs, settings.timeoutMs);
   const checkWaiting = (): void => {
     checkAborted('transaction()', settings.signal);
+    if (admitted?.expiry) throw admitted.expiry;
     if (time.nowMs >= endMs || (!stuck.isEmpty && isStuck()))
       throw timeoutError('other transactions on the same items');
   };
@@ -170,6 +171,7 @@ async function runAttempts<Result>(
         source.close();
         throw error;
       }
+      if (admitted !== undefined) admitted.isCommitting = false;
       // An attempt that loses its reservation at least doubles this limit, so a slow callback still succeeds.
       const queuedMs = (admitted?.queuedMsOn(time) ?? 0) - earlierQueuedMs;
       idleMsMax = IDLE_FRACTION * settings.timeoutMs + 2 * (time.nowMs - startMs - queuedMs);

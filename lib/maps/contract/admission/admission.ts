@@ -3,6 +3,8 @@
  * the host in order to start. A call first waits for its predecessors (`call-order.ts`), and then for a place in a
  * window (`call-window.ts`). Writes, reads and callbacks have a window each, so that slow disks delay no read.
  *
+ * Each call ends by its deadline (`call-deadlines.ts`).
+ *
  * Invariant: a default timeout counts from the start of a call, and omits the time in which this thread is blocked.
  */
 
@@ -33,6 +35,7 @@ import {
   type UsedItems,
 } from '../order/call.ts';
 import { CallOrder, type Outcome } from '../order/call-order.ts';
+import { CallDeadlines } from './call-deadlines.ts';
 import { CallWindow } from './call-window.ts';
 import { CallbackPlace, ListingOrigin, Place, type Start } from './place.ts';
 import { Wait, type WaitContext } from './queue-wait.ts';
@@ -75,6 +78,7 @@ export class Admission implements WaitContext {
   private readonly writes: CallWindow;
   private readonly reads: CallWindow;
   private readonly callbacks: CallWindow;
+  private readonly callDeadlines: CallDeadlines;
   /** The rejected calls of one burst share an error, because each error takes several KiB. */
   private full: { readonly caller: string; readonly result: Promise<never> } | null = null;
   private rejectedCount = 0;
@@ -94,6 +98,7 @@ export class Admission implements WaitContext {
     this.writes = new CallWindow(context, { fraction: 1, sizeMax, awaitsDisks: true });
     this.reads = new CallWindow(context, { ...half, awaitsDisks: false });
     this.callbacks = new CallWindow(context, { ...half, awaitsDisks: true });
+    this.callDeadlines = new CallDeadlines(options, [this.callbacks, this.writes, this.reads]);
   }
 
   // -------------------------------------------------------------------------------------- Calls
@@ -257,9 +262,11 @@ export class Admission implements WaitContext {
   ): Promise<void> {
     const step = new Call('step', 'transaction', settings, '', used.written);
     const followsWrites = this.order.followEarlier(step, transaction.call, used, false);
-    const commit = followsWrites
-      ? (own: RequestSettings) => start({ ...own, followsWrites })
-      : start;
+    const commit = (own: RequestSettings): Promise<void> => {
+      if (transaction.expiry !== null) return Promise.reject(transaction.expiry);
+      transaction.isCommitting = used.written.length > 0;
+      return start(followsWrites ? { ...own, followsWrites } : own);
+    };
     if (used.written.length === 0 && !step.ready.isBlocked) return commit(settings);
     return this.submitStep(transaction, step, commit);
   }
@@ -343,10 +350,11 @@ export class Admission implements WaitContext {
       place.decided = order.lockWaiters.add(call, this.options.client.hasSlowLinks === true);
     const mayStart = order.add(call) && (needsNoRoom === true || window.mayStart(place));
     const calledMs = this.options.client.log ? this.time.nowMs : null;
+    this.callDeadlines.add(place, !mayStart);
     if (!mayStart) return this.enqueue(place, start, calledMs);
     call.ready.release();
     window.begin(place);
-    const running = this.run(place, start, settings, calledMs);
+    const running = this.callDeadlines.guard(place, this.run(place, start, settings, calledMs));
     call.started.release();
     return running;
   }
@@ -408,7 +416,8 @@ export class Admission implements WaitContext {
     const { promise, resolve } = Promise.withResolvers<Result>();
     const window = place.window as CallWindow;
     place.wait = new Wait(this, place, (next) => {
-      if (!(next instanceof Promise)) return resolve(this.run(place, start, next, calledMs));
+      if (!(next instanceof Promise))
+        return resolve(this.callDeadlines.guard(place, this.run(place, start, next, calledMs)));
       resolve(next);
       if (calledMs !== null) next.catch((error) => this.logFailure(place.call, calledMs, error));
       this.end(place, 'failed', false);
@@ -468,6 +477,7 @@ export class Admission implements WaitContext {
     const hasStarted = place.state !== 'queued';
     this.time.onProgress?.();
     this.time.lag?.retain(-1, window === this.callbacks);
+    this.callDeadlines.remove(place);
     window.remove(place, isProgress);
     if (!hasStarted) call.started.release();
     place.onDecided();

@@ -23,6 +23,7 @@ import { rejected } from '../../../client/bucket/requests.ts';
 import type { WaitCause } from '../../../client/call-origin.ts';
 import type { RequestSettings } from '../../../client/request.ts';
 import { queueTimeoutError } from '../../../client/request-errors.ts';
+import type { PartitionId } from '../../../core/base/address.ts';
 import { assert } from '../../../core/base/assert.ts';
 import { runDetached } from '../../../core/base/async-context.ts';
 import { DelayQueue } from '../../../core/base/delay-queue.ts';
@@ -81,7 +82,7 @@ export class CallWindow implements PlaceOwner {
   private readonly lanes = new Map<string, Lane>();
   /** The lanes that have ready calls, in round-robin order. */
   private readonly readyLanes = new Set<Lane>();
-  private readonly partitions = new StalledPartitions();
+  private readonly partitions: StalledPartitions;
   /** The next call of each item that has a whole window of unfinished calls. */
   private readonly atHotKeys = new Set<Place>();
   /** The number and the total weight of the working calls, and the weight of those that have reported a wait. */
@@ -104,6 +105,7 @@ export class CallWindow implements PlaceOwner {
   constructor(context: WindowContext, options: WindowOptions) {
     this.context = context;
     this.time = withoutBlocking(context.environment.time);
+    this.partitions = new StalledPartitions(this.time);
     this.size = new WindowSize(context.environment, options);
   }
 
@@ -222,7 +224,7 @@ export class CallWindow implements PlaceOwner {
     const { countsWaiting, timeoutMs } = call.settings;
     const { nowMs } = this.time;
     if (this.divert(place, nowMs)) return;
-    const leftMs = countsWaiting ? wait.sinceMs + timeoutMs - nowMs : timeoutMs;
+    const leftMs = countsWaiting ? place.sinceMs + timeoutMs - nowMs : timeoutMs;
     // A call that cannot end before its explicit deadline would only waste work, and leave its outcome unknown.
     if (leftMs < Math.min(timeoutMs / 2, 1.5 * this.latencyMs)) {
       const deadline = this.time.sleep(Math.max(0, leftMs));
@@ -243,8 +245,8 @@ export class CallWindow implements PlaceOwner {
     const wait = place.wait!;
     if (this.partitions.of(call)?.hasTimedOut === true && !call.settings.countsWaiting) {
       const timeoutCount =
-        this.succeededMs > wait.sinceMs ? UNAVAILABLE_FRACTION : STALLED_TIMEOUT_COUNT;
-      if (nowMs >= wait.sinceMs + timeoutCount * this.context.environment.requestTimeoutMs) {
+        this.succeededMs > place.sinceMs ? UNAVAILABLE_FRACTION : STALLED_TIMEOUT_COUNT;
+      if (nowMs >= place.sinceMs + timeoutCount * this.context.environment.requestTimeoutMs) {
         wait.end(rejected(queueTimeoutError(call)));
         return true;
       }
@@ -317,6 +319,7 @@ export class CallWindow implements PlaceOwner {
     if (place instanceof CallbackPlace) place.isWaiting = true;
     else if (typeof cause !== 'number') {
       call.isHeldUp = true;
+      this.partitions.endReports(place);
       place.onDecided();
       for (const next of [...this.atHotKeys]) if (this.atHotKeys.delete(next)) this.onReady(next);
     } else if (this.partitions.onStalled(place, cause))
@@ -381,25 +384,37 @@ export class CallWindow implements PlaceOwner {
 
   /** Starts the calls that the end of another one allows. Call this after that one has released its items. */
   advanceAfter(place: Place, isProgress: boolean): void {
-    if (place.stall !== null) {
+    const { stall } = place;
+    this.partitions.endReports(place);
+    if (stall !== null) {
       const { isAdvancing } = this;
       this.isAdvancing = true;
-      const queued = this.partitions.leave(place, isProgress, (next) => this.admit(next));
-      if (queued !== null) this.resumeCallsOf(place.stall);
-      for (const next of queued ?? []) this.onReady(next);
+      if (this.partitions.leave(place, isProgress, (next) => this.admit(next))) this.reopen(stall);
       this.isAdvancing = isAdvancing;
     }
     this.advance();
   }
 
-  /** Gives the running calls of a partition their places back, so that a slow one does not get a further window each time. */
-  private resumeCallsOf(stall: Stall): void {
+  onAvailable(partition: PartitionId): void {
+    const stall = this.partitions.get(partition);
+    if (stall === undefined) return;
+    this.reopen(stall);
+    this.advance();
+  }
+
+  /** Ends a stall. Its running calls take their places back, so that a slow partition does not get a further window each time. */
+  private reopen(stall: Stall): void {
+    const { isAdvancing } = this;
+    const queued = this.partitions.end(stall);
+    this.isAdvancing = true;
     for (let place = this.running.first; place !== null; place = place.next) {
       if (place.stall !== stall) continue;
       place.stall = null;
       if (!place.call.isHeldUp) this.resume(place);
       this.checkPartitions(place);
     }
+    for (const next of queued) this.onReady(next);
+    this.isAdvancing = isAdvancing;
   }
 
   private laneOf({ map, kind }: Call): Lane {
@@ -420,6 +435,7 @@ export class CallWindow implements PlaceOwner {
       context.environment.items.sharedHost?.onBusy();
       await this.time.sleep(CHECK_MS);
       this.recount();
+      for (const stall of this.partitions.unreported()) this.reopen(stall);
       if (this.hasTimedOut) this.failStalled();
       // While no call waits for a place or a lock, the waiting ones show a slow predecessor rather than overload.
       const isFull =
@@ -467,7 +483,7 @@ export class CallWindow implements PlaceOwner {
     const lastMs = this.time.nowMs - STALLED_TIMEOUT_COUNT * requestTimeoutMs;
     const late: Place[] = [];
     for (let place = this.waiting.first; place !== null; place = place.next) {
-      if (Math.max(place.wait!.sinceMs, this.succeededMs) > lastMs) break;
+      if (Math.max(place.sinceMs, this.succeededMs) > lastMs) break;
       if (!place.call.settings.countsWaiting) late.push(place);
     }
     // The newest go first, so that no failure lets a successor start.

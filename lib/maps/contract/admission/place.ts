@@ -2,9 +2,11 @@
 import type { CallOrigin, WaitCause } from '../../../client/call-origin.ts';
 import type { RequestSettings } from '../../../client/request.ts';
 import type { PartitionId } from '../../../core/base/address.ts';
+import type { Deadline } from '../../../core/base/deadlines.ts';
 import type { DelayQueue } from '../../../core/base/delay-queue.ts';
 import type { Latch } from '../../../core/base/latch.ts';
 import { type HostTime, queueMicrotask } from '../../../core/base/time.ts';
+import type { RingletError } from '../../../core/errors.ts';
 import type { Linked } from '../../../core/runtime/request-list.ts';
 import type { Call } from '../order/call.ts';
 
@@ -31,6 +33,7 @@ export interface PlaceOwner {
   /** Identifies the client. */
   readonly client: object;
   onWait(place: Place, cause: WaitCause): void;
+  onAvailable(partition: PartitionId): void;
   /** Gives a call its place back, even if the window is full. */
   resume(place: Place): void;
 }
@@ -45,6 +48,11 @@ export class Place<Own extends Call = Call> implements Linked<Place>, CallOrigin
   state: PlaceState = 'queued';
   /** The wait of a call that is in the queue. */
   wait: QueueWait | null = null;
+  /** The time of the call on the clock of default timeouts, if it is a transaction or has been queued. */
+  sinceMs = 0;
+  /** The end of its explicit timeout, and what it needs to expire while it runs (`call-deadlines.ts`). */
+  deadline: Deadline | null = null;
+  guard: Guard | null = null;
   /** Its share of the window, its position in the order of starts, and its start time. They are set when it starts. */
   weight = 0;
   startRank = 0;
@@ -68,9 +76,25 @@ export class Place<Own extends Call = Call> implements Linked<Place>, CallOrigin
     return this.window.client;
   }
 
+  get hasEnded(): boolean {
+    return this.state === 'ended' || this.guard?.hasExpired === true;
+  }
+
+  /** True if the running call may have written something. */
+  get mayWrite(): boolean {
+    return this.call.isWrite;
+  }
+
+  /** Called when the running call has expired. */
+  onExpired(_error: RingletError): void {}
+
   onWait(cause: WaitCause): void {
     // The report can come from the middle of any request, where no other call may start.
     if (this.state !== 'ended') queueMicrotask(() => this.window.onWait(this, cause));
+  }
+
+  onAvailable(partition: PartitionId): void {
+    queueMicrotask(() => this.window.onAvailable(partition));
   }
 
   onDecided(): void {
@@ -86,6 +110,12 @@ export class CallbackPlace<Own extends Call = Call> extends Place<Own> {
   activity: { readonly runningCount: number } | null = null;
   /** True for a transaction that other writes may be waiting for. */
   hasReservation = false;
+  /** True from the time when a transaction sends a commit with writes, until it begins another attempt. */
+  isCommitting = false;
+  /** The error with which a transaction has expired. It must then neither run its callback nor commit. */
+  expiry: RingletError | null = null;
+  /** Stops the running callback of a transaction. */
+  stop: ((reason: () => RingletError) => void) | null = null;
   /** True from the report of a wait until the callback's calls have ended. */
   isWaiting = false;
   /** True once it has given up its place in the queue of a hot key. The sequencer then limits it until it ends. */
@@ -93,6 +123,15 @@ export class CallbackPlace<Own extends Call = Call> extends Place<Own> {
   /** The start of its current wait in such a queue, and the duration of the earlier ones. */
   queuedSinceMs: number | null = null;
   private pastQueuedMs = 0;
+
+  override get mayWrite(): boolean {
+    return this.isCommitting;
+  }
+
+  override onExpired(error: RingletError): void {
+    this.expiry = error;
+    this.stop?.(() => error);
+  }
 
   /** Returns the time that it has spent in the queues of hot keys. */
   queuedMsOn(time: Pick<HostTime, 'nowMs'>): number {
@@ -120,6 +159,10 @@ export class ListingOrigin implements CallOrigin {
   onWait(cause: WaitCause): void {
     this.place?.onWait(cause);
   }
+
+  onAvailable(partition: PartitionId): void {
+    this.place?.onAvailable(partition);
+  }
 }
 
 /** The calls of a window that depend on one partition without a quorum (`stalled-partitions.ts`). */
@@ -128,16 +171,26 @@ export interface Stall {
   /** The number of running calls with a single item, and the weight of all running calls. */
   singleCount: number;
   weight: number;
+  /** The running calls whose own requests wait for the partition, and the time at which the last one stopped doing so. */
+  readonly reporters: Set<Place>;
+  reportedMs: number;
   /** The calls that have not started, by their ordinals. It may still have calls that have failed. */
   readonly queue: DelayQueue<Place>;
   /** True once one of the running calls has exceeded its default timeout. */
   hasTimedOut: boolean;
 }
 
+/** Lets a running call expire before its requests have ended. */
+interface Guard {
+  /** Settles the promise that the caller has. */
+  readonly settle: (outcome: Promise<never>) => void;
+  /** The value of `Lag.blockedMs` when the call started. */
+  readonly blockedMs: number;
+  hasExpired: boolean;
+}
+
 /** The wait of a call in the queue (`queue-wait.ts`). */
 export interface QueueWait {
-  /** The time of the call, on the clock of default timeouts. */
-  readonly sinceMs: number;
   /** Ends the wait. Without an outcome, the call then starts. */
   end(outcome: Promise<never> | null): void;
 }

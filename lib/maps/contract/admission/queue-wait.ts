@@ -9,7 +9,6 @@ import {
 import { addAbortListener, removeAbortListener } from '../../../core/base/abort-listeners.ts';
 import { bindContext } from '../../../core/base/async-context.ts';
 import { callName } from '../../../core/base/check.ts';
-import type { Deadline, Deadlines } from '../../../core/base/deadlines.ts';
 import { resumeIn, type Scope } from '../../../core/base/steps.ts';
 import type { HostTime } from '../../../core/base/time.ts';
 import { abortError } from '../../../core/errors.ts';
@@ -17,7 +16,6 @@ import type { Place, QueueWait } from './place.ts';
 
 export interface WaitContext {
   readonly time: HostTime;
-  readonly deadlines: Deadlines;
   readonly traceScope: Scope<unknown> | undefined;
   /** Receives the time that each call has waited, and whether it was then rejected. */
   waits: { record(durationMs: number, hasFailed: boolean): void } | null;
@@ -38,36 +36,32 @@ function memoryOf({ call, bytes }: Place): number {
 /** Continues a call whose wait has ended, either with the timeout that remains or with its failure. */
 export type AfterWait = (next: RequestSettings | Promise<never>) => void;
 
-/** The wait also ends if the call's signal is aborted, or if its explicit timeout passes. */
+/** The wait also ends if the call's signal is aborted. */
 export class Wait implements QueueWait {
-  readonly sinceMs: number;
   private readonly calledMs: number;
   private readonly context: WaitContext;
   private readonly place: Place;
   private readonly resume: AfterWait;
-  private readonly onDue: (() => void) | null;
-  private readonly deadline: Deadline | null;
+  private readonly onAbort: (() => void) | null;
 
   /** @param resume Runs in the call's async context. */
   constructor(context: WaitContext, place: Place, resume: AfterWait) {
-    const { time, deadlines, traceScope } = context;
-    const { signal, timeoutMs, countsWaiting } = place.call.settings;
+    const { time, traceScope } = context;
+    const { signal } = place.call.settings;
     const inTrace = traceScope?.getStore() === undefined ? undefined : resumeIn(traceScope);
     this.calledMs = time.nowMs;
-    this.sinceMs = time.lag?.unblockedMs ?? this.calledMs;
     this.context = context;
     this.place = place;
     this.resume = bindContext(inTrace ? (next) => inTrace(() => resume(next)) : resume);
-    this.onDue = countsWaiting || signal !== null ? () => place.wait?.end(null) : null;
-    this.deadline = countsWaiting ? deadlines.add(this.calledMs + timeoutMs, this.onDue!) : null;
-    addAbortListener(signal, this.onDue!);
+    this.onAbort = signal && (() => place.wait?.end(null));
+    addAbortListener(signal, this.onAbort!);
     context.queuedValueBytes += place.bytes;
     context.queuedBytes += memoryOf(place);
   }
 
   end(given: Promise<never> | null): void {
-    const { context, place, deadline } = this;
-    const { call } = place;
+    const { context, place } = this;
+    const { call, deadline } = place;
     const { caller, settings } = call;
     const { signal, meter } = settings;
     const { nowMs } = context.time;
@@ -84,8 +78,7 @@ export class Wait implements QueueWait {
     context.queuedValueBytes -= place.bytes;
     context.queuedBytes -= memoryOf(place);
     context.time.onProgress?.();
-    context.deadlines.cancel(deadline);
-    removeAbortListener(signal, this.onDue!);
+    removeAbortListener(signal, this.onAbort!);
     context.waits?.record(nowMs - this.calledMs, outcome !== null);
     if (meter !== undefined) meter.queuedMs += nowMs - this.calledMs;
     this.resume(

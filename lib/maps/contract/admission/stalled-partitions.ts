@@ -2,21 +2,44 @@
  * One queue for each partition without a quorum. A few calls of such a partition run without a place in the window, and
  * show when it is back. The others wait here, where they cost nothing and their default timeouts have not started.
  *
+ * An outage ends when a request that has waited for the partition succeeds, whatever its call does next. It also counts
+ * as over when no request waits for the partition any more, because the running calls may be waiting for something else.
+ *
  * Invariants:
  *
- * 1. A queue exists only while one of its partition's calls is running. The first of them that succeeds empties it.
+ * 1. A queue exists only while one of its partition's calls is running, and while requests keep reporting the outage.
  * 2. A call with one item waits only behind running calls with one item, because a larger one may be stuck elsewhere.
  */
 import type { PartitionId } from '../../../core/base/address.ts';
 import { DelayQueue } from '../../../core/base/delay-queue.ts';
+import type { HostTime } from '../../../core/base/time.ts';
 import { type Call, Listing } from '../order/call.ts';
 import type { Place, Stall } from './place.ts';
 
 /** This many calls, or calls of this total weight, run for each partition. */
 const RUNNING_COUNT_MAX = 16;
+/** When a request has timed out, the next one reports the outage within this time if that lasts. */
+const UNREPORTED_MS_MAX = 100;
 
 export class StalledPartitions {
   private readonly stalls = new Map<PartitionId, Stall>();
+  private readonly time: Pick<HostTime, 'nowMs'>;
+
+  constructor(time: Pick<HostTime, 'nowMs'>) {
+    this.time = time;
+  }
+
+  get(partition: PartitionId): Stall | undefined {
+    return this.stalls.get(partition);
+  }
+
+  /** Returns the stalls that no request has confirmed recently. */
+  unreported(): Stall[] {
+    const lastMs = this.time.nowMs - UNREPORTED_MS_MAX;
+    return [...this.stalls.values()].filter(
+      ({ reporters, reportedMs }) => reporters.size === 0 && reportedMs <= lastMs,
+    );
+  }
 
   /** Returns a stall on which a call depends, or `null`. */
   of(call: Call): Stall | null {
@@ -31,18 +54,32 @@ export class StalledPartitions {
 
   /** Records that a running call waits for a partition. Returns true if that was not known to be stalled. */
   onStalled(place: Place, partition: PartitionId): boolean {
-    if (this.hasStall(place) || !isShort(place.call)) return false;
     const known = this.stalls.get(partition);
+    if (this.hasStall(place)) {
+      known?.reporters.add(place);
+      return false;
+    }
+    if (!isShort(place.call)) return false;
     const stall = known ?? {
       partition,
       singleCount: 0,
       weight: 0,
+      reporters: new Set<Place>(),
+      reportedMs: 0,
       queue: new DelayQueue(),
       hasTimedOut: false,
     };
     this.stalls.set(partition, stall);
     this.join(place, stall);
+    stall.reporters.add(place);
     return known === undefined;
+  }
+
+  /** Records that a call no longer waits for a partition, because it has ended or waits for something else. */
+  endReports(place: Place): void {
+    if (this.stalls.size === 0) return;
+    for (const stall of this.stalls.values())
+      if (stall.reporters.delete(place)) stall.reportedMs = this.time.nowMs;
   }
 
   hasStall({ stall }: Place): boolean {
@@ -61,12 +98,12 @@ export class StalledPartitions {
   }
 
   /**
-   * Removes a call that has ended. If that ends the stall, it returns the calls of the queue, and otherwise `null`.
+   * Removes a call that has ended. Returns true if its stall must {@link end}.
    *
    * @param start Starts or fails a call in the place of one that has failed.
    */
-  leave(place: Place, isProgress: boolean, start: (next: Place) => void): Place[] | null {
-    if (!this.hasStall(place)) return null;
+  leave(place: Place, isProgress: boolean, start: (next: Place) => void): boolean {
+    if (!this.hasStall(place)) return false;
     const stall = place.stall!;
     const { queue } = stall;
     stall.weight -= place.weight;
@@ -75,7 +112,12 @@ export class StalledPartitions {
       const next = queue.pop();
       if (next.wait !== null) start(next);
     }
-    if (!isProgress && stall.weight > 0) return null;
+    return isProgress || stall.weight === 0;
+  }
+
+  /** Reopens a partition, and returns the calls of its queue. */
+  end(stall: Stall): Place[] {
+    const { queue } = stall;
     if (this.stalls.get(stall.partition) === stall) this.stalls.delete(stall.partition);
     return Array.from({ length: queue.size }, () => queue.pop());
   }

@@ -26,7 +26,10 @@ export interface WindowEnvironment {
     readonly slowDiskMs?: number;
     readonly log?: RequestLog | null;
   };
-  readonly items: { readonly sharedHost?: SharedHost | undefined };
+  readonly items: {
+    readonly sharedHost?: SharedHost | undefined;
+    readonly pollHost?: (() => boolean) | undefined;
+  };
 }
 
 export interface WindowOptions {
