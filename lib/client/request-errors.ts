@@ -114,7 +114,12 @@ export function queueFullError(
   { caller }: Pick<FailedRequest, 'caller'>,
   pendingCount: number,
 ): RingletError {
-  const problem = `${callName(caller)}: the client's request queue is full, with ${pendingCount} requests pending (\`limits.clientHeldCountMax\`, \`limits.clientHeldBytesMax\`, \`limits.memoryBytesMax\`)`;
+  const problem = `${callName(caller)}: the client's request queue is full, with ${pendingCount} requests pending (\`limits.clientHeldCountMax\`, \`limits.clientHeldBytesMax\`)`;
+  return new RingletError('RINGLET_OVERLOADED', problem, { advice: BACKPRESSURE_ADVICE });
+}
+
+export function budgetError(caller: string): RingletError {
+  const problem = `${callName(caller)}: the client's request queue is full, because its unfinished calls have reached their share of \`limits.memoryBytesMax\``;
   return new RingletError('RINGLET_OVERLOADED', problem, { advice: BACKPRESSURE_ADVICE });
 }
 

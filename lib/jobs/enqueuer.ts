@@ -10,6 +10,7 @@
  * back its jobs until all are written.
  */
 
+import { countValue } from '../core/base/call-budget.ts';
 import { checkBoolean, checkNumber, show } from '../core/base/check.ts';
 import { json } from '../core/base/json.ts';
 import { queueMicrotask } from '../core/base/time.ts';
@@ -137,6 +138,8 @@ export class Enqueuer<Task> {
       const advice = 'Store the data in a map, and put only its key in the task.';
       throw new RingletError('RINGLET_VALUE_TOO_LARGE', problem, { advice });
     }
+    // The decoded copy takes more memory than the encoded job, which has already been counted.
+    countValue(bytes.length);
     return { job: codec.decode(bytes) as Job<Task>, byteCount: bytes.length };
   }
 

@@ -14,6 +14,8 @@
  * 4. After an indefinite error, the writer continues under a new name. The in-doubt total then
  *    counts if and only if it was stored, regardless of later increments.
  */
+import { type CallBudget, limitCalls } from '../../core/base/call-budget.ts';
+import { COUNTER_CALL_SIZES } from '../../core/base/call-sizes.ts';
 import { checkInteger, readOptions } from '../../core/base/check.ts';
 import type { Codec } from '../../core/base/codec.ts';
 import { inspect } from '../../core/base/console.ts';
@@ -23,7 +25,7 @@ import { checkTimeout } from '../../core/config/durations.ts';
 import type { Given } from '../../core/config/option-group.ts';
 import type { Replication } from '../../core/config/replication.ts';
 import { isRingletError, RingletError, typeName } from '../../core/errors.ts';
-import { type Bucket, clockOfBucket } from './bucket.ts';
+import { type Bucket, clockOfBucket, takeBudgetOf } from './bucket.ts';
 import { guardWrites } from './nested-writes.ts';
 import type { BucketOptions } from './options.ts';
 
@@ -119,12 +121,14 @@ function sumOf(count: Count): number {
 export class Counters {
   private readonly bucket: Bucket<Count>;
   private readonly request: { readonly timeoutMs?: number };
+  private readonly budget: CallBudget | undefined;
   /** The writer of each counter by key, with the least recently used first. */
   private readonly writers = new Map<string, CounterWriter>();
 
   static {
     yieldBetweenCalls(Counters.prototype, ['get', 'add'], ({ bucket }) => clockOfBucket(bucket));
     guardWrites(Counters.prototype, 'counters', ['add']);
+    limitCalls(Counters.prototype, COUNTER_CALL_SIZES, (counters) => counters.budget);
   }
 
   /**
@@ -140,6 +144,7 @@ export class Counters {
     this.request =
       timeoutMs === undefined ? {} : { timeoutMs: checkTimeout('timeoutMs', timeoutMs) };
     this.bucket = source.bucket(name, { codec, replication, resolve: mergeCounts });
+    this.budget = takeBudgetOf(this.bucket);
   }
 
   /**

@@ -2,6 +2,7 @@
  * The record keys of a bucket, which are the application's keys prefixed with the bucket's name.
  * `lib/maps/api/format/map-format.ts` has the format for maps.
  */
+
 import {
   bucketPrefix,
   mapPrefix,
@@ -11,6 +12,7 @@ import {
   splitRecordKey,
 } from '../../core/base/address.ts';
 import { binaryStringOf } from '../../core/base/bytes.ts';
+import { countKey } from '../../core/base/call-budget.ts';
 import { invalidOption } from '../../core/base/check.ts';
 import { hashKey, type KeyHash } from '../../core/base/hash.ts';
 import { binaryKey, type Key, publicKey } from '../../core/base/key.ts';
@@ -67,6 +69,7 @@ export class BucketFormat {
   locate(key: Key): Located {
     const { limits, ring } = this.environment;
     const full = recordKey(this.prefix, binaryKey(key, limits.keyBytesMax));
+    countKey(full.length);
     return new Located(key, full, partitionOf(ring, full), ring);
   }
 

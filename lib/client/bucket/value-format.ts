@@ -1,7 +1,9 @@
 /**
  * Encodes and decodes the values of a bucket or map with its codec, and enforces the size limit.
  */
+
 import { isBytes } from '../../core/base/bytes.ts';
+import { countValue } from '../../core/base/call-budget.ts';
 import { invalidOption, show } from '../../core/base/check.ts';
 import {
   type BoundedEncode,
@@ -70,6 +72,7 @@ export class ValueFormat<T> {
       });
     }
     if (encoded.length > valueBytesMax) throw valueTooLarge(encoded.length, valueBytesMax);
+    countValue(encoded.length);
     return boundedEncode === null ? copyPadded(encoded) : encoded;
   }
 

@@ -333,7 +333,7 @@ test('slow disks get a larger window', async (t) => {
 });
 
 test('the memory budget bounds the queued writes and reads together', async (t) => {
-  const memoryBytesMax = 4 * 1024 * 1024;
+  const memoryBytesMax = 10 * 1024 * 1024;
   const { numbers, run } = openTuned({ memoryBytesMax, clientRunningCountMax: 8 });
   await run(async () => {
     const codesOf = async (calls: Promise<unknown>[]) =>

@@ -9,6 +9,7 @@
  */
 
 import type { RequestSettings } from '../../../client/client.ts';
+import type { CallBudget } from '../../../core/base/call-budget.ts';
 import { checkFunction, noOptions, readOptions } from '../../../core/base/check.ts';
 import type { Codec } from '../../../core/base/codec.ts';
 import { json } from '../../../core/base/json.ts';
@@ -74,6 +75,11 @@ export class MapParts<T> {
     // A failure to declare the indexes is ignored here, because the first write retries the
     // declaration and reports the error.
     this.indexes.ensureDefined(this.reads.settingsOf(noOptions)).catch(() => {});
+  }
+
+  /** The calls of a job queue's own map are steps of the queue's calls, which have been counted. */
+  get budget(): CallBudget | undefined {
+    return this.isOpenedByQueue ? undefined : this.environment.items.admission?.budget;
   }
 
   get indexes(): MapIndexes {

@@ -10,6 +10,8 @@
 
 import { guardWrites } from '../../../client/bucket/nested-writes.ts';
 import type { Page, PageOptions } from '../../../client/bucket/page.ts';
+import { limitCalls } from '../../../core/base/call-budget.ts';
+import { MAP_CALL_SIZES } from '../../../core/base/call-sizes.ts';
 import { checkBoolean, noOptions, readOptions } from '../../../core/base/check.ts';
 import { inspect } from '../../../core/base/console.ts';
 import type { ItemKey, MapKey } from '../../../core/base/key.ts';
@@ -152,6 +154,7 @@ export class ClusterMap<
     trackCalls(ClusterMap.prototype, long, (map) => map.parts.environment.items.admission?.tracked);
     yieldBetweenCalls(ClusterMap.prototype, [...reads, ...iterators, ...writes], timeOf);
     guardWrites(ClusterMap.prototype, 'map', writes);
+    limitCalls(ClusterMap.prototype, MAP_CALL_SIZES, ({ parts }) => parts.budget);
     partsOf = (map) => map.parts;
   }
 

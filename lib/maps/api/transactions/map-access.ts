@@ -4,6 +4,8 @@
  */
 
 import { startWrite } from '../../../client/bucket/nested-writes.ts';
+import { limitCalls } from '../../../core/base/call-budget.ts';
+import { STORE_CALL_SIZES } from '../../../core/base/call-sizes.ts';
 import type { ItemKey, MapKey, TupleKey } from '../../../core/base/key.ts';
 import { withYield } from '../../../core/base/yielding-calls.ts';
 import type { KeyPartType } from '../../contract/format/key-type.ts';
@@ -14,7 +16,7 @@ import type {
   MapOptions,
   TransactionOptions,
 } from '../options/options.ts';
-import { ClusterMap } from '../public/cluster-map.ts';
+import { ClusterMap, partsOf } from '../public/cluster-map.ts';
 import { runSnapshot, type SnapshotOptions } from './run-snapshot.ts';
 import { type InteractiveTransactionOptions, runTransaction } from './run-transaction.ts';
 import {
@@ -60,6 +62,14 @@ export abstract class MapAccess {
   protected abstract readonly mapEnvironment: StoreEnvironment;
   /** Internal. Receives the name of each map that is opened. */
   protected onMapOpened?(name: string): void;
+
+  static {
+    limitCalls(MapAccess.prototype, STORE_CALL_SIZES, ({ mapEnvironment }, [items]) =>
+      Array.isArray(items) && items.every(isItemOfQueue)
+        ? undefined
+        : mapEnvironment.items.admission?.budget,
+    );
+  }
 
   // All overloads have the type parameter `K`, so that an application's own function with a single
   // signature, such as a wrapper of `map`, is assignable to them.
@@ -340,4 +350,9 @@ export abstract class MapAccess {
       );
     return change === undefined ? start() : startWrite('transaction()', start);
   }
+}
+
+/** A job queue's transactions are steps of its own calls, which have been counted. */
+function isItemOfQueue(item: unknown): boolean {
+  return Array.isArray(item) && item[0] instanceof ClusterMap && partsOf(item[0]).isOpenedByQueue;
 }

@@ -11,10 +11,11 @@
 import { rejected } from '../../../client/bucket/requests.ts';
 import type { CallOrigin } from '../../../client/call-origin.ts';
 import type { RequestSettings } from '../../../client/request.ts';
-import { queueFullError } from '../../../client/request-errors.ts';
+import { budgetError, queueFullError } from '../../../client/request-errors.ts';
 import { addAbortListener, removeAbortListener } from '../../../core/base/abort-listeners.ts';
 import { splitRecordKey } from '../../../core/base/address.ts';
 import type { Batches } from '../../../core/base/batches.ts';
+import { CallBudget, REJECTIONS_PER_YIELD } from '../../../core/base/call-budget.ts';
 import { Deadlines } from '../../../core/base/deadlines.ts';
 import { Barrier, Latch } from '../../../core/base/latch.ts';
 import type { Scope } from '../../../core/base/steps.ts';
@@ -22,7 +23,7 @@ import type { HostTime } from '../../../core/base/time.ts';
 import { TrackedCalls } from '../../../core/base/tracked-calls.ts';
 import { isTransient } from '../../../core/base/transient.ts';
 import { skipYield } from '../../../core/base/yielding-calls.ts';
-import { defaultLimits } from '../../../core/config/limits.ts';
+import { defaultLimits, hasSmallBudget } from '../../../core/config/limits.ts';
 import { isRingletError } from '../../../core/errors.ts';
 import type { ItemLocation } from '../format/item.ts';
 import {
@@ -55,11 +56,8 @@ export type TransactionPlace = CallbackPlace<TransactionCall>;
 
 /** With fewer running callbacks than this, they do not yield to the event loop. */
 const PACED_COUNT_MIN = 8;
-/**
- * Only one in this many rejected calls yields to the event loop, which still keeps a retry loop from starving it. If all
- * did, they would stay in memory for a whole iteration, and collecting them would take half of the CPU time.
- */
-const REJECTIONS_PER_YIELD = 64;
+/** Unfinished calls can take this fraction of a small memory budget, whose heap also holds the caches and the application. */
+const SMALL_BUDGET_FRACTION = 1 / 2;
 /** Writes can overtake queued snapshots up to this fraction of the memory budget, which is a quarter of the history. */
 const WRITTEN_FRACTION_MAX = 1 / 64;
 
@@ -70,9 +68,10 @@ export class Admission implements WaitContext {
   readonly order: CallOrder = new CallOrder();
   /** The calls that have several steps, or that do not pass through here. */
   readonly tracked: TrackedCalls = new TrackedCalls();
+  /** The public methods count their calls here, before those arrive. */
+  readonly budget: CallBudget;
   waits: WaitContext['waits'] = null;
   queuedValueBytes = 0;
-  queuedBytes = 0;
   isClosed = false;
   private readonly options: AdmissionOptions;
   private readonly writes: CallWindow;
@@ -93,6 +92,13 @@ export class Admission implements WaitContext {
     this.time = options.time;
     this.traceScope = options.traceScope;
     this.deadlines = new Deadlines(options.time);
+    const { limits, time } = options;
+    this.budget = new CallBudget({
+      bytesMax: (hasSmallBudget(limits) ? SMALL_BUDGET_FRACTION : 1) * limits.memoryBytesMax,
+      time,
+      errorOf: budgetError,
+      onRejected: () => this.waits?.record(0, true),
+    });
     const half = { fraction: 1 / 2, sizeMax: Number.POSITIVE_INFINITY };
     const sizeMax = options.limits.clientSentCountMax;
     this.writes = new CallWindow(context, { fraction: 1, sizeMax, awaitsDisks: true });
@@ -372,26 +378,15 @@ export class Admission implements WaitContext {
   /** Returns the outcome of a call for which the queue has no room, and otherwise `null`. */
   private refuse(window: CallWindow, { call, bytes }: Place): Promise<never> | null {
     const { caller } = call;
-    const {
-      clientCountMax,
-      clientSentCountMax,
-      clientHeldCountMax,
-      clientHeldBytesMax,
-      memoryBytesMax,
-    } = this.options.limits;
+    const { clientCountMax, clientSentCountMax, clientHeldCountMax, clientHeldBytesMax } =
+      this.options.limits;
     // Other calls, such as the writes of one key, need not send a request each.
     const countMax =
       call.isWrite && this.order.isFree(call.items.slice(0, 1))
         ? Math.min(clientCountMax, clientSentCountMax + clientHeldCountMax)
         : Math.max(clientCountMax, defaultLimits.clientCountMax);
     const count = window.waiting.count + window.running.count;
-    // A call that has begun is not rejected for the memory of others, because its work would be lost.
-    const hasMemory = this.queuedBytes < memoryBytesMax || call.settings.priority !== undefined;
-    if (
-      count < countMax &&
-      hasMemory &&
-      (bytes === 0 || this.queuedValueBytes <= clientHeldBytesMax)
-    ) {
+    if (count < countMax && (bytes === 0 || this.queuedValueBytes <= clientHeldBytesMax)) {
       this.full = null;
       return this.counted(window.shed(call));
     }

@@ -19,18 +19,9 @@ export interface WaitContext {
   readonly traceScope: Scope<unknown> | undefined;
   /** Receives the time that each call has waited, and whether it was then rejected. */
   waits: { record(durationMs: number, hasFailed: boolean): void } | null;
-  /** The size of the values of the queued calls, and the approximate memory of those calls with their values. */
+  /** The size of the values of the queued calls. */
   queuedValueBytes: number;
-  queuedBytes: number;
   isClosed: boolean;
-}
-
-/** The approximate memory of a queued call, and of each of its items without the value. */
-const CALL_BYTES = 2048;
-const ITEM_BYTES = 256;
-
-function memoryOf({ call, bytes }: Place): number {
-  return CALL_BYTES + ITEM_BYTES * call.items.length + bytes;
 }
 
 /** Continues a call whose wait has ended, either with the timeout that remains or with its failure. */
@@ -56,7 +47,6 @@ export class Wait implements QueueWait {
     this.onAbort = signal && (() => place.wait?.end(null));
     addAbortListener(signal, this.onAbort!);
     context.queuedValueBytes += place.bytes;
-    context.queuedBytes += memoryOf(place);
   }
 
   end(given: Promise<never> | null): void {
@@ -76,7 +66,6 @@ export class Wait implements QueueWait {
       );
     place.wait = null;
     context.queuedValueBytes -= place.bytes;
-    context.queuedBytes -= memoryOf(place);
     context.time.onProgress?.();
     removeAbortListener(signal, this.onAbort!);
     context.waits?.record(nowMs - this.calledMs, outcome !== null);

@@ -1,0 +1,187 @@
+/**
+ * Bounds the memory of one client's unfinished calls, wherever they wait. The check wraps the public methods, because a
+ * call that is rejected after it has been prepared would stay in memory until the application's burst has ended.
+ *
+ * Each method declares the heap that a queued call keeps alive (`test/threads/programs/call-memory.test.ts` measures it), and its
+ * keys and values add to that. Counting a call until it settles takes another promise. While only a few calls are
+ * unfinished, the budget therefore counts only large calls and a sample of the others, which reveals a backlog.
+ *
+ * Invariant: a call is rejected only before it has started, so it has no effect.
+ */
+import type { RingletError } from '../errors.ts';
+import { type Clock, withYield } from './yielding-calls.ts';
+
+/** The heap of a queued call with all of its options, without the contents of its keys and values. */
+export interface CallSize {
+  readonly bytes: number;
+  /** The size for each key, and the number of keys that take more than {@link KEY_BYTES}. */
+  readonly keyBytes?: number;
+  readonly keyCountMax?: number;
+  /** True if the method returns an async generator. Only its first step waits in a queue. */
+  readonly isListing?: boolean;
+  /** True if the call waits for the application's other calls, as that of a job's result does. */
+  readonly awaitsOthers?: boolean;
+}
+
+interface CallBudgetOptions {
+  readonly bytesMax: number;
+  readonly time: Clock;
+  readonly errorOf: (caller: string) => RingletError;
+  readonly onRejected: () => void;
+}
+
+type Method<Target> = (this: Target, ...args: unknown[]) => unknown;
+
+const KEY_BYTES = 300;
+/** The interval is a prime, so that a loop with several kinds of calls has samples of each. */
+const SAMPLE_INTERVAL = 61;
+/** This many unfinished samples mean a backlog, during which every call counts. */
+const BACKLOG_SAMPLE_COUNT = 8;
+const LARGE_BYTES = 16 * 1024;
+/** One call above this fraction of the limit does not count, or a large import would make all other calls fail. */
+const OVERSIZED_FRACTION = 1 / 4;
+/** The calls that wait for others leave the rest of the limit to those. */
+const AWAITING_FRACTION_MAX = 7 / 8;
+/**
+ * Only one in this many rejected calls yields to the event loop, which still keeps a retry loop from starving it. If all
+ * did, they would stay in memory for a whole iteration, and collecting them would take half of the CPU time.
+ */
+export const REJECTIONS_PER_YIELD = 64;
+
+/** The totals of this thread. Their growth while a method runs is the part of its call. */
+const totals = { keyCount: 0, bytes: 0 };
+
+/** Adds a key to the size of the call that is starting. The call keeps it in two encodings. */
+export function countKey(length: number): void {
+  totals.keyCount++;
+  totals.bytes += 2 * length;
+}
+
+/** Adds a value to the size of the call that is starting. */
+export function countValue(bytes: number): void {
+  totals.bytes += bytes;
+}
+
+export class CallBudget {
+  usedBytes = 0;
+  private readonly options: CallBudgetOptions;
+  private untilSampleCount = SAMPLE_INTERVAL;
+  private sampleCount = 0;
+  private hasOversized = false;
+  private rejectedCount = 0;
+  /** The rejected calls of one burst share an error for each method, because an error takes several KiB. */
+  private readonly rejections = new Map<string, Promise<never>>();
+
+  constructor(options: CallBudgetOptions) {
+    this.options = options;
+  }
+
+  private isFullFor({ awaitsOthers = false }: CallSize): boolean {
+    return this.usedBytes >= (awaitsOthers ? AWAITING_FRACTION_MAX : 1) * this.options.bytesMax;
+  }
+
+  /** Calls a method that returns a promise, unless the budget is used up. */
+  run<Target>(
+    caller: string,
+    size: CallSize,
+    method: Method<Target>,
+    target: Target,
+    args: unknown[],
+  ): Promise<unknown> {
+    if (this.isFullFor(size)) return this.reject(caller);
+    const { keyCount: earlierCount, bytes: earlierBytes } = totals;
+    const call = method.apply(target, args) as Promise<unknown>;
+    const bytes = bytesOf(size, totals.keyCount - earlierCount) + totals.bytes - earlierBytes;
+    const isSample = --this.untilSampleCount === 0;
+    if (isSample) this.untilSampleCount = SAMPLE_INTERVAL;
+    const isCounted = isSample || bytes >= LARGE_BYTES || this.sampleCount >= BACKLOG_SAMPLE_COUNT;
+    return isCounted ? this.count(call, bytes, isSample) : call;
+  }
+
+  /** Works like {@link run} for a method that returns an async generator. */
+  list<Target>(
+    caller: string,
+    size: CallSize,
+    method: Method<Target>,
+    target: Target,
+    args: unknown[],
+  ): AsyncIterator<unknown> {
+    if (this.isFullFor(size)) return rejectedListing(() => this.reject(caller));
+    const listing = method.apply(target, args) as AsyncIterator<unknown>;
+    const { next } = listing;
+    listing.next = () => {
+      listing.next = next;
+      return this.run(caller, size, () => listing.next(), listing, []) as ReturnType<typeof next>;
+    };
+    return listing;
+  }
+
+  private count(call: Promise<unknown>, size: number, isSample: boolean): Promise<unknown> {
+    const isOversized = !this.hasOversized && size > OVERSIZED_FRACTION * this.options.bytesMax;
+    const bytes = isOversized ? 0 : size;
+    this.hasOversized ||= isOversized;
+    this.usedBytes += bytes;
+    this.sampleCount += Number(isSample);
+    const release = (): void => {
+      if (isOversized) this.hasOversized = false;
+      this.usedBytes -= bytes;
+      this.sampleCount -= Number(isSample);
+      if (this.rejections.size > 0) this.rejections.clear();
+    };
+    return call.then(
+      (result) => {
+        release();
+        return result;
+      },
+      (error) => {
+        release();
+        throw error;
+      },
+    );
+  }
+
+  private reject(caller: string): Promise<never> {
+    const { time, errorOf, onRejected } = this.options;
+    const { rejections } = this;
+    onRejected();
+    if (!rejections.has(caller)) rejections.set(caller, Promise.reject(errorOf(caller)));
+    // Each call has its own promise, so that an ignored rejection is reported.
+    const rejection = rejections.get(caller)!.then();
+    return ++this.rejectedCount % REJECTIONS_PER_YIELD === 0
+      ? withYield(time, rejection)
+      : rejection;
+  }
+}
+
+function bytesOf({ bytes, keyBytes = KEY_BYTES, keyCountMax }: CallSize, keyCount: number): number {
+  const largeCount = Math.min(keyCount, keyCountMax ?? keyCount);
+  return bytes + keyBytes * largeCount + KEY_BYTES * (keyCount - largeCount);
+}
+
+async function* rejectedListing(reject: () => Promise<never>): AsyncGenerator<never, void, void> {
+  yield await reject();
+}
+
+/**
+ * Wraps the methods of a class. Call it after their other wrappers, so that a rejected call runs none of those.
+ *
+ * @param budgetOf Returns `undefined` for a call that is part of another one, which has already been counted.
+ */
+export function limitCalls<Target>(
+  prototype: Target,
+  sizes: Readonly<Partial<Record<keyof Target & string, CallSize>>>,
+  budgetOf: (target: Target, args: readonly unknown[]) => CallBudget | undefined,
+): void {
+  for (const [name, size] of Object.entries(sizes) as [keyof Target & string, CallSize][]) {
+    const method = prototype[name] as Method<Target>;
+    const limited: Method<Target> = function (...args) {
+      const budget = budgetOf(this, args);
+      if (budget === undefined) return method.apply(this, args);
+      return size.isListing === true
+        ? budget.list(name, size, method, this, args)
+        : budget.run(name, size, method, this, args);
+    };
+    Object.defineProperties(limited, { name: { value: name }, length: { value: method.length } });
+    Object.defineProperty(prototype, name, { value: limited, writable: true, configurable: true });
+  }
+}

@@ -1,0 +1,54 @@
+/** Prints the heap that each kind of queued call keeps alive, and the size for which the budget counts it. It needs `--expose-gc`. */
+import { setImmediate } from 'node:timers/promises';
+import { Cluster } from '../../../lib/index.ts';
+import { budgetOf } from '../../../lib/maps/api/internal.ts';
+import { queuedCallsOf } from './queued-calls.ts';
+
+const CALL_COUNT = 500;
+const WARM_UP_COUNT = 50;
+
+type Call = (id: number) => Promise<unknown>;
+
+const ignore = () => {};
+let lastId = 0;
+
+async function start(call: Call, count: number): Promise<void> {
+  for (let left = count; left > 0; left--) call(++lastId).catch(ignore);
+  await setImmediate();
+}
+
+function heapBytes(): number {
+  globalThis.gc!();
+  return process.memoryUsage().heapUsed;
+}
+
+/** The calls stay queued, because the nodes are paused. */
+async function openPaused(): Promise<Cluster> {
+  const cluster = await Cluster.open({
+    ...{ nodes: 3, threads: 0, durability: 'memory', warmUpMs: 0, requestTimeoutMs: 600_000 },
+    limits: { clientRunningCountMax: 2, clientSentCountMax: 8 },
+  });
+  await cluster.map('indexed', { indexes: { byId: 'id' } }).count({ index: 'byId' });
+  for (const id of cluster.nodeIds) await cluster.node(id).pause();
+  return cluster;
+}
+
+const sizes: Record<string, { measured: number; counted: number }> = {};
+for (let at = 0; ; at++) {
+  const cluster = await openPaused();
+  const calls = queuedCallsOf(cluster);
+  const [kind, call] = Object.entries(calls)[at] ?? [];
+  if (kind === undefined) break;
+  const budget = budgetOf(cluster.map('plain'))!;
+  // These calls fill the windows, and make the budget count every call.
+  await start(calls['bucket get']!, CALL_COUNT);
+  await start(call!, WARM_UP_COUNT);
+  const [earlierHeap, earlierUsed] = [heapBytes(), budget.usedBytes];
+  await start(call!, CALL_COUNT);
+  sizes[kind] = {
+    measured: Math.round((heapBytes() - earlierHeap) / CALL_COUNT),
+    counted: Math.round((budget.usedBytes - earlierUsed) / CALL_COUNT),
+  };
+  await cluster.close();
+}
+process.stdout.write(JSON.stringify(sizes), () => process.exit(0));
