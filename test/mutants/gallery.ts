@@ -13,6 +13,7 @@ import { availabilityMutants } from './gallery/availability.ts';
 import { benchmarkMutants } from './gallery/benchmarks.ts';
 import { bulkMutants } from './gallery/bulk.ts';
 import { cacheMutants } from './gallery/caches.ts';
+import { callMutants } from './gallery/calls.ts';
 import { codecMutants } from './gallery/codecs.ts';
 import { comparisonMutants } from './gallery/comparisons.ts';
 import { cursorMutants } from './gallery/cursors.ts';
@@ -139,4 +140,5 @@ export const gallery: readonly Mutant[] = [
   ...slipMutants,
   ...hostMutants,
   ...realHostMutants,
+  ...callMutants,
 ].map(withoutAssertions);

@@ -20,7 +20,7 @@ export const waitingMutants: readonly Mutant[] = [
     'frozen: sets" of size 600',
     [
       stalled,
-      "request.settings.origin?.onWait(isTypical(request) ? partitionOf(request) : 'other');",
+      "request.settings.origin?.onWait(request.hasReportedOutage ? partitionOf(request) : 'other');",
     ],
   ),
   bystanders(
@@ -67,7 +67,7 @@ export const waitingMutants: readonly Mutant[] = [
     'waiting-commit-overtakes-parked',
     'a commit overtakes a write that waits for a reservation',
     'reservation of another key',
-    [admission, 'start({ ...own, followsWrites })', 'start(own)'],
+    [admission, 'start(followsWrites ? { ...own, followsWrites } : own)', 'start(own)'],
   ),
   ownItems(
     'waiting-get-many-holds-keys',
@@ -196,9 +196,8 @@ export const waitingMutants: readonly Mutant[] = [
     'return false;',
   ]),
   ownItems('waiting-ignores-memory', 'queued calls exceed the memory budget', 'memory budget', [
-    admission,
-    'this.queuedBytes < memoryBytesMax',
-    'true',
+    'lib/core/base/call-budget.ts',
+    'if (this.isFullFor(size)) return this.reject(caller);',
   ]),
   overload(
     'waiting-overload-omits-blocked-time',

@@ -1,0 +1,108 @@
+/** Mutants of the deadlines of calls, of the end of an outage, and of the memory budget of queued calls. */
+import { detectedIn, type Mutant } from '../mutant.ts';
+
+const deadlines = 'lib/maps/contract/admission/call-deadlines.ts';
+const admission = 'lib/maps/contract/admission/admission.ts';
+const sharedItems = 'workers/shared/shared-items.ts';
+const remoteItems = 'workers/transport/remote-items.ts';
+const budget = 'lib/core/base/call-budget.ts';
+const onHost = detectedIn('sim/deadlines');
+const inAdmission = detectedIn('unit/map/call-deadlines');
+const inBudget = detectedIn('unit/base/call-budget');
+const inProgram = detectedIn('threads/programs/call-memory');
+
+export const callMutants: readonly Mutant[] = [
+  onHost(
+    'running-call-ignores-its-deadline',
+    'a transaction that waits for a reservation outlasts its explicit timeout',
+    'at a hot key with an explicit timeout',
+    [deadlines, 'if (!hasOneDeadline(place.call)) this.remove(place);', 'this.remove(place);'],
+  ),
+  onHost(
+    'silent-host-is-awaited',
+    'a call with the default timeout waits for as long as the host is frozen',
+    'at a hot key with the default timeout',
+    [deadlines, 'items.pollHost!() ? 0 : this.silentCount + 1', '0'],
+  ),
+  onHost(
+    'missing-host-counts-as-responsive',
+    'during a failover, each window of a burst needs its own timeout',
+    'although no host takes over',
+    [sharedItems, 'items !== null && (items.pollHost?.() ?? true)', 'items?.pollHost?.() ?? true'],
+  ),
+  onHost(
+    'quiet-host-is-not-asked',
+    'a host that has nothing to send counts as frozen',
+    'a sign of life',
+    [remoteItems, 'if (!hasHeardHost && !this.isPinging)', 'if (false)'],
+  ),
+  onHost(
+    'failover-restarts-the-timeout',
+    'a request that has waited for the next host gets its whole timeout again',
+    'the wait for the next host',
+    [sharedItems, '          left = remaining();\n'],
+  ),
+  onHost(
+    'job-calls-time-out-in-turn',
+    'each of the calls on one job waits for its own timeout',
+    'the calls on one job',
+    ['lib/jobs/job-order.ts', 'if (stall) {', 'if (false) {'],
+  ),
+  inAdmission(
+    'expired-write-is-definite',
+    'a running write expires with a definite error',
+    'a running write expires',
+    [deadlines, 'wait !== null || !place.mayWrite', 'true'],
+  ),
+  inAdmission(
+    'expired-commit-is-definite',
+    'a transaction expires with a definite error although it has sent its commit',
+    'has sent its commit',
+    [admission, 'transaction.isCommitting = used.written.length > 0;'],
+  ),
+  inAdmission(
+    'expired-transaction-commits',
+    'a transaction commits after its caller has got a definite error',
+    'does not commit',
+    [admission, 'if (transaction.expiry !== null) return Promise.reject(transaction.expiry);'],
+  ),
+  onHost(
+    'unreported-outage-lasts',
+    'a partition stays closed while its running calls wait for something else',
+    'its outage have timed out',
+    [
+      'lib/maps/contract/admission/call-window.ts',
+      'for (const stall of this.partitions.unreported()) this.reopen(stall);',
+    ],
+  ),
+  onHost(
+    'end-of-outage-is-not-reported',
+    'a partition stays closed although a request that has waited for it has succeeded',
+    'go on to wait for another partition',
+    ['lib/client/stalled-requests.ts', 'if (request.hasReportedOutage)', 'if (false)'],
+  ),
+  inBudget(
+    'budget-ignores-values',
+    'the values of queued calls do not count toward the budget',
+    'large values',
+    [budget, ' + totals.bytes - earlierBytes'],
+  ),
+  inBudget(
+    'oversized-call-fills-the-budget',
+    'one large import makes all other calls fail',
+    'one oversized call',
+    [budget, 'isOversized ? 0 : size', 'size'],
+  ),
+  inBudget(
+    'waiters-fill-the-budget',
+    'the calls that wait for jobs leave no room for the calls of the handlers',
+    'leave room for those',
+    [budget, 'awaitsOthers ? AWAITING_FRACTION_MAX : 1', '1'],
+  ),
+  inProgram(
+    'job-steps-are-rejected',
+    'a job that was accepted is rejected when its batch is written',
+    'not rejected in a later step',
+    ['lib/maps/api/calls/map-parts.ts', 'this.isOpenedByQueue ? undefined : '],
+  ),
+];
