@@ -57,7 +57,7 @@ for (const [name, timeoutMs] of [
 test.serial('a queued burst ends although no host takes over', (t) =>
   check(
     t,
-    { freeze: 'closing host', delayMs: 1, bursts: [{ kind: 'set', count: 40, startMs: 100 }] },
+    { freeze: 'starting host', delayMs: 1, bursts: [{ kind: 'set', count: 40, startMs: 100 }] },
     { clientRunningCountMax: 2 },
   ),
 );

@@ -28,6 +28,9 @@ export const STORE_CALL_SIZES: Sizes<string> = {
   snapshot: { bytes: 4300 },
 };
 
+/** The size of `maps()` and `buckets()`. */
+export const NAMES_CALL_SIZE: CallSize = { bytes: 10_000 };
+
 export const BUCKET_CALL_SIZES: Sizes<string> = {
   ...sizeFor({ bytes: 2800 }, 'get', 'has', 'put'),
   ...sizeFor({ bytes: 5700 }, 'set', 'update', 'delete'),

@@ -3,6 +3,7 @@
  * kinds of calls, and the host freezes among them for longer than any timeout. Once it has resumed, no write whose
  * error was definite may be stored.
  */
+import { Counters } from '../../../lib/client/bucket/counters.ts';
 import { json } from '../../../lib/core/base/json.ts';
 import type { Prng } from '../../../lib/core/base/prng.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
@@ -16,10 +17,16 @@ import { type CallTargets, HOT_KEY, type Row, TIMED_CALLS } from './timed-calls.
 
 export const DEADLINE_CHECKER = 'I38 deadlines';
 
-export const FREEZES = ['host', 'host of a thread', 'successor', 'closing host'] as const;
+export const FREEZES = [
+  'host',
+  'host of a thread',
+  'successor',
+  'starting host',
+  'closing host',
+] as const;
 
 export interface DeadlineScenario {
-  /** The process that freezes. A successor does so when it has taken over from a host that was killed. */
+  /** The process that freezes. After the host was killed, a starting host has only taken the lock, and a successor has started. */
   readonly freeze: (typeof FREEZES)[number];
   /** The time from the first call until the fault. */
   readonly delayMs: number;
@@ -142,13 +149,14 @@ export class DeadlineWorkload {
     const { deployment, requestTimeoutMs } = this.scene;
     const { freeze, delayMs } = this.scenario;
     let frozen = host.process;
-    if (freeze === 'successor') {
-      // The successor starts its nodes only shortly before the waiting calls time out.
+    if (freeze === 'successor' || freeze === 'starting host') {
       deployment.kill(host);
       const ownerOf = () => deployment.directory.owner as VirtualProcess | null;
       while (ownerOf() === null) await deployment.sleep(0.1);
       frozen = ownerOf()!;
       frozen.pause();
+      if (freeze === 'starting host') return frozen;
+      // The successor starts its nodes only shortly before the waiting calls time out.
       await deployment.sleep(0.8 * requestTimeoutMs);
       frozen.resume();
       await deployment.sleep(delayMs % 100);
@@ -227,5 +235,6 @@ async function prepare(store: CallTargets['store']): Promise<CallTargets> {
     logs.set(HOT_KEY, []),
   ]);
   await rows.count({ index: 'byId' });
-  return { store, rows, logs, bucket, queue: new JobQueue<string>(store, 'jobs') };
+  const counters = new Counters(store, 'counters');
+  return { store, rows, logs, bucket, counters, queue: new JobQueue<string>(store, 'jobs') };
 }

@@ -1,5 +1,6 @@
 /** One call of each kind that a thread or process can make, with the number of timeouts that it may take. */
 
+import type { Counters } from '../../../lib/client/bucket/counters.ts';
 import type { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
 import type { Bucket, Cluster, ClusterMap } from '../../../lib/index.ts';
 import { setTimeout } from '../../../workers/system/host-time.ts';
@@ -14,6 +15,7 @@ export interface CallTargets {
   /** Each item lists the calls that have changed it. */
   readonly logs: ClusterMap<string[]>;
   readonly bucket: Bucket<string>;
+  readonly counters: Counters;
   readonly queue: JobQueue<string>;
 }
 
@@ -154,5 +156,6 @@ export const TIMED_CALLS: Readonly<Record<string, TimedCall>> = {
   'bucket update': inSteps(2, ({ bucket }, id, options) =>
     bucket.update(HOT_KEY, () => id, options),
   ),
+  'counter add': inSteps(null, ({ counters }) => counters.add(HOT_KEY)),
   'bucket page': inSteps(2, ({ bucket }, _, options) => bucket.page({ limit: 3, ...options })),
 };

@@ -71,7 +71,10 @@ test.serial(
         () => 'ok',
         ({ code }: RingletError) => code,
       );
-    const first = [counters.add('visits'), queue.add(task, { id: 'first' })].map(codeOf);
+    const first = [
+      counters.add('visits'),
+      new JobQueue(cluster, 'other').add(task, { id: 'first' }),
+    ].map(codeOf);
     const burst = Array.from({ length: 400 }, () => codeOf(queue.add(task)));
     t.deepEqual(await Promise.all(first), ['ok', 'ok']);
     t.deepEqual([...new Set(await Promise.all(burst))], ['ok', 'RINGLET_OVERLOADED']);
