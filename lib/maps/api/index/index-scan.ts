@@ -33,6 +33,9 @@ export interface DecodedValue {
 /** Stands for an item that a listing of keys has not read. */
 const UNREAD: Item = { ticket: 0, value: null, expiresMs: 0 };
 
+/** A window grows only with the values that are read, so a listing of keys checks its entries in groups of this size. */
+const TRUSTED_GROUP = { countMax: 1024 };
+
 /** The properties of a map that index queries and backfills need. */
 export interface ScannedMap {
   /** The map's name as it is encoded in record keys. */
@@ -160,17 +163,22 @@ export async function* scanEntries(
   let totalCount = 0;
   while (limit > 0) {
     let [foundCount, entryCount] = [0, 0];
-    for await (const part of regroup<ListedEntry>(list(last, limit), window)) {
-      const entries = mapList(part, (listed) => locateItem(map, index, listed));
+    const size = isExact === undefined ? window : TRUSTED_GROUP;
+    for await (const group of regroup<ListedEntry>(list(last, limit), size)) {
       const isTrusted =
-        isExact !== undefined && part.every((one) => one.isKnownToExist) && (await isExact());
-      const reading = isTrusted ? null : reader.readMany(mapList(entries, itemOf), null);
-      const [items] = await Promise.all([reading, checkIndex()]);
-      const batch = items === null ? mapList(entries, unreadRecordOf) : recordsOf(entries, items);
-      foundCount += batch.length;
-      yield batch;
-      entryCount += part.length;
-      last = part.at(-1)!.key;
+        isExact !== undefined && group.every((one) => one.isKnownToExist) && (await isExact());
+      for (let at = 0; at < group.length; ) {
+        const part = isTrusted ? group : group.slice(at, at + window.countMax);
+        at += part.length;
+        const entries = mapList(part, (listed) => locateItem(map, index, listed));
+        const reading = isTrusted ? null : reader.readMany(mapList(entries, itemOf), null);
+        const [items] = await Promise.all([reading, checkIndex()]);
+        const batch = items === null ? mapList(entries, unreadRecordOf) : recordsOf(entries, items);
+        foundCount += batch.length;
+        yield batch;
+      }
+      entryCount += group.length;
+      last = group.at(-1)!.key;
     }
     totalCount += foundCount;
     if (entryCount < limit) break;
