@@ -443,14 +443,17 @@ export const errorCodes = {
       'Start a new watch with `initial: true`. Add `latestOnly: true` to buffer only the latest change of each item.',
   },
   /**
-   * A snapshot can no longer be read. Its `timeoutMs` has passed, the values that writes have replaced
+   * A snapshot, a listing or an export can no longer read its state. Its `timeoutMs` has passed, the values that writes have replaced
    * in the map exceed their memory, or the host process of a shared data directory has exited. It can also
    * concern a single item, if a write could not read the value that it replaced, or if the item has
    * expired during a write whose outcome is unknown. A large transaction also fails with this code if
    * the keys that open transactions have read exceed their memory. On a DynamoDB table, an item
    * that the snapshot has read may also have changed or expired.
    */
-  RINGLET_SNAPSHOT_EXPIRED: { definite: true, advice: 'Open a new snapshot.' },
+  RINGLET_SNAPSHOT_EXPIRED: {
+    definite: true,
+    advice: 'Read again. To continue a listing in a newer state, use page().',
+  },
   /**
    * The job whose result you requested is in the dead-letter queue, or its result could not be
    * stored.

@@ -30,6 +30,7 @@ import {
   type Maps,
   QUEUE_INDEX,
   registerQueueMap,
+  resuming,
   withExpiry,
 } from '../maps/api/internal.ts';
 import type { Failure } from './failure.ts';
@@ -172,12 +173,12 @@ export class JobStore<Task> {
     this.label = `in the queue ${show(name)}`;
     this.settings = settings;
     this.order = new JobOrder(source, name);
-    this.dead = source.map(name + DEAD_SUFFIX);
-    this.done = source.map(name + DONE_SUFFIX);
-    this.held = source.map(name + HELD_SUFFIX);
+    this.dead = resuming(source.map(name + DEAD_SUFFIX));
+    this.done = resuming(source.map(name + DONE_SUFFIX));
+    this.held = resuming(source.map(name + HELD_SUFFIX));
     for (const map of [source.map(name), this.dead, this.done, this.held])
       registerQueueMap<unknown>(map);
-    this.jobs = source.map(name, { indexes: { [ORDER_INDEX]: QUEUE_INDEX.fields } });
+    this.jobs = resuming(source.map(name, { indexes: { [ORDER_INDEX]: QUEUE_INDEX.fields } }));
     registerQueueMap(this.jobs);
     this.environment = environmentOf(this.jobs);
   }

@@ -8,7 +8,13 @@
 
 import { shorten } from '../core/base/check.ts';
 import { bytes } from '../core/base/codecs.ts';
-import { DEAD_SUFFIX, DONE_SUFFIX, environmentOf, HELD_SUFFIX } from '../maps/api/internal.ts';
+import {
+  DEAD_SUFFIX,
+  DONE_SUFFIX,
+  environmentOf,
+  HELD_SUFFIX,
+  resuming,
+} from '../maps/api/internal.ts';
 import { parseJob } from './find-queues.ts';
 import { dueOf, type JobState } from './job.ts';
 import type { JobSource } from './job-queue.ts';
@@ -62,7 +68,7 @@ export async function summarizeQueue(
   { states, listedMax, prefix = '', opened = null }: QueueSummaryOptions,
   { countMax, bytesMax } = summaryLimits,
 ): Promise<QueueSummary> {
-  const mapOf = (suffix: string) => source.map(name + suffix, { codec: bytes });
+  const mapOf = (suffix: string) => resuming(source.map(name + suffix, { codec: bytes }));
   const { time } = environmentOf(mapOf(''));
   const counts = { waiting: 0, delayed: 0, running: 0, failed: 0, dead: 0, done: 0 };
   const ages = { waitingMsMax: 0, runningMsMax: 0 };

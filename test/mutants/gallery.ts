@@ -41,6 +41,7 @@ import { keyTypeMutants } from './gallery/key-types.ts';
 import { keyMutants } from './gallery/keys.ts';
 import { listingMutants } from './gallery/listings.ts';
 import { locationMutants } from './gallery/locations.ts';
+import { longListingMutants } from './gallery/long-listings.ts';
 import { lossMutants } from './gallery/losses.ts';
 import { majorityMutants } from './gallery/majorities.ts';
 import { mapMutants } from './gallery/maps.ts';
@@ -102,6 +103,7 @@ export const gallery: readonly Mutant[] = [
   ...instanceMutants,
   ...isolationMutants,
   ...isolationEdgeMutants,
+  ...longListingMutants,
   ...pipelineMutants,
   ...admissionMutants,
   ...waitingMutants,

@@ -13,7 +13,7 @@ import { createHash } from 'node:crypto';
 import { bytes } from '../../core/base/codecs.ts';
 import { isRingletError } from '../../core/errors.ts';
 import type { ClusterMap, Codec, MapKey, MapOptions } from '../../index.ts';
-import { startSideEffect } from '../../maps/api/internal.ts';
+import { resuming, startSideEffect } from '../../maps/api/internal.ts';
 import { AdapterRecord } from './adapter-record.ts';
 import { type BucketValues, type MoveSource, moveBucket } from './bucket-move.ts';
 
@@ -44,10 +44,10 @@ export class OwnMap<T> {
     const mapOptions = { codec, keyType } as MapOptions<T> & { keyType: 'any' };
     this.source = source;
     this.options = options;
-    this.plain = source.map(name, mapOptions);
+    this.plain = resuming(source.map(name, mapOptions));
     const isShort = Buffer.byteLength(`${name}: ${suffix}`) <= NAME_BYTES_MAX;
     const stem = isShort ? name : createHash('sha256').update(name).digest('hex').slice(0, 32);
-    this.suffixed = source.map(`${stem}: ${suffix}`, mapOptions);
+    this.suffixed = resuming(source.map(`${stem}: ${suffix}`, mapOptions));
   }
 
   /** Passes the map to `call` once it has all values. After a failure, the next call resumes the move. */

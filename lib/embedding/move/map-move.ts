@@ -19,7 +19,7 @@ import { inBatches, inParallel } from '../../core/base/parallel.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import { type ErrorCode, isRingletError, problemOf, violationOf } from '../../core/errors.ts';
 import { bytes, type ItemChanges, type MapStore } from '../../index.ts';
-import { keyTextsOf } from '../../maps/api/internal.ts';
+import { keyTextsOf, resuming } from '../../maps/api/internal.ts';
 import type { Difference, Sides } from './comparison.ts';
 import { type CopiedIndexes, copyIndexes, copyKeyType } from './copy-indexes.ts';
 import { type ByteItem, type ByteMap, type ItemPair, isEqual, listPairs } from './item-pairs.ts';
@@ -135,7 +135,10 @@ export class MapMove {
   private get maps(): Sides<ByteMap> {
     const { from, to } = this.context.stores();
     const options = { codec: bytes, keyType: 'any' } as const;
-    return { from: from.map(this.name, options), to: to.map(this.name, options) };
+    return {
+      from: resuming(from.map(this.name, options)),
+      to: resuming(to.map(this.name, options)),
+    };
   }
 
   /**

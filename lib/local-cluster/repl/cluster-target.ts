@@ -11,6 +11,7 @@ import { findPageUrl } from '../../../workers/shared/page-urls.ts';
 import { bytes } from '../../core/base/codecs.ts';
 import { clusterQuorums, listingQuorum } from '../../core/config/replication.ts';
 import type { Cluster } from '../../index.ts';
+import { resuming } from '../../maps/api/internal.ts';
 import { explainKey } from '../history/explain-key.ts';
 import { bucketEntries } from './bucket-entries.ts';
 import type { ClientSettings, CollectionRef, ReplTarget } from './command.ts';
@@ -35,7 +36,9 @@ export function replTargetOf(
     kind === 'bucket'
       ? bucketEntries(cluster, name, settings)
       : mapEntries(
-          cluster.map(name, { codec: bytes, keyType: 'any', location: settings.location }),
+          resuming(
+            cluster.map(name, { codec: bytes, keyType: 'any', location: settings.location }),
+          ),
           keysOf(cluster, name),
           settings.isForced,
         );

@@ -7,6 +7,8 @@ import type { Prng } from '../../core/base/prng.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import type { SnapshotMap, TransactionMap } from '../../maps/api/transactions/views.ts';
 import type { ReadStep, SetStep, Step } from '../checkers/serial-model.ts';
+import type { BulkProcess } from './bulk-process.ts';
+import { drawLongListing } from './long-listings.ts';
 import { drawOffset, variedListOf, withAlternatives, withFilter } from './query-variants.ts';
 import { itemKeyOf, KEYS, optionsFor } from './range-keys.ts';
 import {
@@ -77,6 +79,12 @@ export class IsolationCalls {
     );
   }
 
+  /** Draws a read whose consumer pauses, from a stream of its own. */
+  drawLongListing(random: Prng, own: BulkProcess): RangeQuery {
+    const drawn = withAlternatives(this.drawSelection(this.hasIndex, random), random);
+    return drawLongListing(random, withFilter(drawn, random), own);
+  }
+
   /** Draws a count or a listing that covers all keys or a large part of them. */
   drawRangeQuery(): RangeQuery {
     for (;;) {
@@ -94,9 +102,9 @@ export class IsolationCalls {
     }
   }
 
-  private drawSelection(mayUseIndex: boolean): Selection {
+  private drawSelection(mayUseIndex: boolean, random = this.random): Selection {
     for (;;) {
-      const selection = drawSelection(this.random);
+      const selection = drawSelection(random);
       if (mayUseIndex || !('index' in selection.options)) return selection;
     }
   }
@@ -137,10 +145,10 @@ export async function runQuery(query: RangeQuery, map: SnapshotMap<RangeValue>):
 }
 
 export function readStepOf(
-  { description, keys, limit, offset = 0, selects }: RangeQuery,
+  { description, keys, limit, offset = 0, selects, skipsExpired = false }: RangeQuery,
   result: ReadStep['result'],
 ): ReadStep {
-  return { kind: 'read', description, keys, limit, offset, selects, result };
+  return { kind: 'read', description, keys, limit, offset, selects, skipsExpired, result };
 }
 
 /** A delete also reads, because it returns how many items existed. */

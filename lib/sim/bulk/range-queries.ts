@@ -3,6 +3,7 @@
  * sequencer's caches serve them. To add a kind of read, return another {@link RangeQuery}.
  */
 
+import type { MapKey } from '../../core/base/key.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import type { SnapshotMap } from '../../maps/api/transactions/views.ts';
 import { GROUPS, itemKeyOf, KEYS, nameOfKey, optionsFor, UNGROUPED_KEYS } from './range-keys.ts';
@@ -24,6 +25,8 @@ export interface RangeQuery {
   /** The number of items that the read skips. @default 0 */
   readonly offset?: number;
   readonly selects: (id: number) => boolean;
+  /** True if the read skips the items that expire before its consumer reaches them. @default false */
+  readonly skipsExpired?: boolean;
   /** Returns a count, or the items that exist. The ID of a value is `null` if only keys are read. */
   readonly run: (map: SnapshotMap<RangeValue>) => Promise<number | [string, number | null][]>;
 }
@@ -120,6 +123,7 @@ export function listOf(
   reverse = false,
   keysOnly = false,
   offset = 0,
+  pause?: () => Promise<void>,
 ): RangeQuery {
   const options = {
     ...range,
@@ -129,12 +133,12 @@ export function listOf(
   };
   const run: RangeQuery['run'] = async (map) => {
     const found: [string, number | null][] = [];
-    if (keysOnly)
-      for await (const key of map.keys(optionsFor(map, options)))
-        found.push([nameOfKey(key), null]);
-    else
-      for await (const [key, { id }] of map.entries(optionsFor(map, options)))
-        found.push([nameOfKey(key), id]);
+    const given = optionsFor(map, options);
+    for await (const listed of keysOnly ? map.keys(given) : map.entries(given)) {
+      const [key, value] = keysOnly ? [listed as MapKey, null] : (listed as [MapKey, RangeValue]);
+      found.push([nameOfKey(key), value?.id ?? null]);
+      if (pause !== undefined) await pause();
+    }
     return found;
   };
   return {

@@ -174,10 +174,7 @@ export class RangeWorkload implements Workload {
     if (kind === 'getMany') return getManyOf(random.shuffle(KEYS).slice(0, 1 + random.int(6)));
     const selection = withFilter(withAlternatives(drawSelection(random), variants), variants);
     if (kind === 'count') return countOf(selection);
-    // An item that moves to another alternative counts as deleted and added again, unless the listing has
-    // a limit and therefore sees one state.
-    const longest = 'anyOf' in selection.options ? KEYS.length : undefined;
-    const limit = random.pick([1, 2, 5, longest, longest]);
+    const limit = random.pick([1, 2, 5, undefined, undefined]);
     return variedListOf(variants, selection, limit, random.chance(0.5), random.chance(0.4));
   }
 

@@ -4,7 +4,7 @@
  * write that was acknowledged, or that a get had returned, before it began.
  *
  * The writes of an item must not overlap, so that they take effect in the order in which they began.
- * Items are checked separately, because a read of several items is not a snapshot.
+ * Items are checked separately. `serial-history.ts` checks that they belong to one state.
  */
 
 /** A call with its logical times, which come from {@link RangeHistory.tick}. */

@@ -19,6 +19,8 @@ export interface ReadStep {
   /** The number of items that precede the result. @default 0 */
   readonly offset?: number;
   readonly selects: (id: number) => boolean;
+  /** True for a listing that skips the items which expire before it ends. @default false */
+  readonly skipsExpired?: boolean;
   /** A count, or the items in order. The ID of a value is `null` if only its key was read. */
   readonly result: number | readonly (readonly [key: string, id: number | null])[];
 }
@@ -85,7 +87,7 @@ export function applySteps(state: ModelState, atomic: AtomicSteps): ModelState |
 
 function applyAt(
   state: ModelState,
-  { steps, collectedMs }: AtomicSteps,
+  { steps, collectedMs, untilMs }: AtomicSteps,
   wallMs: number,
 ): ModelState | null {
   const own = new Map<string, WrittenValue | null>();
@@ -94,7 +96,6 @@ function applyAt(
     const value = state.get(key);
     return value !== undefined && value.expiresMs > wallMs ? value : null;
   };
-  const mayBeCollected = (key: string) => !own.has(key) && state.get(key)!.expiresMs <= collectedMs;
   for (const step of steps) {
     if (step.kind === 'set') own.set(step.key, step.value);
     else if (step.kind === 'delete') {
@@ -102,7 +103,11 @@ function applyAt(
         const value = liveValueOf(key);
         if (value !== null && (step.selects?.(value.id) ?? true)) own.set(key, null);
       }
-    } else if (!matches(step, liveValueOf, mayBeCollected)) return null;
+    } else {
+      const goneMs = step.skipsExpired ? Math.max(collectedMs, untilMs) : collectedMs;
+      const mayBeGone = (key: string) => !own.has(key) && state.get(key)!.expiresMs <= goneMs;
+      if (!matches(step, liveValueOf, mayBeGone)) return null;
+    }
   }
   return withWrites(state, own);
 }
@@ -120,29 +125,27 @@ function withWrites(state: ModelState, own: StagedWrites): ModelState {
 function matches(
   { keys, limit, offset = 0, selects, result }: ReadStep,
   liveValueOf: (key: string) => WrittenValue | null,
-  mayBeCollected: (key: string) => boolean,
+  mayBeGone: (key: string) => boolean,
 ): boolean {
   const selected = keys.filter((key) => {
     const value = liveValueOf(key);
     return value !== null && selects(value.id);
   });
   if (typeof result === 'number')
-    return (
-      result <= selected.length && result >= selected.filter((key) => !mayBeCollected(key)).length
-    );
+    return result <= selected.length && result >= selected.filter((key) => !mayBeGone(key)).length;
   const matchesFrom = (start: number): boolean => {
     let at = 0;
     for (const key of selected.slice(start)) {
       if (at === limit) break;
       const [found, id] = result[at] ?? [];
       if (found === key && (id === null || id === liveValueOf(key)!.id)) at++;
-      else if (!mayBeCollected(key)) return false;
+      else if (!mayBeGone(key)) return false;
     }
     return at === result.length;
   };
-  // An item that the nodes have collected does not count toward the offset.
+  // An item that is gone does not count toward the offset.
   for (let start = offset; !matchesFrom(start); start++) {
-    const skipped = selected.slice(0, start + 1).filter((key) => !mayBeCollected(key));
+    const skipped = selected.slice(0, start + 1).filter((key) => !mayBeGone(key));
     if (start >= selected.length || skipped.length > offset) return false;
   }
   return true;

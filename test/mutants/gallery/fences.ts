@@ -17,7 +17,6 @@ const fullDisk = 'lib/maps/sequencer/recovery/full-disk-reads.ts';
 const keys = 'lib/maps/contract/reads/unsettled-keys.ts';
 const holders = 'lib/maps/sequencer/unique/value-holders.ts';
 const blind = 'lib/maps/sequencer/isolation/blind-writes.ts';
-const committed = 'lib/maps/api/reads/committed-rows.ts';
 
 /** Each of these deletes a write that was acknowledged or has been read. */
 const deleting: readonly Mutant[] = [
@@ -283,17 +282,13 @@ const revealing: readonly Mutant[] = [
     'long-listing-shows-pending',
     'a long listing shows a write that one replica has',
     'long listing omits',
-    [
-      'lib/maps/api/reads/pinned-listing.ts',
-      'this.committed.list(after, limit)',
-      'source.list(after, limit)',
-    ],
+    ['lib/maps/api/reads/listing-pin.ts', 'return changes;', 'return NO_CHANGES;'],
   ),
   pending(
     'corrected-listing-ends-early',
     'a listing with a limit ends early after it has omitted a pending write',
     'reads on',
-    [committed, 'if (unreadCount > 0)', 'if (true)'],
+    ['lib/maps/api/reads/pinned-listing.ts', 'rest.limit === 0', 'read.length > rows.length'],
   ),
   pending(
     'stalled-write-is-not-undone',

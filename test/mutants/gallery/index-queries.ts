@@ -70,8 +70,8 @@ export const indexQueryMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'lib/maps/api/reads/one-state.ts',
-        replace: 'SKIPPED_COUNT_MAX = 10_000',
-        by: 'SKIPPED_COUNT_MAX = 0',
+        replace: 'return new OneStateListing(',
+        by: 'return offset > 0 ? listSlice(source, slice) : new OneStateListing(',
       },
     ],
     test: { file, title: 'sees one state' },

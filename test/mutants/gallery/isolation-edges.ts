@@ -3,6 +3,7 @@ import { detectedIn, type Mutant } from '../mutant.ts';
 
 const views = 'lib/maps/api/transactions';
 const pinned = 'lib/maps/api/reads/pinned-listing.ts';
+const pin = 'lib/maps/api/reads/listing-pin.ts';
 const host = 'lib/maps/sequencer/access/isolation-host.ts';
 const session = 'lib/maps/sequencer/isolation/snapshot-session.ts';
 
@@ -155,8 +156,8 @@ export const isolationEdgeMutants: readonly Mutant[] = [
   ]),
   expiry('page-ignores-hold', 'a page sees a held expiry', 'a page sees', [
     host,
-    'timeToRead(ranges,',
-    'timeToRead([],',
+    'wallMs = yield* holds.timeToRead(ranges,',
+    'wallMs = yield* holds.timeToRead([],',
   ]),
   expiry('cached-listing-ignores-hold', 'a cached listing sees a held expiry', 'a listing sees', [
     'lib/maps/sequencer/access/short-reads.ts',
@@ -165,8 +166,8 @@ export const isolationEdgeMutants: readonly Mutant[] = [
   ]),
   expiry('listing-ignores-hold', 'a listing without a limit sees a held expiry', 'a listing sees', [
     host,
-    'wallMs = range.asOfMs ?? (yield* holds.timeToRead([range],',
-    'wallMs = range.asOfMs ?? (yield* holds.timeToRead([],',
+    'asOfMs ?? (yield* holds.timeToRead(ranges,',
+    'asOfMs ?? (yield* holds.timeToRead([],',
   ]),
   expiry(
     'count-ignores-hold',
@@ -177,7 +178,7 @@ export const isolationEdgeMutants: readonly Mutant[] = [
       'cachedMs = range.asOfMs ?? (yield* holds.timeToRead([range],',
       'cachedMs = (yield* holds.timeToRead([],',
     ],
-    [host, 'yield* this.settle(range, settings);', 'time.wallMs;'],
+    [host, 'yield* this.settle([range], settings, range.asOfMs);', 'time.wallMs;'],
   ),
   expiry(
     'index-count-ignores-hold',
@@ -208,7 +209,7 @@ export const isolationEdgeMutants: readonly Mutant[] = [
     'unlimited-listing-is-torn',
     'a short listing without a limit mixes states',
     'ignores the writes',
-    [pinned, 'return states;', 'return [];'],
+    [pin, 'return changes;', 'return NO_CHANGES;'],
   ),
   listing(
     'large-listing-is-torn',
@@ -216,21 +217,21 @@ export const isolationEdgeMutants: readonly Mutant[] = [
     'large values sees',
     [
       'lib/maps/api/reads/one-state.ts',
-      'yield* new PinnedListing(',
-      'return yield* listSlice(this.source, this.slice); new PinnedListing(',
+      'yield* listPinned(',
+      'return yield* listSlice(this.source, this.slice); listPinned(',
     ],
   ),
   listing(
     'mixed-listing-is-silent',
-    'a listing mixes states without a warning',
-    'loses its history',
-    [pinned, 'this.isMixed = true;'],
+    'a listing mixes states without an error',
+    'fails if it loses its history',
+    [pin, 'throw interruptedError(this.options.read, changes)', 'return NO_CHANGES'],
   ),
   pinnedExpiry(
     'pinned-listing-shows-expiry',
     'a listing shows an expiry that follows its snapshot',
     'uncached: a filtered read by key',
-    [pinned, 'this.isStreamed || this.isMixed', 'true'],
+    [pinned, 'this.isStreamed ? this.source :', 'true ? this.source :'],
   ),
   pinnedExpiry(
     'pinned-query-shows-expiry',
@@ -246,15 +247,15 @@ export const isolationEdgeMutants: readonly Mutant[] = [
   ),
   pinnedExpiry(
     'pinned-listing-hides-collection',
-    'a limited listing omits collected items without a warning',
+    'a limited listing omits collected items without an error',
     'items are collected',
-    [pinned, 'source.items, !this.isStreamed,', 'source.items, false,'],
+    [pinned, 'needsExpired: !isStreamed', 'needsExpired: false'],
   ),
   pinnedExpiry(
     'pinned-listing-uses-own-time',
     'a listing takes its time when the response arrives, and not from its snapshot',
     'while its snapshot is in flight',
-    [pinned, '(pin ?? this.environment.time).wallMs', 'this.environment.time.wallMs'],
+    [pin, '(pin ?? this.environment.time).wallMs', 'this.environment.time.wallMs'],
   ),
   history(
     'scan-misses-passed-write',

@@ -6,7 +6,6 @@ const clients = detectedIn('stores/client');
 const records = detectedIn('sim/recorded-key-types');
 const tools = detectedIn('threads/requests/ordered-keys');
 const imports = detectedIn('threads/requests/import-keys');
-const listings = detectedIn('sim/isolation/listing-states');
 const tables = detectedIn('threads/table/first-typed-writes');
 
 const samples = 'lib/maps/contract/store/key-samples.ts';
@@ -182,18 +181,6 @@ export const keyTypeMutants: readonly Mutant[] = [
       "if (last !== undefined && (last !== 'no-numbers' || !isWrite)) return",
       'return',
     ],
-  ),
-  listings(
-    'filter-counts-examined-items',
-    'a filtered listing loses its state after 1,000 examined items',
-    'until it has returned',
-    [filtered, 'listRecords(map, selected, use)', 'listRecords(map, selected)'],
-  ),
-  listings(
-    'filtered-listing-stays-pinned',
-    'a long filtered listing never releases its snapshot',
-    'until it has returned',
-    ['lib/maps/api/reads/pinned-listing.ts', 'filter.returnedCount > LISTED_COUNT_MAX', 'false'],
   ),
   stores(
     'inherited-filter-is-ignored',

@@ -5,6 +5,7 @@ import { bytes } from '../../../core/base/codecs.ts';
 import type { Clocks } from '../../../core/base/time.ts';
 import { checkTtl } from '../../../core/config/durations.ts';
 import { listingQuorum } from '../../../core/config/replication.ts';
+import { resuming } from '../../../maps/api/internal.ts';
 import type {
   Bucket,
   BucketOptions,
@@ -107,7 +108,10 @@ export function createItemCalls(cluster: ItemTarget, time: Clocks, served = none
       case 'bucket':
         return openBucketStore((options) => cluster.bucket(name, options), environment, copy);
       case 'map':
-        return openMapStore((keyType) => cluster.map(name, { codec: bytes, keyType }), copy);
+        return openMapStore(
+          (keyType) => resuming(cluster.map(name, { codec: bytes, keyType })),
+          copy,
+        );
       case 'table':
       case 'redis':
         return served.open({ kind, name }, copy);

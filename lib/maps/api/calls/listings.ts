@@ -34,6 +34,7 @@ import {
 } from '../options/options.ts';
 import { readSelection } from '../options/selection-options.ts';
 import { countedListing, countRows, countTotal } from '../reads/counted-reads.ts';
+import { retryInterrupted } from '../reads/interrupted-listings.ts';
 import { recordsOf } from '../reads/map-reads.ts';
 import type { ListingUse } from '../reads/one-state.ts';
 import type { MapParts } from './map-parts.ts';
@@ -151,7 +152,7 @@ export async function listPage<T, K extends MapKey>(
 ): Promise<Page<ListedItem<T, K>>> {
   const meter = countCall();
   try {
-    const page = await recordPage(map, options);
+    const page = await retryInterrupted(() => recordPage(map, options));
     if (meter !== undefined) countRows(meter, options, page.items, page.cursor !== null);
     const items = page.items.map((found) => decodeListed(map, found, listedItem<T, K>));
     return { items, cursor: page.cursor };
@@ -178,7 +179,7 @@ async function totalOf<T>(map: MapParts<T>, options: ClearOptions | IndexQuery):
   if (!isQuery(options)) return await map.reads.count(options);
   const { given, limit } = readQuery(options);
   try {
-    return await runQuery(map, given, (query) => query.count(limit));
+    return await retryInterrupted(() => runQuery(map, given, (query) => query.count(limit)));
   } catch (error) {
     throw withCaller(error);
   }

@@ -348,8 +348,7 @@ export interface FilterOptions<T, K extends MapKey = ItemKey> {
   /**
    * A synchronous callback that returns whether to include an item. `limit` and `offset` count only the
    * items that it accepts. It receives each item that the other options select, so narrow those first.
-   * If it throws, the call fails with its error. A listing that returns up to 1,000 items sees one state, however many
-   * it examines.
+   * If it throws, the call fails with its error. The call sees one state, however many items it examines.
    *
    * @default all items
    */

@@ -416,10 +416,10 @@ export class ClusterMap<
    * Scans one group in key order, and yields `[[group, key], value]` pairs. It queries only the
    * nodes that store this group.
    *
-   * In a cluster, a scan of up to 1,000 items sees one state of the writes. In a longer one, an item that
-   * is added or deleted concurrently may or may not appear.
+   * In a cluster, a scan sees one state of the writes.
    *
-   * @throws {RingletError} The iterator throws the same errors as {@link get}.
+   * @throws {RingletError} The iterator throws the same errors as {@link get}, and RINGLET_SNAPSHOT_EXPIRED if it
+   * [loses that state](maps.md#limits).
    * @example
    * for await (const [[, order], value] of orders.entries({ group: 'ann' })) {
    *   console.log(order, value);
@@ -435,14 +435,13 @@ export class ClusterMap<
    * Scans the map in key order, or a secondary index in its order, and yields `[key, value]` pairs.
    * A scan without `group` queries all nodes. To paginate, use {@link page}.
    *
-   * In a cluster, a scan of up to 1,000 items sees one state of the writes. In a longer one, an item that
-   * is written or deleted concurrently may or may not appear. Use `snapshot()` for a consistent scan of
-   * any length.
+   * In a cluster, a scan sees one state of the writes, however long its loop takes.
    *
    * Unless its `limit` is at most 1,000, a scan skips the items that expire during its loop. If such an
-   * item has since been written with a later expiry, the scan yields its current value.
+   * item was renewed in time, the scan yields it as it was when the loop began.
    *
-   * @throws {RingletError} The iterator throws the same errors as {@link get}.
+   * @throws {RingletError} The iterator throws the same errors as {@link get}, and RINGLET_SNAPSHOT_EXPIRED if it
+   * [loses its state](maps.md#limits).
    */
   entries(
     options?: Selection<ItemListOptions, IndexQuery, K, I, Q, FilterOptions<T, K>>,

@@ -22,6 +22,7 @@ import {
 import type { ItemAccess } from '../../contract/store/item-access.ts';
 import type { ItemScan } from '../../contract/store/item-reads.ts';
 import type { MapEnvironment } from '../../contract/store/map-environment.ts';
+import { retryInterrupted } from './interrupted-listings.ts';
 import { listInOneState } from './one-state.ts';
 import { type RowSource, stampNameOf } from './row-source.ts';
 
@@ -32,7 +33,8 @@ export async function countItems(
   settings: RequestSettings,
 ): Promise<number> {
   const { items } = environment;
-  if (!(await items.ready(settings))) return countInDoubt(environment, scan, settings);
+  const countListed = () => retryInterrupted(() => countInDoubt(environment, scan, settings));
+  if (!(await items.ready(settings))) return countListed();
   if (scan.from >= scan.to) return 0;
   const range = countedRangeOf(scan);
   const countHere = () => countOnNodes(environment, range, settings, null);
@@ -48,7 +50,7 @@ export async function countItems(
   const count = undisturbed
     ? undisturbed.count
     : await countOnSequencer(isolation, range, settings);
-  return count === UNKNOWN_COUNT ? countInDoubt(environment, scan, settings) : count;
+  return count === UNKNOWN_COUNT ? countListed() : count;
 }
 
 /** Counts the committed items that are live at a recent time. Returns `null` if they must be listed. */

@@ -23,8 +23,8 @@ import type {
   SnapshotReads,
 } from '../../contract/store/item-reads.ts';
 import type { ListedKey } from '../../contract/store/listing.ts';
+import { collectPage } from '../reads/collected-pages.ts';
 import { countAsOf, countedRangeOf } from '../reads/item-count.ts';
-import { collectPage } from '../reads/pinned-listing.ts';
 import { listItemsAtOnce } from '../reads/row-source.ts';
 import { DrainedRanges } from './drained-ranges.ts';
 import { LATEST } from './own-writes.ts';

@@ -61,7 +61,7 @@ export function listSlice<Found>(
 }
 
 /** Skips rows, and continues with `list` unless the listing has ended among them. */
-export async function* afterSkipping<Found>(
+async function* afterSkipping<Found>(
   source: SlicedSource<Found>,
   after: string | null,
   count: number,

@@ -17,6 +17,7 @@ import {
   indexPrefix,
   isIndexKey,
   keyAfter,
+  MAP_START,
   type RecordKey,
   splitRecordKey,
 } from '../../../core/base/address.ts';
@@ -27,7 +28,7 @@ import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { checkAborted, RingletError } from '../../../core/errors.ts';
 import type { Probe } from '../../../core/runtime/actor.ts';
 import { type ItemValue, type ItemWrite, itemAt } from '../../contract/format/item.ts';
-import type { KeyRange } from '../../contract/format/key-ranges.ts';
+import { type KeyRange, mapRangeOf } from '../../contract/format/key-ranges.ts';
 import { rangeOfKey } from '../../contract/format/range-set.ts';
 import { BEGUN, ENDED } from '../../contract/format/stamp-counters.ts';
 import { conflictError } from '../../contract/store/isolation-errors.ts';
@@ -201,6 +202,12 @@ export class ExpiryHolds {
 
   /** True if a range may contain one of a hold's items, or an index entry of one. */
   overlaps(hold: ExpiryHold, { from, to }: KeyRange): boolean {
+    // A page of an export can span maps.
+    if (from === MAP_START || (!isIndexKey(from) && to > mapRangeOf(from).to))
+      return hold.ranges.some((held) => {
+        const map = mapRangeOf(held.from);
+        return map.from < to && from < map.to;
+      });
     const { name } = splitRecordKey(from);
     const id = indexIdOf(from);
     return hold.ranges.some((held) => {
