@@ -62,6 +62,7 @@ export {
 export { RESTORE_MARKER } from './directory/restore-marker.ts';
 export { isServed } from './directory/socket-path.ts';
 export { listWithoutSystemEntries } from './directory/system-entries.ts';
+export { listVoidedFiles, type VoidedFile } from './directory/voided-files.ts';
 export { type HostHandle, type OpenedHost, openHost } from './host/open-host.ts';
 export { ThreadHost } from './host/thread-host.ts';
 export { findLostRecords } from './inspect/diagnosis.ts';

@@ -13,13 +13,16 @@ import {
   findLostRecords,
   isPartlyDamaged,
   type LostRecords,
+  listVoidedFiles,
   type NodeReport,
   pendingChanges,
   probeCluster,
   spaceNames,
   unfinishedRecoveryOf,
+  type VoidedFile,
 } from '../../workers/internal.ts';
 import { systemCodeOf } from '../../workers/system/system-errors.ts';
+import { describeVoided } from '../cluster/internal.ts';
 import { isRingletError, quote } from '../core/errors.ts';
 import { queueOfMap } from '../jobs/find-queues.ts';
 import { inspectNodes, surveyDataDirectory } from '../terminal/data-directory-survey.ts';
@@ -31,6 +34,7 @@ import { lostRecordLines, unboundedLossLine } from './lost-records.ts';
 interface InspectReport extends DirectoryReport {
   readonly lostRecords: readonly LostRecords[];
   readonly failedIndexes: readonly FailedIndexReport[];
+  readonly voidedFiles: readonly VoidedFile[];
 }
 
 /** The options of `ringlet inspect`, as parsed by Commander. */
@@ -55,7 +59,9 @@ async function inspectDirectory(directory: string, signal: AbortSignal): Promise
   const nodes = await inspectNodes(survey, signal);
   const lostRecords = await findLostRecords(survey, nodes, queueOfMap, signal);
   const failedIndexes = failedIndexesIn(nodes.flatMap(({ content }) => content?.indexStates ?? []));
-  return { ...combineReports(survey, nodes), lostRecords, failedIndexes };
+  const others = survey.folders.filter(({ trouble }) => trouble === null).map(({ path }) => path);
+  const voidedFiles = await listVoidedFiles([survey.path, ...others]);
+  return { ...combineReports(survey, nodes), lostRecords, failedIndexes, voidedFiles };
 }
 
 /**
@@ -108,6 +114,7 @@ function sayReport(report: InspectReport, output: Output): void {
   for (const { id } of report.nodes.filter(({ isWhole }) => !isWhole)) {
     output.say(`Node ${id} changed while its files were copied, so its numbers are approximate.`);
   }
+  for (const { path, count } of report.voidedFiles) output.say(describeVoided(path, count));
   for (const failed of report.failedIndexes) output.say(describeFailedIndex(failed));
   for (const problem of report.problems) output.say(problem);
   for (const line of lostRecordLines(report.lostRecords)) output.say(line);

@@ -619,6 +619,25 @@ export class Client {
     return owners.every((node) => health.isResponsive(node, nowMs)) ? 'isolated' : 'unresponsive';
   }
 
+  /**
+   * Counts a partition's replica nodes, and those that are running, however slowly. A node does not count as running if
+   * the host reports it as down, or a network partition cuts it off from the largest group.
+   */
+  replicaCountsOf(partition: PartitionId, n: number): { total: number; running: number } {
+    const { health, lists, locations } = this.nodes;
+    const owners = lists.of(partition, n);
+    const up = health.upOf(owners);
+    const reached = up.map((node) => locations.links.reachedFrom(node, up));
+    // A coordinator at the end of a broken link does not hear from all nodes, even if another one does.
+    const isCut = reached.some(({ length }) => length < up.length);
+    const largest = Math.max(0, ...reached.map(({ length }) => length));
+    return { total: owners.length, running: isCut ? Math.min(largest, up.length - 1) : largest };
+  }
+
+  get isAnyDown(): boolean {
+    return this.nodes.health.downCount > 0;
+  }
+
   /** The time that a healthy coordinator needs to consult the farthest zone. */
   get zoneRoundTripMs(): number {
     return this.nodes.health.zoneRoundTripMs;

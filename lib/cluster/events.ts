@@ -104,6 +104,18 @@ export type ClusterEvent =
       readonly status: 'one' | 'two';
       /** A human-readable description of the change. */
       readonly detail: string;
+    }
+  | {
+      /** Crash recovery has [voided](troubleshooting.md#values-were-voided) map values, and saved them in a file. */
+      readonly type: 'voided';
+      /** The id of a node in whose directory the file is. */
+      readonly node: string;
+      /** The path of the file, which is an export. */
+      readonly file: string;
+      /** The number of values in the file. */
+      readonly count: number;
+      /** A human-readable message that says what to do. */
+      readonly detail: string;
     };
 
 /** The variant of {@link ClusterEvent} that has the given `type`. */
@@ -126,6 +138,7 @@ const eventTypes = [
   'copies',
   'folder',
   'disks',
+  'voided',
 ] as const satisfies readonly ClusterEvent['type'][];
 
 export const RECENT_COUNT_MAX = 1000;

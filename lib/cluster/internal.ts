@@ -29,3 +29,4 @@ export {
 export { kindOfExportedLine } from './metadata-line.ts';
 export { parseRecord } from './record-line.ts';
 export { isHandingOver, nodeNames } from './ring/ring-status.ts';
+export { describeVoided } from './voided-values.ts';

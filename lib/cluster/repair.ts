@@ -30,7 +30,7 @@ import type { ClusterConfig } from '../core/config/cluster-config.ts';
 import { checkTimeout, REQUEST_TIMEOUT_MS_MAX } from '../core/config/durations.ts';
 import type { ReportedKey } from '../core/errors.ts';
 import { checkAborted } from '../core/errors.ts';
-import type { GapStatus } from '../core/runtime/host.ts';
+import type { ClusterHost, GapStatus } from '../core/runtime/host.ts';
 import { isSingleKey } from '../core/store/gaps.ts';
 import { countHints, findDifferences, type VerifyScope } from './verification.ts';
 
@@ -133,6 +133,11 @@ export interface RepairResult extends RepairCounts {
    */
   readonly damagedPartitions?: readonly number[];
   /**
+   * The number of map values that crash recovery has [voided](troubleshooting.md#values-were-voided), during this repair
+   * or earlier. The field is present only while the data directory has files with such values.
+   */
+  readonly voidedCount?: number;
+  /**
    * True if the repair has confirmed that `cluster.verify()` would find no problem with the repaired
    * keys: all nodes are up, all replicas are intact and identical, and no hint is pending. Keys that
    * are being written concurrently are ignored. If it is false and nothing is listed as damaged,
@@ -145,6 +150,7 @@ interface RepairEnvironment {
   readonly client: Pick<Client, 'repair' | 'outageCount'>;
   readonly time: StepTiming;
   readonly verifyScope: VerifyScope;
+  readonly sweepVoided?: ClusterHost<unknown>['sweepVoided'];
   readonly config: Pick<ClusterConfig, 'partitions' | 'replication' | 'requestTimeoutMs'>;
 }
 
@@ -219,7 +225,12 @@ class Repair {
       if (isSingleKey(gap)) this.damaged.add(gap.from);
       else ranges.add(gap.partition);
     }
-    const result = { ...counts, ...namesOf([...this.damaged]), isComplete };
+    checkAborted('repair()', this.request.signal);
+    const voidedCount = await this.environment
+      .sweepVoided?.(this.request.timeoutMs)
+      .catch(ignoreTransient);
+    const voided = voidedCount ? { voidedCount } : {};
+    const result = { ...counts, ...namesOf([...this.damaged]), ...voided, isComplete };
     if (ranges.size === 0) return result;
     return { ...result, damagedPartitions: [...ranges].sort((a, b) => a - b) };
   }

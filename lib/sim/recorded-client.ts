@@ -232,6 +232,13 @@ export class RecordedClient {
   readonly replicaHealthOf: Client['replicaHealthOf'] = (...args) =>
     this.client.replicaHealthOf(...args);
 
+  readonly replicaCountsOf: Client['replicaCountsOf'] = (...args) =>
+    this.client.replicaCountsOf(...args);
+
+  get isAnyDown(): boolean {
+    return this.client.isAnyDown;
+  }
+
   readonly scan: Client['scan'] = (...args) =>
     new Promise((resolve, reject) => this.startScan(...args, resolve, reject));
 

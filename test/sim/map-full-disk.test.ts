@@ -205,6 +205,9 @@ async function interruptRewrites(t: ExecutionContext, stateOfB: 'same' | 'older'
   for (const id of ['a', 'c']) cluster.node(id).fillDisk(false);
   await cluster.run(3000);
   await cluster.settle(map().set('other', 1, { timeoutMs: 10_000 }));
+  // These gets store a marker for the whole map, so that the next ones write only their rewrites.
+  const others = Array.from({ length: 300 }, (_, at) => `other ${at}`);
+  await cluster.settle(map().getMany(others, { timeoutMs: 10_000 }));
   fill(['a']);
   await cluster.run(3000);
   for (const key of ['key', 'absent'])

@@ -32,6 +32,7 @@ import { HostNetwork } from './host-network.ts';
 import { HostNotices } from './host-notices.ts';
 import { HostRing } from './host-ring.ts';
 import { HostedNodes, HostPhase } from './host-state.ts';
+import { HostVoided } from './host-voided.ts';
 import { NodeSupervisor } from './node-supervisor.ts';
 import type { StoreMigrations } from './store-migrations.ts';
 import { ThreadFleet } from './thread-fleet.ts';
@@ -73,6 +74,7 @@ export class HostComponents {
   readonly disks: HostDisks;
   readonly notices: HostNotices;
   readonly backups: HostBackups;
+  readonly voided: HostVoided;
 
   constructor(options: ThreadHostOptions) {
     const { config, directory, membership, experiment, onEvent, workers } = options;
@@ -166,6 +168,7 @@ export class HostComponents {
       corruption,
       migrations,
     });
+    this.voided = new HostVoided(shared);
     this.backups = new HostBackups({
       ...shared,
       supervisor,

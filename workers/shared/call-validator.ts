@@ -8,6 +8,7 @@ import { type ActorAddress, ADDRESS_MAX } from '../../lib/core/base/address.ts';
 import { MalformedError } from '../../lib/core/base/bytes.ts';
 import { isNumber } from '../../lib/core/base/check.ts';
 import { DISK_DELAY_MS_MAX } from '../../lib/core/config/disk-delay.ts';
+import { REQUEST_TIMEOUT_MS_MAX } from '../../lib/core/config/durations.ts';
 import { resolveCommand } from '../../lib/core/network/resolve-command.ts';
 import { FrameReader } from '../../lib/core/protocol/frame.ts';
 import {
@@ -80,6 +81,7 @@ const parameterSchemas = {
   readRequests: tuple(text),
   ringReports: tuple(),
   lostStores: tuple(),
+  sweepVoided: tuple((ms) => isNumber(ms, 0, REQUEST_TIMEOUT_MS_MAX)),
   pauseTransfers: tuple(flag),
   controlTransfer: tuple(node, partition, oneOf('pause', 'resume', 'switch', 'cancel')),
 } satisfies Partial<Record<keyof HostHandle, Schema>>;

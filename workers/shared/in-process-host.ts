@@ -196,6 +196,7 @@ export class InProcessHost {
       ...environmentOf(config, ring, endpoint),
       traceScope,
       restored: host.restored,
+      saveVoided: host.saveVoided,
       ...cacheSettingsOf(config),
       openEvents: started.openEvents,
       ...findVirtualDirectory(directory)?.onSequencer(client, host),

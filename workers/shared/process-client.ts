@@ -278,6 +278,7 @@ export class ProcessClient implements CurrentHost {
   readonly readHint = this.forward('readHint');
   readonly readRequests = this.forward('readRequests');
   readonly ringReports = this.forward('ringReports');
+  readonly sweepVoided = this.forward('sweepVoided');
   readonly lostStores = this.forward('lostStores');
   readonly pauseTransfers = this.forward('pauseTransfers');
   readonly controlTransfer = this.forward('controlTransfer');

@@ -46,6 +46,7 @@ const readOnlyMethods: ReadonlySet<AsyncMethod> = new Set([
   'diskReport',
   'diskDelayMs',
   'checkFiles',
+  'sweepVoided',
   'listRecords',
   'readRecord',
   'readHint',
@@ -134,6 +135,7 @@ export class SharedHost implements HostHandle {
   readonly addNode = this.withFailover('addNode');
   readonly discardNode = this.withFailover('discardNode');
   readonly ringReports = this.withFailover('ringReports');
+  readonly sweepVoided = this.withFailover('sweepVoided');
   readonly lostStores = this.withFailover('lostStores');
   readonly pauseTransfers = this.withFailover('pauseTransfers');
   readonly controlTransfer = this.withFailover('controlTransfer');

@@ -48,6 +48,8 @@ export interface VirtualHost {
   readonly directories: ReadonlyMap<string, VirtualDirectory>;
   /** The files through which processes share memory, by name. */
   readonly sharedFiles: Map<string, Uint8Array>;
+  /** The other files that hosts have written, by path. */
+  readonly files: Map<string, string>;
   randomBytes(count: number): Buffer;
   createChannel(): MessageChannel;
   isPort(value: unknown): value is MessagePort;

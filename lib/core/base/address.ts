@@ -7,7 +7,7 @@
  * the order in which they joined, and clients from {@link CLIENT_ADDRESS_MIN}.
  *
  * The first byte of a record key determines its kind. In key order, the kinds are: buckets, maps,
- * fences, the sequence number reservation, transaction intents and secondary indexes.
+ * the settled mark, fences, the sequence number reservation, transaction intents and secondary indexes.
  */
 import { assert } from './assert.ts';
 
@@ -99,6 +99,9 @@ export const END_KEY = '\uffff' as RecordKey;
  * before all intent records.
  */
 export const SEQUENCE_KEY = `${INTENT_PREFIX}!` as RecordKey;
+
+/** The key of the record of `settled-mark.ts`, which sorts before the fences. */
+export const SETTLED_KEY = `${INTENT_PREFIX}\x1f` as RecordKey;
 
 /** The key prefix of the records of fences (`range-fences.ts`), which sort directly before {@link SEQUENCE_KEY}. */
 export const FENCE_PREFIX = `${INTENT_PREFIX} `;

@@ -8,6 +8,9 @@
  *
  * The value of each sibling starts with an {@link ItemTag} and the sequence number. Records from
  * earlier releases have the same values, but the dots of the nodes that coordinated them.
+ *
+ * A rewrite (`rewrites.ts`) has a dot of {@link REWRITER}, and covers only the write that it repeats. Any
+ * other write therefore stays as a sibling, until the next ordinary write replaces both.
  */
 import { ByteReader, ByteWriter, NO_BYTES } from '../base/bytes.ts';
 import { withRoom } from '../base/padded-bytes.ts';
@@ -16,11 +19,12 @@ import {
   type DottedSibling,
   decodeVersionSet,
   EXPIRING,
+  encodeVersionSet,
   FORMAT,
   NO_EXPIRY,
   type VersionSet,
 } from './version-set.ts';
-import { SEQUENCER } from './version-vector.ts';
+import { REWRITER, SEQUENCER } from './version-vector.ts';
 
 interface SequencedWrite {
   readonly sequenceNumber: number;
@@ -68,6 +72,24 @@ export function encodeSequencedRecord(
   return record;
 }
 
+/** @param repeatedNumber The sequence number up to which the rewrite replaces ordinary writes, or 0. */
+export function encodeRewrite(
+  write: SequencedWrite,
+  repeatedNumber: number,
+  replicationFactor: number,
+): Uint8Array {
+  const set = decodeVersionSet(encodeSequencedRecord(write, replicationFactor));
+  const dot = { actor: REWRITER, counter: write.sequenceNumber };
+  const covered = repeatedNumber === 0 ? [] : [{ actor: SEQUENCER, counter: repeatedNumber }];
+  const siblings = [{ ...set.siblings[0]!, ...dot }];
+  return encodeVersionSet({ ...set, vector: [...covered, dot], siblings });
+}
+
+/** True if a record, or its outline, has a rewrite and the writes that it overrides. */
+export function hasOverridden({ siblings }: VersionSet): boolean {
+  return siblings.length > 1 && siblings.at(-1)!.actor === REWRITER;
+}
+
 /** Returns the highest sequence number among the writes in a record of the sequencer. */
 export function newestSequenceNumber(record: Uint8Array): number {
   const { siblings } = decodeVersionSet(record);
@@ -75,7 +97,7 @@ export function newestSequenceNumber(record: Uint8Array): number {
 }
 
 /**
- * Removes the values from earlier releases that a write of the sequencer has replaced. The write's
+ * Removes the rewrites and the values from earlier releases that a write of the sequencer has replaced. The write's
  * dot does not cover them, so they would otherwise remain as siblings, and keep a deleted item from
  * being garbage-collected. The version vector keeps their dots, so merges do not bring them back.
  *

@@ -22,6 +22,9 @@ export type ActorId = number & { readonly brand: 'ActorId' };
  */
 export const SEQUENCER = 0 as ActorId;
 
+/** The actor of the sequencer's rewrites (see `sequenced-record.ts`). No node has the index of this ID. */
+export const REWRITER = (2 ** 53 - 1) as ActorId;
+
 /** One entry of a version vector, which also identifies a single write. */
 export interface VersionVectorEntry {
   /** The node incarnation that coordinated the write. */

@@ -21,6 +21,7 @@ import { type DottedSibling, decodeVersionSet, NO_EXPIRY } from '../clock/versio
 import {
   type ActorId,
   nodeOfActor,
+  REWRITER,
   SEQUENCER,
   type VersionVector,
   type VersionVectorEntry,
@@ -399,6 +400,7 @@ export function describeDot({ actor, counter }: VersionVectorEntry): string {
 
 function describeActor(actor: ActorId): string {
   if (actor === SEQUENCER) return 'sequencer';
+  if (actor === REWRITER) return 'rewrite';
   const incarnation = (actor % INCARNATION_DIGITS).toString(16).padStart(2, '0');
   return `${describeNodeIndex(nodeOfActor(actor))}.${incarnation}`;
 }

@@ -69,6 +69,13 @@ export type HostEvent =
       readonly folder: string;
       readonly status: 'one' | 'two';
       readonly detail: string;
+    }
+  | {
+      readonly type: 'voided';
+      readonly member: ActorAddress;
+      readonly file: string;
+      readonly count: number;
+      readonly detail: string;
     };
 
 /** The reason why a node directory is unusable or does not accept writes. */
@@ -322,6 +329,8 @@ export interface ClusterHost<Stats> extends RingHost {
    * checks the rest of its files, and salvages them if they are corrupt.
    */
   checkFiles(address: ActorAddress, partition: PartitionId | null): Promise<void>;
+  /** Saves and deletes the values that fences have voided, and returns the number of values in all such files. */
+  sweepVoided(timeoutMs: number): Promise<number>;
   /**
    * Lists a page of the records in a node's store. For a hint, it describes the record that the
    * hint contains.

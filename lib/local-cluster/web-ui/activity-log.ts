@@ -174,6 +174,7 @@ const NO_FAULTS: readonly string[] = [
   'copies',
   'folder',
   'disks',
+  'voided',
   'repaired',
   'records-lost',
 ];

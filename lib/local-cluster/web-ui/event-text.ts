@@ -72,6 +72,7 @@ export function describeEvent(event: LoggedEvent, zones: readonly Zone[]): strin
     case 'folder':
       return `Data directory ${event.folder}: ${event.detail || 'available again'}`;
     case 'disks':
+    case 'voided':
       return event.detail;
     case 'wipe':
       return `Node ${event.node} was wiped`;

@@ -3,6 +3,7 @@ import { sleepOf } from '../../core/base/time.ts';
 import { Sequencer } from '../../maps/sequencer/sequencer.ts';
 import type { SharedRun } from '../checkers/checked-run.ts';
 import { itemCacheOf } from '../plan/item-cache.ts';
+import { VoidedFiles } from '../world/voided-files.ts';
 
 export function openSequencer({
   world,
@@ -18,6 +19,7 @@ export function openSequencer({
     return null;
   };
   return new Sequencer({
+    saveVoided: new VoidedFiles(world).save,
     client,
     time: {
       get nowMs() {

@@ -14,6 +14,7 @@ import { partitionOfItem } from '../../../lib/core/ring/item-locations.ts';
 import { partitionOf } from '../../../lib/core/ring/ring.ts';
 import type { ClusterMap } from '../../../lib/index.ts';
 import { findItem, type ItemLocation } from '../../../lib/maps/contract/format/item.ts';
+import { decodeFence } from '../../../lib/maps/sequencer/recovery/fences/fence.ts';
 import type { SequencerEnvironment } from '../../../lib/maps/sequencer/sequencer-parts.ts';
 import {
   SimulatedCluster,
@@ -163,8 +164,20 @@ export class InDoubtFixture {
     return record instanceof Uint8Array && findItem(record, false).value !== null;
   }
 
-  /** Returns the keys of the fences that a running node stores. */
+  /** Returns the lines of all files of voided values. */
+  get voidedLines(): string[] {
+    return [...this.cluster.voided.contents.values()].flatMap((text) => text.trimEnd().split('\n'));
+  }
+
+  /** Returns the keys of the fences that a running node stores, without the markers. */
   fencesAt(id: string): RecordKey[] {
+    return this.fenceRecordsAt(id).filter((key) => {
+      const record = this.storeOf(id).get(this.metadataPartition, key) as Uint8Array;
+      return decodeFence(findItem(record, false).value!)!.bound > 0;
+    });
+  }
+
+  fenceRecordsAt(id: string): RecordKey[] {
     const partition = this.metadataPartition;
     return this.storeOf(id)
       .outlines.entries(partition, FENCE_PREFIX as RecordKey, 10_000, 'ascending', SEQUENCE_KEY)

@@ -3,6 +3,7 @@ import { detectedIn, type Mutant } from '../mutant.ts';
 
 const safety = detectedIn('sim/fences/safety');
 const absence = detectedIn('sim/fences/absence');
+const voided = detectedIn('sim/fences/voided');
 const unique = detectedIn('sim/fences/unique');
 const pending = detectedIn('sim/pending-writes');
 const files = detectedIn('threads/files/fences');
@@ -10,6 +11,8 @@ const files = detectedIn('threads/files/fences');
 const fences = 'lib/maps/sequencer/recovery/fences/range-fences.ts';
 const table = 'lib/maps/sequencer/recovery/fences/fence-table.ts';
 const sweep = 'lib/maps/sequencer/recovery/fences/fence-sweep.ts';
+const rewrites = 'lib/maps/sequencer/recovery/fences/rewrites.ts';
+const mark = 'lib/maps/sequencer/recovery/fences/settled-mark.ts';
 const format = 'lib/maps/sequencer/recovery/fences/fence.ts';
 const inDoubt = 'lib/maps/sequencer/recovery/in-doubt-writes.ts';
 const recovery = 'lib/maps/sequencer/recovery/recovery.ts';
@@ -42,7 +45,7 @@ const deleting: readonly Mutant[] = [
     'fence-voids-later-writes',
     'a fence voids writes whatever their numbers are',
     'does not void the later writes',
-    [fences, 'found.sequenceNumber < bound ?', 'bound > 0 ?'],
+    [fences, 'if (found.sequenceNumber >= bound) return found;', 'if (bound === 0) return found;'],
   ),
   safety(
     'fence-trusts-lossy-page',
@@ -60,7 +63,7 @@ const deleting: readonly Mutant[] = [
     'index-entry-is-rewritten-after-crash',
     'a query rewrites an index entry to override writes in doubt, and replaces a concurrent write',
     'does not replace an index entry',
-    ['lib/maps/sequencer/recovery/in-doubt-writes.ts', ' || isIndexKey(location.recordKey)'],
+    ['lib/maps/sequencer/recovery/in-doubt-writes.ts', ' && !isIndexKey(location.recordKey)'],
   ),
   safety(
     'fence-ignores-restart',
@@ -96,7 +99,7 @@ const deleting: readonly Mutant[] = [
     'fence-outlives-sequence-record',
     'fences apply although the record that invalidates them is lost',
     'sequence numbers is lost',
-    [table, ' && isIntact'],
+    [table, 'isIntact ? fence.bound : 0', 'fence.bound'],
   ),
   safety(
     'fence-above-new-numbers',
@@ -105,26 +108,22 @@ const deleting: readonly Mutant[] = [
     [table, 'sequenceNumbers.take(entry.sequenceNumber)', 'sequenceNumbers.take(0)'],
   ),
   safety(
-    'fence-dropped-before-record',
-    'a fence ends in memory while its record is still valid',
-    'beyond the limit',
-    [
-      table,
-      '    yield* this.removeRecord(entry);\n    this.entries.delete(entry.location.recordKey);',
-      '    this.entries.delete(entry.location.recordKey);\n    yield* this.removeRecord(entry);',
-    ],
-  ),
-  safety(
     'sweep-deletes-newer-write',
     'the deletion of a void write replaces a concurrent write',
     'does not replace a concurrent',
-    [sweep, 'removalBelow(boundOf(fence, key))', 'removalBelow(2 * boundOf(fence, key))'],
+    [sweep, 'removalBelow(bound)', 'removalBelow(2 * bound)'],
+    [sweep, 'sequenceNumber < bound;', 'bound > 0;'],
+    [sweep, 'mayBeVoid(key, table.boundOf(key))', 'true'],
   ),
   safety(
     'sweep-overwrites-corruption',
     'the deletion of void writes hides a lost record',
     'overwrite a corrupt record',
-    [sweep, 'requests.ensureStored(', 'requests.store('],
+    [
+      sweep,
+      "'RINGLET_RECORD_CORRUPT')) return;",
+      "'RINGLET_RECORD_CORRUPT')) return void (yield* requests.store(location, removalBelow(table.boundOf(location)), settings()));",
+    ],
   ),
   files(
     'fence-hash-changes',
@@ -140,7 +139,11 @@ const revealing: readonly Mutant[] = [
     'scan-builds-no-fence',
     'a scan lists a range from a majority without a fence',
     'returns to ordinary reads',
-    [keys, 'return this.scanFenced(wanted, settings);', 'return client.scan(wanted, settings);'],
+    [
+      keys,
+      '?? this.scanFenced(wanted, settings);',
+      '?? this.environment.client.scan(wanted, settings);',
+    ],
   ),
   absence(
     'scan-omits-disputed-delete',
@@ -196,7 +199,7 @@ const revealing: readonly Mutant[] = [
     'partition-cleared-unswept',
     'a partition returns to ordinary reads with its void writes',
     'returns to ordinary reads',
-    [inDoubt, 'options.table.hasUnswept(equal)', 'false'],
+    [inDoubt, 'table.hasUnswept(equal)', 'false'],
   ),
   absence(
     'fence-is-not-renewed',
@@ -230,7 +233,7 @@ const revealing: readonly Mutant[] = [
     'fence-dropped-uncovered',
     'an older fence is dropped although new ones cover only a part',
     'only a part of it',
-    [table, ' &&\n      this.isCovered(fence)'],
+    [table, ' && this.isCovered(fence)'],
   ),
   absence(
     'spared-write-stays-on-minority',
@@ -246,13 +249,6 @@ const revealing: readonly Mutant[] = [
     'a listing misses the rewrite of a failed get',
     'a failed get has left',
     [inDoubt, 'found.isOnMajority ? store : fences.confirm(location, rewritten, store)', 'store'],
-  ),
-  absence(
-    'scan-waits-for-frozen-node',
-    'each page of a scan waits half its timeout for a frozen node',
-    'only once for a frozen',
-    [keys, 'Math.min(patienceMs, settings.timeoutMs / 2)', 'settings.timeoutMs / 2'],
-    [keys, "health !== 'unresponsive' && !this.incomplete.has(partitions[0]!)", 'true'],
   ),
   files(
     'export-shows-void',
@@ -313,4 +309,144 @@ const revealing: readonly Mutant[] = [
   ),
 ];
 
-export const fenceMutants: readonly Mutant[] = [...deleting, ...revealing];
+/** Each of these destroys a value that only a missing node has, or mishandles one that was saved or kept. */
+const destroying: readonly Mutant[] = [
+  voided(
+    'sweep-saves-nothing',
+    'void values are deleted without being saved',
+    'saved once: listing and gets',
+    [sweep, '    yield* save(values);\n'],
+  ),
+  files(
+    'sweep-ignores-failed-save',
+    'void values are deleted although their file cannot be written',
+    'cannot be written',
+    [sweep, 'yield* save(values);', 'try { yield* save(values); } catch {}'],
+  ),
+  voided('sweep-saves-twice', 'a retry of the sweep saves a value again', 'not saved again', [
+    sweep,
+    '!this.saved.has(nameOf(one))',
+    'true',
+  ]),
+  voided(
+    'sweep-saves-expired',
+    'an import of the voided values would delete current items',
+    'unless it has expired',
+    [sweep, ' && expiresMs > time.wallMs'],
+  ),
+  voided(
+    'rewrite-erases-hidden-write',
+    'a get erases the value that a missing node has',
+    'saved once: gets',
+    [inDoubt, '{ ...write, rewriteOf }', 'write'],
+  ),
+  voided(
+    'read-deletes-void-value',
+    'a read deletes a void value before it is saved',
+    'until they can be saved',
+    [fences, ', rewriteOf: 0 }', ' }'],
+  ),
+  voided(
+    'second-rewrite-erases-hidden-write',
+    'the rewrite of a rewrite erases the overridden value',
+    'read them again: gets',
+    [
+      inDoubt,
+      'const { value, rewriteOf = found.sequenceNumber } = found;',
+      'const { value, sequenceNumber: rewriteOf } = found;',
+    ],
+  ),
+  voided('rewrite-has-no-marker', 'the sweep misses the rewrites of gets', 'saved once: gets', [
+    inDoubt,
+    'yield* rewrites.prepare(location, settings)',
+    'true',
+  ]),
+  voided(
+    'rewrite-trusts-failed-marker',
+    'a rewrite leaves a value that no sweep removes',
+    'marker cannot be stored',
+    [rewrites, 'return false;', 'return true;'],
+  ),
+  voided(
+    'sweep-overtakes-rewrite',
+    'the sweep passes a key before its rewrite arrives',
+    'rewrite that is in flight',
+    [inDoubt, 'yield* rewrites.drain(equal);'],
+  ),
+  voided(
+    'slow-node-is-fenced',
+    'a listing fences the writes of a node that is only slow',
+    'waits for a slow node',
+    [
+      keys,
+      'counts === undefined ? cause !== undefined :',
+      'cause !== undefined || counts === undefined ||',
+    ],
+  ),
+  voided(
+    'scan-waits-for-frozen-node',
+    'each scan waits again for a frozen node',
+    'wait once for a frozen',
+    [keys, 'SilentReplicas.of(client.ring)', 'new SilentReplicas()'],
+  ),
+  voided(
+    'short-timeout-fences-slow-node',
+    'a scan with a short timeout fences a slow node',
+    'wait once for a frozen',
+    [keys, 'SILENCE_MS_MIN = 2000', 'SILENCE_MS_MIN = 0'],
+  ),
+  voided(
+    'cut-off-node-is-awaited',
+    'a listing waits for a node behind a network partition',
+    'network partition cuts off',
+    ['lib/client/client.ts', 'isCut ? Math.min(largest, up.length - 1) : largest', 'up.length'],
+  ),
+  voided(
+    'fence-skips-slow-node',
+    'a fence for a node that is down voids the writes of a slow one',
+    'keys of a slow one',
+    [fences, 'return isMore ?', 'return false ?'],
+  ),
+  voided(
+    'acknowledged-write-is-voided',
+    'the sweep ignores the settled mark',
+    'kept after a crash',
+    [sweep, '<= settledUpTo', '<= 0'],
+  ),
+  voided(
+    'shutdown-stores-no-mark',
+    'a clean shutdown leaves its last writes without a settled mark',
+    'kept after a close',
+    ['lib/maps/sequencer/sequencer.ts', 'yield* this.parts.settledMark.flush(settings);'],
+  ),
+  voided(
+    'mark-passes-pending-write',
+    'the settled mark covers a write that is in flight',
+    'still in flight',
+    [mark, 'encodeMark(lowest - 1)', 'encodeMark(sequenceNumber)'],
+  ),
+  voided(
+    'fences-never-merge',
+    'the number of fences grows with the number of maps',
+    'many maps merge',
+    [fences, 'maySpanMaps && table.mergeLevel > 0', 'false'],
+  ),
+  voided(
+    'markers-never-merge',
+    'the number of markers grows with the number of gets',
+    'many gets merge',
+    [rewrites, 'table.mergeLevel === 0', 'true'],
+  ),
+  voided('fence-limit-is-ignored', 'fences exceed their memory limit', 'at the limit', [
+    fences,
+    'if (table.isFull) throw limitError();',
+  ]),
+  files(
+    'repair-skips-sweep',
+    'a repair reports no voided values until the background sweep has run',
+    'cannot be written',
+    ['workers/host/thread-host.ts', 'await this.clients.items?.sweepFences(timeoutMs);'],
+  ),
+];
+
+export const fenceMutants: readonly Mutant[] = [...deleting, ...revealing, ...destroying];

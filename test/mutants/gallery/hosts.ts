@@ -216,8 +216,8 @@ export const hostMutants: readonly Mutant[] = [
     calm,
     [
       unsettledKeys,
-      'return this.scanFenced(wanted, settings);',
-      'return client.scan(wanted, settings);',
+      '?? this.scanFenced(wanted, settings);',
+      '?? this.environment.client.scan(wanted, settings);',
     ],
   ),
   sweptOnHost(

@@ -349,8 +349,8 @@ export const mapMutants: readonly Mutant[] = [
     changes: [
       {
         file: inDoubtWrites,
-        replace: 'const isNewest = fromAll !== null || found.sequenceNumber > this.earlierMax;',
-        by: 'const isNewest = true;',
+        replace: 'if (stored.sequenceNumber > this.earlierMax)',
+        by: 'if (true)',
       },
     ],
     test: inDoubtRead,

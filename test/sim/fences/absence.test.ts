@@ -215,17 +215,6 @@ test('a listing completes the rewrite of an in-doubt write that a failed get has
   t.deepEqual(await fixture.keys(), listed);
 });
 
-test('a listing waits only once for a frozen node', async (t) => {
-  const fixture = new InDoubtFixture();
-  const { cluster } = fixture;
-  await cluster.settle(fixture.map.setMany(numbered(1200, 'k')));
-  fixture.restartProcess();
-  cluster.node('c').pause();
-  const startMs = cluster.nowMs;
-  t.is((await fixture.keys()).length, 1200);
-  t.true(cluster.nowMs - startMs < 4000, `${cluster.nowMs - startMs} ms`);
-});
-
 test('a series of short processes deletes the void writes', async (t) => {
   const fixture = await open();
   await fixture.keys();

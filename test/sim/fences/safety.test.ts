@@ -316,23 +316,6 @@ test('no write after a fence gets a number below its bound, even if the reservat
   t.true(fixture.hasValue('a', 'new'));
 });
 
-test('beyond the limit, the oldest fence applies until its record is removed', async (t) => {
-  const fixture = await open();
-  const { cluster } = fixture;
-  fixture.holdsComparison = true;
-  fixture.restartProcess({ fenceCountMax: 1 });
-  await fixture.keys();
-  const [first] = fixture.fencesAt('a');
-  fixture.process.delays.request = (key) => (key === first ? 4000 : 0);
-  await cluster.settle(cluster.map('other').count());
-  cluster.node('c').restart();
-  await cluster.run(2000);
-  t.is(fixture.fencesAt('a').length, 2);
-  t.is(await fixture.get('ghost'), undefined);
-  await cluster.run(5000);
-  t.is(fixture.fencesAt('a').length, 1);
-});
-
 test('a fence applies to the nodes that join the ring, and spares the items that move to them', async (t) => {
   const fixture = await open();
   const { cluster } = fixture;

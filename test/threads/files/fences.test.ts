@@ -4,12 +4,15 @@ import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { mapPrefix, type PartitionId, recordKey } from '../../../lib/core/base/address.ts';
 import { decodeWrites } from '../../../lib/core/clock/intent-writes.ts';
+import { codeOf } from '../../../lib/core/errors.ts';
 import { Cluster } from '../../../lib/index.ts';
+import { findItem, findOverridden } from '../../../lib/maps/contract/format/item.ts';
 import {
   boundOf,
   decodeFence,
   encodeFence,
 } from '../../../lib/maps/sequencer/recovery/fences/fence.ts';
+import { decodeMark } from '../../../lib/maps/sequencer/recovery/fences/settled-mark.ts';
 import { InDoubtWrites } from '../../../lib/maps/sequencer/recovery/in-doubt-writes.ts';
 import { runCommand } from '../../helpers/command/command.ts';
 import { readText } from '../../helpers/project/project-files.ts';
@@ -98,6 +101,78 @@ test('a directory with fences is intact, and keeps its items when it loses two n
   t.like(await runCommand(['recover', options.dataDir, '--yes']), { status: 0 });
   await using recovered = await Cluster.open(options);
   t.is(await recovered.map('m').get('kept'), 1);
+});
+
+const GHOST = '{"map":"m","key":"ghost","json":2}\n';
+const voidedIn = (directory: string) =>
+  fs.readdirSync(directory).filter((name) => name.includes('voided'));
+
+test('a void value is saved in a private file, which is reported and can be imported', async (t) => {
+  const { cluster, options } = await open(t, true);
+  const { dataDir } = options;
+  const client = await SharedProcess.start(t, { dataDir });
+  const warnings: string[] = [];
+  const onWarning = (warning: Error) => warnings.push(`${codeOf(warning)} ${warning.message}`);
+  process.on('warning', onWarning);
+  t.teardown(() => process.off('warning', onWarning));
+  await keysOf(cluster);
+  await cluster.node('c').restart();
+  t.like(await client.call((own) => own.repair()), { voidedCount: 1, isComplete: true });
+  const file = path.join(cluster.dataDir, voidedIn(dataDir)[0]!);
+  t.is(fs.readFileSync(file, 'utf8'), GHOST);
+  if (process.platform !== 'win32') t.is(fs.statSync(file).mode & 0o777, 0o600);
+  t.like(
+    cluster.events.recent.findLast(({ type }) => type === 'voided'),
+    { file, count: 1 },
+  );
+  t.regex(warnings.join(), /RINGLET_VALUES_VOIDED Crash recovery has voided 1 map value,/);
+
+  const backup = path.join(temporaryFolder(t), 'backup');
+  await cluster.backup(backup);
+  await cluster.node('a').wipe();
+  await cluster.node('a').restart();
+  await cluster.repair();
+  await client.call((own) => own.close());
+  await cluster.close();
+  const inspected = await runCommand(['inspect', dataDir]);
+  t.is(inspected.status, 0);
+  t.regex(inspected.stdout, /voided 1 map value,/);
+  for (const id of 'ab') fs.rmSync(path.join(dataDir, `${id}.db`));
+  t.like(await runCommand(['recover', dataDir, '--yes']), { status: 0 });
+  t.like(await runCommand(['restore', backup, dataDir]), { status: 0 });
+  t.like(await runCommand(['import', dataDir, file]), { status: 0 });
+  await using restored = await Cluster.open(options);
+  t.deepEqual(await keysOf(restored), ['ghost', 'kept']);
+  t.is(voidedIn(dataDir).length, 1);
+  fs.rmSync(file);
+  t.false('voidedCount' in (await restored.repair()));
+});
+
+test('a void value stays on the nodes while its file cannot be written', async (t) => {
+  const { cluster, options } = await open(t);
+  // A directory with the name of the temporary file makes each attempt fail, even for root.
+  const obstacle = path.join(options.dataDir, 'marks', 'unfinished-export');
+  fs.mkdirSync(obstacle);
+  await keysOf(cluster);
+  await cluster.node('c').restart();
+  t.false('voidedCount' in (await cluster.repair()));
+  t.deepEqual(await keysOf(cluster), ['kept']);
+  await cluster.close();
+  fs.rmdirSync(obstacle);
+  t.deepEqual(voidedIn(options.dataDir), []);
+  await using reopened = await Cluster.open(options);
+  t.like(await reopened.repair(), { voidedCount: 1 });
+  const [name] = voidedIn(options.dataDir);
+  t.is(fs.readFileSync(path.join(options.dataDir, name!), 'utf8'), GHOST);
+});
+
+test('a settled mark and a rewrite of format 1 are still read', (t) => {
+  const mark = Buffer.from('0001d00f', 'hex');
+  t.is(decodeMark(mark), 2000);
+  t.deepEqual(decodeWrites(mark), []);
+  const rewrite = Buffer.from('1003020007ffffffffffffff0f0902000004010707010004010909', 'hex');
+  t.like(findItem(rewrite, false), { sequenceNumber: 9, rewriteOf: 0 });
+  t.like(findOverridden(rewrite), [{ sequenceNumber: 7 }]);
 });
 
 test('a fence of format 1 is still read, and looks like an empty intent to earlier releases', (t) => {

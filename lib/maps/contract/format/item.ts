@@ -9,8 +9,14 @@
 import type { PartitionId, RecordKey } from '../../../core/base/address.ts';
 import { ByteReader, equalBytes, MalformedError } from '../../../core/base/bytes.ts';
 import { ItemTag } from '../../../core/clock/item-tag.ts';
+import { hasOverridden } from '../../../core/clock/sequenced-record.ts';
 import { SiblingCursor } from '../../../core/clock/sibling-cursor.ts';
-import { decodeVersionSet, NO_EXPIRY, siblingsOf } from '../../../core/clock/version-set.ts';
+import {
+  type DottedSibling,
+  decodeVersionSet,
+  NO_EXPIRY,
+} from '../../../core/clock/version-set.ts';
+import { counterOf, REWRITER, SEQUENCER } from '../../../core/clock/version-vector.ts';
 
 export interface ItemValue {
   /** The encoded value, or `null` for a deleted item. */
@@ -46,6 +52,8 @@ export interface FoundItem extends ItemWrite {
    * one.
    */
   readonly isOnMajority: boolean;
+  /** Only a rewrite has this: the sequence number up to which it replaces ordinary writes (`sequenced-record.ts`). */
+  readonly rewriteOf?: number;
 }
 
 /** The state of a key that has never been written. */
@@ -64,16 +72,40 @@ export const NO_ITEM: FoundItem = Object.freeze({
 export function findItem(record: Uint8Array | null, isOnMajority: boolean): FoundItem {
   let newest: FoundItem = { sequenceNumber: 0, value: null, expiresMs: 0, isOnMajority };
   if (record === null) return newest;
-  for (const { value, expiresMs } of siblingsOf(decodeVersionSet(record))) {
-    if (value === null) throw new MalformedError('an item without a ticket');
-    const reader = new ByteReader(value);
-    const isHeld = reader.uint8() === ItemTag.held;
-    const sequenceNumber = reader.varint();
-    if (sequenceNumber <= newest.sequenceNumber) continue;
-    const held = isHeld ? reader.raw(reader.remaining) : null;
-    newest = { sequenceNumber, value: held, expiresMs, isOnMajority };
+  const { siblings, vector } = decodeVersionSet(record);
+  for (const sibling of siblings) {
+    const write = writeIn(sibling, isOnMajority);
+    if (write.sequenceNumber <= newest.sequenceNumber) continue;
+    newest = write;
+    if (sibling.actor !== REWRITER) continue;
+    // A copy of the rewrite must not replace the write that it overrides.
+    const rewriteOf = siblings[0]!.actor === SEQUENCER ? 0 : counterOf(vector, SEQUENCER);
+    newest = { ...write, rewriteOf };
   }
   return newest;
+}
+
+function writeIn({ value, expiresMs }: DottedSibling, isOnMajority: boolean): FoundItem {
+  if (value === null) throw new MalformedError('an item without a ticket');
+  const reader = new ByteReader(value);
+  const isHeld = reader.uint8() === ItemTag.held;
+  const sequenceNumber = reader.varint();
+  const held = isHeld ? reader.raw(reader.remaining) : null;
+  return { sequenceNumber, value: held, expiresMs, isOnMajority };
+}
+
+/**
+ * Returns the writes in a record that a rewrite overrides although it has not seen them, oldest first. Returns `null` if
+ * the record has no rewrite, or nothing else.
+ */
+export function findOverridden(record: Uint8Array): ItemWrite[] | null {
+  const set = decodeVersionSet(record);
+  if (!hasOverridden(set)) return null;
+  const writes = set.siblings.map((sibling) => writeIn(sibling, false));
+  const [first, rewrite] = [counterOf(set.vector, SEQUENCER), writes.at(-1)!.sequenceNumber];
+  return writes
+    .filter(({ sequenceNumber }) => first <= sequenceNumber && sequenceNumber < rewrite)
+    .sort((one, other) => one.sequenceNumber - other.sequenceNumber);
 }
 
 /**

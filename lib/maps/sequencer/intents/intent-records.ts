@@ -16,6 +16,7 @@ import {
   type PartitionId,
   type RecordKey,
   SEQUENCE_KEY,
+  SETTLED_KEY,
 } from '../../../core/base/address.ts';
 import { copyBytes } from '../../../core/base/bytes.ts';
 import { type Steps, wait } from '../../../core/base/steps.ts';
@@ -96,7 +97,8 @@ export class IntentRecords {
       for (const [index, key] of page.keys.entries()) {
         const record = page.records[index]!;
         const value = record && findItem(record, false).value;
-        if ((record !== null && value === null) || key === SEQUENCE_KEY) continue;
+        if (record !== null && value === null) continue;
+        if (key === SEQUENCE_KEY || key === SETTLED_KEY) continue;
         const location = this.locationOf(key);
         if (key.startsWith(INDEXED_PREFIX))
           indexed.push({ ...location, value: value && copyBytes(value) });

@@ -26,7 +26,7 @@ import { ALL_REPLICAS, type Quorum } from '../../../core/base/quorum-size.ts';
 import { type Begin, run, type Steps, sleep, wait } from '../../../core/base/steps.ts';
 import type { StepTime } from '../../../core/base/time.ts';
 import { isTransient } from '../../../core/base/transient.ts';
-import { encodeSequencedRecord } from '../../../core/clock/sequenced-record.ts';
+import { encodeRewrite, encodeSequencedRecord } from '../../../core/clock/sequenced-record.ts';
 import { counterOf, SEQUENCER } from '../../../core/clock/version-vector.ts';
 import { isRingletError, type RingletError } from '../../../core/errors.ts';
 import { preferenceList } from '../../../core/ring/preference-lists.ts';
@@ -95,6 +95,11 @@ export class ItemRequests {
       this.lostKeys.onReadFailed(location.recordKey, error);
       throw error;
     }
+  }
+
+  /** Works like {@link read}, but returns the merged record. */
+  *readRecord(location: ItemLocation, settings: TimedSettings): Steps<Uint8Array | null> {
+    return (yield* wait(this.get(location, settings))).record;
   }
 
   /**
@@ -320,9 +325,14 @@ export class ItemRequests {
   }
 }
 
-function encodeWrite(write: ItemWrite, { replication }: TimedSettings): SequencedWrite {
-  const { sequenceNumber } = write;
-  return { record: encodeSequencedRecord(write, replication.n), sequenceNumber };
+function encodeWrite(
+  write: ItemWrite & Pick<FoundItem, 'rewriteOf'>,
+  { replication: { n } }: TimedSettings,
+): SequencedWrite {
+  const { sequenceNumber, rewriteOf } = write;
+  const record =
+    rewriteOf === undefined ? encodeSequencedRecord(write, n) : encodeRewrite(write, rewriteOf, n);
+  return { record, sequenceNumber };
 }
 
 function newestNumberOf({ sequenceNumber }: SequencedWrite, { context }: ClientPutResult): number {

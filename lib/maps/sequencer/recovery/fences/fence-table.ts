@@ -6,15 +6,18 @@
  * raises that bound, and first stores the fences that it has found under higher numbers. This invalidates the records
  * that it has missed, and all records if an earlier release runs the recovery.
  *
+ * A fence normally stays within one map, so that it voids as little as possible. Once there are many, new ones span maps,
+ * and absorb those that they cover. The table therefore grows only with the number of keys.
+ *
  * Invariants:
  *
  * 1. Every process since the one that built a valid fence has known that fence.
- * 2. A fence stays in memory until its record is removed.
+ * 2. A fence stays until it is swept or stored ones cover it, and in memory until its record is removed.
  * 3. No write of this process is below the bound of a fence, even if the record of sequence numbers is outdated. A fence's
  *    own record has a higher number than its bound, and recovery continues above that.
  */
 import { FENCE_PREFIX, type PartitionId, type RecordKey } from '../../../../core/base/address.ts';
-import { runInBackground, type Steps } from '../../../../core/base/steps.ts';
+import { runInBackground, type Steps, wait } from '../../../../core/base/steps.ts';
 import type { StepTime } from '../../../../core/base/time.ts';
 import { NO_EXPIRY } from '../../../../core/clock/version-set.ts';
 import { isRingletError } from '../../../../core/errors.ts';
@@ -26,17 +29,24 @@ import type { ItemRequests } from '../../requests/item-requests.ts';
 import type { SequenceNumbers } from '../../requests/sequence-numbers.ts';
 import { SharedTask, type SharedWork } from '../../requests/shared-work.ts';
 import type { TimedSettings } from '../../requests/timed-settings.ts';
-import { boundOf, decodeFence, encodeFence, type Fence } from './fence.ts';
+import { boundOf, containsArea, decodeFence, encodeFence, type Fence, isInArea } from './fence.ts';
+import { FenceIndex } from './fence-index.ts';
 
 export interface FenceEntry {
   readonly fence: Fence;
   readonly location: ItemLocation;
   /** The partitions whose void writes have not been deleted yet. */
   readonly unswept: Set<PartitionId>;
+  /** The position among the fences that this process has added, or 0 for a loaded one. */
+  readonly position: number;
+  /** The position of the last fence that existed when the build of this one began. */
+  readonly builtAfter: number;
   /** The sequence number of the record's last write. */
   sequenceNumber: number;
   /** This process's last attempt to store the record. */
   storing?: SharedTask<void>;
+  /** True once other fences have replaced it. */
+  isDropped?: true;
 }
 
 export interface FenceTableOptions {
@@ -48,28 +58,65 @@ export interface FenceTableOptions {
   readonly partition: PartitionId;
   /** Returns the settings for a background request. */
   readonly settings: () => TimedSettings;
-  /** Lets tests lower the limit on the number of fences. */
-  readonly countMax?: number | undefined;
+  readonly limits: FenceLimits;
 }
 
-/** Beyond this number, the oldest fence is dropped. A fence takes 4 bytes for each of its 1,000 to 2,000 keys. */
-const COUNT_MAX = 4096;
+export interface FenceLimits {
+  /** The number of fences from which new ones absorb the others. */
+  readonly mergeCount: number;
+  /** The memory of the fences that one process builds. */
+  readonly bytesMax: number;
+}
+
+export function fenceLimitsOf(memoryBytesMax: number): FenceLimits {
+  return { mergeCount: 256, bytesMax: memoryBytesMax / 8 };
+}
 
 export class FenceTable {
   private readonly options: FenceTableOptions;
   /** The oldest fence comes first. */
   readonly entries: Map<RecordKey, FenceEntry> = new Map();
+  private readonly voiding = new FenceIndex<FenceEntry>();
+  /** A marker can span all keys, which would slow down every lookup of the other fences. */
+  private readonly markers = new FenceIndex<FenceEntry>();
+  /** The number of fences that this process has added. */
+  addedCount = 0;
+  private addedBytes = 0;
 
   constructor(options: FenceTableOptions) {
     this.options = options;
   }
 
+  /** The extent of new fences: 0 while there are few, and higher the more they must absorb. */
+  get mergeLevel(): number {
+    return Math.floor(this.entries.size / this.options.limits.mergeCount);
+  }
+
+  get isFull(): boolean {
+    return this.addedBytes >= this.options.limits.bytesMax;
+  }
+
   /** Returns the sequence number below which the writes of an item are void, or 0. */
   boundOf(location: ItemLocation): number {
-    let bound = 0;
-    for (const { fence } of this.entries.values())
-      bound = Math.max(bound, boundOf(fence, location));
-    return bound;
+    return this.voiding.size === 0 ? 0 : (this.strongestAt(location)?.fence.bound ?? 0);
+  }
+
+  /** Returns the fence that voids the most writes of an item. */
+  strongestAt(location: ItemLocation): FenceEntry | undefined {
+    let strongest: FenceEntry | undefined;
+    for (const entry of this.voiding.at(location.recordKey))
+      if (boundOf(entry.fence, location) > (strongest?.fence.bound ?? 0)) strongest = entry;
+    return strongest;
+  }
+
+  /** Returns a fence or a marker for which the sweep will visit an item, preferably a stored one. */
+  unsweptAt(location: ItemLocation): FenceEntry | undefined {
+    const { partition, recordKey } = location;
+    const found = [...this.voiding.at(recordKey), ...this.markers.at(recordKey)].filter(
+      ({ fence, unswept, isDropped }) =>
+        !isDropped && unswept.has(partition) && isInArea(fence, location),
+    );
+    return found.find(isStored) ?? found[0];
   }
 
   hasUnswept(partition: PartitionId): boolean {
@@ -93,8 +140,9 @@ export class FenceTable {
       isAscending ? isInRange(fence, from) : fence.from < to && to <= fence.to;
     const reachesFarther = ({ fence: one }: FenceEntry, { fence: other }: FenceEntry): boolean =>
       isAscending ? one.to > other.to : one.from < other.from;
-    const candidates = [...this.entries.values()]
-      .filter(({ fence }) => fence.bound === earlierMax && hasStart(fence))
+    const candidates = this.voiding
+      .at(isAscending ? from : to)
+      .filter(({ fence, isDropped }) => fence.bound === earlierMax && !isDropped && hasStart(fence))
       .sort((one, other) => (reachesFarther(one, other) ? -1 : 1));
     const range = { from, to };
     const entries = new Set<FenceEntry>();
@@ -108,24 +156,36 @@ export class FenceTable {
     return { range, entries };
   }
 
-  /** Puts a new fence into effect. A scan may rely on it only after {@link store}. */
-  add(fence: Fence): void {
+  /**
+   * Puts a new fence into effect. A read may rely on it only after {@link store}.
+   *
+   * @param builtAfter The value of {@link addedCount} before its keys were listed.
+   */
+  add(fence: Fence, builtAfter: number = this.addedCount): FenceEntry {
     const { sequenceNumbers, partition } = this.options;
     const sequenceNumber = sequenceNumbers.take(0);
     const recordKey = (FENCE_PREFIX + sequenceNumber.toString(36)) as RecordKey;
-    this.set({ partition, recordKey }, fence, sequenceNumber);
+    const location = { partition, recordKey };
+    this.addedBytes += bytesOf(fence);
+    return this.set({ fence, location, sequenceNumber, position: ++this.addedCount, builtAfter });
   }
 
-  private set(location: ItemLocation, fence: Fence, sequenceNumber: number): void {
-    const unswept = new Set(fence.partitions);
-    this.entries.set(location.recordKey, { fence, location, unswept, sequenceNumber });
+  private set(given: Omit<FenceEntry, 'unswept'>): FenceEntry {
+    const entry = { ...given, unswept: new Set(given.fence.partitions) };
+    this.entries.set(entry.location.recordKey, entry);
+    this.indexOf(entry).add(entry);
+    return entry;
+  }
+
+  private indexOf({ fence }: FenceEntry): FenceIndex<FenceEntry> {
+    return fence.bound === 0 ? this.markers : this.voiding;
   }
 
   /** Waits until a majority has the record of a fence, as a write of this process. */
   store(entry: FenceEntry, settings: TimedSettings): Steps<void> {
     const start = (own: TimedSettings): SharedTask<void> => {
       entry.storing = new SharedTask(this.write(entry, own));
-      entry.storing.onEnd(() => isStored(entry) && this.dropReplaced(entry.fence));
+      entry.storing.onEnd(() => isStored(entry) && this.dropReplaced(entry));
       return entry.storing;
     };
     return this.options.work.join(entry.storing, start, settings, 'earlier');
@@ -139,8 +199,16 @@ export class FenceTable {
     yield* requests.store(entry.location, write, settings);
   }
 
-  /** Removes the record of a fence that has no void writes left. Scans in progress may still need the fence itself. */
-  removeRecord({ location, sequenceNumber }: Omit<FenceEntry, 'fence' | 'unswept'>): Steps<number> {
+  /** Removes the record of a fence once it has no void writes left. Scans in progress may still need the fence itself. */
+  *onSwept(entry: FenceEntry, partitions: ReadonlySet<PartitionId>): Steps<void> {
+    if (entry.unswept.isSubsetOf(partitions)) yield* this.removeRecord(entry);
+    for (const partition of partitions) entry.unswept.delete(partition);
+  }
+
+  private removeRecord({
+    location,
+    sequenceNumber,
+  }: Pick<FenceEntry, 'location' | 'sequenceNumber'>): Steps<number> {
     const { requests, time, settings } = this.options;
     return requests.store(location, removalWith(sequenceNumber + 1, time.wallMs), settings());
   }
@@ -178,9 +246,19 @@ export class FenceTable {
     const { isClean, isIntact, resolvedUpTo } = sequenceNumbers;
     const fence = decodeFence(value);
     // A clean shutdown follows the deletion of all void writes.
-    const isCurrent = !isClean && isIntact && sequenceNumber > resolvedUpTo;
-    if (fence !== null && isCurrent) this.set(location, fence, sequenceNumber);
-    else runInBackground(this.removeRecord({ location, sequenceNumber }));
+    const isCurrent = !isClean && sequenceNumber > resolvedUpTo;
+    if (fence === null || !isCurrent)
+      return runInBackground(this.removeRecord({ location, sequenceNumber }));
+    // A fence that may be invalid voids nothing, but the sweep must still pass the rewrites in its area.
+    const bound = isIntact ? fence.bound : 0;
+    if (!this.entries.has(location.recordKey))
+      this.set({
+        fence: { ...fence, bound },
+        location,
+        sequenceNumber,
+        position: 0,
+        builtAfter: 0,
+      });
   }
 
   /** Stores the loaded fences under new sequence numbers. A repeated call continues that work. */
@@ -188,23 +266,20 @@ export class FenceTable {
     return forEachInGroups([...this.entries.values()], (entry) => this.store(entry, settings));
   }
 
-  // ------------------------------------------------------------------------------------- Limits
+  // ------------------------------------------------------------------------------------ Merging
 
-  /** Drops the fences of earlier processes that a new fence has helped to replace, and those beyond the limit. */
-  private dropReplaced(added: Fence): void {
-    const { sequenceNumbers, time, countMax = COUNT_MAX } = this.options;
-    if (added.bound !== sequenceNumbers.earlierMax) return;
-    const entries = [...this.entries.values()];
-    const isReplaced = ({ fence }: FenceEntry): boolean =>
-      fence.bound < added.bound &&
-      fence.from < added.to &&
-      added.from < fence.to &&
-      this.isCovered(fence);
-    const replaced = entries.filter(isReplaced);
-    const excess = replaced.length === 0 ? entries.slice(0, -countMax) : [];
-    if (excess.some(({ unswept }) => unswept.size > 0))
-      time.warn?.('RINGLET_FENCE_LIMIT', LIMIT_WARNING);
-    for (const entry of [...replaced, ...excess]) runInBackground(this.drop(entry));
+  /** Drops the fences that a new one contains, and those of earlier processes that it has helped to cover. */
+  private dropReplaced(added: FenceEntry): void {
+    if (added.position === 0 || added.isDropped) return;
+    const own = added.fence;
+    const isReplaced = ({ fence, position }: FenceEntry): boolean => {
+      // A concurrent build may have spared a key that this fence voids.
+      if (position > added.builtAfter || fence.bound > own.bound) return false;
+      if (fence.from >= own.to || own.from >= fence.to) return false;
+      return containsArea(own, fence) || (fence.bound < own.bound && this.isCovered(fence));
+    };
+    for (const entry of [...this.entries.values()].filter(isReplaced))
+      runInBackground(this.drop(entry));
   }
 
   private isCovered({ partitions, from, to }: Fence): boolean {
@@ -218,14 +293,21 @@ export class FenceTable {
   }
 
   private *drop(entry: FenceEntry): Steps<void> {
+    entry.isDropped = true;
+    const { storing } = entry;
+    if (storing?.outcome === null) yield* wait<void>((resume) => storing.onEnd(resume));
     yield* this.removeRecord(entry);
-    this.entries.delete(entry.location.recordKey);
+    if (!this.entries.delete(entry.location.recordKey)) return;
+    this.indexOf(entry).delete(entry);
+    if (entry.position > 0) this.addedBytes -= bytesOf(entry.fence);
   }
 }
 
-const LIMIT_WARNING =
-  'Too many keys or maps have been listed since a crash while a replica node was missing. An unacknowledged write that only this node has may appear when it returns. Restart or replace the node.';
+/** Estimates the memory of a fence, which has two sets of its partitions. */
+function bytesOf({ from, to, partitions, spared }: Fence): number {
+  return 1024 + from.length + to.length + 48 * partitions.size + spared.byteLength;
+}
 
-function isStored({ storing }: FenceEntry): boolean {
+export function isStored({ storing }: FenceEntry): boolean {
   return storing !== undefined && storing.outcome !== null && !storing.hasFailed;
 }

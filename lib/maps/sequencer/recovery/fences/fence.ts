@@ -8,7 +8,7 @@ import type { PartitionId, RecordKey } from '../../../../core/base/address.ts';
 import { ByteReader, ByteWriter } from '../../../../core/base/bytes.ts';
 import { hashString } from '../../../../core/base/hash.ts';
 import { firstIndexWhere } from '../../../../core/base/search.ts';
-import type { ItemLocation } from '../../../contract/format/item.ts';
+import type { ItemLocation, ItemWrite } from '../../../contract/format/item.ts';
 import { isInRange, type KeyRange } from '../../../contract/format/key-ranges.ts';
 
 /** A key range in some partitions. */
@@ -17,7 +17,10 @@ export interface Area extends KeyRange {
 }
 
 export interface Fence extends Area {
-  /** Writes with lower sequence numbers are void. It separates the fence's process from the earlier ones. */
+  /**
+   * Writes with lower sequence numbers are void. It separates the fence's process from the earlier ones.
+   * It is 0 for a marker (`rewrites.ts`).
+   */
   readonly bound: number;
   /** The hashes of the keys that it spares, in ascending order. */
   readonly spared: Uint32Array;
@@ -47,6 +50,16 @@ export function boundOf(fence: Fence, location: ItemLocation): number {
   const hash = hashOf(location.recordKey);
   const { spared, bound } = fence;
   return spared[firstIndexWhere(spared.length, (at) => spared[at]! >= hash)] === hash ? 0 : bound;
+}
+
+/** Returns the delete that replaces the writes below a bound. Its time is fixed, so that all its copies are equal. */
+export function removalBelow(bound: number): ItemWrite {
+  return { sequenceNumber: bound, value: null, expiresMs: 1 };
+}
+
+export function containsArea(outer: Area, inner: Area): boolean {
+  const containsRange = outer.from <= inner.from && inner.to <= outer.to;
+  return containsRange && inner.partitions.isSubsetOf(outer.partitions);
 }
 
 function hashOf(key: RecordKey): number {

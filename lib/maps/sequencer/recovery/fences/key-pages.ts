@@ -2,8 +2,9 @@
 import type { Client, RequestSettings, ScanResult } from '../../../../client/client.ts';
 import { keyAfter } from '../../../../core/base/address.ts';
 import { all, type Steps, wait } from '../../../../core/base/steps.ts';
+import { hasOverridden } from '../../../../core/clock/sequenced-record.ts';
 import { decodeVersionSet } from '../../../../core/clock/version-set.ts';
-import { counterOf, SEQUENCER } from '../../../../core/clock/version-vector.ts';
+import { counterOf, REWRITER, SEQUENCER } from '../../../../core/clock/version-vector.ts';
 import type { ItemLocation } from '../../../contract/format/item.ts';
 import { isInRange, type KeyRange } from '../../../contract/format/key-ranges.ts';
 import type { FencedPage } from '../../../contract/store/item-access.ts';
@@ -59,7 +60,14 @@ export function* listKeys(
  */
 export function mayBeVoid({ record }: ListedKey, bound: number): boolean {
   if (bound === 0) return false;
-  return record === null || counterOf(decodeVersionSet(record).vector, SEQUENCER) < bound;
+  if (record === null) return true;
+  const { vector } = decodeVersionSet(record);
+  return Math.max(counterOf(vector, SEQUENCER), counterOf(vector, REWRITER)) < bound;
+}
+
+/** False if no rewrite overrides a write of a key. */
+export function mayHaveOverridden({ record }: ListedKey): boolean {
+  return record === null || hasOverridden(decodeVersionSet(record));
 }
 
 function merge(pages: readonly KeyPage[]): KeyPage {

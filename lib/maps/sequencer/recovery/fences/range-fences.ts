@@ -1,5 +1,5 @@
 /**
- * Makes the absence of keys final when a range is read after a crash while a replica node is missing. That node may
+ * Makes the absence of keys final when a range is read after a crash while a replica node is down. That node may
  * have an in-doubt write (`in-doubt-writes.ts`) of a key that no other node can list.
  *
  * Before a scan lists such a range from a majority, the sequencer fences it (`fence.ts`):
@@ -10,7 +10,8 @@
  *    (`fence-table.ts`).
  *
  * The decision depends only on a write's key and sequence number, so it holds wherever anti-entropy or a read repair
- * copies that write. It names the keys that it spares, so it stays correct whatever the nodes lose afterward.
+ * copies that write. It names the keys that it spares, so it stays correct whatever the nodes lose afterward. A void
+ * write is only hidden, until the sweep saves and deletes it (`fence-sweep.ts`).
  *
  * Invariants:
  *
@@ -19,12 +20,14 @@
  * 2. Once a scan relies on a fence, each key that it spares is on a majority, so every later listing finds that key.
  * 3. No fence is built from a listing that may lack acknowledged writes. The scan then shows what a majority has, as
  *    it does if a full disk keeps the fence from being stored.
+ * 4. A scan that needs a fence beyond the table's limit fails.
  */
 import { allKeys } from '../../../../client/bucket/scan.ts';
 import type { Client } from '../../../../client/client.ts';
 import { keyAfter, type PartitionId, type RecordKey } from '../../../../core/base/address.ts';
+import { MAJORITY, quorumSize } from '../../../../core/base/quorum-size.ts';
 import { all, type Steps } from '../../../../core/base/steps.ts';
-import { asDefinite, isRingletError } from '../../../../core/errors.ts';
+import { asDefinite, isRingletError, RingletError } from '../../../../core/errors.ts';
 import type {
   FoundItem,
   ItemLocation,
@@ -34,15 +37,19 @@ import type {
 import { type KeyRange, mapRangeOf } from '../../../contract/format/key-ranges.ts';
 import type { FencedPage } from '../../../contract/store/item-access.ts';
 import { forEachInGroups } from '../../requests/grouped-reads.ts';
+import type { ItemRequests } from '../../requests/item-requests.ts';
 import type { SequenceNumbers } from '../../requests/sequence-numbers.ts';
 import { SharedTask, type SharedWork } from '../../requests/shared-work.ts';
 import type { TimedSettings } from '../../requests/timed-settings.ts';
-import { type Area, createFence, isInArea } from './fence.ts';
-import { removalBelow, type SweepOptions } from './fence-sweep.ts';
+import { type Area, createFence, isInArea, removalBelow } from './fence.ts';
+import type { FenceTable } from './fence-table.ts';
 import { type KeyPage, listKeys, mayBeVoid } from './key-pages.ts';
 
-interface RangeFencesOptions extends Omit<SweepOptions, 'settings'> {
-  readonly client: Pick<Client, 'startScan' | 'outageCount' | 'isAnyExcused'>;
+interface RangeFencesOptions {
+  readonly client: Pick<Client, 'startScan' | 'outageCount' | 'isAnyExcused'> &
+    Partial<Pick<Client, 'replicaCountsOf'>>;
+  readonly requests: ItemRequests;
+  readonly table: FenceTable;
   readonly work: SharedWork;
   readonly sequenceNumbers: SequenceNumbers;
   /** True if a replica node of a partition may have a key of an earlier process that a majority lacks. */
@@ -67,13 +74,15 @@ export class RangeFences {
   // -------------------------------------------------------------------------------------- Reads
 
   /**
-   * Returns the write that a read may show, which is a delete if the one that it has found is void. Call it without
-   * yielding before the write is returned, or passed to {@link confirm}.
+   * Returns the write that a read may show. If the one that it has found is void, that is a delete, in the form of a
+   * rewrite that leaves the value in its record. Call it without yielding before the write is returned, or passed to
+   * {@link confirm}.
    */
   admit<Found extends ItemWrite>(location: ItemLocation, found: Found): Found | FoundItem {
     if (found.value === null) return found;
     const bound = this.admitKey(location, found.sequenceNumber);
-    return found.sequenceNumber < bound ? removalBelow(bound) : found;
+    if (found.sequenceNumber >= bound) return found;
+    return { ...removalBelow(bound), isOnMajority: false, rewriteOf: 0 };
   }
 
   /**
@@ -124,7 +133,7 @@ export class RangeFences {
   /** Returns `null` if the page needs no fence, or cannot have one. */
   private *cover(given: FencedPage, settings: TimedSettings): Steps<KeyRange | null> {
     const { table, work, requests, mayHideKeys } = this.options;
-    for (;;) {
+    for (let maySpanMaps = true; ; ) {
       const wanted = { ...given, partitions: given.partitions.filter(mayHideKeys) };
       if (wanted.partitions.length === 0) return null;
       const cover = table.coverOf(wanted);
@@ -136,7 +145,9 @@ export class RangeFences {
         );
         return cover.range;
       }
-      const scope = scopeOf(wanted);
+      if (table.isFull) throw limitError();
+      const spansMaps = maySpanMaps && table.mergeLevel > 0;
+      const scope = spansMaps ? allKeys.maps : scopeOf(wanted);
       const name = `${wanted.partitions[0]} ${scope.from}`;
       const running = this.builds.get(name);
       if (running !== undefined) {
@@ -150,7 +161,13 @@ export class RangeFences {
         task.onEnd(() => this.builds.delete(name));
         return task;
       };
-      if (!(yield* work.join(undefined, start, settings, 'read'))) return null;
+      try {
+        if (!(yield* work.join(undefined, start, settings, 'read'))) return null;
+      } catch (error) {
+        // The lost keys of another map must not leave this one without a fence.
+        if (!spansMaps || !isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
+        maySpanMaps = false;
+      }
     }
   }
 
@@ -159,9 +176,11 @@ export class RangeFences {
   }
 
   /** Tries to add a fence around the start of a page. Returns false if the nodes may have lost writes there. */
-  private *build(wanted: FencedPage, scope: KeyRange, settings: TimedSettings): Steps<boolean> {
+  private *build(wanted: FencedPage, scope: KeyRange, given: TimedSettings): Steps<boolean> {
     const { client, table, sequenceNumbers, mayHideKeys } = this.options;
     const { outageCount } = client;
+    const { addedCount } = table;
+    const settings = this.withRunningNodes(wanted.partitions[0]!, given);
     // If one of two disks continues alone, it may be the outdated one.
     if (client.isAnyExcused) return false;
     const kept: Kept = new Map();
@@ -182,11 +201,20 @@ export class RangeFences {
       if (area.partitions.size === 0) return true;
       const spared = [...kept.values()].filter((location) => isInArea(area, location));
       const keys = spared.map(({ recordKey }) => recordKey);
-      table.add(createFence(area, sequenceNumbers.earlierMax, keys));
+      table.add(createFence(area, sequenceNumbers.earlierMax, keys), addedCount);
       return true;
     } finally {
       this.kept.delete(kept);
     }
+  }
+
+  /** With more than three replicas, a majority could leave out a node that is only slow. */
+  private withRunningNodes(partition: PartitionId, settings: TimedSettings): TimedSettings {
+    const { replication } = settings;
+    const { total = 0, running = 0 } =
+      this.options.client.replicaCountsOf?.(partition, replication.n) ?? {};
+    const isMore = running < total && running > quorumSize(MAJORITY, total);
+    return isMore ? { ...settings, replication: { ...replication, r: running } } : settings;
   }
 
   /** Lists the keys from the start of a page on, and those before it unless they are fenced. */
@@ -201,7 +229,12 @@ export class RangeFences {
       { partitions, from: scope.from, to: start, order: 'descending' },
       { partitions, from: start, to: scope.to, order: 'ascending' },
     ];
-    const needed = sides.filter((side) => side.from < side.to && table.coverOf(side) === null);
+    const own = scopeOf({ from, to });
+    // The fences of other maps are listed again, so that the new one absorbs them.
+    const isAtBorder = start === own.from || start === own.to;
+    const needed = sides.filter(
+      (side) => side.from < side.to && (isAtBorder || table.coverOf(side) === null),
+    );
     const pages = yield* all(
       needed.map((side) => listKeys(client, side, () => requests.remaining(settings))),
     );
@@ -212,11 +245,12 @@ export class RangeFences {
     };
   }
 
-  /** Stores the newest write of a key on a majority, or deletes it if it is void. */
+  /** Stores the newest write of a key on a majority, unless it is void. */
   private *settle(location: ItemLocation, settings: TimedSettings): Steps<void> {
     const { requests } = this.options;
     try {
-      const found = this.admit(location, yield* requests.read(location, settings));
+      const found = yield* requests.read(location, settings);
+      if (this.admit(location, found) !== found) return;
       yield* this.confirm(location, found, requests.writeBack(location, found, settings));
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
@@ -225,7 +259,14 @@ export class RangeFences {
   }
 }
 
-/** Returns the range that a fence for a page may cover, which is the page's map unless it spans several. */
+function limitError(): RingletError {
+  const problem =
+    'Too many keys have been listed since a crash while a replica node is down, and the fences that keep these listings consistent have reached their memory limit';
+  const advice = 'Restart or replace the node, or raise `limits.memoryBytesMax`.';
+  return new RingletError('RINGLET_UNAVAILABLE', problem, { definite: true, advice });
+}
+
+/** Returns the smallest range that a fence for a page may cover, which is the page's map unless it spans several. */
 function scopeOf({ from, to }: KeyRange): KeyRange {
   const map = from < keyAfter(allKeys.maps.from) ? null : mapRangeOf(from);
   return map !== null && map.from <= from && to <= map.to ? map : allKeys.maps;
