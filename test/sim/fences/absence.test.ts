@@ -83,7 +83,7 @@ test('a fence survives further crashes of processes that do not read its range',
   await fixture.keys();
   for (let count = 0; count < 3; count++) {
     fixture.restartProcess();
-    await fixture.get('kept');
+    await fixture.cluster.settle(fixture.cluster.map('other').get('key'));
   }
   await fixture.heal();
   t.deepEqual(await fixture.keys(), ['kept']);
@@ -92,7 +92,7 @@ test('a fence survives further crashes of processes that do not read its range',
 test('a listing waits until its fence is stored', async (t) => {
   const fixture = await open();
   fixture.process.delays.request = (key) => (key.startsWith(FENCE_PREFIX) ? 500 : 0);
-  await fixture.keys();
+  await fixture.keys({ gte: 'x' });
   t.is(fixture.fencesAt('a').length, 1);
 });
 

@@ -2,6 +2,7 @@
 import test from 'ava';
 import { FENCE_PREFIX, type RequestId, SETTLED_KEY } from '../../../lib/core/base/address.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
+import { findOverridden } from '../../../lib/maps/contract/format/item.ts';
 import { InDoubtFixture } from '../../helpers/cluster/in-doubt-fixture.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 
@@ -35,6 +36,11 @@ function failPuts({ client }: InDoubtFixture, fails: (key: string) => boolean): 
     onFailed(new RingletError('RINGLET_UNAVAILABLE', 'The test fails it', { definite: true }));
     return 0 as RequestId;
   };
+}
+
+function recordOf(fixture: InDoubtFixture, key: string): Uint8Array {
+  const { partition, recordKey } = fixture.locate(key);
+  return fixture.storeOf('c').get(partition, recordKey) as Uint8Array;
 }
 
 const SWEPT = { entries: [['kept', 1]], count: 1, lines: [GHOST, UPDATE], records: [] };
@@ -164,6 +170,7 @@ test('a get stays available if its marker cannot be stored', async (t) => {
   t.is(await fixture.get('ghost'), undefined);
   fixture.restartProcess();
   t.like(await healAndDescribe(fixture), { entries: [['kept', 3]], count: 1 });
+  t.is(findOverridden(recordOf(fixture, 'ghost')), null);
 });
 
 test('the sweep waits for a rewrite that is in flight', async (t) => {
