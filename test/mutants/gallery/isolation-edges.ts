@@ -164,11 +164,12 @@ export const isolationEdgeMutants: readonly Mutant[] = [
     '.some(isHeld)',
     '.some(() => false)',
   ]),
-  expiry('listing-ignores-hold', 'a listing without a limit sees a held expiry', 'a listing sees', [
-    host,
-    'asOfMs ?? (yield* holds.timeToRead(ranges,',
-    'asOfMs ?? (yield* holds.timeToRead([],',
-  ]),
+  expiry(
+    'listing-ignores-hold',
+    'a listing without a limit sees a held expiry',
+    'a listing never misses',
+    [host, 'asOfMs ?? (yield* holds.timeToRead(ranges,', 'asOfMs ?? (yield* holds.timeToRead([],'],
+  ),
   expiry(
     'count-ignores-hold',
     'a count sees a held expiry',

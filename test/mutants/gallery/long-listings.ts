@@ -40,7 +40,7 @@ export const longListingMutants: readonly Mutant[] = [
   long(
     'smallest-listing-ends',
     'an abandoned listing ends a loop that needs little memory',
-    'by key rewrites',
+    'needs most of it',
     [history, 'largest().slice(0, count)', 'largest().reverse().slice(0, count)'],
   ),
   long(
@@ -63,8 +63,8 @@ export const longListingMutants: readonly Mutant[] = [
   ),
   long(
     'long-listing-ignores-hold',
-    'a loop skips an item that an update is renewing',
-    'an update is renewing',
+    'a loop skips an item that a transaction is renewing',
+    'a transaction is renewing',
     ['lib/maps/sequencer/access/isolation-host.ts', 'pins.skipsExpired(session)', 'false'],
   ),
   long(

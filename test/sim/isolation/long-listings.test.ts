@@ -1,7 +1,7 @@
 /** Tests that listings and exports of any length see one state, and what happens when they lose it. */
 import test from 'ava';
 import { exportLines } from '../../../lib/cluster/export.ts';
-import { resuming } from '../../../lib/maps/api/internal.ts';
+import { resuming, withExpiry } from '../../../lib/maps/api/internal.ts';
 import type { MapEnvironment } from '../../../lib/maps/contract/store/map-environment.ts';
 import {
   keyAt,
@@ -145,8 +145,8 @@ for (const [by, query] of queries) {
   });
 }
 
-test('a loop does not skip an item that expires while an update is renewing it', async (t) => {
-  const { cluster, numbers, run, delays } = openTuned({ pageCountMax: 2 });
+test('a loop does not skip an item that expires while a transaction is renewing it', async (t) => {
+  const { cluster, numbers, texts, run, delays } = openTuned({ pageCountMax: 2 });
   await run(async () => {
     await numbers.setMany(upTo(6).map((at) => [keyAt(at), at]));
     await numbers.set(keyAt(4), 4, { ttlMs: 500 });
@@ -154,8 +154,16 @@ test('a loop does not skip an item that expires while an update is renewing it',
     let renewing: Promise<unknown> | undefined;
     for await (const value of numbers.values()) {
       if (seen.push(value) > 1) continue;
-      delays.request = () => 1000;
-      renewing = numbers.update(keyAt(4), (old) => old!, { ttlMs: 60_000 });
+      // The transaction follows a slow write, so it has not been sent when the item expires.
+      delays.request = (key) => (key.endsWith('slow') ? 1000 : 0);
+      const items = [
+        [texts, 'slow'],
+        [numbers, keyAt(4)],
+      ] as const;
+      renewing = Promise.all([
+        texts.update('slow', () => 'first'),
+        cluster.transaction(items, ([, old]) => ['second', withExpiry(old!, { ttlMs: 60_000 })]),
+      ]);
       await cluster.sleep(600);
     }
     await renewing;
@@ -195,6 +203,18 @@ test('a loop keeps its state while the history is swept in any order of keys', a
     await listing.next();
     await rows.updateMany(() => ({ value: -1 }));
     t.deepEqual(await listOf(listing), rowsUpTo(200).slice(1));
+  });
+});
+
+test('at the limit of the history, only the loop that needs most of it ends', async (t) => {
+  const { rows, run } = openTuned({ ...fast, pageCountMax: 2, historyBytesMax: 16_384 });
+  await run(async () => {
+    await rows.setMany(rowsUpTo(100));
+    const [small, large] = [rows.keys({ lt: keyAt(10) }), rows.keys()];
+    for (const listing of [small, large]) await listing.next();
+    for (const [key, row] of rowsUpTo(100)) await rows.set(key, row);
+    t.is((await listOf(small)).length, 9);
+    await t.throwsAsync(listOf(large), expired);
   });
 });
 
