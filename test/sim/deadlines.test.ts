@@ -83,6 +83,39 @@ test.serial('a client asks a quiet host for a sign of life', async (t) => {
   t.is(problem, null);
 });
 
+test.serial('a listing that is aborted at any moment leaves no snapshot on the host', async (t) => {
+  const problem = await playOnHost({}, async ({ deployment, time }) => {
+    const map = (await enterClient(deployment)).map<number>('m');
+    await map.setMany(upTo(1100).map((at) => [`k${at}`, at]));
+    const { isolation } = deployment.host!.host.clients.items!;
+    const [pin, close] = [isolation.pin.bind(isolation), isolation.close.bind(isolation)];
+    const [opened, closed] = [new Set<number>(), new Set<number>()];
+    const observed: Partial<typeof isolation> = {
+      pin: async (...request) => {
+        const result = await pin(...request);
+        opened.add(result.session);
+        return result;
+      },
+      close: (session, settings) => {
+        closed.add(session);
+        return close(session, settings);
+      },
+    };
+    Object.assign(isolation, observed);
+    for (const step of upTo(20)) {
+      const aborter = new AbortController();
+      const loop = Array.fromAsync(map.keys({ signal: aborter.signal })).catch(() => {});
+      await time.sleep(0.04 * step);
+      aborter.abort();
+      await loop;
+      await time.sleep(5);
+    }
+    t.true(opened.size > 0);
+    t.deepEqual([...opened.difference(closed)], []);
+  });
+  t.is(problem, null);
+});
+
 test.serial('the wait for the next host counts toward the timeout of a request', async (t) => {
   const problem = await playOnHost({ cluster: options, processCount: 3 }, async (scene) => {
     const { deployment, time } = scene;

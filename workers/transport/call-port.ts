@@ -58,6 +58,8 @@ export class CallPort<Offered extends Methods<Offered>, Called extends Methods<C
   private readonly methods: Served<Offered>;
   /** The outgoing calls that are waiting for a response. */
   private readonly pending: PendingCalls;
+  /** The abandoned calls whose results must be released, until their responses arrive. */
+  private readonly abandoned = new Map<number, (result: never) => void>();
   /** The abort controllers of the incoming calls that are being served, by call ID. */
   private readonly served = new Map<number, AbortController>();
 
@@ -68,7 +70,10 @@ export class CallPort<Offered extends Methods<Offered>, Called extends Methods<C
   constructor(port: Pick<MessageLink, 'postMessage'>, methods: Served<Offered>) {
     this.port = port;
     this.methods = methods;
-    this.pending = new PendingCalls((id) => this.post({ type: 'abandon', id }));
+    this.pending = new PendingCalls((id, _, { onLateResult }) => {
+      if (onLateResult !== undefined) this.abandoned.set(id, onLateResult);
+      this.post({ type: 'abandon', id });
+    });
   }
 
   get pendingCount(): number {
@@ -101,6 +106,10 @@ export class CallPort<Offered extends Methods<Offered>, Called extends Methods<C
   /** Handles a message from the other side. */
   receive(message: CallMessage): void {
     const { id } = message;
+    if (this.abandoned.size > 0 && (message.type === 'answer' || message.type === 'failure')) {
+      if (message.type === 'answer') this.abandoned.get(id)?.(message.value as never);
+      this.abandoned.delete(id);
+    }
     // Unknown IDs are ignored, because a response and a cancellation can cross in transit.
     if (message.type === 'answer') this.pending.resolve(id, message.value);
     else if (message.type === 'failure') this.pending.reject(id, decodeError(message.error));

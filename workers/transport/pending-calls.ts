@@ -46,6 +46,8 @@ export interface CallWait {
    * @default true
    */
   readonly isCancelable?: boolean;
+  /** Receives a result that arrives after the call was abandoned, in order to release what it holds. */
+  readonly onLateResult?: ((result: never) => void) | undefined;
 }
 
 interface PendingCall {
@@ -71,7 +73,7 @@ const CHECKS_PER_MS = 1000;
 export class PendingCalls {
   /** The calls in flight by ID, oldest first. */
   private readonly calls = new Map<number, PendingCall>();
-  private readonly onAbandoned: (id: number, error: unknown) => void;
+  private readonly onAbandoned: (id: number, error: unknown, wait: CallWait) => void;
   private lastId = 0;
   private isClosed = false;
   private timer: HostTimer | null = null;
@@ -156,7 +158,7 @@ export class PendingCalls {
     if (call === undefined) return;
     const error = call.wait.errorOf(end);
     call.reject(error);
-    this.onAbandoned(id, error);
+    this.onAbandoned(id, error, call.wait);
   }
 
   /** Resolves a call with its response, unless the call has been abandoned. */

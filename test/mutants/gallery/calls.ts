@@ -43,6 +43,12 @@ export const callMutants: readonly Mutant[] = [
     [sharedItems, '          left = remaining();\n'],
   ),
   onHost(
+    'abandoned-session-stays-open',
+    'the host keeps the snapshot of a listing that was aborted while its response was in transit',
+    'leaves no snapshot on the host',
+    [remoteItems, 'void this.remote.isolation.close(session, settings);'],
+  ),
+  onHost(
     'job-calls-time-out-in-turn',
     'each of the calls on one job waits for its own timeout',
     'the calls on one job',
