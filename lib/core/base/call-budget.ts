@@ -76,44 +76,16 @@ export class CallBudget {
     this.options = options;
   }
 
-  private isFullFor({ awaitsOthers = false }: CallSize): boolean {
+  isFullFor({ awaitsOthers = false }: CallSize): boolean {
     return this.usedBytes >= (awaitsOthers ? AWAITING_FRACTION_MAX : 1) * this.options.bytesMax;
   }
 
-  /** Calls a method that returns a promise, unless the budget is used up. */
-  run<Target>(
-    caller: string,
-    size: CallSize,
-    method: Method<Target>,
-    target: Target,
-    args: unknown[],
-  ): Promise<unknown> {
-    if (this.isFullFor(size)) return this.reject(caller);
-    const { keyCount: earlierCount, bytes: earlierBytes } = totals;
-    const call = method.apply(target, args) as Promise<unknown>;
-    const bytes = bytesOf(size, totals.keyCount - earlierCount) + totals.bytes - earlierBytes;
+  /** Records a call that has started, and returns a promise that settles like it. */
+  add(call: Promise<unknown>, bytes: number): Promise<unknown> {
     const isSample = --this.untilSampleCount === 0;
     if (isSample) this.untilSampleCount = SAMPLE_INTERVAL;
     const isCounted = isSample || bytes >= LARGE_BYTES || this.sampleCount >= BACKLOG_SAMPLE_COUNT;
     return isCounted ? this.count(call, bytes, isSample) : call;
-  }
-
-  /** Works like {@link run} for a method that returns an async generator. */
-  list<Target>(
-    caller: string,
-    size: CallSize,
-    method: Method<Target>,
-    target: Target,
-    args: unknown[],
-  ): AsyncIterator<unknown> {
-    if (this.isFullFor(size)) return rejectedListing(() => this.reject(caller));
-    const listing = method.apply(target, args) as AsyncIterator<unknown>;
-    const { next } = listing;
-    listing.next = () => {
-      listing.next = next;
-      return this.run(caller, size, () => listing.next(), listing, []) as ReturnType<typeof next>;
-    };
-    return listing;
   }
 
   private count(call: Promise<unknown>, size: number, isSample: boolean): Promise<unknown> {
@@ -140,7 +112,7 @@ export class CallBudget {
     );
   }
 
-  private reject(caller: string): Promise<never> {
+  reject(caller: string): Promise<never> {
     const { time, errorOf, onRejected } = this.options;
     const { rejections } = this;
     onRejected();
@@ -158,8 +130,29 @@ function bytesOf({ bytes, keyBytes = KEY_BYTES, keyCountMax }: CallSize, keyCoun
   return bytes + keyBytes * largeCount + KEY_BYTES * (keyCount - largeCount);
 }
 
-async function* rejectedListing(reject: () => Promise<never>): AsyncGenerator<never, void, void> {
-  yield await reject();
+async function* rejectedListing(
+  budget: CallBudget,
+  caller: string,
+): AsyncGenerator<never, void, void> {
+  yield await budget.reject(caller);
+}
+
+/** Makes the first step of a listing count as a call. */
+function limitListing(
+  listing: AsyncIterator<unknown>,
+  budget: CallBudget,
+  caller: string,
+  size: CallSize,
+): AsyncIterator<unknown> {
+  const { next } = listing;
+  listing.next = () => {
+    listing.next = next;
+    const step = budget.isFullFor(size)
+      ? budget.reject(caller)
+      : budget.add(listing.next(), size.bytes);
+    return step as ReturnType<typeof next>;
+  };
+  return listing;
 }
 
 /**
@@ -177,9 +170,18 @@ export function limitCalls<Target>(
     const limited: Method<Target> = function (...args) {
       const budget = budgetOf(this, args);
       if (budget === undefined) return method.apply(this, args);
-      return size.isListing === true
-        ? budget.list(name, size, method, this, args)
-        : budget.run(name, size, method, this, args);
+      const isListing = size.isListing === true;
+      if (budget.isFullFor(size))
+        return isListing ? rejectedListing(budget, name) : budget.reject(name);
+      const { keyCount, bytes } = totals;
+      // The method is called here, because each further frame could push the application's out of a stack trace.
+      const call = method.apply(this, args);
+      if (isListing) return limitListing(call as AsyncIterator<unknown>, budget, name, size);
+      const addedBytes = totals.bytes - bytes;
+      return budget.add(
+        call as Promise<unknown>,
+        bytesOf(size, totals.keyCount - keyCount) + addedBytes,
+      );
     };
     Object.defineProperties(limited, { name: { value: name }, length: { value: method.length } });
     Object.defineProperty(prototype, name, { value: limited, writable: true, configurable: true });

@@ -197,7 +197,8 @@ export const waitingMutants: readonly Mutant[] = [
   ]),
   ownItems('waiting-ignores-memory', 'queued calls exceed the memory budget', 'memory budget', [
     'lib/core/base/call-budget.ts',
-    'if (this.isFullFor(size)) return this.reject(caller);',
+    'if (budget.isFullFor(size))',
+    'if (false)',
   ]),
   overload(
     'waiting-overload-omits-blocked-time',
