@@ -16,9 +16,10 @@ const CAUSES: Readonly<Record<Interruption, string>> = {
 
 const ADVICE = {
   listing:
-    'Start it again, or continue in a newer state with page(), whose cursor never expires. Pass the last key or index value that you have seen as its lower bound, as in page({ gt: lastKey }).',
+    'Start it again, or continue in a newer state with page(), whose cursor never expires. Begin with page({ gt: lastKey }), or with `lt` in reverse. In an index, begin at the last value with `gte` or `lte`, and skip the keys that you have seen.',
   export:
     'Export again. If the application writes too much for that, export a backup, which does not change.',
+  collected: 'Omit `limit` and leave the loop with `break`, so that it skips the expired items.',
 } as const;
 
 /** A read that can start again fails after this many attempts. */
@@ -26,9 +27,10 @@ export const ATTEMPT_COUNT_MAX = 3;
 
 const interruptions = new WeakSet<object>();
 
-export function interruptedError(read: keyof typeof ADVICE, cause: Interruption): RingletError {
+export function interruptedError(read: 'listing' | 'export', cause: Interruption): RingletError {
   const problem = `The ${read} cannot continue in one state, because ${CAUSES[cause]}`;
-  const error = new RingletError('RINGLET_SNAPSHOT_EXPIRED', problem, { advice: ADVICE[read] });
+  const advice = ADVICE[cause === 'collected' ? cause : read];
+  const error = new RingletError('RINGLET_SNAPSHOT_EXPIRED', problem, { advice });
   interruptions.add(error);
   return error;
 }
