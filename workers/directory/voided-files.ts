@@ -23,6 +23,7 @@ export interface VoidedFile {
 
 const NAME = /^voided-.*\.jsonl$/;
 const NEWLINE = 0x0a;
+const SPACE = 0x20;
 
 /**
  * Creates a file with the given lines. The names of the files sort by their times.
@@ -55,7 +56,7 @@ export async function listVoidedFiles(directories: readonly string[]): Promise<V
     for (const name of (await namesIn(directory)).filter((one) => NAME.test(one)).sort()) {
       const file = path.join(directory, name);
       const count = await countLines(file).catch(ignoreMissing);
-      if (count !== null) found.push({ path: file, count });
+      if (count !== null && count > 0) found.push({ path: file, count });
     }
   }
   return found;
@@ -73,11 +74,16 @@ async function namesIn(directory: string): Promise<string[]> {
   return (entries ?? []).filter((entry) => entry.isFile()).map(({ name }) => name);
 }
 
+/** Blank lines and a missing last newline are ignored, as in an import, because the user may have edited the file. */
 async function countLines(file: string): Promise<number> {
   if (virtualHost !== null) return virtualHost.files.get(file)!.split('\n').length - 1;
-  let count = 0;
-  for await (const chunk of fs.createReadStream(file) as AsyncIterable<Buffer>)
-    for (let at = chunk.indexOf(NEWLINE); at >= 0; at = chunk.indexOf(NEWLINE, at + 1)) count++;
+  let [count, isBlank] = [0, true];
+  for await (const chunk of fs.createReadStream(file) as AsyncIterable<Buffer>) {
+    for (const byte of chunk) {
+      if (byte > SPACE && isBlank) count++;
+      isBlank = byte === NEWLINE || (isBlank && byte <= SPACE);
+    }
+  }
   return count;
 }
 

@@ -442,6 +442,12 @@ const destroying: readonly Mutant[] = [
     'if (table.isFull) throw limitError();',
   ]),
   files(
+    'voided-count-includes-blank-lines',
+    'the blank lines of an edited file count as voided values',
+    'blank lines',
+    ['workers/directory/voided-files.ts', 'byte > SPACE && isBlank', 'byte === NEWLINE'],
+  ),
+  files(
     'repair-skips-sweep',
     'a repair reports no voided values until the background sweep has run',
     'cannot be written',

@@ -14,6 +14,7 @@ import {
 } from '../../../lib/maps/sequencer/recovery/fences/fence.ts';
 import { decodeMark } from '../../../lib/maps/sequencer/recovery/fences/settled-mark.ts';
 import { InDoubtWrites } from '../../../lib/maps/sequencer/recovery/in-doubt-writes.ts';
+import { listVoidedFiles } from '../../../workers/directory/voided-files.ts';
 import { runCommand } from '../../helpers/command/command.ts';
 import { readText } from '../../helpers/project/project-files.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
@@ -164,6 +165,14 @@ test('a void value stays on the nodes while its file cannot be written', async (
   t.like(await reopened.repair(), { voidedCount: 1 });
   const [name] = voidedIn(options.dataDir);
   t.is(fs.readFileSync(path.join(options.dataDir, name!), 'utf8'), GHOST);
+});
+
+test('the count of voided values ignores the blank lines of an edited file', async (t) => {
+  const directory = fs.realpathSync(temporaryFolder(t));
+  const file = path.join(directory, 'voided-edited.jsonl');
+  fs.writeFileSync(file, `${GHOST}\r\n\n${GHOST.trim()}`);
+  fs.writeFileSync(path.join(directory, 'voided-emptied.jsonl'), '\n');
+  t.deepEqual(await listVoidedFiles([directory]), [{ path: file, count: 2 }]);
 });
 
 test('a settled mark and a rewrite of format 1 are still read', (t) => {
