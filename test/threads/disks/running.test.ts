@@ -1,7 +1,9 @@
 /** Tests a running cluster whose directories disappear, return, are replaced and are added. */
+
 import fs from 'node:fs';
 import path from 'node:path';
 import { Cluster, type ClusterEvent } from '../../../lib/index.ts';
+import { SettledMark } from '../../../lib/maps/sequencer/recovery/fences/settled-mark.ts';
 import { findCluster } from '../../../workers/directory/cluster-file.ts';
 import { examineDirectory, troubleOf } from '../../../workers/directory/cluster-search.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
@@ -219,6 +221,10 @@ for (const outdated of [0, 1]) {
   test(`a listing on only the outdated one of two disks deletes no item (disk ${outdated}) [slow]`, async (t) => {
     const { folders, options } = await fillFolders(t, ['ac', 'b']);
     const keysOf = (cluster: Cluster) => Array.fromAsync(cluster.map('later').keys());
+    // The settled mark would restore the item even if a fence had voided it.
+    const { onCommit } = SettledMark.prototype;
+    t.teardown(() => Object.assign(SettledMark.prototype, { onCommit }));
+    SettledMark.prototype.onCommit = () => {};
     {
       await using cluster = await Cluster.open(options);
       const events = eventsOf(cluster);
