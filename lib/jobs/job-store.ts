@@ -173,14 +173,21 @@ export class JobStore<Task> {
     this.label = `in the queue ${show(name)}`;
     this.settings = settings;
     this.order = new JobOrder(source, name);
-    this.dead = resuming(source.map(name + DEAD_SUFFIX));
-    this.done = resuming(source.map(name + DONE_SUFFIX));
-    this.held = resuming(source.map(name + HELD_SUFFIX));
+    this.dead = source.map(name + DEAD_SUFFIX);
+    this.done = source.map(name + DONE_SUFFIX);
+    this.held = source.map(name + HELD_SUFFIX);
     for (const map of [source.map(name), this.dead, this.done, this.held])
       registerQueueMap<unknown>(map);
-    this.jobs = resuming(source.map(name, { indexes: { [ORDER_INDEX]: QUEUE_INDEX.fields } }));
+    this.jobs = source.map(name, { indexes: { [ORDER_INDEX]: QUEUE_INDEX.fields } });
     registerQueueMap(this.jobs);
     this.environment = environmentOf(this.jobs);
+  }
+
+  /** Opens one of the queue's maps again for a loop that survives a failover. The application's loops must see one state. */
+  resumable<Value>({ name }: ClusterMap<Value>): ClusterMap<Value> {
+    const map = this.source.map<Value>(name);
+    registerQueueMap(map);
+    return resuming(map);
   }
 
   /**

@@ -37,7 +37,7 @@ test('a client process lists and exports one state, and its own loops survive a 
     keys.flatMap((key) => [store.set(key, '{"value":1}'), level.put(key, '1'), jobs.add(key)]),
   );
   const own = [store.iterator(), level.keys()[Symbol.asyncIterator](), jobs.list()];
-  const failing = open();
+  const failing = [...open(), jobs.jobs.keys()];
   for (const listing of [...own, ...failing]) await listing.next();
   await host.kill();
   for (const listing of failing) await t.throwsAsync(listOf<unknown>(listing), expired);
