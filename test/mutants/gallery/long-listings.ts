@@ -113,7 +113,10 @@ export const longListingMutants: readonly Mutant[] = [
     'history-is-swept-unsorted',
     'a sweep drops the old values that a listing needs',
     'is swept in any order',
-    [history, 'listings.inOrder(chains)', 'chains.entries()'],
+    [
+      'lib/maps/sequencer/tracking/listed-ranges.ts',
+      '.sort((one, other) => (one[0] < other[0] ? -1 : 1))',
+    ],
   ),
   fullDisk(
     'stalled-write-ends-listing',

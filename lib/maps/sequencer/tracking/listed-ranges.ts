@@ -2,7 +2,7 @@
 import { END_KEY, type RecordKey } from '../../../core/base/address.ts';
 import { firstIndexOf, upperBound } from '../../../core/base/search.ts';
 import type { SortedMap } from '../../../core/base/sorted-map.ts';
-import { isInRange, type KeyRange } from '../../contract/format/key-ranges.ts';
+import { isInRange, type KeyRange, mapRangeOf } from '../../contract/format/key-ranges.ts';
 
 const NO_RANGE: KeyRange = { from: END_KEY, to: END_KEY };
 
@@ -19,8 +19,7 @@ export class ListedRanges {
 
   /** Moves the cursor past some keys. */
   pass(passed: KeyRange, page: KeyRange | null): void {
-    const start = firstIndexOf(this.rest, ({ to }) => to > passed.from);
-    const end = firstIndexOf(this.rest, ({ from }) => from >= passed.to);
+    const [start, end] = this.indexesIn(passed);
     const left = this.rest.slice(start, end).flatMap(({ from, to }) => [
       { from, to: passed.from },
       { from: passed.to, to },
@@ -30,24 +29,23 @@ export class ListedRanges {
   }
 
   isAhead(key: RecordKey): boolean {
-    return this.restAfter(key).from <= key;
+    return (this.rest[firstIndexOf(this.rest, ({ to }) => to > key)] ?? NO_RANGE).from <= key;
   }
 
   has(key: RecordKey): boolean {
     return isInRange(this.page, key) || this.isAhead(key);
   }
 
-  /** Returns the next key for which {@link has} may have another result. */
-  boundaryAfter(key: RecordKey): RecordKey {
-    const rest = this.restAfter(key);
-    let boundary = END_KEY;
-    for (const bound of [rest.from, rest.to, this.page.from, this.page.to])
-      if (key < bound && bound < boundary) boundary = bound;
-    return boundary;
+  /** Returns the ranges that the listing needs, unless they lie outside the given one. */
+  overlapping(range: KeyRange): KeyRange[] {
+    return [this.page, ...this.rest.slice(...this.indexesIn(range))];
   }
 
-  private restAfter(key: RecordKey): KeyRange {
-    return this.rest[firstIndexOf(this.rest, ({ to }) => to > key)] ?? NO_RANGE;
+  private indexesIn(range: KeyRange): [start: number, end: number] {
+    return [
+      firstIndexOf(this.rest, ({ to }) => to > range.from),
+      firstIndexOf(this.rest, ({ from }) => from >= range.to),
+    ];
   }
 }
 
@@ -56,68 +54,91 @@ export interface ListingReader {
   readonly listed: ListedRanges;
 }
 
+/** A key at which a listing with a position starts or stops to need the writes. */
+interface Boundary {
+  readonly key: RecordKey;
+  readonly position: number;
+  readonly isStart: boolean;
+}
+
+/** The listings are ranked by this many samples of a full history. */
+const SAMPLE_COUNT = 512;
+
 /**
- * Follows a sweep of one map's history in key order, and adds up the memory that each listing needs. It visits the
- * listings only at the boundaries of their ranges, so the cost of a key does not depend on their number.
+ * Follows a sweep of one map's history in key order. It visits a listing only at the boundaries of its ranges, so the
+ * cost of a key does not depend on their number.
  */
 export class ListingSweep<Reader extends ListingReader> {
-  /** The positions of the listings that cover the current key, in ascending order. */
-  positions: readonly number[] = [];
   /** The memory that at least one listing needs. */
   bytes = 0;
   private readonly listings: readonly Reader[];
-  private readonly totals = new Map<Reader, number>();
-  private covering: readonly Reader[] = [];
-  /** Element `i` is the memory that exactly the first `i + 1` of the covering listings need. */
-  private shares: number[] = [];
-  private boundary: RecordKey;
+  private readonly sampleBytes: number;
+  private readonly samples: { readonly key: RecordKey; readonly endedAt: number }[] = [];
+  /** The positions of the listings that need the current key, in ascending order. */
+  private readonly positions: number[] = [];
 
-  constructor(listings: readonly Reader[]) {
-    this.listings = listings.toSorted((one, other) => one.position - other.position);
-    this.boundary = listings.length === 0 ? END_KEY : ('' as RecordKey);
+  /** @param bytesMax The limit of the history. */
+  constructor(listings: readonly Reader[], bytesMax: number) {
+    this.listings = listings;
+    this.sampleBytes = bytesMax / SAMPLE_COUNT;
   }
 
-  /** Returns the chains of a map in an order that {@link moveTo} accepts. Without listings, that saves sorting them. */
-  inOrder<Chain>(chains: SortedMap<RecordKey, Chain>): Iterable<[RecordKey, Chain]> {
+  /**
+   * Iterates over the chains of a map.
+   *
+   * @param others Sorted lists of positions. During each step, they include those of the listings that need its key.
+   */
+  visit<Chain>(
+    chains: SortedMap<RecordKey, Chain>,
+    others: readonly number[][],
+  ): Iterable<[RecordKey, Chain]> {
     if (this.listings.length === 0) return chains.entries();
-    return [...chains.entries()].sort((one, other) => (one[0] < other[0] ? -1 : 1));
+    const sorted = [...chains.entries()].sort((one, other) => (one[0] < other[0] ? -1 : 1));
+    return sorted.length === 0 ? sorted : this.visitSorted(sorted, [this.positions, ...others]);
   }
 
-  /** Returns true if {@link positions} may have changed. */
-  moveTo(key: RecordKey): boolean {
-    if (key < this.boundary) return false;
-    this.addShares();
-    this.covering = this.listings.filter(({ listed }) => listed.has(key));
-    this.positions = this.covering.map(({ position }) => position);
-    this.shares = this.covering.map(() => 0);
-    this.boundary = END_KEY;
-    for (const { listed } of this.listings) {
-      const boundary = listed.boundaryAfter(key);
-      if (boundary < this.boundary) this.boundary = boundary;
+  private *visitSorted<Chain>(
+    sorted: readonly [RecordKey, Chain][],
+    lists: readonly number[][],
+  ): Iterable<[RecordKey, Chain]> {
+    const map = mapRangeOf(sorted[0]![0]);
+    const boundaries: Boundary[] = [];
+    for (const { position, listed } of this.listings) {
+      for (const { from, to } of listed.overlapping(map)) {
+        if (from >= to) continue;
+        boundaries.push({ key: from, position, isStart: true });
+        boundaries.push({ key: to, position, isStart: false });
+      }
     }
-    return true;
+    boundaries.sort((one, other) => Number(one.key < other.key) - Number(one.key > other.key));
+    for (const entry of sorted) {
+      while (boundaries.length > 0 && boundaries.at(-1)!.key <= entry[0]) {
+        const { position, isStart } = boundaries.pop()!;
+        for (const list of lists) {
+          const at = upperBound(list, position);
+          if (isStart) list.splice(at, 0, position);
+          else list.splice(at - 1, 1);
+        }
+      }
+      yield entry;
+    }
   }
 
   /** Charges a write of the current key to the listings that began before its end. */
-  charge(endedAt: number, bytes: number): void {
-    const count = upperBound(this.positions, endedAt - 1);
-    if (count === 0) return;
-    this.shares[count - 1]! += bytes;
+  charge(key: RecordKey, endedAt: number, bytes: number): void {
+    if ((this.positions[0] ?? endedAt) >= endedAt) return;
     this.bytes += bytes;
+    while (this.samples.length * this.sampleBytes < this.bytes) this.samples.push({ key, endedAt });
   }
 
   /** Returns the listings that need memory, starting with the one that needs most. */
   largest(): Reader[] {
-    this.addShares();
-    const needing = [...this.totals].filter(([, bytes]) => bytes > 0);
-    return needing.sort((one, other) => other[1] - one[1]).map(([listing]) => listing);
-  }
-
-  private addShares(): void {
-    for (let bytes = 0; this.shares.length > 0; ) {
-      bytes += this.shares.pop()!;
-      const listing = this.covering[this.shares.length]!;
-      this.totals.set(listing, (this.totals.get(listing) ?? 0) + bytes);
-    }
+    const countOf = ({ position, listed }: Reader) =>
+      this.samples.filter(({ key, endedAt }) => position < endedAt && listed.has(key)).length;
+    return this.listings
+      .map((listing) => ({ listing, count: countOf(listing) }))
+      .filter(({ count }) => count > 0)
+      .sort((one, other) => other.count - one.count)
+      .map(({ listing }) => listing);
   }
 }
