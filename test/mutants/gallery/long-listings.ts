@@ -118,6 +118,12 @@ export const longListingMutants: readonly Mutant[] = [
       '.sort((one, other) => (one[0] < other[0] ? -1 : 1))',
     ],
   ),
+  detectedIn('sim/isolation/expiry-order')(
+    'retry-passes-removed-entry',
+    'a retry sees an item both before and after its expiry',
+    'has counted an index entry',
+    ['lib/maps/sequencer/isolation/snapshot-session.ts', ' && !this.mayMissEntryChange()'],
+  ),
   fullDisk(
     'stalled-write-ends-listing',
     'a listing fails on a full disk',

@@ -121,3 +121,26 @@ for (const [path, tuning] of readPaths) {
     });
   });
 }
+
+test('a retry that has counted an index entry still sees its item after a watch has removed it', async (t) => {
+  const { cluster, rows, numbers, run, outside, attemptsOf } = openTuned({ isCached: true });
+  await run(async () => {
+    const changes = rows.watch();
+    const removed = changes.next().then(() => changes.next());
+    await cluster.sleep(100);
+    await rows.set('lease', { value: 1 }, { ttlMs: 500 });
+    const seen: unknown[] = [];
+    await attemptsOf(async (tx, attempt) => {
+      await tx.map(numbers).get('contended');
+      if (attempt === 1) await outside(() => numbers.set('contended', 1));
+      else if (attempt === 2) {
+        const { items } = await tx.map(rows).page({ index: 'value', offset: 1 });
+        await removed;
+        seen.push(items.length, await tx.map(rows).has('lease'));
+      }
+      await tx.map(numbers).set('contended', 2);
+    });
+    await changes.return();
+    t.deepEqual(seen, [0, true]);
+  });
+});
