@@ -13,7 +13,7 @@ class LinkEnd extends EventEmitter {
   destroyed = false;
   protected readonly inbox: unknown[] = [];
   private readonly loop: VirtualLoop;
-  private readonly owner: TaskOwner | null;
+  protected owner: TaskOwner | null;
   private readonly event: string;
   private readonly drawDelayMs: () => number;
   private lastDueMs = 0;
@@ -71,14 +71,25 @@ class LinkEnd extends EventEmitter {
 
 /** A `MessagePort` between two threads of the running process. */
 export class VirtualPort extends LinkEnd {
+  private readonly received: VirtualPort[] = [];
+
   static createPair(loop: VirtualLoop, drawDelayMs: () => number): [VirtualPort, VirtualPort] {
     const create = (): VirtualPort => new VirtualPort(loop, loop.owner, 'message', drawDelayMs);
     return join(create(), create());
   }
 
+  /** Hands this port, and those that were sent to it, to another owner. */
+  moveTo(owner: TaskOwner | null): void {
+    this.owner = owner;
+    for (const port of this.received) port.moveTo(owner);
+  }
+
   /** Like a real port, it detaches the transferred buffers, so a sender that reuses one fails. */
   postMessage(message: unknown, transfer: readonly unknown[] = []): void {
-    const hasPorts = transfer.some((one) => one instanceof VirtualPort);
+    const ports = transfer.filter((one) => one instanceof VirtualPort);
+    const hasPorts = ports.length > 0;
+    for (const port of ports) port.moveTo(this.other.owner);
+    this.other.received.push(...ports);
     const isShared = isBytes(message) && transfer.length > 0 && !fillsBuffer(message);
     assert(!isShared, 'a reused buffer is never visible to two owners');
     const copy = hasPorts

@@ -9,6 +9,7 @@ import type { Prng } from '../../../lib/core/base/prng.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
+import type { VirtualPort } from '../../../lib/virtual-host/virtual-links.ts';
 import { VirtualProcess } from '../../../lib/virtual-host/virtual-process.ts';
 import { RemoteClient } from '../../../workers/transport/remote-client.ts';
 import type { Application, HostDeployment } from './host-deployment.ts';
@@ -140,7 +141,8 @@ export class DeadlineWorkload {
     const { loop } = this.scene.deployment.machine;
     const process = new VirtualProcess(loop, `a thread of ${host.process.name}`);
     await sleepIn(loop, host.process, 0);
-    const port = Object.assign(await host.cluster!.client(), { owner: process });
+    const port = await host.cluster!.client();
+    (port as unknown as VirtualPort).moveTo(process);
     await sleepIn(loop, process, 100);
     return { process, store: await RemoteClient.connect(port) };
   }

@@ -11,12 +11,15 @@ test('a job that is revived or canceled while a page is read is on that page', a
   for (let readCount = 1; readCount <= 4; readCount++) {
     for (const change of [() => queue.cancel('a'), () => queue.revive('a')]) {
       let left = readCount;
-      for (const map of [queue.jobs, queue.dead]) {
+      const store = Reflect.get(queue, 'store');
+      store.resumable = (given: never) => {
+        const map = Object.getPrototypeOf(store).resumable.call(store, given);
         map.entries = async function* (options: never) {
           yield* Object.getPrototypeOf(map).entries.call(map, options);
           if (--left === 0) await change();
         } as never;
-      }
+        return map;
+      };
       const { items } = await cluster.settle(queue.page());
       t.deepEqual(
         items.map(({ id }) => id),
