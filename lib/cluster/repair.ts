@@ -29,7 +29,7 @@ import { isTransient } from '../core/base/transient.ts';
 import type { ClusterConfig } from '../core/config/cluster-config.ts';
 import { checkTimeout, REQUEST_TIMEOUT_MS_MAX } from '../core/config/durations.ts';
 import type { ReportedKey } from '../core/errors.ts';
-import { checkAborted } from '../core/errors.ts';
+import { checkAborted, isRingletError } from '../core/errors.ts';
 import type { ClusterHost, GapStatus } from '../core/runtime/host.ts';
 import { isSingleKey } from '../core/store/gaps.ts';
 import { countHints, findDifferences, type VerifyScope } from './verification.ts';
@@ -207,6 +207,14 @@ class Repair {
     this.partitions = partitions;
   }
 
+  /** Turns a transient error into `null`, so that the repair continues with other partitions, unless the host is silent. */
+  private readonly ignoreTransient = async (error: unknown): Promise<null> => {
+    if (!isTransient(error)) throw error;
+    const { host, nodes } = this.environment.verifyScope;
+    if (isRingletError(error, 'RINGLET_TIMEOUT')) await host.diskDelayMs?.(nodes[0]!);
+    return null;
+  };
+
   async run(onProgress: RepairOptions['onProgress']): Promise<RepairResult> {
     const { counts, partitions } = this;
     await this.checkFiles();
@@ -228,7 +236,7 @@ class Repair {
     checkAborted('repair()', this.request.signal);
     const voidedCount = await this.environment
       .sweepVoided?.(this.request.timeoutMs)
-      .catch(ignoreTransient);
+      .catch(this.ignoreTransient);
     const voided = voidedCount ? { voidedCount } : {};
     const result = { ...counts, ...namesOf([...this.damaged]), ...voided, isComplete };
     if (ranges.size === 0) return result;
@@ -241,7 +249,7 @@ class Repair {
     const only = this.partitions.length === config.partitions ? null : this.partitions[0]!;
     for (const node of verifyScope.nodes) {
       checkAborted('repair()', this.request.signal);
-      await verifyScope.host.checkFiles(node, only).catch(ignoreTransient);
+      await verifyScope.host.checkFiles(node, only).catch(this.ignoreTransient);
     }
   }
 
@@ -260,7 +268,7 @@ class Repair {
     const endMs = time.nowMs + timeoutMs;
     for (;;) {
       checkAborted('repair()', signal);
-      const reports = await verifyScope.host.ringReports().catch(ignoreTransient);
+      const reports = await verifyScope.host.ringReports().catch(this.ignoreTransient);
       const gaps = reports?.flatMap((report) => report.gaps).filter(isRepaired) ?? null;
       const isRecovering =
         gaps?.some(({ isLost }) => !isLost) ||
@@ -297,7 +305,7 @@ class Repair {
     const timeoutMs = Math.min(REQUEST_TIMEOUT_MS_MAX, this.request.timeoutMs * partitions.length);
     const result = await client
       .repair({ ...this.request, partitions, timeoutMs })
-      .catch(ignoreTransient);
+      .catch(this.ignoreTransient);
     if (result === null) return [];
     this.counts.comparedCount += result.comparedCount;
     this.counts.sentCount += result.sentCount;
@@ -362,14 +370,14 @@ class Repair {
     const { environment, request, partitions } = this;
     checkAborted('repair()', request.signal);
     const only = partitions.length === 1 ? partitions[0] : undefined;
-    return countHints(environment.verifyScope, only, request.prefix).catch(ignoreTransient);
+    return countHints(environment.verifyScope, only, request.prefix).catch(this.ignoreTransient);
   }
 
   private findDifferences(partitions: readonly PartitionId[]): ReturnType<typeof findDifferences> {
     const { prefix, signal } = this.request;
     checkAborted('repair()', signal);
     return findDifferences(this.environment.verifyScope, partitions, prefix, signal).catch(
-      ignoreTransient,
+      this.ignoreTransient,
     );
   }
 }
@@ -391,12 +399,6 @@ function namesOf(damaged: readonly RecordKey[]) {
     else damagedTransactionCount++;
   }
   return { damagedKeys, damagedItems, damagedTransactionCount };
-}
-
-/** Turns a transient error into `null`, so that the repair continues with other partitions. */
-function ignoreTransient(error: unknown): null {
-  if (isTransient(error)) return null;
-  throw error;
 }
 
 function partitionsOf(partition: unknown, count: number): readonly PartitionId[] {

@@ -72,7 +72,8 @@ export interface VerifyOptions {
 }
 
 export interface VerifyScope {
-  readonly host: Pick<ClusterHost<unknown>, 'isUp' | 'checkFiles' | 'listRecords' | 'ringReports'>;
+  readonly host: Pick<ClusterHost<unknown>, 'isUp' | 'checkFiles' | 'listRecords' | 'ringReports'> &
+    Partial<Pick<ClusterHost<unknown>, 'diskDelayMs'>>;
   readonly nodes: readonly ActorAddress[];
   readonly partitionCount: number;
   readonly preferenceLists: PreferenceLists;

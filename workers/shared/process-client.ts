@@ -14,7 +14,7 @@ import { readOptions } from '../../lib/core/base/check.ts';
 import { queueMicrotask } from '../../lib/core/base/time.ts';
 import { defaultLimits } from '../../lib/core/config/limits.ts';
 import type { NodeConfig } from '../../lib/core/config/node-options.ts';
-import { abortError, RingletError } from '../../lib/core/errors.ts';
+import { abortError, isRingletError, RingletError } from '../../lib/core/errors.ts';
 import type { MembershipState } from '../../lib/core/ring/membership.ts';
 import { encodeMembershipState } from '../../lib/core/ring/membership-codec.ts';
 import type { EarlierEvent } from '../../lib/core/runtime/host.ts';
@@ -312,6 +312,11 @@ export class ProcessClient implements CurrentHost {
         aborter.abort();
       }
     });
+    this.checkHostWhile(() => this.backupListeners.has(id)).catch((error: unknown) => {
+      if (!isRingletError(error, 'RINGLET_TIMEOUT')) return;
+      thrown.push(error);
+      aborter.abort();
+    });
     try {
       // The path is made absolute below, because the host may have a different working directory.
       const wait = { signal, timeoutMs: BACKUP_MS_MAX };
@@ -323,6 +328,15 @@ export class ProcessClient implements CurrentHost {
       this.backupListeners.delete(id);
     }
   };
+
+  /** Rejects if the host stops responding during a call that can take any time. */
+  private async checkHostWhile(isRunning: () => boolean): Promise<void> {
+    for (;;) {
+      await hostTime.sleep(this.wait.timeoutMs / 4, true);
+      if (!isRunning()) return;
+      await this.diskDelayMs(0 as ActorAddress);
+    }
+  }
 
   createChangeId(): number {
     return 1 + randomNumber();

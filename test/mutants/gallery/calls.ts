@@ -111,4 +111,10 @@ export const callMutants: readonly Mutant[] = [
     'not rejected in a later step',
     ['lib/maps/api/calls/map-parts.ts', 'this.isOpenedByQueue ? undefined : '],
   ),
+  detectedIn('threads/shared/slow-host')(
+    'repair-ignores-silent-host',
+    'repair() continues although its host is suspended',
+    'stays suspended',
+    ['lib/cluster/repair.ts', 'await host.diskDelayMs?.(nodes[0]!)', 'void [host, nodes]'],
+  ),
 ];

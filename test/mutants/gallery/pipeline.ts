@@ -86,7 +86,7 @@ export const pipelineMutants: readonly Mutant[] = [
     'pipeline-mixes-states',
     'a transaction moves to staged writes although its reads have changed',
     'contradict its reads',
-    [session, 'this.seesStaged = this.conflicts.size === 0;'],
+    [session, 'this.seesStaged = this.conflicts.size === 0 && !this.mayMissEntryChange();'],
   ),
   order(
     'pipeline-sends-early',

@@ -1,12 +1,13 @@
-/** Other processes wait for a host that has locked a shared directory but does not listen yet. */
+/** Tests other processes while the host of a shared directory does not listen yet, or does not respond. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
+import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { Cluster } from '../../../lib/index.ts';
 import { findSharing } from '../../../workers/directory/directory-lock.ts';
 import test from '../../helpers/runner/serial.ts';
-import { sharedOptions } from '../../helpers/shared/shared-process.ts';
+import { SharedProcess, sharedOptions } from '../../helpers/shared/shared-process.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 const lockModule = new URL('../../../workers/directory/directory-lock.ts', import.meta.url).href;
@@ -44,3 +45,16 @@ for (const host of [true, false]) {
     });
   });
 }
+
+test('repair() and backup() fail if the host stays suspended [slow]', async (t) => {
+  const folder = temporaryFolder(t);
+  const dataDir = path.join(folder, 'data');
+  const host = await SharedProcess.start(t, { dataDir });
+  const options = { ...sharedOptions, dataDir, host: false, controlTimeoutMs: 2000 };
+  await using cluster = await Cluster.open(options);
+  await host.suspend();
+  const calls = [cluster.repair(), cluster.backup(path.join(folder, 'copy'))];
+  const silent = { code: 'RINGLET_TIMEOUT', message: /host process/ };
+  await Promise.all(calls.map((call) => t.throwsAsync(call, silent)));
+  host.process.kill('SIGCONT');
+});
