@@ -130,10 +130,11 @@ export const TIMED_CALLS: Readonly<Record<string, TimedCall>> = {
     ({ rows }, id, options) => rows.setMany([[id, { id }]], { onProgress: idle, ...options }),
     hasRow,
   ),
-  updateMany: inSteps(2, ({ rows }, _, options) =>
+  // These wait for the earlier writes, for a place in the queue, and for their first page.
+  updateMany: inSteps(3, ({ rows }, _, options) =>
     rows.updateMany((row) => row, { prefix: 'row 1', ...options }),
   ),
-  clear: inSteps(2, ({ rows }, id, options) => rows.clear({ prefix: id, ...options })),
+  clear: inSteps(3, ({ rows }, id, options) => rows.clear({ prefix: id, ...options })),
   'get after a watch': whole(async ({ rows }, id, options) => {
     const changes = rows.watch({ key: id, initial: true });
     try {
