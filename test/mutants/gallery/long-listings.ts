@@ -124,6 +124,12 @@ export const longListingMutants: readonly Mutant[] = [
     'has counted an index entry',
     ['lib/maps/sequencer/isolation/snapshot-session.ts', ' && !this.mayMissEntryChange()'],
   ),
+  detectedIn('sim/isolation/one-state')(
+    'absent-item-counts-as-older',
+    'a get returns a deleted value that an earlier get has found',
+    'finds no record',
+    ['lib/maps/api/reads/ordered-reads.ts', '|| areComparable(known, item)', '|| true'],
+  ),
   fullDisk(
     'stalled-write-ends-listing',
     'a listing fails on a full disk',

@@ -1,6 +1,7 @@
 /** Tests that one call which reads several items sees one state, while writers are busy. */
 import test from 'ava';
 import { openRows } from '../../helpers/isolation/simulated-rows.ts';
+import { openTuned } from '../../helpers/isolation/tuned-cluster.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 
 test('getMany, pages, counts and short listings see one state while items move', async (t) => {
@@ -70,4 +71,22 @@ test('a slow loop lists the items whose TTL is extended in time, on every page',
   await run(() => numbers.setMany(leases.slice(0, 90), { ttlMs: 60_000 }));
   await cluster.run(6000);
   t.is((await run(() => listOf(keys))).length, 89);
+});
+
+test('a get that finds no record does not return the value of an earlier get that it overlaps', async (t) => {
+  const { cluster, numbers, run } = openTuned();
+  const { items } = Reflect.get(cluster, 'mapEnvironment');
+  await run(async () => {
+    await numbers.set('a', 1);
+    const { read } = items;
+    let count = 0;
+    // The second get is answered after a delete by another client, from a cache that keeps no tombstone.
+    items.read = async (...request: unknown[]) => {
+      const isFirst = count++ === 0;
+      const item = await read.apply(items, request);
+      await cluster.sleep(isFirst ? 10 : 20);
+      return isFirst ? item : { ticket: 0, value: null, expiresMs: 0 };
+    };
+    t.deepEqual(await Promise.all([numbers.get('a'), numbers.get('a')]), [1, undefined]);
+  });
 });

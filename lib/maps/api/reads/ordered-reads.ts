@@ -50,7 +50,16 @@ export function readInOrder(
         `${caller}(): a full disk prevents the read from keeping its position among the writes of its client`,
       );
     const overlaps = call.earlierGet !== null || call.result !== null || !order.isLast(call);
-    return overlaps && write === null && found.length === 1 ? [resultOf(call, found[0]!)] : found;
+    if (!overlaps || write !== null || found.length !== 1) return found;
+    let item = found[0]!;
+    let passed: Item | null = null;
+    // A read that starts after another has finished cannot be older than it.
+    for (let known = earlierResultOf(call); known !== passed; known = earlierResultOf(call)) {
+      if (known === null || call.result !== null || areComparable(known, item)) break;
+      passed = known;
+      item = (await read(own))[0]!;
+    }
+    return [resultOf(call, item, passed)];
   };
   if (write !== null || locations.length < 2) return admission.read(call, start);
   return admission.read(call, start, (cause, place) => {
@@ -74,16 +83,31 @@ async function readLocked(
   return locations.map(({ recordKey }) => ownCopy(byKey.get(recordKey)!));
 }
 
+/** Returns the result of the last finished get among the predecessors of another. */
+function earlierResultOf(get: Read): Item | null {
+  let call = get.earlierGet;
+  while (call !== null && call.result === null) call = call.earlierGet;
+  return call?.result ?? null;
+}
+
+/** A deleted item can lack a version, so its state may be older or newer than a value. */
+function areComparable(one: Item, other: Item): boolean {
+  const isAbsent = one.value === null && other.value === null;
+  return isAbsent || (one.ticket === 0) === (other.ticket === 0);
+}
+
 /**
  * Returns the result of a get. Overlapping gets run concurrently, so the earlier one may find the newer value. The
  * first to finish therefore also decides for its unfinished predecessors, and never goes back behind a finished one.
+ *
+ * @param passed An earlier result that `found` is known to follow.
  */
-function resultOf(get: Read, found: Item): Item {
+function resultOf(get: Read, found: Item, passed: Item | null): Item {
   if (get.result !== null) return get.result.ticket === found.ticket ? found : ownCopy(get.result);
   const open: Read[] = [];
   let call: Read | null = get;
   for (; call !== null && call.result === null; call = call.earlierGet) open.push(call);
-  const isOlder = call !== null && found.ticket < call.result!.ticket;
+  const isOlder = call !== null && call.result !== passed && found.ticket < call.result!.ticket;
   const result = isOlder ? call!.result! : ownCopy(found);
   for (const one of open) [one.result, one.earlierGet] = [result, null];
   return isOlder ? ownCopy(result) : found;
