@@ -123,24 +123,32 @@ for (const [path, tuning] of readPaths) {
 }
 
 test('a retry that has counted an index entry still sees its item after a watch has removed it', async (t) => {
-  const { cluster, rows, numbers, run, outside, attemptsOf } = openTuned({ isCached: true });
+  const { cluster, rows, numbers, run, outside, attemptsOf, delays } = openTuned({
+    isCached: true,
+  });
   await run(async () => {
     const changes = rows.watch();
     const removed = changes.next().then(() => changes.next());
-    await cluster.sleep(100);
-    await rows.set('lease', { value: 1 }, { ttlMs: 500 });
+    await rows.set('first', { value: 0 });
+    await rows.page({ index: 'value' });
     const seen: unknown[] = [];
     await attemptsOf(async (tx, attempt) => {
       await tx.map(numbers).get('contended');
       if (attempt === 1) await outside(() => numbers.set('contended', 1));
       else if (attempt === 2) {
-        const { items } = await tx.map(rows).page({ index: 'value', offset: 1 });
-        await removed;
+        // The query learns of the item from its staged write, so it reads only the range of the index.
+        delays.request = () => 100;
+        void outside(() => rows.update('lease', () => ({ value: 1 }), { ttlMs: 500 }));
+        await cluster.sleep(50);
+        const { items } = await tx.map(rows).page({ index: 'value' });
+        delays.request = () => 0;
+        await cluster.sleep(1000);
         seen.push(items.length, await tx.map(rows).has('lease'));
       }
       await tx.map(numbers).set('contended', 2);
     });
+    await removed;
     await changes.return();
-    t.deepEqual(seen, [0, true]);
+    t.deepEqual(seen, [2, true]);
   });
 });
