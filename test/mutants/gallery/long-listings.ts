@@ -137,8 +137,8 @@ export const longListingMutants: readonly Mutant[] = [
     [pins, 'pin.stalled.has(location.recordKey)', 'false'],
   ),
   processes('server-listing-fails', 'KEYS fails in a failover', 'Redis server', [
-    'lib/testing/serve/located-cluster.ts',
-    'resuming(cluster.map(name, { ...options, ...located }))',
-    'cluster.map(name, { ...options, ...located })',
+    'lib/testing/serve/redis/databases.ts',
+    'resuming(cluster.map(name,',
+    '(cluster.map(name,',
   ]),
 ];

@@ -20,6 +20,7 @@ import {
   type MapKey,
   type ReadOptions,
 } from '../../../index.ts';
+import { resuming } from '../../../maps/api/internal.ts';
 import { BACK_REFERENCE, DATABASE_COUNT, databaseOf, keyIn, keyName } from './key-names.ts';
 import { decodeValue, encodeValue, expiresMsOf, type StoredValue } from './stored-value.ts';
 
@@ -60,8 +61,8 @@ export class Databases {
 
   /** @param name The name of the map that holds database 0. */
   constructor(cluster: MapSource, name: string) {
-    this.first = cluster.map(name, { codec: bytes, keyType: 'any' });
-    this.others = cluster.map(otherMapOf(name), { codec: bytes, keyType: 'any' });
+    this.first = resuming(cluster.map(name, { codec: bytes, keyType: 'any' }));
+    this.others = resuming(cluster.map(otherMapOf(name), { codec: bytes, keyType: 'any' }));
   }
 
   /** Returns the map and the map key for a Redis key, or for a part of a large hash. */

@@ -13,6 +13,7 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { hostTime } from '../../../../../workers/system/host-time.ts';
 import type { ClusterMap, MapKey } from '../../../../index.ts';
+import { resuming } from '../../../../maps/api/internal.ts';
 import { runPeriodically, tryOnce } from '../../background.ts';
 import { DynamoError, invalidParameter } from '../errors.ts';
 import type {
@@ -61,11 +62,11 @@ const LIST_COUNT_MAX = 100;
 const COPY_CONCURRENCY = 64;
 
 function recordsOf({ cluster }: Catalog): ClusterMap<Backup> {
-  return cluster.map('dynamodb backups');
+  return resuming(cluster.map('dynamodb backups'));
 }
 
 function itemsOf({ cluster }: Catalog, { id }: Pick<Backup, 'id'>): ClusterMap<Item, MapKey> {
-  return cluster.map(mapName(id, ''), { ...ANY_BYTES, codec: itemCodec });
+  return resuming(cluster.map(mapName(id, ''), { ...ANY_BYTES, codec: itemCodec }));
 }
 
 function backupArnOf({ table, id }: Backup): string {

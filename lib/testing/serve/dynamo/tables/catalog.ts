@@ -11,6 +11,7 @@ import { hostTime } from '../../../../../workers/system/host-time.ts';
 import { FailureStreak } from '../../../../core/base/failure-streak.ts';
 import { inParallel, inBatches as partsOfList } from '../../../../core/base/parallel.ts';
 import { type ClusterMap, isRingletError } from '../../../../index.ts';
+import { resuming } from '../../../../maps/api/internal.ts';
 import { ClientTokens } from '../changes/client-tokens.ts';
 import { Sequence } from '../changes/sequence.ts';
 import { TransactionLocks } from '../changes/transaction-locks.ts';
@@ -124,8 +125,8 @@ export class Catalog {
       cluster,
       async ({ name, id }) => (await this.find(name))?.record.id === id,
     );
-    this.records = cluster.map('dynamodb tables');
-    this.dropped = cluster.map('dynamodb dropped tables');
+    this.records = resuming(cluster.map('dynamodb tables'));
+    this.dropped = resuming(cluster.map('dynamodb dropped tables'));
     if (cluster.config?.shared) void this.watchOtherProcesses();
   }
 

@@ -11,6 +11,7 @@ import type {
   ListOptions,
   MapKey,
 } from '../../../../index.ts';
+import { resuming } from '../../../../maps/api/internal.ts';
 import type { Sender } from '../../sender.ts';
 import { type ChangeLog, changeOf, claimOrder, type PendingChange } from '../changes/change-log.ts';
 import type { ExtraWrite } from '../changes/client-tokens.ts';
@@ -93,17 +94,19 @@ export class TableItems {
     this.environment = environment;
     this.mapName = mapName;
     this.recentChanges = new RecentChanges(environment.lagMs);
-    this.map = environment.cluster.map(mapName, { ...ANY_BYTES, codec: itemCodec });
-    this.texts = environment.cluster.map(mapName, { ...ANY_BYTES, codec: textCodec });
+    this.map = resuming(environment.cluster.map(mapName, { ...ANY_BYTES, codec: itemCodec }));
+    this.texts = resuming(environment.cluster.map(mapName, { ...ANY_BYTES, codec: textCodec }));
   }
 
   /** Sets the map's indexes. New indexes are backfilled with entries for the existing items. */
   setIndexes(indexes: IndexOptions): void {
-    this.map = this.environment.cluster.map(this.mapName, {
-      ...ANY_BYTES,
-      codec: itemCodec,
-      indexes,
-    });
+    this.map = resuming(
+      this.environment.cluster.map(this.mapName, {
+        ...ANY_BYTES,
+        codec: itemCodec,
+        indexes,
+      }),
+    );
   }
 
   /** Starts logging changes. Resolves when all earlier, unlogged writes have finished. */

@@ -5,6 +5,7 @@
 
 import { hostTime } from '../../../../../workers/system/host-time.ts';
 import { FailureStreak } from '../../../../core/base/failure-streak.ts';
+import { resuming } from '../../../../maps/api/internal.ts';
 import { sleepUnlessAborted, tryOnce } from '../../background.ts';
 import { CHANGE_TTL_MS, type Change, ChangeLog } from '../changes/change-log.ts';
 import { sweepExpired } from '../changes/expiry-sweep.ts';
@@ -53,7 +54,10 @@ export class Table {
   get log(): ChangeLog {
     const { cluster, sequence } = this.environment;
     const name = mapName(this.record.id, LOG);
-    this.ownLog ??= new ChangeLog(cluster.map<Change>(name, { ttlMs: CHANGE_TTL_MS }), sequence);
+    this.ownLog ??= new ChangeLog(
+      resuming(cluster.map<Change>(name, { ttlMs: CHANGE_TTL_MS })),
+      sequence,
+    );
     return this.ownLog;
   }
 
