@@ -74,7 +74,7 @@ export const isolationEdgeMutants: readonly Mutant[] = [
     'watch-drops-overdue-expiry',
     'a watch reports an item, but never its expiry',
     'ran out during',
-    ['lib/maps/sequencer/watch/item-watch.ts', ' && !this.overdue.has(recordKey)'],
+    ['lib/maps/sequencer/watch/item-watch.ts', ' && !this.overdue.has(key)'],
   ),
   moments(
     'snapshot-counts-leftover-entry',

@@ -64,7 +64,7 @@ export const isolationMutants: readonly Mutant[] = [
     'expiry-precedes-its-watch',
     'a watch keeps an item whose slow write it has reported',
     slowRun,
-    ['lib/maps/sequencer/watch/item-watch.ts', ' && !this.overdue.has(recordKey)'],
+    ['lib/maps/sequencer/watch/item-watch.ts', ' && !this.overdue.has(key)'],
   ),
   mutant(
     'snapshot-counts-expired-lease',

@@ -130,6 +130,16 @@ export const longListingMutants: readonly Mutant[] = [
     'finds no record',
     ['lib/maps/api/reads/ordered-reads.ts', '|| areComparable(known, item)', '|| true'],
   ),
+  detectedIn('sim/isolation/expiry-order')(
+    'watch-names-unlisted-value',
+    'a watch reports an expired value that it has not listed as the previous one',
+    'has not listed',
+    [
+      'lib/maps/sequencer/watch/item-watches.ts',
+      'isInitial && watch.hasExpiredBefore',
+      'false && watch.hasExpiredBefore',
+    ],
+  ),
   fullDisk(
     'stalled-write-ends-listing',
     'a listing fails on a full disk',

@@ -152,3 +152,21 @@ test('a retry that has counted an index entry still sees its item after a watch 
     t.deepEqual(seen, [2, true]);
   });
 });
+
+test('a watch does not name an expired value that it has not listed as the previous one', async (t) => {
+  const { cluster, rows, run, delays } = openTuned();
+  await run(async () => {
+    await rows.setMany([['first', { value: 0 }]]);
+    await rows.set('lease', { value: 1 }, { ttlMs: 200 });
+    // The write reads the old value in time, and its new index entry then delays it.
+    delays.request = () => 1000;
+    const slow = rows.set('lease', { value: 2 });
+    await cluster.sleep(400);
+    delays.request = () => 0;
+    const seen = [];
+    for await (const { key, before, value } of rows.watch({ initial: true }))
+      if (seen.push([key, before, value]) === 2) break;
+    await slow;
+    t.deepEqual(seen[1], ['lease', undefined, { value: 2 }]);
+  });
+});

@@ -61,6 +61,8 @@ export interface ChangeListener {
    * may have read the item while that delete was in flight.
    */
   readonly wantsBlindDeletes?: boolean;
+  /** True if the listener has omitted a value as expired, although a slow write has still seen it as live. */
+  readonly hasOmitted?: (key: RecordKey, expiresMs: number) => boolean;
   /**
    * Receives a change. It must not throw.
    *

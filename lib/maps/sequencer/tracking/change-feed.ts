@@ -53,7 +53,7 @@ function publish(listener: ChangeListener, written: WrittenItem): void {
     const item = { ticket: found!.sequenceNumber, value: null, expiresMs: found!.expiresMs };
     listener.onChange({ recordKey, item, before, isInitial: false }, location, true);
     before = null;
-  }
+  } else if (before !== null && listener.hasOmitted?.(recordKey, found!.expiresMs)) before = null;
   const isBeforeUnknown = found === null && listener.wantsBlindDeletes === true;
   if (before === null && write.value === null && !isBeforeUnknown) return;
   const item = writeAsItem(write);

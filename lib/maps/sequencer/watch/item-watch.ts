@@ -57,11 +57,16 @@ export class ItemWatch {
   onChange(change: StoredChange, location: ItemLocation, isExpiry: boolean): void {
     const { recordKey } = location;
     // An item that expired before the watch was opened may be discovered only now.
-    if (isExpiry && change.item.expiresMs <= this.sinceMs && !this.overdue.has(recordKey)) return;
+    if (isExpiry && this.hasExpiredBefore(recordKey, change.item.expiresMs)) return;
     const isUnlisted = recordKey >= this.unlisted;
     if (isUnlisted && !this.isInStep) return;
     if (isUnlisted || this.changing.has(recordKey)) this.readAgain(location);
     else this.report(change);
+  }
+
+  /** True for a value that had expired when the watch was opened, and has not been reported. */
+  hasExpiredBefore(key: RecordKey, expiresMs: number): boolean {
+    return expiresMs <= this.sinceMs && !this.overdue.has(key);
   }
 
   /** Call this before a step requests the keys from {@link unlisted} on. */
