@@ -254,7 +254,7 @@ const revealing: readonly Mutant[] = [
     'export-shows-void',
     'an export with its own quorum includes a void write',
     'an export with its own',
-    ['lib/cluster/export.ts', 'hasFences ? scanUnvoided : scanRecords', 'scanRecords'],
+    ['lib/cluster/export-items.ts', '? scanUnvoided :', '? scanRecords :'],
   ),
   unique(
     'search-trusts-majority',

@@ -95,7 +95,7 @@ export const longListingMutants: readonly Mutant[] = [
     ],
   ),
   long('export-is-torn', 'an export shows a part of a transaction', 'export of all maps', [
-    'lib/cluster/export-state.ts',
+    'lib/cluster/export-items.ts',
     'if (pin === null) return page;',
     'return page;',
   ]),
@@ -139,6 +139,12 @@ export const longListingMutants: readonly Mutant[] = [
       'isInitial && watch.hasExpiredBefore',
       'false && watch.hasExpiredBefore',
     ],
+  ),
+  detectedIn('sim/fences/absence')(
+    'export-leaves-write-in-doubt',
+    'an export of a majority omits a write that a later read shows',
+    'an export of a majority',
+    ['lib/cluster/export-items.ts', 'if (!isMajority)', 'if (isExplicit)'],
   ),
   fullDisk(
     'stalled-write-ends-listing',

@@ -1,5 +1,6 @@
 /** After a crash, a key that a range read has shown as absent stays so, wherever its in-doubt write is copied. */
 import test from 'ava';
+import { exportLines } from '../../../lib/cluster/export.ts';
 import { FENCE_PREFIX, isIndexKey } from '../../../lib/core/base/address.ts';
 import { InDoubtFixture } from '../../helpers/cluster/in-doubt-fixture.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
@@ -24,6 +25,15 @@ test('an in-doubt write appears if no read has shown its key as absent', async (
   t.is(await fixture.get('kept'), 1);
   await fixture.heal();
   t.deepEqual(await fixture.keys(), ['ghost', 'kept']);
+});
+
+test('a write that an export of a majority has omitted does not appear later', async (t) => {
+  const fixture = await open();
+  const environment = Reflect.get(fixture.cluster, 'mapEnvironment');
+  const lines = exportLines({ ...environment, countHints: async () => new Map() }, { r: 2 });
+  t.like(await fixture.cluster.settle(listOf(lines)), { length: 1 });
+  await fixture.heal();
+  t.deepEqual(await fixture.keys(), ['kept']);
 });
 
 test('a void write is deleted before its partition returns to ordinary reads', async (t) => {

@@ -193,6 +193,7 @@ test.serial(
     const error = await t.throwsAsync(other.map('counts').get('k1'));
     t.like(error, { code: 'RINGLET_OPTION_N', definite: true });
     t.regex(error.message, /have a replication factor of 3, but `replication\.n` is 2/);
+    t.not((await listOf(other.export({ r: 2 }))).length, 0);
   },
 );
 

@@ -3,6 +3,7 @@ import type { Batches } from '../../../core/base/batches.ts';
 import type { Limits } from '../../../core/config/limits.ts';
 import type { Row } from '../../contract/reads/slices.ts';
 
+export const PAGE_COUNT_MAX = 1024;
 export const PAGE_BYTES_MAX: number = 4 * 1024 * 1024;
 /** A page also ends at this fraction of what one window of reads may hold (`read-window.ts`). */
 const WINDOW_FRACTION = 0.75;
