@@ -294,4 +294,26 @@ export const isolationEdgeMutants: readonly Mutant[] = [
     'sees an expiry',
     ['lib/sim/checkers/serial-model.ts', '!isSeenExpired(item)', 'true'],
   ),
+  expiry(
+    'retry-passes-removed-entry',
+    'a retry sees an item both before and after its expiry',
+    'has counted an index entry',
+    [session, ' && !this.mayMissEntryChange()'],
+  ),
+  detectedIn('sim/isolation/one-state')(
+    'absent-item-counts-as-older',
+    'a get returns a deleted value that an earlier get has found',
+    'finds no record',
+    ['lib/maps/api/reads/overlapping-gets.ts', '!areComparable(known, found)', 'false'],
+  ),
+  expiry(
+    'watch-names-unlisted-value',
+    'a watch reports an expired value that it has not listed as the previous one',
+    'has not listed',
+    [
+      'lib/maps/sequencer/watch/item-watches.ts',
+      'isInitial && watch.hasExpiredBefore',
+      'false && watch.hasExpiredBefore',
+    ],
+  ),
 ];

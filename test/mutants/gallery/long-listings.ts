@@ -118,28 +118,6 @@ export const longListingMutants: readonly Mutant[] = [
       '.sort((one, other) => (one[0] < other[0] ? -1 : 1))',
     ],
   ),
-  detectedIn('sim/isolation/expiry-order')(
-    'retry-passes-removed-entry',
-    'a retry sees an item both before and after its expiry',
-    'has counted an index entry',
-    ['lib/maps/sequencer/isolation/snapshot-session.ts', ' && !this.mayMissEntryChange()'],
-  ),
-  detectedIn('sim/isolation/one-state')(
-    'absent-item-counts-as-older',
-    'a get returns a deleted value that an earlier get has found',
-    'finds no record',
-    ['lib/maps/api/reads/ordered-reads.ts', '|| areComparable(known, item)', '|| true'],
-  ),
-  detectedIn('sim/isolation/expiry-order')(
-    'watch-names-unlisted-value',
-    'a watch reports an expired value that it has not listed as the previous one',
-    'has not listed',
-    [
-      'lib/maps/sequencer/watch/item-watches.ts',
-      'isInitial && watch.hasExpiredBefore',
-      'false && watch.hasExpiredBefore',
-    ],
-  ),
   detectedIn('sim/fences/absence')(
     'export-leaves-write-in-doubt',
     'an export of a majority omits a write that a later read shows',

@@ -8,6 +8,7 @@ import type { Item, ItemLocation } from '../../contract/format/item.ts';
 import { Read } from '../../contract/order/call.ts';
 import { ownCopy } from '../../contract/reads/named-items.ts';
 import type { ItemAccess } from '../../contract/store/item-access.ts';
+import { resultOf } from './overlapping-gets.ts';
 import { PinnedRead } from './pinned-read.ts';
 
 /** The sequencer takes this many items in one request. A larger read waits until their writes have finished. */
@@ -51,15 +52,8 @@ export function readInOrder(
       );
     const overlaps = call.earlierGet !== null || call.result !== null || !order.isLast(call);
     if (!overlaps || write !== null || found.length !== 1) return found;
-    let item = found[0]!;
-    let passed: Item | null = null;
-    // A read that starts after another has finished cannot be older than it.
-    for (let known = earlierResultOf(call); known !== passed; known = earlierResultOf(call)) {
-      if (known === null || call.result !== null || areComparable(known, item)) break;
-      passed = known;
-      item = (await read(own))[0]!;
-    }
-    return [resultOf(call, item, passed)];
+    const result = resultOf(call, found[0]!, async () => (await read(own))[0]!);
+    return [result instanceof Promise ? await result : result];
   };
   if (write !== null || locations.length < 2) return admission.read(call, start);
   return admission.read(call, start, (cause, place) => {
@@ -81,34 +75,4 @@ async function readLocked(
   if (found === null || distinct.length === locations.length) return found;
   const byKey = new Map(distinct.map(({ recordKey }, at) => [recordKey, found[at]!]));
   return locations.map(({ recordKey }) => ownCopy(byKey.get(recordKey)!));
-}
-
-/** Returns the result of the last finished get among the predecessors of another. */
-function earlierResultOf(get: Read): Item | null {
-  let call = get.earlierGet;
-  while (call !== null && call.result === null) call = call.earlierGet;
-  return call?.result ?? null;
-}
-
-/** A deleted item can lack a version, so its state may be older or newer than a value. */
-function areComparable(one: Item, other: Item): boolean {
-  const isAbsent = one.value === null && other.value === null;
-  return isAbsent || (one.ticket === 0) === (other.ticket === 0);
-}
-
-/**
- * Returns the result of a get. Overlapping gets run concurrently, so the earlier one may find the newer value. The
- * first to finish therefore also decides for its unfinished predecessors, and never goes back behind a finished one.
- *
- * @param passed An earlier result that `found` is known to follow.
- */
-function resultOf(get: Read, found: Item, passed: Item | null): Item {
-  if (get.result !== null) return get.result.ticket === found.ticket ? found : ownCopy(get.result);
-  const open: Read[] = [];
-  let call: Read | null = get;
-  for (; call !== null && call.result === null; call = call.earlierGet) open.push(call);
-  const isOlder = call !== null && call.result !== passed && found.ticket < call.result!.ticket;
-  const result = isOlder ? call!.result! : ownCopy(found);
-  for (const one of open) [one.result, one.earlierGet] = [result, null];
-  return isOlder ? ownCopy(result) : found;
 }
