@@ -53,7 +53,7 @@ export const longListingMutants: readonly Mutant[] = [
     'deleted-item-counts-as-expired',
     'a loop shows a delete once its tombstone is collected',
     'by key keeps an item of its page',
-    [`${reads}/while-live.ts`, '(await loop?.wasWritten(key))', 'false'],
+    [`${reads}/while-live.ts`, '(await loop.wasWritten(row.key))', 'false'],
   ),
   long(
     'removed-expiry-counts-as-write',
@@ -123,6 +123,12 @@ export const longListingMutants: readonly Mutant[] = [
     'an export of a majority omits a write that a later read shows',
     'an export of a majority',
     ['lib/cluster/export-items.ts', 'if (!isMajority)', 'if (isExplicit)'],
+  ),
+  long(
+    'short-loop-shows-delete',
+    'a loop that was read in one call skips an item that was deleted in time',
+    'remote: a short loop by key',
+    [`${reads}/late-pin.ts`, 'this.written === null', 'true'],
   ),
   fullDisk(
     'stalled-write-ends-listing',

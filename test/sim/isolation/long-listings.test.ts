@@ -7,6 +7,7 @@ import {
   keyAt,
   openTuned,
   type Row,
+  readPaths,
   rowsUpTo,
   type Tuned,
   upTo,
@@ -88,6 +89,26 @@ for (const [by, query] of queries) {
           await cluster.sleep(600_000);
         }
         t.deepEqual(seen, [keyAt(0), keyAt(at)]);
+      });
+    });
+  }
+
+  for (const [path, tuning] of readPaths) {
+    test(`${path}: a short loop by ${by} keeps the items that are deleted in time, even after their TTL [slow]`, async (t) => {
+      const { cluster, rows, run } = openTuned(tuning);
+      await run(async () => {
+        await rows.setMany(rowsUpTo(5), { ttlMs: 10_000 });
+        // This fills the cache.
+        await listOf(rows.entries(query));
+        const seen = [];
+        for await (const key of rows.keys(query)) {
+          if (seen.push(key) > 1) continue;
+          await rows.delete(keyAt(1));
+          await cluster.sleep(8000);
+          await rows.delete(keyAt(3));
+          await cluster.sleep(600_000);
+        }
+        t.deepEqual(seen, [0, 1, 3].map(keyAt));
       });
     });
   }
