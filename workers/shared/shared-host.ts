@@ -4,7 +4,7 @@
  */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import type { NodeConfig } from '../../lib/core/config/node-options.ts';
-import { isRingletError } from '../../lib/core/errors.ts';
+import { asDiscarded, isRingletError } from '../../lib/core/errors.ts';
 import type { MembershipState } from '../../lib/core/ring/membership.ts';
 import type { HostCloseOptions } from '../../lib/core/runtime/host.ts';
 import type { HostHandle } from '../host/open-host.ts';
@@ -151,7 +151,7 @@ export class SharedHost implements HostHandle {
           return await method.apply(host, given as unknown[]);
         } catch (error) {
           const hasGone = isRingletError(error, 'RINGLET_CLOSED') && !this.source.isClosed;
-          if (!hasGone) throw error;
+          if (!hasGone) throw readOnlyMethods.has(name) ? asDiscarded(error) : error;
           if (!readOnlyMethods.has(name)) throw stoppedError(name);
         }
       }

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import fs from 'node:fs';
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
-import { Cluster } from '../../../lib/index.ts';
+import { Cluster, type RingletError } from '../../../lib/index.ts';
 import { findSharing } from '../../../workers/directory/directory-lock.ts';
 import test from '../../helpers/runner/serial.ts';
 import { SharedProcess, sharedOptions } from '../../helpers/shared/shared-process.ts';
@@ -46,7 +46,7 @@ for (const host of [true, false]) {
   });
 }
 
-test('repair() and backup() fail if the host stays suspended [slow]', async (t) => {
+test('stats(), repair() and backup() fail if the host stays suspended [slow]', async (t) => {
   const folder = temporaryFolder(t);
   const dataDir = path.join(folder, 'data');
   const host = await SharedProcess.start(t, { dataDir });
@@ -55,6 +55,9 @@ test('repair() and backup() fail if the host stays suspended [slow]', async (t) 
   await host.suspend();
   const calls = [cluster.repair(), cluster.backup(path.join(folder, 'copy'))];
   const silent = { code: 'RINGLET_TIMEOUT', message: /host process/ };
-  await Promise.all(calls.map((call) => t.throwsAsync(call, silent)));
+  const [stats] = await Promise.all(
+    [cluster.stats(), ...calls].map((call) => t.throwsAsync<RingletError>(call, silent)),
+  );
+  t.true(stats!.definite);
   host.process.kill('SIGCONT');
 });
