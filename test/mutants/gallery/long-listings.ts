@@ -130,6 +130,12 @@ export const longListingMutants: readonly Mutant[] = [
     'remote: a short loop by key',
     [`${reads}/late-pin.ts`, 'this.written === null', 'true'],
   ),
+  processes(
+    'abandoned-listing-keeps-snapshot',
+    'an iterator that is never closed keeps its snapshot',
+    'never closed',
+    ['workers/system/host-time.ts', 'unregister(cleanUp)', 'unregister(target && cleanUp)'],
+  ),
   fullDisk(
     'stalled-write-ends-listing',
     'a listing fails on a full disk',

@@ -1,5 +1,7 @@
-/** Tests long listings and exports in a client process, whose host writes meanwhile or is killed. */
+/** Tests listings and exports that outlast writes, their host process or their consumer. */
 import path from 'node:path';
+import v8 from 'node:v8';
+import vm from 'node:vm';
 import { Redis } from 'ioredis';
 import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
 import { RingletStore } from '../../../lib/embedding/adapters/keyv.ts';
@@ -9,6 +11,7 @@ import { environmentOf } from '../../../lib/maps/api/internal.ts';
 import type { MapEnvironment } from '../../../lib/maps/contract/store/map-environment.ts';
 import { serve } from '../../../lib/testing/serve/serve.ts';
 import { keyAt, rowsUpTo, upTo } from '../../helpers/isolation/tuned-cluster.ts';
+import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import test from '../../helpers/runner/serial.ts';
 import { SharedProcess, sharedOptions } from '../../helpers/shared/shared-process.ts';
@@ -61,4 +64,29 @@ test('a long listing of the Redis server survives a failover [slow]', async (t) 
   };
   t.is((await redis.keys('*')).length, 400);
   t.true(step > 2);
+});
+
+test('an iterator that is never closed releases its snapshot and its timer once it is collected', async (t) => {
+  v8.setFlagsFromString('--expose-gc');
+  const collectGarbage: () => void = vm.runInNewContext('gc');
+  await using cluster = await Cluster.open({ nodes: 1 });
+  const rows = cluster.map('rows', { ttlMs: 3_600_000 });
+  await rows.setMany(rowsUpTo(200));
+  await listOf(rows.values());
+  const { isolation, admission } = (environmentOf(rows) as MapEnvironment).items;
+  const heap = Reflect.get(admission!.deadlines, 'heap');
+  const { close } = isolation!;
+  let closedCount = 0;
+  isolation!.close = (...request) => {
+    closedCount++;
+    return close.apply(isolation, request);
+  };
+  const abandon = async (options: object) => void (await rows.values(options).next());
+  await abandon({});
+  await abandon({ lt: keyAt(10) });
+  await askUntil(() => {
+    collectGarbage();
+    return closedCount > 0 && heap.size === 0;
+  });
+  t.is(closedCount, 1);
 });
