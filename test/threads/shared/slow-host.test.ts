@@ -61,3 +61,15 @@ test('stats(), repair() and backup() fail if the host stays suspended [slow]', a
   t.true(stats!.definite);
   host.process.kill('SIGCONT');
 });
+
+test('an export ends by its timeout or its signal while the host is suspended [slow]', async (t) => {
+  const dataDir = path.join(temporaryFolder(t), 'data');
+  const host = await SharedProcess.start(t, { dataDir });
+  const options = { ...sharedOptions, dataDir, host: false, controlTimeoutMs: 3_600_000 };
+  await using cluster = await Cluster.open(options);
+  await host.suspend();
+  await t.throwsAsync(cluster.export({ timeoutMs: 100 }).next(), { code: 'RINGLET_TIMEOUT' });
+  const signal = AbortSignal.timeout(100);
+  await t.throwsAsync(cluster.export({ signal }).next(), { code: 'RINGLET_ABORTED' });
+  host.process.kill('SIGCONT');
+});
