@@ -371,7 +371,13 @@ const destroying: readonly Mutant[] = [
     'sweep-overtakes-rewrite',
     'the sweep passes a key before its rewrite arrives',
     'rewrite that is in flight',
-    [inDoubt, 'yield* rewrites.drain(equal);'],
+    [inDoubt, '.filter((id) => !rewrites.isRunningIn(id))'],
+  ),
+  voided(
+    'sweep-ignores-failed-rewrite',
+    'the sweep passes a key whose rewrite is on a minority',
+    'compared again after a rewrite has failed during a repair',
+    [inDoubt, 'rewrites.hasFailedSince(partition, count)', 'count < 0'],
   ),
   voided(
     'slow-node-is-fenced',

@@ -187,6 +187,33 @@ test('the sweep waits for a rewrite that is in flight', async (t) => {
   t.deepEqual(await healAndDescribe(fixture), SWEPT);
 });
 
+for (const when of ['in the background', 'during a repair']) {
+  test(`the replicas are compared again after a rewrite has failed ${when}`, async (t) => {
+    for (const holder of 'ab') {
+      const fixture = await open();
+      const { cluster, process } = fixture;
+      await fixture.get('kept');
+      // The rewrite arrives after the comparison, and stays on its coordinator.
+      let delayMs = 4000;
+      process.delays.request = (key) => (key.endsWith('ghost') ? delayMs : 0);
+      const get = t.throwsAsync(cluster.map('m', { location: holder }).get('ghost'));
+      await cluster.run(200);
+      delayMs = 0;
+      cluster.node('c').restart();
+      await cluster.run(3000);
+      const repair = when === 'during a repair' ? process.items.sweepFences(60_000) : undefined;
+      await cluster.run(500);
+      const late = { kinds: ['ReplicaPut', 'SyncRoots'], from: [holder] } as const;
+      void cluster.network.rule('late', late, { type: 'drop' });
+      await cluster.settle(get);
+      await cluster.run(1000);
+      void cluster.network.heal();
+      await cluster.settle(Promise.resolve(repair));
+      t.deepEqual(await healAndDescribe(fixture), SWEPT, holder);
+    }
+  });
+}
+
 // ------------------------------------------------------------------------------------ Slow nodes
 
 test('a listing waits for a slow node, and builds no fence', async (t) => {

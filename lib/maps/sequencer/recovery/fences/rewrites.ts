@@ -15,7 +15,7 @@
 import { allKeys } from '../../../../client/bucket/scan.ts';
 import type { Client } from '../../../../client/client.ts';
 import { allPartitions, keyAfter, type PartitionId } from '../../../../core/base/address.ts';
-import { type Steps, wait } from '../../../../core/base/steps.ts';
+import type { Steps } from '../../../../core/base/steps.ts';
 import type { StepTime } from '../../../../core/base/time.ts';
 import { isTransient } from '../../../../core/base/transient.ts';
 import type { FoundItem, ItemLocation } from '../../../contract/format/item.ts';
@@ -59,13 +59,6 @@ export class Rewrites {
 
   isRunningIn(partition: PartitionId): boolean {
     return [...this.running.values()].includes(partition);
-  }
-
-  /** Waits for the rewrites that are running in some partitions. */
-  *drain(partitions: ReadonlySet<PartitionId>): Steps<void> {
-    for (const [task, partition] of [...this.running])
-      if (partitions.has(partition) && task.outcome === null)
-        yield* wait<void>((resume) => task.onEnd(resume));
   }
 
   /** @param failureCount An earlier value of {@link failureCount}. */
