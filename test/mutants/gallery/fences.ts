@@ -399,7 +399,7 @@ const destroying: readonly Mutant[] = [
     'short-timeout-fences-slow-node',
     'a scan with a short timeout fences a slow node',
     'wait once for a frozen',
-    [keys, 'SILENCE_MS_MIN = 2000', 'SILENCE_MS_MIN = 0'],
+    ['lib/maps/contract/reads/silent-replicas.ts', 'SILENCE_MS_MIN = 2000', 'SILENCE_MS_MIN = 0'],
   ),
   voided(
     'cut-off-node-is-awaited',
@@ -411,7 +411,13 @@ const destroying: readonly Mutant[] = [
     'fence-skips-slow-node',
     'a fence for a node that is down voids the writes of a slow one',
     'keys of a slow one',
-    [fences, 'return isMore ?', 'return false ?'],
+    [fences, '{ ...replication, r: running }', 'replication'],
+  ),
+  voided(
+    'fence-waits-for-frozen-node',
+    'listings fail while one of five replica nodes is down and another is frozen',
+    'while another one is down',
+    [fences, 'silences.onSilence(partitions, startMs, time.nowMs);'],
   ),
   voided(
     'acknowledged-write-is-voided',

@@ -270,6 +270,21 @@ test('a fence for a node that is down includes the keys of a slow one', async (t
   t.is(await fixture.get('ghost'), 2);
 });
 
+test('listings wait once for a frozen node while another one is down', async (t) => {
+  const fixture = new InDoubtFixture({ nodes: 5, replication: { n: 5 } });
+  const { cluster } = fixture;
+  await cluster.settle(fixture.map.set('kept', 1));
+  await fixture.crashDuring('c', (map) => [map.set('ghost', 2)], 'e');
+  cluster.node('c').pause();
+  await fixture.get('warm-up');
+  const startMs = cluster.nowMs;
+  t.deepEqual(await fixture.keys(), ['kept']);
+  await countMaps(fixture, 3);
+  t.true(cluster.nowMs - startMs < 9000, `${cluster.nowMs - startMs} ms`);
+  cluster.node('c').resume();
+  t.like(await healAndDescribe(fixture), { entries: [['kept', 1]], lines: [GHOST] });
+});
+
 // --------------------------------------------------------------------------- Acknowledged writes
 
 const openColors = ({ cluster }: InDoubtFixture) =>

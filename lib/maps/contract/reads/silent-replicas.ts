@@ -1,12 +1,17 @@
 /**
  * Remembers for how long the scans of a thread have failed to reach all replica nodes of a partition, so that they wait for
- * a frozen node only once (`unsettled-keys.ts`).
+ * a frozen node only once (`unsettled-keys.ts`, `range-fences.ts`).
  */
 import type { PartitionId } from '../../../core/base/address.ts';
 import type { Ring } from '../../../core/ring/ring.ts';
 
 /** A failure is forgotten after this time, because the node may have responded since. */
 const FORGOTTEN_MS = 60_000;
+
+/** A shorter timeout fails the scan instead of giving up on a node sooner. */
+const SILENCE_MS_MIN = 2000;
+/** The pause after an attempt that has failed because of a slow node. */
+export const RETRY_MS = 50;
 
 const byRing = new WeakMap<Ring, SilentReplicas>();
 
@@ -19,8 +24,13 @@ export class SilentReplicas {
     return byRing.get(ring)!;
   }
 
+  /** Returns for how much longer a scan waits for the slow nodes of a partition. It is at most 0 once they are left out. */
+  waitMsOf(partition: PartitionId, timeoutMs: number, nowMs: number): number {
+    return Math.max(SILENCE_MS_MIN, timeoutMs / 2) - this.durationOf(partition, nowMs);
+  }
+
   /** Returns the time since the first of the consecutive failures, or 0. */
-  durationOf(partition: PartitionId, nowMs: number): number {
+  private durationOf(partition: PartitionId, nowMs: number): number {
     const silence = this.silences.get(partition);
     if (silence === undefined || nowMs - silence.lastMs >= FORGOTTEN_MS) return 0;
     return nowMs - silence.sinceMs;

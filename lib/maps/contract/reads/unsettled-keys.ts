@@ -25,7 +25,7 @@ import type { PageRequest } from '../../../core/protocol/messages.ts';
 import { partitionOf } from '../../../core/ring/ring.ts';
 import type { DirectPage, FoundRecord } from '../../../core/scan/compare-rows.ts';
 import type { ItemAccess } from '../store/item-access.ts';
-import { SilentReplicas } from './silent-replicas.ts';
+import { RETRY_MS, SilentReplicas } from './silent-replicas.ts';
 
 export interface UnsettledEnvironment extends ScanEnvironment {
   readonly client: ScanEnvironment['client'] &
@@ -38,10 +38,6 @@ export interface UnsettledEnvironment extends ScanEnvironment {
 
 /** The first timeout of a read or a scan of all replicas. By then, its coordinator has reported a silent peer. */
 export const FIRST_ATTEMPT_MS = 750;
-/** The pause after an attempt that a slow node has failed. */
-const RETRY_MS = 50;
-/** A shorter timeout fails the scan instead of giving up on a node sooner. */
-const SILENCE_MS_MIN = 2000;
 
 /** @param agreed Receives the entries whose records are the same on all replicas, and are not void. */
 export async function* listUnsettledKeys(
@@ -141,12 +137,11 @@ class UnsettledPages implements PageClient {
     const [partition, { n }] = [wanted.partitions[0]!, settings.replication];
     const silences = SilentReplicas.of(client.ring);
     const endMs = time.nowMs + settings.timeoutMs;
-    const patienceMs = Math.max(SILENCE_MS_MIN, settings.timeoutMs / 2);
     for (let attemptMs = this.firstAttemptMs, cause: unknown; ; attemptMs *= 2) {
       const counts = client.replicaCountsOf?.(partition, n);
       if (counts === undefined ? cause !== undefined : counts.running < counts.total) return null;
       const startMs = time.nowMs;
-      const leftMs = patienceMs - silences.durationOf(partition, startMs);
+      const leftMs = silences.waitMsOf(partition, settings.timeoutMs, startMs);
       const isSuspect = cause !== undefined || client.replicaHealthOf?.(partition, n) !== 'healthy';
       if (leftMs <= 0 && isSuspect) return null;
       if (cause !== undefined && startMs >= endMs) throw slowNodeError(cause);

@@ -26,7 +26,9 @@ import { allKeys } from '../../../../client/bucket/scan.ts';
 import type { Client } from '../../../../client/client.ts';
 import { keyAfter, type PartitionId, type RecordKey } from '../../../../core/base/address.ts';
 import { MAJORITY, quorumSize } from '../../../../core/base/quorum-size.ts';
-import { all, type Steps } from '../../../../core/base/steps.ts';
+import { all, type Steps, sleep } from '../../../../core/base/steps.ts';
+import type { StepTime } from '../../../../core/base/time.ts';
+import { isTransient } from '../../../../core/base/transient.ts';
 import { asDefinite, isRingletError, RingletError } from '../../../../core/errors.ts';
 import type {
   FoundItem,
@@ -35,6 +37,7 @@ import type {
   LocatedWrite,
 } from '../../../contract/format/item.ts';
 import { type KeyRange, mapRangeOf } from '../../../contract/format/key-ranges.ts';
+import { RETRY_MS, SilentReplicas } from '../../../contract/reads/silent-replicas.ts';
 import type { FencedPage } from '../../../contract/store/item-access.ts';
 import { forEachInGroups } from '../../requests/grouped-reads.ts';
 import type { ItemRequests } from '../../requests/item-requests.ts';
@@ -46,8 +49,9 @@ import type { FenceTable } from './fence-table.ts';
 import { type KeyPage, listKeys, mayBeVoid } from './key-pages.ts';
 
 interface RangeFencesOptions {
-  readonly client: Pick<Client, 'startScan' | 'outageCount' | 'isAnyExcused'> &
+  readonly client: Pick<Client, 'ring' | 'startScan' | 'outageCount' | 'isAnyExcused'> &
     Partial<Pick<Client, 'replicaCountsOf'>>;
+  readonly time: StepTime;
   readonly requests: ItemRequests;
   readonly table: FenceTable;
   readonly work: SharedWork;
@@ -155,7 +159,7 @@ export class RangeFences {
         continue;
       }
       const start = (own: TimedSettings): SharedTask<boolean> => {
-        const task = new SharedTask(this.build(wanted, scope, own));
+        const task = new SharedTask(this.buildFromRunning(wanted, scope, own));
         if (task.outcome !== null) return task;
         this.builds.set(name, task);
         task.onEnd(() => this.builds.delete(name));
@@ -175,12 +179,45 @@ export class RangeFences {
     return [...this.unconfirmed.values()].filter(({ location }) => isInArea(area, location));
   }
 
+  /**
+   * Works like {@link build}, but includes all running nodes if one is down. With five or more replicas, a majority could
+   * leave out a node that is only slow. A node that stays silent is left out after the same time as in a scan.
+   */
+  private *buildFromRunning(
+    wanted: FencedPage,
+    scope: KeyRange,
+    settings: TimedSettings,
+  ): Steps<boolean> {
+    const { client, time } = this.options;
+    const { partitions } = wanted;
+    const { replication, timeoutMs } = settings;
+    const { total = 0, running = 0 } =
+      client.replicaCountsOf?.(partitions[0]!, replication.n) ?? {};
+    const silences = SilentReplicas.of(client.ring);
+    const startMs = time.nowMs;
+    const waitMs = silences.waitMsOf(partitions[0]!, timeoutMs, startMs);
+    if (running === total || running <= quorumSize(MAJORITY, total) || waitMs <= 0)
+      return yield* this.build(wanted, scope, settings);
+    try {
+      const endMs = Math.min(settings.endMs, startMs + waitMs);
+      const own = { ...settings, endMs, replication: { ...replication, r: running } };
+      const isWhole = yield* this.build(wanted, scope, own);
+      silences.onReply(partitions);
+      return isWhole;
+    } catch (error) {
+      if (!isTransient(error)) throw error;
+      silences.onSilence(partitions, startMs, time.nowMs);
+      if (time.nowMs + RETRY_MS >= settings.endMs) throw error;
+    }
+    yield* sleep(time, RETRY_MS);
+    return yield* this.buildFromRunning(wanted, scope, settings);
+  }
+
   /** Tries to add a fence around the start of a page. Returns false if the nodes may have lost writes there. */
-  private *build(wanted: FencedPage, scope: KeyRange, given: TimedSettings): Steps<boolean> {
+  private *build(wanted: FencedPage, scope: KeyRange, settings: TimedSettings): Steps<boolean> {
     const { client, table, sequenceNumbers, mayHideKeys } = this.options;
     const { outageCount } = client;
     const { addedCount } = table;
-    const settings = this.withRunningNodes(wanted.partitions[0]!, given);
     // If one of two disks continues alone, it may be the outdated one.
     if (client.isAnyExcused) return false;
     const kept: Kept = new Map();
@@ -206,15 +243,6 @@ export class RangeFences {
     } finally {
       this.kept.delete(kept);
     }
-  }
-
-  /** With more than three replicas, a majority could leave out a node that is only slow. */
-  private withRunningNodes(partition: PartitionId, settings: TimedSettings): TimedSettings {
-    const { replication } = settings;
-    const { total = 0, running = 0 } =
-      this.options.client.replicaCountsOf?.(partition, replication.n) ?? {};
-    const isMore = running < total && running > quorumSize(MAJORITY, total);
-    return isMore ? { ...settings, replication: { ...replication, r: running } } : settings;
   }
 
   /** Lists the keys from the start of a page on, and those before it unless they are fenced. */
