@@ -235,7 +235,7 @@ class Repair {
     }
     checkAborted('repair()', this.request.signal);
     const voidedCount = await this.environment
-      .sweepVoided?.(this.request.timeoutMs)
+      .sweepVoided?.(synced, this.request.timeoutMs)
       .catch(this.ignoreTransient);
     const voided = voidedCount ? { voidedCount } : {};
     const result = { ...counts, ...namesOf([...this.damaged]), ...voided, isComplete };

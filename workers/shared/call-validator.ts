@@ -50,8 +50,10 @@ function isRequest({ kind }: Message): boolean {
 
 const node = integer(0, ADDRESS_MAX);
 const partition = integer();
-const partitions: Schema = (value) =>
-  Array.isArray(value) && value.length > 0 && value.every((one) => partition(one));
+const partitionsOf =
+  (countMin: number): Schema =>
+  (value) =>
+    Array.isArray(value) && value.length >= countMin && value.every((one) => partition(one));
 const skewMs: Schema = (value) => typeof value === 'number' && Math.abs(value) <= SKEW_MS_MAX;
 
 const parameterSchemas = {
@@ -74,14 +76,14 @@ const parameterSchemas = {
   listRecords: tuple(
     node,
     oneOf('records', 'hints'),
-    either(oneOf(null), partitions),
+    either(oneOf(null), partitionsOf(1)),
     either(oneOf(null), text),
   ),
   readHint: tuple(node, partition, text),
   readRequests: tuple(text),
   ringReports: tuple(),
   lostStores: tuple(),
-  sweepVoided: tuple((ms) => isNumber(ms, 0, REQUEST_TIMEOUT_MS_MAX)),
+  sweepVoided: tuple(partitionsOf(0), (ms) => isNumber(ms, 0, REQUEST_TIMEOUT_MS_MAX)),
   pauseTransfers: tuple(flag),
   controlTransfer: tuple(node, partition, oneOf('pause', 'resume', 'switch', 'cancel')),
 } satisfies Partial<Record<keyof HostHandle, Schema>>;

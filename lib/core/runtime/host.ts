@@ -329,8 +329,8 @@ export interface ClusterHost<Stats> extends RingHost {
    * checks the rest of its files, and salvages them if they are corrupt.
    */
   checkFiles(address: ActorAddress, partition: PartitionId | null): Promise<void>;
-  /** Saves and deletes the values that fences have voided, and returns the number of values in all such files. */
-  sweepVoided(timeoutMs: number): Promise<number>;
+  /** Saves and deletes the voided values of some partitions. Returns the number of values in all files of voided values. */
+  sweepVoided(partitions: readonly PartitionId[], timeoutMs: number): Promise<number>;
   /**
    * Lists a page of the records in a node's store. For a hint, it describes the record that the
    * hint contains.

@@ -463,7 +463,13 @@ const destroying: readonly Mutant[] = [
     'repair-skips-sweep',
     'a repair reports no voided values until the background sweep has run',
     'cannot be written',
-    ['workers/host/thread-host.ts', 'await this.clients.items?.sweepFences(timeoutMs);'],
+    ['workers/host/thread-host.ts', 'partitions.length > 0) await', 'false) await'],
+  ),
+  files(
+    'repair-sweeps-unreachable-partitions',
+    'a repair waits for an unresponsive node beyond its timeout',
+    'only the partitions that it has repaired',
+    ['lib/cluster/repair.ts', 'sweepVoided?.(synced,', 'sweepVoided?.(partitions,'],
   ),
 ];
 

@@ -1,6 +1,11 @@
 /** No read destroys a value that only a missing node has. It is kept, or saved before it is deleted. */
 import test from 'ava';
-import { FENCE_PREFIX, type RequestId, SETTLED_KEY } from '../../../lib/core/base/address.ts';
+import {
+  allPartitions,
+  FENCE_PREFIX,
+  type RequestId,
+  SETTLED_KEY,
+} from '../../../lib/core/base/address.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { findOverridden } from '../../../lib/maps/contract/format/item.ts';
 import { InDoubtFixture } from '../../helpers/cluster/in-doubt-fixture.ts';
@@ -201,7 +206,10 @@ for (const when of ['in the background', 'during a repair']) {
       delayMs = 0;
       cluster.node('c').restart();
       await cluster.run(3000);
-      const repair = when === 'during a repair' ? process.items.sweepFences(60_000) : undefined;
+      const repair =
+        when === 'during a repair'
+          ? process.items.sweepFences(allPartitions(8), 60_000)
+          : undefined;
       await cluster.run(500);
       const late = { kinds: ['ReplicaPut', 'SyncRoots'], from: [holder] } as const;
       void cluster.network.rule('late', late, { type: 'drop' });

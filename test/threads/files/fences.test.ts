@@ -167,6 +167,21 @@ test('a void value stays on the nodes while its file cannot be written', async (
   t.is(fs.readFileSync(path.join(options.dataDir, name!), 'utf8'), GHOST);
 });
 
+test('a repair sweeps only the partitions that it has repaired', async (t) => {
+  const { sweepNow } = InDoubtWrites.prototype;
+  t.teardown(() => Object.assign(InDoubtWrites.prototype, { sweepNow }));
+  const swept: PartitionId[] = [];
+  InDoubtWrites.prototype.sweepNow = function (wanted) {
+    swept.push(...wanted);
+    return sweepNow.call(this, wanted);
+  };
+  const { cluster, options } = await open(t, true);
+  const client = await SharedProcess.start(t, { dataDir: options.dataDir });
+  await keysOf(cluster);
+  t.like(await client.call((own) => own.repair()), { isComplete: false });
+  t.deepEqual(swept, []);
+});
+
 test('the count of voided values ignores the blank lines of an edited file', async (t) => {
   const directory = fs.realpathSync(temporaryFolder(t));
   const file = path.join(directory, 'voided-edited.jsonl');
