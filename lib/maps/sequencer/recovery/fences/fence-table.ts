@@ -4,7 +4,7 @@
  * A process that does not know a fence may show a write that it voids, and no later process may then delete that write.
  * Like an intent, a record is therefore valid only if its number is above `SequenceNumbers.resolvedUpTo`. Each recovery
  * raises that bound, and first stores the fences that it has found under higher numbers. This invalidates the records
- * that it has missed, and all records if an earlier release runs the recovery.
+ * that it has missed.
  *
  * A fence normally stays within one map, so that it voids as little as possible. Once there are many, new ones span maps,
  * and absorb those that they cover. The table therefore grows only with the number of keys.

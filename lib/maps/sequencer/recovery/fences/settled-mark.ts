@@ -39,9 +39,6 @@ interface SettledMarkOptions {
 }
 
 const DELAY_MS = 1000;
-/** Earlier releases read the record as an intent with this many writes, and remove it. */
-const WRITE_COUNT = 0;
-const FORMAT = 1;
 
 export class SettledMark implements WriteObserver {
   readonly from: RecordKey = allKeys.maps.from;
@@ -106,16 +103,12 @@ export class SettledMark implements WriteObserver {
   }
 }
 
-export function encodeMark(mark: number): Uint8Array {
+function encodeMark(mark: number): Uint8Array {
   const writer = new ByteWriter(16);
-  writer.varint(WRITE_COUNT);
-  writer.uint8(FORMAT);
   writer.varint(mark);
   return writer.take();
 }
 
-/** Returns 0 for the format of a later release. */
 export function decodeMark(bytes: Uint8Array): number {
-  const reader = new ByteReader(bytes);
-  return reader.varint() === WRITE_COUNT && reader.uint8() === FORMAT ? reader.varint() : 0;
+  return new ByteReader(bytes).varint();
 }
