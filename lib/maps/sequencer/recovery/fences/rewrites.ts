@@ -8,8 +8,8 @@
  * The sweep visits only fenced areas, so a key without a fence first gets a **marker**, which is a fence that voids
  * nothing. The first markers cover single keys, and later ones a map or all maps.
  *
- * Invariant: the sweep passes every rewrite that has left a sibling. Otherwise, the nodes would count a deleted item. If
- * the marker cannot be stored, the read therefore uses an ordinary write, as it must stay available.
+ * Invariant: the sweep visits every rewrite that has left a sibling. Otherwise, the nodes would count a deleted item. If
+ * the marker cannot be stored, the read stays available by using an ordinary write, which leaves no sibling.
  */
 
 import { allKeys } from '../../../../client/bucket/scan.ts';
@@ -61,7 +61,7 @@ export class Rewrites {
     return [...this.running.values()].includes(partition);
   }
 
-  /** @param failureCount An earlier value of {@link failureCount}. */
+  /** True if a rewrite in a partition has failed since {@link failureCount} had the given value. */
   hasFailedSince(partition: PartitionId, failureCount: number): boolean {
     return (this.failures.get(partition) ?? 0) > failureCount;
   }
