@@ -10,7 +10,6 @@
  * back its jobs until all are written.
  */
 
-import { countValue } from '../core/base/call-budget.ts';
 import { checkBoolean, checkNumber, show } from '../core/base/check.ts';
 import { json } from '../core/base/json.ts';
 import { queueMicrotask } from '../core/base/time.ts';
@@ -63,10 +62,10 @@ export interface Draft {
   readonly isReplacing?: boolean;
 }
 
-interface PendingAdd<Task> {
+interface PendingAdd {
   readonly draft: Draft;
-  readonly job: Job<Task>;
-  readonly byteCount: number;
+  /** The job waits in its encoded form, because the decoded one can be several times as large. */
+  readonly bytes: Uint8Array;
   readonly resolve: (isAdded: boolean) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -79,7 +78,7 @@ const codec = json<unknown>();
 
 export class Enqueuer<Task> {
   private readonly store: JobStore<Task>;
-  private pending: PendingAdd<Task>[] = [];
+  private pending: PendingAdd[] = [];
 
   constructor(store: JobStore<Task>) {
     this.store = store;
@@ -130,7 +129,15 @@ export class Enqueuer<Task> {
    * later mutations of the task do not affect it.
    * @throws {RingletError} if the id is invalid, or the task is too large or cannot be encoded
    */
-  complete({ id, fields }: Draft, task: Task): { job: Job<Task>; byteCount: number } {
+  complete(draft: Draft, task: Task): Job<Task> {
+    return this.decode(this.encode(draft, task));
+  }
+
+  private decode(bytes: Uint8Array): Job<Task> {
+    return codec.decode(bytes) as Job<Task>;
+  }
+
+  private encode({ id, fields }: Draft, task: Task): Uint8Array {
     const bytes = encodeItem(this.store.jobs, id, { task, ...fields });
     const bytesMax = this.store.environment.limits.valueBytesMax - GROWTH_BYTES;
     if (bytes.length > bytesMax) {
@@ -138,9 +145,7 @@ export class Enqueuer<Task> {
       const advice = 'Store the data in a map, and put only its key in the task.';
       throw new RingletError('RINGLET_VALUE_TOO_LARGE', problem, { advice });
     }
-    // The decoded copy takes more memory than the encoded job, which has already been counted.
-    countValue(bytes.length);
-    return { job: codec.decode(bytes) as Job<Task>, byteCount: bytes.length };
+    return bytes;
   }
 
   /**
@@ -174,7 +179,7 @@ export class Enqueuer<Task> {
    */
   private withNext(id: string, present: Job<Task>, next: Job<Task>): Job<Task> {
     const { progress, ...rest } = present;
-    const fit = ({ task, ...fields }: Job<Task>) => this.complete({ id, fields }, task).job;
+    const fit = ({ task, ...fields }: Job<Task>) => this.complete({ id, fields }, task);
     try {
       return fit({ ...present, next });
     } catch (error) {
@@ -190,10 +195,10 @@ export class Enqueuer<Task> {
    * @returns `false` if a job with this id exists and was not replaced
    */
   add(draft: Draft, task: Task): Promise<boolean> {
-    const { job, byteCount } = this.complete(draft, task);
+    const bytes = this.encode(draft, task);
     const start = (): Promise<boolean> =>
       new Promise((resolve, reject) => {
-        const count = this.pending.push({ draft, job, byteCount, resolve, reject });
+        const count = this.pending.push({ draft, bytes, resolve, reject });
         if (count === 1) queueMicrotask(() => void this.flush());
       });
     return draft.isNew ? start() : this.store.order.run([draft.id], start, this.batchOf);
@@ -213,8 +218,9 @@ export class Enqueuer<Task> {
     }
   }
 
-  private async storeBatch(batch: readonly PendingAdd<Task>[]): Promise<void> {
+  private async storeBatch(additions: readonly PendingAdd[]): Promise<void> {
     const { source, jobs, environment } = this.store;
+    const batch = additions.map((addition) => ({ ...addition, job: this.decode(addition.bytes) }));
     // A table has a dispatcher in each process, so only a transaction keeps the order of a batch.
     if (environment.queues === undefined && batch.every(({ draft }) => draft.isNew)) {
       await this.create(batch.map(({ draft, job }) => [draft.id, job] as const));
@@ -222,7 +228,7 @@ export class Enqueuer<Task> {
       return;
     }
     if (batch.length === 1 && !batch[0]!.draft.isReplacing) {
-      const [{ draft, job, resolve }] = batch as [PendingAdd<Task>];
+      const { draft, job, resolve } = batch[0]!;
       const isAdded = await jobs.add(draft.id, job);
       const present = isAdded ? undefined : await jobs.get(draft.id);
       if (present !== undefined) checkIsJob(this.store, draft.id, present);
@@ -261,7 +267,7 @@ export class Enqueuer<Task> {
   /** Adds the follow-up job that a handler enqueues under the id of its own running job. */
   addNext(draft: Draft, task: Task, running: Job<Task>): Promise<boolean> {
     const { id } = draft;
-    const next = this.complete(draft, task).job;
+    const next = this.complete(draft, task);
     return this.store.order.run([id], () =>
       this.store.addNext(id, running, (job) => (job ? this.withNext(id, job, next) : next)),
     );
@@ -278,7 +284,7 @@ export class Enqueuer<Task> {
     running: Job<Task> | null,
   ): Promise<boolean> {
     const { id } = draft;
-    const { job } = this.complete(draft, task);
+    const job = this.complete(draft, task);
     const jobs = open(this.store.jobs);
     if (draft.isNew) {
       await createItem(jobs, id, job);
@@ -314,7 +320,7 @@ export class Enqueuer<Task> {
     const times = { dueMs, sinceMs, place: store.newSortKey(dueMs) };
     const wanted = { ...checkJobOptions(given), repeat };
     const fields = { state: 'waiting', attempts: 0, ...times, ...wanted } as const;
-    const { job: fresh } = this.complete({ id: checkId(id), fields }, task);
+    const fresh = this.complete({ id: checkId(id), fields }, task);
     const merge = (job: Job<Task> | undefined): Job<Task> => {
       if (job !== undefined) checkIsJob(store, id, job);
       const keepsSchedule = job?.state === 'running' || isSameRepetition(repeat, job?.repeat);
@@ -342,8 +348,8 @@ function checkIsJob<Task>(store: JobStore<Task>, id: string, present: unknown): 
   throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
 }
 
-interface Batch<Task> {
-  readonly additions: PendingAdd<Task>[];
+interface Batch {
+  readonly additions: PendingAdd[];
   /** The size of the largest job with each id. Only one job per id is stored. */
   readonly sizes: Map<string, number>;
   byteCount: number;
@@ -353,12 +359,9 @@ interface Batch<Task> {
  * Splits pending jobs into batches that each fit into one transaction. Jobs with the same id share a
  * batch if possible, so that no worker can claim a job that the same burst replaces.
  */
-function batchesOf<Task>(
-  additions: readonly PendingAdd<Task>[],
-  countMax: number,
-): PendingAdd<Task>[][] {
-  const batches: Batch<Task>[] = [];
-  const byId = new Map<string, Batch<Task>>();
+function batchesOf(additions: readonly PendingAdd[], countMax: number): PendingAdd[][] {
+  const batches: Batch[] = [];
+  const byId = new Map<string, Batch>();
   for (const addition of additions) {
     const { id } = addition.draft;
     let batch = byId.get(id) ?? batches.at(-1);
@@ -368,7 +371,7 @@ function batchesOf<Task>(
       batches.push(batch);
     }
     const oldSize = batch.sizes.get(id) ?? 0;
-    const size = Math.max(oldSize, addition.byteCount);
+    const size = Math.max(oldSize, addition.bytes.length);
     batch.additions.push(addition);
     batch.sizes.set(id, size);
     batch.byteCount += size - oldSize;
@@ -377,14 +380,13 @@ function batchesOf<Task>(
   return batches.map((batch) => batch.additions);
 }
 
-function hasRoom<Task>(
-  { sizes, byteCount }: Batch<Task>,
-  addition: PendingAdd<Task>,
+function hasRoom(
+  { sizes, byteCount }: Batch,
+  { draft, bytes }: PendingAdd,
   countMax: number,
 ): boolean {
-  const size = sizes.get(addition.draft.id);
-  if (size === undefined)
-    return sizes.size < countMax && byteCount + addition.byteCount <= BYTES_MAX;
+  const size = sizes.get(draft.id);
+  if (size === undefined) return sizes.size < countMax && byteCount + bytes.length <= BYTES_MAX;
   // A full batch leaves room for its jobs to be replaced by larger ones.
-  return sizes.size === 1 || byteCount - size + addition.byteCount <= 2 * BYTES_MAX;
+  return sizes.size === 1 || byteCount - size + bytes.length <= 2 * BYTES_MAX;
 }

@@ -19,8 +19,9 @@ export const MAP_CALL_SIZES: Sizes<string> = {
   ...sizeFor({ bytes: 4200 }, 'getMany', 'add', 'update', 'delete'),
   ...sizeFor({ bytes: 9400, keyBytes: 600, keyCountMax: 16_384 }, 'setMany'),
   ...sizeFor({ bytes: 5200 }, 'clear', 'drop', 'indexNames', 'removeIndex'),
-  ...sizeFor({ bytes: 10_000 }, 'first', 'page', 'count', 'updateMany'),
-  ...sizeFor({ bytes: 10_000, isListing: true }, 'entries', 'items', 'keys', 'values'),
+  page: { bytes: 10_000 },
+  ...sizeFor({ bytes: 8600 }, 'first', 'count', 'updateMany'),
+  ...sizeFor({ bytes: 7000, isListing: true }, 'entries', 'items', 'keys', 'values'),
 };
 
 export const STORE_CALL_SIZES: Sizes<string> = {
@@ -44,9 +45,10 @@ export const COUNTER_CALL_SIZES: Sizes<string> = { get: { bytes: 3400 }, add: { 
 
 export const JOB_CALL_SIZES: Sizes<string> = {
   ...sizeFor({ bytes: 4000 }, 'add', 'enqueue'),
-  ...sizeFor({ bytes: 13_500 }, 'get', 'repeat', 'revive', 'retry', 'cancel', 'remove'),
+  get: { bytes: 8000 },
+  ...sizeFor({ bytes: 13_500 }, 'repeat', 'revive', 'retry', 'cancel', 'remove'),
   ...sizeFor({ bytes: 13_000 }, 'pause', 'resume', 'isPaused'),
-  ...sizeFor({ bytes: 46_000, awaitsOthers: true }, 'result', 'drain'),
+  ...sizeFor({ bytes: 17_500, awaitsOthers: true }, 'result', 'drain'),
   // `counts()` calls `stats()`, which is counted too.
   counts: { bytes: 1000 },
   stats: { bytes: 22_000 },

@@ -1,5 +1,9 @@
-/** Prints the heap that each kind of queued call keeps alive, and the size for which the budget counts it. It needs `--expose-gc`. */
+/**
+ * Prints the memory that each kind of queued call keeps alive, and the size for which the budget counts it. It needs
+ * `--expose-gc`. Its arguments select the kinds, which are all of them by default.
+ */
 import { setImmediate } from 'node:timers/promises';
+import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
 import { Cluster } from '../../../lib/index.ts';
 import { budgetOf } from '../../../lib/maps/api/internal.ts';
 import { queuedCallsOf } from './queued-calls.ts';
@@ -17,9 +21,12 @@ async function start(call: Call, count: number): Promise<void> {
   await setImmediate();
 }
 
-function heapBytes(): number {
+function memoryBytes(): number {
+  // The second collection waits until the buffers of the first have been freed.
   globalThis.gc!();
-  return process.memoryUsage().heapUsed;
+  globalThis.gc!();
+  const { heapUsed, arrayBuffers } = process.memoryUsage();
+  return heapUsed + arrayBuffers;
 }
 
 /** The calls stay queued, because the nodes are paused. */
@@ -29,24 +36,27 @@ async function openPaused(): Promise<Cluster> {
     limits: { clientRunningCountMax: 2, clientSentCountMax: 8 },
   });
   await cluster.map('indexed', { indexes: { byId: 'id' } }).count({ index: 'byId' });
+  await new JobQueue(cluster, 'declared').add(0);
   for (const id of cluster.nodeIds) await cluster.node(id).pause();
   return cluster;
 }
 
+const selected = process.argv.slice(2);
 const sizes: Record<string, { measured: number; counted: number }> = {};
 for (let at = 0; ; at++) {
   const cluster = await openPaused();
   const calls = queuedCallsOf(cluster);
-  const [kind, call] = Object.entries(calls)[at] ?? [];
+  const kind = (selected.length > 0 ? selected : Object.keys(calls))[at];
   if (kind === undefined) break;
+  const call = calls[kind]!;
   const budget = budgetOf(cluster.map('plain'))!;
   // These calls fill the windows, and make the budget count every call.
   await start(calls['bucket get']!, CALL_COUNT);
-  await start(call!, WARM_UP_COUNT);
-  const [earlierHeap, earlierUsed] = [heapBytes(), budget.usedBytes];
-  await start(call!, CALL_COUNT);
+  await start(call, WARM_UP_COUNT);
+  const [earlierMemory, earlierUsed] = [memoryBytes(), budget.usedBytes];
+  await start(call, CALL_COUNT);
   sizes[kind] = {
-    measured: Math.round((heapBytes() - earlierHeap) / CALL_COUNT),
+    measured: Math.round((memoryBytes() - earlierMemory) / CALL_COUNT),
     counted: Math.round((budget.usedBytes - earlierUsed) / CALL_COUNT),
   };
   await cluster.close();

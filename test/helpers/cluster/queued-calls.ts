@@ -10,6 +10,8 @@ const keyOf = (id: number) => `account ${id}`;
 const keysOf = (id: number) => Array.from({ length: 10 }, (_, at) => keyOf(10 * id + at));
 /** Returns a flat string that no other call shares. */
 const textOf = (id: number, length = 4000) => Buffer.alloc(length, `${id} `).toString();
+/** Returns a value that takes several times as much heap as its encoding. */
+const objectsOf = (id: number) => Array.from({ length: 200 }, (_, at) => ({ at: at || id }));
 const same = <Value>(value: Value): Value => value;
 
 async function* streamOf(id: number): AsyncGenerator<[string, unknown]> {
@@ -22,6 +24,7 @@ export function queuedCallsOf(cluster: Cluster): Record<string, (id: number) => 
   const bucket = cluster.bucket('bucket', { codec: json() });
   const counters = new Counters(cluster, 'counters');
   const queue = new JobQueue(cluster, 'jobs');
+  const declared = new JobQueue(cluster, 'declared');
   const own = { timeoutMs: TIMEOUT_MS, signal: new AbortController().signal };
   const range = (id: number) => ({ prefix: keyOf(id), ...own });
   const query = (id: number) => ({ index: 'byId', equals: id, ...own });
@@ -37,11 +40,17 @@ export function queuedCallsOf(cluster: Cluster): Record<string, (id: number) => 
     'set with an index': (id) => indexed.set(keyOf(id), { id }, own),
     add: (id) => map.add(keyOf(id), id, own),
     'add of a large value': (id) => map.add(keyOf(id), textOf(id), own),
+    'add of many objects': (id) => map.add(keyOf(id), objectsOf(id), own),
     update: (id) => map.update(keyOf(id), () => id, own),
     delete: (id) => map.delete(keyOf(id), own),
     setMany: (id) =>
       map.setMany(
         keysOf(id).map((key) => [key, id]),
+        own,
+      ),
+    'setMany of many objects': (id) =>
+      map.setMany(
+        keysOf(id).map((key) => [key, objectsOf(id)]),
         own,
       ),
     'setMany of a stream': (id) => map.setMany(streamOf(id), own),
@@ -53,7 +62,10 @@ export function queuedCallsOf(cluster: Cluster): Record<string, (id: number) => 
     'page with a filter': (id) => map.page({ ...range(id), filter: () => true }),
     first: (id) => map.first(range(id)),
     count: (id) => map.count(range(id)),
+    'count with a filter': (id) => map.count({ ...range(id), filter: () => true }),
     listing: (id) => Array.fromAsync(map.entries(range(id))),
+    'listing with a filter': (id) =>
+      Array.fromAsync(map.entries({ ...range(id), filter: () => true })),
     'index page': (id) => indexed.page(query(id)),
     'index count': (id) => indexed.count(query(id)),
     'index listing': (id) => Array.fromAsync(indexed.values(query(id))),
@@ -64,9 +76,11 @@ export function queuedCallsOf(cluster: Cluster): Record<string, (id: number) => 
     'job add': (id) => queue.add(id),
     'job add with an ID': (id) => queue.add(id, { id: keyOf(id) }),
     'job add of a large task': (id) => queue.add({ text: textOf(id) }),
+    'job enqueue of many objects': (id) => queue.enqueue(objectsOf(id)),
     'job get': (id) => queue.get(keyOf(id)),
     'job cancel': (id) => queue.cancel(keyOf(id)),
-    'job result': (id) => queue.result(keyOf(id)),
+    'job result': (id) => declared.result(keyOf(id)),
+    'job result in a new queue': (id) => queue.result(keyOf(id)),
     'job counts': () => queue.counts(),
     'job page': () => queue.page(),
     'bucket get': (id) => bucket.get(keyOf(id), own),

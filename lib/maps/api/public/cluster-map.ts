@@ -307,13 +307,13 @@ export class ClusterMap<
    * throws, the code is RINGLET_CALLBACK_FAILED, and the message says how many entries were written.
    * @example await users.setMany([['ann', { name: 'Ann' }], ['bob', { name: 'Bob' }]]);
    */
-  async setMany(
+  setMany(
     entries:
       | Iterable<readonly [K, T | ValueWithExpiry<T>]>
       | AsyncIterable<readonly [K, T | ValueWithExpiry<T>]>,
     options: SetManyOptions = noOptions,
   ): Promise<void> {
-    await setMany(this.parts, entries, options);
+    return setMany(this.parts, entries, options);
   }
 
   /**
