@@ -40,6 +40,12 @@ interface FailedRequest {
 export const TIMEOUT_ADVICE =
   'Check `cluster.stats()` for slow or unreachable nodes, or increase `timeoutMs`.';
 
+/** The problem and the advice for a call of another thread or process to which the host has not responded. */
+export const SILENT_HOST =
+  'timed out because the process or thread that hosts the cluster did not respond';
+export const SILENT_HOST_ADVICE =
+  'Check whether that host is suspended or its event loop is blocked, or increase `timeoutMs`.';
+
 /** Advice for a request that the client has no room to queue. */
 const BACKPRESSURE_ADVICE = 'Await earlier requests before you start more, then retry.';
 

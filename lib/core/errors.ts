@@ -263,13 +263,13 @@ export function asDefinite(error: unknown): unknown {
   return reworded(error, problemOf(error), { definite: true, cause: error });
 }
 
-/**
- * Rewrites an error of `get()` to name `method` instead, for methods that are implemented with
- * `get()`.
- */
-export function renameGet(error: unknown, method: string): unknown {
+/** Rewrites the error of a step, such as a `get()` or a scan, so that it names the method that the application has called. */
+export function renameCall(error: unknown, method: string): unknown {
   if (!isRingletError(error)) return error;
-  const problem = problemOf(error).replace(/^(keys\[\d+\]: )?get\(\)/, `$1${method}()`);
+  const problem = problemOf(error).replace(
+    /^(keys\[\d+\]: )?(?:get\(\)|(?:Scan|Map request)(?=:))/,
+    `$1${method}()`,
+  );
   return problem === problemOf(error) ? error : reworded(error, problem);
 }
 

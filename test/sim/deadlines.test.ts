@@ -2,6 +2,7 @@
 import test, { type ExecutionContext } from 'ava';
 import type { Cluster } from '../../lib/index.ts';
 import type { ItemAccess } from '../../lib/maps/contract/store/item-access.ts';
+import type { VirtualProcess } from '../../lib/virtual-host/virtual-process.ts';
 import { upTo } from '../helpers/isolation/tuned-cluster.ts';
 import {
   type DeadlineScenario,
@@ -69,6 +70,36 @@ test.serial('the calls on one job do not need a timeout each', (t) =>
     bursts: [{ kind: 'calls on one job', count: 10, startMs: 10 }],
   }),
 );
+
+test.serial('the error of a call names its method and the host that is frozen', async (t) => {
+  const problem = await playOnHost({}, async ({ deployment }) => {
+    const cluster = await enterClient(deployment);
+    const mapOf = (name: string) => cluster.map(name);
+    const filter = () => true;
+    const host = deployment.directory.owner as VirtualProcess;
+    host.pause();
+    const calls = [
+      ['get', mapOf('a').get('key')],
+      ['page', mapOf('b').page()],
+      ['page', mapOf('b').page({ filter })],
+      ['first', mapOf('b').first()],
+      ['count', mapOf('b').count()],
+      ['count', mapOf('b').count({ index: 'byId' })],
+      ['indexNames', mapOf('c').indexNames()],
+      ['removeIndex', mapOf('d').removeIndex('byId')],
+      ['clear', mapOf('e').clear()],
+      ['drop', mapOf('f').drop()],
+    ] as const;
+    const outcomes = await Promise.allSettled(calls.map(([, call]) => call));
+    host.resume();
+    for (const [at, [method]] of calls.entries())
+      t.regex(
+        (outcomes[at] as PromiseRejectedResult).reason.message,
+        new RegExp(`^${method}\\(\\): timed out because the process or thread that hosts`),
+      );
+  });
+  t.is(problem, null);
+});
 
 test.serial('a client asks a quiet host for a sign of life', async (t) => {
   const problem = await playOnHost({}, async ({ deployment, time }) => {

@@ -8,6 +8,7 @@
  */
 
 import { setMaxListeners } from 'node:events';
+import { SILENT_HOST, SILENT_HOST_ADVICE } from '../../lib/client/request-errors.ts';
 import { isBytes, MalformedError } from '../../lib/core/base/bytes.ts';
 import { callName } from '../../lib/core/base/check.ts';
 import { runInWindow } from '../../lib/core/base/sliding-window.ts';
@@ -175,9 +176,11 @@ export class ItemServer implements Connection {
     this.clockOffsetMs = Math.min(this.clockOffsetMs, passedMs);
     const leftMs = timeoutMs - (passedMs - this.clockOffsetMs);
     if (leftMs > 0) return leftMs;
-    const problem = `${callName(operation)}: the request timed out before the thread that opened the cluster could process it`;
-    const advice = 'Retry, raise `timeoutMs`, or avoid blocking the event loop of that thread.';
-    throw new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice });
+    const problem = `${callName(operation)}: ${SILENT_HOST}`;
+    throw new RingletError('RINGLET_TIMEOUT', problem, {
+      definite: true,
+      advice: SILENT_HOST_ADVICE,
+    });
   }
 
   private reportSlowDisks(): void {

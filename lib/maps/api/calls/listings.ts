@@ -13,7 +13,7 @@ import { checkInteger, noOptions, readOptions } from '../../../core/base/check.t
 import type { MapKey } from '../../../core/base/key.ts';
 import { countCall, currentMeter } from '../../../core/base/work-counts.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
-import { isRingletError, RingletError, withCaller } from '../../../core/errors.ts';
+import { isRingletError, RingletError, renameCall, withCaller } from '../../../core/errors.ts';
 import type { Item, ItemLocation } from '../../contract/format/item.ts';
 import { scanItems, scanKeys } from '../../contract/reads/existing-rows.ts';
 import type { ListedRecord } from '../../contract/store/item-reads.ts';
@@ -116,7 +116,7 @@ export async function firstItem<T, K extends MapKey>(
     if (meter !== undefined) countRows(meter, options, found === undefined ? [] : [found]);
     return found && decodeListed(map, found, listedItem<T, K>);
   } catch (error) {
-    throw withCaller(error);
+    throw withCaller(renameCall(error, 'first'));
   }
 }
 
@@ -157,7 +157,7 @@ export async function listPage<T, K extends MapKey>(
     const items = page.items.map((found) => decodeListed(map, found, listedItem<T, K>));
     return { items, cursor: page.cursor };
   } catch (error) {
-    throw withCaller(error);
+    throw withCaller(renameCall(error, 'page'));
   }
 }
 
@@ -176,12 +176,12 @@ export function countItems<T>(
 
 async function totalOf<T>(map: MapParts<T>, options: ClearOptions | IndexQuery): Promise<number> {
   rejectIgnored(map, 'map.count()', options);
-  if (!isQuery(options)) return await map.reads.count(options);
-  const { given, limit } = readQuery(options);
   try {
+    if (!isQuery(options)) return await map.reads.count(options);
+    const { given, limit } = readQuery(options);
     return await retryInterrupted(() => runQuery(map, given, (query) => query.count(limit)));
   } catch (error) {
-    throw withCaller(error);
+    throw withCaller(renameCall(error, 'count'));
   }
 }
 

@@ -20,7 +20,7 @@ import type { HostTime } from '../../../core/base/time.ts';
 import { trackCalls } from '../../../core/base/tracked-calls.ts';
 import { countCall, runUncounted } from '../../../core/base/work-counts.ts';
 import { yieldBetweenCalls } from '../../../core/base/yielding-calls.ts';
-import { renameGet, type UpdateProgress } from '../../../core/errors.ts';
+import { renameCall, type UpdateProgress } from '../../../core/errors.ts';
 import type { IndexOptions } from '../../contract/format/index-options.ts';
 import type { MapServices, StoreEnvironment } from '../../contract/store/map-environment.ts';
 import { clear, drop } from '../bulk/clear.ts';
@@ -238,7 +238,7 @@ export class ClusterMap<
       if (meter !== undefined) for (const { value } of items) meter.addLookup(value);
       return checkEach('keys', items, ({ value }, index) => values.decode(own[index]!, value));
     } catch (error) {
-      throw renameGet(error, 'getMany');
+      throw renameCall(error, 'getMany');
     }
   }
 
@@ -270,7 +270,7 @@ export class ClusterMap<
       meter?.addLookup(item.value);
       return values.entryOf(key, item);
     } catch (error) {
-      throw renameGet(error, 'entry');
+      throw renameCall(error, 'entry');
     }
   }
 
@@ -632,7 +632,7 @@ export class ClusterMap<
   ): Promise<string[]> {
     countCall();
     const given = readOptions('indexNames option', options, { timeoutMs: true, signal: true });
-    return this.parts.indexes.names(this.parts.reads.settingsOf(given));
+    return asCall('indexNames', this.parts.indexes.names(this.parts.reads.settingsOf(given)));
   }
 
   /**
@@ -650,7 +650,8 @@ export class ClusterMap<
   ): Promise<boolean> {
     countCall();
     const given = readOptions('removeIndex option', options, { timeoutMs: true, signal: true });
-    return this.parts.indexes.remove(name, this.parts.reads.settingsOf(given));
+    const settings = this.parts.reads.settingsOf(given);
+    return asCall('removeIndex', this.parts.indexes.remove(name, settings));
   }
 
   /**
@@ -669,7 +670,7 @@ export class ClusterMap<
   async clear(
     options: Selection<ClearOptions, WithGroup<IndexFilter>, K, I, Q> = noOptions as never,
   ): Promise<number> {
-    return await clear(this.parts, options as ClearOptions);
+    return await asCall('clear', clear(this.parts, options as ClearOptions));
   }
 
   /**
@@ -688,7 +689,7 @@ export class ClusterMap<
   async drop(options: Pick<ItemOptions, 'timeoutMs' | 'signal'> = noOptions): Promise<number> {
     countCall();
     const given = readOptions('drop option', options, { timeoutMs: true, signal: true });
-    return await drop(this.parts, given);
+    return await asCall('drop', drop(this.parts, given));
   }
 
   /**
@@ -716,4 +717,11 @@ export class ClusterMap<
   [inspect](): string {
     return `ClusterMap(${this.name}, codec ${this.parts.values.codec.name})`;
   }
+}
+
+/** Makes the error of a call name its method instead of the step that has failed. */
+function asCall<Result>(method: string, call: Promise<Result>): Promise<Result> {
+  return call.catch((error: unknown) => {
+    throw renameCall(error, method);
+  });
 }

@@ -13,7 +13,7 @@
  * 2. A running call that has expired keeps its position in the order of calls until its requests have ended.
  */
 import { rejected } from '../../../client/bucket/requests.ts';
-import { TIMEOUT_ADVICE } from '../../../client/request-errors.ts';
+import { SILENT_HOST, SILENT_HOST_ADVICE, TIMEOUT_ADVICE } from '../../../client/request-errors.ts';
 import { Alarm } from '../../../core/base/alarm.ts';
 import { callName } from '../../../core/base/check.ts';
 import { Deadlines } from '../../../core/base/deadlines.ts';
@@ -29,9 +29,6 @@ const GRACE_MS = 150;
 /** A call without an explicit timeout expires when the host has not responded to it for this many default timeouts. */
 const SILENT_TIMEOUT_COUNT = 2;
 const POLLS_PER_TIMEOUT = 8;
-
-const SILENT_HOST = 'timed out because the thread or process that runs the nodes did not respond';
-const SILENT_HOST_ADVICE = 'Check whether the host is suspended, or its event loop is blocked.';
 
 type WindowCalls = Readonly<Record<'waiting' | 'running', RequestList<Place>>>;
 
