@@ -33,8 +33,12 @@ interface CallBudgetOptions {
 type Method<Target> = (this: Target, ...args: unknown[]) => unknown;
 
 const KEY_BYTES = 300;
-/** The interval is a prime, so that a loop with several kinds of calls has samples of each. */
+/**
+ * The interval is a prime, so that a loop with several kinds of calls has samples of each. For a loop of exactly that
+ * length, the samples shift by one call from time to time.
+ */
 const SAMPLE_INTERVAL = 61;
+const SAMPLES_PER_SHIFT = 16;
 /** This many unfinished samples mean a backlog, during which every call counts. */
 const BACKLOG_SAMPLE_COUNT = 8;
 const LARGE_BYTES = 16 * 1024;
@@ -50,6 +54,7 @@ export const REJECTIONS_PER_YIELD = 64;
 
 /** The totals of this thread. Their growth while a method runs is the part of its call. */
 const totals = { keyCount: 0, bytes: 0 };
+let callbackBytes = 0;
 
 /** Adds a key to the size of the call that is starting. The call keeps it in two encodings. */
 export function countKey(length: number): void {
@@ -62,10 +67,20 @@ export function countValue(bytes: number): void {
   totals.bytes += bytes;
 }
 
+/** Starts a call whose callback keeps values of this size alive, and adds them to the size of that call. */
+export function withCallbackValues<Result>(bytes: number, start: () => Result): Result {
+  callbackBytes = bytes;
+  try {
+    return start();
+  } finally {
+    callbackBytes = 0;
+  }
+}
+
 export class CallBudget {
   usedBytes = 0;
   private readonly options: CallBudgetOptions;
-  private untilSampleCount = SAMPLE_INTERVAL;
+  private callCount = 0;
   private sampleCount = 0;
   private hasOversized = false;
   private rejectedCount = 0;
@@ -82,8 +97,8 @@ export class CallBudget {
 
   /** Records a call that has started, and returns a promise that settles like it. */
   add(call: Promise<unknown>, bytes: number): Promise<unknown> {
-    const isSample = --this.untilSampleCount === 0;
-    if (isSample) this.untilSampleCount = SAMPLE_INTERVAL;
+    this.callCount = (this.callCount + 1) % (SAMPLES_PER_SHIFT * SAMPLE_INTERVAL + 1);
+    const isSample = this.callCount > 0 && this.callCount % SAMPLE_INTERVAL === 0;
     const isCounted = isSample || bytes >= LARGE_BYTES || this.sampleCount >= BACKLOG_SAMPLE_COUNT;
     return isCounted ? this.count(call, bytes, isSample) : call;
   }
@@ -177,7 +192,7 @@ export function limitCalls<Target>(
       // The method is called here, because each further frame could push the application's out of a stack trace.
       const call = method.apply(this, args);
       if (isListing) return limitListing(call as AsyncIterator<unknown>, budget, name, size);
-      const addedBytes = totals.bytes - bytes;
+      const addedBytes = totals.bytes - bytes + callbackBytes;
       return budget.add(
         call as Promise<unknown>,
         bytesOf(size, totals.keyCount - keyCount) + addedBytes,

@@ -1,5 +1,6 @@
 /** The storage behind the abstract-level adapter, which is either a map or a bucket. */
 
+import { withCallbackValues } from '../../core/base/call-budget.ts';
 import { bytes } from '../../core/base/codecs.ts';
 import type { MapKey } from '../../core/base/key.ts';
 import { requestEach } from '../../core/base/lists.ts';
@@ -62,11 +63,15 @@ export function entriesInMap(source: MoveSource, name: string): LevelEntries {
     writeAll(writes) {
       if (writes.length > ITEM_COUNT_MAX) throw tooManyWrites(writes.length);
       if (writes.length === 1) return write(writes[0]!);
+      const byteCount = writes.reduce((sum, [, value]) => sum + (value?.length ?? 0), 0);
+      // abstract-level also keeps the original of each encoded value.
       return start((map) =>
-        source.transaction(
-          writes.map(([key]): ItemOf<Uint8Array, MapKey> => [map, key]),
-          () => writes.map(([, value]) => value),
-          timeoutOf(map, writes),
+        withCallbackValues(2 * byteCount, () =>
+          source.transaction(
+            writes.map(([key]): ItemOf<Uint8Array, MapKey> => [map, key]),
+            () => writes.map(([, value]) => value),
+            timeoutOf(map, writes.length, byteCount),
+          ),
         ),
       );
     },
@@ -82,12 +87,10 @@ export function entriesInMap(source: MoveSource, name: string): LevelEntries {
 /** A transaction has one deadline, which the caller of a batch cannot raise. It therefore grows with the batch. */
 function timeoutOf(
   map: ClusterMap<Uint8Array, MapKey>,
-  writes: readonly StoredWrite[],
+  writeCount: number,
+  byteCount: number,
 ): { readonly timeoutMs?: number } {
-  const byteCount = writes.reduce((sum, [, value]) => sum + (value?.length ?? 0), 0);
-  const factor = Math.ceil(
-    Math.max(writes.length / COUNT_PER_TIMEOUT, byteCount / BYTES_PER_TIMEOUT),
-  );
+  const factor = Math.ceil(Math.max(writeCount / COUNT_PER_TIMEOUT, byteCount / BYTES_PER_TIMEOUT));
   if (factor === 1) return {};
   return { timeoutMs: Math.min(factor * requestTimeoutMsOf(map), REQUEST_TIMEOUT_MS_MAX) };
 }

@@ -54,6 +54,12 @@ export const callMutants: readonly Mutant[] = [
     'the calls on one job',
     ['lib/jobs/job-order.ts', 'if (stall) {', 'if (false) {'],
   ),
+  onHost(
+    'error-names-a-step',
+    'the error of page() or clear() names a scan instead of the method',
+    'names its method',
+    ['lib/core/errors.ts', '|(?:Scan|Map request)(?=:)'],
+  ),
   inAdmission(
     'expired-write-is-definite',
     'a running write expires with a definite error',
@@ -104,6 +110,46 @@ export const callMutants: readonly Mutant[] = [
     'the calls that wait for jobs leave no room for the calls of the handlers',
     'leave room for those',
     [budget, 'awaitsOthers ? AWAITING_FRACTION_MAX : 1', '1'],
+  ),
+  inBudget(
+    'samples-follow-a-loop',
+    'a loop that is as long as the sampling interval builds a backlog that is never counted',
+    'a loop of any length',
+    [budget, 'SAMPLE_INTERVAL + 1)', 'SAMPLE_INTERVAL)'],
+  ),
+  inProgram(
+    'budget-ignores-adapters',
+    'the values of sessions and of level batches do not count toward the budget',
+    'level batches',
+    [budget, ' + callbackBytes'],
+  ),
+  inProgram(
+    'queued-add-keeps-its-objects',
+    'a queued add() keeps more memory alive than the budget counts',
+    'its real size',
+    [
+      'lib/maps/api/calls/item-writes.ts',
+      "return changeItem(map, 'add'",
+      "return await changeItem(map, 'add'",
+    ],
+  ),
+  inProgram(
+    'queued-collection-keeps-its-objects',
+    'a queued setMany() keeps more memory alive than the budget counts',
+    'its real size',
+    ['lib/maps/api/bulk/set-many.ts', 'copy.fill(null as never, 0, planned.length);'],
+  ),
+  inProgram(
+    'queued-job-keeps-its-task',
+    'a queued enqueue() keeps more memory alive than the budget counts',
+    'its real size',
+    ['lib/jobs/job-queue.ts', 'return enqueuedJobOf(', 'return await enqueuedJobOf('],
+  ),
+  inProgram(
+    'waits-examine-a-new-queue-separately',
+    'each wait for a job scans the maps of a new queue, which the budget does not count',
+    'its real size',
+    ['lib/jobs/waits.ts', 'await store.reserveName();', 'if (queues) await store.reserveName();'],
   ),
   inProgram(
     'job-steps-are-rejected',

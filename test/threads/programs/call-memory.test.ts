@@ -8,6 +8,8 @@ import { promisify } from 'node:util';
 import test from 'ava';
 import { Counters } from '../../../lib/client/bucket/counters.ts';
 import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
+import { RingletLevel } from '../../../lib/embedding/adapters/level.ts';
+import { SessionStore } from '../../../lib/embedding/adapters/session.ts';
 import { Cluster, type RingletError } from '../../../lib/index.ts';
 
 const BUDGET_MIB = 128;
@@ -18,6 +20,13 @@ const NOISE_FACTOR = 1.15;
 async function run(program: URL, flag: string, ...args: unknown[]): Promise<unknown> {
   const command = [flag, fileURLToPath(program), ...args.map(String)];
   return JSON.parse((await promisify(execFile)(process.execPath, command)).stdout);
+}
+
+function codeOf(call: Promise<unknown>): Promise<string> {
+  return call.then(
+    () => 'ok',
+    ({ code }: RingletError) => code,
+  );
 }
 
 test.serial('the budget counts each kind of call at about its real size [slow]', async (t) => {
@@ -66,17 +75,33 @@ test.serial(
     const queue = new JobQueue<string>(cluster, 'jobs');
     const counters = new Counters(cluster, 'counters');
     const task = 'x'.repeat(100_000);
-    const codeOf = (call: Promise<unknown>) =>
-      call.then(
-        () => 'ok',
-        ({ code }: RingletError) => code,
-      );
     const first = [
       counters.add('visits'),
       new JobQueue(cluster, 'other').add(task, { id: 'first' }),
     ].map(codeOf);
-    const burst = Array.from({ length: 400 }, () => codeOf(queue.add(task)));
+    const burst = Array.from({ length: 800 }, () => codeOf(queue.add(task)));
     t.deepEqual(await Promise.all(first), ['ok', 'ok']);
     t.deepEqual([...new Set(await Promise.all(burst))], ['ok', 'RINGLET_OVERLOADED']);
   },
 );
+
+test.serial('the values of sessions and of level batches count toward the budget', async (t) => {
+  const cluster = await Cluster.open({ nodes: 3, durability: 'memory', warmUpMs: 0, limits });
+  t.teardown(() => cluster.close());
+  const text = 'x'.repeat(100_000);
+  const sessions = new SessionStore(cluster);
+  const level = new RingletLevel(cluster, 'level');
+  await level.put('first', text);
+  const writes = {
+    session: (key: string) => promisify(sessions.set).call(sessions, key, { cookie: {}, text }),
+    batch: (key: string) =>
+      level.batch([
+        { type: 'put', key, value: text },
+        { type: 'del', key: `old ${key}` },
+      ]),
+  };
+  for (const [name, write] of Object.entries(writes)) {
+    const burst = Array.from({ length: 400 }, (_, at) => codeOf(write(`key ${at}`)));
+    t.deepEqual([...new Set(await Promise.all(burst))], ['ok', 'RINGLET_OVERLOADED'], name);
+  }
+});

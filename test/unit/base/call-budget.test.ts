@@ -54,6 +54,18 @@ test('a burst is accepted up to the limit, and the calls that end make room', as
   await store.write();
 });
 
+test('a backlog is detected in a loop of any length, whose other calls end at once', async (t) => {
+  for (const length of [2, 60, 61, 62, 122]) {
+    const { budget, end } = new Store();
+    for (let left = 5000; left > 0 && budget.usedBytes < 20 * 1000; left--) {
+      void budget.add(end.promise, 1000);
+      for (let at = 1; at < length; at++) void budget.add(Promise.resolve(), 0);
+      await null;
+    }
+    t.true(budget.usedBytes >= 20 * 1000, `${length}`);
+  }
+});
+
 test('large values count from the first call', async (t) => {
   const store = new Store();
   t.is(await store.burst(100, () => store.write(999_000)), 10);
