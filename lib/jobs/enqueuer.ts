@@ -10,6 +10,7 @@
  * back its jobs until all are written.
  */
 
+import { countValue, OBJECT_FACTOR } from '../core/base/call-budget.ts';
 import { checkBoolean, checkNumber, show } from '../core/base/check.ts';
 import { json } from '../core/base/json.ts';
 import { queueMicrotask } from '../core/base/time.ts';
@@ -130,7 +131,10 @@ export class Enqueuer<Task> {
    * @throws {RingletError} if the id is invalid, or the task is too large or cannot be encoded
    */
   complete(draft: Draft, task: Task): Job<Task> {
-    return this.decode(this.encode(draft, task));
+    const bytes = this.encode(draft, task);
+    // The caller keeps both the task and its copy.
+    countValue(2 * OBJECT_FACTOR * bytes.length);
+    return this.decode(bytes);
   }
 
   private decode(bytes: Uint8Array): Job<Task> {

@@ -32,6 +32,9 @@ interface CallBudgetOptions {
 
 type Method<Target> = (this: Target, ...args: unknown[]) => unknown;
 
+/** The objects of a value take about this many times as much heap as their JSON. */
+export const OBJECT_FACTOR = 4;
+
 const KEY_BYTES = 300;
 /**
  * The interval is a prime, so that a loop with several kinds of calls has samples of each. For a loop of exactly that
@@ -91,7 +94,7 @@ export class CallBudget {
     this.options = options;
   }
 
-  isFullFor({ awaitsOthers = false }: CallSize): boolean {
+  isFullFor({ awaitsOthers = false }: Partial<CallSize> = {}): boolean {
     return this.usedBytes >= (awaitsOthers ? AWAITING_FRACTION_MAX : 1) * this.options.bytesMax;
   }
 

@@ -2,6 +2,7 @@
 import { Counters } from '../../../lib/client/bucket/counters.ts';
 import { json } from '../../../lib/core/base/json.ts';
 import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
+import { SessionStore } from '../../../lib/embedding/adapters/session.ts';
 import type { Cluster } from '../../../lib/index.ts';
 
 const TIMEOUT_MS = 600_000;
@@ -12,6 +13,7 @@ const keysOf = (id: number) => Array.from({ length: 10 }, (_, at) => keyOf(10 * 
 const textOf = (id: number, length = 4000) => Buffer.alloc(length, `${id} `).toString();
 /** Returns a value that takes several times as much heap as its encoding. */
 const objectsOf = (id: number) => Array.from({ length: 200 }, (_, at) => ({ at: at || id }));
+const sessionOf = (id: number) => ({ cookie: {}, text: textOf(id) });
 const same = <Value>(value: Value): Value => value;
 
 async function* streamOf(id: number): AsyncGenerator<[string, unknown]> {
@@ -25,6 +27,7 @@ export function queuedCallsOf(cluster: Cluster): Record<string, (id: number) => 
   const counters = new Counters(cluster, 'counters');
   const queue = new JobQueue(cluster, 'jobs');
   const declared = new JobQueue(cluster, 'declared');
+  const sessions = new SessionStore(cluster);
   const own = { timeoutMs: TIMEOUT_MS, signal: new AbortController().signal };
   const range = (id: number) => ({ prefix: keyOf(id), ...own });
   const query = (id: number) => ({ index: 'byId', equals: id, ...own });
@@ -77,6 +80,7 @@ export function queuedCallsOf(cluster: Cluster): Record<string, (id: number) => 
     'job add with an ID': (id) => queue.add(id, { id: keyOf(id) }),
     'job add of a large task': (id) => queue.add({ text: textOf(id) }),
     'job enqueue of many objects': (id) => queue.enqueue(objectsOf(id)),
+    'job repeat': (id) => queue.repeat(keyOf(id), objectsOf(id), { everyMs: 1000 }),
     'job get': (id) => queue.get(keyOf(id)),
     'job cancel': (id) => queue.cancel(keyOf(id)),
     'job result': (id) => declared.result(keyOf(id)),
@@ -95,7 +99,11 @@ export function queuedCallsOf(cluster: Cluster): Record<string, (id: number) => 
         keysOf(id).map((key) => ({ type: 'set', key, value: id })),
         own,
       ),
+    'bucket batch of many objects': (id) =>
+      bucket.batch([{ type: 'put', key: keyOf(id), value: objectsOf(id) }], own),
     'bucket page': (id) => bucket.page(range(id)),
+    'session set': (id) =>
+      new Promise((_, reject) => sessions.set(keyOf(id), sessionOf(id), reject)),
     'counter get': (id) => counters.get(keyOf(id)),
     'counter add': (id) => counters.add(keyOf(id)),
   };

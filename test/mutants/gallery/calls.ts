@@ -146,6 +146,18 @@ export const callMutants: readonly Mutant[] = [
     ['lib/jobs/job-queue.ts', 'return enqueuedJobOf(', 'return await enqueuedJobOf('],
   ),
   inProgram(
+    'queued-batch-keeps-its-objects',
+    'a queued batch of a bucket keeps more memory alive than the budget counts',
+    'its real size',
+    ['lib/client/bucket/bucket.ts', 'return this.writeBatch(', 'return await this.writeBatch('],
+  ),
+  inProgram(
+    'rejected-sessions-stay-in-memory',
+    'the rejected writes of a burst of sessions abort the process',
+    'no burst aborts a host',
+    ['lib/embedding/adapters/session.ts', 'budget?.isFullFor() ?', 'false ?'],
+  ),
+  inProgram(
     'waits-examine-a-new-queue-separately',
     'each wait for a job scans the maps of a new queue, which the budget does not count',
     'its real size',

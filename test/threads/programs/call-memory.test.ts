@@ -53,7 +53,13 @@ for (const role of ['host', 'client'])
         const host = await Cluster.open({ ...options, dataDir, limits });
         t.teardown(() => host.close().then(() => fs.rmSync(dataDir, { recursive: true })));
       }
-      const kinds = ['transfer', 'index listing', 'job add of a large task', 'bucket batch'];
+      const kinds = [
+        'transfer',
+        'index listing',
+        'job add of a large task',
+        'bucket batch',
+        'session set',
+      ];
       const heap = `--max-old-space-size=${2 * BUDGET_MIB}`;
       const counts = await run(
         new URL('../../helpers/cluster/burst-child.ts', import.meta.url),
