@@ -65,8 +65,8 @@ export const adapterMutants: readonly Mutant[] = [
     'sent inside a transaction',
     [
       `${adapters}/session.ts`,
-      'startSideEffect(() => this.sessions.update(id, changeOrSkip, expiry))',
-      'this.sessions.update(id, changeOrSkip, expiry)',
+      'startSideEffect(() => withCallbackValues(OBJECT_FACTOR * byteCount, update))',
+      'update()',
     ],
   ),
   detectedIn('cli/move')(
