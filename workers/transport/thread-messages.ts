@@ -411,6 +411,8 @@ export interface CopyClosing {
 
 /** One store of a backup to verify. */
 export interface CopyTask extends StoreFiles {
+  /** If this is set, the store of any other node counts as corrupt. */
+  readonly owner?: { readonly clusterId: string; readonly nodeId: string };
   /** If this is set, an intact store is also closed. */
   readonly closing?: CopyClosing;
   /** The checksums of the node's Merkle trees at the last copied commit, if the node is running. */

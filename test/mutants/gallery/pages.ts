@@ -84,6 +84,22 @@ export const pageMutants: readonly Mutant[] = [
     test: { file: STALE_PAGES, title: 'checksums of its node' },
   },
   {
+    id: 'backup-keeps-foreign-file',
+    bug: 'a backup accepts the file of another node, and then does not open',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'workers/backup/stores/verify-copy.ts',
+        replace: 'const { owner = file.meta } = task;',
+        by: 'const owner = file.meta;',
+      },
+    ],
+    test: {
+      file: 'test/threads/files/backup-corruption.test.ts',
+      title: 'the file of another node',
+    },
+  },
+  {
     id: 'salvage-trusts-outdated-page',
     bug: 'salvage trusts the other rows of a page that lacks newer keys',
     checkers: ['test'],

@@ -82,6 +82,18 @@ test('a backup fails until a killed node with a bad page is restarted', async (t
   t.deepEqual(await problemsOf((await cluster.backup(target, { keep: 1 })).path), []);
 });
 
+test('a backup fails while a killed node has the file of another node', async (t) => {
+  const { dataDir, target, open, first } = await prepare(t, 3);
+  await using cluster = await open();
+  await cluster.node('b').kill();
+  fs.copyFileSync(path.join(target, first, 'a.db'), path.join(dataDir, 'b.db'));
+  await t.throwsAsync(cluster.backup(target, { keep: 1 }), {
+    code: 'RINGLET_STORE_CORRUPT',
+    message: /node b: the file belongs to another node/,
+  });
+  t.deepEqual(fs.readdirSync(target), [first]);
+});
+
 for (const [damage, before, fill] of [
   ['a bad byte', 0, 0],
   ['zeros', 2000, 0],

@@ -70,6 +70,9 @@ export function* verifyCopy(task: CopyTask): Generator<number, CopyVerdict> {
   const logged = new LogIndex();
   try {
     file = openStoreFile(task.storePath, null, readBootId());
+    const { owner = file.meta } = task;
+    if (file.meta.clusterId !== owner.clusterId || file.meta.nodeId !== owner.nodeId)
+      throw new CorruptFileError('the file belongs to another node or cluster');
     file.database.pragma(`cache_size = -${CACHE_KIB}`);
     checkPages(file.database);
     return yield* verifyRows(file, task, logged);

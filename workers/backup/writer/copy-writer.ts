@@ -173,7 +173,12 @@ export class CopyWriter {
     const ids = nodeIds.filter((id) => this.hasStore(id));
     const { bytes } = this;
     const found = await verifyCopies(
-      ids.map((id) => ({ ...this.filesOf(id), closing, treeChecksums: treeChecksums?.get(id) })),
+      ids.map((id) => ({
+        ...this.filesOf(id),
+        owner: { clusterId: this.cluster.clusterId, nodeId: id },
+        closing,
+        treeChecksums: treeChecksums?.get(id),
+      })),
       (fraction) => {
         this.progress.onVerified(fraction, bytes);
         this.report();
