@@ -16,7 +16,7 @@ const CAUSES: Readonly<Record<Interruption, string>> = {
 
 const ADVICE = {
   listing:
-    'Start it again, or continue in a newer state with page(), whose cursor never expires. Begin with page({ gt: lastKey }), or with `lt` in reverse. In an index, begin at the last value with `gte` or `lte`, and skip the keys that you have seen.',
+    'Start it again, or continue in a newer state with page(), whose cursor never expires. Begin with page({ gt: lastKey }), or with `lt` in reverse. In an index, begin at the last value with `gte` or `lte` unless `equals` fixes it, and skip the keys that you have seen.',
   export:
     'Export again. If the application writes too much for that, export a backup, which does not change.',
   collected: 'Omit `limit` and leave the loop with `break`, so that it skips the expired items.',
