@@ -2,7 +2,7 @@
  * Makes a client's calls on one job take effect in the order of the calls. A call can have several steps, and an
  * addition first waits for its batch, so the order of the underlying map calls is not enough.
  *
- * If a call times out, so do those that have waited for it since it started. Each would otherwise need its own timeout.
+ * If a call times out, so do those that have waited for it for half of that time. Each would otherwise need its own timeout.
  */
 import { adviceOf, isRingletError, RingletError } from '../core/errors.ts';
 
@@ -20,21 +20,22 @@ interface Group {
   stall: Stall;
 }
 
-/** The error of a call that has got no response, and the last call that had been made when it started. */
-type Stall = { readonly cause: RingletError; readonly lastOrdinal: number } | null;
+/** The error of a call that has got no response, and the latest time at which a call that fails with it was made. */
+type Stall = { readonly cause: RingletError; readonly untilMs: number } | null;
 
 /** Reads need not wait for each other. */
 export const READS: GroupOf = () => READS;
 
-let lastOrdinal = 0;
 const bySource = new WeakMap<object, Map<string, Group>>();
 
 export class JobOrder {
   /** The last calls on each job of all the client's queues, until they have settled. */
   private readonly last: Map<string, Group>;
   private readonly prefix: string;
+  private readonly nowMs: () => number;
 
-  constructor(source: object, queue: string) {
+  constructor(source: object, queue: string, nowMs: () => number) {
+    this.nowMs = nowMs;
     this.last = bySource.get(source) ?? bySource.set(source, new Map()).get(source)!;
     this.prefix = `${queue.length} ${queue}`;
   }
@@ -66,18 +67,18 @@ export class JobOrder {
       earlier.length === 0
         ? null
         : Promise.all(earlier.map((one) => one.settled.then(() => one.stall)));
-    const ordinal = ++lastOrdinal;
+    const calledMs = this.nowMs();
     const group: Group = mayJoin
       ? open
       : { groupOf, identity: null, gate, settled: Promise.resolve(), stall: null };
     const begin = async (stalls: readonly Stall[] = []): Promise<Result> => {
       group.identity ??= groupOf?.() ?? group;
-      const stall = stalls.find((one) => one !== null && ordinal <= one.lastOrdinal);
+      const stall = stalls.find((one) => one !== null && calledMs <= one.untilMs);
       if (stall) {
         group.stall = stall;
         throw stalledError(stall.cause);
       }
-      const startOrdinal = lastOrdinal;
+      const startMs = this.nowMs();
       try {
         return await start();
       } catch (cause) {
@@ -85,7 +86,7 @@ export class JobOrder {
           isRingletError(cause, 'RINGLET_TIMEOUT') ||
           isRingletError(cause, 'RINGLET_UNAVAILABLE')
         )
-          group.stall = { cause, lastOrdinal: startOrdinal };
+          group.stall = { cause, untilMs: (startMs + this.nowMs()) / 2 };
         throw cause;
       }
     };

@@ -172,7 +172,7 @@ export class JobStore<Task> {
     this.source = source;
     this.label = `in the queue ${show(name)}`;
     this.settings = settings;
-    this.order = new JobOrder(source, name);
+    this.order = new JobOrder(source, name, () => this.environment.time.nowMs);
     this.dead = source.map(name + DEAD_SUFFIX);
     this.done = source.map(name + DONE_SUFFIX);
     this.held = source.map(name + HELD_SUFFIX);
