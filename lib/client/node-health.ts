@@ -200,9 +200,9 @@ export class NodeHealth extends PeerTable<NodeRecord> {
     this.of(node).isolatedUntilMs = nowMs + ISOLATED_MS;
   }
 
-  isUnresponsive(node: ActorAddress, nowMs: number): boolean {
+  isUnresponsive(node: ActorAddress, nowMs: number, silenceMsMax = UNRESPONSIVE_MS): boolean {
     const silenceMs = nowMs - this.of(node).silentSinceMs;
-    return silenceMs >= UNRESPONSIVE_MS && silenceMs < READ_RETRY_MS;
+    return silenceMs >= silenceMsMax && silenceMs < READ_RETRY_MS;
   }
 
   private isOnlyIsolated(node: ActorAddress, nowMs: number): boolean {

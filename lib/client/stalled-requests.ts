@@ -23,6 +23,8 @@ const WINDOW_COUNT_MAX = 8;
 const REPORT_LIFETIME_MS = 1000;
 /** After a longer gap between two sweeps, a node may seem silent only because its replies have not been read. */
 const SWEEP_GAP_MS_MAX = UNRESPONSIVE_MS / 2;
+/** Just after one replica node has become unresponsive, a read misses another one after this much silence. */
+const SECOND_SILENCE_MS = UNRESPONSIVE_MS / 5;
 /** A node counts as missing if its fsyncs take this fraction of a request's timeout. */
 const SLOW_FRACTION_MAX = 1 / 3;
 
@@ -84,10 +86,15 @@ export class StalledRequests {
     const owners = lists.of(partitionOf(request), n);
     const size = quorumSize(request.operation === 'put' ? w : r, owners.length);
     let [promptCount, slowCount] = [0, 0];
+    // Nodes often freeze together, and a read would otherwise wait as long for the second as it has for the first.
+    const hasJustFrozen = (node: ActorAddress): boolean =>
+      health.isUnresponsive(node, nowMs) && health.silenceMs(node, nowMs) < 2 * UNRESPONSIVE_MS;
+    const isSuspicious = request.operation !== 'put' && owners.some(hasJustFrozen);
+    const silenceMsMax = isSuspicious ? SECOND_SILENCE_MS : UNRESPONSIVE_MS;
     for (const node of owners) {
       const delayMs = health.delayOf(node, nowMs);
       if (delayMs >= SLOW_WRITER_MS) slowCount += Number(delayMs < SLOW_FRACTION_MAX * timeoutMs);
-      else if (this.responds(node, nowMs)) promptCount++;
+      else if (this.responds(node, nowMs, silenceMsMax)) promptCount++;
     }
     const needed = Math.min(size, owners.length);
     if (promptCount >= needed) return 'prompt';
@@ -102,11 +109,11 @@ export class StalledRequests {
     );
   }
 
-  private responds(node: ActorAddress, nowMs: number): boolean {
+  private responds(node: ActorAddress, nowMs: number, silenceMsMax = UNRESPONSIVE_MS): boolean {
     const { health } = this.nodes;
     if (!health.isUp(node) || health.gate?.isPaused(node) === true) return false;
     const hasReadReplies = this.sweepCount >= 2 && nowMs - this.sweptMs <= SWEEP_GAP_MS_MAX;
-    return !hasReadReplies || !health.isUnresponsive(node, nowMs);
+    return !hasReadReplies || !health.isUnresponsive(node, nowMs, silenceMsMax);
   }
 
   private stall(request: QuorumRequest): void {

@@ -51,6 +51,14 @@ test.serial('calls succeed while a node is down during a ring change [slow]', as
   for (const seed of [1, 2, 3]) t.is((await runHostSeed(seed, {}, ['I28'])).violation, null);
 });
 
+test.serial('listings leave their window soon after two nodes have frozen', async (t) => {
+  t.is((await runHostSeed(475, {}, ['I37'])).violation, null);
+});
+
+test.serial('a burst on one job fails with its first call while the host is frozen', async (t) => {
+  t.is((await runHostSeed(449, {}, ['I38'])).violation, null);
+});
+
 test.serial(
   'a read that is in flight when the host is killed sees no later write of its client',
   async (t) => {

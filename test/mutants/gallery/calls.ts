@@ -54,6 +54,22 @@ export const callMutants: readonly Mutant[] = [
     'the calls on one job',
     ['lib/jobs/job-order.ts', 'if (stall) {', 'if (false) {'],
   ),
+  detectedIn('sim/real-host')(
+    'job-burst-times-out-twice',
+    'the calls that were made just after a call on their job had started wait for a second timeout',
+    'a burst on one job',
+    ['lib/jobs/job-order.ts', '(startMs + this.nowMs()) / 2', 'startMs - 1'],
+  ),
+  detectedIn('sim/real-host')(
+    'frozen-nodes-are-noticed-in-turn',
+    'listings keep their places for 500 ms for each frozen node',
+    'soon after two nodes have frozen',
+    [
+      'lib/client/stalled-requests.ts',
+      'isSuspicious ? SECOND_SILENCE_MS',
+      'false ? SECOND_SILENCE_MS',
+    ],
+  ),
   onHost(
     'error-names-a-step',
     'the error of page() or clear() names a scan instead of the method',
