@@ -59,6 +59,10 @@ test.serial('a burst on one job fails with its first call while the host is froz
   t.is((await runHostSeed(449, {}, ['I38'])).violation, null);
 });
 
+test.serial('a bulk call that queues twice ends while the host is frozen', async (t) => {
+  t.is((await runHostSeed(609, {}, ['I38'])).violation, null);
+});
+
 test.serial(
   'a read that is in flight when the host is killed sees no later write of its client',
   async (t) => {

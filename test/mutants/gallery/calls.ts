@@ -70,6 +70,12 @@ export const callMutants: readonly Mutant[] = [
       'false ? SECOND_SILENCE_MS',
     ],
   ),
+  detectedIn('sim/real-host')(
+    'each-step-queues-for-two-timeouts',
+    'each step of updateMany waits in the queue for two timeouts while the host is frozen',
+    'a bulk call that queues twice',
+    [deadlines, 'SILENT_TIMEOUT_COUNT : QUEUED_FRACTION', 'SILENT_TIMEOUT_COUNT : 2'],
+  ),
   onHost(
     'error-names-a-step',
     'the error of page() or clear() names a scan instead of the method',

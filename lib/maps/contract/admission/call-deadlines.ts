@@ -29,6 +29,8 @@ const GRACE_MS = 150;
 /** A call without an explicit timeout expires when the host has not responded to it for this many default timeouts. */
 const SILENT_TIMEOUT_COUNT = 2;
 const POLLS_PER_TIMEOUT = 8;
+/** From then on, a wait in the queue ends within one timeout, because a bulk call queues again for each of its steps. */
+const QUEUED_FRACTION = 1 - 1 / POLLS_PER_TIMEOUT;
 
 type WindowCalls = Readonly<Record<'waiting' | 'running', RequestList<Place>>>;
 
@@ -110,10 +112,13 @@ export class CallDeadlines {
     this.schedulePoll();
     this.silentCount = items.pollHost!() ? 0 : this.silentCount + 1;
     if (this.silentCount < SILENT_TIMEOUT_COUNT * POLLS_PER_TIMEOUT) return;
-    const lastMs = this.time.nowMs - SILENT_TIMEOUT_COUNT * requestTimeoutMs;
+    const { nowMs } = this.time;
+    const isLate = ({ sinceMs, wait }: Place): boolean =>
+      nowMs - sinceMs >=
+      (wait === null ? SILENT_TIMEOUT_COUNT : QUEUED_FRACTION) * requestTimeoutMs;
     const late = this.windows
       .flatMap(({ waiting, running }) => [...waiting.all(), ...running.all()])
-      .filter(({ call, sinceMs }) => !call.settings.countsWaiting && sinceMs <= lastMs);
+      .filter((place) => !place.call.settings.countsWaiting && isLate(place));
     // The newest go first, so that no failure lets a successor start.
     for (const place of late.sort((one, other) => other.call.ordinal - one.call.ordinal))
       expire(place, SILENT_HOST, SILENT_HOST_ADVICE);
