@@ -1,0 +1,21 @@
+/** Runs a probe of Node.js in real time and on a virtual machine, so that a test can compare the outcomes. */
+import { VirtualMachine } from '../../../lib/virtual-host/virtual-machine.ts';
+
+/** Returns the result of `work`, or the name and the code of its error. */
+export async function outcomeOf(work: () => unknown): Promise<unknown> {
+  try {
+    return await work();
+  } catch (error) {
+    const { name, code } = error as NodeJS.ErrnoException;
+    return `${name} ${code}`;
+  }
+}
+
+export function inVirtualTime<T>(work: (machine: VirtualMachine) => T, seed = 1) {
+  const machine = new VirtualMachine({ seed });
+  return machine.run(async () => {
+    await machine.loop.sleep(1);
+    machine.hasBegun = true;
+    return work(machine);
+  });
+}
