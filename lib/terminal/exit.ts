@@ -128,7 +128,7 @@ export function listenForInterrupts(): AbortSignal {
   const controller = new AbortController();
   let firstMs = Number.POSITIVE_INFINITY;
   const onSignal = (): void => {
-    if (performance.now() > firstMs + SAME_SIGNAL_MS) process.exit(ExitStatus.Interrupted);
+    if (performance.now() > firstMs + SAME_SIGNAL_MS) exitProcess(ExitStatus.Interrupted);
     firstMs = Math.min(firstMs, performance.now());
     controller.abort(new InterruptedError());
   };
@@ -144,6 +144,9 @@ export function listenForInterrupts(): AbortSignal {
   watchNpmParent(process.env, () => controller.abort(new InterruptedError()));
   return controller.signal;
 }
+
+/** Ends the command. A workload module replaces `process.exit`, so that its code cannot do that. */
+export const exitProcess: (status: ExitStatus) => never = process.exit.bind(process);
 
 let needsStdout = true;
 let hasLostOutput = false;
@@ -188,11 +191,11 @@ export function requireExplicitExit(): void {
 export async function finishCommand(status: ExitStatus): Promise<void> {
   process.exitCode = status;
   // The timers of the interrupted work would keep the process alive.
-  if (status === ExitStatus.Interrupted) process.exit(status);
+  if (status === ExitStatus.Interrupted) exitProcess(status);
   if (!needsExplicitExit) return;
   // Writes to a pipe can be asynchronous, and a failed write emits its error after its callback.
   for (const stream of [process.stdout, process.stderr]) {
     await new Promise((resolve) => stream.write('', () => setImmediate(resolve)));
   }
-  process.exit(status);
+  exitProcess(status);
 }

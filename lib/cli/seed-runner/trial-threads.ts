@@ -1,11 +1,10 @@
 /**
- * The threads on which a search runs its trials. Node.js loads a package once for each thread, and the package may
- * keep its state or the timers of one simulation. A thread is therefore replaced after such a trial.
+ * The threads on which a search runs its trials. They run the user's code, so they inherit all options of Node.js, such
+ * as a loader. A thread is replaced after a trial that may have left some state in it.
  *
  * Invariant: a thread runs one trial at a time, and the number of threads is that of the concurrent callers.
  */
 import { Piscina } from 'piscina';
-import { threadOptions } from '../../../workers/system/node-options.ts';
 import type { BenchArguments } from '../../benchmarking/engine/arguments.ts';
 import type { TrialOutcome } from '../../benchmarking/engine/trial/trial.ts';
 import { messageOf } from '../../core/errors.ts';
@@ -43,9 +42,10 @@ export class TrialThreads {
   }
 
   private start(): Thread {
+    const { NODE_OPTIONS: inherited = '', RINGLET_NODE_OPTIONS: added } = process.env;
     const thread: Thread = new Piscina({
       filename: new URL('./workload-worker.ts', import.meta.url).href,
-      ...threadOptions(),
+      ...(added && { env: { ...process.env, NODE_OPTIONS: `${inherited} ${added}` } }),
       minThreads: 1,
       maxThreads: 1,
       atomics: 'disabled',

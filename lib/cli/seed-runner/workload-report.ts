@@ -42,6 +42,7 @@ interface Failure {
 const causes: Readonly<Record<Problem['kind'], string>> = {
   verify: 'verify() found a problem',
   error: 'the module threw an error',
+  recovery: 'the application did not recover from the faults',
   guarantee: 'Ringlet broke one of its guarantees, which is a bug in Ringlet',
 };
 

@@ -3,18 +3,19 @@ import crypto from 'node:crypto';
 import timers from 'node:timers/promises';
 import { promisify } from 'node:util';
 import test from 'ava';
+import type { AnyFunction } from '../../../lib/virtual-host/replacements.ts';
 import { VirtualProcess } from '../../../lib/virtual-host/virtual-process.ts';
 import { inVirtualTime, outcomeOf } from '../../helpers/real-host/probes.ts';
 
 const values = [undefined, null, -5, 0, 1, 2.5, Number.NaN, '1', {}, [], true, 2 ** 48];
 const options = [...values, { signal: 1 }, { ref: 1 }, { signal: AbortSignal.abort() }];
-const kindOf = (value) => [typeof value, value?.length];
+const kindOf = (value: unknown) => [typeof value, Object(value).length];
 const first = async (ticks: AsyncIterable<unknown>) => {
   for await (const tick of ticks) return tick;
 };
 const small = values.slice(0, -1);
 
-const probes = {
+const probes: Record<string, [given: unknown[], probe: AnyFunction]> = {
   'AbortSignal.timeout': [values, (value) => AbortSignal.timeout(value).aborted],
   'the callback of setTimeout': [values, (value) => setTimeout(value)],
   'the callback of setInterval': [values, (value) => setInterval(value)],

@@ -24,11 +24,11 @@ export interface InstancesOptions {
 
 export interface Instances {
   /** Returns the state that the instances receive. */
-  share(state: unknown): unknown;
+  share(state: unknown, cluster: Cluster): unknown;
   /** Starts the instances one after another. */
   start(): Promise<void>;
-  /** Runs an operation in the next instance that is up. */
-  run(work: (own: StartedInstance) => Promise<void>): Promise<void>;
+  /** Runs an operation in the next instance that is up. In a simulation, `name` can choose the instance. */
+  run(work: (own: StartedInstance) => Promise<void>, name?: string): Promise<void>;
   /** Resolves when all instances that are starting have started. */
   ready(): Promise<void>;
   /** Aborts the signals of the instances. */

@@ -39,8 +39,8 @@ export interface RunningWorkload {
    * or with an `InputError`, which must end the benchmark.
    */
   next(): Task;
-  /** Returns one execution of the named operation, which draws from `random`. */
-  taskOf(name: string, random: Prng): Task;
+  /** Returns one execution of the named operation, which draws from `random`. By default, it runs in the next instance. */
+  taskOf(name: string, random: Prng, instance?: string): Task;
   /** Returns the names of the operations that have never waited for a request. */
   idleOperations(): string[];
   /** Returns the number of calls of the API since `setup`. */
@@ -91,10 +91,13 @@ export async function startWorkload(
       ? null
       : (hostedClusters.get(cluster)?.createInstances(options) ??
         instancesOnThreads(options, { cluster, signal: stop.signal }));
-  if (instances !== null) Object.assign(context, { state: instances.share(state) });
+  if (instances !== null) Object.assign(context, { state: instances.share(state, cluster) });
   /** Runs `work` with the context of the next instance, if the module has any. */
-  const dispatch = (own: typeof context, work: (own: typeof context) => Promise<void>) =>
-    instances?.run((started) => work({ ...own, ...started })) ?? work(own);
+  const dispatch = (
+    own: typeof context,
+    work: (own: typeof context) => Promise<void>,
+    instance?: string,
+  ) => instances?.run((started) => work({ ...own, ...started }), instance) ?? work(own);
 
   let weightSum = 0;
   const choices = operations.map(({ name, weight, run }) => {
@@ -109,12 +112,12 @@ export async function startWorkload(
       upperBound: weightSum,
       // A RingletError may be transient, so it is fatal only if the second attempt fails too.
       trial: () => call(step, work, ringletErrorIn).catch(() => call(step, work)),
-      next(own = context): Task {
+      next(own = context, instance?: string): Task {
         const [calls, isCounted] = [new Calls(), sampler.isNextCounted()];
         calls.name = name;
         const start = (given: typeof context): Promise<void> =>
           isCounted ? calls.record(() => complete(run(given), calls)) : complete(run(given), calls);
-        const counted = () => detector.observe(dispatch(own, start));
+        const counted = () => detector.observe(dispatch(own, start, instance));
         return {
           kind: name,
           work: isCounted ? calls : undefined,
@@ -167,8 +170,8 @@ export async function startWorkload(
       const draw = mix.float();
       return (choices.find(({ upperBound }) => draw < upperBound) ?? choices.at(-1)!).next();
     },
-    taskOf: (name, own) =>
-      choices.find(({ kind }) => kind === name)!.next({ ...context, random: own }),
+    taskOf: (name, own, instance) =>
+      choices.find(({ kind }) => kind === name)!.next({ ...context, random: own }, instance),
     idleOperations: () => choices.filter(({ detector }) => detector.isIdle).map(({ kind }) => kind),
     callCount: () => startedCallCount - setupCallCount,
     supervisor,

@@ -40,7 +40,7 @@ export class OperationError extends InputError {}
 /** The supervisors of the loaded modules, and the one that has most recently called its module. */
 const supervisors: Supervisor[] = [];
 let latest: Supervisor;
-let hasWatchdog = false;
+let isFirst = true;
 
 /** Attributes an event of the whole process to a module: by its stack if possible, or else to the one that is running. */
 function supervisorOf(error: unknown = new Error()): Supervisor {
@@ -78,8 +78,9 @@ export class Supervisor {
     this.source = source;
     // This timer also keeps the process alive while it waits for a promise that never settles.
     this.timer = setRealInterval(() => this.tick(), TICK_MS);
-    if (isMainThread && !hasWatchdog) startWatchdog((ms) => supervisorOf().checkBlocked(ms));
-    hasWatchdog = true;
+    if (isFirst && isMainThread) startWatchdog((ms) => supervisorOf().checkBlocked(ms));
+    if (isFirst) process.exit = () => supervisorOf().failForExit();
+    isFirst = false;
     if (supervisors.length === 0)
       for (const [event, listener] of listeners) process.on(event, listener);
     supervisors.push(this);
@@ -103,6 +104,13 @@ export class Supervisor {
       const owner = supervisorOf(error);
       owner.fail(`the code failed${owner.source.describe(error)}`);
     };
+  }
+
+  private failForExit(): never {
+    this.fail(
+      `the code${this.source.positionOf(new Error())} called process.exit(). Only an instance in a simulation can exit, so use \`start\` and --simulated, or throw an error.`,
+    );
+    throw new ProcessExit('The workload module called process.exit()');
   }
 
   private failForRealIo(label: string): void {

@@ -8,15 +8,19 @@
 import fs from 'node:fs';
 import { Worker } from 'node:worker_threads';
 import { stopSignals } from '../../../../workers/system/signals.ts';
-import { errorLine, exitStatusOf, restoreDefaultSignalHandling } from '../../../terminal/exit.ts';
+import {
+  errorLine,
+  exitProcess,
+  exitStatusOf,
+  restoreDefaultSignalHandling,
+} from '../../../terminal/exit.ts';
+import { simulation } from '../simulation/current.ts';
 
 export const TICK_MS = 100;
 
 /** A simulation replaces the global timers, but a blocked thread is blocked in real time. */
 export const setRealInterval = setInterval;
 const setRealImmediate = setImmediate;
-/** In a simulated instance, `process.exit` ends only that instance. */
-const realExit = process.exit.bind(process);
 
 /** The thread interrupts the main thread each time that it has missed this many more ticks. */
 const MISSED_TICK_COUNT = 5;
@@ -44,8 +48,9 @@ export function startWatchdog(check: (blockedMs: number) => Error | null): void 
   setRealInterval(() => Atomics.store(missed, 0, 0), TICK_MS).unref();
   Reflect.set(globalThis, Symbol.for(CALLBACK), () => {
     const error = check(Atomics.load(missed, 0) * TICK_MS);
-    if (error !== null) exitWith(error);
-    suspendSignalHandlers();
+    const react = (): void => (error === null ? suspendSignalHandlers() : exitWith(error));
+    if (simulation === null) react();
+    else simulation.outsideInstances(react);
   });
   // The thread imports no files, so it needs no preloads from the command line or the environment.
   const thread = new Worker(threadScript, {
@@ -72,5 +77,5 @@ function exitWith(error: Error): never {
   fs.writeSync(2, `${process.stderr.isTTY ? '\n' : ''}${errorLine(error)}\n`);
   // Node.js would print "Waiting for the debugger to disconnect", although it does not wait.
   process.once('exit', () => fs.closeSync(2));
-  return realExit(exitStatusOf(error));
+  return exitProcess(exitStatusOf(error));
 }

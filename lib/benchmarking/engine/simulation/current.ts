@@ -14,6 +14,8 @@ interface RunningSimulation {
   onMisuse: (error: Error) => void;
   withHostedCluster<T>(options: ClusterOptions, work: (cluster: Cluster) => Promise<T>): Promise<T>;
   begin(): Promise<void>;
+  /** Runs code that has interrupted an instance, and needs the real `process`. */
+  outsideInstances(work: () => void): void;
   hold<T>(io: Promise<T>): Promise<T>;
   awaitRealIo(): Promise<void>;
 }

@@ -4,7 +4,8 @@
  *
  * Invariant: only functions are replaced, so the data of the state keeps its identity.
  */
-import { isPromise } from 'node:util/types';
+import { AsyncResource } from 'node:async_hooks';
+import { isMap, isPromise, isSet } from 'node:util/types';
 import type { VirtualLoop } from '../../../virtual-host/virtual-loop.ts';
 import type { VirtualProcess } from '../../../virtual-host/virtual-process.ts';
 import { InstanceProcess, isOfApi } from './instance-process.ts';
@@ -12,10 +13,16 @@ import { InstanceProcess, isOfApi } from './instance-process.ts';
 type AnyFunction = (...args: unknown[]) => unknown;
 
 /** The depth to which the members of the state are searched for functions. */
-const DEPTH_MAX = 4;
+const DEPTH_MAX = 6;
+
+/** The depth to which the fields of a cluster lead to the objects that its maps, watches and adapters share. */
+const SHARED_DEPTH_MAX = 3;
 
 const isNative = (method: AnyFunction): boolean =>
   Function.prototype.toString.call(method).endsWith('{ [native code] }');
+
+const fieldsOf = (value: object): unknown[] =>
+  Object.values(Object.getOwnPropertyDescriptors(value)).map((field) => field.value);
 
 export class OutsideWorld {
   private readonly loop: VirtualLoop;
@@ -24,9 +31,20 @@ export class OutsideWorld {
   /** A listener must stay the same function, so that it can be removed again. */
   private readonly callbacks = new WeakMap<InstanceProcess, WeakMap<AnyFunction, AnyFunction>>();
 
-  constructor(loop: VirtualLoop, process: VirtualProcess) {
+  constructor(loop: VirtualLoop, process: VirtualProcess, cluster: object) {
     this.loop = loop;
     this.process = process;
+    // The fields of an object in the state can lead into Ringlet, whose own functions must not be replaced.
+    for (let depth = 0, level: unknown[] = [cluster, loop]; depth <= SHARED_DEPTH_MAX; depth++) {
+      level = level.flatMap((one) => (this.isNew(one) ? fieldsOf(one) : []));
+    }
+  }
+
+  /** Returns true once for each object that may have functions of the module. */
+  private isNew(value: unknown): value is object {
+    if (typeof value !== 'object' || value === null || this.visited.has(value)) return false;
+    this.visited.add(value);
+    return !ArrayBuffer.isView(value) && !(value instanceof AsyncResource);
   }
 
   /** Replaces the functions and methods in a value. It returns the value, or its replacement if it is a function. */
@@ -36,12 +54,12 @@ export class OutsideWorld {
         this.call(method, self, args);
       return new Proxy(value as AnyFunction, { apply });
     }
-    if (typeof value !== 'object' || value === null || depth > DEPTH_MAX) return value;
-    if (this.visited.has(value) || isOfApi(value) || ArrayBuffer.isView(value)) return value;
-    this.visited.add(value);
-    // The fields of another object may lead into Node.js or Ringlet, as those of a timer do.
-    const isPlain = Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype;
-    const names = new Set<string>(['constructor']);
+    if (depth > DEPTH_MAX || !this.isNew(value) || isOfApi(value)) return value;
+    if (isSet(value)) for (const member of value) this.adopt(member, depth + 1);
+    if (isMap(value))
+      for (const [key, member] of value) value.set(key, this.adopt(member, depth + 1));
+    // An emitter finds its listeners by their identity.
+    const names = new Set<string>(['constructor', '_events']);
     for (let owner = value; owner !== null; owner = Object.getPrototypeOf(owner)) {
       // Built-in classes, such as arrays and maps, have no timers.
       if (
@@ -51,7 +69,7 @@ export class OutsideWorld {
       )
         break;
       for (const [name, member] of Object.entries(Object.getOwnPropertyDescriptors(owner))) {
-        if (names.has(name) || (!isPlain && typeof member.value !== 'function')) continue;
+        if (names.has(name)) continue;
         names.add(name);
         const adopted = this.adopt(member.value, depth + 1);
         if (typeof adopted === 'function')

@@ -38,7 +38,8 @@ interface Slot {
   stop: AbortController;
   /** It is `null` until `start` has returned. */
   own: StartedInstance | null;
-  hasExited: boolean;
+  /** How the process has ended by itself, as in `called process.exit()`. */
+  exit: string | null;
 }
 
 export class SimulatedInstances implements Instances {
@@ -64,8 +65,8 @@ export class SimulatedInstances implements Instances {
     options.supervisor.hangAdvice = SHARING_ADVICE;
   }
 
-  share(state: unknown): unknown {
-    return new OutsideWorld(this.machine.loop, this.machine.process).adopt(state);
+  share(state: unknown, cluster: Cluster): unknown {
+    return new OutsideWorld(this.machine.loop, this.machine.process, cluster).adopt(state);
   }
 
   async start(): Promise<void> {
@@ -73,8 +74,10 @@ export class SimulatedInstances implements Instances {
       await this.options.supervisor.call(START_STEP, () => this.startIn(this.spawn(name)));
   }
 
-  async run(work: (own: StartedInstance) => Promise<void>): Promise<void> {
-    const up = [...this.slots.values()].filter(({ own }) => own !== null);
+  async run(work: (own: StartedInstance) => Promise<void>, name?: string): Promise<void> {
+    const up = [...this.slots.values()].filter(
+      (slot) => slot.own !== null && slot.name === (name ?? slot.name),
+    );
     // Like a load balancer with health checks, this avoids a paused instance while another one runs.
     const running = up.filter(({ process }) => process.state === 'running');
     const candidates = running.length > 0 ? running : up;
@@ -135,8 +138,8 @@ export class SimulatedInstances implements Instances {
     const process = new InstanceProcess(this.machine.loop, name, this.connect);
     process.pid = FIRST_PID + this.startCount++;
     process.skewMs = this.slots.get(name)?.process.skewMs ?? 0;
-    const slot = { name, process, stop: new AbortController(), own: null, hasExited: false };
-    process.onExit = () => this.onExit(slot);
+    const slot = { name, process, stop: new AbortController(), own: null, exit: null };
+    process.onExit = (reason) => this.onExit(slot, reason);
     setMaxListeners(0, slot.stop.signal);
     this.slots.set(name, slot);
     return slot;
@@ -157,9 +160,9 @@ export class SimulatedInstances implements Instances {
   }
 
   /** An instance that exits while it starts has failed to start, which its caller handles. */
-  private onExit(slot: Slot): void {
+  private onExit(slot: Slot, reason: string): void {
     const wasUp = slot.own !== null;
-    slot.hasExited ||= slot.process.state !== 'killed';
+    if (slot.process.state !== 'killed') slot.exit = reason;
     this.kill(slot);
     const restart = (): void => {
       if (this.slots.get(slot.name) === slot && !this.isClosed) this.restart(slot, RESPAWN_MS);
@@ -185,7 +188,7 @@ export class SimulatedInstances implements Instances {
       slot = this.spawn(slot.name), delayMs = RESPAWN_MS
     ) {
       await supervisor.call(step, () => this.startIn(slot, delayMs), expectedOf).catch(() => {});
-      const isKilled = slot.process.state === 'killed' && !slot.hasExited;
+      const isKilled = slot.process.state === 'killed' && slot.exit === null;
       if (slot.own !== null || isKilled || this.slots.get(slot.name) !== slot || supervisor.failure)
         return;
       this.kill(slot);
@@ -205,7 +208,7 @@ export class SimulatedInstances implements Instances {
       () =>
         new RingletError(
           'RINGLET_INTERRUPTED',
-          `Instance ${slot.name} ${slot.hasExited ? 'called process.exit()' : 'was killed'}`,
+          `Instance ${slot.name} ${slot.exit ?? 'was killed'}`,
           { definite: false },
         ),
     );

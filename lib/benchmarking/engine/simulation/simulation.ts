@@ -8,6 +8,7 @@ import { setSimulation } from './current.ts';
 import { HostedCluster } from './hosted-cluster.ts';
 import { hostedClusters } from './hosted-clusters.ts';
 import { InstanceProcess } from './instance-process.ts';
+import { replaceProcessObject } from './process-object.ts';
 
 const REAL_IO_MS = 250;
 
@@ -65,7 +66,12 @@ export class Simulation {
   /** Resolves in the first task. From then on, only {@link hold} may wait for real I/O. */
   async begin(): Promise<void> {
     await this.hold(loadInlineHost());
+    replaceProcessObject();
     this.machine.hasBegun = true;
+  }
+
+  outsideInstances(work: () => void): void {
+    this.machine.loop.scope.run(this.machine.main, work);
   }
 
   /** Waits for real I/O, during which no virtual time passes. */

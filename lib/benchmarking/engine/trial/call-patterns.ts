@@ -134,15 +134,16 @@ function lostUpdate(
   const isUnconditional = call.method === 'set' && !call.text.includes('ifVersion');
   if (!isUnconditional || !hasWritten(call) || !READS.includes(read?.method ?? '') || read!.error)
     return null;
-  const other = others.findLast(
-    ({ startRank, endRank }) => endRank > read!.endRank && startRank < call.startRank,
-  );
+  const other = others.findLast(({ endRank }) => endRank > read!.endRank && endRank < call.endRank);
   if (other === undefined) return null;
+  // A write that overlaps the read or the overwrite can have been applied on either side of it.
+  const isCertain =
+    other.error === null && read!.endRank < other.startRank && other.startRank < call.startRank;
   const advice =
     call.target.kind === 'map'
       ? 'A transaction or update() would have seen that write.'
       : 'A bucket cannot prevent that between processes, even with update(), so use a map.';
-  const text = `${callerOf(call)} read ${call.subject}${at(read!)} and overwrote it${at(call)}, but ${callerOf(other)} wrote it in between. ${advice}`;
+  const text = `${callerOf(call)} read ${call.subject}${at(read!)} and overwrote it${at(call)}, but ${callerOf(other)} ${isCertain ? 'wrote' : 'can have written'} it in between. ${advice}`;
   return { atMs: call.startMs, text, calls: [read!, other, call] };
 }
 

@@ -2,8 +2,8 @@
 import { isSameProblem } from '../../../sim/internal.ts';
 
 export interface Problem {
-  /** `verify` has failed, the module has thrown an error or hung, or Ringlet has broken a guarantee. */
-  readonly kind: 'verify' | 'error' | 'guarantee';
+  /** `verify` has failed, the module has thrown an error, hung or not recovered, or Ringlet has broken a guarantee. */
+  readonly kind: 'verify' | 'error' | 'recovery' | 'guarantee';
   readonly message: string;
   /** The words of the message that also occur in keys. They can change while the failure stays the same. */
   readonly keyWords?: readonly string[];
@@ -27,6 +27,7 @@ export function hungPartOf({ kind, message }: Problem): string | undefined {
 export function isSameFailure(one: Problem, other: Problem): boolean {
   if (one.kind !== other.kind || hungPartOf(one) !== hungPartOf(other)) return false;
   if (one.kind === 'guarantee') return isSameProblem(one.message, other.message);
+  if (one.kind === 'recovery') return one.message.split('"')[1] === other.message.split('"')[1];
   const [first, second] = [one, other].map(({ message }) => {
     const [, position = '', text = message] =
       /^.*? failed( at .*?:\d+)?: (.*)/s.exec(message) ?? [];
