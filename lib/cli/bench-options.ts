@@ -260,6 +260,11 @@ export function addModuleSearchOptions(command: Command): void {
       `number of records that the module loads (default: ${records})`,
       integer(1, 2 ** 31),
     );
+  command.option(
+    '--shrink-time <time>',
+    `CPU time after which shrinking stops, or 0 not to shrink (default: ${simDefaults.shrinkSeconds}s)`,
+    durationSeconds('0', '1h'),
+  );
   const shared = ['nodes', 'replication', 'durability', 'zones', 'zoneLatency'];
   for (const option of addClusterOptions(new Command()).options) {
     if (shared.includes(option.attributeName())) command.addOption(option.default(undefined));

@@ -253,6 +253,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
       integer(1, SEED_MAX),
     )
     .option('--shrink', 'search for the smallest run that fails in the same way')
+    .option('--no-shrink', 'report the first failure as it is')
     .action(run(async () => (await import('./sim.ts')).sim));
   addModuleSearchOptions(sim);
 

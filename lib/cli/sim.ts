@@ -25,6 +25,7 @@ export interface SimArguments
   readonly trace?: string | true;
   readonly breakAtStep?: number;
   readonly shrink?: boolean;
+  readonly shrinkTime?: number;
   readonly off: readonly string[];
   readonly set: readonly string[];
   readonly json?: boolean;
@@ -46,7 +47,7 @@ export async function sim(given: SimArguments, terminal: Terminal): Promise<Exit
     rejectOptions(given, sweepOptions, '--seeds');
   }
   if (given.workload !== undefined) return searchModule(given, terminal);
-  rejectOptions(given, workloadOptions, '--workload');
+  rejectOptions(given, [...workloadOptions, 'shrinkTime'], '--workload');
   const changes = parseChanges(given.off, given.set);
   if (given.seed !== undefined) {
     const { replay } = await import('./seed-runner/replay.ts');
@@ -115,9 +116,10 @@ async function searchModule(given: SimArguments, terminal: Terminal): Promise<Ex
     ],
   } as BenchArguments;
   const { searchWorkload } = await import('./seed-runner/workload-search.ts');
-  const shrinks = seed === undefined || given.shrink === true;
+  const shrinks = given.shrink ?? (seed === undefined || given.shrinkTime !== undefined);
+  const shrinkSeconds = shrinks ? (given.shrinkTime ?? simDefaults.shrinkSeconds) : 0;
   return searchWorkload(
-    { given: run, seeds, from, jobs: Math.min(jobs, seeds), shrinks, out },
+    { given: run, seeds, from, jobs: Math.min(jobs, seeds), shrinkSeconds, out },
     terminal,
   );
 }

@@ -1,6 +1,8 @@
 /** Applies a fault to the nodes or the network of a cluster. It resolves all names first, so an unknown one changes nothing. */
+
+import { assert } from '../core/base/assert.ts';
 import type { Cluster, ClusterNetwork, ClusterNode, NetworkFault } from '../index.ts';
-import type { Fault } from './fault.ts';
+import { type Fault, isSimulatedFault } from './fault.ts';
 import { topologyOf } from './topology.ts';
 
 const NODE_METHODS = {
@@ -28,6 +30,7 @@ export interface FaultTarget extends Pick<Cluster, 'nodeIds' | 'ring'> {
  * @throws {InputError} if a name is unknown
  */
 export async function applyFault(fault: Fault, target: FaultTarget): Promise<readonly string[]> {
+  assert(!isSimulatedFault(fault), 'only a simulation has this fault');
   const { network } = target;
   const topology = topologyOf(target);
   switch (fault.type) {
@@ -48,7 +51,7 @@ export async function applyFault(fault: Fault, target: FaultTarget): Promise<rea
     case 'skew':
       return applyToAll(topology.select(fault.names), (id) => target.node(id).skewClock(fault.ms));
     default: {
-      const { type } = fault;
+      const type = fault.type as keyof typeof NODE_METHODS;
       const ids = topology.select(fault.names);
       const up =
         type === 'freeze' || type === 'thaw' ? ids.filter((id) => target.node(id).isUp) : [];

@@ -14,10 +14,10 @@ import { DISK_DELAY_MS_MAX } from '../core/config/disk-delay.ts';
 import type { ClusterConfig } from '../index.ts';
 import { parseDurationMs } from '../terminal/duration.ts';
 import { InputError } from '../terminal/exit.ts';
-import { type Fault, undoOf } from './fault.ts';
+import { drawConnectionFaults } from './connection-chaos.ts';
+import { type Fault, HOST, undoOf } from './fault.ts';
 import { drawInstanceFaults, drawSkewMs, mixOf } from './instance-chaos.ts';
 import { faultAt, type TimedFault } from './player.ts';
-import { HOST } from './processes.ts';
 import type { Topology } from './topology.ts';
 
 /** A fault occupies its scope while it lasts. A fault with the scope `all` never overlaps another fault of nodes. */
@@ -31,6 +31,8 @@ const scopes = {
   wipe: 'all',
   corrupt: 'all',
   skew: 'node',
+  'server-faults': 'connections',
+  reset: 'connections',
 } as const;
 
 export type ChaosKind = keyof typeof scopes;
@@ -57,6 +59,7 @@ const HOST_DOWN_MS_MAX = 1000;
 
 /** A stall outlasts the request timeout by this much, so that the outcomes of writes are unknown. */
 const STALL_EXTRA_MS = 1000;
+const OUTAGE_SHARE = 0.2;
 const VICTIM_COUNT_MAX = 16;
 
 /** @throws {InputError} unless the text has the form `[KINDS] [for TIME] [seed NUMBER]` */
@@ -96,6 +99,8 @@ interface ChaosTarget {
   readonly isGentle?: boolean;
   /** The simulated processes that may have faults, which are instances and the host. @default none */
   readonly processes?: readonly string[];
+  /** True if the run simulates a workload module, whose connections can then have faults. @default false */
+  readonly isApplication?: boolean;
 }
 
 /**
@@ -115,8 +120,15 @@ export function drawChaos(request: ChaosRequest, target: ChaosTarget): ChaosEven
   const events: ChaosEvent[] = [];
   // The kinds are dealt like cards, so that even a short run has most of them, and those that strike once.
   const deck: (ChaosKind | typeof HOST)[] = kinds.filter(isLossy);
-  const cards: typeof deck = kinds.filter((kind) => !isLossy(kind));
+  const cards: typeof deck = kinds.filter(
+    (kind) => !isLossy(kind) && scopes[kind] !== 'connections',
+  );
   if (processes.includes(HOST) && kinds.includes('kill')) cards.push(HOST);
+  const outages = new OutageBudget(
+    request.kinds === null && target.isApplication === true,
+    seed,
+    lengthMs,
+  );
   const gapMs = (): number => 10 + 10 * random.int(Math.min(GAP_MS_MAX, lengthMs / 4) / 10 + 1);
   for (let atMs = gapMs(); mix?.ofCluster !== false && atMs < 0.9 * lengthMs; atMs += gapMs()) {
     if (deck.length === 0) deck.push(...random.shuffle(cards));
@@ -125,7 +137,7 @@ export function drawChaos(request: ChaosRequest, target: ChaosTarget): ChaosEven
     if (kind === HOST) {
       const startMs = Math.max(atMs, ...freeMs.values());
       const endMs = startMs + 10 + 10 * random.int(HOST_DOWN_MS_MAX / 10);
-      if (endMs > 0.95 * lengthMs) continue;
+      if (endMs > 0.95 * lengthMs || !outages.admits('host', endMs - startMs)) continue;
       events.push(...eventsOf({ type: 'kill', names: [HOST] }, startMs, endMs));
       for (const slot of ['', ...nodes]) freeMs.set(slot, endMs + 10);
       continue;
@@ -143,13 +155,40 @@ export function drawChaos(request: ChaosRequest, target: ChaosTarget): ChaosEven
     const wantedMs = kind === 'stall' ? stallMs : 100 + 10 * random.int(FAULT_MS_MAX / 10);
     const endMs = Math.min(startMs + wantedMs, Math.floor(0.95 * lengthMs));
     if (endMs <= startMs || victims.length === 0) continue;
+    const isAlone = victims.length === 1 && [...freeMs.values()].every((ms) => ms <= startMs);
+    if (!isAlone && !outages.admits(kind, endMs - startMs)) continue;
     events.push(...eventsOf(faultOf(kind, victims, random, stallMs, target), startMs, endMs));
     for (const slot of slots) freeMs.set(slot, endMs + 10);
     if (scope === 'all') atMs = startMs;
   }
-  for (const span of drawInstanceFaults(random, instances, mix?.ofInstances ?? kinds, lengthMs))
-    events.push(...eventsOf(span.fault, span.startMs, span.endMs));
+  const spans = [
+    ...drawInstanceFaults(random, instances, mix?.ofInstances ?? kinds, lengthMs, mix !== null),
+    ...drawConnectionFaults(random, instances, mix?.ofCluster === false ? [] : kinds, lengthMs),
+  ];
+  for (const { fault, startMs, endMs } of spans) events.push(...eventsOf(fault, startMs, endMs));
   return events.sort((a, b) => a.atSeconds - b.atSeconds);
+}
+
+/** Limits the faults that can stop all operations, because an application that never runs reveals no bugs. */
+class OutageBudget {
+  private readonly isLimited: boolean;
+  /** A stall takes the whole budget, so the seeds take turns at it. */
+  private readonly isForStall: boolean;
+  private leftMs: number;
+
+  constructor(isLimited: boolean, seed: number, lengthMs: number) {
+    this.isLimited = isLimited;
+    this.isForStall = seed % 2 === 0;
+    this.leftMs = OUTAGE_SHARE * lengthMs;
+  }
+
+  /** The last outage may exceed the budget, so that even a short run has one. */
+  admits(kind: string, durationMs: number): boolean {
+    if (!this.isLimited) return true;
+    if (this.leftMs <= 0 || this.isForStall !== (kind === 'stall')) return false;
+    this.leftMs -= durationMs;
+    return true;
+  }
 }
 
 function isLossy(kind: ChaosKind): boolean {
@@ -158,7 +197,7 @@ function isLossy(kind: ChaosKind): boolean {
 
 function kindsOf(
   { kinds }: ChaosRequest,
-  { config, topology, isNetworkReserved }: ChaosTarget,
+  { config, topology, isNetworkReserved, isApplication }: ChaosTarget,
 ): ChaosKind[] {
   const isInMemory = config.durability === 'memory';
   const problemOf = (kind: ChaosKind): string | null =>
@@ -166,7 +205,9 @@ function kindsOf(
       ? 'at least two nodes, and a network without other faults'
       : isInMemory && (kind === 'slow-disk' || kind === 'corrupt')
         ? 'disks, which a cluster with durability "memory" does not have'
-        : null;
+        : scopes[kind] === 'connections' && !isApplication
+          ? 'a simulated workload module'
+          : null;
   const impossible = kinds?.find((kind) => problemOf(kind) !== null);
   if (impossible) throw new InputError(`The fault ${impossible} needs ${problemOf(impossible)}.`);
   // A killed node loses the data that it keeps only in memory.
@@ -217,7 +258,7 @@ function faultOf(
     return isThreeWay ? { type: kind, groups: [names, [others[0]!]] } : { type: 'isolate', names };
   }
   if (kind === 'skew') return { type: kind, names, ms: drawSkewMs(random) };
-  if (kind !== 'link') return { type: kind, names };
+  if (kind !== 'link') return { type: kind as 'kill' | 'freeze' | 'wipe' | 'corrupt', names };
   const [from, to] = random.chance(0.5) ? [names, rest] : [rest, names];
   const settings = random.pick([{ loss: 1 }, { loss: 0.3 }, { latencyMs: 200 }]);
   return { type: kind, from, to, settings };
@@ -225,6 +266,6 @@ function faultOf(
 
 /** Returns the events that begin and end a fault. */
 function eventsOf(fault: Fault, startMs: number, endMs: number): ChaosEvent[] {
-  const event = faultAt(startMs / 1000, fault);
-  return [event, { ...faultAt(endMs / 1000, undoOf(fault)!), undoes: event }];
+  const [event, undo] = [faultAt(startMs / 1000, fault), undoOf(fault)];
+  return undo === null ? [event] : [event, { ...faultAt(endMs / 1000, undo), undoes: event }];
 }

@@ -12,9 +12,9 @@ import { InputError } from '../terminal/exit.ts';
 import { parseSettings } from '../terminal/settings.ts';
 import { type Names, splitNames } from './topology.ts';
 
-type NamedType = 'restart' | 'wipe' | 'corrupt' | 'thaw' | 'isolate';
+type NamedType = 'power-loss' | 'restart' | 'wipe' | 'corrupt' | 'thaw' | 'isolate';
 
-/** Delays the fault of an instance until one of its next calls of the cluster, of which the first is number 1. */
+/** Delays the fault of an instance until one of its next calls or requests, of which the first is number 1. */
 export interface Trigger {
   /** `before` means that the call is not sent, and `after` that the instance has not seen its result. */
   readonly when: 'before' | 'after';
@@ -25,7 +25,11 @@ const SKEW_MS_MAX = 365 * 24 * 3600 * 1000;
 
 export type Fault =
   | { readonly type: NamedType; readonly names: Names }
-  | { readonly type: 'kill' | 'freeze'; readonly names: Names; readonly trigger?: Trigger }
+  | {
+      readonly type: 'kill' | 'freeze' | 'reset';
+      readonly names: Names;
+      readonly trigger?: Trigger;
+    }
   | { readonly type: 'slow-disk' | 'skew'; readonly names: Names; readonly ms: number }
   | { readonly type: 'partition'; readonly groups: readonly Names[] }
   | {
@@ -34,7 +38,21 @@ export type Fault =
       readonly to: Names;
       readonly settings: Readonly<Record<string, unknown>>;
     }
+  | { readonly type: 'full-disk'; readonly names: Names; readonly isFull: boolean }
+  | { readonly type: 'server-faults'; readonly settings: Readonly<Record<string, unknown>> }
   | { readonly type: 'heal' };
+
+/** The faults that only the simulation of a workload module has. A `reset` without names applies to all connections. */
+export const SIMULATED_TYPES = ['reset', 'server-faults', 'power-loss', 'full-disk'] as const;
+
+export type SimulatedFault = Fault & { readonly type: (typeof SIMULATED_TYPES)[number] };
+
+export function isSimulatedFault(fault: Fault): fault is SimulatedFault {
+  return SIMULATED_TYPES.some((type) => type === fault.type);
+}
+
+/** The process that runs the nodes of a simulated module with `start`. */
+export const HOST = 'host';
 
 /** A command with its arguments, of which the last may have several words. */
 export interface Words {
@@ -82,17 +100,57 @@ export function parseFault({ name, words }: Words): Fault | undefined {
   }
 }
 
+/**
+ * Returns the fault that a command of a simulation stands for, or `undefined` for any other command.
+ *
+ * @throws {InputError} if an argument is invalid
+ */
+export function parseSimulatedFault(command: string): Fault | undefined {
+  const [type, first = '', ...others] = command
+    .trim()
+    .replace(/\s*,\s*/g, ',')
+    .split(/\s+/);
+  const rest = others.join(' ');
+  switch (type) {
+    case 'reset':
+      return {
+        type,
+        names: first ? splitNames(first) : [],
+        ...(rest && { trigger: parseTrigger(rest) }),
+      };
+    case 'power-loss':
+      if (first === '' || (first === HOST && rest === '')) return { type, names: [HOST] };
+      throw new InputError('`power-loss` strikes all nodes, and takes no argument.');
+    case 'full-disk':
+      if (first !== '' && (rest === '' || rest === 'off'))
+        return { type, names: splitNames(first), isFull: rest === '' };
+      throw new InputError(
+        'Expected nodes, as in "full-disk a,b", and then `off` to free their disks.',
+      );
+    case 'server-faults':
+      if (first === '')
+        throw new InputError('Expected rates, as in "server-faults lostAnswers=0.3", or `off`.');
+      return { type, settings: first + rest === 'off' ? {} : parseSettings(`${first} ${rest}`) };
+    default:
+      return undefined;
+  }
+}
+
 export function wordsOf(fault: Fault): Words {
   const name = fault.type;
   switch (fault.type) {
     case 'heal':
+    case 'power-loss':
       return { name, words: [] };
+    case 'full-disk':
+      return { name, words: [`${fault.names}`, ...(fault.isFull ? [] : ['off'])] };
+    case 'server-faults':
+      return { name, words: [formatSettings(fault.settings) || 'off'] };
     case 'partition':
       return { name, words: [fault.groups.join('|')] };
-    case 'link': {
-      const settings = Object.entries(fault.settings).map((pair) => pair.join('='));
-      return { name, words: [`${fault.from}`, `${fault.to}`, settings.join(' ')] };
-    }
+    case 'link':
+      return { name, words: [`${fault.from}`, `${fault.to}`, formatSettings(fault.settings)] };
+    case 'reset':
     case 'kill':
     case 'freeze': {
       const { names, trigger } = fault;
@@ -111,7 +169,13 @@ export function wordsOf(fault: Fault): Words {
 
 export function formatFault(fault: Fault): string {
   const { name, words } = wordsOf(fault);
-  return [name, ...words].join(' ');
+  return [name, ...words].join(' ').trimEnd();
+}
+
+function formatSettings(settings: object): string {
+  return Object.entries(settings)
+    .map((pair) => pair.join('='))
+    .join(' ');
 }
 
 /** Returns the event that removes a fault, or `null` if the argument is itself such an event. */
@@ -126,6 +190,10 @@ export function undoOf(fault: Fault): Fault | null {
     case 'skew':
     case 'slow-disk':
       return fault.ms === 0 ? null : { ...fault, ms: 0 };
+    case 'full-disk':
+      return fault.isFull ? { ...fault, isFull: false } : null;
+    case 'server-faults':
+      return Object.keys(fault.settings).length === 0 ? null : { ...fault, settings: {} };
     default:
       return isOfNetwork(fault) ? { type: 'heal' } : null;
   }

@@ -7,7 +7,7 @@
 import type { Prng } from '../core/base/prng.ts';
 import type { Fault, Trigger } from './fault.ts';
 
-interface FaultSpan {
+export interface FaultSpan {
   readonly fault: Fault;
   readonly startMs: number;
   readonly endMs: number;
@@ -15,6 +15,8 @@ interface FaultSpan {
 
 const GAP_MS_MAX = 1500;
 const DOWN_MS = { min: 200, max: 1200 } as const;
+/** The share of the run after which the last running instance gets no further faults. */
+const DOWN_SHARE = 0.15;
 const TRIGGER_RATE = 0.9;
 /** An operation may make a few calls or many, so each trigger first draws its range. */
 const CALL_COUNTS = [4, 8, 32] as const;
@@ -50,12 +52,16 @@ export function drawSkewMs(random: Prng): number {
   return random.pick(SKEWS_MS) * random.pick([1, -1]);
 }
 
-/** @param kinds The kinds of faults, of which only `kill`, `freeze` and `skew` apply to instances. */
+/**
+ * @param kinds The kinds of faults, of which only `kill`, `freeze` and `skew` apply to instances.
+ * @param keepsRunning True if the last running instance may be stopped only for a small share of the run.
+ */
 export function drawInstanceFaults(
   parent: Prng,
   instances: readonly string[],
   kinds: readonly string[],
   lengthMs: number,
+  keepsRunning: boolean,
 ): FaultSpan[] {
   const types = (['kill', 'kill', 'freeze', 'skew'] as const).filter((one) => kinds.includes(one));
   if (instances.length === 0 || types.length === 0) return [];
@@ -63,6 +69,7 @@ export function drawInstanceFaults(
   const random = parent.split('instances');
   const freeMs = new Map<string, number>();
   const spans: FaultSpan[] = [];
+  let downMs = 0;
   const between = (minMs: number, maxMs: number): number =>
     10 * Math.ceil((minMs + random.float() * (maxMs - minMs)) / 10);
   const gapMs = (): number => between(10, Math.min(GAP_MS_MAX, lengthMs / 4));
@@ -74,7 +81,11 @@ export function drawInstanceFaults(
     const longestMs = random.pick(isOnlyPauses ? LONG_PAUSE_SHARES : PAUSE_SHARES) * lengthMs;
     const wantedMs =
       type === 'kill' ? between(DOWN_MS.min, DOWN_MS.max) : between(longestMs / 2, longestMs);
-    const endMs = Math.min(startMs + wantedMs, Math.floor(0.95 * lengthMs));
+    const isLast = keepsRunning && free.length === 1 && type !== 'skew';
+    if (isLast && downMs >= DOWN_SHARE * lengthMs) continue;
+    const grantedMs = isLast ? Math.min(wantedMs, DOWN_MS.max) : wantedMs;
+    if (isLast) downMs += grantedMs;
+    const endMs = Math.min(startMs + grantedMs, Math.floor(0.95 * lengthMs));
     const fault: Fault =
       type === 'skew'
         ? { type, names: [name], ms: drawSkewMs(random) }
@@ -89,7 +100,7 @@ export function drawInstanceFaults(
   return spans;
 }
 
-function drawTrigger(random: Prng): Trigger {
+export function drawTrigger(random: Prng): Trigger {
   const when = random.pick(['before', 'after'] as const);
   return { when, call: 1 + random.int(random.pick(CALL_COUNTS)) };
 }

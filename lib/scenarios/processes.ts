@@ -4,11 +4,8 @@
  */
 import { shortList } from '../core/base/short-list.ts';
 import { InputError } from '../terminal/exit.ts';
-import type { Fault } from './fault.ts';
+import { type Fault, HOST } from './fault.ts';
 import type { Names } from './topology.ts';
-
-/** The process that runs the nodes. */
-export const HOST = 'host';
 
 export function instanceNamesOf(count: number): string[] {
   return Array.from({ length: count }, (_, index) => `app-${index + 1}`);
@@ -41,7 +38,17 @@ export function splitFault(
  */
 export function checkProcessFault(fault: NamedFault, instances: Names, isSimulated: boolean): void {
   for (const name of fault.names) {
-    const types = ['kill', 'restart', 'freeze', 'thaw', ...(name === HOST ? [] : ['skew'])];
+    const types = [
+      'kill',
+      'restart',
+      'freeze',
+      'thaw',
+      ...(name === HOST ? ['power-loss'] : ['skew', 'reset']),
+    ];
+    if (instances.length === 0 && fault.type === 'power-loss')
+      throw new InputError(
+        '`power-loss` restarts the host, so the module needs a `start` function.',
+      );
     if (instances.length === 0)
       throw new InputError(
         `The cluster has no node "${name}". A process of that name exists only if a workload module has a \`start\` function.`,

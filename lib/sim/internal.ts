@@ -82,7 +82,7 @@ export {
   type Move,
   removing,
   type Shrunk,
-  shrink,
+  shrinkSteps,
 } from './swarm/shrinker.ts';
 export { FULL_SWEEP_SEED_COUNT, requiredSometimes } from './swarm/sometimes.ts';
 export { Fingerprint } from './world/fingerprint.ts';

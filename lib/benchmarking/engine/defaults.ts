@@ -26,4 +26,5 @@ export const simDefaults = {
   clients: 4,
   target: 40,
   records: 10,
+  shrinkSeconds: 120,
 } as const;

@@ -32,11 +32,6 @@ export class TrialThreads {
     return this.runOn(this.idle.pop() ?? this.start(), given, task);
   }
 
-  /** Runs a trial on a thread that has run no other, as a command that repeats it will. */
-  runAlone(given: BenchArguments, task: Partial<TrialTask> = {}): Promise<TrialOutcome> {
-    return this.runOn(this.start(), given, task);
-  }
-
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all([...this.all].map((thread) => this.end(thread)));
   }

@@ -5,6 +5,7 @@ import { givenZoneFlags, quoteWord } from '../../benchmarking/engine/report/comm
 import { hungPartOf, type Problem } from '../../benchmarking/engine/trial/same-failure.ts';
 import type { TrialOutcome } from '../../benchmarking/engine/trial/trial.ts';
 import { failureLink } from '../../local-cluster/web-ui/story-link.ts';
+import { isSimulatedFault } from '../../scenarios/fault.ts';
 import { splitFault } from '../../scenarios/processes.ts';
 import type { RunCase } from '../../scenarios/timeline-moves.ts';
 import type { Shrunk } from '../../sim/internal.ts';
@@ -18,7 +19,8 @@ export interface SearchOptions {
   readonly seeds: number;
   readonly from: number;
   readonly jobs: number;
-  readonly shrinks: boolean;
+  /** The CPU time that shrinking may take. With 0, a failure is reported as it is. */
+  readonly shrinkSeconds: number;
   /** The file to which the timeline of a failure is written. */
   readonly out: string | undefined;
 }
@@ -95,10 +97,14 @@ export function reportFailure(
   ]
     .map((word) => quoteWord(String(word)))
     .join(' ');
-  // Only a simulation has processes that can fail alone.
+  // Only a simulation provides servers, and has processes that can fail alone.
   const needsSimulation =
-    found.hasInstances &&
-    best.faults.some(({ fault }) => fault && splitFault(fault, []).ofProcesses);
+    found.hasSockets ||
+    best.faults.some(
+      ({ fault }) =>
+        fault &&
+        (isSimulatedFault(fault) || (found.hasInstances && splitFault(fault, []).ofProcesses)),
+    );
   const [command, benchCommand] = [
     `npx ringlet sim ${flags}`,
     `npx ringlet bench ${flags} --arrivals bursts --warmup 0${needsSimulation ? ' --simulated' : ''}`,

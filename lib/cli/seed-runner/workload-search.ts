@@ -8,7 +8,7 @@ import { isSameFailure } from '../../benchmarking/engine/trial/same-failure.ts';
 import type { TrialOutcome } from '../../benchmarking/engine/trial/trial.ts';
 import { inParallel } from '../../core/base/parallel.ts';
 import { type RunCase, timelineMoves } from '../../scenarios/timeline-moves.ts';
-import { shrink } from '../../sim/internal.ts';
+import { type Shrunk, shrinkSteps } from '../../sim/internal.ts';
 import { ExitStatus, InputError } from '../../terminal/exit.ts';
 import { formatCount, plural } from '../../terminal/output.ts';
 import { showProgress } from '../../terminal/progress.ts';
@@ -23,7 +23,7 @@ export async function searchWorkload(
   options: SearchOptions,
   terminal: Terminal,
 ): Promise<ExitStatus> {
-  const { given, seeds, from, jobs, shrinks } = options;
+  const { given, seeds, from, jobs, shrinkSeconds } = options;
   const { output, signal } = terminal;
   output.say(`workload  ${given.workload}`);
   output.say(
@@ -54,41 +54,57 @@ export async function searchWorkload(
   ];
   const first: RunCase = { rates, faults, clients: given.clients!, seconds: outcome.seconds };
   const state = { best: first, found: outcome, tried: 0 };
-  const tell = () => threads.runAlone(argumentsOf(given, seed, state.best), { tellsStory: true });
+  const tell = async (): Promise<TrialOutcome> => {
+    // These threads also run after an interrupt. A second one ends the process.
+    await using own = new TrialThreads(new AbortController().signal);
+    return await own.run(argumentsOf(given, seed, state.best), { tellsStory: true });
+  };
   // A failure that does not repeat cannot be shrunk.
   let told = await tell();
-  if (shrinks && told.problem !== null) {
+  if (shrinkSeconds > 0 && told.problem !== null && !signal.aborted) {
     output.say(
       `Seed ${seed} failed, and is being shrunk. Ctrl-C reports the smallest run so far.\n`,
     );
-    using _progress = showProgress(
-      'shrink',
-      SHRINK_RUNS_MAX,
-      () => state.tried,
-      () => [plural(state.best.faults.length, 'event')],
-    );
-    await shrink<RunCase, TrialOutcome>(
-      state,
-      timelineMoves,
-      SHRINK_RUNS_MAX,
-      async (candidate) => {
-        // A timeline without some of its events can be invalid.
-        const found = await threads
-          .run(argumentsOf(given, seed, candidate))
-          .catch((error: unknown) => {
-            if (!(error instanceof InputError)) throw error;
-          });
-        return found?.problem && isSameFailure(found.problem, outcome.problem!) ? found : null;
-      },
-    ).catch((error: unknown) => {
-      if (signal.aborted)
-        reportFailure(options, { seed, first, shrunk: state, told: state.found, totals }, output);
-      throw error;
-    });
+    const isComplete = await shrinkRun(state, seed, options, threads, signal);
+    if (!isComplete && !signal.aborted)
+      output.remark(
+        `Shrinking has stopped after ${shrinkSeconds} s. For a smaller run, raise --shrink-time.`,
+      );
     if (state.best !== first) told = await tell();
   }
   reportFailure(options, { seed, first, shrunk: state, told, totals }, output);
+  signal.throwIfAborted();
   return ExitStatus.Failed;
+}
+
+/** Updates `state` with each smaller run that fails in the same way. It resolves to false if it was cut short. */
+async function shrinkRun(
+  state: Shrunk<RunCase, TrialOutcome>,
+  seed: number,
+  { given, shrinkSeconds }: SearchOptions,
+  threads: TrialThreads,
+  signal: AbortSignal,
+): Promise<boolean> {
+  using _progress = showProgress(
+    'shrink',
+    SHRINK_RUNS_MAX,
+    () => state.tried,
+    () => [plural(state.best.faults.length, 'event')],
+  );
+  const [problem, before] = [state.found.problem!, process.cpuUsage()];
+  const steps = shrinkSteps(state, timelineMoves, SHRINK_RUNS_MAX);
+  for (let step = steps.next(); !step.done; ) {
+    const found = await threads
+      .run(argumentsOf(given, seed, step.value))
+      .catch((error: unknown) => {
+        // A timeline without some of its events can be invalid.
+        if (!(error instanceof InputError) && !signal.aborted) throw error;
+      });
+    step = steps.next(found?.problem && isSameFailure(found.problem, problem) ? found : null);
+    const { user, system } = process.cpuUsage(before);
+    if (signal.aborted || user + system > 1e6 * shrinkSeconds) return false;
+  }
+  return true;
 }
 
 async function findFailure({ given, seeds, from, jobs }: SearchOptions, threads: TrialThreads) {

@@ -138,6 +138,23 @@ const countedOnEffect: ReadonlySet<DrawnFault> = new Set([
   'partialTransactions',
 ]);
 
+/** @throws {RingletError} RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_INVALID */
+export function checkFaults(options: FaultOptions): FaultOptions {
+  const given = readOptions('fault', options, faultNames);
+  for (const name of drawnFaults) checkNumber(name, given[name] ?? 0, 0, 1);
+  checkNumber('latencyMs', given.latencyMs ?? 0, 0, LATENCY_MS_MAX);
+  checkNumber('indexLagMs', given.indexLagMs ?? 0, 0, LATENCY_MS_MAX);
+  checkNumber('tableLagMs', given.tableLagMs ?? 0, 0, LATENCY_MS_MAX);
+  checkNumber('expiryLagMs', given.expiryLagMs ?? 0, 0, EXPIRY_LAG_MS_MAX);
+  checkNumber('burstSeconds', given.burstSeconds ?? 0, 0, BURST_SECONDS_MAX);
+  checkBoolean('retriesSucceed', given.retriesSucceed ?? false);
+  for (const name of ['killed', 'cutOff'] as const) {
+    const nodes = given[name] ?? [];
+    if (!Array.isArray(nodes)) throw invalidOption(name, nodes, 'an array of node ids');
+  }
+  return given;
+}
+
 export class Faults implements FaultDraws {
   private readonly cluster: FaultyCluster;
   private readonly links: LinkFaults;
@@ -181,18 +198,7 @@ export class Faults implements FaultDraws {
    * @throws {RingletError} RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_INVALID, RINGLET_FAULT_SPEC
    */
   set(options: FaultOptions = {}): Promise<void> {
-    const selector = readOptions('fault', options, faultNames);
-    for (const name of drawnFaults) checkNumber(name, selector[name] ?? 0, 0, 1);
-    checkNumber('latencyMs', selector.latencyMs ?? 0, 0, LATENCY_MS_MAX);
-    checkNumber('indexLagMs', selector.indexLagMs ?? 0, 0, LATENCY_MS_MAX);
-    checkNumber('tableLagMs', selector.tableLagMs ?? 0, 0, LATENCY_MS_MAX);
-    checkNumber('expiryLagMs', selector.expiryLagMs ?? 0, 0, EXPIRY_LAG_MS_MAX);
-    checkNumber('burstSeconds', selector.burstSeconds ?? 0, 0, BURST_SECONDS_MAX);
-    checkBoolean('retriesSucceed', selector.retriesSucceed ?? false);
-    for (const name of ['killed', 'cutOff'] as const) {
-      const nodes = selector[name] ?? [];
-      if (!Array.isArray(nodes)) throw invalidOption(name, nodes, 'an array of node ids');
-    }
+    const selector = checkFaults(options);
     const changed = this.changing.then(() => this.apply(selector));
     this.changing = changed.catch(() => {});
     return changed;

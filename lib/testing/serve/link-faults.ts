@@ -4,9 +4,10 @@ import type { FaultOptions } from './fault-options.ts';
 
 /**
  * The network faults that are removed when a server's faults change. `own` removes only those that
- * the server has injected, for a cluster into which the REPL injects faults too.
+ * the server has injected, for a cluster into which the REPL injects faults too. With `none`,
+ * the faults of requests never reach the cluster, whose host a simulation may have stopped.
  */
-export type HealScope = 'all' | 'own';
+export type HealScope = 'all' | 'own' | 'none';
 
 /**
  * The maximum staleness of an injected stale read. It misses only the writes of this many
@@ -34,6 +35,7 @@ export class LinkFaults {
 
   /** Replaces the earlier link faults. */
   async set({ cutOff = [], latencyMs = 0, staleReads = 0 }: FaultOptions): Promise<void> {
+    if (this.scope === 'none') return;
     const { network } = this.cluster;
     const removers = this.removers.splice(0);
     if (this.scope === 'all') await network.heal();

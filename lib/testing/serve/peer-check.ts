@@ -10,6 +10,7 @@
 import type { AddressInfo, Server, Socket } from 'node:net';
 import os from 'node:os';
 import { setImmediate, setTimeout } from '../../../workers/system/host-time.ts';
+import { virtualHost } from '../../../workers/system/virtual-host.ts';
 import { findOwners, socketNameOf, TABLE_FILES } from './socket-table.ts';
 
 /** The maximum number of connections that wait for others to share a scan of the socket tables. */
@@ -41,6 +42,8 @@ export class PeerCheck {
     files: readonly string[] = TABLE_FILES,
   ): Promise<void> {
     if (process.platform !== 'linux' || /microsoft/i.test(os.release())) return;
+    // The tables do not list the sockets of a simulation.
+    if (virtualHost !== null) return;
     await new PeerCheck(server, rejection, files).isSupported;
   }
 

@@ -277,6 +277,7 @@ const guestImports = [
   'workers/system/sync-files.ts',
   'workers/system/system-errors.ts',
   'workers/system/version.ts',
+  'workers/system/virtual-host.ts',
 ];
 
 /**

@@ -3,7 +3,7 @@ import crypto from 'node:crypto';
 import timers from 'node:timers/promises';
 import { promisify } from 'node:util';
 import test from 'ava';
-import type { AnyFunction } from '../../../lib/virtual-host/replacements.ts';
+import type { AnyFunction } from '../../../lib/virtual-host/node-api/replacements.ts';
 import { VirtualProcess } from '../../../lib/virtual-host/virtual-process.ts';
 import { inVirtualTime, outcomeOf } from '../../helpers/real-host/probes.ts';
 

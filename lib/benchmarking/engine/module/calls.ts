@@ -47,13 +47,17 @@ export class Calls implements Work {
   addWrite({ name }: Collection, key: Key, error?: RingletError): void {
     if (error === undefined) {
       this.writes += 1;
-      this.failures?.delete(`${name}\0${key}`);
+      this.removeFailure(`${name}\0${key}`);
     } else this.addFailure(error, `${name}\0${key}`);
   }
 
   addFailure(error: RingletError, subject = ''): void {
     this.failures ??= new Map();
     this.failures.set(subject, error);
+  }
+
+  removeFailure(subject: string): void {
+    this.failures?.delete(subject);
   }
 }
 
@@ -81,6 +85,16 @@ export class CallSampler {
 }
 
 const current = new AsyncLocalStorage<Calls | undefined>();
+
+/** Returns the calls of the running operation, if there is one. */
+export function currentCalls(): Calls | undefined {
+  return current.getStore();
+}
+
+/** Continues an operation in code that its async context does not reach. */
+export function withCalls<T>(calls: Calls | undefined, work: () => T): T {
+  return current.run(calls, work);
+}
 
 type Collection = { readonly name: string };
 

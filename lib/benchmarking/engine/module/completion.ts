@@ -1,13 +1,9 @@
 /** Makes sure that the measured time of a module's operation includes its work, and finds the errors in its result. */
 import { isPromise } from 'node:util/types';
-import {
-  CAUSE_DEPTH_MAX,
-  isError,
-  isRingletError,
-  type RingletError,
-} from '../../../core/errors.ts';
+import { CAUSE_DEPTH_MAX, isError, isRingletError, RingletError } from '../../../core/errors.ts';
 import type { Cluster } from '../../../index.ts';
 import { readCountsOf } from '../probes/read-cache.ts';
+import { simulation } from '../simulation/current.ts';
 import type { Calls } from './calls.ts';
 
 /**
@@ -35,13 +31,19 @@ function noteError(value: unknown, calls: Calls | undefined): void {
   if (error !== null) calls?.addFailure(error);
 }
 
-/** Returns the first `RingletError` among an error and its causes. */
+/** Returns the first `RingletError` among an error and its causes. In a simulation, the failure of a connection or a service counts as one. */
 export function ringletErrorIn(
   error: unknown,
   depth: number = CAUSE_DEPTH_MAX,
 ): RingletError | null {
   if (isRingletError(error)) return error;
-  return isError(error) && depth > 0 ? ringletErrorIn(error.cause, depth - 1) : null;
+  if (!isError(error)) return null;
+  if (simulation?.io?.isOfFault(error))
+    return new RingletError('RINGLET_UNAVAILABLE', error.message, {
+      definite: false,
+      cause: error,
+    });
+  return depth > 0 ? ringletErrorIn(error.cause, depth - 1) : null;
 }
 
 function isPending(value: unknown): boolean {

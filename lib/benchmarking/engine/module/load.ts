@@ -3,6 +3,7 @@ import path from 'node:path';
 import { untilAborted } from '../../../core/base/until-aborted.ts';
 import type { Cluster } from '../../../index.ts';
 import { asInput, requireExplicitExit } from '../../../terminal/exit.ts';
+import { simulation } from '../simulation/current.ts';
 import { definitionOf } from './definition.ts';
 import { type RunningWorkload, type StartOptions, startWorkload } from './running.ts';
 import { WorkloadSource } from './source.ts';
@@ -49,6 +50,7 @@ async function load(
   signal: AbortSignal,
 ): Promise<WorkloadModule> {
   requireExplicitExit();
+  simulation?.admitModule();
   // The module's log goes to stderr, so that it does not corrupt the output of `--json`.
   Object.assign(console, new console.Console(process.stderr));
   const supervisor = new Supervisor(name, source);

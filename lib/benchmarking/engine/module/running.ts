@@ -13,6 +13,7 @@ import { untilInterrupted } from '../../../terminal/with-cluster.ts';
 import type { StartContext, WorkloadContext } from '../../define-workload.ts';
 import { type InstancesOptions, instancesOnThreads } from '../instances/instances.ts';
 import type { Task } from '../run/task.ts';
+import { simulation } from '../simulation/current.ts';
 import { hostedClusters } from '../simulation/hosted-clusters.ts';
 import { CallSampler, Calls, instrumentApi, startedCallCount } from './calls.ts';
 import { complete, IdleDetector, ringletErrorIn } from './completion.ts';
@@ -65,6 +66,7 @@ export async function startWorkload(
   };
   supervisor.followSimulation();
   instrumentApi(cluster);
+  simulation?.io?.services.useCluster(cluster);
   const random = new Prng(seed);
   const mix = random.split('mix');
   const stop = new AbortController();

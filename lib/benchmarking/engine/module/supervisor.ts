@@ -18,7 +18,7 @@ import { setRealInterval, startWatchdog, TICK_MS } from './watchdog.ts';
 const IMPORT_TIMEOUT_MS = 30_000;
 
 const REAL_IO_ADVICE =
-  'In a simulation, code can wait only for the cluster and for timers. Use synchronous calls such as readFileSync and scryptSync, or do the I/O at the top level of the workload module itself.';
+  'In a simulation, code can wait for timers, sockets, file reads, crypto and zlib, but not for a native addon or another thread. Use its synchronous functions.';
 
 /** A part of the module that can be called. */
 export interface Step {
@@ -84,6 +84,11 @@ export class Supervisor {
     if (supervisors.length === 0)
       for (const [event, listener] of listeners) process.on(event, listener);
     supervisors.push(this);
+    if (simulation === null) return;
+    simulation.onMisuse = (error) => {
+      const owner = supervisorOf(error);
+      owner.fail(`the code failed${owner.source.describe(error)}`);
+    };
   }
 
   static closeAll(): void {
@@ -100,10 +105,6 @@ export class Supervisor {
     clearInterval(this.timer);
     this.timer = setInterval(() => this.tick(), TICK_MS);
     simulation.onRealIo = () => supervisorOf().failForRealIo('the code');
-    simulation.onMisuse = (error) => {
-      const owner = supervisorOf(error);
-      owner.fail(`the code failed${owner.source.describe(error)}`);
-    };
   }
 
   private failForExit(): never {
@@ -160,6 +161,8 @@ export class Supervisor {
 
   /** @param label The part that has failed, unless the module is simply invalid. */
   private fail(problem: string, label?: string): InputError {
+    // A client may have given up on a server that the simulation does not have.
+    if (label !== undefined) simulation?.io?.network.checkWaiting();
     const error = this.errorOf(problem);
     const isInRun = label !== undefined && !['the import', 'setup()', 'start()'].includes(label);
     this.failure ??= isInRun ? new OperationError(error.message) : error;
@@ -214,6 +217,6 @@ export class Supervisor {
 }
 
 function adviceFor(limit: Step['limit']): string {
-  if (limit === null) return 'Move slow work into setup().';
+  if (limit === null) return 'Move slow work, and any wait for DynamoDB or Redis, into setup().';
   return `If it needs more time, raise \`${limit}\` in the workload.`;
 }

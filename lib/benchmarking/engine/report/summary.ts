@@ -1,5 +1,7 @@
 /** Prints the settings of a benchmark before it starts, and the results of its phases afterward. */
+
 import type { ClusterConfig } from '../../../index.ts';
+import { isSimulatedFault } from '../../../scenarios/fault.ts';
 import { summaryHead, summaryRow } from '../../../terminal/latencies.ts';
 import { clusterLine } from '../../../terminal/options.ts';
 import { formatCount, formatTable, type Output, plural } from '../../../terminal/output.ts';
@@ -53,7 +55,9 @@ export function announce(
   else if (hasCapacity(plan)) output.say(`capacity  ${describeCapacity(plan)}`);
   if (!plan.isLoadOnly) output.say(`run       ${describeLength(plan)}`);
   if (plan.events?.length) output.say(`timeline  ${describeTimeline(plan)}`);
-  const drawn = plan.events?.filter(({ isDrawn }) => isDrawn) ?? [];
+  // The faults of connections are omitted, because only the run shows whether the module has any.
+  const drawn =
+    plan.events?.filter(({ isDrawn, fault }) => isDrawn && !isSimulatedFault(fault!)) ?? [];
   for (const [index, { atSeconds, command }] of drawn.entries())
     output.say(`${index === 0 ? 'chaos' : '     '}     ${atSeconds}s ${command}`);
   const place = usesAllZones(plan, config) && !variesCluster(plan) ? ', in every zone' : '';

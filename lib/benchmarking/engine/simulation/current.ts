@@ -1,6 +1,7 @@
 /** The simulation that this process is running. It is separate, so that other runs do not load the simulator. */
 import type { Timing } from '../../../core/base/time.ts';
 import type { Cluster, ClusterOptions } from '../../../index.ts';
+import type { ApplicationIo } from './network/application-io.ts';
 
 /** See `simulation.ts`. */
 interface RunningSimulation {
@@ -10,9 +11,13 @@ interface RunningSimulation {
   /** The instance of a workload module whose code is running, if any. */
   readonly instance: string | null;
   readonly process: object;
+  /** The sockets and services of a workload module. It is `null` without one. */
+  readonly io: ApplicationIo | null;
   onRealIo: () => void;
   onMisuse: (error: Error) => void;
   withHostedCluster<T>(options: ClusterOptions, work: (cluster: Cluster) => Promise<T>): Promise<T>;
+  /** Call this before a workload module is imported. */
+  admitModule(): void;
   begin(): Promise<void>;
   /** Runs code that has interrupted an instance, and needs the real `process`. */
   outsideInstances(work: () => void): void;

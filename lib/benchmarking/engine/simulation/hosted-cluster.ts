@@ -7,8 +7,8 @@ import { hostTime } from '../../../../workers/system/host-time.ts';
 import { preciseWallMsOf } from '../../../core/base/time.ts';
 import { resolveConfig } from '../../../core/config/resolve-config.ts';
 import { type Cluster, type ClusterOptions, RingletError } from '../../../index.ts';
-import type { Fault } from '../../../scenarios/fault.ts';
-import { HOST, type NamedFault } from '../../../scenarios/processes.ts';
+import { type Fault, HOST } from '../../../scenarios/fault.ts';
+import type { NamedFault } from '../../../scenarios/processes.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import type { VirtualMachine } from '../../../virtual-host/virtual-machine.ts';
 import { VirtualProcess } from '../../../virtual-host/virtual-process.ts';
@@ -105,7 +105,8 @@ export class HostedCluster {
     if (fault.type === 'freeze') this.process.pause();
     else if (fault.type === 'thaw') this.process.resume();
     else this.process.kill();
-    if (fault.type !== 'restart') return;
+    if (fault.type === 'power-loss') this.machine.losePower();
+    else if (fault.type !== 'restart') return;
     await this.startHost();
     // This waits until the benchmark's client has reconnected, and so knows which nodes are up.
     await this.cluster.network.faults();

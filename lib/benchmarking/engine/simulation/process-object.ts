@@ -5,7 +5,7 @@
  */
 import { EventEmitter } from 'node:events';
 import { constants } from 'node:os';
-import { Replacements } from '../../../virtual-host/replacements.ts';
+import { Replacements } from '../../../virtual-host/node-api/replacements.ts';
 import { misuseError, ProcessExit, simulation } from './current.ts';
 import { InstanceProcess } from './instance-process.ts';
 

@@ -90,6 +90,7 @@ export class SimulatedInstances implements Instances {
 
   async ready(): Promise<void> {
     this.attemptsLeft = ATTEMPT_COUNT_MAX;
+    for (const { process } of this.slots.values()) process.setTrigger('reset', undefined);
     await Promise.all(this.starting);
     this.options.supervisor.throwIfFailed();
   }
@@ -104,7 +105,7 @@ export class SimulatedInstances implements Instances {
     for (const slot of this.slots.values()) this.kill(slot);
   }
 
-  /** Returns at once. Any later event but `skew` cancels a fault that is still waiting for its call. */
+  /** Returns at once. Any later event but `skew` and `reset` cancels a fault that is still waiting for its call. */
   apply(fault: NamedFault, name: string, onStrike: () => void): void {
     const slot = this.slots.get(name)!;
     const strike = (): void => {
@@ -113,10 +114,15 @@ export class SimulatedInstances implements Instances {
       else if (fault.type === 'restart') this.restart(slot);
       else if (fault.type === 'freeze') slot.process.pause();
       else if (fault.type === 'thaw') slot.process.resume();
+      else if (fault.type === 'reset') simulation!.io!.network.reset(slot.process);
       else if (fault.type === 'skew') slot.process.skewMs = fault.ms;
     };
     const trigger = 'trigger' in fault ? fault.trigger : undefined;
-    if (fault.type !== 'skew') slot.process.setTrigger(trigger && { ...trigger, strike });
+    if (fault.type !== 'skew')
+      slot.process.setTrigger(
+        fault.type === 'reset' ? 'reset' : 'stop',
+        trigger && { ...trigger, strike },
+      );
     if (trigger === undefined) strike();
   }
 

@@ -8,6 +8,7 @@ import { setSimulation } from './current.ts';
 import { HostedCluster } from './hosted-cluster.ts';
 import { hostedClusters } from './hosted-clusters.ts';
 import { InstanceProcess } from './instance-process.ts';
+import { ApplicationIo } from './network/application-io.ts';
 import { replaceProcessObject } from './process-object.ts';
 
 const REAL_IO_MS = 250;
@@ -19,9 +20,12 @@ export class Simulation {
   onRealIo: () => void = () => {};
   /** Called when a module does something that a simulation does not support. */
   onMisuse: (error: Error) => void = () => {};
+  io: ApplicationIo | null = null;
   private readonly machine: VirtualMachine;
+  private readonly seed: number;
 
   constructor(seed: number) {
+    this.seed = seed;
     this.machine = new VirtualMachine({ seed, onRealIo: () => this.onRealIo() });
   }
 
@@ -63,6 +67,10 @@ export class Simulation {
     }
   }
 
+  admitModule(): void {
+    this.io ??= new ApplicationIo(this.machine, this.seed, (error) => this.onMisuse(error));
+  }
+
   /** Resolves in the first task. From then on, only {@link hold} may wait for real I/O. */
   async begin(): Promise<void> {
     await this.hold(loadInlineHost());
@@ -93,7 +101,9 @@ export class Simulation {
     );
     setSimulation(this);
     try {
-      return await this.machine.run(() => work(follower.signal));
+      return await this.machine.run(() =>
+        work(follower.signal).finally(() => this.io?.[Symbol.dispose]()),
+      );
     } finally {
       setSimulation(null);
     }

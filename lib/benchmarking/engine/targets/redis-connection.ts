@@ -171,9 +171,9 @@ export class RedisConnection {
 }
 
 /**
- * Parses the reply that starts at `start`.
+ * Parses the reply that starts at `start`. The types of RESP3 become their counterparts in RESP2.
  * @returns the reply and the offset after it, or `null` if the reply is incomplete
- * @throws {Error} if the bytes are not RESP2
+ * @throws {Error} if the bytes are not RESP
  */
 export function parseReply(
   bytes: Buffer,
@@ -187,21 +187,22 @@ export function parseReply(
   const type = String.fromCharCode(bytes[start]!);
   const line = bytes.toString('utf8', start + 1, lineEnd);
   let end = lineEnd + 2;
-  if (type === '+') return { reply: line, end };
+  if ('+,#('.includes(type)) return { reply: line, end };
+  if (type === '_') return { reply: null, end };
   if (type === '-') {
     const message = line.replace(/\p{Cc}+/gu, ' ');
     return { reply: new StoreError(/^[A-Z]+/.exec(message)?.[0] ?? 'ERR', message), end };
   }
   const number = Number(line);
-  if (!':$*'.includes(type) || !Number.isInteger(number)) throw new Error('This is not RESP2.');
+  if (!':$=*~>%'.includes(type) || !Number.isInteger(number)) throw new Error('This is not RESP.');
   if (type === ':') return { reply: number, end };
   if (number < 0) return { reply: null, end };
-  if (type === '$') {
+  if (type === '$' || type === '=') {
     if (bytes.length < end + number + 2) return null;
     return { reply: bytes.subarray(end, end + number), end: end + number + 2 };
   }
   const items: RedisReply[] = [];
-  while (items.length < number) {
+  while (items.length < (type === '%' ? 2 * number : number)) {
     const item = parseReply(bytes, end);
     if (item === null) return null;
     items.push(item.reply);

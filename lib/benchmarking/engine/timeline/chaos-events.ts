@@ -1,13 +1,20 @@
 /** Expands the `chaos` events of a timeline into ordinary ones, once the nodes and the seed are known. */
 import type { Cluster } from '../../../index.ts';
 import { CHAOS_SECONDS, drawChaos } from '../../../scenarios/chaos.ts';
-import { isOfNetwork, victimsOf } from '../../../scenarios/fault.ts';
+import {
+  type Fault,
+  HOST,
+  isOfNetwork,
+  isSimulatedFault,
+  victimsOf,
+} from '../../../scenarios/fault.ts';
 import { faultAt } from '../../../scenarios/player.ts';
-import { HOST, splitFault } from '../../../scenarios/processes.ts';
+import { splitFault } from '../../../scenarios/processes.ts';
 import { splitNames, topologyOf } from '../../../scenarios/topology.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { round } from '../../../terminal/output.ts';
 import { type BenchPlan, commandsOf } from '../plan.ts';
+import { simulation } from '../simulation/current.ts';
 import { eventError, type TimelineEvent } from './events.ts';
 
 /** The ring changes whose first argument names the nodes that they move. */
@@ -19,7 +26,7 @@ const NODE_COMMANDS = /^(pause|resume|leave|replace|remove|rack)$/;
  * @throws {InputError} if two chaos events overlap, or the cluster cannot have their faults
  */
 export function withDrawnEvents(
-  { events, workload, sides, isSimulated }: BenchPlan,
+  { events, workload, sides, isSimulated, module }: BenchPlan,
   cluster: Cluster,
   hasOwnLength: boolean,
 ): readonly TimelineEvent[] | null {
@@ -35,18 +42,24 @@ export function withDrawnEvents(
   const instances = (sides[0]!.module?.instances ?? []).filter(
     (name) => isSimulated && sides.every(({ module }) => module!.instances.includes(name)),
   );
+  const needsHost = (fault: Fault): boolean =>
+    !isSimulatedFault(fault) && splitFault(fault, topology.names).ofCluster !== null;
   // No command can reach the nodes while the host is down.
   const isHostFree =
-    instances.length > 0 &&
-    commandsOf({ events }).every(
-      ({ fault }) => fault && !splitFault(fault, topology.names).ofCluster,
-    );
+    instances.length > 0 && commandsOf({ events }).every(({ fault }) => fault && !needsHost(fault));
   const processes = [...instances, ...(isHostFree ? [HOST] : [])].filter(
     (name) => !reserved.includes(name),
   );
   // The user's own events stop the host, so the nodes and the network get no drawn faults.
   const isHostReserved = instances.length > 0 && reserved.includes(HOST);
-  const target = { config: cluster.config, topology, reserved, isNetworkReserved, processes };
+  const target = {
+    config: cluster.config,
+    topology,
+    reserved,
+    isNetworkReserved,
+    processes,
+    isApplication: isSimulated && module !== null,
+  };
   let endSeconds = 0;
   const drawn = events.flatMap(({ chaos, atSeconds, origin }, index) => {
     if (chaos === undefined) return [];
@@ -64,7 +77,7 @@ export function withDrawnEvents(
         );
       endSeconds = atSeconds + seconds;
       return drawChaos({ ...chaos, seconds, seed }, target)
-        .filter(({ fault }) => !isHostReserved || !splitFault(fault, topology.names).ofCluster)
+        .filter(({ fault }) => !isHostReserved || !needsHost(fault))
         .map((one) => ({
           ...faultAt(round(atSeconds + one.atSeconds, 3), one.fault),
           origin,
@@ -75,4 +88,13 @@ export function withDrawnEvents(
     }
   });
   return [...events, ...drawn].sort((a, b) => a.atSeconds - b.atSeconds);
+}
+
+/** Omits the drawn faults of what a module has not used by the time that each of its operations has run once. */
+export function withoutUnusedFaults({ events }: BenchPlan): BenchPlan['events'] {
+  const unused = [
+    ...(simulation?.io?.network.isUsed ? [] : ['reset']),
+    ...(simulation?.io?.services.isStarted ? [] : ['server-faults']),
+  ];
+  return events?.filter(({ isDrawn, name }) => !isDrawn || !unused.includes(name)) ?? null;
 }

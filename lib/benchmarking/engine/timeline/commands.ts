@@ -3,10 +3,17 @@ import type { Cluster } from '../../../index.ts';
 import { replTargetOf } from '../../../local-cluster/repl/cluster-target.ts';
 import { createRepl, type Repl } from '../../../local-cluster/repl/repl.ts';
 import { applyFault } from '../../../scenarios/apply-fault.ts';
-import { type Fault, formatFault, victimsOf } from '../../../scenarios/fault.ts';
-import { HOST, splitFault } from '../../../scenarios/processes.ts';
+import {
+  type Fault,
+  formatFault,
+  HOST,
+  isSimulatedFault,
+  victimsOf,
+} from '../../../scenarios/fault.ts';
+import { splitFault } from '../../../scenarios/processes.ts';
 import { placedNodesOf, topologyOf } from '../../../scenarios/topology.ts';
 import type { Session } from '../run/session.ts';
+import { simulation } from '../simulation/current.ts';
 import { hostedClusters } from '../simulation/hosted-clusters.ts';
 import { storeOf } from '../targets/store.ts';
 import { ClusterState, isRingChange, selectedIdsOf } from './cluster-state.ts';
@@ -18,7 +25,10 @@ export class Commands {
   private readonly session: Session;
   private readonly repl: Repl;
   private readonly state: ClusterState;
-  private readonly processUndos = (): Fault[] => hostedClusters.get(this.cluster)?.undos() ?? [];
+  private readonly processUndos = (): Fault[] => [
+    ...(simulation?.io?.undos() ?? []),
+    ...(hostedClusters.get(this.cluster)?.undos() ?? []),
+  ];
   private lastChangeMs = Number.NEGATIVE_INFINITY;
 
   constructor(session: Session, cluster: Cluster) {
@@ -51,10 +61,12 @@ export class Commands {
     this.lastChangeMs = performance.now();
     if (ofProcesses !== null) {
       await hostedClusters.get(cluster)!.apply(ofProcesses, fault);
-      const hasStopped = fault.type === 'kill' || fault.type === 'restart';
+      const hasStopped = ['kill', 'restart', 'power-loss'].includes(fault.type);
       if (hasStopped && ofProcesses.names.includes(HOST)) state.faults.clear();
     }
     if (ofCluster === null) return;
+    if (isSimulatedFault(ofCluster))
+      return simulation!.io!.inject(ofCluster, topology.select(victimsOf(ofCluster)));
     await applyFault(ofCluster, cluster);
     state.faults.add(ofCluster, topology.select(victimsOf(ofCluster)));
   }

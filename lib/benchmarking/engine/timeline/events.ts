@@ -6,7 +6,13 @@ import { messageOf, quote } from '../../../core/errors.ts';
 import { type ParsedCommand, withoutComment } from '../../../local-cluster/repl/parse.ts';
 import { parseCommand } from '../../../local-cluster/repl/repl.ts';
 import { CHAOS_SECONDS, type ChaosRequest, parseChaos } from '../../../scenarios/chaos.ts';
-import { type Fault, parseFault } from '../../../scenarios/fault.ts';
+import {
+  type Fault,
+  parseFault,
+  parseSimulatedFault,
+  SIMULATED_TYPES,
+} from '../../../scenarios/fault.ts';
+import { faultAt } from '../../../scenarios/player.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { readText, type TextFormat } from '../../../terminal/input/text-input.ts';
 import { formatCount } from '../../../terminal/output.ts';
@@ -40,6 +46,7 @@ const COMMAND_NAMES: readonly string[] = [
   ...['partition', 'isolate', 'link', 'heal', 'quorum'],
   ...['join', 'leave', 'replace', 'remove', 'weight', 'rack', 'plan', 'commit'],
   ...['pause', 'resume', 'cancel', 'repair', 'backup', 'rate', 'chaos'],
+  ...SIMULATED_TYPES,
 ];
 
 const FORMAT: TextFormat = {
@@ -119,6 +126,8 @@ export function parseEvent(text: string, origin: string): TimelineEvent {
         rate: parseRate(command),
       };
     }
+    const simulated = parseSimulatedFault(command);
+    if (simulated !== undefined) return { ...faultAt(atSeconds, simulated), origin };
     const parsed = parseWithTrigger(command);
     const event = {
       ...parsed,

@@ -14,6 +14,7 @@ import type { Measurement } from '../run/measurement.ts';
 import type { Phase } from '../run/phase-load.ts';
 import type { Session } from '../run/session.ts';
 import { StoreError } from '../targets/store.ts';
+import { withoutUnusedFaults } from './chaos-events.ts';
 import { Commands } from './commands.ts';
 import type { TimelineEvent } from './events.ts';
 import { PhaseRecorder, type TimelinePhase } from './phases.ts';
@@ -81,6 +82,7 @@ export class Timeline {
   /** @param onRow Receives the cells of each second when it ends. */
   constructor(session: Session, onRow: (cells: readonly string[]) => void = () => {}) {
     const { plan } = session;
+    plan.events = withoutUnusedFaults(plan);
     const durationSeconds = plan.workload.secondsMax!;
     this.session = session;
     this.isPatient = hasOwnHost(plan);

@@ -2,6 +2,7 @@
 
 import { resolveCommand } from '../../../../workers/internal.ts';
 import type { ActorAddress } from '../../../core/base/address.ts';
+import { suggestion } from '../../../core/base/suggestion.ts';
 import { checkDiskDelay } from '../../../core/config/disk-delay.ts';
 import type { Durability } from '../../../core/config/durability.ts';
 import { zoneChangeProblems } from '../../../core/config/zones.ts';
@@ -11,11 +12,18 @@ import { replTargetOf } from '../../../local-cluster/repl/cluster-target.ts';
 import type { ReplTarget } from '../../../local-cluster/repl/command.ts';
 import { createRepl, type Repl } from '../../../local-cluster/repl/repl.ts';
 import { ActiveFaults } from '../../../scenarios/active-faults.ts';
-import type { Fault } from '../../../scenarios/fault.ts';
-import { checkProcessFault, HOST, splitFault } from '../../../scenarios/processes.ts';
+import {
+  type Fault,
+  HOST,
+  isSimulatedFault,
+  type SimulatedFault,
+} from '../../../scenarios/fault.ts';
+import { checkProcessFault, splitFault } from '../../../scenarios/processes.ts';
 import { placedNodesOf, type Topology, topologyOf } from '../../../scenarios/topology.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { checkLocalPath } from '../../../terminal/local-paths.ts';
+import { drawnFaults } from '../../../testing/serve/fault-options.ts';
+import { checkFaults } from '../../../testing/serve/faults.ts';
 import { varies } from '../comparison/compared-settings.ts';
 import { type BenchPlan, commandsOf } from '../plan.ts';
 import { ClusterState, isRingChange, newIdsOf, selectedIdsOf } from './cluster-state.ts';
@@ -53,6 +61,10 @@ function checkProcessEvents(plan: BenchPlan, cluster: Cluster): TimelineEvent[] 
     const { fault, origin } = event;
     const { ofProcesses = null, ofCluster } = fault ? splitFault(fault, names) : {};
     try {
+      if (fault && isSimulatedFault(fault) && !(plan.isSimulated && plan.module !== null))
+        throw new InputError(
+          `\`${fault.type}\` needs a simulated module. Add --simulated and --workload, or use \`ringlet sim --workload\`.`,
+        );
       if (ofProcesses)
         checkProcessFault(ofProcesses, plan.module?.instances ?? [], plan.isSimulated);
       const isOfHost = ofProcesses?.names.includes(HOST) === true;
@@ -60,8 +72,10 @@ function checkProcessEvents(plan: BenchPlan, cluster: Cluster): TimelineEvent[] 
         throw new InputError(
           'Only the fault of an instance can wait for a call, as in "kill app-1 after call 2".',
         );
-      if (isOfHost) host.add(fault!, [HOST]);
+      if (fault?.type === 'power-loss') host.clear();
+      else if (isOfHost) host.add(fault!, [HOST]);
       if (ofCluster === null) return [];
+      if (ofCluster && isSimulatedFault(ofCluster)) return checkSimulatedFault(ofCluster, cluster);
       if (host.down.size + host.frozen.size > 0)
         throw new InputError(
           'The event needs the host, which is not running at that time. Add an earlier `restart host` or `thaw host`.',
@@ -71,6 +85,26 @@ function checkProcessEvents(plan: BenchPlan, cluster: Cluster): TimelineEvent[] 
       throw eventError(varies(plan, 'workload') ? `${origin} with ${plan.name}` : origin, error);
     }
   });
+}
+
+/** Returns no events, because these faults do not change what the cluster's commands can do. */
+function checkSimulatedFault(fault: SimulatedFault, cluster: Cluster): [] {
+  if (fault.type === 'reset' && fault.names.length > 0)
+    throw new InputError('`reset` applies to an instance, or without a name to all connections.');
+  if (fault.type === 'full-disk') {
+    topologyOf(cluster).select(fault.names);
+    if (cluster.config.durability === 'memory')
+      throw new InputError('A cluster with durability "memory" has no disks.');
+  }
+  if (fault.type !== 'server-faults') return [];
+  const names: readonly string[] = [...drawnFaults, 'indexLagMs'];
+  const unknown = Object.keys(fault.settings).find((name) => !names.includes(name));
+  if (unknown !== undefined)
+    throw new InputError(
+      `The servers have no fault "${unknown}". ${suggestion(unknown, names) || `Use ${names.join(', ')}.`}`,
+    );
+  checkFaults(fault.settings);
+  return [];
 }
 
 /** @throws {InputError} if an event names an unknown node, has invalid settings, or cannot succeed */

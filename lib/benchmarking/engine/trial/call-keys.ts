@@ -9,7 +9,7 @@ import { Bucket, Counters } from '../../../index.ts';
 import { resultOf, shown } from './value-text.ts';
 
 export interface Collection {
-  readonly kind: 'map' | 'bucket' | 'queue';
+  readonly kind: 'map' | 'bucket' | 'queue' | 'redis' | 'table' | 'http';
   readonly name: string;
 }
 

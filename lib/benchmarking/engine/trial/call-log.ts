@@ -4,11 +4,18 @@ import { types } from 'node:util';
 import { hostTime } from '../../../../workers/system/host-time.ts';
 import { preciseWallMsOf } from '../../../core/base/time.ts';
 import { isRingletError, messageOf } from '../../../core/errors.ts';
-import type { CallObserver, Calls, OperationObserver } from '../module/calls.ts';
+import {
+  type CallObserver,
+  type Calls,
+  currentCalls,
+  type OperationObserver,
+} from '../module/calls.ts';
 import { ringletErrorIn } from '../module/completion.ts';
 import type { WorkloadSource } from '../module/source.ts';
 import { simulation } from '../simulation/current.ts';
+import type { RequestObserver } from '../simulation/network/request-tap.ts';
 import { type Collection, collectionOf, followKeys, itemKeyOf, type Touched } from './call-keys.ts';
+import { outcomeOf, RequestCalls } from './request-calls.ts';
 import { resultOf, shown } from './value-text.ts';
 
 /** One execution of an operation, or one attempt of a job. */
@@ -37,7 +44,10 @@ export interface ModuleCall extends Touched {
   readonly instance: string | null;
   /** The file and the line, as in `app.mts:14`. */
   readonly position: string;
-  /** The name of the method, or `attempt` for a run of a job's handler. */
+  /**
+   * The name of the method, or `attempt` for a run of a job's handler. A request has the name of the closest
+   * method of a map, or `request` if a process has sent it to itself.
+   */
   readonly method: string;
   readonly target: Collection & { readonly key: unknown };
   /** The collection and the first argument, as in `accounts 'ann'`. */
@@ -51,6 +61,8 @@ export interface ModuleCall extends Touched {
   readonly startRank: number;
   endRank: number;
   result: string;
+  /** The time to live that a Redis command has set. */
+  readonly ttlMs?: number;
   /** How often the call has run a function among its arguments. */
   callbackCount: number;
   /** The skew of the instance's clock if the call has passed or stored a reading of that clock, and otherwise 0. */
@@ -71,6 +83,7 @@ export class CallLog {
   private readonly source: WorkloadSource;
   private readonly executions = new Map<Calls, Execution>();
   private readonly attempt = new AsyncLocalStorage<Execution>();
+  private readonly requests = new RequestCalls();
   private attemptCount = 0;
   private rank = 0;
 
@@ -133,6 +146,28 @@ export class CallLog {
       onReturned(returned);
       this.endWith(call, returned);
     };
+  };
+
+  readonly observeRequest: RequestObserver = (request, origin, isOwn) => {
+    const { touches, ...described } = this.requests.describe(request, isOwn);
+    const position = this.source.positionOf(origin.errorOf('')).replace(' at ', '');
+    const calls = origin.runInAsyncScope(currentCalls);
+    const operation =
+      origin.runInAsyncScope(() => this.attempt.getStore()) ??
+      (calls && this.executions.get(calls)) ??
+      null;
+    // A Redis client sends its queued commands when it has connected, in the async context of that connection.
+    const isQueued = position === '' && 'command' in request;
+    const isResent = ({ text, instance, error }: ModuleCall): boolean =>
+      text === described.text && instance === simulation!.instance && error?.isUnknown === true;
+    const first = isQueued ? this.calls.findLast(isResent) : { operation, position };
+    const call = this.begin({
+      ...described,
+      operation: first?.operation ?? null,
+      position: first?.position ?? '',
+    });
+    call.touches.push(...touches);
+    return (reply) => this.end(call, outcomeOf(reply));
   };
 
   private createExecution(name: string, number: number): Execution {

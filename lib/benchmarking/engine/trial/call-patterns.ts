@@ -33,9 +33,22 @@ const WRITES = [
   'batch',
 ];
 
+const LOST_UPDATE_ADVICE: Partial<Record<ModuleCall['target']['kind'], string>> = {
+  map: 'A transaction or update() would have seen that write.',
+  bucket: 'A bucket cannot prevent that between processes, even with update(), so use a map.',
+  redis: 'An atomic command, a script or WATCH would have seen that write.',
+  table: 'A ConditionExpression would have seen that write.',
+};
+
+/** True for a call that contains other calls: a run of a job's handler, or a request of a process to itself. */
+export const isEnclosing = ({ method }: ModuleCall): boolean =>
+  method === 'attempt' || method === 'request';
+
 export const isWrite = ({ method }: ModuleCall): boolean => WRITES.includes(method);
 export const hasWritten = (call: ModuleCall): boolean =>
-  isWrite(call) && (call.error?.isUnknown ?? call.result !== 'false');
+  isWrite(call) &&
+  (call.error?.isUnknown ??
+    call.result !== (call.method === 'add' && call.target.kind === 'redis' ? 'null' : 'false'));
 const at = ({ position }: ModuleCall): string => position && ` at ${position}`;
 
 /** Returns a phrase such as `deposit #12`, or `deposit #12 on app-1`. */
@@ -131,7 +144,8 @@ function lostUpdate(
   read: ModuleCall | undefined,
   others: readonly ModuleCall[],
 ): Observation | null {
-  const isUnconditional = call.method === 'set' && !call.text.includes('ifVersion');
+  const isUnconditional =
+    call.method === 'set' && !call.text.includes('ifVersion') && call.result !== "'QUEUED'";
   if (!isUnconditional || !hasWritten(call) || !READS.includes(read?.method ?? '') || read!.error)
     return null;
   const other = others.findLast(({ endRank }) => endRank > read!.endRank && endRank < call.endRank);
@@ -139,11 +153,7 @@ function lostUpdate(
   // A write that overlaps the read or the overwrite can have been applied on either side of it.
   const isCertain =
     other.error === null && read!.endRank < other.startRank && other.startRank < call.startRank;
-  const advice =
-    call.target.kind === 'map'
-      ? 'A transaction or update() would have seen that write.'
-      : 'A bucket cannot prevent that between processes, even with update(), so use a map.';
-  const text = `${callerOf(call)} read ${call.subject}${at(read!)} and overwrote it${at(call)}, but ${callerOf(other)} ${isCertain ? 'wrote' : 'can have written'} it in between. ${advice}`;
+  const text = `${callerOf(call)} read ${call.subject}${at(read!)} and overwrote it${at(call)}, but ${callerOf(other)} ${isCertain ? 'wrote' : 'can have written'} it in between. ${LOST_UPDATE_ADVICE[call.target.kind]}`;
   return { atMs: call.startMs, text, calls: [read!, other, call] };
 }
 

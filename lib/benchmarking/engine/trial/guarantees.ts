@@ -54,12 +54,15 @@ export function observeCluster(cluster: Cluster, log: RequestLog): ReadChecker {
   return checker;
 }
 
-/** Resolves to the first guarantee that is broken, or to `null`. Call it once the replicas have converged. */
+/**
+ * Resolves to the first guarantee that is broken, or to `null`. Call it once the replicas have converged.
+ * @param reads It is `null` if the run may have lost acknowledged writes.
+ */
 export async function brokenGuaranteeOf(
   cluster: Cluster,
   history: RequestHistory,
   events: readonly TimedEvent[],
-  reads: ReadChecker,
+  reads: ReadChecker | null,
 ): Promise<string | null> {
   for (const event of events) {
     if (event.type === 'down' && !EXPECTED_STOPS.includes(event.reason))
@@ -68,7 +71,7 @@ export async function brokenGuaranteeOf(
   // The user has asked for faults that may destroy acknowledged writes.
   const isLossy = ({ type, ...rest }: TimedEvent): boolean =>
     type === 'wipe' || ('reason' in rest && rest.reason === 'removed');
-  if (events.some(isLossy)) return null;
+  if (reads === null || events.some(isLossy)) return null;
   if (reads.problem !== null) return reads.problem;
   const host = hostOf(cluster);
   const nodes = host.nodes.filter(({ address }) => host.isUp(address));

@@ -2,7 +2,14 @@
 import { type Fault, undoOf, victimsOf } from '../../../scenarios/fault.ts';
 import { formatSeconds } from '../../../sim/internal.ts';
 import type { Execution, ModuleCall } from './call-log.ts';
-import { callerOf, hasWritten, isWrite, type Observation, withPosition } from './call-patterns.ts';
+import {
+  callerOf,
+  hasWritten,
+  isEnclosing,
+  isWrite,
+  type Observation,
+  withPosition,
+} from './call-patterns.ts';
 
 /** An event of the timeline, at the time when it took effect. */
 export interface PlayedEvent {
@@ -133,12 +140,12 @@ function triggerOf(
   )?.startMs;
   const fromMs = (when === 'before' ? struckMs - TOLERANCE_MS : killedMs) ?? 0;
   const [call, other] = calls.filter(
-    ({ instance, method, startMs, endMs }) =>
-      instance === victim &&
-      method !== 'attempt' &&
-      startMs > fromMs &&
-      startMs <= struckMs + TOLERANCE_MS &&
-      endMs > struckMs + TOLERANCE_MS,
+    (one) =>
+      one.instance === victim &&
+      !isEnclosing(one) &&
+      one.startMs > fromMs &&
+      one.startMs <= struckMs + TOLERANCE_MS &&
+      one.endMs > struckMs + TOLERANCE_MS,
   );
   return call === undefined || other !== undefined ? null : { call, when };
 }
@@ -150,7 +157,7 @@ function interruptionOf(
   runStartMs: number,
 ): Interruption {
   const atMs = period.startMs + TOLERANCE_MS;
-  const steps = own.filter(({ method }) => method !== 'attempt');
+  const steps = own.filter((call) => !isEnclosing(call));
   const during = own.filter(({ startMs, endMs }) => startMs <= atMs && endMs > atMs);
   const [unsent, finished] = (['before', 'after'] as const).map((when) =>
     steps.find((call) => trigger?.when === when && trigger.call === call),

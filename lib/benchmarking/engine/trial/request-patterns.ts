@@ -46,6 +46,7 @@ export class RequestPatterns {
 
   /** Returns the time at which the value that a call has written expires. */
   expiryOf(call: ModuleCall): number {
+    if (call.ttlMs !== undefined) return call.startMs + call.ttlMs;
     // The removal of a map item is a value that expires at once.
     const [expiresMs = Number.POSITIVE_INFINITY] = this.requestsOf(call)
       .filter((one) => one.type === 'write' && isDuring(one, call))
@@ -113,7 +114,7 @@ function isDuring({ startMs }: PastRequest, call: ModuleCall): boolean {
 }
 
 function keyOf(cluster: Cluster, { target }: ModuleCall): RecordKey | null {
-  if (target.kind === 'queue') return null;
+  if (target.kind !== 'map' && target.kind !== 'bucket') return null;
   try {
     return recordKeyOf(cluster, target as InspectedKey);
   } catch {

@@ -55,7 +55,12 @@ export function storyOf(evidence: Evidence, log: OperationLog, problem: string):
   ].sort((a, b) => a.atMs - b.atMs);
   const focus = focusOf(problem, failedOperation, calls, interruptions, patterns);
   const keys = focus?.keys ?? [];
-  const followed = focus === null ? calls : calls.filter((call) => uses(call, keys));
+  const users = new Set(calls.filter((call) => uses(call, keys)).map(({ operation }) => operation));
+  // An HTTP request has no key, so it is followed with the other calls of its operation.
+  const isFollowed = (call: ModuleCall): boolean =>
+    uses(call, keys) ||
+    (call.target.kind === 'http' && call.operation !== null && users.has(call.operation));
+  const followed = focus === null ? calls : calls.filter(isFollowed);
   const observations = observationsOf(interruptions, patterns, focus);
   // A shrunk run ends soon after its bug, so the later calls take precedence.
   const notable = new Set([

@@ -33,6 +33,13 @@ export class Replacements {
     this.define(owner, name, { value, writable: true });
   }
 
+  /** Calls the setter of a property. */
+  assign(owner: object, name: PropertyKey, value: unknown): void {
+    const real: unknown = Reflect.get(owner, name);
+    this.undos.push(() => Reflect.set(owner, name, real));
+    Reflect.set(owner, name, value);
+  }
+
   /** Replaces a property, which keeps its real value whenever `virtual` returns `null`. */
   value(owner: object, name: string, virtual: () => unknown): void {
     const real: unknown = Reflect.get(owner, name);

@@ -1,6 +1,6 @@
 /** Makes the random numbers of Node.js follow a seed. The real function runs first, to check the arguments. */
 import crypto from 'node:crypto';
-import type { Prng } from '../core/base/prng.ts';
+import type { Prng } from '../../core/base/prng.ts';
 import type { AnyFunction, Around, Replacements } from './replacements.ts';
 
 export function replaceRandomness(replacements: Replacements, random: Prng): void {

@@ -1,7 +1,8 @@
 /** Makes the clocks of Node.js virtual. Each process has its own origin and its own skew. */
+
+import { type VirtualLoop, WALL_START_MS } from '../virtual-loop.ts';
+import type { VirtualProcess } from '../virtual-process.ts';
 import type { AnyFunction, Replacements } from './replacements.ts';
-import { type VirtualLoop, WALL_START_MS } from './virtual-loop.ts';
-import type { VirtualProcess } from './virtual-process.ts';
 
 export function replaceClocksOfNode(
   replacements: Replacements,

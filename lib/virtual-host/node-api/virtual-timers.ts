@@ -1,9 +1,9 @@
 /** Makes the timers of Node.js virtual. Invalid arguments go to the real function, which rejects them. */
 import timers from 'node:timers';
 import timerPromises from 'node:timers/promises';
-import { ITERATION_MS } from './costs.ts';
+import { ITERATION_MS } from '../costs.ts';
+import { FIRST_TIMER_ID, type VirtualLoop, VirtualTimer } from '../virtual-loop.ts';
 import type { AnyFunction, Around, Replacements } from './replacements.ts';
-import { FIRST_TIMER_ID, type VirtualLoop, VirtualTimer } from './virtual-loop.ts';
 
 /** Node.js replaces any delay outside this range with its minimum. */
 const DELAY_MS = { min: 1, max: 2 ** 31 - 1 } as const;

@@ -1,0 +1,24 @@
+/** Recognizes the errors with which clients report a broken connection, a timeout, or an outage of DynamoDB or Redis. */
+import { codeOf } from '../../../../core/errors.ts';
+import {
+  isTransientServiceError,
+  type ServiceError,
+} from '../../../../embedding/dynamodb-maps/table-errors.ts';
+
+const CODES = /^(ECONN(RESET|REFUSED|ABORTED)|EPIPE|ETIMEDOUT|UND_ERR_(SOCKET|\w+_TIMEOUT))$/;
+
+/** The names of the error classes of Node.js, the AWS SDK, ioredis and node-redis. */
+const NAMES = /TimeoutError$|^(MaxRetriesPerRequest|SocketClosedUnexpectedly|ClientOffline)Error$/;
+
+/** The error replies of the Redis server during an outage, and the messages of ioredis. */
+const MESSAGES =
+  /^(TRYAGAIN|UNCERTAIN) |^(Connection is closed|Command timed out|Command aborted due to connection close|Stream isn't writeable)/;
+
+export function isOfFault(error: ServiceError): boolean {
+  if (error.$metadata?.httpStatusCode !== undefined) return isTransientServiceError(error);
+  return (
+    CODES.test(codeOf(error) ?? '') ||
+    [error.name, error.constructor.name].some((name) => NAMES.test(name)) ||
+    MESSAGES.test(error.message)
+  );
+}
