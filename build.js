@@ -363,7 +363,9 @@ async function buildPage() {
 function buildExamples() {
   // These examples import nothing from this project, and ship unchanged.
   for (const name of ['shop', 'limits']) fs.rmSync(`dist/examples/${name}`, { recursive: true });
-  for (const source of fs.globSync(['*.ts', 'blog/*.ts'], { cwd: 'examples' })) {
+  for (const source of fs.globSync(['*.ts', '{blog,invoices,payments}/*.ts'], {
+    cwd: 'examples',
+  })) {
     const name = source.replaceAll('\\', '/').replace(/\.ts$/, '');
     const program = `dist/examples/${name}.js`;
     for (const file of [`examples/${name}.ts`, program]) {

@@ -1,5 +1,5 @@
 /** Searches `server.ts` for a duplicate invoice number: `npx ringlet sim --workload workload.ts`. */
-import { defineWorkload } from 'ringlet/bench';
+import { defineWorkload } from '../../lib/benchmarking/define-workload.ts'; // In your application, import from 'ringlet/bench'.
 
 export default defineWorkload({
   instances: 2,

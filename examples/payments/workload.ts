@@ -1,6 +1,6 @@
 /** Searches `server.ts` for an order that is charged twice: `npx ringlet sim --workload workload.ts`. */
 import { CreateTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb';
-import { defineWorkload } from 'ringlet/bench';
+import { defineWorkload } from '../../lib/benchmarking/define-workload.ts'; // In your application, import from 'ringlet/bench'.
 
 export default defineWorkload({
   instances: 2,
@@ -27,7 +27,8 @@ export default defineWorkload({
         });
         if (!response.ok) return;
         const { charged } = (await response.json()) as { charged: number };
-        if (charged !== 500) throw new Error(`Order ${id} was charged ${charged} cents instead of 500`);
+        if (charged !== 500)
+          throw new Error(`Order ${id} was charged ${charged} cents instead of 500`);
       },
     },
   },

@@ -42,7 +42,7 @@ export interface StartContext<State> extends WorkloadContext<State> {
   readonly name: string;
   /**
    * Imports a file, whose path is relative to the workload module. Each start of an instance gets new copies of
-   * that file and of your files that it imports. Packages are loaded only once. For a typed result, pass the
+   * that file and of your files that it imports. The instances share packages. For a typed result, pass the
    * type of the module, as in `load<typeof Shop>('./shop.ts')` after `import type * as Shop`.
    */
   // biome-ignore lint/suspicious/noExplicitAny: TypeScript cannot infer the type of a module from its path.

@@ -91,7 +91,7 @@ export const areas: Readonly<Record<string, Area>> = {
   },
   'ringlet bench': {
     paths: 'lib/benchmarking/ lib/virtual-host/ lib/cli/bench lib/cli/paper test/helpers/load/',
-    checks: 'unit/bench/ unit/cli/ cli/bench cli/sim- cli/paper bench/timelines',
+    checks: 'unit/bench/ unit/cli/ unit/virtual-host/ cli/bench cli/sim- cli/paper bench/timelines',
   },
   'load generator': {
     paths: 'lib/scenarios/runner.ts',

@@ -260,7 +260,7 @@ test.serial("a module's clocks, timers and random numbers are virtual", async (t
 });
 
 test.serial('a module that waits for real I/O gets an error that says so', async (t) => {
-  const read = 'fs.promises.readFile(import.meta.filename)';
+  const read = 'WebAssembly.compile(Uint8Array.of(0, 97, 115, 109, 1, 0, 0, 0))';
   for (const [hook, message] of [
     [`setup: () => ${read}, operations: { a: { run() {} } }`, /setup\(\) waited for real I\/O/],
     [
@@ -268,7 +268,7 @@ test.serial('a module that waits for real I/O gets an error that says so', async
       /waited for real I\/O/,
     ],
   ] as const) {
-    const module = fileOf(t, 'io.mts', `import fs from 'node:fs';\nexport default { ${hook} };`);
+    const module = fileOf(t, 'io.mts', `export default { ${hook} };`);
     const { status, stderr } = await simulate('--target 10 --duration 1s', '--workload', module);
     t.is(status, 2);
     t.regex(stderr, message);

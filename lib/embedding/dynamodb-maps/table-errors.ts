@@ -2,7 +2,13 @@
  * Classifies the errors of the AWS SDK as transient or permanent, and converts them to
  * `RingletError`s with advice.
  */
-import { isThrottling } from '../../core/base/transient.ts';
+import {
+  conflictNames,
+  isThrottling,
+  isTransientServiceError,
+  reasonsOf,
+  type ServiceError,
+} from '../../core/base/transient.ts';
 import {
   codeOf,
   type ErrorCode,
@@ -10,19 +16,6 @@ import {
   messageOf,
   RingletError,
 } from '../../core/errors.ts';
-
-/** An error of the AWS SDK: either a rejection by the server or a network failure. */
-export interface ServiceError extends Error {
-  readonly $metadata?: { readonly httpStatusCode?: number };
-  readonly CancellationReasons?: readonly { readonly Code?: string }[];
-}
-
-const conflicts: ReadonlySet<string> = new Set([
-  'ReplicatedWriteConflictException',
-  'TransactionConflict',
-  'TransactionConflictException',
-  'TransactionInProgressException',
-]);
 
 /** The error codes which mean that no connection was established. */
 const unreachable: ReadonlySet<string> = new Set(['EAI_AGAIN', 'ECONNREFUSED', 'ENOTFOUND']);
@@ -34,12 +27,6 @@ const rightsAdvice =
 export const clockAdvice =
   "Synchronize this machine's clock, because it determines when items expire.";
 export const rewatchAdvice = 'Start a new watch with `initial: true` to get the current items.';
-
-/** Returns the cancellation reasons of a transaction, or the error's name for other errors. */
-export function reasonsOf({ name, CancellationReasons: reasons }: ServiceError): readonly string[] {
-  if (reasons === undefined) return [name];
-  return reasons.map(({ Code = 'None' }) => Code).filter((reason) => reason !== 'None');
-}
 
 /**
  * Returns the server's error that caused a {@link tableError} if it has one of these reasons, and
@@ -55,16 +42,6 @@ export function rejectionOf(error: unknown, ...reasons: readonly string[]): Serv
 export function isRejection(error: ServiceError): boolean {
   const status = error.$metadata?.httpStatusCode ?? 0;
   return (status >= 400 && status < 500) || unreachable.has(codeOf(error) ?? '');
-}
-
-/** True if the error is transient, so that a retry of the same request may succeed. */
-export function isTransientServiceError(error: ServiceError): boolean {
-  const status = error.$metadata?.httpStatusCode;
-  // Not every error without a status is a network error: the SDK also fails if it has no region or
-  // credentials.
-  if (status === undefined) return codeOf(error) !== null || /Timeout|Abort/.test(error.name);
-  if (status < 400 || status >= 500 || status === 429) return true;
-  return reasonsOf(error).every((reason) => isThrottling(reason) || conflicts.has(reason));
 }
 
 /**
@@ -121,7 +98,7 @@ function diagnose(error: ServiceError | null, table: string): Diagnosis {
         "Reduce the request rate, or increase the table's capacity.",
       ];
     }
-    if (reasons.some((reason) => conflicts.has(reason))) {
+    if (reasons.some((reason) => conflictNames.has(reason))) {
       return [
         'RINGLET_TIMEOUT',
         'kept rejecting the request because of concurrent writes to the same item',

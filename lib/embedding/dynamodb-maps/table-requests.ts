@@ -17,15 +17,9 @@ import { addAbortListener, removeAbortListener } from '../../core/base/abort-lis
 import { backoffMs, type JitteredBackoff } from '../../core/base/backoff.ts';
 import { callName } from '../../core/base/check.ts';
 import type { Prng } from '../../core/base/prng.ts';
+import { isTransientServiceError, type ServiceError } from '../../core/base/transient.ts';
 import { abortError, RingletError } from '../../core/errors.ts';
-import {
-  clockAdvice,
-  isRejection,
-  isTransientServiceError,
-  mayRenew,
-  type ServiceError,
-  tableError,
-} from './table-errors.ts';
+import { clockAdvice, isRejection, mayRenew, tableError } from './table-errors.ts';
 
 /** One call by the application, which may need several requests. */
 export interface Call {

@@ -1,9 +1,13 @@
 /** Mutants of the search for bugs in a module: its instances, the independence of its seeds, and its shrinking. */
-import type { Mutant } from '../mutant.ts';
+import { detectedIn, type Mutant } from '../mutant.ts';
 
 const engine = 'lib/benchmarking/engine';
 const instances = 'test/cli/sim-instances.test.ts';
 const repetition = 'test/cli/sim-repetition.test.ts';
+const nodeApi = 'lib/virtual-host/node-api';
+const inProcesses = detectedIn('cli/sim-processes');
+const inServices = detectedIn('cli/sim-services');
+const inIo = detectedIn('unit/virtual-host/io');
 
 export const instanceMutants: readonly Mutant[] = [
   {
@@ -13,8 +17,8 @@ export const instanceMutants: readonly Mutant[] = [
     changes: [
       {
         file: `${engine}/simulation/instance-process.ts`,
-        replace: 'result.finally(() => this.strike(pending))',
-        by: 'result.finally(() => void this.strike(pending))',
+        replace: 'result.finally(onResult)',
+        by: 'result.finally(() => void onResult())',
       },
     ],
     test: { file: instances, title: 'a killed instance runs no further line' },
@@ -64,9 +68,9 @@ export const instanceMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/cli/seed-runner/workload-worker.ts',
-        replace: '!outcome.hasPackages',
-        by: 'true',
+        file: `${engine}/module/source.ts`,
+        replace: 'forgetCopies([...this.packageUrls]',
+        by: 'forgetCopies([]',
       },
     ],
     test: { file: repetition, title: 'nothing behind in a package' },
@@ -84,4 +88,56 @@ export const instanceMutants: readonly Mutant[] = [
     ],
     test: { file: repetition, title: 'an operation has hung only if' },
   },
+  detectedIn('unit/virtual-host/globals')(
+    'virtual-timeout-accepts-anything',
+    'the virtual AbortSignal.timeout accepts a negative delay',
+    'AbortSignal.timeout',
+    [`${nodeApi}/virtual-timers.ts`, ' || delayMs < 0'],
+  ),
+  inIo(
+    'pool-results-race',
+    'real timing orders the results of the thread pool',
+    'arrive in order',
+    [
+      'lib/virtual-host/virtual-loop.ts',
+      'result.task = owner',
+      'this.results.splice(this.results.indexOf(result), 1); this.results.unshift(result); result.task = owner',
+    ],
+  ),
+  inIo(
+    'processes-share-connections',
+    'a process uses the pooled connection of another',
+    'its own ports',
+    [`${nodeApi}/virtual-http.ts`, '??= pools.get(running())', '??= 0'],
+  ),
+  detectedIn('unit/virtual-host/real-io')(
+    'simulation-starts-child-process',
+    'a simulation starts a real child process',
+    'a child process',
+    [`${nodeApi}/real-io.ts`, 'if (!isOfLoader(origin))', 'if (false)'],
+  ),
+  inServices(
+    'fault-error-is-a-bug',
+    'a connection that chaos has broken fails the seed',
+    'the errors of faults',
+    [`${engine}/module/completion.ts`, 'simulation?.io?.isOfFault(error)', 'false'],
+  ),
+  inProcesses(
+    'instances-share-required-module',
+    'all instances get one copy of a required ES module',
+    'modules in any format',
+    [`${engine}/module/source.ts`, 'if (isEs) requireCopy(ownUrl);'],
+  ),
+  inProcesses(
+    'search-ignores-recovery',
+    'a seed passes although its application never recovers',
+    'keeps a rejected promise',
+    [`${engine}/trial/trial.ts`, 'if (stuck !== null)', 'if (false)'],
+  ),
+  inProcesses(
+    'story-invents-write',
+    'a story takes an unsent write for one in between',
+    'no write that was not sent',
+    [`${engine}/trial/call-patterns.ts`, ' && endRank < call.endRank'],
+  ),
 ];

@@ -30,7 +30,7 @@ function describe(sent: Buffer, received: Buffer, cut: number) {
   const replies = partsOf(received).flatMap((part) => framing.repliesIn(part));
   return [
     ...requests.map((request) => new RequestCalls().describe(request, false).text),
-    ...replies.map((reply) => outcomeOf(reply).result),
+    ...replies.map((reply) => Object(outcomeOf(reply)).result),
   ];
 }
 

@@ -1,7 +1,20 @@
 /** The simulation that this process is running. It is separate, so that other runs do not load the simulator. */
 import type { Timing } from '../../../core/base/time.ts';
 import type { Cluster, ClusterOptions } from '../../../index.ts';
-import type { ApplicationIo } from './network/application-io.ts';
+import type { Fault, SimulatedFault } from '../../../scenarios/fault.ts';
+import type { VirtualNetwork } from '../../../virtual-host/node-api/virtual-network.ts';
+import type { RequestObserver } from './network/framing.ts';
+import type { Services } from './network/services.ts';
+
+/** See `network/application-io.ts`. */
+interface ApplicationIo {
+  readonly network: VirtualNetwork;
+  readonly services: Services;
+  observer: RequestObserver | null;
+  isOfFault(error: Error): boolean;
+  inject(fault: SimulatedFault, nodeIds: readonly string[]): Promise<void>;
+  undos(): Fault[];
+}
 
 /** See `simulation.ts`. */
 interface RunningSimulation {

@@ -13,7 +13,7 @@ import {
 import { ringletErrorIn } from '../module/completion.ts';
 import type { WorkloadSource } from '../module/source.ts';
 import { simulation } from '../simulation/current.ts';
-import type { RequestObserver } from '../simulation/network/request-tap.ts';
+import type { RequestObserver } from '../simulation/network/framing.ts';
 import { type Collection, collectionOf, followKeys, itemKeyOf, type Touched } from './call-keys.ts';
 import { outcomeOf, RequestCalls } from './request-calls.ts';
 import { resultOf, shown } from './value-text.ts';

@@ -11,10 +11,21 @@ import {
 } from '../simulation/network/framing.ts';
 import type { RedisReply } from '../targets/redis-connection.ts';
 import { type Collection, itemKeyOf, type Touch } from './call-keys.ts';
-import type { ModuleCall } from './call-log.ts';
 import { shown } from './value-text.ts';
 
-type Described = Pick<ModuleCall, 'method' | 'target' | 'subject' | 'text' | 'touches' | 'ttlMs'>;
+/** These fields have the same meaning as in a `ModuleCall`. */
+interface Described {
+  readonly method: string;
+  readonly target: Collection & { readonly key: unknown };
+  readonly subject: string;
+  readonly text: string;
+  readonly touches: Touch[];
+  readonly ttlMs?: number;
+}
+
+type Outcome =
+  | { result: string }
+  | { error: { code: string; message: string; isUnknown: boolean } };
 
 // biome-ignore lint/suspicious/noExplicitAny: a request of DynamoDB is untrusted JSON.
 type Json = any;
@@ -164,9 +175,7 @@ function accessOf(name: string, request: Request): { keys: string[]; isWrite: bo
 }
 
 /** @param reply It is `null` if the connection has closed first. */
-export function outcomeOf(
-  reply: ReceivedReply | null,
-): Partial<Pick<ModuleCall, 'result' | 'error'>> {
+export function outcomeOf(reply: ReceivedReply | null): Outcome {
   const failure = (code: string, message: string, isUnknown: boolean) => ({
     error: { code, message, isUnknown },
   });

@@ -24,7 +24,8 @@ import { replacePool } from '../../../../virtual-host/node-api/virtual-pool.ts';
 import type { VirtualMachine } from '../../../../virtual-host/virtual-machine.ts';
 import { withCalls } from '../../module/calls.ts';
 import { isOfFault } from './fault-errors.ts';
-import { callsOfSockets, type RequestObserver, RequestTap } from './request-tap.ts';
+import type { RequestObserver } from './framing.ts';
+import { callsOfSockets, RequestTap } from './request-tap.ts';
 import { Services } from './services.ts';
 
 const ADVICE =

@@ -1,9 +1,7 @@
 /** Recognizes the errors with which clients report a broken connection, a timeout, or an outage of DynamoDB or Redis. */
+
+import { isTransientServiceError, type ServiceError } from '../../../../core/base/transient.ts';
 import { codeOf } from '../../../../core/errors.ts';
-import {
-  isTransientServiceError,
-  type ServiceError,
-} from '../../../../embedding/dynamodb-maps/table-errors.ts';
 
 const CODES = /^(ECONN(RESET|REFUSED|ABORTED)|EPIPE|ETIMEDOUT|UND_ERR_(SOCKET|\w+_TIMEOUT))$/;
 

@@ -5,6 +5,7 @@
  */
 import { nameOf } from '../../../../testing/serve/redis/commands/command.ts';
 import { type Request, RequestParser } from '../../../../testing/serve/redis/request-parser.ts';
+import type { Origin } from '../../../../virtual-host/node-api/origin.ts';
 import { parseReply, type RedisReply } from '../../targets/redis-connection.ts';
 
 export interface HttpMessage {
@@ -17,6 +18,12 @@ export interface HttpMessage {
 
 export type SentRequest = { readonly command: Request } | { readonly http: HttpMessage };
 export type ReceivedReply = { readonly redis: RedisReply } | { readonly http: HttpMessage };
+
+/** Receives `null` if the connection has closed without the reply. */
+export type OnReply = (reply: ReceivedReply | null) => void;
+
+/** @param isOwn True if the process has sent the request to itself, as an operation does to its instance. */
+export type RequestObserver = (request: SentRequest, origin: Origin, isOwn: boolean) => OnReply;
 
 export interface Framing {
   /** Returns the requests that these bytes complete. */

@@ -8,7 +8,6 @@ import { shorten } from '../../../../core/base/check.ts';
 import { RingletError } from '../../../../core/errors.ts';
 import { nameOf } from '../../../../testing/serve/redis/commands/command.ts';
 import type { ConnectionEnd, Tap } from '../../../../virtual-host/node-api/connection-end.ts';
-import type { Origin } from '../../../../virtual-host/node-api/origin.ts';
 import { originOfRequest } from '../../../../virtual-host/node-api/virtual-http.ts';
 import { type Calls, currentCalls } from '../../module/calls.ts';
 import { InstanceProcess } from '../instance-process.ts';
@@ -16,15 +15,10 @@ import {
   type Framing,
   framingOf,
   type HttpMessage,
+  type OnReply,
   type ReceivedReply,
-  type SentRequest,
+  type RequestObserver,
 } from './framing.ts';
-
-/** Receives `null` if the connection has closed without the reply. */
-export type OnReply = (reply: ReceivedReply | null) => void;
-
-/** @param isOwn True if the process has sent the request to itself, as an operation does to its instance. */
-export type RequestObserver = (request: SentRequest, origin: Origin, isOwn: boolean) => OnReply;
 
 /** Clients send these commands by themselves when they connect or are idle. */
 const HANDSHAKE = ['hello', 'auth', 'client', 'select', 'info', 'ping', 'quit'];

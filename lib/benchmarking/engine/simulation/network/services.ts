@@ -3,6 +3,7 @@ import type { Cluster } from '../../../../index.ts';
 import { readEnvFiles } from '../../../../testing/serve/endpoint-variables.ts';
 import type { FaultOptions } from '../../../../testing/serve/fault-options.ts';
 import { DYNAMO_PORT, REDIS_PORT } from '../../../../testing/serve/ports.ts';
+import { forgetScripts } from '../../../../testing/serve/redis/commands/command-table.ts';
 import type { ServedCluster } from '../../../../testing/serve/served-cluster.ts';
 import { clearMarker, redirectClients } from '../../../../testing/serve/test-environment.ts';
 import type { VirtualMachine } from '../../../../virtual-host/virtual-machine.ts';
@@ -35,6 +36,8 @@ export class Services {
       url: `http://127.0.0.1:${port}`,
       redisUrl: `redis://127.0.0.1:${redisPort}`,
     };
+    // All Redis servers of a thread share their scripts, but a seed must not find those of an earlier one.
+    forgetScripts();
     clearMarker(process.env);
     redirectClients(process.env, addresses, 'simulation', readEnvFiles('.'));
   }

@@ -100,6 +100,12 @@ export function findCommand(name: string, request: Request): Command {
   return command.kind === 'family' ? command.find(request) : command;
 }
 
+/** Empties the script cache, as `SCRIPT FLUSH` does. */
+export function forgetScripts(): void {
+  const request = ['script', 'flush'].map((word) => Buffer.from(word));
+  (findCommand('script', request) as ConnectionCommand).run(request, undefined as never);
+}
+
 function unknownCommand([name, ...args]: Request): ReplyError {
   const shown = args.slice(0, 8).map((argument) => `'${argument.toString().slice(0, 32)}' `);
   return new ReplyError(

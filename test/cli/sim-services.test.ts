@@ -1,0 +1,181 @@
+/** A search runs services that listen on ports and use DynamoDB or Redis, and refuses real I/O. */
+import fs from 'node:fs';
+import path from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { at, filesOf, run, wordsOf } from '../helpers/command/search.ts';
+
+const root = path.join(import.meta.dirname, '../..');
+const exampleOf = (name: string) => path.join(root, 'examples', name, 'workload.ts');
+const textOf = (story: unknown) => JSON.stringify(story);
+
+/** Writes a module that can import the project's packages. */
+function moduleOf(t: ExecutionContext, text: string): string {
+  const file = filesOf(t, { 'app.mjs': text });
+  fs.symlinkSync(path.join(root, 'node_modules'), path.join(file, '../node_modules'), 'junction');
+  return file;
+}
+
+const search = (file: string, events: string[] = [], env = {}) =>
+  run(
+    ['sim', '--workload', file, '--seed', '1', '--duration', '2s', ...at('0s rate 10', ...events)],
+    env,
+  );
+
+const stories = {
+  invoices: /server.ts:\d+ {2}(GET|SET) last-invoice/,
+  payments:
+    /repeated UpdateItem orders '\d+' ADD charged :cents at \S*server.ts:\d+ after an attempt/,
+};
+
+for (const [name, story] of Object.entries(stories)) {
+  test.serial(
+    `the bug of the example "${name}" is found, shrunk and repeated [slow]`,
+    async (t) => {
+      const { status, failure } = await run(['sim', '--workload', exampleOf(name)]);
+      t.like({ status, failure }, { status: 1, failure: { kind: 'error', isReproducible: true } });
+      t.true(failure.events.length <= 4, `${failure.events}`);
+      t.regex(textOf(failure.story), story);
+      t.like((await run(wordsOf(failure.command))).failure, { fingerprint: failure.fingerprint });
+      const fixed = await run(['sim', '--workload', exampleOf(name), '--seeds', '3'], {
+        FIXED: '1',
+      });
+      t.like(fixed, { status: 0, failure: null });
+    },
+  );
+}
+
+const counter = (client: string) => `import { Redis } from 'ioredis';
+  import { createClient } from 'redis';
+  export default {
+    setup: () => ({ count: 0 }),
+    start: () => ${client},
+    operations: { add: { async run({ instance, state }) {
+      const key = 'order:' + ++state.count;
+      if ((await instance.incr(key)) > 1) throw new Error(key + ' was counted twice');
+    } } },
+  };`;
+
+test.serial('a reset after a command loses its reply, and the story shows the retry', async (t) => {
+  const file = moduleOf(t, counter("new Redis().on('error', () => {})"));
+  const { failure } = await search(file, ['0.5s reset app-1 after call 1']);
+  t.regex(
+    textOf(failure.story.observations),
+    /add #\d+ on app-1 repeated INCR order:\d+ at \S*app.mjs:8/,
+  );
+});
+
+test.serial('the errors of faults count as failed operations', async (t) => {
+  const client = "createClient({ url: process.env.REDIS_URL }).on('error', () => {}).connect()";
+  const file = moduleOf(t, counter(client));
+  for (const event of ['server-faults lostAnswers=0.5', 'kill a,b,c,d', 'full-disk a,b,c,d,e']) {
+    const result = await search(file, [`0.5s ${event}`]);
+    t.like(result, { status: 0, failure: null }, `${event}: ${result.stderr}`);
+    t.true(result.errors > 0, event);
+  }
+});
+
+test.serial('a power loss keeps acknowledged writes only if they were fsynced', async (t) => {
+  const file = filesOf(t, {
+    'app.mjs': `export default {
+      setup: () => ({ count: 0 }),
+      start() {},
+      operations: { add: { run: ({ cluster, state }) => cluster.map('m').set(crypto.randomUUID(), 1).then(() => state.count++) } },
+      verify: async ({ cluster, state }) => (await cluster.map('m').count()) >= state.count || 'A write was lost.',
+    };`,
+  });
+  const words = [
+    'sim',
+    '--workload',
+    file,
+    '--seed',
+    '1',
+    '--duration',
+    '1s',
+    ...at('0.9s power-loss'),
+  ];
+  t.like(await run(words), { status: 0, failure: null });
+  t.like(await run([...words, '--durability', 'normal']), { failure: { kind: 'verify' } });
+});
+
+test.serial(
+  'a module can start the servers itself, and connect while it is imported',
+  async (t) => {
+    const file = moduleOf(
+      t,
+      `import { Redis } from 'ioredis';
+    import { serve } from 'ringlet/serve';
+    const early = new Redis();
+    export default {
+      setup: async ({ cluster }) => new Redis((await serve(cluster, { port: 0 })).redisUrl),
+      operations: { add: { run: ({ state }) => state.incr('count') } },
+      verify: async () => (await early.get('count')) > 20,
+    };`,
+    );
+    const result = await search(file);
+    t.like(result, { status: 0, failure: null }, result.stderr);
+  },
+);
+
+test.serial('a server that keeps responding with an error has not recovered', async (t) => {
+  const file = filesOf(t, {
+    'app.mjs': `import http from 'node:http';
+    export default {
+      start({ cluster }) {
+        let isBroken = false;
+        http.createServer(async (_, response) => {
+          await cluster.map('m').set('k', 1).catch(() => (isBroken = true));
+          Object.assign(response, { statusCode: isBroken ? 500 : 200 }).end('<b>Broken</b>');
+        }).listen(3000);
+      },
+      operations: { view: { run: () => fetch('http://localhost:3000/page') } },
+    };`,
+  });
+  const { failure } = await search(file, ['0.5s kill a,b,c,d']);
+  t.is(failure.kind, 'recovery');
+  t.regex(
+    failure.message,
+    /"view" still failed on app-1 .* GET \/page returned the status 500 \(Broken\)/,
+  );
+});
+
+test.serial('real I/O makes a module invalid, even if its error is caught', async (t) => {
+  for (const [code, message] of [
+    [
+      "fetch('http://localhost:5432', { signal: AbortSignal.timeout(100) })",
+      /connected to localhost:5432/,
+    ],
+    [
+      "Promise.race([fetch('http://localhost:5432'), new Promise((_, reject) => setTimeout(reject, 100))])",
+      /connected to localhost:5432/,
+    ],
+    [
+      "import('node:child_process').then(({ execSync }) => execSync('echo')).catch(() => {})",
+      /child process/,
+    ],
+  ] as const) {
+    const file = filesOf(t, {
+      'app.mjs': `export default { operations: { a: {\n run: () => ${code} } } };`,
+    });
+    const { status, stderr } = await search(file);
+    t.is(status, 2, stderr);
+    t.regex(stderr, /app.mjs:2: .*real I\/O/);
+    t.regex(stderr, message);
+  }
+});
+
+test.serial('a mistake in the event of a simulation is explained', async (t) => {
+  const file = filesOf(t, { 'app.mjs': 'export default { operations: { a: { run() {} } } };' });
+  for (const [event, message] of [
+    ['server-faults lostAnswer=1', /Did you mean `lostAnswers`/],
+    ['server-faults throttled=2', /throttled/],
+    ['power-loss', /needs a `start` function/],
+    ['full-disk', /Expected nodes/],
+    ['full-disk z', /"z"/],
+    ['reset a', /applies to an instance/],
+  ] as const) {
+    const { status, stderr } = await search(file, [`1s ${event}`]);
+    t.is(status, 2, event);
+    t.regex(stderr, message);
+  }
+  t.regex((await run(['bench', ...at('1s reset')])).stderr, /needs a simulated module/);
+});
