@@ -8,12 +8,15 @@ import { Redis } from 'ioredis';
 const redis = new Redis(process.env.REDIS_URL!);
 redis.on('error', (error) => console.error(error.message));
 
+const RELEASE = "if redis.call('get', KEYS[1]) == ARGV[1] then redis.call('del', KEYS[1]) end";
+
 /** The holder of the lock can be paused for longer than the lock lasts, and then overwrites a newer number. */
 async function numberUnderLock(): Promise<number | null> {
-  if ((await redis.set('invoice-lock', 'held', 'PX', 2000, 'NX')) === null) return null;
+  const token = crypto.randomUUID();
+  if ((await redis.set('invoice-lock', token, 'PX', 2000, 'NX')) === null) return null;
   const number = Number(await redis.get('last-invoice')) + 1;
   await redis.set('last-invoice', number);
-  await redis.del('invoice-lock');
+  await redis.eval(RELEASE, 1, 'invoice-lock', token);
   return number;
 }
 

@@ -84,8 +84,34 @@ const tradingForTime: Move<RunCase, unknown> = function* (state) {
   }
 };
 
-/** The clients come first, because few of them need a long run to collide. A short run then ends just after its bug. */
-export const timelineMoves: readonly Move<RunCase, unknown>[] = [
+/** The part of a run's outcome that guides shrinking. */
+interface Ending {
+  readonly endSeconds: number;
+}
+
+/** Tries the last seconds before the failure alone. These runs are short, and usually have the cause. */
+const keepingTheEnd: Move<RunCase, Ending> = function* (state) {
+  const { best } = state;
+  const endSeconds = Math.ceil(TICKS_PER_SECOND * state.found.endSeconds) / TICKS_PER_SECOND;
+  for (let seconds = 1; seconds < endSeconds / 2; seconds *= 2) {
+    const pairs = pairsOf(endingAt(best, endSeconds)).filter(
+      (pair) =>
+        pair.at(-1)!.atSeconds >= endSeconds - seconds ||
+        (pair.length === 1 && pair[0]!.fault && undoOf(pair[0]!.fault)),
+    );
+    const cut = Math.floor(
+      Math.min(endSeconds - seconds, ...pairs.map(([first]) => first!.atSeconds)),
+    );
+    const faults = best.faults
+      .filter((event) => pairs.flat().includes(event))
+      .map((event) => ({ ...event, atSeconds: round(event.atSeconds - cut, 3) }));
+    if (yield endingAt({ ...best, faults }, endSeconds - cut + SPARE_SECONDS)) return;
+  }
+};
+
+/** The clients come early, because few of them need a long run to collide. A short run then ends just after its bug. */
+export const timelineMoves: readonly Move<RunCase, Ending>[] = [
+  keepingTheEnd,
   lowering<RunCase>(
     ({ clients }) => clients,
     (from, clients) => ({ ...from, clients }),

@@ -144,6 +144,20 @@ test.serial('an operation whose keys are all taken has recovered', (t) =>
   }),
 );
 
+test.serial('no operation runs after verify, which may stop the application', (t) =>
+  passes(
+    t,
+    {
+      'app.mjs': `export default {
+        setup: () => ({ isOver: false }),
+        operations: { write: { run: ({ cluster, state }) => (state.isOver ? Promise.reject(new Error()) : ${write}) } },
+        verify: ({ state }) => (state.isOver = true),
+      };`,
+    },
+    at('0.5s kill a,b,c,d'),
+  ),
+);
+
 test.serial('a story has no fault that was not due, and no write that was not sent', async (t) => {
   const early = await search(
     t,

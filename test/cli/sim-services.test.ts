@@ -138,6 +138,23 @@ test.serial('a server that keeps responding with an error has not recovered', as
   );
 });
 
+test.serial(
+  'a server that responds with an error before any fault is reported at once',
+  async (t) => {
+    const file = filesOf(t, {
+      'app.mjs': `import http from 'node:http';
+    export default {
+      start: () => http.createServer((_, response) => response.writeHead(500).end()).listen(3000),
+      operations: { view: { run: () => fetch('http://localhost:3000/page') } },
+    };`,
+    });
+    t.regex(
+      (await search(file)).failure.message,
+      /^operation "view" failed.* returned the status 500/,
+    );
+  },
+);
+
 test.serial('real I/O makes a module invalid, even if its error is caught', async (t) => {
   for (const [code, message] of [
     [

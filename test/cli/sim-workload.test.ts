@@ -86,7 +86,7 @@ test.serial(
       ],
       [
         module(
-          'import fs from "node:fs/promises"; export default { operations: { a: { run: () => fs.stat(".") } } };',
+          'import fs from "node:fs/promises"; export default { operations: { a: { run: () => fs.utimes("missing", 0, 0) } } };',
         ),
         /real I\/O/,
       ],

@@ -10,7 +10,7 @@ import type { TrialOutcome } from '../../benchmarking/engine/trial/trial.ts';
 import { messageOf } from '../../core/errors.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { RunTimeouts } from './run-timeouts.ts';
-import type { TrialReply, TrialTask } from './workload-worker.ts';
+import type { TrialReply, TrialTask } from './thread-trial.ts';
 
 type Thread = Piscina<TrialTask, TrialReply>;
 

@@ -85,6 +85,10 @@ export class VirtualNetwork {
     });
   }
 
+  get hasServers(): boolean {
+    return this.servers.size > 0;
+  }
+
   /** Resets the connections that a process has opened to other processes, or those of all processes. */
   reset(process?: VirtualProcess): void {
     for (const end of this.clients) {

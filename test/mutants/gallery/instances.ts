@@ -132,7 +132,7 @@ export const instanceMutants: readonly Mutant[] = [
     'search-ignores-recovery',
     'a seed passes although its application never recovers',
     'keeps a rejected promise',
-    [`${engine}/trial/trial.ts`, 'if (stuck !== null)', 'if (false)'],
+    [`${engine}/module/running.ts`, 'interrupted.add(name);', ';'],
   ),
   inProcesses(
     'story-invents-write',

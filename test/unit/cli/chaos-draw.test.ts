@@ -8,10 +8,11 @@ import { parseEvent } from '../../../lib/benchmarking/engine/timeline/events.ts'
 import { parseCommand } from '../../../lib/local-cluster/repl/repl.ts';
 import { drawChaos, parseChaos } from '../../../lib/scenarios/chaos.ts';
 import { parseFault } from '../../../lib/scenarios/fault.ts';
+import { faultAt } from '../../../lib/scenarios/player.ts';
 import { type RunCase, timelineMoves } from '../../../lib/scenarios/timeline-moves.ts';
 import { Topology } from '../../../lib/scenarios/topology.ts';
 import { parseChanges } from '../../../lib/sim/internal.ts';
-import { shrink } from '../../../lib/sim/swarm/shrinker.ts';
+import { shrink, shrinkSteps } from '../../../lib/sim/swarm/shrinker.ts';
 
 const nodesOf = (count: number, zoneCount = 0) =>
   Array.from({ length: count }, (_, index) => ({
@@ -89,11 +90,24 @@ test('a timeline shrinks to the fault, the clients and the time that its failure
     const stall = faults.find(({ command }) => command.endsWith('6000ms'));
     return clients >= 3 && stall !== undefined && seconds >= stall.atSeconds + 2;
   };
-  const state = { best, found: true, tried: 0 };
-  await shrink<RunCase, boolean>(state, timelineMoves, 200, async (one) => fails(one) || null);
+  const state = { best, found: { endSeconds: 30 }, tried: 0 };
+  await shrink(state, timelineMoves, 200, async (one) =>
+    fails(one) ? { endSeconds: one.seconds } : null,
+  );
   t.true(fails(state.best));
   t.deepEqual([state.best.faults.length, state.best.clients], [1, 3]);
   t.true(state.best.seconds <= 2.15, `${state.best.seconds} s`);
+});
+
+test('a late failure is first tried without the time and the faults before it', async (t) => {
+  const faults = [faultAt(1, { type: 'heal' }), faultAt(25.5, { type: 'kill', names: ['a'] })];
+  const state = {
+    best: { rates: [], faults, clients: 8, seconds: 30 },
+    found: { endSeconds: 26 },
+    tried: 0,
+  };
+  const { value } = shrinkSteps<RunCase, typeof state.found>(state, timelineMoves, 200).next();
+  t.like(value, { seconds: 1.25, faults: [{ atSeconds: 0.5, command: 'kill a' }] });
 });
 
 test('commands, chaos and the plans of the simulator accept the names of each other', (t) => {

@@ -15,9 +15,10 @@ import { type InstancesOptions, instancesOnThreads } from '../instances/instance
 import type { Task } from '../run/task.ts';
 import { simulation } from '../simulation/current.ts';
 import { hostedClusters } from '../simulation/hosted-clusters.ts';
-import { CallSampler, Calls, instrumentApi, startedCallCount } from './calls.ts';
+import { CallSampler, Calls, instrumentApi, startedCallCount, withCalls } from './calls.ts';
 import { complete, IdleDetector, ringletErrorIn } from './completion.ts';
 import type { Definition } from './definition.ts';
+import { checkRecovery, isOutage } from './recovery.ts';
 import type { Step, Supervisor } from './supervisor.ts';
 
 /** How long an interrupted command waits for `teardown`. */
@@ -40,13 +41,16 @@ export interface RunningWorkload {
    * or with an `InputError`, which must end the benchmark.
    */
   next(): Task;
-  /** Returns one execution of the named operation, which draws from `random`. By default, it runs in the next instance. */
-  taskOf(name: string, random: Prng, instance?: string): Task;
+  /** Returns one execution of the named operation, which draws from `random`. */
+  taskOf(name: string, random: Prng): Task;
   /** Returns the names of the operations that have never waited for a request. */
   idleOperations(): string[];
   /** Returns the number of calls of the API since `setup`. */
   callCount(): number;
-  /** Runs the module's check, if it has one, once all instances are up. It resolves to the problem, or to `null`. */
+  /**
+   * Runs the module's check, if it has one, once all instances are up. A simulation first checks that the
+   * application has recovered. It resolves to the problem, or to `null`.
+   */
   verify(): Promise<string | null>;
   /** Runs `teardown`. Call it before the cluster closes. */
   close(): Promise<void>;
@@ -101,12 +105,14 @@ export async function startWorkload(
     instance?: string,
   ) => instances?.run((started) => work({ ...own, ...started }), instance) ?? work(own);
 
+  /** The names of the operations that an outage has failed. */
+  const interrupted = new Set<string>();
   let weightSum = 0;
   const choices = operations.map(({ name, weight, run }) => {
     const step: Step = { label: `operation ${quote(name)}`, limit: 'operationTimeoutMs' };
     const detector = new IdleDetector();
     const sampler = new CallSampler();
-    const work = () => detector.observe(dispatch(context, (own) => complete(run(own))));
+    const work = () => detector.observe(dispatch(context, (own) => completeAlone(() => run(own))));
     weightSum += weight;
     return {
       kind: name,
@@ -125,9 +131,14 @@ export async function startWorkload(
           work: isCounted ? calls : undefined,
           async run(): Promise<undefined> {
             supervisor.throwIfFailed();
-            await supervisor.call(step, counted, ringletErrorIn);
-            sampler.observe(calls);
-            if (calls.failure !== undefined) throw calls.failure;
+            try {
+              await supervisor.call(step, counted, ringletErrorIn);
+              sampler.observe(calls);
+              if (calls.failure !== undefined) throw calls.failure;
+            } catch (error) {
+              if (simulation !== null && isOutage(error)) interrupted.add(name);
+              throw error;
+            }
           },
         };
       },
@@ -172,17 +183,31 @@ export async function startWorkload(
       const draw = mix.float();
       return (choices.find(({ upperBound }) => draw < upperBound) ?? choices.at(-1)!).next();
     },
-    taskOf: (name, own, instance) =>
-      choices.find(({ kind }) => kind === name)!.next({ ...context, random: own }, instance),
+    taskOf: (name, own) =>
+      choices.find(({ kind }) => kind === name)!.next({ ...context, random: own }),
     idleOperations: () => choices.filter(({ detector }) => detector.isIdle).map(({ kind }) => kind),
     callCount: () => startedCallCount - setupCallCount,
     supervisor,
     async verify() {
       if (instances !== null) await untilAborted(instances.ready(), signal);
-      return hooks.verify === undefined ? null : call(hookStep('verify'), check);
+      const stuck = await checkRecovery([...interrupted], names, (name, instance) =>
+        choices
+          .find(({ kind }) => kind === name)!
+          .next(context, instance)
+          .run(),
+      );
+      return stuck ?? (hooks.verify === undefined ? null : call(hookStep('verify'), check));
     },
     close,
   };
+}
+
+/** Completes an operation before the measurement. An error response of its own server is thrown, as it is later. */
+async function completeAlone(run: () => unknown): Promise<void> {
+  if (!simulation?.io?.network.hasServers) return complete(run());
+  const calls = new Calls();
+  await withCalls(calls, () => complete(run()));
+  if (calls.failure !== undefined) throw calls.failure;
 }
 
 function hookStep(name: keyof Definition['hooks']): Step {

@@ -50,7 +50,7 @@ export function startWatchdog(check: (blockedMs: number) => Error | null): void 
     const error = check(Atomics.load(missed, 0) * TICK_MS);
     const react = (): void => (error === null ? suspendSignalHandlers() : exitWith(error));
     if (simulation === null) react();
-    else simulation.outsideInstances(react);
+    else simulation.asReal(react);
   });
   // The thread imports no files, so it needs no preloads from the command line or the environment.
   const thread = new Worker(threadScript, {

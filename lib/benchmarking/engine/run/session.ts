@@ -87,7 +87,7 @@ export class Session {
   warmup: PhaseReport | null = null;
   /** All operations after the warm-up, which decide whether the results are valid. */
   measured: Measurement = new Measurement();
-  readonly seed: number;
+  private readonly seed: number;
   private readonly arrivalRandom: Prng | null;
   private readonly replay: Replay | null = null;
   module: RunningWorkload | null = null;

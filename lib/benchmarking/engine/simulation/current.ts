@@ -32,8 +32,8 @@ interface RunningSimulation {
   /** Call this before a workload module is imported. */
   admitModule(): void;
   begin(): Promise<void>;
-  /** Runs code that has interrupted an instance, and needs the real `process`. */
-  outsideInstances(work: () => void): void;
+  /** Runs code that is no part of the simulation with the real clocks and the real `process`. */
+  asReal<T>(work: () => T): T;
   hold<T>(io: Promise<T>): Promise<T>;
   awaitRealIo(): Promise<void>;
 }

@@ -78,8 +78,8 @@ export class Simulation {
     this.machine.hasBegun = true;
   }
 
-  outsideInstances(work: () => void): void {
-    this.machine.loop.scope.run(this.machine.main, work);
+  asReal<T>(work: () => T): T {
+    return this.machine.asReal(work);
   }
 
   /** Waits for real I/O, during which no virtual time passes. */

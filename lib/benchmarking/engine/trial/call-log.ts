@@ -84,6 +84,8 @@ export class CallLog {
   private readonly executions = new Map<Calls, Execution>();
   private readonly attempt = new AsyncLocalStorage<Execution>();
   private readonly requests = new RequestCalls();
+  /** The Redis commands whose connection has closed before their reply, and that have not been resent. */
+  private readonly unanswered = new Set<ModuleCall>();
   private attemptCount = 0;
   private rank = 0;
 
@@ -158,17 +160,27 @@ export class CallLog {
       null;
     // A Redis client sends its queued commands when it has connected, in the async context of that connection.
     const isQueued = position === '' && 'command' in request;
-    const isResent = ({ text, instance, error }: ModuleCall): boolean =>
-      text === described.text && instance === simulation!.instance && error?.isUnknown === true;
-    const first = isQueued ? this.calls.findLast(isResent) : { operation, position };
+    const first = isQueued ? this.takeUnanswered(described.text) : { operation, position };
     const call = this.begin({
       ...described,
       operation: first?.operation ?? null,
       position: first?.position ?? '',
     });
     call.touches.push(...touches);
-    return (reply) => this.end(call, outcomeOf(reply));
+    return (reply) => {
+      if (reply === null && 'command' in request) this.unanswered.add(call);
+      this.end(call, outcomeOf(reply));
+    };
   };
+
+  /** A client resends its commands in their order. */
+  private takeUnanswered(text: string): ModuleCall | undefined {
+    const first = [...this.unanswered].find(
+      (one) => one.text === text && one.instance === simulation!.instance,
+    );
+    this.unanswered.delete(first!);
+    return first;
+  }
 
   private createExecution(name: string, number: number): Execution {
     return {

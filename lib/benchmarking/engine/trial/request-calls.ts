@@ -183,13 +183,14 @@ export function outcomeOf(reply: ReceivedReply | null): Outcome {
   if ('redis' in reply) {
     const { redis } = reply;
     if (!(redis instanceof Error)) return { result: shown(readable(redis)) };
-    return failure(redis.code, redis.message, redis.code === 'UNCERTAIN');
+    const code = redis.code === 'ERR' ? shorten(redis.message, TEXT_LENGTH_MAX) : redis.code;
+    return failure(code, redis.message, redis.code === 'UNCERTAIN');
   }
   const status = Number(reply.http.words[1]);
   if (headerOf(reply.http, 'x-amzn-requestid') === undefined)
-    return status < 400
+    return status < 500
       ? { result: `${status}` }
-      : failure(`the status ${status}`, `status ${status}`, status >= 500);
+      : failure(`the status ${status}`, `status ${status}`, true);
   const { __type: type, message, Message, Item, Attributes, Count } = parsed(reply.http);
   if (status >= 400)
     return failure(String(type).replace(/.*#/, ''), String(message ?? Message), status >= 500);

@@ -61,7 +61,7 @@ export class ApplicationIo {
     replaceFetch(always, options);
     refuseSockets(always, options.refuse);
     // The top level of the module runs before the clock starts, and may do any other I/O.
-    this.inTasks = new Replacements(() => machine.hasBegun && loop.isInside);
+    this.inTasks = new Replacements(() => machine.hasBegun && !machine.isOutside);
     replacePool(this.inTasks, loop);
     refuseProcessesAndWrites(this.inTasks, options.refuse);
     this.followOperations();

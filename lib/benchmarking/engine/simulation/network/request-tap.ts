@@ -97,6 +97,7 @@ function noteStatus(calls: Calls, request: HttpMessage, reply: ReceivedReply | n
   const text = shorten(
     body
       .replace(/<[^>]*>|&nbsp;|\s/g, ' ')
+      .replace(/&#39;|&quot;/g, "'")
       .replace(/ +/g, ' ')
       .trim(),
     200,
