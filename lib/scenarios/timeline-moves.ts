@@ -105,6 +105,7 @@ const keepingTheEnd: Move<RunCase, Ending> = function* (state) {
     const faults = best.faults
       .filter((event) => pairs.flat().includes(event))
       .map((event) => ({ ...event, atSeconds: round(event.atSeconds - cut, 3) }));
+    if (cut === 0) return;
     if (yield endingAt({ ...best, faults }, endSeconds - cut + SPARE_SECONDS)) return;
   }
 };

@@ -83,14 +83,17 @@ test.serial('modules share neither a cluster nor the files that they import', as
 });
 
 test.serial('an error names its module, also while the other module runs', async (t) => {
-  const read = `process.getBuiltinModule('fs').promises.readFile(import.meta.filename)`;
+  const compile = 'WebAssembly.compile(Uint8Array.of(0, 97, 115, 109, 1, 0, 0, 0))';
   const cases = [
     [
       `import { failLater } from './shared.mjs'; ${moduleOf('setup: () => void failLater()')}`,
       /Workload a.mts: a callback failed at .*shared.mjs:1: late/,
     ],
     [
-      moduleOf('', `set: { run: async (context) => { await ${read}; await (${SET})(context); } }`),
+      moduleOf(
+        '',
+        `set: { run: async (context) => { await ${compile}; await (${SET})(context); } }`,
+      ),
       /Workload a.mts: .*waited for real I\/O/,
     ],
     [

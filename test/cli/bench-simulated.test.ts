@@ -260,11 +260,11 @@ test.serial("a module's clocks, timers and random numbers are virtual", async (t
 });
 
 test.serial('a module that waits for real I/O gets an error that says so', async (t) => {
-  const read = 'WebAssembly.compile(Uint8Array.of(0, 97, 115, 109, 1, 0, 0, 0))';
+  const compile = 'WebAssembly.compile(Uint8Array.of(0, 97, 115, 109, 1, 0, 0, 0))';
   for (const [hook, message] of [
-    [`setup: () => ${read}, operations: { a: { run() {} } }`, /setup\(\) waited for real I\/O/],
+    [`setup: () => ${compile}, operations: { a: { run() {} } }`, /setup\(\) waited for real I\/O/],
     [
-      `operations: { a: { run: async ({ cluster }) => await cluster.map('m').set(String((await ${read}).length), 1) } }`,
+      `operations: { a: { run: async ({ cluster }) => await cluster.map('m').set(String((await ${compile}).length), 1) } }`,
       /waited for real I\/O/,
     ],
   ] as const) {

@@ -31,7 +31,13 @@ for (const [name, story] of Object.entries(stories)) {
   test.serial(
     `the bug of the example "${name}" is found, shrunk and repeated [slow]`,
     async (t) => {
-      const { status, failure } = await run(['sim', '--workload', exampleOf(name)]);
+      const { status, failure } = await run([
+        'sim',
+        '--workload',
+        exampleOf(name),
+        '--shrink-time',
+        '1h',
+      ]);
       t.like({ status, failure }, { status: 1, failure: { kind: 'error', isReproducible: true } });
       t.true(failure.events.length <= 4, `${failure.events}`);
       t.regex(textOf(failure.story), story);
@@ -72,6 +78,62 @@ test.serial('the errors of faults count as failed operations', async (t) => {
     t.like(result, { status: 0, failure: null }, `${event}: ${result.stderr}`);
     t.true(result.errors > 0, event);
   }
+});
+
+test.serial('a node that stops on a full disk has not broken a guarantee', async (t) => {
+  const file = filesOf(t, {
+    'app.mjs': `export default { operations: { set: { run: ({ cluster }) => cluster.map('m').set('k', 1) } } };`,
+  });
+  const events = at('1s full-disk a', '2s full-disk a off');
+  const result = await run([
+    'sim',
+    '--workload',
+    file,
+    '--seed',
+    '0',
+    '--duration',
+    '3s',
+    ...events,
+  ]);
+  t.like(result, { status: 0, failure: null }, result.failure?.message);
+});
+
+test.serial('the sides of a comparison cannot share the servers', async (t) => {
+  const file = moduleOf(t, counter("new Redis().on('error', () => {})"));
+  const { status, stderr } = await run([
+    'bench',
+    '--simulated',
+    '--workload',
+    file,
+    '--compare',
+    'nodes=3 nodes=5',
+    '--duration',
+    '0.1s',
+    '--warmup',
+    '0',
+    '--target',
+    '10',
+  ]);
+  t.is(status, 2);
+  t.regex(stderr, /would share the DynamoDB and Redis servers/);
+});
+
+test.serial('a story gives no command of a batch to another operation', async (t) => {
+  const file = moduleOf(
+    t,
+    `import { createClient } from 'redis';
+    export default {
+      setup: () => createClient().connect(),
+      operations: {
+        add: { run: ({ state }) => state.incr('count') },
+        get: { run: ({ state }) => state.get('count') },
+      },
+      verify: () => '"count" is wrong',
+    };`,
+  );
+  const story = textOf((await search(file)).failure.story);
+  t.regex(story, /add #\d+ {2}\S*app.mjs:5 {2}INCR count/);
+  t.notRegex(story, /(add #\d+ {2}\S* {2}GET|get #\d+ {2}\S* {2}INCR) count/);
 });
 
 test.serial('a power loss keeps acknowledged writes only if they were fsynced', async (t) => {

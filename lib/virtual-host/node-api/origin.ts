@@ -5,10 +5,12 @@ import { AsyncResource } from 'node:async_hooks';
 const STACK_DEPTH = 200;
 
 let current: Origin | null = null;
+let scheduler: Origin | null = null;
 
 export class Origin extends AsyncResource {
   /** V8 formats this stack only when it is read. */
   private readonly captured: Error;
+  private readonly scheduler: Origin | null = scheduler;
 
   /** Returns the origin of the running code. */
   static here(): Origin {
@@ -21,6 +23,7 @@ export class Origin extends AsyncResource {
     Error.stackTraceLimit = STACK_DEPTH;
     this.captured = new Error();
     Error.stackTraceLimit = stackTraceLimit;
+    scheduler = null;
   }
 
   /** Attributes the I/O that `work` starts synchronously to this origin. */
@@ -34,8 +37,20 @@ export class Origin extends AsyncResource {
     }
   }
 
+  /** Runs a callback that was scheduled here. Only its first I/O continues this stack, because other callers may have added the rest. */
+  continueIn<T>(callback: () => T): T {
+    scheduler = this;
+    try {
+      return callback();
+    } finally {
+      scheduler = null;
+    }
+  }
+
   /** Returns an error with the stack of this origin. */
   errorOf(message: string): Error {
-    return Object.assign(new Error(message), { stack: this.captured.stack });
+    return Object.assign(new Error(message), {
+      stack: `${this.captured.stack}\n${this.scheduler?.captured.stack ?? ''}`,
+    });
   }
 }

@@ -175,7 +175,7 @@ export class Supervisor {
   onStray(label: string, error: unknown): void {
     // A timer that the module has left running may use a cluster whose benchmark is over.
     if (!isRingletError(error, 'RINGLET_CLOSED') && !(error instanceof ProcessExit))
-      this.failWith(label, error);
+      this.failWith(simulation?.instance ? `${label} on ${simulation.instance}` : label, error);
   }
 
   private tick(): void {

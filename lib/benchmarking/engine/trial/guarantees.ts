@@ -20,7 +20,7 @@ import { collectedExpiryMsOf, environmentOf, observeReads } from '../../../maps/
 import { describeKey, ReadChecker, type TimedEvent } from '../../../sim/internal.ts';
 import { hostedClusters } from '../simulation/hosted-clusters.ts';
 
-const EXPECTED_STOPS = ['killed', 'wiped', 'removed', 'has left'];
+const EXPECTED_STOP = /^(killed|wiped|removed|has left)$|the simulated disk is full/;
 
 /**
  * Records the requests of all processes, and checks the reads of all their maps from now on. The cluster must not
@@ -65,7 +65,7 @@ export async function brokenGuaranteeOf(
   reads: ReadChecker | null,
 ): Promise<string | null> {
   for (const event of events) {
-    if (event.type === 'down' && !EXPECTED_STOPS.includes(event.reason))
+    if (event.type === 'down' && !EXPECTED_STOP.test(event.reason))
       return `Node ${event.node} stopped without an injected fault: ${event.reason}`;
   }
   // The user has asked for faults that may destroy acknowledged writes.

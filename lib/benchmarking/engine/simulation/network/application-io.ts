@@ -55,7 +55,7 @@ export class ApplicationIo {
       },
     };
     this.machine = machine;
-    this.services = new Services(machine, seed);
+    this.services = new Services(machine, seed, onMisuse);
     this.network = new VirtualNetwork(always, options);
     replaceHttp(always, options.running);
     replaceFetch(always, options);
@@ -116,7 +116,7 @@ export class ApplicationIo {
           return real(callback, ...args);
         const origin = new Origin();
         const apply = (...given: Parameters<typeof Reflect.apply>) =>
-          origin.attribute(() => Reflect.apply(...given));
+          origin.continueIn(() => Reflect.apply(...given));
         return real(new Proxy(callback, { apply }), ...args);
       },
     });

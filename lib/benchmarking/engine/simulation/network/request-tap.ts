@@ -19,6 +19,7 @@ import {
   type ReceivedReply,
   type RequestObserver,
 } from './framing.ts';
+import { isPortOfService } from './services.ts';
 
 /** Clients send these commands by themselves when they connect or are idle. */
 const HANDSHAKE = ['hello', 'auth', 'client', 'select', 'info', 'ping', 'quit'];
@@ -50,7 +51,7 @@ export class RequestTap implements Tap {
   onWrite(bytes: Buffer, send: () => void): void {
     const { socket, peer, process } = this.end;
     if (this.framing === undefined) this.framing = framingOf(bytes);
-    const isOwn = peer?.process === process;
+    const isOwn = peer?.process === process && !isPortOfService(peer.socket.localPort);
     const calls = isOwn ? originOfRequest(socket).runInAsyncScope(currentCalls) : undefined;
     if (isOwn) callsOfSockets.set(peer.socket, calls);
     const instance = InstanceProcess.running();

@@ -20,16 +20,23 @@ const PORTS: ReadonlyMap<number, number> = new Map([
 
 const setRealTimeout = setTimeout;
 
+export function isPortOfService(given: number | undefined): boolean {
+  return given === port || given === redisPort;
+}
+
 export class Services {
   faults: FaultOptions = {};
   private readonly machine: VirtualMachine;
   private readonly seed: number;
   private readonly cluster = Promise.withResolvers<Cluster>();
   private readonly environment = { ...process.env };
+  private readonly clusters = new Set<Cluster>();
+  private readonly onMisuse: (error: Error) => void;
   private served: Promise<ServedCluster> | null = null;
 
   /** Points the environment at the servers, as `ringlet try` does. */
-  constructor(machine: VirtualMachine, seed: number) {
+  constructor(machine: VirtualMachine, seed: number, onMisuse: (error: Error) => void) {
+    this.onMisuse = onMisuse;
     this.machine = machine;
     this.seed = seed;
     const addresses = {
@@ -49,12 +56,22 @@ export class Services {
   /** A connection that the module has opened while it was imported waits for this call. */
   useCluster(cluster: Cluster): void {
     this.cluster.resolve(cluster);
+    this.clusters.add(cluster);
+    this.checkClusters();
   }
 
   /** Returns the port of the server that a port stands for, or `null`. */
   provide(given: number): number | null {
     if (PORTS.has(given)) this.served ??= this.start();
+    this.checkClusters();
     return PORTS.get(given) ?? null;
+  }
+
+  private checkClusters(): void {
+    if (!this.isStarted || this.clusters.size < 2) return;
+    const problem =
+      'The sides of a comparison would share the DynamoDB and Redis servers of one cluster';
+    this.onMisuse(new Error(`${problem}. Run each side as a benchmark of its own.`));
   }
 
   async setFaults(faults: FaultOptions): Promise<void> {
