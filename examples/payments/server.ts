@@ -8,7 +8,9 @@ import express from 'express';
 const dynamo = new DynamoDBClient();
 
 /** The SDK repeats a request whose response was lost, and `ADD` then charges the order again. */
-const charge = process.env.FIXED ? 'SET charged = if_not_exists(charged, :cents)' : 'ADD charged :cents';
+const charge = process.env.FIXED
+  ? 'SET charged = if_not_exists(charged, :cents)'
+  : 'ADD charged :cents';
 
 const app = express();
 
