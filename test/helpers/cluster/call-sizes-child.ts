@@ -9,6 +9,8 @@ import { budgetOf } from '../../../lib/maps/api/internal.ts';
 import { queuedCallsOf } from './queued-calls.ts';
 
 const CALL_COUNT = 500;
+/** The median omits a batch during which V8 has compiled code, or a table has doubled. */
+const BATCH_COUNT = 3;
 const WARM_UP_COUNT = 50;
 
 type Call = (id: number) => Promise<unknown>;
@@ -53,12 +55,17 @@ for (let at = 0; ; at++) {
   // These calls fill the windows, and make the budget count every call.
   await start(calls['bucket get']!, CALL_COUNT);
   await start(call, WARM_UP_COUNT);
-  const [earlierMemory, earlierUsed] = [memoryBytes(), budget.usedBytes];
-  await start(call, CALL_COUNT);
-  sizes[kind] = {
-    measured: Math.round((memoryBytes() - earlierMemory) / CALL_COUNT),
-    counted: Math.round((budget.usedBytes - earlierUsed) / CALL_COUNT),
-  };
+  const batches = [];
+  for (let memory = memoryBytes(); batches.length < BATCH_COUNT; ) {
+    const [earlierMemory, earlierUsed] = [memory, budget.usedBytes];
+    await start(call, CALL_COUNT);
+    memory = memoryBytes();
+    batches.push({
+      measured: Math.round((memory - earlierMemory) / CALL_COUNT),
+      counted: Math.round((budget.usedBytes - earlierUsed) / CALL_COUNT),
+    });
+  }
+  sizes[kind] = batches.sort((a, b) => a.measured - b.measured)[BATCH_COUNT >> 1]!;
   await cluster.close();
 }
 process.stdout.write(JSON.stringify(sizes), () => process.exit(0));

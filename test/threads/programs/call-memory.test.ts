@@ -30,7 +30,7 @@ function codeOf(call: Promise<unknown>): Promise<string> {
 }
 
 test.serial('the budget counts each kind of call at about its real size [slow]', async (t) => {
-  t.timeout(300_000);
+  t.timeout(900_000);
   const sizes = await run(
     new URL('../../helpers/cluster/call-sizes-child.ts', import.meta.url),
     '--expose-gc',
