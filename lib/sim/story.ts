@@ -6,9 +6,11 @@ export interface StoryRow {
   /** The end of a call. In a section, a fault has none, because another row removes it. */
   readonly endMs?: number;
   readonly text: string;
+  /** A shorter text for the row's bar in the web UI. */
+  readonly label?: string;
   /** The lane of a call, which is the instance that has made it. */
   readonly lane?: string;
-  /** True for a call that has failed or never returned. */
+  /** True for a call that has failed, or whose instance was killed before it returned. */
   readonly hasFailed?: boolean;
   /** True for a row that only the web UI shows. */
   readonly isFolded?: boolean;

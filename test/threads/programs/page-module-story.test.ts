@@ -29,7 +29,7 @@ testWithBrowser("web UI: a module's story has a lane for each instance", async (
   t.teardown(() => browser.close());
   const rows = [
     { atMs: 0, endMs: 200, text: MARKUP, lane: 'app-1', hasFailed: true },
-    { atMs: 500, endMs: 900, text: 'second', lane: 'app-2' },
+    { atMs: 500, endMs: 900, text: 'second', label: 'short', lane: 'app-2' },
   ];
   const sections = [{ heading: 'Calls', rows, omittedCount: 2 }];
   const lanes = [
@@ -46,6 +46,19 @@ testWithBrowser("web UI: a module's story has a lane for each instance", async (
     ['app-2', 'second 50% 40%'],
     ['cluster', `${MARKUP} 80% 20%`],
   ]);
+  const textsOf = (selector: string) =>
+    browser.evaluate(`[...document.querySelectorAll('${selector}')].map((one) => one.textContent)`);
+  t.deepEqual(await textsOf('#lanes .label'), ['kill app-1', MARKUP, 'short', MARKUP]);
+  t.deepEqual(await textsOf('#lanes .key > *'), [
+    'Call',
+    'Failed call',
+    'Less relevant call',
+    'Fault',
+  ]);
+  const isWhole = `({ scrollWidth, clientWidth }) => scrollWidth <= clientWidth`;
+  t.true(
+    await browser.evaluate(`[...document.querySelectorAll('#lanes .label')].every(${isWhole})`),
+  );
   await browser.evaluate(`document.querySelector('[aria-label="app-2"] .call').click()`);
   t.is(
     await browser.evaluate(`document.querySelector('tr[aria-current]').textContent`),

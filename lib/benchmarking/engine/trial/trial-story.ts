@@ -80,10 +80,15 @@ export function storyOf(evidence: Evidence, log: OperationLog, problem: string):
     atMs: 1000 * atSeconds,
     text: command,
   }));
-  const failed = calls.filter(({ error }) => error !== null);
+  const isUnsuccessful = ({ error, endMs }: ModuleCall): boolean =>
+    error !== null || !Number.isFinite(endMs);
+  const failed = calls
+    .filter(isUnsuccessful)
+    .map(rowOf)
+    .filter(({ hasFailed }) => hasFailed);
   const sections = [
     sectionOf('Faults', faults, STORY_LIMITS.faults),
-    sectionOf('Failed calls', failed.map(rowOf), STORY_LIMITS.failures),
+    sectionOf('Failed calls', failed, STORY_LIMITS.failures),
     {
       heading: focus ? `Calls on ${subjects}` : 'Calls',
       rows,
@@ -198,7 +203,8 @@ function describeCall(
     atMs: startMs - runStartMs,
     endMs: (isOver ? endMs : Math.max(startMs, kill?.startMs ?? startMs)) - runStartMs,
     text: `${parts.filter(Boolean).join('  ')}${details.length > 0 ? ` (${details.join('; ')})` : ''}`,
+    label: `${caller}: ${text}`,
     lane: instance ?? MODULE_LANE,
-    ...((error !== null || !isOver) && { hasFailed: true }),
+    ...((error !== null || (!isOver && kill)) && { hasFailed: true }),
   };
 }

@@ -2,10 +2,19 @@
 import type { Story, StoryLane, StoryRow } from '../../../../sim/internal.ts';
 import { html } from '../dom.ts';
 
-/** The fraction of the axis that the narrowest bar covers. Bars that would overlap get different levels. */
+/** The fraction of the axis that the narrowest bar covers. Minor calls that would overlap get different levels. */
 const BAR_SHARE_MIN = 0.006;
 const LEVEL_COUNT_MAX = 6;
 const TICK_COUNT_MAX = 6;
+/** The axis takes at least this percentage of the window's width. */
+const TRACK_WIDTH_VW = 72;
+
+const LEGEND = {
+  call: 'Call',
+  'call failed': 'Failed call',
+  'call minor': 'Less relevant call',
+  fault: 'Fault',
+} as const;
 
 type Bar = readonly [row: StoryRow, element: HTMLElement];
 
@@ -13,7 +22,8 @@ export function createLanes(
   story: Story,
   onSelect: (row: StoryRow) => void,
 ): { element: HTMLElement; bars: Bar[] } {
-  const rows = story.sections.flatMap((section) => section.rows);
+  // The last section has the order of simultaneous calls.
+  const rows = story.sections.toReversed().flatMap((section) => section.rows);
   // A failed call can be in two sections.
   const calls = [
     ...new Map(
@@ -34,9 +44,19 @@ export function createLanes(
 
   const levelsOf = (own: readonly Bar[]): HTMLElement[] => {
     const levels: { end: number; element: HTMLElement }[] = [];
-    for (const [{ atMs, endMs = toMs }, element] of own.toSorted(([a], [b]) => a.atMs - b.atMs)) {
-      const [start, end] = [shareOf(atMs), shareOf(endMs)];
+    const labeled: HTMLElement[] = [];
+    for (const [row, element] of own.toSorted(([a], [b]) => a.atMs - b.atMs)) {
+      const [start, end] = [shareOf(row.atMs), shareOf(row.endMs ?? toMs)];
       Object.assign(element.style, { left: `${100 * start}%`, width: `${100 * (end - start)}%` });
+      if (!row.isFolded) {
+        // A label extends toward the side that has more room.
+        const side = start > 1 - end ? 'label leftward' : 'label';
+        const label = html('span', { class: side }, row.label ?? row.text);
+        label.style.maxWidth = `${TRACK_WIDTH_VW * Math.max(end, 1 - start)}vw`;
+        element.append(label);
+        labeled.push(html('div', { class: 'level labeled' }, element));
+        continue;
+      }
       const isFull = levels.every((one) => one.end > start);
       if (isFull && levels.length < LEVEL_COUNT_MAX)
         levels.push({ end: 0, element: html('div', { class: 'level' }) });
@@ -44,7 +64,7 @@ export function createLanes(
       level.end = Math.max(level.end, end, start + BAR_SHARE_MIN);
       level.element.append(element);
     }
-    return levels.map(({ element }) => element);
+    return [...labeled, ...levels.map(({ element }) => element)];
   };
   const bars = calls.map((row): Bar => {
     const style = `call${row.hasFailed ? ' failed' : ''}${row.isFolded ? ' minor' : ''}`;
@@ -58,9 +78,7 @@ export function createLanes(
     return [row, bar];
   });
   const drawn = lanes.map(({ name, faults }) => {
-    const marks = faults.map(
-      (row): Bar => [row, html('div', { class: 'fault', title: row.text }, row.text)],
-    );
+    const marks = faults.map((row): Bar => [row, html('div', { class: 'fault', title: row.text })]);
     const own = bars.filter(([{ lane = lanes[0]!.name }]) => lane === name);
     return html(
       'div',
@@ -76,10 +94,12 @@ export function createLanes(
     return tick;
   });
   const axis = html('div', { class: 'axis' }, ...ticks);
-  return {
-    element: html('section', { id: 'lanes', 'aria-label': 'Calls and faults' }, ...drawn, axis),
-    bars,
-  };
+  const keys = Object.entries(LEGEND).map(([style, text]) =>
+    html('span', {}, html('span', { class: style }), text),
+  );
+  const legend = html('div', { class: 'key' }, ...keys);
+  const attributes = { id: 'lanes', 'aria-label': 'Calls and faults' };
+  return { element: html('section', attributes, ...drawn, axis, legend), bars };
 }
 
 /** A story of Ringlet 0.10.0 has no instances, and does not say how long its faults lasted. */
