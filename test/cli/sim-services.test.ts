@@ -217,6 +217,107 @@ test.serial(
   },
 );
 
+test.serial('a client that the instances share keeps its replies in order', async (t) => {
+  const file = moduleOf(
+    t,
+    `import { Redis } from 'ioredis';
+    const redis = new Redis();
+    export default { instances: 2, start() {}, operations: { echo: { async run({ random }) {
+      const text = String(random.float());
+      if ((await redis.echo(text)) !== text) throw new Error('The reply belongs to another command.');
+    } } } };`,
+  );
+  const result = await search(file, ['0.5s kill app-1 before call 1', '1s restart app-1']);
+  t.like(result, { status: 0, failure: null }, result.failure?.message);
+});
+
+test.serial('an instance that no longer listens does not reach another one', async (t) => {
+  const file = filesOf(t, {
+    'app.mjs': `import http from 'node:http';
+    export default {
+      instances: 2,
+      start: ({ cluster }) => process.pid < 1003 && http.createServer((_, response) => response.end()).listen(3000),
+      operations: { view: { run: () => fetch('http://localhost:3000') } },
+    };`,
+  });
+  t.regex((await search(file, ['1s restart app-1'])).failure.message, /still failed on app-1/);
+});
+
+test.serial(
+  'an error page, an abort and a simple mock do not fail a correct service',
+  async (t) => {
+    const file = filesOf(t, {
+      'app.mjs': `import fs from 'node:fs';
+    import http from 'node:http';
+    import net from 'node:net';
+    const log = fs.createWriteStream('', { fd: fs.openSync(import.meta.filename + '.log', 'w') });
+    const get = (signal) => fetch('http://localhost:3000', { signal });
+    export default {
+      setup: () => void net.createServer((socket) => socket.resume()).listen(2525),
+      start({ cluster }) {
+        net.connect(2525);
+        http.createServer((_, response) => cluster.map('m').set('k', 1).then(
+          () => response.end('{}'), () => response.writeHead(500).end('<html>'))).listen(3000);
+      },
+      operations: {
+        parse: { run: () => (log.write('parse'), get().then((response) => response.json())) },
+        check: { run: () => get().then((response) => response.ok || Promise.reject(Object.assign(new Error(), { response }))) },
+        abort: { run() {
+          const controller = new AbortController();
+          setTimeout(() => controller.abort(), 200);
+          return get(controller.signal);
+        } },
+      },
+    };`,
+    });
+    const events = [
+      '0s rate 40',
+      '0.1s freeze host',
+      '0.6s thaw host',
+      '0.7s kill a,b,c,d',
+      '1.8s restart app-1',
+    ];
+    const result = await run([
+      'sim',
+      '--workload',
+      file,
+      '--seed',
+      '1',
+      '--duration',
+      '2s',
+      ...at(...events),
+    ]);
+    t.like(result, { status: 0, failure: null }, result.failure?.message ?? result.stderr);
+  },
+);
+
+test.serial('every seed shares the base class of an adapter with Ringlet', async (t) => {
+  const file = moduleOf(
+    t,
+    `import { AbstractLevel } from 'abstract-level';
+    import { RingletLevel } from 'ringlet/level';
+    export default {
+      operations: { set: { run: ({ cluster }) => cluster.map('m').set('k', 1) } },
+      verify: () => RingletLevel.prototype instanceof AbstractLevel,
+    };`,
+  );
+  const words = ['--seeds', '2', '--jobs', '1', '--duration', '0.2s', ...at('0s rate 10')];
+  t.like(await run(['sim', '--workload', file, ...words]), { status: 0, failure: null });
+});
+
+test.serial('the asynchronous work of a native addon is refused with its line', async (t) => {
+  const file = moduleOf(
+    t,
+    `import { ClassicLevel } from 'classic-level';
+    export default { operations: { open: { async run() {
+      await ClassicLevel.destroy(import.meta.filename + '.level');
+    } } } };`,
+  );
+  const { status, stderr } = await search(file);
+  t.is(status, 2);
+  t.regex(stderr, /app.mjs:3: It started asynchronous work in a native addon/);
+});
+
 test.serial('real I/O makes a module invalid, even if its error is caught', async (t) => {
   for (const [code, message] of [
     [

@@ -166,26 +166,15 @@ test.serial('the story says where a kill or a pause has interrupted an operation
 });
 
 test.serial('a call whose instance was killed is among the failed calls', async (t) => {
-  const file = filesOf(t, {
-    'app.mjs': `export default { start() {}, verify: () => false,
+  const { story } = await storyOf(
+    t,
+    `export default { start() {}, verify: () => false,
       operations: { write: { run: ({ cluster }) => cluster.map('m').set('k', 1) } } };`,
-  });
-  const events = at('0s rate 2', '0s kill app-1 after call 1');
-  const { failure } = await run([
-    'sim',
-    '--workload',
-    file,
-    '--seed',
-    '1',
-    '--duration',
-    '1s',
-    '--clients',
-    '1',
-    ...events,
-  ]);
-  t.like(failure.story.sections[1], {
+    ['0.05s kill app-1 after call 1'],
+  );
+  t.like(story.sections[1], {
     heading: 'Failed calls',
-    rows: [{ label: "write #1: m.set('k', 1)" }],
+    rows: [{ label: "write #2: m.set('k', 1)" }],
   });
 });
 

@@ -38,7 +38,7 @@ export async function runInThread(task: TrialTask): Promise<TrialReply> {
     const outcome = await runTrial(task);
     const heap = getHeapStatistics();
     const isSmall = heap.used_heap_size + heap.external_memory < HEAP_BYTES_MAX;
-    return { outcome, isReusable: isSmall && !outcome.hasAddons && deleteNewGlobals(before) };
+    return { outcome, isReusable: isSmall && !outcome.isBoundToThread && deleteNewGlobals(before) };
   } catch (error) {
     if (exitStatusOf(error) !== ExitStatus.BadInput) throw error;
     return { outcome: messageOf(error), isReusable: false };

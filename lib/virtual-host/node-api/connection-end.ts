@@ -70,7 +70,9 @@ export class ConnectionEnd extends AsyncResource {
     this.socket = socket;
     this.process = process;
     this.link = link;
-    this.release = process.hold(() => this.close(process.state === 'killed'));
+    this.release = process.hold(() =>
+      this.close(process.state === 'killed' && this.isPeerPrepared),
+    );
     const { timeout = 0 } = socket;
     Socket.prototype.setTimeout.call(socket, 0);
     for (const [name, value] of Object.entries(this.membersOf(ports)))
@@ -96,6 +98,11 @@ export class ConnectionEnd extends AsyncResource {
     if (this.state !== 'open') return;
     this.state = 'reset';
     this.runSoon(() => this.socket.destroy(systemError('read', 'ECONNRESET')));
+  }
+
+  /** An operating system often closes the connections of a killed process normally, so a reset must not crash a simple mock. */
+  private get isPeerPrepared(): boolean {
+    return this.peer?.socket.listenerCount('error') !== 0;
   }
 
   private runSoon(work: () => void): void {

@@ -9,7 +9,7 @@ import threads from 'node:worker_threads';
 import { Origin } from './origin.ts';
 import type { Around, Replacements } from './replacements.ts';
 import type { NetworkOptions } from './virtual-network.ts';
-import { FILE_READS } from './virtual-pool.ts';
+import { FILE_FUNCTIONS } from './virtual-pool.ts';
 
 type Refuse = NetworkOptions['refuse'];
 
@@ -57,7 +57,7 @@ export function refuseSockets(replacements: Replacements, refuse: Refuse): void 
   }
 }
 
-/** Refuses child processes, threads, and the asynchronous functions of `node:fs` that do more than read. */
+/** Refuses child processes, threads, and the asynchronous functions of `node:fs` that could change a file which is not open yet. */
 export function refuseProcessesAndWrites(replacements: Replacements, refuse: Refuse): void {
   const checkCaller = (action: string): void => {
     const origin = new Origin();
@@ -89,13 +89,11 @@ export function refuseProcessesAndWrites(replacements: Replacements, refuse: Ref
     typeof flags === 'number'
       ? (flags & (O_WRONLY | O_RDWR | O_CREAT)) === 0
       : typeof flags !== 'string' || /^rs?$/.test(flags);
-  const isOutput = ([descriptor]: unknown[]): boolean => descriptor === 1 || descriptor === 2;
   const names = Object.keys(fs).flatMap((name) => /^(\w+)Sync$/.exec(name)?.[1] ?? []);
   for (const owner of [fs, fs.promises]) {
     for (const name of [...names, 'watch', 'watchFile']) {
-      if (FILE_READS.includes(name) && name !== 'open') continue;
-      const isAllowed =
-        name === 'open' ? isReadOnly : /^writev?$/.test(name) ? isOutput : undefined;
+      if (FILE_FUNCTIONS.includes(name) && name !== 'open') continue;
+      const isAllowed = name === 'open' ? isReadOnly : undefined;
       const action = name === 'open' ? 'opened a file for writing' : `called ${name}() of node:fs`;
       replacements.all(owner, [name], unless(action, isAllowed));
     }

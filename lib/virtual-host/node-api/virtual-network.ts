@@ -59,8 +59,8 @@ export class VirtualNetwork {
   private readonly options: NetworkOptions;
   private readonly listeners = new Set<Listener>();
   private readonly servers = new Set<Server>();
-  /** The places at which a server has listened at some time. */
-  private readonly known = new Set<Place>();
+  /** The places at which a server has listened at some time, each with the names of those processes. */
+  private readonly known = new Map<Place, Set<string>>();
   /** The connections that wait for the first server at their place. */
   private readonly waiting = new Set<Attempt>();
   private readonly clients = new Set<ConnectionEnd>();
@@ -138,7 +138,7 @@ export class VirtualNetwork {
     };
     this.listeners.add(listener);
     this.servers.add(server);
-    this.known.add(place);
+    this.known.set(place, (this.known.get(place) ?? new Set<string>()).add(owner.name));
     const getsockname = (out: object): void =>
       void Object.assign(out, { address: ADDRESS, family: 'IPv4', port: place });
     const _handle = {
@@ -195,12 +195,14 @@ export class VirtualNetwork {
     if (!this.known.has(place)) return void this.waiting.add(attempt);
     this.waiting.delete(attempt);
     if (!this.clients.has(end)) return;
-    const all = [...this.listeners].filter((one) => one.place === place);
+    // A process whose own server is missing after a restart must not reach that of another one instead.
+    const isOwn = this.known.get(place)!.has(end.process.name);
+    const all = [...this.listeners].filter(
+      (one) => one.place === place && (!isOwn || one.process === end.process),
+    );
     const healthy = all.filter(({ process }) => process.state === 'running');
     const candidates = healthy.length > 0 ? healthy : all;
-    const listener =
-      all.find(({ process }) => process === end.process) ??
-      candidates[this.balancedCount++ % candidates.length];
+    const listener = candidates[this.balancedCount++ % candidates.length];
     if (listener !== undefined)
       return listener.context.runInAsyncScope(() => this.accept(listener, end));
     const error = systemError('connect', 'ECONNREFUSED', `${ADDRESS}:${place}`);

@@ -9,10 +9,11 @@ import zlib from 'node:zlib';
 import type { VirtualLoop } from '../virtual-loop.ts';
 import type { AnyFunction, Around, Replacements } from './replacements.ts';
 
-/** The asynchronous functions of `node:fs` that change nothing, except that `open` can. */
-export const FILE_READS = [
+/** The asynchronous functions of `node:fs` that read, or that write to an open file such as a log. */
+export const FILE_FUNCTIONS = [
   ...['access', 'exists', 'stat', 'lstat', 'fstat', 'statfs', 'readdir', 'readlink', 'realpath'],
   ...['open', 'read', 'readv', 'readFile', 'close'],
+  ...['write', 'writev', 'fsync', 'fdatasync'],
 ];
 
 const KEY_FUNCTIONS = [
@@ -57,12 +58,12 @@ export function replacePool(replacements: Replacements, loop: VirtualLoop): void
   const methods = Object.getOwnPropertyNames(subtle).filter((name) => name !== 'constructor');
   replacements.all(subtle, methods, withPromise);
   replacements.all(crypto, KEY_FUNCTIONS, withCallback);
-  replacements.all(fs, [...FILE_READS, 'write', 'writev'], withCallback);
-  replacements.all(fs.promises, FILE_READS, withPromise);
+  replacements.all(fs, FILE_FUNCTIONS, withCallback);
+  replacements.all(fs.promises, FILE_FUNCTIONS, withPromise);
   replacements.functions(fs.promises, {
     async open(real, args) {
       const handle: object = await real(...args);
-      for (const name of FILE_READS.filter((one) => one in handle)) {
+      for (const name of FILE_FUNCTIONS.filter((one) => one in handle)) {
         const method: AnyFunction = Reflect.get(handle, name).bind(handle);
         const value: AnyFunction = (...given) =>
           replacements.isVirtual() ? withPromise(method, given, handle) : method(...given);

@@ -122,6 +122,22 @@ export const instanceMutants: readonly Mutant[] = [
     'the errors of faults',
     [`${engine}/module/completion.ts`, 'simulation?.io?.isOfFault(error)', 'false'],
   ),
+  inServices(
+    'kill-drops-write-of-shared-client',
+    'a kill drops a write on the socket of another process',
+    'keeps its replies in order',
+    [
+      `${engine}/simulation/network/request-tap.ts`,
+      'running === process ? running : undefined',
+      'running',
+    ],
+  ),
+  inServices(
+    'instance-reaches-another',
+    'an instance without a server reaches that of another one',
+    'no longer listens',
+    [`${nodeApi}/virtual-network.ts`, '(!isOwn || one.process === end.process)', 'true'],
+  ),
   inProcesses(
     'instances-share-required-module',
     'all instances get one copy of a required ES module',

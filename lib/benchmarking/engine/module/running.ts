@@ -126,13 +126,16 @@ export async function startWorkload(
         const start = (given: typeof context): Promise<void> =>
           isCounted ? calls.record(() => complete(run(given), calls)) : complete(run(given), calls);
         const counted = () => detector.observe(dispatch(own, start, instance));
+        // The error page of a server is not the JSON that an operation expects.
+        const expectedOf = (error: unknown) =>
+          ringletErrorIn(error) ?? (error instanceof SyntaxError ? (calls.failure ?? null) : null);
         return {
           kind: name,
           work: isCounted ? calls : undefined,
           async run(): Promise<undefined> {
             supervisor.throwIfFailed();
             try {
-              await supervisor.call(step, counted, ringletErrorIn);
+              await supervisor.call(step, counted, expectedOf);
               sampler.observe(calls);
               if (calls.failure !== undefined) throw calls.failure;
             } catch (error) {

@@ -11,6 +11,7 @@ interface ApplicationIo {
   readonly network: VirtualNetwork;
   readonly services: Services;
   observer: RequestObserver | null;
+  watchAddons(): void;
   isOfFault(error: Error): boolean;
   inject(fault: SimulatedFault, nodeIds: readonly string[]): Promise<void>;
   undos(): Fault[];

@@ -5,9 +5,11 @@
  * 1. From the module's import on, none of its code reaches a real socket.
  * 2. This file is loaded before any simulation starts, because modules such as `node:http` keep the timers that they find.
  */
+import type { AsyncHook } from 'node:async_hooks';
 import http from 'node:http';
 import { type Fault, type SimulatedFault, undoOf } from '../../../../scenarios/fault.ts';
 import { ITERATION_MS } from '../../../../virtual-host/costs.ts';
+import { createAddonHook } from '../../../../virtual-host/node-api/addon-work.ts';
 import { Origin } from '../../../../virtual-host/node-api/origin.ts';
 import {
   refuseProcessesAndWrites,
@@ -29,7 +31,7 @@ import { callsOfSockets, RequestTap } from './request-tap.ts';
 import { Services } from './services.ts';
 
 const ADVICE =
-  'A simulation allows no real I/O except reading files. It provides DynamoDB and Redis, so replace anything else with a mock that setup() starts.';
+  'A simulation cannot repeat that real I/O. It provides DynamoDB and Redis, so replace anything else with a mock that setup() starts.';
 
 export class ApplicationIo {
   readonly network: VirtualNetwork;
@@ -38,6 +40,7 @@ export class ApplicationIo {
   private readonly machine: VirtualMachine;
   private readonly always = new Replacements(() => true);
   private readonly inTasks: Replacements;
+  private readonly addonHook: AsyncHook;
 
   constructor(machine: VirtualMachine, seed: number, onMisuse: (error: Error) => void) {
     const { loop } = machine;
@@ -64,8 +67,13 @@ export class ApplicationIo {
     this.inTasks = new Replacements(() => machine.hasBegun && !machine.isOutside);
     replacePool(this.inTasks, loop);
     refuseProcessesAndWrites(this.inTasks, options.refuse);
+    this.addonHook = createAddonHook(machine, options.refuse);
     this.followOperations();
     always.publish();
+  }
+
+  watchAddons(): void {
+    this.addonHook.enable();
   }
 
   /** True if an error that is no `RingletError` can be the result of an injected fault. */
@@ -91,6 +99,7 @@ export class ApplicationIo {
   }
 
   [Symbol.dispose](): void {
+    this.addonHook.disable();
     this.inTasks.restore();
     this.always.restore();
     this.network.dispose();

@@ -54,7 +54,9 @@ export class RequestTap implements Tap {
     const isOwn = peer?.process === process && !isPortOfService(peer.socket.localPort);
     const calls = isOwn ? originOfRequest(socket).runInAsyncScope(currentCalls) : undefined;
     if (isOwn) callsOfSockets.set(peer.socket, calls);
-    const instance = InstanceProcess.running();
+    // The socket of a shared client outlives the instance, so dropping one of its writes would shift all later replies.
+    const running = InstanceProcess.running();
+    const instance = running === process ? running : undefined;
     for (const request of this.framing?.requestsIn(bytes) ?? []) {
       const own: PendingRequest = { listeners: [] };
       this.pending.push(own);
