@@ -23,13 +23,13 @@ export function createAddonHook(
   machine: VirtualMachine,
   refuse: NetworkOptions['refuse'],
 ): hooks.AsyncHook {
-  const pending = new Map<number, { origin: Origin; end: () => void }>();
+  const pending = new Map<number, { type: string; origin: Origin; end: () => void }>();
   return hooks.createHook({
     init(id, type, _, resource) {
       if (TYPES_OF_NODE.has(type) || resource instanceof AsyncResource) return;
       if (!machine.hasBegun) return;
       const { promise, resolve: end } = Promise.withResolvers<void>();
-      pending.set(id, { origin: new Origin(), end });
+      pending.set(id, { type, origin: new Origin(), end });
       setRealTimeout(end, WAIT_MS_MAX).unref();
       void machine.loop.hold(promise);
     },
@@ -38,7 +38,7 @@ export function createAddonHook(
       if (work === undefined) return;
       pending.delete(id);
       refuse(
-        'started asynchronous work in a native addon, whose synchronous functions would work',
+        `started asynchronous work in a native addon (${work.type}), whose synchronous functions would work`,
         work.origin,
       );
       // The callback may start further work, as bcrypt does after it has generated a salt.
