@@ -57,7 +57,10 @@ export function replaceFetch(
   replacements: Replacements,
   { loop, refuse }: Pick<NetworkOptions, 'loop' | 'refuse'>,
 ): void {
-  const agent = new http.Agent({ keepAlive: true, timeout: IDLE_MS });
+  // Releases of Node.js disagree about whether the timeout of an agent overrides that of a request.
+  const agent = new http.Agent({ keepAlive: true }).on('free', (socket) =>
+    socket.setTimeout(IDLE_MS),
+  );
   const dispatch = (origin: Origin, given: Dispatched, handler: Handler | OlderHandler): true => {
     const { method, query, upgrade, body } = given;
     const url = new URL(given.origin);
