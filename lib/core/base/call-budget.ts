@@ -80,6 +80,16 @@ export function withCallbackValues<Result>(bytes: number, start: () => Result): 
   }
 }
 
+const handledRejections = new WeakSet<Promise<unknown>>();
+
+/** Returns a rejection that the caller may ignore. The budget passes it on as it is, because a derived promise would be unhandled. */
+export function handledRejection(error: unknown): Promise<never> {
+  const rejected = Promise.reject(error);
+  rejected.catch(() => {});
+  handledRejections.add(rejected);
+  return rejected;
+}
+
 export class CallBudget {
   usedBytes = 0;
   private readonly options: CallBudgetOptions;
@@ -103,7 +113,7 @@ export class CallBudget {
     this.callCount = (this.callCount + 1) % (SAMPLES_PER_SHIFT * SAMPLE_INTERVAL + 1);
     const isSample = this.callCount > 0 && this.callCount % SAMPLE_INTERVAL === 0;
     const isCounted = isSample || bytes >= LARGE_BYTES || this.sampleCount >= BACKLOG_SAMPLE_COUNT;
-    return isCounted ? this.count(call, bytes, isSample) : call;
+    return isCounted && !handledRejections.has(call) ? this.count(call, bytes, isSample) : call;
   }
 
   private count(call: Promise<unknown>, size: number, isSample: boolean): Promise<unknown> {

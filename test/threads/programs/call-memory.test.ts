@@ -91,6 +91,20 @@ test.serial(
   },
 );
 
+test.serial(
+  'a write inside a callback is no unhandled rejection, even if the budget counts it',
+  async (t) => {
+    await using cluster = await Cluster.open({ nodes: 3, threads: 0, durability: 'memory' });
+    const map = cluster.map<number>('counts');
+    const change = (): number => {
+      // The budget counts a sample of the calls.
+      for (let count = 0; count < 100; count++) void map.set('nested', 1);
+      return 1;
+    };
+    await t.throwsAsync(map.update('k', change), { code: 'RINGLET_SUSPICIOUS_CALL' });
+  },
+);
+
 test.serial('the values of sessions and of level batches count toward the budget', async (t) => {
   const cluster = await Cluster.open({ nodes: 3, durability: 'memory', warmUpMs: 0, limits });
   t.teardown(() => cluster.close());
