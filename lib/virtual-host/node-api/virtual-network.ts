@@ -53,12 +53,18 @@ const FIRST_LISTEN_MS = 5000;
 
 const WILDCARDS: readonly (string | undefined)[] = [undefined, '::', '0.0.0.0'];
 
+/** Stops the timer by which an HTTP server expires requests. It follows the real clock, and would keep the simulation in memory. */
+function stopRealTimer(server: Server): void {
+  for (const symbol of Object.getOwnPropertySymbols(server))
+    if (symbol.description?.endsWith('connectionsCheckingInterval'))
+      Reflect.get(server, symbol)?.close();
+}
+
 export class VirtualNetwork {
   /** True once the application has opened a connection. */
   isUsed = false;
   private readonly options: NetworkOptions;
   private readonly listeners = new Set<Listener>();
-  private readonly servers = new Set<Server>();
   /** The places at which a server has listened at some time, each with the names of those processes. */
   private readonly known = new Map<Place, Set<string>>();
   /** The connections that wait for the first server at their place. */
@@ -86,7 +92,7 @@ export class VirtualNetwork {
   }
 
   get hasServers(): boolean {
-    return this.servers.size > 0;
+    return this.known.size > 0;
   }
 
   /** Resets the connections that a process has opened to other processes, or those of all processes. */
@@ -104,21 +110,13 @@ export class VirtualNetwork {
     for (const attempt of this.waiting) this.giveUp(attempt);
   }
 
-  /** Stops the real timers of the HTTP servers, which would keep the simulation in memory. */
-  dispose(): void {
-    for (const server of this.servers) {
-      for (const symbol of Object.getOwnPropertySymbols(server))
-        if (symbol.description?.endsWith('connectionsCheckingInterval'))
-          clearInterval(Reflect.get(server, symbol));
-    }
-  }
-
   private freePort(): number {
     return FREE_PORTS.first + (this.portCount++ % FREE_PORTS.count);
   }
 
   private listen(server: Server, { place: given, host, callback }: Address): Server {
     const [owner, place] = [this.options.running(), given || this.freePort()];
+    server.once('listening', () => stopRealTimer(server));
     if (callback) server.once('listening', callback);
     const isTaken = (one: Listener): boolean =>
       one.process === owner &&
@@ -137,7 +135,6 @@ export class VirtualNetwork {
       context: new AsyncResource('Listener'),
     };
     this.listeners.add(listener);
-    this.servers.add(server);
     this.known.set(place, (this.known.get(place) ?? new Set<string>()).add(owner.name));
     const getsockname = (out: object): void =>
       void Object.assign(out, { address: ADDRESS, family: 'IPv4', port: place });

@@ -201,3 +201,20 @@ test.serial('each process has its own ports and its own connection pool', async 
     ['second', 'Thu, 01 Jan 2026 00:00:01 GMT'],
   ]);
 });
+
+test.serial('the real clock does not expire a request in virtual time', async (t) => {
+  const limits = { connectionsCheckingInterval: 1, headersTimeout: 1, requestTimeout: 1 };
+  const reply = await withVirtualIo(async ({ loop }) => {
+    http.createServer(limits, (_, response) => response.end()).listen(3000);
+    const socket = net.connect(3000);
+    const reply = text(socket);
+    socket.write('GET / HTTP/1.0\r\n');
+    for (let round = 0; round < 5000; round++) {
+      await loop.sleep(10);
+      crypto.pbkdf2Sync('work in real time', 'salt', 20, 32, 'sha256');
+    }
+    socket.write('\r\n');
+    return reply;
+  });
+  t.regex(reply, /^HTTP\/1.1 200 /);
+});

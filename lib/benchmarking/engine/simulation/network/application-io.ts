@@ -102,7 +102,6 @@ export class ApplicationIo {
     this.addonHook.disable();
     this.inTasks.restore();
     this.always.restore();
-    this.network.dispose();
     this.services.restoreEnvironment();
   }
 
