@@ -15,11 +15,13 @@ function moduleOf(t: ExecutionContext, text: string): string {
   return file;
 }
 
+const commandOf = (file: string, duration: string, ...events: string[]) => [
+  ...['sim', '--workload', file, '--seed', '1', '--duration', duration],
+  ...at(...events),
+];
+
 const search = (file: string, events: string[] = [], env = {}) =>
-  run(
-    ['sim', '--workload', file, '--seed', '1', '--duration', '2s', ...at('0s rate 10', ...events)],
-    env,
-  );
+  run(commandOf(file, '2s', '0s rate 10', ...events), env);
 
 const stories = {
   invoices: /server.ts:\d+ {2}(GET|SET) last-invoice/,
@@ -145,16 +147,7 @@ test.serial('a power loss keeps acknowledged writes only if they were fsynced', 
       verify: async ({ cluster, state }) => (await cluster.map('m').count()) >= state.count || 'A write was lost.',
     };`,
   });
-  const words = [
-    'sim',
-    '--workload',
-    file,
-    '--seed',
-    '1',
-    '--duration',
-    '1s',
-    ...at('0.9s power-loss'),
-  ];
+  const words = commandOf(file, '1s', '0.9s power-loss');
   t.like(await run(words), { status: 0, failure: null });
   t.like(await run([...words, '--durability', 'normal']), { failure: { kind: 'verify' } });
 });
@@ -277,16 +270,7 @@ test.serial(
       '0.7s kill a,b,c,d',
       '1.8s restart app-1',
     ];
-    const result = await run([
-      'sim',
-      '--workload',
-      file,
-      '--seed',
-      '1',
-      '--duration',
-      '2s',
-      ...at(...events),
-    ]);
+    const result = await run(commandOf(file, '2s', ...events));
     t.like(result, { status: 0, failure: null }, result.failure?.message ?? result.stderr);
   },
 );
