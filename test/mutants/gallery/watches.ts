@@ -3,6 +3,7 @@ import { detectedIn, type Mutant } from '../mutant.ts';
 
 const watchOrder = detectedIn('sim/watch-order');
 const watch = 'lib/maps/sequencer/watch/item-watch.ts';
+const feed = 'lib/maps/sequencer/tracking/change-feed.ts';
 
 export const watchMutants: readonly Mutant[] = [
   {
@@ -69,5 +70,17 @@ export const watchMutants: readonly Mutant[] = [
       'count === STEP_COUNT_MAX',
       'count === STEP_COUNT_MAX || this.sequencer.tracker.isPending(key)',
     ],
+  ),
+  detectedIn('unit/map/change-feed')(
+    'feed-notifies-by-key',
+    'listeners receive a commit in the order of its keys instead of their own',
+    'in the order in which they were added',
+    [feed, 'one.subscription.number - other.subscription.number', '0'],
+  ),
+  detectedIn('sim/isolation/growth')(
+    'write-visits-every-watch',
+    'a write checks the range of every watch',
+    'open watches of separate groups',
+    ['lib/maps/sequencer/tracking/range-index.ts', 'from[length] === to[length]', 'false'],
   ),
 ];

@@ -6,7 +6,7 @@
 import { Session } from 'node:inspector/promises';
 import v8 from 'node:v8';
 import vm from 'node:vm';
-import type { SnapshotMap, TransactionMap } from '../../../lib/index.ts';
+import type { ItemKey, SnapshotMap, TransactionMap, WatchOptions } from '../../../lib/index.ts';
 import type { Row, Tuned, Tuning } from '../../helpers/isolation/tuned-cluster.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import test from '../../helpers/runner/serial.ts';
@@ -93,6 +93,25 @@ function inManyTransactions(
   };
 }
 
+/** Opens a watch for each row, and writes one item for each, both alone and in one transaction. */
+function withWatches(
+  optionsOf: (at: number) => WatchOptions,
+  keyOf: (at: number) => ItemKey,
+): Workload {
+  return async ({ cluster, numbers }, size, atPeak) => {
+    // A watch looks for another one's expiry times only if the map has an expiring item.
+    await numbers.set('expiring', 0, { ttlMs: 600_000 });
+    const watches = upTo(size).map((at) => numbers.watch(optionsOf(at)));
+    await Promise.all(watches.map(({ ready }) => ready));
+    for (const at of upTo(size)) await numbers.set(keyOf(at), 1);
+    await cluster.transaction(async (tx) => {
+      for (const at of upTo(size)) await tx.map(numbers).set(keyOf(at), 2);
+    });
+    atPeak();
+    for (const watch of watches) await watch.return();
+  };
+}
+
 const workloads: Record<string, Workload> = {
   'plain reads and writes': async ({ rows }, size, atPeak) => {
     await readAll(rows, size);
@@ -171,6 +190,12 @@ const workloads: Record<string, Workload> = {
     written.resolve();
     await Promise.all(reads);
   },
+  'open watches of separate keys': withWatches((at) => ({ key: keyAt(at) }), keyAt),
+  'open watches of separate groups': withWatches(
+    (at) => ({ group: keyAt(at) }),
+    (at) => [keyAt(at), 'a'],
+  ),
+  'open watches of one idle range': withWatches(() => ({ prefix: 'expiring' }), keyAt),
   'gets of items whose expiry is held': async ({ cluster, numbers, delays }, size, atPeak) => {
     const keys = upTo(size).map(keyAt);
     await numbers.setMany(

@@ -1,46 +1,76 @@
 /**
- * The change feed, which converts the commits of the write tracker into changes of single items. The
- * changes of each item arrive in order, exactly once, and before the item's next commit starts.
+ * The change feed, which converts the commits of the write tracker into changes of single items. An application
+ * can open any number of watches and waits for jobs, so their listeners share one observer of the tracker, and are
+ * indexed by range.
+ *
+ * Invariants:
+ *
+ * 1. The changes of each item arrive in order, exactly once, and before the item's next commit starts.
+ * 2. The listeners receive a commit in the order in which they were added, and each receives all of its changes at once.
  */
 
+import { allKeys } from '../../../client/bucket/scan.ts';
+import type { RecordKey } from '../../../core/base/address.ts';
 import { writeAsItem } from '../../contract/format/item.ts';
-import { isInRange } from '../../contract/format/key-ranges.ts';
+import { RangeSet } from '../../contract/format/range-set.ts';
 import type { ChangeListener } from '../../contract/store/change-source.ts';
-import type { WriteObserver, WriteTracker, WrittenItem } from './write-tracker.ts';
+import { RangeIndex } from './range-index.ts';
+import type { Commit, WriteObserver, WriteTracker, WrittenItem } from './write-tracker.ts';
 
-export class ChangeFeed {
+interface Subscription {
+  readonly listener: ChangeListener;
+  readonly ranges: RangeSet;
+  /** A listener that was added later has a higher number. */
+  readonly number: number;
+}
+
+export class ChangeFeed implements WriteObserver {
+  readonly from: RecordKey = allKeys.maps.from;
+  readonly to: RecordKey = allKeys.maps.to;
   private readonly tracker: WriteTracker;
-  private readonly observers = new Map<ChangeListener, WriteObserver>();
+  private readonly subscriptions = new Map<ChangeListener, Subscription>();
+  private readonly byRange = new RangeIndex<Subscription>();
+  private addedCount = 0;
 
   constructor(tracker: WriteTracker) {
     this.tracker = tracker;
   }
 
   get listenerCount(): number {
-    return this.observers.size;
+    return this.subscriptions.size;
   }
 
   add(listener: ChangeListener): void {
-    const observer: WriteObserver = {
-      from: listener.from,
-      to: listener.to,
-      oldValues: 'required',
-      onCommit: ({ changes }) => {
-        for (const written of changes) {
-          // A listener can be removed while it receives a commit.
-          if (isInRange(listener, written.location.recordKey) && this.observers.has(listener))
-            publish(listener, written);
-        }
-      },
-    };
-    this.observers.set(listener, observer);
-    this.tracker.add(observer);
+    if (this.subscriptions.size === 0) this.tracker.add(this);
+    const subscription = { listener, ranges: new RangeSet([listener]), number: this.addedCount++ };
+    this.subscriptions.set(listener, subscription);
+    this.byRange.add(subscription);
   }
 
   remove(listener: ChangeListener): void {
-    const observer = this.observers.get(listener);
-    this.observers.delete(listener);
-    if (observer !== undefined) this.tracker.remove(observer);
+    const subscription = this.subscriptions.get(listener);
+    if (subscription === undefined) return;
+    this.subscriptions.delete(listener);
+    this.byRange.delete(subscription);
+    if (this.subscriptions.size === 0) this.tracker.remove(this);
+  }
+
+  needsOldValue(key: RecordKey): boolean {
+    return this.byRange.find(key, () => true) !== undefined;
+  }
+
+  onCommit({ changes }: Commit): void {
+    const deliveries: { subscription: Subscription; written: WrittenItem }[] = [];
+    for (const written of changes) {
+      for (const subscription of this.byRange.ownersOf([written.location.recordKey]))
+        deliveries.push({ subscription, written });
+    }
+    // The sort is stable, so the changes of each listener keep their order.
+    deliveries.sort((one, other) => one.subscription.number - other.subscription.number);
+    for (const { subscription, written } of deliveries) {
+      // A listener can be removed while it receives a commit.
+      if (this.subscriptions.has(subscription.listener)) publish(subscription.listener, written);
+    }
   }
 }
 

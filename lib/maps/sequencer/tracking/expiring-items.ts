@@ -30,7 +30,7 @@ export class ExpiringItems implements WriteObserver {
   readonly to: RecordKey = allKeys.maps.to;
   /** The ranges in which a scan has found no expiring item, and those that are being scanned. */
   private rangesWithout: readonly WatchedRange[] = [];
-  private beingScanned: readonly WatchedRange[] = [];
+  private readonly beingScanned = new Set<WatchedRange>();
   /** The maps to which expiring items were written, or `null` if there are too many. */
   private maps: Set<string> | null = new Set();
   /** True if {@link maps} includes the writes of all earlier processes. */
@@ -42,10 +42,10 @@ export class ExpiringItems implements WriteObserver {
       const key = location.recordKey;
       this.maps?.add(splitRecordKey(key).name);
       if (this.maps !== null && this.maps.size > MAP_COUNT_MAX) this.maps = null;
-      if (this.rangesWithout.length === 0 && this.beingScanned.length === 0) continue;
-      const isElsewhere = (range: WatchedRange) => !isInRange(range, key);
-      this.rangesWithout = this.rangesWithout.filter(isElsewhere);
-      this.beingScanned = this.beingScanned.filter(isElsewhere);
+      if (this.rangesWithout.length === 0 && this.beingScanned.size === 0) continue;
+      this.rangesWithout = this.rangesWithout.filter((range) => !isInRange(range, key));
+      for (const range of this.beingScanned)
+        if (isInRange(range, key)) this.beingScanned.delete(range);
     }
   }
 
@@ -53,7 +53,7 @@ export class ExpiringItems implements WriteObserver {
   onLoss({ cause }: Loss): void {
     if (cause === 'ring-change') return;
     this.rangesWithout = [];
-    this.beingScanned = [];
+    this.beingScanned.clear();
   }
 
   hasNoneIn(range: WatchedRange): boolean {
@@ -64,11 +64,10 @@ export class ExpiringItems implements WriteObserver {
   /** Call this before a range is scanned, and call the returned function afterward. */
   beginScan({ from, to, partition }: WatchedRange): (hasNone: boolean) => void {
     const range = { from, to, partition };
-    this.beingScanned = [...this.beingScanned, range];
+    this.beingScanned.add(range);
     return (hasNone) => {
-      if (hasNone && this.beingScanned.includes(range))
+      if (this.beingScanned.delete(range) && hasNone)
         this.rangesWithout = [...this.rangesWithout, range].slice(-RANGE_COUNT_MAX);
-      this.beingScanned = this.beingScanned.filter((other) => other !== range);
     };
   }
 

@@ -1,6 +1,7 @@
 /**
  * Finds the owners whose ranges contain a key, without visiting the others. A range is filed under the common
- * prefix of its bounds, so a lookup tries one prefix of its key for each length that is in use.
+ * prefix of its bounds, so a lookup tries one prefix of its key for each length that is in use. It
+ * checks all ranges under those prefixes, so it is fast unless many of them share a prefix without containing the key.
  */
 import type { RecordKey } from '../../../core/base/address.ts';
 import { SortedMap } from '../../../core/base/sorted-map.ts';
@@ -30,13 +31,21 @@ export class RangeIndex<Owner extends { readonly ranges: RangeSet }> {
 
   ownersOf(keys: Iterable<RecordKey>): Set<Owner> {
     const found = new Set<Owner>();
-    for (const key of keys) {
-      for (const length of [key.length, ...this.lengths]) {
-        for (const owner of this.byPrefix.get(key.slice(0, length)) ?? [])
-          if (owner.ranges.has(key)) found.add(owner);
-      }
-    }
+    const collect = (owner: Owner): boolean => {
+      found.add(owner);
+      return false;
+    };
+    for (const key of keys) this.find(key, collect);
     return found;
+  }
+
+  /** Returns any owner of a key that satisfies a condition. It may test an owner more than once. */
+  find(key: RecordKey, isWanted: (owner: Owner) => boolean): Owner | undefined {
+    for (const length of [key.length, ...this.lengths]) {
+      for (const owner of this.byPrefix.get(key.slice(0, length)) ?? [])
+        if (owner.ranges.has(key) && isWanted(owner)) return owner;
+    }
+    return undefined;
   }
 
   /** Returns the owners whose ranges overlap some others. */

@@ -9,6 +9,8 @@
  * 2. Observers receive the commits in one order, in which a transaction is a single event. They receive
  *    a commit before its caller does, and before the next commit of its items begins.
  * 3. Observers are notified in the order in which they were added.
+ *
+ * Each write visits all observers, so there must be few of them. Listeners of single watches belong in `change-feed.ts`.
  */
 
 import { appended } from '../../../client/appended.ts';
@@ -97,8 +99,8 @@ export interface Loss {
 
 /** Follows the writes of a key range. Its methods must not throw. */
 export interface WriteObserver extends KeyRange {
-  /** Makes unconditional writes in the range read the values that they replace, and fail if they cannot. */
-  readonly oldValues?: 'required';
+  /** True if an unconditional write of the key must read the value that it replaces, and fail if it cannot. */
+  needsOldValue?(key: RecordKey): boolean;
   /** Called for each key in the range, with either its `entry` or its `written` item. */
   onBegin?(
     location: ItemLocation,
@@ -157,8 +159,7 @@ export class WriteTracker {
   }
 
   needsOldValue(key: RecordKey): boolean {
-    for (const one of this.observers)
-      if (one.oldValues !== undefined && isInRange(one, key)) return true;
+    for (const observer of this.observers) if (observer.needsOldValue?.(key)) return true;
     return false;
   }
 
