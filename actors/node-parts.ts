@@ -125,7 +125,7 @@ export abstract class NodeParts {
   readonly lowFactors: LowFactors;
   protected readonly recordCount: RecordCount;
   protected readonly snapshot: ShutdownSnapshot;
-  private readonly readCache: ReadCachePublisher | null;
+  protected readonly readCache: ReadCachePublisher | null;
 
   // Request handling, for clients and for the coordinators on other nodes.
   protected readonly admission: Admission;
@@ -400,17 +400,6 @@ export function createReplicaParts(
   const { limits, background, partitions: partitionCount } = config;
   const { n: replicationFactor } = config.replication;
   const { gate = null, copies = null } = memory ?? {};
-  const readCache =
-    gate &&
-    copies &&
-    new ReadCachePublisher({
-      self,
-      store,
-      gate,
-      copies,
-      isEnabled: config.readCache,
-      hasLostData: options.loss !== 'nothing',
-    });
   const pending = new PendingWrites(store);
   const metadata = new PartitionMetadata({
     self,
@@ -420,6 +409,18 @@ export function createReplicaParts(
     replicationFactor,
     loss: options.loss,
   });
+  const readCache =
+    gate &&
+    copies &&
+    new ReadCachePublisher({
+      self,
+      store,
+      metadata,
+      gate,
+      copies,
+      isEnabled: config.readCache,
+      hasLostData: options.loss !== 'nothing',
+    });
   const floor = new DotFloor(self, store);
   const hints = new HintTable({ hints: store.hints, pending, metadata, floor, limits, readCache });
   const trees = new RangeTrees({ self, ring, partitionCount, replicationFactor });
@@ -444,7 +445,7 @@ export function createReplicaParts(
     lowFactors,
     pending,
     store,
-    copies,
+    readCache,
     trees,
     count,
     countIndex,

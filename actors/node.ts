@@ -285,6 +285,10 @@ export class Node extends NodeParts implements Actor {
     this.coordinator.ownLoad.queuedOperations = context.queuedOperations;
   }
 
+  publishDurable(): void {
+    this.readCache?.publishDurable();
+  }
+
   /**
    * Saves the state that spares the next start a scan. Call this after the node has handled its last
    * message, and then close the store.

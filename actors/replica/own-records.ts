@@ -8,7 +8,6 @@
  * end of each turn.
  */
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
-import type { ReadCache } from '../../lib/core/runtime/read-cache.ts';
 import type {
   PartitionStore,
   RecordSummary,
@@ -19,13 +18,14 @@ import type { DeletedRanges } from './deleted-ranges.ts';
 import type { LowFactorSearch } from './low-factor-search.ts';
 import type { PendingWrites } from './pending-writes.ts';
 import type { RangeTrees } from './range-trees.ts';
+import type { ReadCachePublisher } from './read-cache-publisher.ts';
 import type { RecordCount } from './record-count.ts';
 import type { TombstoneSearch } from './tombstone-search.ts';
 
 interface OwnRecordsOptions {
-  readonly store: Pick<PartitionStore, 'put' | 'remove' | 'commitNumber'>;
+  readonly store: Pick<PartitionStore, 'put' | 'remove'>;
   /** The shared-memory read cache, or `null` if the node has none. */
-  readonly copies: Pick<ReadCache, 'invalidate'> | null;
+  readonly readCache: Pick<ReadCachePublisher, 'onChange'> | null;
   readonly pending: Pick<PendingWrites, 'onChange'>;
   readonly trees: Pick<RangeTrees, 'onChange'>;
   readonly count: Pick<RecordCount, 'onChange'>;
@@ -56,13 +56,11 @@ export class OwnRecords {
     after: Uint8Array | null,
     complete?: RecordSummary,
   ): boolean {
-    const { store, copies, pending, trees, count, countIndex, search, deletedRanges } =
+    const { store, readCache, pending, trees, count, countIndex, search, deletedRanges } =
       this.options;
     const isDone = after === null ? store.remove(partition, key) : store.put(partition, key, after);
     if (!isDone) return false;
-    // The cached record is invalidated now, so that no client reads it after the write is
-    // acknowledged.
-    if (copies !== null) copies.invalidate(partition, key, store.commitNumber);
+    readCache?.onChange(partition, key, before, after);
     pending.onChange(key);
     trees.onChange(partition, key, before, after, complete);
     count.onChange(before, after, complete);

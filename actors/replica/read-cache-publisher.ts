@@ -1,13 +1,13 @@
 /**
  * Publishes a node's recently read records to the shared-memory read cache, where clients can read
- * them without a message. Writes are not published, because that costs each write more than it
- * saves for reads. Map items are published only once a client needs them, because the sequencer has
- * its own cache. It also publishes the node's state to the read gate
+ * them without a message. A write to a bucket is published only if its key is already cached, because
+ * other keys may never be read. Map items are published only once a client needs them, because the
+ * sequencer has its own cache. It also publishes the node's state to the read gate
  * (`lib/core/runtime/read-gate.ts`).
  *
  * Invariants:
- * 1. A cached record is invalidated in the turn that changes it, and therefore before any node or
- *    client learns of the change.
+ * 1. A cached record is invalidated or replaced before the node acknowledges a change of it, or
+ *    returns that change to a read.
  * 2. The gate shows a hint or a ring change from the turn in which the node stores or learns it, and
  *    therefore before the node acknowledges it.
  */
@@ -20,7 +20,8 @@ import {
 import type { CacheEntry, ReadCache } from '../../lib/core/runtime/read-cache.ts';
 import { hintGroupOf, type ReadGate } from '../../lib/core/runtime/read-gate.ts';
 import { type Gap, isSingleKey } from '../../lib/core/store/gaps.ts';
-import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
+import type { PartitionStore, StoredRecord } from '../../lib/core/store/partition-store.ts';
+import type { PartitionMetadata } from './partition-metadata.ts';
 
 /** The memory that a node shares with all threads: the read gate and its read cache, if any. */
 export interface NodeMemory {
@@ -34,6 +35,8 @@ interface ReadCachePublisherOptions extends NodeMemory {
   readonly isEnabled: boolean;
   readonly self: ActorAddress;
   readonly store: PartitionStore;
+  /** A key that is behind is not cached, because its record may be older than one that the node has acknowledged. */
+  readonly metadata: Pick<PartitionMetadata, 'isBehindAt'>;
   /** True if the store has lost data since the node last ran. @default false */
   readonly hasLostData?: boolean;
 }
@@ -72,8 +75,8 @@ export class ReadCachePublisher {
 
   /** Withdraws the cached records of a new gap. */
   onGap(gap: Gap): void {
-    const { copies, store } = this.options;
-    if (isSingleKey(gap)) copies.invalidate(gap.partition, gap.from, store.commitNumber);
+    const { copies } = this.options;
+    if (isSingleKey(gap)) this.evict(gap.partition, gap.from);
     else copies.clear();
     this.onRepair();
   }
@@ -101,8 +104,38 @@ export class ReadCachePublisher {
 
   /** Offers a record or digest that was just read to the read cache. */
   onRead(partition: PartitionId, key: RecordKey, entry: CacheEntry): void {
-    const { gate, store, copies, isEnabled } = this.options;
+    const { gate, store, copies, metadata, isEnabled } = this.options;
     if (!isEnabled || !(gate.sharesItems || isBucketKey(key))) return;
-    if (this.isOpen) copies.offer(partition, key, entry, store);
+    if (this.isOpen && !metadata.isBehindAt(partition, key))
+      copies.offer(partition, key, entry, store);
+  }
+
+  /** Handles a change of one of the node's own records in the current turn. */
+  onChange(
+    partition: PartitionId,
+    key: RecordKey,
+    before: StoredRecord,
+    after: Uint8Array | null,
+  ): void {
+    const { store, copies, metadata } = this.options;
+    // The replacement of a lost or corrupt record may be older than that record.
+    const isNewer = before instanceof Uint8Array && after !== null;
+    if (isNewer && isBucketKey(key) && !metadata.isBehindAt(partition, key))
+      copies.supersede(partition, key, after, store.commitNumber);
+    else this.evict(partition, key);
+  }
+
+  private evict(partition: PartitionId, key: RecordKey): void {
+    this.options.copies.invalidate(partition, key, this.options.store.commitNumber);
+  }
+
+  /** Publishes the changes that have become durable. */
+  publishDurable(): void {
+    this.options.copies.publishDurable(this.options.store.durableNumber);
+  }
+
+  /** Withdraws the old records of all changes that are not durable, because some are acknowledged early. */
+  onEarlyAcknowledgment(): void {
+    this.options.copies.removeSuperseded();
   }
 }

@@ -251,7 +251,7 @@ export class Replica {
     const record = this.readWithHint(partition, key);
     if (record === null || record === CORRUPT) return record;
     const held = new DigestedRecord(key, record);
-    if (!this.hasHint(partition, key)) this.cacheOf(partition, key)?.onRead(partition, key, held);
+    if (!this.hasHint(partition, key)) this.options.readCache?.onRead(partition, key, held);
     return held;
   }
 
@@ -264,22 +264,13 @@ export class Replica {
     const entry = this.options.store.outlines.get(partition, key);
     if (entry === null || entry.record === CORRUPT) return false;
     if (!isEqualDigest(digestOfEntry(entry), digest)) return false;
-    this.cacheOf(partition, key)?.onRead(partition, key, { record: null, digest });
+    this.options.readCache?.onRead(partition, key, { record: null, digest });
     return true;
   }
 
   private hasHint(partition: PartitionId, key: RecordKey): boolean {
     const { hints } = this.options;
     return hints.count > 0 && hints.read(partition, key) !== null;
-  }
-
-  /**
-   * Returns the read cache, or `null` if the key must not be cached. After a data loss, a
-   * record may be older than one that the node has acknowledged.
-   */
-  private cacheOf(partition: PartitionId, key: RecordKey): ReadCachePublisher | null {
-    const { metadata, readCache } = this.options;
-    return metadata.isBehindAt(partition, key) ? null : readCache;
   }
 
   // -------------------------------------------------------------------- writes on the coordinator
@@ -640,8 +631,10 @@ export class Replica {
     return granted;
   }
 
-  endReplicaWrites(): void {
+  /** @param granted The result of {@link beginReplicaWrites}. */
+  endReplicaWrites(granted: AckMode): void {
     this.options.store.isPatient = false;
+    if (granted === 'early') this.options.readCache?.onEarlyAcknowledgment();
   }
 
   private get isReadOnly(): boolean {

@@ -73,7 +73,7 @@ export class DirectWriteServer {
       if (status === 'stored') continue;
       others.push({ index, status, epoch: replica.epochOf(write.partition) });
     }
-    replica.endReplicaWrites();
+    replica.endReplicaWrites(answer);
     const reply = { requestId, answer, progress: progress.next, status: 'stored', others } as const;
     context.send(client, directPutReply(reply));
   }

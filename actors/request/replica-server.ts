@@ -185,7 +185,7 @@ export class ReplicaServer {
       if (status === 'stored') continue;
       others.push({ index, status, epoch: replica.epochOf(copy.partition) });
     }
-    replica.endReplicaWrites();
+    replica.endReplicaWrites(answer);
 
     // 4. The reply is sent after the turn's commit is fsynced, or earlier if the sender allows it.
     const load = ownLoad.report(context.nowMs);

@@ -3,11 +3,16 @@
  * without sending a message.
  *
  * A direct read succeeds only if R replica nodes have cached the same digest for the key, and one
- * of them has also cached the record. It therefore never needs a merge or read repair.
+ * of them has also cached the record. It therefore never needs a merge. If any node has cached
+ * another record and has stored no later one, the read goes to a coordinator, which can repair it.
  *
- * The result is as fresh as a quorum read, because a node evicts a cached record before it stores a
- * new version, and an acknowledged write is on W replicas. `read-shortcuts.ts` decides when that
- * holds, and whose caches may be used.
+ * The result is as fresh as a quorum read, because a node replaces a cached record before it
+ * acknowledges a new version, and an acknowledged write is on W replicas. `read-shortcuts.ts` decides
+ * when that holds, and whose caches may be used.
+ *
+ * A superseded entry, whose successor waits for an fsync, is ignored unless every node has the same one. The
+ * write is then durable on no node, so even a read with R=1 or after a write with W=1 does not miss
+ * an acknowledged write because of the cache.
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../core/base/address.ts';
 import type { RingDisks } from '../core/ring/disks.ts';
@@ -28,6 +33,8 @@ interface DirectResult {
 export class DirectReads {
   readonly gate: ReadGate;
   private readonly copiesOf: (ReadCache | undefined)[] = [];
+  /** The position of each replica node's entry during a read. */
+  private readonly positions: number[] = [];
   private readonly buffers = new Set<SharedArrayBuffer>();
 
   constructor({ gate, copies }: SharedMemory) {
@@ -78,7 +85,17 @@ export class DirectReads {
     disks: RingDisks | null = null,
     agreeing?: ActorAddress[],
   ): DirectResult | null {
+    const { copiesOf, positions } = this;
     const hash = hashCacheKey(partition, key);
+    let supersededCount = 0;
+    for (let index = 0; index < owners.length; index++) {
+      const copies = copiesOf[owners[index]!];
+      if (copies === undefined) return null;
+      positions[index] = copies.find(hash, partition, key);
+      if (positions[index] !== 0 && copies.isSuperseded) supersededCount++;
+    }
+    const isWritePending = supersededCount === owners.length;
+
     // `source` is the first cache that has the record, or the latest one with a digest until then.
     let source: ReadCache | null = null;
     let sourcePosition = 0;
@@ -87,10 +104,9 @@ export class DirectReads {
     let needsOtherDisk = disks !== null && needed > 1;
     for (let index = 0; index < owners.length; index++) {
       const node = owners[index]!;
-      const copies = this.copiesOf[node];
-      if (copies === undefined) return null;
-      const position = copies.find(hash, partition, key);
-      if (position === 0) continue;
+      const copies = copiesOf[node]!;
+      const position = positions[index]!;
+      if (position === 0 || (copies.isSuperseded && !isWritePending)) continue;
       if (source !== null) {
         if (!source.hasSameDigest(sourcePosition, copies, position)) return null;
         // The entry that is not used further is validated now, and the other one later.
@@ -106,10 +122,10 @@ export class DirectReads {
         owner = node;
       }
       agreeing?.push(node);
-      if (++count < needed || needsOtherDisk || !source.hasRecord) continue;
-      const record = source.read();
-      return source.isIntact(sourcePosition) ? { record, owner } : null;
+      count++;
     }
-    return null;
+    if (count < needed || needsOtherDisk || source === null || !source.hasRecord) return null;
+    const record = source.read();
+    return source.isIntact(sourcePosition) ? { record, owner } : null;
   }
 }

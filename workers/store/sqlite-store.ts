@@ -249,10 +249,11 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     return true;
   }
 
-  commit(): void {
-    if (!this.hasUncommitted) return;
+  commit(startsFsync = true): boolean {
+    if (!this.hasUncommitted) return false;
     assert(this.state === 'open', 'a failed or closed store commits nothing');
     const { log, options } = this;
+    const isUrgent = this.isUrgent && this.waitsForSyncs;
     try {
       // The row holds all puts and removals of the turn (group commit). The WAL adds the commit
       // number and checksum to the row's header, and appends it to the current file.
@@ -265,7 +266,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
         // that on the next open.
         this.session.writeMark(log.commitNumber);
         log.checkFilesPeriodically();
-      } else if (this.isUrgent) {
+      } else if (isUrgent && startsFsync) {
         // Messages that depend on the commit are held until the fsync completes and calls
         // `onSynced`.
         log.requestFsync();
@@ -278,6 +279,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     // bounded here.
     if (options.writesDirectly === true) this.writeDirectly();
     else this.boundBuffers();
+    return isUrgent;
   }
 
   private onSynced(commitNumber: number): void {

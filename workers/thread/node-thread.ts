@@ -142,6 +142,7 @@ export class NodeThread {
     this.router = new MailboxRouter(task, this.scheduleTurn);
     this.runner = new TurnRunner(config.limits, {
       route: this.router.route,
+      deliverRouted: () => this.sendOutput(),
       // Outgoing frames are sent at the end of a turn, so messages that a completed fsync has
       // released need a turn even if no node has input.
       onReleased: this.scheduleTurn,
@@ -381,9 +382,7 @@ export class NodeThread {
       this.isLight = runner.messageCount - messageCount <= LIGHT_TURN_COUNT;
       if (runner.messageCount > messageCount) runner.background.onTurn(performance.now() - nowMs);
       if (!this.isLight) break;
-      // The fsync is deferred if another turn can follow immediately, so that one fsync covers both
-      // turns.
-      if (runner.isAwaitingFsync || router.arrivalMs === null) this.runSyncs(nowMs);
+      this.runSyncs(nowMs);
       if (router.arrivalMs === null || !this.hasRequests) break;
     }
     this.runSyncs(nowMs);

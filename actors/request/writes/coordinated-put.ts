@@ -48,8 +48,8 @@ export interface CoordinatedPut extends Linked<CoordinatedPut> {
    */
   deadlineMs: number;
   state: 'unanswered' | 'answered' | 'ended';
-  /** The commit that must be durable before a successful response leaves. */
-  responseCommit: number;
+  /** The commit with the coordinator's own replica, which must be durable before the response leaves. */
+  readonly ownCommit: number;
   /**
    * When the write next turns to fallback nodes, which stand in for replica nodes that have not
    * acknowledged it. `handOffDelayMs` is the current delay between such attempts.

@@ -17,21 +17,24 @@ export class HeldResponses {
 
   /** Adds a write whose response the running handler has sent. */
   add(write: CoordinatedPut): void {
-    const { commitNumber, durableNumber, hasUncommitted } = this.store;
     this.removeSent();
-    write.responseCommit = commitNumber + Number(hasUncommitted);
-    if (write.responseCommit > durableNumber) this.writes.push(write);
+    if (this.isHeld(write)) this.writes.push(write);
   }
 
   find(client: ActorAddress, requestId: RequestId): CoordinatedPut | undefined {
     this.removeSent();
     return this.writes.find(
-      (write) => write.client === client && write.clientRequestId === requestId,
+      (write) =>
+        write.client === client && write.clientRequestId === requestId && this.isHeld(write),
     );
   }
 
   private removeSent(): void {
-    const { writes, store } = this;
-    while (writes.length > 0 && writes[0]!.responseCommit <= store.durableNumber) writes.shift();
+    const { writes } = this;
+    while (writes.length > 0 && !this.isHeld(writes[0]!)) writes.shift();
+  }
+
+  private isHeld({ ownCommit }: CoordinatedPut): boolean {
+    return ownCommit > this.store.durableNumber;
   }
 }

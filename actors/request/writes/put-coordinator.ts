@@ -363,6 +363,8 @@ export class PutCoordinator {
         dot: isStored && after.length === 0 ? dot : null,
         load: ownLoad.report(context.nowMs),
       }),
+      // Later commits belong to other writes, so the response does not wait for their fsync.
+      request.ownCommit,
     );
     if (isStored) this.held.add(request);
     admission.onForeground(context.nowMs - request.startedMs, context.nowMs);
@@ -422,7 +424,7 @@ export class PutCoordinator {
     core: PutCore,
     own: StoredWrite,
   ): CoordinatedPut {
-    const { ring, ids, progress } = this.shared;
+    const { ring, ids, progress, store } = this.shared;
     const { nowMs } = context;
     const sizeMs = transferMs(own.record.length, message.timeoutMs);
     const resendMs = Math.max(resendDelayMs(message), sizeMs);
@@ -451,7 +453,7 @@ export class PutCoordinator {
       startedMs: nowMs,
       deadlineMs: nowMs + message.timeoutMs,
       state: 'unanswered',
-      responseCommit: 0,
+      ownCommit: store.commitNumber + Number(store.hasUncommitted),
       handOffMs: nowMs + roundTripMs + handOffMs,
       handOffDelayMs: handOffMs,
       hasUnresponsive: false,

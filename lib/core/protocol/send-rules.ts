@@ -38,6 +38,11 @@ export function isDeferrable(message: Message): boolean {
   return isAcknowledgment && message.answer === 'late';
 }
 
+/** Returns true if a message is a replica write that its sender waits for, unlike a repair. */
+export function isAwaitedWrite(message: Message): boolean {
+  return message.kind === MessageKind.ReplicaPut && message.requestId > 0;
+}
+
 /** Returns true if a message belongs to a read, so its recipient must not wait for a larger batch. */
 export function isOfRead(message: Message): boolean {
   switch (requestIn(message).kind) {

@@ -98,6 +98,11 @@ export interface Actor {
    * commit.
    */
   endTurn(context: Context): void;
+  /**
+   * Called when further commits may have become durable, and before any message that has waited for
+   * them is sent. It must not send messages or change the store.
+   */
+  publishDurable?(): void;
   /** The background steps that wait for a time slice. The runtime runs each like a message's handler. */
   readonly steps?: { readonly isEmpty: boolean; runNext(): void };
   /** The number of client requests that this node has not replied to yet. */

@@ -81,7 +81,10 @@ export function handle(cell: NodeCell, countMax: number): number {
     actor.receive(cell, source, message);
     cell.endHandler();
   }
-  if (count < countMax) cell.hasRead = false;
+  if (count < countMax) {
+    cell.hasRead = false;
+    cell.hasWrite = false;
+  }
   actor.endTurn(cell);
   cell.endHandler();
   return count;

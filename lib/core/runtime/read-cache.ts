@@ -14,9 +14,12 @@
  * around to it in the meantime. Readers ignore the oldest eighth of the buffer, so that the node
  * does not overwrite what they are reading.
  *
+ * A write need not empty its key's entry. The entry is instead marked as *superseded*, and the new record
+ * replaces it once that is durable. Otherwise, the hottest keys would rarely be cached.
+ *
  * Invariants:
- * 1. If a record or its digest is found in the cache, the node's store has that record, committed
- *    and durable.
+ * 1. A record or digest that is found in the cache is durable on its node. The node has sent no
+ *    acknowledgment or read result that depends on a later record of that key.
  * 2. Each buffer has a single writer, which is the thread of its nodes.
  */
 import {
@@ -28,7 +31,7 @@ import {
 } from '../base/address.ts';
 import { allocateBytes, shareMemory } from '../base/bytes.ts';
 import { hashString } from '../base/hash.ts';
-import type { Digest } from '../store/digest.ts';
+import { type Digest, recordDigest } from '../store/digest.ts';
 import type { Commits } from '../store/partition-store.ts';
 
 /**
@@ -61,8 +64,9 @@ const NODE_MASK = NODE_COUNT_MAX - 1;
  * record follow it, each aligned to a word.
  */
 const ENTRY_WORDS = 5;
-/** The node in the high 16 bits, and the partition in the low ones. */
+/** The node in the high 16 bits, and the partition in the low ones. The sign bit marks a superseded entry. */
 const OWNER = 0;
+const SUPERSEDED = 1 << 31;
 const KEY_LENGTH = 1;
 /** The length is 0 if the entry has only a digest. */
 const RECORD_LENGTH = 2;
@@ -86,10 +90,10 @@ const SET_COUNT_MAX = 2 ** 24;
 export const READ_CACHE_BYTES_MAX = SET_COUNT_MAX * SET_BYTES;
 
 /**
- * The fraction of invalidated entries at which the ring buffer wraps early. That evicts the other
- * entries, so it adds at most one miss for every three that writes have caused.
+ * The fraction of invalidated and replaced entries at which the ring buffer wraps early. That evicts the
+ * other entries, so it adds at most one miss for every nine writes to cached keys.
  */
-const GARBAGE_FRACTION_MAX = 0.75;
+const GARBAGE_FRACTION_MAX = 0.9;
 /**
  * A lap takes at least 1 MiB and a sixteenth of the ring buffer, so that positions are not reused
  * too soon.
@@ -132,6 +136,16 @@ export interface CacheEntry {
   /** The record, or `null` if the node has only confirmed its digest. */
   readonly record: Uint8Array | null;
   readonly digest: Digest;
+}
+
+/** An entry in the ring buffer that replaces its key's current one as soon as its write is durable. */
+interface Successor {
+  readonly hash: number;
+  readonly partition: PartitionId;
+  readonly key: RecordKey;
+  readonly position: number;
+  /** The store's last commit before the write. */
+  readonly commitNumber: number;
 }
 
 /**
@@ -181,6 +195,12 @@ export class ReadCache {
   private lastWrites: Int32Array | null = null;
   /** True if no entry has been added since {@link clearSteps}. */
   private isCleared = false;
+  /** The successors that wait for an fsync, in the order of their writes. */
+  private readonly successors: Successor[] = [];
+  /** The last of those successors for each key. */
+  private readonly lastSuccessors = new Map<RecordKey, Successor>();
+  /** True if the node has stored a later record than the entry that {@link find} last found. */
+  isSuperseded = false;
 
   constructor(buffer: SharedArrayBuffer, node: ActorAddress, nodeCount = 1) {
     this.node = node;
@@ -242,15 +262,24 @@ export class ReadCache {
   }
 
   /**
-   * Invalidates a key's entry. It must be called before the store modifies the record.
+   * Invalidates a key's entry. It must be called in the turn in which the store modifies the record.
    *
    * @param commitNumber The store's last commit.
    */
   invalidate(partition: PartitionId, key: RecordKey, commitNumber: number): void {
-    if (isIndexKey(key)) return;
-    const { words, writeGroups } = this;
+    if (!isIndexKey(key)) this.remove(this.trackWrite(partition, key, commitNumber));
+  }
+
+  /** Records a write in its key's group, and returns the key's hash. */
+  private trackWrite(partition: PartitionId, key: RecordKey, commitNumber: number): number {
+    const { writeGroups } = this;
     const hash = hashCacheKey(partition, key);
     writeGroups[(hash & 0x7fffffff) % writeGroups.length] = commitNumber;
+    return hash;
+  }
+
+  private remove(hash: number): void {
+    const { words } = this;
     if (words[HIGH_WATER] === 0) return;
     const set = this.setOf(hash);
     const tag = this.tagOf(hash);
@@ -259,14 +288,66 @@ export class ReadCache {
     }
   }
 
+  /**
+   * Works like {@link invalidate}, but a cached key stays cached. Readers find the old entry, marked as
+   * superseded, until {@link publishDurable} replaces it.
+   */
+  supersede(
+    partition: PartitionId,
+    key: RecordKey,
+    record: Uint8Array,
+    commitNumber: number,
+  ): void {
+    const hash = this.trackWrite(partition, key, commitNumber);
+    const cached = this.words[HIGH_WATER] === 0 ? 0 : this.find(hash, partition, key);
+    if (cached === 0) return;
+    this.markSuperseded(cached);
+    const entry = { record: this.hasRecord ? record : null, digest: recordDigest(key, record) };
+    const position = this.append(partition, key, entry);
+    if (position === 0) return this.remove(hash);
+    this.sweep(position);
+    const previous = this.lastSuccessors.get(key);
+    if (previous !== undefined) this.markSuperseded(previous.position);
+    const successor = { hash, partition, key, position, commitNumber };
+    this.successors.push(successor);
+    this.lastSuccessors.set(key, successor);
+  }
+
+  private markSuperseded(position: number): void {
+    if (this.isIntact(position)) Atomics.or(this.words, this.startOf(position) + OWNER, SUPERSEDED);
+  }
+
+  /** Switches to the successors whose writes are durable. It must precede their acknowledgments. */
+  publishDurable(durableNumber: number): void {
+    const { successors, lastSuccessors } = this;
+    let count = 0;
+    for (; count < successors.length && successors[count]!.commitNumber < durableNumber; count++) {
+      const successor = successors[count]!;
+      const { hash, partition, key, position } = successor;
+      if (lastSuccessors.get(key) === successor) lastSuccessors.delete(key);
+      // The key may have been invalidated or evicted since the write.
+      const cached = this.find(hash, partition, key);
+      if (cached !== 0) this.install(hash, position, cached);
+    }
+    if (count > 0) successors.splice(0, count);
+  }
+
+  /** Removes the superseded entries, because their successors may be acknowledged before they are durable. */
+  removeSuperseded(): void {
+    if (this.successors.length === 0) return;
+    for (const { hash } of this.successors.splice(0)) this.remove(hash);
+    this.lastSuccessors.clear();
+  }
+
   /** Caches a record or its digest, unless its last modification may not be durable yet. */
   offer(partition: PartitionId, key: RecordKey, entry: CacheEntry, commits: Commits): void {
     // Queries only scan index entries, so they are not cached, and their writes invalidate nothing.
     if (isIndexKey(key)) return;
-    const { words, writeGroups } = this;
+    const { writeGroups } = this;
     const hash = hashCacheKey(partition, key);
-    const set = this.setOf(hash);
     if (isPending(writeGroups[(hash & 0x7fffffff) % writeGroups.length]!, commits)) return;
+    // A successor that is still queued would later replace this entry, although it may be older.
+    this.publishDurable(commits.durableNumber);
     const cached = this.find(hash, partition, key);
     // An old entry is replaced, because its eviction would soon make the new entries of the other
     // nodes useless.
@@ -275,7 +356,13 @@ export class ReadCache {
     if (position === 0) return;
     this.isCleared = false;
     this.sweep(position);
-    const slot = this.chooseSlot(set, position, cached);
+    this.install(hash, position, cached);
+  }
+
+  /** Points a slot to an entry. `replaced` is the position of the key's current entry, or 0. */
+  private install(hash: number, position: number, replaced: number): void {
+    const { words } = this;
+    const slot = this.chooseSlot(this.setOf(hash), position, replaced);
     this.discard(slot);
     Atomics.store(words, slot, this.tagOf(hash));
     Atomics.store(words, slot + 1, position);
@@ -383,7 +470,8 @@ export class ReadCache {
   private isOf(position: number, partition: PartitionId, key: RecordKey): boolean {
     const { words, bytes } = this;
     const start = this.startOf(position);
-    if (words[start + OWNER] !== ((this.node << 16) | partition)) return false;
+    const owner = words[start + OWNER]!;
+    if ((owner & ~SUPERSEDED) !== ((this.node << 16) | partition)) return false;
     const recordLength = words[start + RECORD_LENGTH]!;
     // If the entry was overwritten concurrently, its size fields are garbage and must not be used.
     if (words[start + KEY_LENGTH] !== key.length || !this.isIntact(position)) return false;
@@ -392,6 +480,7 @@ export class ReadCache {
     for (let index = key.length - 1; index >= 0; index--) {
       if (bytes[keyStart + index] !== key.charCodeAt(index)) return false;
     }
+    this.isSuperseded = owner < 0;
     this.recordLength = recordLength;
     this.recordStart = keyStart + 4 * wordsOf(key.length);
     return true;

@@ -121,13 +121,14 @@ class MemoryStore extends KeyspaceStore implements PartitionStore {
     return true;
   }
 
-  commit(): void {
+  commit(): boolean {
     assert(this.isOpen, 'the store is closed');
-    if (!this.hasUncommitted) return;
+    if (!this.hasUncommitted) return false;
     this.image.committed.applyAll(this.pending);
     this.pending = new ObjectBuffer();
     this.image.commitNumber++;
     this.commitCount++;
+    return false;
   }
 
   maintain(): boolean {

@@ -212,8 +212,13 @@ export interface PartitionStore extends RecordSpace, BatchReader {
    */
   readonly incarnation: number;
 
-  /** Atomically commits all changes since the last commit. It does nothing if there are none. */
-  commit(): void;
+  /**
+   * Atomically commits all changes since the last commit. It does nothing if there are none.
+   *
+   * @param startsFsync False if the caller will call {@link requestSync} after further commits.
+   * @returns `true` if a request waits for the commit's fsync
+   */
+  commit(startsFsync?: boolean): boolean;
 
   readonly hasUncommitted: boolean;
 

@@ -17,7 +17,7 @@ interface VirtualThreadOptions {
   readonly limits: TurnLimits;
   readonly runQueue: RunQueue;
   readonly clock: { readonly nowMs: number };
-  readonly environment: Pick<TurnEnvironment, 'route' | 'onCellFailed'>;
+  readonly environment: Pick<TurnEnvironment, 'route' | 'deliverRouted' | 'onCellFailed'>;
   /** Returns how many milliseconds a node's wall clock is ahead of the simulation's true time. */
   readonly skewOf: (node: ActorAddress, wallMs: number) => number;
   /** Runs `action` at the virtual time `timeMs`. */

@@ -550,6 +550,7 @@ export class World {
       clock: this,
       environment: {
         route: this.router.route,
+        deliverRouted: () => this.router.deliverLocally(),
         onCellFailed: (cell, error) => this.host.onCellFailed(cell, error),
       },
       skewOf: (node, wallMs) => this.host.machine(node).skewAt(wallMs),

@@ -133,7 +133,7 @@ function fail(
 function failNextCommit(store: PartitionStore, code: ErrorCode): void {
   const { putCount } = store.stats();
   store.commit = () => {
-    if (store.stats().putCount === putCount) return;
+    if (store.stats().putCount === putCount) return false;
     throw new RingletError(code, 'a fault was injected');
   };
 }

@@ -1,6 +1,7 @@
 /** Mutants that send a reply before the fsync that it depends on, or that time fsyncs wrongly. */
 import type { Mutant } from '../mutant.ts';
 
+const putRounds = 'test/sim/put-rounds.test.ts';
 const pendingFsyncs = 'test/sim/pending-fsyncs.test.ts';
 
 export const fsyncMutants: readonly Mutant[] = [
@@ -65,6 +66,32 @@ export const fsyncMutants: readonly Mutant[] = [
         file: 'lib/core/runtime/turn.ts',
         replace: 'const { length } = cell.outboxMessages;',
         by: 'const { length } = cell.outboxCommits.fill(0);',
+      },
+    ],
+    test: { file: pendingFsyncs, title: 'an fsync releases only' },
+  },
+  {
+    id: 'put-waits-for-two-rounds',
+    bug: 'the replica nodes on a thread store a write only after the fsync of its coordinator',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/core/runtime/turn.ts',
+        replace: 'this.runNodes(hasWrite, countMax, wallMs);',
+        by: '',
+      },
+    ],
+    test: { file: putRounds, title: 'share one fsync' },
+  },
+  {
+    id: 'put-response-before-own-fsync',
+    bug: 'a coordinator counts its own replica, but responds before that replica is durable',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/request/writes/put-coordinator.ts',
+        replace: ' + Number(store.hasUncommitted)',
+        by: '',
       },
     ],
     test: { file: pendingFsyncs, title: 'an fsync releases only' },

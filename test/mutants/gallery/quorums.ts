@@ -20,6 +20,8 @@ const putCore = 'actors/request/writes/put-core.ts';
 const readRepair = 'actors/request/reads/read-repair.ts';
 const quorum = 'lib/core/protocol/quorum.ts';
 const ownRecords = 'actors/replica/own-records.ts';
+const readCache = 'lib/core/runtime/read-cache.ts';
+const cachedReads = 'test/unit/client/direct-reads.test.ts';
 const directReads = 'lib/client/direct-reads.ts';
 
 export const quorumMutants: readonly Mutant[] = [
@@ -273,11 +275,70 @@ export const quorumMutants: readonly Mutant[] = [
     changes: [
       {
         file: ownRecords,
-        replace: 'if (copies !== null) copies.invalidate(partition, key, store.commitNumber);',
+        replace: 'readCache?.onChange(partition, key, before, after);',
         by: '',
       },
     ],
     plan: { ...healthy, readShare: 0.8 },
+  },
+  {
+    id: 'acknowledged-before-cache-update',
+    bug: 'a node acknowledges a write while its cache still shows the old record',
+    checkers: ['I8', 'I7', 'I2'],
+    changes: [
+      {
+        file: 'lib/core/runtime/turn.ts',
+        replace: 'store;\n    cell.actor.publishDurable?.();',
+        by: 'store;',
+      },
+    ],
+    plan: { ...healthy, readShare: 0.8 },
+  },
+  {
+    id: 'cache-shows-unsynced-write',
+    bug: 'the cache shows a write before its fsync',
+    checkers: ['test'],
+    changes: [
+      {
+        file: readCache,
+        replace: '.commitNumber < durableNumber',
+        by: '.commitNumber <= durableNumber',
+      },
+    ],
+    test: { file: cachedReads, title: 'durable on no replica' },
+  },
+  {
+    id: 'superseded-entries-outvote',
+    bug: 'two superseded entries form a quorum after the third replica has acknowledged the write',
+    checkers: ['test'],
+    changes: [
+      {
+        file: directReads,
+        replace: 'if (position === 0 || (copies.isSuperseded && !isWritePending))',
+        by: 'if (position === 0 || copies.isSuperseded !== supersededCount >= needed)',
+      },
+    ],
+    test: { file: cachedReads, title: 'once one replica has acknowledged' },
+  },
+  {
+    id: 'early-acknowledgment-keeps-cache',
+    bug: 'a replica that acknowledges a write before its fsync still caches the old record',
+    checkers: ['test'],
+    changes: [{ file: replica, replace: "granted === 'early') this", by: 'false) this' }],
+    test: { file: cachedReads, title: 'before its fsync no longer caches' },
+  },
+  {
+    id: 'cache-hides-missed-write',
+    bug: 'the caches keep serving a key of which a replica has missed a write, so no read repairs it',
+    checkers: ['test'],
+    changes: [
+      {
+        file: directReads,
+        replace: '      count++;',
+        by: 'if (++count >= needed && source.hasRecord) break;',
+      },
+    ],
+    test: { file: cachedReads, title: 'gets its read repair' },
   },
   {
     id: 'any-digest-confirmed',

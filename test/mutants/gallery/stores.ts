@@ -362,11 +362,11 @@ export const storeMutants: readonly Mutant[] = [
       if (cell.state === 'running') this.commit(cell);
     }
     for (const cell of active) {
-      if (cell.state === 'running') this.flush(cell);
+      if (cell.state === 'running') this.release(cell);
     }
 `,
         by: `    for (const cell of active) {
-      if (cell.state === 'running') this.flush(cell);
+      if (cell.state === 'running') this.release(cell);
     }
     for (const cell of active) {
       if (cell.state === 'running') this.commit(cell);
@@ -410,8 +410,8 @@ export const storeMutants: readonly Mutant[] = [
     changes: [
       {
         file: turn,
-        replace: 'if (cell.fsyncDueMs <= nowMs) requestFsync(cell);',
-        by: 'if (cell.fsyncDueMs <= nowMs) cell.fsyncDueMs = Number.POSITIVE_INFINITY;',
+        replace: 'cell.fsyncDueMs <= nowMs) requestFsync(cell);',
+        by: 'cell.fsyncDueMs <= nowMs) if (cell.awaitsFsync || cell.outboxMessages.length === 0) requestFsync(cell); else cell.fsyncDueMs = Number.POSITIVE_INFINITY;',
       },
     ],
     scenario: 'disk/late-sync',

@@ -66,6 +66,47 @@ testProp(
   { numRuns: 60 },
 );
 
+testProp(
+  'a cached key shows its last durable record, marked as superseded while a later one waits [slow]',
+  [fc.array(step, { minLength: 200, maxLength: 1500, size: 'max' })],
+  (t, steps) => {
+    const buffer = createReadCache(0);
+    const [node, reader] = [0, 1].map(() => new ReadCache(buffer, nodeAddress(3)));
+    const writes = new Map<string, { record: Uint8Array; commitNumber: number }[]>();
+    let commitNumber = 0;
+    let durableNumber = 0;
+    let foundCount = 0;
+    for (const { key, record, isDigestOnly, commits, syncCount } of steps) {
+      const partition = 0 as PartitionId;
+      const history = writes.get(key) ?? [];
+      writes.set(key, history);
+      const last = history.at(-1)?.record;
+      if (record !== null) {
+        if (isDigestOnly && syncCount === 0) node!.invalidate(partition, key, commitNumber);
+        else node!.supersede(partition, key, record, commitNumber);
+        history.push({ record, commitNumber: commitNumber + 1 });
+      } else if (last !== undefined) {
+        node!.offer(partition, key, new DigestedRecord(key, last), { commitNumber, durableNumber });
+      }
+      if (commits) commitNumber++;
+      if (syncCount === 2)
+        durableNumber = Math.max(durableNumber, commitNumber - Number(isDigestOnly));
+      node!.publishDurable(durableNumber);
+      for (const [each, all] of writes) {
+        const name = each as RecordKey;
+        if (reader!.find(hashCacheKey(partition, name), partition, name) === 0) continue;
+        foundCount++;
+        const durable = all.findLast((write) => write.commitNumber <= durableNumber);
+        const isRight =
+          durable !== undefined && Buffer.compare(reader!.read(), durable.record) === 0;
+        if (!isRight || reader!.isSuperseded !== (durable !== all.at(-1))) t.fail(each);
+      }
+    }
+    t.true(foundCount > 0);
+  },
+  { numRuns: 40 },
+);
+
 test('clearing the read cache in steps removes only the entries of its node', (t) => {
   const buffer = createReadCache(2 ** 21);
   const [node, other] = [

@@ -8,6 +8,7 @@ import {
   type PartitionId,
   type RecordKey,
 } from '../../../lib/core/base/address.ts';
+import { MessageKind } from '../../../lib/core/protocol/messages.ts';
 import { createReadCache, hashCacheKey, ReadCache } from '../../../lib/core/runtime/read-cache.ts';
 import { ReadGate } from '../../../lib/core/runtime/read-gate.ts';
 import { DigestedRecord } from '../../../lib/core/store/digested-record.ts';
@@ -169,18 +170,82 @@ async function open(options = {}): Promise<VirtualFixture> {
   return fixture;
 }
 
-test('a record that was read recently is read again without a message, until it changes', async (t) => {
-  const fixture = await open();
-  for (const value of ['one', 'two']) {
-    await fixture.putEverywhere('k', value);
-    t.deepEqual((await askedFor(fixture, 'k')).slice(0, 1), [1]);
-    t.deepEqual((await askedFor(fixture, 'k')).slice(0, 1), [0]);
+test('a record that was read recently is read again without a message, also after a write', async (t) => {
+  const fixture = await open({ syncMs: 1 });
+  await fixture.putEverywhere('k', 'one');
+  t.deepEqual(await askedFor(fixture, 'k'), [1, 'one']);
+  for (const value of ['two', 'three']) {
+    const { context } = await fixture.settle(fixture.bucket.get('k'));
+    await fixture.putEverywhere('k', value, context);
+    t.deepEqual(await askedFor(fixture, 'k'), [0, value]);
   }
-  const { context } = await fixture.settle(fixture.bucket.get('k'));
-  await fixture.settle(fixture.bucket.put('k', 'three', { context }));
-  t.deepEqual(await askedFor(fixture, 'k'), [1, 'three']);
   await fixture.settle(fixture.bucket.get('k', { fanout: 'all' }));
-  t.is(fixture.sentOf('ClientGet').length, 2, 'a read with fanout "all" bypasses the cache');
+  t.is(fixture.sentOf('ClientGet').length, 1, 'a read with fanout "all" bypasses the cache');
+});
+
+/** The mean duration of an fsync that does not complete during a test. */
+const STUCK_MS = 1e12;
+
+/** Opens three nodes that have all cached the value `old` of the key `k`. */
+async function openCached(options = {}): Promise<VirtualFixture> {
+  const fixture = await open({ nodes: 3, threads: 1, syncMs: 1, lastWriterWins: true, ...options });
+  await fixture.putEverywhere('k', 'old');
+  for (const coordinator of fixture.cluster.nodeIds)
+    await fixture.settle(fixture.bucket.get('k', { coordinator }));
+  return fixture;
+}
+
+/** Returns the value that a read of `k` has found within 50 ms, and otherwise `'waiting'`. */
+async function readSoon({ bucket, cluster }: VirtualFixture, options = {}) {
+  const value = bucket.get('k', options).then((result) => result.value, String);
+  await cluster.run(50);
+  return Promise.race([value, 'waiting']);
+}
+
+test('the cache serves the old record while a write is durable on no replica', async (t) => {
+  const fixture = await openCached();
+  for (const node of fixture.nodes) fixture.world.slowDisk(node, STUCK_MS);
+  fixture.bucket.put('k', 'new').catch(() => {});
+  await fixture.cluster.run(5);
+  t.deepEqual(fixture.valuesEverywhere('k'), [['new'], ['new'], ['new']]);
+  t.deepEqual(await askedFor(fixture, 'k'), [0, 'old']);
+});
+
+test('no read finds the old record in the cache once one replica has acknowledged a write', async (t) => {
+  for (const quorums of [{ w: 1 }, { w: 3, dw: 1 }]) {
+    const fixture = await openCached();
+    const [, ...others] = fixture.nodes;
+    for (const node of others) fixture.world.slowDisk(node, STUCK_MS);
+    await fixture.settle(fixture.bucket.put('k', 'new', { coordinator: 'a', ...quorums }));
+    t.is(await readSoon(fixture, { r: 1 }), 'new');
+    t.not(await readSoon(fixture, { r: 2 }), 'old');
+  }
+});
+
+test('a replica that has acknowledged a write before its fsync no longer caches the old record', async (t) => {
+  const fixture = await openCached();
+  const [first, ...others] = fixture.nodes;
+  for (const node of others) fixture.world.slowDisk(node, STUCK_MS);
+  await fixture.settle(fixture.bucket.put('k', 'new', { coordinator: 'a', w: 2, dw: 1 }));
+  fixture.world.pause(first!);
+  t.is(await readSoon(fixture), 'waiting');
+});
+
+test('a replica that has missed a write gets its read repair, although a quorum caches the key', async (t) => {
+  const fixture = await openCached({ replication: { strict: true } });
+  const { world, cluster, bucket } = fixture;
+  const [first, , stale] = fixture.replicasOf('k') as [ActorAddress, ActorAddress, ActorAddress];
+  const filter = { sources: null, targets: [stale], kinds: [MessageKind.ReplicaPut] };
+  world.applyNetwork({ type: 'rule', id: 'loss', rule: { ...filter, verdict: { type: 'drop' } } });
+  await fixture.settle(bucket.put('k', 'new', { coordinator: cluster.nodeIds[first]! }));
+  await cluster.network.heal();
+  t.deepEqual(fixture.valuesAt(stale, 'k'), ['old']);
+  for (let count = 0; count < 20; count++) t.is((await askedFor(fixture, 'k'))[1], 'new');
+  // The write's coordinator waits much longer before it turns to anti-entropy.
+  await cluster.run(50);
+  t.deepEqual(fixture.valuesAt(stale, 'k'), ['new']);
+  await askedFor(fixture, 'k');
+  t.deepEqual(await askedFor(fixture, 'k'), [0, 'new']);
 });
 
 test('a loop of shared-memory reads does not starve the event loop', async (t) => {

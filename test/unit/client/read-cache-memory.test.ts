@@ -68,7 +68,7 @@ test('the read cache grows with the live records, not with the number of writes'
       offer(cache, index, round);
     }
   }
-  t.true(memory.usedBytes < 4 * MIB, `${memory.usedBytes}`);
+  t.true(memory.usedBytes < 6 * MIB, `${memory.usedBytes}`);
   const added = Array.from({ length: 6000 }, (_, index) => 200 + index);
   for (const index of added) offer(cache, index, 9);
   t.true(added.filter((index) => lookUp(cache, index) === 9).length > 5900);

@@ -24,7 +24,12 @@ function runThread({
   let nowMs = 0;
   const seen = { stepMs: [0, 0, 0, 0, 0], lastStepMs: 0, storeMs: 0, firstStoreMs: 0 };
   const ignore = () => {};
-  const environment = { route: ignore, onReleased: ignore, onCellFailed: ignore };
+  const environment = {
+    route: ignore,
+    deliverRouted: ignore,
+    onReleased: ignore,
+    onCellFailed: ignore,
+  };
   const runner = new TurnRunner(defaultLimits, environment);
   for (const index of seen.stepMs.keys()) {
     const runNext = () => {
@@ -135,7 +140,12 @@ test('the simulator postpones background steps while requests arrive, and only t
 
 test('the stores of many nodes take turns, so that a new request does not wait for all of them', (t) => {
   const ignore = () => {};
-  const environment = { route: ignore, onReleased: ignore, onCellFailed: ignore };
+  const environment = {
+    route: ignore,
+    deliverRouted: ignore,
+    onReleased: ignore,
+    onCellFailed: ignore,
+  };
   const runner = new TurnRunner(defaultLimits, environment);
   const maintained: number[] = [];
   for (let index = 0; index < 24; index++) {

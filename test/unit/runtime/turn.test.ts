@@ -80,6 +80,7 @@ function createRig(turnCountMax = 64): Rig {
         sent.push({ source, target, message });
         runner.deliver(source, target, message, 1, 0);
       },
+      deliverRouted: () => {},
       onReleased: () => log.push('released'),
       onCellFailed: (cell, error) => log.push(`${cell.self} failed: ${(error as Error).message}`),
     },
@@ -105,7 +106,7 @@ function loggingStore(address: ActorAddress, log: Log, overrides: Overrides): Pa
   const noting: Partial<PartitionStore> = {
     commit() {
       log.push(`${address} commits`);
-      commit();
+      return commit();
     },
     discard() {
       log.push(`${address} discards`);
@@ -243,6 +244,7 @@ test('a full disk rejects only the writes of the failed commit, not earlier ones
   add(a, silent, {
     commit() {
       if (isFull) throw new RingletError('RINGLET_DISK_FULL', 'no room');
+      return false;
     },
   });
   const put = (requestId: number) => ({
