@@ -60,6 +60,10 @@ export const ablations: Readonly<Record<string, Ablation>> = {
     'lookups',
     'cold',
   ]),
+  'read-ahead': ablation(`${sequencer}/cache/read-ahead.ts`, 'count <= scan.limit', 'true', [
+    'pages',
+    'cold',
+  ]),
   'confirm-scanned': ablation(
     `${sequencer}/tracking/written-keys.ts`,
     'scanned?.written instanceof WrittenKeys',

@@ -97,6 +97,12 @@ export const workloads = {
     load: loadNumbers,
     call: (cluster, at) => numbersOf(cluster).get(keyOf(at)),
   },
+  pages: {
+    callerCount: 4,
+    callCount: 1000,
+    load: loadNotes,
+    call: (cluster, at) => notesOf(cluster).page({ gte: keyOf(at), limit: 20 }),
+  },
   'hot-lookups': {
     callerCount: 1,
     callCount: 20_000,

@@ -13,6 +13,7 @@ type Detector = Pick<Mutant, 'checkers' | 'test' | 'plan' | 'isBulk'>;
 const byTest = (test: NamedTest): Detector => ({ checkers: ['test'], test });
 const onCluster = (title: string) => byTest({ file: 'test/unit/map/cached-reads.test.ts', title });
 const model = byTest({ file: 'test/property/map/row-cache.test.ts', title: 'agree with a model' });
+const readAhead = (title: string) => byTest({ file: 'test/sim/reads/read-ahead.test.ts', title });
 const inDoubt = onCluster('an earlier process may have writes in doubt');
 
 /** Fsyncs take time, so reads often overlap writes. */
@@ -165,6 +166,18 @@ const expiryMutants = [
     'each read passes all deleted and expired rows',
     byTest({ file: 'test/sim/isolation/growth.test.ts', title: 'reads past' }),
     [cursor, 'this.empty.add({ from, to, sinceMs });'],
+  ),
+  mutant(
+    'pages-never-read-ahead',
+    'each page of an uncached map reads the nodes',
+    readAhead('few of many'),
+    ['lib/maps/sequencer/cache/read-ahead.ts', 'count <= scan.limit', 'true'],
+  ),
+  mutant(
+    'page-ends-with-its-gap',
+    'a page omits the cached rows behind the gap that it has read',
+    readAhead('stops at'),
+    [cachedReads, 'progress.leftCount === 0 || beyond.from >= beyond.to', 'true'],
   ),
 ];
 

@@ -26,6 +26,7 @@ import type { CountCache } from './count-cache.ts';
 import { GroupLoader } from './group-loader.ts';
 import { MapLoader } from './map-loader.ts';
 import { RangeFiller } from './range-filler.ts';
+import { ReadAhead } from './read-ahead.ts';
 import { type Lookup, newestWriteOf, type RowCache } from './row-cache.ts';
 import type { RowCursor } from './row-cursor.ts';
 
@@ -61,6 +62,7 @@ export class CachedReads {
   /** The number of bytes after which a listing counts as a stream, and stops displacing other rows. */
   readonly allowanceBytes: number;
   private readonly options: CachedReadsOptions;
+  private readonly readAhead = new ReadAhead();
 
   constructor(options: CachedReadsOptions) {
     this.options = options;
@@ -192,7 +194,8 @@ export class CachedReads {
   }
 
   /**
-   * Yields cached rows up to the first gap that is not complete, and then the rest from the nodes.
+   * Yields cached rows up to the first gap that is not complete, and then the rest from the nodes. A scan that
+   * reads ahead (`read-ahead.ts`) returns to the cache behind the gap.
    *
    * @param readNodes Scans the nodes.
    * @param convert Converts a record from the nodes.
@@ -249,12 +252,26 @@ export class CachedReads {
     const rest = { ...scan, from, to, limit: progress.leftCount, keysOnly };
     if (isIndexKey(from) && home !== null && scan.limit === 1)
       this.maps.onEntryMiss(from, settings);
-    const filler = rows.admitsMiss('read') ? new RangeFiller(rows, rest) : undefined;
+    const filler = rows.admitsMiss('read')
+      ? new RangeFiller(rows, rest, this.readAhead)
+      : undefined;
+    // Rows that nobody has asked for must not displace others.
+    const expectedCount = rows.admitsMiss('stream') ? this.readAhead.take(rest) : rest.limit;
+    const gap = expectedCount > rest.limit ? rows.gapOf(rest, expectedCount) : rest;
     try {
-      yield* mapBatches(readNodes({ ...rest, listener: filler }), convert);
+      const records = readNodes({ ...rest, ...gap, expectedCount, listener: filler });
+      yield* mapBatches(records, (found) => {
+        progress.leftCount--;
+        return convert(found);
+      });
     } finally {
       filler?.close();
     }
+    const beyond = scan.order === 'ascending' ? { from: gap.to, to } : { from, to: gap.from };
+    if (progress.leftCount === 0 || beyond.from >= beyond.to) return;
+    const next = { ...scan, ...beyond, limit: progress.leftCount };
+    if (this.accepts(home, settings)) yield* this.scan(next, settings, readNodes, convert);
+    else yield* mapBatches(readNodes({ ...next, keysOnly }), convert);
   }
 
   private *batchOf(

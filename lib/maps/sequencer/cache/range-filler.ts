@@ -13,19 +13,22 @@ import { keyAfter, type RecordKey } from '../../../core/base/address.ts';
 import { MalformedError } from '../../../core/base/bytes.ts';
 import type { DirectPage, FoundRecord } from '../../../core/scan/compare-rows.ts';
 import type { WrittenKeys } from '../tracking/written-keys.ts';
+import type { ReadAhead } from './read-ahead.ts';
 import type { RowCache } from './row-cache.ts';
 
 export class RangeFiller implements PageListener {
   private readonly rows: RowCache;
   private readonly scan: Scan;
+  private readonly readAhead: ReadAhead | undefined;
   /** The range that no page has covered yet. */
   private from: RecordKey;
   private to: RecordKey;
   private leftBytes: number;
   private written: WrittenKeys | null = null;
 
-  constructor(rows: RowCache, scan: Scan) {
+  constructor(rows: RowCache, scan: Scan, readAhead?: ReadAhead) {
     this.rows = rows;
+    this.readAhead = readAhead;
     this.scan = scan;
     this.from = scan.from;
     this.to = scan.to;
@@ -45,7 +48,9 @@ export class RangeFiller implements PageListener {
     const to = isAscending ? position : this.to;
     if (written !== null && from < to) {
       const ascending = isAscending ? page : page.toReversed();
-      this.leftBytes -= this.rows.fillRange(written, { from, to }, ascending, !scan.keysOnly);
+      const filled = this.rows.fillRange(written, { from, to }, ascending, !scan.keysOnly);
+      this.leftBytes -= filled.bytes;
+      this.readAhead?.onFilled(scan, filled);
     }
     if (isAscending) this.from = to;
     else this.to = from;

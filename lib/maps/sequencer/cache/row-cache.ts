@@ -82,10 +82,21 @@ export interface PointFill {
   readonly location: ItemLocation;
 }
 
+/** The result of caching one page of a scan. */
+export interface FilledPage {
+  readonly rowCount: number;
+  /** The size of the rows, even if they were not admitted. */
+  readonly bytes: number;
+  /** The number of rows that the page has added to the complete ranges. */
+  readonly addedCount: number;
+}
+
 /** One scan, and bulk writes between two scans, may add this fraction of the cache's size. */
 const ALLOWANCE_FRACTION = 1 / 32;
 /** Each range that is being read adds work to every write. */
 const RANGE_FILL_COUNT_MAX = 64;
+/** Reading a complete range of this many rows again costs more than a further request behind it. */
+const LONG_RANGE_COUNT = 128;
 const BEFORE_ALL = { wallMs: Number.NEGATIVE_INFINITY };
 
 export class RowCache implements WriteObserver {
@@ -168,6 +179,12 @@ export class RowCache implements WriteObserver {
     return (table.flagsOf(position) & (STATE_MASK | COMPLETE)) === (UNKNOWN | COMPLETE);
   }
 
+  /** Returns the part of a scan's range that precedes the next long complete range, if that is within `count` rows. */
+  gapOf(scan: ConstructorParameters<typeof RowCursor>[3], count: number): KeyRange {
+    const isAny = this.options.probe?.buggify('row cache: stop at a short complete range') === true;
+    return this.rows.untilComplete(scan, isAny ? 1 : LONG_RANGE_COUNT, count + LONG_RANGE_COUNT);
+  }
+
   /** @param isOfWrite True if the cursor serves a write, so that it does not renew the allowance of bulk writes. */
   openCursor(scan: ConstructorParameters<typeof RowCursor>[3], isOfWrite = false): RowCursor {
     if (!isOfWrite) this.bulkBytes = 0;
@@ -225,14 +242,13 @@ export class RowCache implements WriteObserver {
    * Caches all records of a range.
    *
    * @param page The records in ascending order.
-   * @returns The size of the rows.
    */
   fillRange(
     written: WrittenKeys,
     range: KeyRange,
     page: readonly FoundRecord[],
     hasValues: boolean,
-  ): number {
+  ): FilledPage {
     const { rows } = this;
     const { table } = rows;
     const locations = written.locationsIn(range);
@@ -242,7 +258,8 @@ export class RowCache implements WriteObserver {
     for (const { recordKey } of changed) bytes += rowBytesOf(recordKey.length, 0);
 
     this.options.probe?.sometimes('row cache: a range fill skips a write', changed.length > 0);
-    if (locations === null || !isBinary(range) || !this.budget.reserveForRead(bytes)) return bytes;
+    if (locations === null || !isBinary(range) || !this.budget.reserveForRead(bytes))
+      return { rowCount: page.length, bytes, addedCount: 0 };
     const keys: RecordKey[] = [];
     for (const found of page) {
       if (locations.has(found.key)) continue;
@@ -255,8 +272,8 @@ export class RowCache implements WriteObserver {
       if (!table.hasKey(position, recordKey) && !rows.isCompleteBefore(position))
         rows.put(position, recordKey, partition, UNKNOWN, NO_ITEM);
     }
-    rows.complete(range, changed.length > 0 ? keys.sort() : keys);
-    return bytes;
+    const addedCount = rows.complete(range, changed.length > 0 ? keys.sort() : keys);
+    return { rowCount: page.length, bytes, addedCount };
   }
 
   private fillRow({ key, partition, record }: FoundRecord, hasValues: boolean): void {

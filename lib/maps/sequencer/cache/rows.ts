@@ -4,6 +4,7 @@
  *
  * Invariant: if a row is {@link COMPLETE}, no key between it and the next row has a value.
  */
+import type { Scan } from '../../../client/bucket/scan.ts';
 import type { PartitionId, RecordKey } from '../../../core/base/address.ts';
 import { type ItemWrite, NO_ITEM } from '../../contract/format/item.ts';
 import type { KeyRange } from '../../contract/format/key-ranges.ts';
@@ -130,8 +131,9 @@ export class Rows {
    * Records that a range has no values apart from those of some keys.
    *
    * @param keys The keys in ascending order. Each must have a row, unless it is known to be absent.
+   * @returns The number of rows that were not in a complete range before.
    */
-  complete({ from, to }: KeyRange, keys: readonly RecordKey[]): void {
+  complete({ from, to }: KeyRange, keys: readonly RecordKey[]): number {
     const { table } = this;
     for (const bound of [from, to]) {
       const position = table.seek(bound);
@@ -140,7 +142,9 @@ export class Rows {
     }
     const emptied: RecordKey[] = [];
     const end = table.seek(to);
+    let addedCount = 0;
     for (let position = table.seek(from), at = 0; position < end; position = table.next(position)) {
+      if ((table.flagsOf(position) & COMPLETE) === 0) addedCount++;
       table.setFlags(position, table.flagsOf(position) | COMPLETE);
       while (at < keys.length && table.compare(position, keys[at]!) > 0) at++;
       if (at < keys.length && table.hasKey(position, keys[at]!)) continue;
@@ -149,6 +153,35 @@ export class Rows {
       if (!isKnown || table.hasValue(position)) emptied.push(table.keyOf(position));
     }
     for (const key of emptied) this.put(table.seek(key), key, NO_PARTITION, EMPTY, NO_ITEM);
+    return addedCount;
+  }
+
+  /**
+   * Returns the part of a range that a scan crosses before it reaches a complete range of at least `rowCount` rows.
+   * It returns the whole range if it starts with such rows, or if none are among its first `passedCountMax`.
+   */
+  untilComplete(
+    { from, to, order }: Pick<Scan, 'from' | 'to' | 'order'>,
+    rowCount: number,
+    passedCountMax: number,
+  ): KeyRange {
+    const { table } = this;
+    const isAscending = order === 'ascending';
+    const first = table.seek(isAscending ? from : to);
+    // The scan enters the latest complete range at the row `start`.
+    let [position, start, completeCount] = [first, first, 0];
+    for (let count = 0; completeCount < rowCount; count++) {
+      if (count === passedCountMax || position === (isAscending ? table.end : 0))
+        return { from, to };
+      const row = isAscending ? position : table.previous(position);
+      position = isAscending ? table.next(row) : row;
+      if ((table.flagsOf(row) & COMPLETE) !== 0) completeCount++;
+      else [start, completeCount] = [position, 0];
+    }
+    if (start === first && this.isCompleteBefore(first)) return { from, to };
+    const bound = table.keyOf(start);
+    if (bound <= from || bound >= to) return { from, to };
+    return isAscending ? { from, to: bound } : { from: bound, to };
   }
 
   /** Forgets the rows of some partitions, and all ranges, because a gap can be in any partition. */
