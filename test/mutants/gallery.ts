@@ -57,6 +57,7 @@ import { ringMutants } from './gallery/ring.ts';
 import { rowCacheMutants } from './gallery/row-cache.ts';
 import { safeDefaultMutants } from './gallery/safe-defaults.ts';
 import { slipMutants } from './gallery/slips.ts';
+import { sortedSetMutants } from './gallery/sorted-sets.ts';
 import { storeMutants } from './gallery/stores.ts';
 import { tableMutants } from './gallery/tables.ts';
 import { toolMutants } from './gallery/tools.ts';
@@ -140,6 +141,7 @@ export const gallery: readonly Mutant[] = [
   ...tableMutants,
   ...safeDefaultMutants,
   ...slipMutants,
+  ...sortedSetMutants,
   ...hostMutants,
   ...realHostMutants,
   ...callMutants,

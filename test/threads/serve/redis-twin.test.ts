@@ -342,6 +342,64 @@ testWithRedis('random command sequences get the same replies as from a real Redi
   await t.notThrowsAsync(fc.assert(property, options));
 });
 
+/** Many of these names are prefixes of others, or share their last bytes. */
+const member = fc
+  .tuple(
+    fc.constantFrom('', '\0', '\xff', 'a', 'ab'),
+    fc.nat(11),
+    fc.constantFrom('', '@example.com'),
+  )
+  .map(([start, count, end]) => `${start}${'b'.repeat(count)}${end}`);
+const tiedScore = fc.oneof(
+  fc.integer({ min: -6, max: 6 }).map(String),
+  fc.constantFrom('0.5', '+inf', '-inf'),
+);
+const tiedBound = fc.tuple(fc.constantFrom('', '('), tiedScore).map((parts) => parts.join(''));
+const rank = fc.integer({ min: -70, max: 70 }).map(String);
+const scoredMembers = fc
+  .array(fc.tuple(tiedScore, member), { minLength: 1, maxLength: 40, size: 'max' })
+  .map((pairs) => pairs.flat());
+const rangeLimit = fc.oneof(fc.constant<string[]>([]), fc.tuple(fc.constant('LIMIT'), rank, rank));
+
+/** Returns a request for the sorted set `z`. */
+const onSet = (name: string, ...words: fc.Arbitrary<string | string[]>[]) =>
+  request(name, fc.constant('z'), ...words);
+
+const largeSetRequest = fc.oneof(
+  { arbitrary: onSet('ZADD', several(addOption, 1), scoredMembers), weight: 4 },
+  onSet('ZINCRBY', tiedScore, member),
+  onSet('ZREM', member, several(member, 10)),
+  onSet('ZMSCORE', member, several(member, 10)),
+  onSet('ZRANK', member),
+  onSet('ZREVRANK', member),
+  onSet('ZCOUNT', tiedBound, tiedBound),
+  onSet('ZRANGE', rank, rank, several(fc.constantFrom('REV', 'WITHSCORES'), 1)),
+  onSet('ZRANGEBYSCORE', tiedBound, tiedBound, rangeLimit),
+  onSet('ZREVRANGEBYSCORE', tiedBound, tiedBound, rangeLimit),
+  onSet('ZREMRANGEBYSCORE', tiedBound, tiedBound),
+  onSet('ZREMRANGEBYRANK', rank, rank),
+  onSet('ZPOPMIN', fc.nat(5).map(String)),
+  onSet('ZPOPMAX', fc.nat(5).map(String)),
+);
+
+testWithRedis(
+  'a sorted set with many equal scores gets the same replies as from a real Redis',
+  async (t) => {
+    const socket = await openRealRedis(t);
+    const { port } = await openRedis(t, { nodes: 1 });
+    const commands = fc.array(largeSetRequest, { maxLength: 100, size: 'max' });
+    const property = fc.asyncProperty(commands, async (found) => {
+      const requests = [['DEL', 'z'], ...found, ['ZRANGE', 'z', '0', '-1', 'WITHSCORES'], ['QUIT']];
+      const [expected, own] = await Promise.all([ask(socket, requests), ask(port, requests)]);
+      if (own !== expected)
+        throw new Error(`Redis: ${JSON.stringify(expected)}\nRinglet: ${JSON.stringify(own)}`);
+    });
+    await t.notThrowsAsync(
+      fc.assert(property, { numRuns: RUN_COUNT / 2, includeErrorInReport: true }),
+    );
+  },
+);
+
 const channels = several(fc.constantFrom('a', 'b', 'news'), 2);
 /** No channel matches two patterns, because Redis would deliver the messages in hash table order. */
 const patterns = several(fc.constantFrom('a', '[b]', 'n?ws'), 2);

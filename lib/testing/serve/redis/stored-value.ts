@@ -62,7 +62,8 @@ const FLAGS = [0, INLINE_EXPIRY, INLINE_EXPIRY + BIGINT_EXPIRY, ITEM_EXPIRY].fla
 export const FIRST_BYTE_MAX: number = Math.max(...FLAGS);
 
 const INLINE_EXPIRY_BYTES = 8;
-const LENGTH_BYTES = 4;
+/** The size of the length that precedes each name and value of a field. */
+export const LENGTH_BYTES = 4;
 
 /** The latest expiry time that a map item can have. */
 const ITEM_EXPIRY_MS_MAX = 8.64e15;

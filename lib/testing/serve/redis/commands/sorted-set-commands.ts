@@ -1,47 +1,27 @@
 /**
  * The Redis sorted set commands, which rate limiters and semaphores use. A sorted set is stored as
- * a single value, so it should have at most a few thousand members.
+ * a single value (`sorted-set.ts`), so each change replicates all of its members.
  */
+import { NO_BYTES } from '../../../../core/base/bytes.ts';
 import type { Items } from '../items.ts';
 import { itemsOf, type Reply, ReplyDouble, ReplyError, ReplyPairs } from '../reply.ts';
 import type { Request } from '../request-parser.ts';
-import { decodeFields, encodeFields, NO_EXPIRY } from '../stored-value.ts';
+import { type Member, type Ranks, SortedSet } from '../sorted-set.ts';
+import { NO_EXPIRY } from '../stored-value.ts';
 import { readInteger, wordOf } from './arguments.ts';
 import { type CommandTable, type KeyCommand, reading, syntaxError, writing } from './command.ts';
 
-interface Member {
-  readonly name: string;
-  readonly score: number;
-}
-
-/** The scores of a sorted set by member name. Names are binary strings. */
-type Scores = Map<string, number>;
-
 /** @throws {ReplyError} if the key holds a different type */
-function scoresOf(items: Items, key: Buffer): Scores {
-  const value = items.getSorted(key);
-  const fields = value === undefined ? [] : decodeFields(value.bytes);
-  return new Map(
-    [...fields].map(([name, bytes]) => [name, Buffer.from(bytes).readDoubleBE(0)] as const),
-  );
+function setOf(items: Items, key: Buffer): SortedSet {
+  return SortedSet.of(items.getSorted(key)?.bytes ?? NO_BYTES);
 }
 
-function save(items: Items, key: Buffer, scores: Scores): void {
-  const fields = [...scores].map(([name, score]) => {
-    const bytes = Buffer.alloc(8);
-    bytes.writeDoubleBE(score);
-    return [name, bytes] as const;
-  });
+function save(items: Items, key: Buffer, bytes: Uint8Array): void {
   const endMs = items.get(key)?.endMs ?? NO_EXPIRY;
-  const isEmpty = fields.length === 0;
-  items.set(key, isEmpty ? undefined : { bytes: encodeFields(fields), endMs, isSorted: true });
+  items.set(key, bytes.length === 0 ? undefined : { bytes, endMs, isSorted: true });
 }
 
-function inOrder(scores: Scores): Member[] {
-  const members = [...scores].map(([name, score]) => ({ name, score }));
-  return members.sort((a, b) => a.score - b.score || (a.name < b.name ? -1 : 1));
-}
-
+const ranksAt = (rank: number): Ranks => ({ from: rank, to: rank + 1 });
 const nameOf = (bytes: Buffer) => bytes.toString('latin1');
 const bytesOf = ({ name }: Member) => Buffer.from(name, 'latin1');
 
@@ -69,13 +49,24 @@ function readBound(argument: Buffer, problem: string): number {
   return sign === '-' ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY;
 }
 
-type IsWithin = (member: Member) => boolean;
+/**
+ * A function that selects members from a sorted set. It is built from a command's arguments before
+ * the key is read, so invalid arguments are reported before a wrong key type.
+ */
+type Choose = (set: SortedSet) => Ranks;
+
+/** Skips some ranks of a range and takes some of the following ones, starting at either end. */
+function partOf({ from, to }: Ranks, skipped: number, count: number, isReverse: boolean): Ranks {
+  const start = Math.min(skipped, to - from);
+  const end = Math.min(start + count, to - from);
+  return isReverse ? { from: to - end, to: to - start } : { from: from + start, to: from + end };
+}
 
 /**
  * Parses a score range, whose bounds can be exclusive, as in `(5`, or infinite, as in `+inf`.
  * @throws {ReplyError}
  */
-function readBounds(low: Buffer, high: Buffer): IsWithin {
+function readBounds(low: Buffer, high: Buffer): Choose {
   const [from, to] = [low, high].map((bound) => {
     const isOpen = bound[0] === 0x28;
     const text = isOpen ? bound.subarray(1) : bound;
@@ -84,41 +75,45 @@ function readBounds(low: Buffer, high: Buffer): IsWithin {
     const value = isZero ? 0 : readBound(text, 'min or max is not a float');
     return { isOpen, value };
   }) as [{ isOpen: boolean; value: number }, { isOpen: boolean; value: number }];
-  return ({ score }) =>
-    (from.isOpen ? score > from.value : score >= from.value) &&
-    (to.isOpen ? score < to.value : score <= to.value);
+  return (set) => {
+    const first = set.firstRankWhere((score) =>
+      from.isOpen ? score > from.value : score >= from.value,
+    );
+    const end = set.firstRankWhere((score) => (to.isOpen ? score >= to.value : score > to.value));
+    return { from: first, to: Math.max(first, end) };
+  };
 }
-
-/**
- * A function that selects members from a sorted set. It is built from a command's arguments before
- * the key is read, so invalid arguments are reported before a wrong key type.
- */
-type Choose = (members: readonly Member[]) => readonly Member[];
 
 /**
  * Parses an inclusive range of ranks. Negative ranks count from the end.
  * @throws {ReplyError}
  */
-function readRanks(first: Buffer, last: Buffer): Choose {
+function readRanks(first: Buffer, last: Buffer, isReverse: boolean): Choose {
   const ranks = [Number(readInteger(first)), Number(readInteger(last))];
-  return (members) => {
-    const [from, to] = ranks.map((rank) => (rank < 0 ? members.length + rank : rank)) as [
-      number,
-      number,
-    ];
-    return to < 0 ? [] : members.slice(Math.max(0, from), to + 1);
+  return ({ size }) => {
+    const [from, to] = ranks.map((rank) => (rank < 0 ? size + rank : rank)) as [number, number];
+    const skipped = Math.max(0, from);
+    const count = Math.max(0, Math.min(to, size) + 1 - skipped);
+    return partOf({ from: 0, to: size }, skipped, count, isReverse);
   };
 }
 
-function show(members: readonly Member[], withScores: boolean): Reply {
+function show(set: SortedSet, ranks: Ranks, isReverse: boolean, withScores: boolean): Reply {
+  const members = set.slice(ranks);
+  if (isReverse) members.reverse();
   if (!withScores) return members.map(bytesOf);
   return new ReplyPairs(members.map((one) => [bytesOf(one), new ReplyDouble(one.score)]));
 }
 
-function withLimit(isWithin: IsWithin, limit: readonly [number, number] | null): Choose {
-  const [from, count] = limit ?? [0, -1];
-  return (members) =>
-    from < 0 ? [] : members.filter(isWithin).slice(from, count < 0 ? undefined : from + count);
+function withLimit(
+  choose: Choose,
+  limit: readonly [number, number] | null,
+  isReverse: boolean,
+): Choose {
+  const [offset, count] = limit ?? [0, -1];
+  // A negative offset selects nothing, and a negative count all remaining members.
+  const orAll = (value: number) => (value < 0 ? Number.POSITIVE_INFINITY : value);
+  return (set) => partOf(choose(set), orAll(offset), orAll(count), isReverse);
 }
 
 interface RangeForm {
@@ -155,11 +150,11 @@ function range({ isByScore, isReverse }: RangeForm): KeyCommand {
       ? withLimit(
           readBounds(...(reverse ? ([last!, first!] as const) : ([first!, last!] as const))),
           limit,
+          reverse,
         )
-      : readRanks(first!, last!);
-    const members = inOrder(scoresOf(items, key!));
-    if (reverse) members.reverse();
-    return show(choose(members), words.has('WITHSCORES'));
+      : readRanks(first!, last!, reverse);
+    const set = setOf(items, key!);
+    return show(set, choose(set), reverse, words.has('WITHSCORES'));
   });
 }
 
@@ -181,12 +176,15 @@ function runZadd([, key, ...given]: Request, items: Items): Reply {
     throw new ReplyError('ERR INCR option supports a single increment-element pair');
   }
   const steps = given.filter((_, index) => index % 2 === 0).map((score) => readScore(score));
-  const scores = scoresOf(items, key!);
+  const names = given.filter((_, index) => index % 2 === 1);
+  const set = setOf(items, key!);
+  const ranks = set.ranksOf(names);
+  const changed = new Map<string, number>();
   let [addedCount, changedCount] = [0, 0];
   let sum: number | null = null;
   for (const [index, step] of steps.entries()) {
-    const name = nameOf(given[2 * index + 1]!);
-    const old = scores.get(name);
+    const name = nameOf(names[index]!);
+    const old = changed.get(name) ?? scoreOf(set, ranks.get(name));
     const next = isSum ? (old ?? 0) + step : step;
     if (Number.isNaN(next)) throw new ReplyError('ERR resulting score is not a number (NaN)');
     const isRejected =
@@ -194,29 +192,41 @@ function runZadd([, key, ...given]: Request, items: Items): Reply {
     if (isRejected) continue;
     if (old === undefined) addedCount++;
     else if (old !== next) changedCount++;
-    scores.set(name, next);
+    if (old !== next) changed.set(name, next);
     sum = next;
   }
-  if (addedCount + changedCount > 0) save(items, key!, scores);
+  if (changed.size > 0) {
+    const removed = [...ranks].flatMap(([name, rank]) =>
+      changed.has(name) ? [ranksAt(rank)] : [],
+    );
+    const added = Array.from(changed, ([name, score]) => ({ name, score }));
+    save(items, key!, set.rewrite(removed, added));
+  }
   if (isSum) return sum === null ? null : new ReplyDouble(sum);
   return words.has('CH') ? addedCount + changedCount : addedCount;
 }
 
-type ToReply = (removed: readonly Member[], given: Request) => Reply;
+function runZrem([, key, ...names]: Request, items: Items): Reply {
+  const set = setOf(items, key!);
+  const removed = Array.from(set.ranksOf(names).values(), ranksAt);
+  if (removed.length > 0) save(items, key!, set.rewrite(removed, []));
+  return removed.length;
+}
+
+type ToReply = (set: SortedSet, removed: Ranks, given: Request) => Reply;
 
 /** Defines a command that removes the members selected by its arguments. */
 function removal(
   arity: number,
   read: (given: Request) => Choose,
-  toReply: ToReply = ({ length }) => length,
+  toReply: ToReply = (_, { from, to }) => to - from,
 ): KeyCommand {
   return writing(arity, ([, key, ...given], items) => {
     const choose = read(given);
-    const scores = scoresOf(items, key!);
-    const found = choose(inOrder(scores));
-    for (const { name } of found) scores.delete(name);
-    if (found.length > 0) save(items, key!, scores);
-    return toReply(found, given);
+    const set = setOf(items, key!);
+    const removed = choose(set);
+    if (removed.from < removed.to) save(items, key!, set.rewrite([removed], []));
+    return toReply(set, removed, given);
   });
 }
 
@@ -227,27 +237,36 @@ function pop(isLast: boolean): KeyCommand {
     if (!/^\d*$/.test(count?.toString('latin1') ?? '') || !Number.isSafeInteger(wanted)) {
       throw new ReplyError('ERR value is out of range, must be positive');
     }
-    return (members) => (isLast ? members.toReversed() : members).slice(0, wanted);
+    return ({ size }) => partOf({ from: 0, to: size }, 0, wanted, isLast);
   };
   // The reply is a list of pairs only if a count was given, even a count of 1. Otherwise it is
   // flat.
-  return removal(-2, read, (found, { length }) => {
-    const shown = show(found, true);
+  return removal(-2, read, (set, removed, { length }) => {
+    const shown = show(set, removed, isLast, true);
     return length > 0 ? shown : itemsOf(shown);
   });
 }
 
 function rank(isReverse: boolean): KeyCommand {
   return reading(3, ([, key, name], items) => {
-    const members = inOrder(scoresOf(items, key!));
-    const index = members.findIndex((member) => member.name === nameOf(name!));
-    if (index < 0) return null;
-    return isReverse ? members.length - 1 - index : index;
+    const set = setOf(items, key!);
+    const [index] = set.ranksOf([name!]).values();
+    if (index === undefined) return null;
+    return isReverse ? set.size - 1 - index : index;
   });
 }
 
-function shownScore(score: number | undefined): Reply {
-  return score === undefined ? null : new ReplyDouble(score);
+function scoreOf(set: SortedSet, rank: number | undefined): number | undefined {
+  return rank === undefined ? undefined : set.scoreAt(rank);
+}
+
+function shownScores([, key, ...names]: Request, items: Items): Reply[] {
+  const set = setOf(items, key!);
+  const ranks = set.ranksOf(names);
+  return names.map((name) => {
+    const score = scoreOf(set, ranks.get(nameOf(name)));
+    return score === undefined ? null : new ReplyDouble(score);
+  });
 }
 
 export const sortedSetCommands: CommandTable<KeyCommand> = {
@@ -255,25 +274,18 @@ export const sortedSetCommands: CommandTable<KeyCommand> = {
   zincrby: writing(4, ([name, key, step, member], items) =>
     runZadd([name!, key!, Buffer.from('INCR'), step!, member!], items),
   ),
-  zrem: removal(-3, (given) => {
-    const names = new Set(given.map(nameOf));
-    return (members) => members.filter(({ name }) => names.has(name));
-  }),
-  zremrangebyscore: removal(4, ([low, high]) => withLimit(readBounds(low!, high!), null)),
-  zremrangebyrank: removal(4, ([first, last]) => readRanks(first!, last!)),
+  zrem: writing(-3, runZrem),
+  zremrangebyscore: removal(4, ([low, high]) => readBounds(low!, high!)),
+  zremrangebyrank: removal(4, ([first, last]) => readRanks(first!, last!, false)),
   zpopmin: pop(false),
   zpopmax: pop(true),
-  zcard: reading(2, ([, key], items) => scoresOf(items, key!).size),
-  zscore: reading(3, ([, key, name], items) =>
-    shownScore(scoresOf(items, key!).get(nameOf(name!))),
-  ),
-  zmscore: reading(-3, ([, key, ...names], items) => {
-    const scores = scoresOf(items, key!);
-    return names.map((name) => shownScore(scores.get(nameOf(name))));
-  }),
+  zcard: reading(2, ([, key], items) => setOf(items, key!).size),
+  zscore: reading(3, (request, items) => shownScores(request, items)[0]!),
+  zmscore: reading(-3, shownScores),
   zcount: reading(4, ([, key, low, high], items) => {
-    const isWithin = readBounds(low!, high!);
-    return inOrder(scoresOf(items, key!)).filter(isWithin).length;
+    const choose = readBounds(low!, high!);
+    const { from, to } = choose(setOf(items, key!));
+    return to - from;
   }),
   zrank: rank(false),
   zrevrank: rank(true),
