@@ -36,28 +36,46 @@ export interface ImportedWrite extends LineRecord {
 /** The cluster settings against which a line is validated. */
 type LineLimits = Pick<BucketEnvironment, 'limits' | 'replication' | 'ring'>;
 
-/**
- * Parses a line, and checks before anything is written that the cluster would accept it.
- *
- * @throws {RingletError} RINGLET_LINE_INVALID
- */
-export function readLine(
-  text: string | Uint8Array,
-  taker: LineLimits,
-): ImportedWrite | DefinitionsLine | BoundaryLine {
-  try {
-    const parsed = parseRecord(text, taker.limits.valueBytesMax);
-    if (parsed.kind === 'definitions') mapKeyPrefix(parsed.name);
-    return 'key' in parsed ? checkRecord(parsed, taker) : parsed;
-  } catch (cause) {
-    throw isRingletError(cause, 'RINGLET_LINE_INVALID') ? cause : lineError(cause);
+export class LineReader {
+  private readonly taker: LineLimits;
+  /** The format of the previous line, which normally belongs to the same map or bucket as the next one. */
+  private last:
+    | (Pick<LineRecord, 'kind' | 'name'> & { readonly format: MapFormat | BucketFormat })
+    | null = null;
+
+  constructor(taker: LineLimits) {
+    this.taker = taker;
+  }
+
+  /**
+   * Parses a line, and checks before anything is written that the cluster would accept it.
+   *
+   * @throws {RingletError} RINGLET_LINE_INVALID
+   */
+  read(text: string | Uint8Array): ImportedWrite | DefinitionsLine | BoundaryLine {
+    try {
+      const parsed = parseRecord(text, this.taker.limits.valueBytesMax);
+      if (parsed.kind === 'definitions') mapKeyPrefix(parsed.name);
+      return 'key' in parsed ? checkRecord(parsed, this.locate(parsed), this.taker) : parsed;
+    } catch (cause) {
+      throw isRingletError(cause, 'RINGLET_LINE_INVALID') ? cause : lineError(cause);
+    }
+  }
+
+  private locate({ kind, name, key }: LineRecord): ItemLocation {
+    const { taker } = this;
+    if (this.last?.kind !== kind || this.last.name !== name) {
+      const format =
+        kind === 'map' ? new MapFormat(name, taker, 'any') : new BucketFormat(name, taker);
+      this.last = { kind, name, format };
+    }
+    return this.last.format.locate(key as Key);
   }
 }
 
-function checkRecord(record: LineRecord, taker: LineLimits): ImportedWrite {
+function checkRecord(record: LineRecord, location: ItemLocation, taker: LineLimits): ImportedWrite {
   const { kind, n, lastWriterWins, values } = record;
   const { limits, replication } = taker;
-  const location = locationOf(record, taker);
   checkBoolean('lastWriterWins', lastWriterWins);
   const countMax = lastWriterWins ? 1 : SIBLING_FACTOR * limits.siblingCountMax;
   if (values.length > countMax) {
@@ -67,21 +85,19 @@ function checkRecord(record: LineRecord, taker: LineLimits): ImportedWrite {
     if (bytes.length <= limits.valueBytesMax) continue;
     throw oversizedValue(`The value is ${bytes.length} bytes`, limits.valueBytesMax);
   }
-  const written = { ...record, location };
   if (kind === 'map' && n !== null) {
     throw new Error(
       "A map item cannot have `n`, because maps use the cluster's replication factor",
     );
   }
-  if (kind === 'map') return { ...written, replication: majorityOf(replication) };
-  if (n === null) return { ...written, replication };
-  const own = resolveReplication({ n, r: n, w: n, local: false }, replication);
-  return { ...written, replication: { ...own, r: MAJORITY, w: MAJORITY } };
+  return { ...record, location, replication: replicationOf(record, replication) };
 }
 
-function locationOf({ kind, name, key }: LineRecord, taker: LineLimits): ItemLocation {
-  if (kind === 'map') return new MapFormat(name, taker, 'any').locate(key);
-  return new BucketFormat(name, taker).locate(key as Key);
+function replicationOf({ kind, n }: LineRecord, replication: Replication): Replication {
+  if (kind === 'map') return majorityOf(replication);
+  if (n === null) return replication;
+  const own = resolveReplication({ n, r: n, w: n, local: false }, replication);
+  return { ...own, r: MAJORITY, w: MAJORITY };
 }
 
 /**
@@ -97,7 +113,8 @@ export function problemOfLine(
 ): RingletError | null {
   const replication = defaultReplication(1);
   try {
-    readLine(text, { limits: { ...defaultLimits, ...limits }, replication, ring: singleRing() });
+    const taker = { limits: { ...defaultLimits, ...limits }, replication, ring: singleRing() };
+    new LineReader(taker).read(text);
     return null;
   } catch (error) {
     return withLine(error as RingletError, line);

@@ -6,6 +6,8 @@ import { shorten, show } from './check.ts';
 
 const NUMBER = /-?\d[\d.eE+-]*/y;
 
+const SPACE = 0x20;
+
 /** The number of significant digits that a JavaScript number always preserves. */
 const DIGITS_EXACT = 15;
 
@@ -30,7 +32,8 @@ export function findJsonLoss(text: string): string | null {
       const end = endOfString(text, index);
       const names = around.at(-1);
       if (names && isName(text, end)) {
-        const name = JSON.parse(text.slice(index, end)) as string;
+        const source = text.slice(index + 1, end - 1);
+        const name = source.includes('\\') ? (JSON.parse(`"${source}"`) as string) : source;
         if (names.has(name)) return `the property ${show(name)} appears twice`;
         names.add(name);
       }
@@ -66,7 +69,8 @@ export function endOfString(text: string, start: number): number {
 
 function isName(text: string, end: number): boolean {
   let index = end;
-  while (/\s/.test(text[index] ?? '')) index += 1;
+  // Outside a string, valid JSON has no other characters in this range than whitespace.
+  while (text.charCodeAt(index) <= SPACE) index += 1;
   return text[index] === ':';
 }
 
@@ -75,9 +79,10 @@ function isName(text: string, end: number): boolean {
  * The number may be formatted either in the default way or with the literal's precision.
  */
 function isKept(number: string): boolean {
+  const value = Number(number);
+  if (String(value) === number) return true;
   const digits = significantDigits(number);
   if (digits === '') return true;
-  const value = Number(number);
   if (!Number.isFinite(value) || value === 0 || digits.length > DIGITS_MAX) return false;
   if (digits.length <= DIGITS_EXACT && Math.abs(value) > 1e-300) return true;
   if (significantDigits(String(value)) === digits) return true;
