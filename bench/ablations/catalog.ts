@@ -66,7 +66,7 @@ export const ablations: Readonly<Record<string, Ablation>> = {
   ]),
   'confirm-scanned': ablation(
     `${sequencer}/tracking/written-keys.ts`,
-    'scanned?.written instanceof WrittenKeys',
+    "scanned?.written instanceof WrittenKeys && 'item' in scanned",
     'false',
     ['migration', 'uncached'],
     ['migration', 'slow-links'],

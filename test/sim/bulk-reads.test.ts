@@ -56,7 +56,7 @@ async function open(indexes: IndexOptions = {}) {
   const load = await costOf(() => map.setMany(KEYS.map((key) => [key, { n: 1, tags: ['old'] }])));
   /** The same map in another client, whose calls the first one does not wait for. */
   const other = new ClusterMap('m', { codec }, { ...environment, items });
-  return { other, cluster, client, map, delays, declare, costOf, countEntries, load };
+  return { other, items, cluster, client, map, delays, declare, costOf, countEntries, load };
 }
 
 function mutate(value: Value | undefined): Value {
@@ -126,4 +126,55 @@ test('updateMany() keeps a write that is in doubt when it starts', async (t) => 
   client.startPut = startPut;
   await cluster.settle(map.updateMany(mutate));
   t.like(await cluster.settle(map.get('b')), { n: 11 });
+});
+
+test('clear() does not count an item that is deleted after its scan', async (t) => {
+  const { cluster, map, other, delays } = await open();
+  delays.pageMs = 100;
+  const deleted = cluster.sleep(50).then(() => other.delete('b'));
+  t.deepEqual(await cluster.settle(Promise.all([map.clear(), deleted])), [2, true]);
+  t.deepEqual(await cluster.settle(listOf(map.keys())), []);
+});
+
+test('clear() does not count an item whose delete is in flight when it starts', async (t) => {
+  const { cluster, map, other, delays } = await open();
+  delays.request = () => 50;
+  delays.pageMs = 100;
+  const deleted = other.delete('b');
+  await cluster.run(10);
+  t.deepEqual(await cluster.settle(Promise.all([map.clear(), deleted])), [2, true]);
+});
+
+test('clear() does not count an item that expires before its delete', async (t) => {
+  const { cluster, map, items } = await open();
+  await cluster.settle(map.set('z', { n: 1, tags: [] }, { ttlMs: 200 }));
+  const deleteScanned = items.deleteScanned!;
+  items.deleteScanned = async (deletes, settings) => {
+    t.is(deletes.length, KEYS.length + 1);
+    await cluster.sleep(300);
+    return deleteScanned(deletes, settings);
+  };
+  t.is(await cluster.settle(map.clear()), KEYS.length);
+});
+
+test('clear() has at most one group of deletes in flight, and fewer if they read their values', async (t) => {
+  for (const [indexes, countMax] of [
+    [{}, 256],
+    [{ n: 'n' }, 64],
+  ] as const) {
+    const { cluster, client, map, delays } = await open(indexes);
+    const keys = Array.from({ length: 300 }, (_, at) => `k${100 + at}`);
+    await cluster.settle(map.setMany(keys.map((key) => [key, { n: 1, tags: [] }])));
+    const { startPut } = client;
+    let sentCount = 0;
+    client.startPut = (...request: Parameters<Client['startPut']>) => {
+      if (request[1].startsWith(mapPrefix('m'))) sentCount++;
+      return startPut(...request);
+    };
+    delays.request = () => 200;
+    const cleared = map.clear();
+    await cluster.run(150);
+    t.is(sentCount, countMax);
+    t.is(await cluster.settle(cleared), KEYS.length + keys.length);
+  }
 });

@@ -1,11 +1,13 @@
-/** Mutants of `updateMany` and `drop`, which the bulk run of a seed detects. */
+/** Mutants of `updateMany`, `clear` and `drop`, which the bulk run of a seed or a test detects. */
 import { busyMap } from '../map-plans.ts';
-import type { Mutant } from '../mutant.ts';
+import { detectedIn, type Mutant } from '../mutant.ts';
 
 const updateMany = 'lib/maps/api/bulk/update-many.ts';
 
 const history = 'lib/maps/sequencer/tracking/write-history.ts';
 const tracker = 'lib/maps/sequencer/tracking/written-keys.ts';
+
+const mutant = detectedIn('sim/bulk-reads');
 
 const bulk = {
   checkers: ['I29'],
@@ -25,7 +27,11 @@ export const bulkMutants: readonly Mutant[] = [
     id: 'scan-tracker-misses-writes',
     bug: 'A bulk operation uses a scanned item that has been written since.',
     changes: [
-      { file: tracker, replace: 'this.history.changesOf(this.reader, key).length > 0 || ', by: '' },
+      {
+        file: tracker,
+        replace: 'this.history.changesOf(this.reader, key).length > 0',
+        by: 'false',
+      },
     ],
     checkers: ['test'],
     test: {
@@ -64,6 +70,18 @@ export const bulkMutants: readonly Mutant[] = [
       title: 'keeps a write that is in doubt when it starts',
     },
   },
+  mutant(
+    'clear-trusts-scan',
+    '`clear` counts an item that another call has deleted since its scan.',
+    'does not count an item that is deleted after its scan',
+    [tracker, 'scanned.written.confirm(tracker, key, scanned.expiresMs) && '],
+  ),
+  mutant(
+    'clear-counts-expired-items',
+    '`clear` counts an item that has expired since its scan.',
+    'does not count an item that expires before its delete',
+    [tracker, ' && scanned.expiresMs > wallMs'],
+  ),
   {
     ...bulk,
     id: 'drop-keeps-entries',

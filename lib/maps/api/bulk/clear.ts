@@ -1,22 +1,27 @@
 /**
  * Implements `map.clear()` and `map.drop()`, which scan the keys of a range or an index query and delete
  * their items. An index entry may be stale, so its item is compared with the query under its lock.
+ *
+ * The result counts only the items that still existed. In the sequencer's thread, the scan of a range proves that for
+ * each key that has not been written since (`written-keys.ts`), so those keys are deleted in groups and without a read.
+ * Without this, a clear needs 2.5 times the CPU time. Any other key is checked on the nodes.
  */
 
 import type { RequestSettings } from '../../../client/client.ts';
 import type { RecordKey } from '../../../core/base/address.ts';
 import { bindContext } from '../../../core/base/async-context.ts';
-import { type Batches, flatten, mapBatches } from '../../../core/base/batches.ts';
+import { type Batches, flatten, mapBatches, regroup } from '../../../core/base/batches.ts';
 import { noOptions } from '../../../core/base/check.ts';
-import { runInWindow } from '../../../core/base/sliding-window.ts';
+import { runInWindow, type TaskSource } from '../../../core/base/sliding-window.ts';
 import { countCall } from '../../../core/base/work-counts.ts';
 import { checkAborted, indefinite } from '../../../core/errors.ts';
 import { QUEUE_INDEX } from '../../contract/format/internal-indexes.ts';
 import type { Item, ItemLocation } from '../../contract/format/item.ts';
 import { scanKeys } from '../../contract/reads/existing-rows.ts';
 import { readCountMax } from '../../contract/reads/read-window.ts';
-import type { Decide, NewValue } from '../../contract/store/item-change.ts';
-import { bulkWindowOf } from '../../contract/store/many-writes.ts';
+import type { Decide, NewValue, ScanTracker } from '../../contract/store/item-change.ts';
+import type { ListedKey } from '../../contract/store/listing.ts';
+import { bulkWindowOf, type ScannedDelete } from '../../contract/store/many-writes.ts';
 import { removeItem } from '../calls/item-writes.ts';
 import { isQuery } from '../calls/listings.ts';
 import type { MapParts } from '../calls/map-parts.ts';
@@ -34,6 +39,9 @@ import { type DeleteFilter, deleteFilterOf } from './queue-guard.ts';
 
 /** Returns true for an existing item that the call may delete. */
 type ItemFilter = (key: RecordKey, item: Item) => boolean;
+
+/** The number of keys that are deleted together. Larger groups save little, and delay the other calls of the nodes. */
+const GROUP_COUNT_MAX = 256;
 
 export async function clear<T>(
   target: MapParts<T>,
@@ -64,9 +72,9 @@ async function clearQueried<T>(target: MapParts<T>, options: IndexFilter): Promi
   const { settings } = checked;
   const deletedCount = await deleteKeys(
     target,
-    query.candidates(null),
+    flatten(query.candidates(null)),
     bindContext(filter),
-    settings,
+    deleteSettingsOf(settings),
   );
   // Stale candidates are not counted, because their removal depends on timing.
   settings.meter?.addRows(2 * deletedCount);
@@ -98,40 +106,77 @@ export async function drop<T>(
   }
 }
 
-function deleteRange<T>(
+async function deleteRange<T>(
   target: MapParts<T>,
   given: ClearOptions,
   isOwn: DeleteFilter | null,
 ): Promise<number> {
-  const { reads } = target;
+  const { environment, format, reads } = target;
   const { timeoutMs, signal } = given;
   const filter: ItemFilter | null = isOwn && ((_, { value }) => isOwn(value!));
   const settings = reads.settingsOf({ timeoutMs, signal });
-  const keys = countedListing(
-    target.environment,
-    noOptions,
-    'matches',
-    reads.scan(given, scanKeys),
-  );
-  // Bounds select a key of another type only by chance, so it must not be deleted.
-  const check = (row: { readonly key: RecordKey }) => {
-    target.format.checkComparable(row.key);
-    return row;
-  };
-  return deleteKeys(target, hasBounds(given) ? mapBatches(keys, check) : keys, filter, settings);
+  const written =
+    filter === null ? await environment.items.host?.trackScan(format.prefix, settings) : null;
+  try {
+    const keys = countedListing(environment, noOptions, 'matches', reads.scan(given, scanKeys));
+    // Bounds select a key of another type only by chance, so it must not be deleted.
+    const check = (row: ListedKey) => {
+      target.format.checkComparable(row.key);
+      return row;
+    };
+    const listed = hasBounds(given) ? mapBatches(keys, check) : keys;
+    return await (written
+      ? deleteInGroups(target, listed, written, deleteSettingsOf(settings))
+      : deleteKeys(target, flatten(listed), filter, deleteSettingsOf(settings)));
+  } finally {
+    written?.close();
+  }
+}
+
+/** The deletes of a call are a bulk operation, so their reads share messages and do not fill the cache. */
+function deleteSettingsOf(settings: RequestSettings): RequestSettings {
+  return { ...settings, priority: 'underway', isBatched: true };
+}
+
+/** @param written The writes that overlap the scan. */
+async function deleteInGroups<T>(
+  target: MapParts<T>,
+  listed: Batches<ListedKey>,
+  written: ScanTracker,
+  settings: RequestSettings,
+): Promise<number> {
+  const { environment } = target;
+  const next = { ...target.values.removal(), ifConfirmed: true };
+  const countMax = Math.min(GROUP_COUNT_MAX, bulkWindowOf(environment).countMax);
+  let deletedCount = 0;
+  try {
+    for await (const group of regroup(listed, { countMax })) {
+      const deletes: ScannedDelete[] = [];
+      for (const { key: recordKey, partition, expiresMs, isKnownToExist } of group) {
+        if (isKnownToExist && expiresMs !== undefined)
+          deletes.push({ location: { recordKey, partition }, next, written, expiresMs });
+      }
+      const deleted =
+        deletes.length > 0 ? await environment.items.deleteScanned?.(deletes, settings) : null;
+      deletedCount += deleted?.size ?? 0;
+      const others = group.filter(({ key }) => deleted?.has(key) !== true);
+      if (others.length > 0) deletedCount += await deleteKeys(target, others, null, settings);
+    }
+  } catch (error) {
+    throw deletedCount > 0 ? indefinite(error) : error;
+  }
+  return deletedCount;
 }
 
 async function deleteKeys<T>(
   target: MapParts<T>,
-  listed: Batches<{ readonly key: RecordKey }>,
+  keys: TaskSource<{ readonly key: RecordKey }>,
   filter: ItemFilter | null,
-  given: RequestSettings,
+  settings: RequestSettings,
 ): Promise<number> {
-  const settings: RequestSettings = { ...given, priority: 'underway' };
   const { environment, format } = target;
   const removal = target.values.removal();
   const confirmedRemoval = { ...removal, ifConfirmed: true };
-  const keys = flatten(listed);
   // Deleting an indexed or watched item reads its value, whose size is unknown.
   const countMax = Math.min(readCountMax(environment.limits), bulkWindowOf(environment).countMax);
   let deletedCount = 0;

@@ -76,3 +76,9 @@ export interface ScannedItem {
   readonly written: ScanTracker;
   readonly item: Item;
 }
+
+/** Works like {@link ScannedItem} for an existing item whose value the scan has not read. */
+export interface ScannedKey {
+  readonly written: ScanTracker;
+  readonly expiresMs: number;
+}

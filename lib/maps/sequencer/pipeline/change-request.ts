@@ -3,7 +3,12 @@
 import type { RecordKey } from '../../../core/base/address.ts';
 import type { ItemLocation } from '../../contract/format/item.ts';
 import type { RangeSet } from '../../contract/format/range-set.ts';
-import type { Decide, NewValue, ScannedItem } from '../../contract/store/item-change.ts';
+import type {
+  Decide,
+  NewValue,
+  ScannedItem,
+  ScannedKey,
+} from '../../contract/store/item-change.ts';
 import type { StartedReads } from '../reads/ordered-read.ts';
 import type { TimedSettings } from '../requests/timed-settings.ts';
 import type { ExpiryHold } from '../tracking/expiry-holds.ts';
@@ -17,7 +22,7 @@ export interface ChangeRequest extends RankedCall {
   readonly settings: TimedSettings;
   /** True to wait only for the holder of the lock. */
   readonly skipsQueue: boolean;
-  readonly scanned: ScannedItem | undefined;
+  readonly scanned: ScannedItem | ScannedKey | undefined;
   /** If it is given, the items that are not in memory are passed as absent, and it receives their reads. */
   readonly startedReads: StartedReads | undefined;
   readonly transaction: CommittingTransaction | null;

@@ -35,7 +35,7 @@ import { abandonedWaitError, SharedTask } from '../requests/shared-work.ts';
 import type { TimedSettings } from '../requests/timed-settings.ts';
 import type { ExpiryHold, ExpiryHolds } from '../tracking/expiry-holds.ts';
 import { ABSENT_MS } from '../tracking/write-tracker.ts';
-import { confirmScanned } from '../tracking/written-keys.ts';
+import { confirmScanned, confirmScannedKey } from '../tracking/written-keys.ts';
 import type { StagedWrite } from '../unique/unique-claims.ts';
 import { Change, NONE, type Outcome } from './batch.ts';
 import type { ChangeRequest } from './change-request.ts';
@@ -88,11 +88,12 @@ export class ChangeRunner {
    * Without this, sets need 1.2 times the CPU time (ablation `stage-at-once`).
    */
   stageAtOnce(request: ChangeRequest): Change | null {
-    const { time, queue, pipeline, indexes, keyTypes, mayBeInDoubt } = this.options;
-    const { locations, keys, action, settings } = request;
+    const { time, queue, pipeline, indexes, keyTypes, tracker, mayBeInDoubt } = this.options;
+    const { locations, keys, action, settings, scanned } = request;
     if (
       typeof action === 'function' ||
-      action.ifConfirmed === true ||
+      (action.ifConfirmed === true &&
+        !confirmScannedKey(tracker, keys[0]!, scanned, time.wallMs)) ||
       action.isNew === true ||
       settings.signal?.aborted === true ||
       mayBeInDoubt(locations[0]!) ||

@@ -6,11 +6,12 @@
  * created. The scan's majority has then returned the key's newest write.
  *
  * If `updateMany` read its items again, it would need 1.2 to 1.5 times the CPU time (ablation `confirm-scanned`).
+ * `clear` likewise saves one request for each key.
  */
 import { isIndexKey, keyAfter, type RecordKey } from '../../../core/base/address.ts';
-import type { FoundItem, Item, ItemLocation } from '../../contract/format/item.ts';
+import type { FoundItem, ItemLocation } from '../../contract/format/item.ts';
 import { isInRange, type KeyRange } from '../../contract/format/key-ranges.ts';
-import type { ScannedItem } from '../../contract/store/item-change.ts';
+import type { ScannedItem, ScannedKey } from '../../contract/store/item-change.ts';
 import type { HistoryReader, WriteHistory } from './write-history.ts';
 import type { WriteTracker } from './write-tracker.ts';
 
@@ -53,19 +54,16 @@ export class WrittenKeys {
   }
 
   /**
-   * Returns the item of an ascending scan if it is still current, or `null` if it must be read again.
-   * The caller must hold its lock. The keys up to this one are no longer tracked.
+   * Returns true if an existing item of an ascending scan is still current. The caller must hold its lock, or take
+   * it before any other change can run. The keys up to this one are no longer tracked.
    *
    * @param tracker The caller's tracker, which belongs to another sequencer after a failover.
    */
-  confirm(tracker: WriteTracker, key: RecordKey, item: Item): FoundItem | null {
-    const { ticket, value, expiresMs } = item;
-    if (tracker !== this.history.tracker || !this.isComplete || key < this.range.from) return null;
+  confirm(tracker: WriteTracker, key: RecordKey, expiresMs: number): boolean {
+    if (tracker !== this.history.tracker || !this.isComplete || key < this.range.from) return false;
     this.range.from = keyAfter(key);
-    // A scan omits an expired value, which still has index entries.
-    if (this.history.changesOf(this.reader, key).length > 0 || value === null) return null;
-    if (tracker.mayBeCollected(expiresMs)) return null;
-    return { sequenceNumber: ticket, value, expiresMs, isOnMajority: false };
+    if (this.history.changesOf(this.reader, key).length > 0) return false;
+    return !tracker.mayBeCollected(expiresMs);
   }
 
   close(): void {
@@ -74,13 +72,26 @@ export class WrittenKeys {
   }
 }
 
-/** Works like {@link WrittenKeys.confirm} for an item that may not have been scanned. */
+/** Returns a scanned item if it is still current, or `null` if it must be read. See {@link WrittenKeys.confirm}. */
 export function confirmScanned(
   tracker: WriteTracker,
   key: RecordKey,
-  scanned: ScannedItem | undefined,
+  scanned: ScannedItem | ScannedKey | undefined,
 ): FoundItem | null {
-  return scanned?.written instanceof WrittenKeys
-    ? scanned.written.confirm(tracker, key, scanned.item)
-    : null;
+  if (!(scanned?.written instanceof WrittenKeys && 'item' in scanned)) return null;
+  const { ticket, value, expiresMs } = scanned.item;
+  // A scan omits an expired value, which still has index entries.
+  if (!scanned.written.confirm(tracker, key, expiresMs) || value === null) return null;
+  return { sequenceNumber: ticket, value, expiresMs, isOnMajority: false };
+}
+
+/** Returns true if the item of a scanned key certainly still exists. See {@link WrittenKeys.confirm}. */
+export function confirmScannedKey(
+  tracker: WriteTracker,
+  key: RecordKey,
+  scanned: ScannedItem | ScannedKey | undefined,
+  wallMs: number,
+): boolean {
+  if (!(scanned?.written instanceof WrittenKeys && 'expiresMs' in scanned)) return false;
+  return scanned.written.confirm(tracker, key, scanned.expiresMs) && scanned.expiresMs > wallMs;
 }
