@@ -10,7 +10,7 @@
  *    a commit before its caller does, and before the next commit of its items begins.
  * 3. Observers are notified in the order in which they were added.
  *
- * Each write visits all observers, so there must be few of them. Listeners of single watches belong in `change-feed.ts`.
+ * Each write visits all observers, so there must be few of them. All watches share one (`change-feed.ts`).
  */
 
 import { appended } from '../../../client/appended.ts';
