@@ -178,3 +178,21 @@ test('clear() has at most one group of deletes in flight, and fewer if they read
     t.is(await cluster.settle(cleared), KEYS.length + keys.length);
   }
 });
+
+test('a write does not wait behind a clear() for a slow read of another item', async (t) => {
+  const { cluster, map, items, delays } = await open();
+  const { read } = items;
+  items.read = (...request) => cluster.sleep(400).then(() => read(...request));
+  items.readCached = () => null;
+  delays.pageMs = 100;
+  const cleared = map.clear();
+  await cluster.run(50);
+  const ended: string[] = [];
+  const slow = map.get('a').finally(() => ended.push('get'));
+  await cluster.run(100);
+  const written = map.set('b', { n: 2, tags: [] }).finally(() => ended.push('set'));
+  const [count, value] = await cluster.settle(Promise.all([cleared, slow, written]));
+  t.deepEqual(ended, ['set', 'get']);
+  t.deepEqual([count, value?.n], [3, 1]);
+  t.deepEqual(await cluster.settle(listOf(map.keys())), ['b']);
+});
