@@ -157,11 +157,8 @@ test('clear() does not count an item that expires before its delete', async (t) 
   t.is(await cluster.settle(map.clear()), KEYS.length);
 });
 
-test('clear() has at most one group of deletes in flight, and fewer if they read their values', async (t) => {
-  for (const [indexes, countMax] of [
-    [{}, 256],
-    [{ n: 'n' }, 64],
-  ] as const) {
+test('clear() has at most 64 deletes in flight, whether or not they read their values', async (t) => {
+  for (const indexes of [{}, { n: 'n' }] as IndexOptions[]) {
     const { cluster, client, map, delays } = await open(indexes);
     const keys = Array.from({ length: 300 }, (_, at) => `k${100 + at}`);
     await cluster.settle(map.setMany(keys.map((key) => [key, { n: 1, tags: [] }])));
@@ -174,7 +171,7 @@ test('clear() has at most one group of deletes in flight, and fewer if they read
     delays.request = () => 200;
     const cleared = map.clear();
     await cluster.run(150);
-    t.is(sentCount, countMax);
+    t.is(sentCount, 64);
     t.is(await cluster.settle(cleared), KEYS.length + keys.length);
   }
 });

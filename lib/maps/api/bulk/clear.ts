@@ -4,7 +4,7 @@
  *
  * The result counts only the items that still existed. In the sequencer's thread, the scan of a range proves that for
  * each key that has not been written since (`written-keys.ts`), so those keys are deleted in groups and without a read.
- * Without this, a clear needs 2.5 times the CPU time. Any other key is checked on the nodes.
+ * Without this, a clear of an uncached map needs more than twice the CPU time. Any other key is checked on the nodes.
  */
 
 import type { RequestSettings } from '../../../client/client.ts';
@@ -40,8 +40,8 @@ import { type DeleteFilter, deleteFilterOf } from './queue-guard.ts';
 /** Returns true for an existing item that the call may delete. */
 type ItemFilter = (key: RecordKey, item: Item) => boolean;
 
-/** The number of keys that are deleted together. Larger groups save little, and delay the other calls of the nodes. */
-const GROUP_COUNT_MAX = 256;
+/** The number of keys that are deleted together. Larger groups cost less, but with 256, a concurrent write waits twice as long. */
+const GROUP_COUNT_MAX = 64;
 
 export async function clear<T>(
   target: MapParts<T>,
