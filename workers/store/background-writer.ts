@@ -306,7 +306,7 @@ export class BackgroundWriter {
     if (!isDone) return 0;
     frozen.advance(slice);
     if (isLast) {
-      frozen.buffer.release();
+      this.policy.onFlushed(frozen.buffer);
       this.frozen = null;
       this.isCheckpointDue = true;
       this.isShrinkDue = this.database.hasManyFreePages;

@@ -510,6 +510,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     if (options.idle === undefined || options.writesDirectly === true) return null;
     const activeBuffer = () => this.current;
     const startFlush = () => {
+      this.policy.freeSpare();
       if (log.commitNumber > this.session.meta.writtenNumber) this.switchBuffer(true);
       else tryWrite(() => log.rotateRetainedFile(writer.checkpointedNumber));
     };
@@ -563,6 +564,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   /** @param isEarly True if the buffer is not full, so that its successor is unlikely to fill up. */
   private freezeBuffer(isEarly = false): void {
     this.writer.startFlush(this.current, this.log.commitNumber);
+    if (isEarly) this.policy.freeSpare();
     this.current = isEarly ? new WriteBuffer() : this.policy.createBuffer(this.current);
   }
 
@@ -717,6 +719,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     this.state = 'closed';
     this.current.release();
     this.frozen?.release();
+    this.policy.freeSpare();
     this.replay?.index?.release();
     const logClosed = new Promise<void>((resolve) => this.log.close(resolve));
     // The mark is restored while SQLite's lock still keeps other sessions out.
@@ -735,9 +738,10 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
 
   get memoryUse(): StoreMemoryUse {
     if (this.state === 'closed') return { writeBufferBytes: 0, pageCacheBytes: 0 };
+    const { current, frozen, policy } = this;
     return {
-      writeBufferBytes: this.current.memoryBytes + (this.frozen?.memoryBytes ?? 0),
-      pageCacheBytes: this.policy.pageCacheBytes,
+      writeBufferBytes: current.residentBytes + (frozen?.residentBytes ?? 0) + policy.spareBytes,
+      pageCacheBytes: policy.pageCacheBytes,
     };
   }
 

@@ -90,6 +90,13 @@ const RECORD_LENGTH = 5;
 /** Up to this size, a loop copies a record faster than `set` with a new view of its block. */
 const LOOP_BYTES_MAX = 48;
 
+/** The preallocated memory of a released buffer. */
+export interface SpareBlock {
+  readonly block: Uint8Array;
+  /** The size of the part that has been written, and therefore takes physical memory. */
+  readonly residentBytes: number;
+}
+
 /** Holds the newest record of each recently written key. A removed key has the record `REMOVAL`. */
 export class WriteBuffer implements BufferLayer, KeySource {
   /** The number of distinct keys in the buffer. */
@@ -104,6 +111,8 @@ export class WriteBuffer implements BufferLayer, KeySource {
   readonly sorted: SortedIndex = new SortedIndex(this);
 
   private isReleased = false;
+  /** The part of a preallocated first block that earlier buffers have written, or `null` without such a block. */
+  private inheritedBytes: number | null = null;
   private readonly blockBytesMax: number;
   private readonly blocks: (Uint8Array | null)[] = [];
   private blockBytes = 0;
@@ -167,6 +176,18 @@ export class WriteBuffer implements BufferLayer, KeySource {
     const buffer = new WriteBuffer();
     const bytes = Math.ceil(bufferBytesMax * PREALLOCATION_FACTOR);
     buffer.beginBlock(0, Math.min(bytes, PREALLOCATED_BYTES_MAX));
+    buffer.inheritedBytes = 0;
+    return buffer;
+  }
+
+  /** Works like {@link preallocated}, with the memory of an earlier buffer. */
+  static reusing({ block, residentBytes }: SpareBlock): WriteBuffer {
+    const buffer = new WriteBuffer();
+    buffer.blocks.push(block);
+    buffer.block = block;
+    buffer.blockNumber = 0;
+    buffer.blockBytes = block.length;
+    buffer.inheritedBytes = residentBytes;
     return buffer;
   }
 
@@ -375,6 +396,22 @@ export class WriteBuffer implements BufferLayer, KeySource {
   /** The approximate memory of the records and the index, without pages that were never written. */
   get memoryBytes(): number {
     return Math.min(this.walBytes, this.blockBytes) + this.count * INDEX_BYTES_PER_KEY;
+  }
+
+  /** Like {@link memoryBytes}, but includes the pages that only earlier buffers have written. */
+  get residentBytes(): number {
+    const inheritedBytes = this.blocks[0] ? (this.inheritedBytes ?? 0) : 0;
+    return this.memoryBytes + Math.max(0, inheritedBytes - this.walBytes);
+  }
+
+  /** Works like {@link release}, but returns a preallocated block if at most this much of it is resident. */
+  releaseForReuse(residentBytesMax: number): SpareBlock | null {
+    const [block] = this.blocks;
+    const residentBytes = Math.max(this.inheritedBytes ?? Number.POSITIVE_INFINITY, this.walBytes);
+    const spare = block && residentBytes <= residentBytesMax ? { block, residentBytes } : null;
+    if (spare !== null) this.blocks[0] = null;
+    this.release();
+    return spare;
   }
 
   /** Frees the buffer's memory immediately. Afterward, only its counters may be used. */

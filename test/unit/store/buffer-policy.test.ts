@@ -9,6 +9,7 @@ import type { NodeStore, NodeStoreOptions } from '../../../workers/store/open-st
 import type { SqliteStore } from '../../../workers/store/sqlite-store.ts';
 import { logSuffixes } from '../../../workers/wal/file-names.ts';
 import { createFile, p0 } from '../../helpers/store/filled-store.ts';
+import { IdleClock } from '../../helpers/store/idle-clock.ts';
 import { keyOf } from '../../helpers/store/store-fixture.ts';
 
 const MIB = 2 ** 20;
@@ -159,6 +160,27 @@ test('a flush and a close free their buffers, and earlier reads stay valid', (t)
   for (const read of reads) t.deepEqual(read, record);
   store.discard();
   t.is(activeBlock().length, 0);
+});
+
+test('a busy store alternates between two blocks of memory, and frees them when it is idle', async (t) => {
+  const clock = new IdleClock();
+  const { store } = openStore(t, clock.options);
+  const blocks = new Set<Uint8Array>();
+  let [buffer, bufferCount] = [store['current'], 0];
+  for (let index = 0; bufferCount < 6; index++) {
+    store.put(p0, keyOf(`k${index % 20}`), new Uint8Array(100_000).fill(index));
+    store.commit();
+    if (index % 20 === 7) t.deepEqual(store.get(p0, keyOf('k0'))!.at(-1), (index - 7) % 256);
+    if (store['current'] === buffer) continue;
+    [buffer, bufferCount] = [store['current'], bufferCount + 1];
+    blocks.add(buffer['block']);
+  }
+  t.is(blocks.size, 2);
+  await clock.pass(store, 0.1);
+  t.true(store.memoryUse.writeBufferBytes > 14 * MIB, 'both blocks count as used memory');
+  await clock.pass(store, 10);
+  t.true([...blocks].every(({ length }) => length === 0));
+  t.is(store.memoryUse.writeBufferBytes, 0);
 });
 
 test('the outline of a large buffered record describes its latest version', (t) => {
