@@ -510,9 +510,14 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     if (options.idle === undefined || options.writesDirectly === true) return null;
     const activeBuffer = () => this.current;
     const startFlush = () => {
+      if (log.commitNumber > this.session.meta.writtenNumber) return this.switchBuffer(true);
+      // An empty buffer can still have the memory of an earlier one.
+      if (this.current.count === 0 && this.current.residentBytes > 0) {
+        this.current.release();
+        this.current = new WriteBuffer();
+      }
       this.policy.freeSpare();
-      if (log.commitNumber > this.session.meta.writtenNumber) this.switchBuffer(true);
-      else tryWrite(() => log.rotateRetainedFile(writer.checkpointedNumber));
+      tryWrite(() => log.rotateRetainedFile(writer.checkpointedNumber));
     };
     return new IdleCleanup({ log, database, writer, activeBuffer, startFlush }, options.idle);
   }
