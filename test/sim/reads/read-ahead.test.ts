@@ -64,7 +64,8 @@ for (const reverse of [false, true]) {
         t.deepEqual(page.keys, expectedAt(live, key));
         requestCount += page.ranges.length;
       }
-      t.true(requestCount > 0 && requestCount <= 120, `${requestCount} requests`);
+      // Without read-aheads, more than half of the pages would each send several requests.
+      t.true(requestCount > 0 && requestCount <= 220, `${requestCount} requests`);
     });
   }
 
@@ -85,6 +86,15 @@ test('the first page of a range does not read ahead', async (t) => {
     const { ranges, isAhead } = await measure({ prefix: `k1${digit}`, limit: LIMIT });
     t.true(ranges.length > 0);
     t.false(isAhead);
+  }
+});
+
+test('pages that never hit the cache read only a little ahead', async (t) => {
+  const { keys, measure } = await open(3000);
+  for (let at = 2800; at >= 0; at -= 400) {
+    const { ranges } = await measure({ gte: keys[at]!, limit: LIMIT });
+    const countMax = Math.max(...ranges.map((range) => range.countMax));
+    t.true(ranges.length > 0 && countMax <= 100, `The nodes were asked for ${countMax} rows.`);
   }
 });
 

@@ -121,11 +121,6 @@ export class Admission implements WaitContext {
     return this.submit(new Place(this.writes, call, bytes), start);
   }
 
-  /** True if a write of an item would wait neither for an earlier call nor for an unavailable partition. */
-  isUnobstructed(item: ItemLocation): boolean {
-    return this.order.isFree([item]) && !this.writes.isStalled(item.partition);
-  }
-
   /** Runs a write that passes its items in parts. It must release each part that it has stored. */
   writeInParts(
     caller: string,

@@ -121,10 +121,6 @@ export class CallWindow implements PlaceOwner {
     return this.readyLanes.size === 0 && this.load < this.size.current;
   }
 
-  isStalled(partition: PartitionId): boolean {
-    return this.partitions.get(partition) !== undefined;
-  }
-
   /** True if a call whose predecessors have started need not enter the queue. */
   mayStart({ call }: Place): boolean {
     return (

@@ -228,7 +228,7 @@ export class CachedReads {
           ? this.onHit('scan', progress.batchCount, scan.from)
           : null;
       if (pause !== null) await pause;
-      if (isDone) return;
+      if (isDone) return this.readAhead.onHit(scan);
       const { unknown } = cursor;
       if (unknown !== null) {
         const record = await this.readRow(unknown, settings);

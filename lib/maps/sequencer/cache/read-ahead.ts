@@ -6,8 +6,11 @@
  * Scans belong to the same range if they run toward the same bound. The first page of a range reads nothing ahead,
  * because most ranges, such as the latest items of one user, are never read any further.
  *
- * Invariant: a range reads ahead at most twice the rows that its earlier scans have added to the cache's complete
- * ranges. Scans that miss because of pending writes, or whose rows are not kept, thus soon read only their limit.
+ * Invariants:
+ * 1. A range reads ahead at most twice the rows that its earlier scans have added to the cache's complete
+ *    ranges. Scans that miss because of pending writes, or whose rows are not kept, thus soon read only their limit.
+ * 2. It reads at most {@link PAGE_COUNT} rows for each of its pages. Its read-aheads therefore grow only if pages
+ *    hit the cache, and a few scattered pages of a large map stay cheap.
  *
  * Without this, pages at random keys of a cold map need 1.9 times the CPU time (ablation `read-ahead`).
  */
@@ -17,6 +20,8 @@ import type { FilledPage } from './row-cache.ts';
 /** The limits of one read-ahead, which delays its page. */
 const ROW_COUNT_MAX = 1024;
 const BYTES_MAX = 512 * 1024;
+/** The rows that each page allows, which cost about half as much as a round trip. */
+const PAGE_COUNT = 64;
 /** A range saves credit for this many read-aheads, which limits those that run concurrently. */
 const SAVED_COUNT_MAX = 4;
 const RANGE_COUNT_MAX = 1024;
@@ -24,6 +29,8 @@ const RANGE_COUNT_MAX = 1024;
 interface Credit {
   /** The number of rows that the range may still read ahead. */
   leftCount: number;
+  /** The number of rows that its pages have allowed since its last read-ahead. */
+  allowedCount: number;
   /** The number of rows in one read-ahead, judging by the size of the latest ones. */
   readonly countMax: number;
 }
@@ -34,10 +41,18 @@ export class ReadAhead {
   /** Returns the number of rows that a scan should request first, and charges them to its range. */
   take(scan: Scan): number {
     const credit = this.credits.get(rangeOf(scan));
-    const count = credit === undefined ? 0 : Math.min(credit.leftCount, credit.countMax);
+    if (credit === undefined) return scan.limit;
+    const count = Math.min(credit.leftCount, credit.allowedCount + PAGE_COUNT, credit.countMax);
     if (count <= scan.limit) return scan.limit;
-    credit!.leftCount -= count;
+    credit.leftCount -= count;
+    credit.allowedCount = 0;
     return count;
+  }
+
+  /** Records that the cache has served an entire page. */
+  onHit(scan: Scan): void {
+    const credit = this.credits.size > 0 ? this.credits.get(rangeOf(scan)) : undefined;
+    if (credit !== undefined) credit.allowedCount += PAGE_COUNT;
   }
 
   onFilled(scan: Scan, { rowCount, addedCount, bytes }: FilledPage): void {
@@ -46,8 +61,9 @@ export class ReadAhead {
     if (credits.size >= RANGE_COUNT_MAX) credits.clear();
     const range = rangeOf(scan);
     const countMax = Math.min(ROW_COUNT_MAX, Math.floor((BYTES_MAX * rowCount) / bytes));
-    const earned = (credits.get(range)?.leftCount ?? 0) + 2 * addedCount;
-    credits.set(range, { leftCount: Math.min(earned, SAVED_COUNT_MAX * countMax), countMax });
+    const { leftCount: savedCount = 0, allowedCount = 0 } = credits.get(range) ?? {};
+    const leftCount = Math.min(savedCount + 2 * addedCount, SAVED_COUNT_MAX * countMax);
+    credits.set(range, { leftCount, allowedCount, countMax });
   }
 }
 
