@@ -2,7 +2,12 @@
 import test from 'ava';
 import { keyAfterPrefix, scanRecords } from '../../lib/client/bucket/scan.ts';
 import type { Client } from '../../lib/client/client.ts';
-import { indexPrefix, mapPrefix, type RecordKey } from '../../lib/core/base/address.ts';
+import {
+  indexPrefix,
+  mapPrefix,
+  type RecordKey,
+  type RequestId,
+} from '../../lib/core/base/address.ts';
 import { type IndexOptions, json, RingletError } from '../../lib/index.ts';
 import { ClusterMap } from '../../lib/maps/api/public/cluster-map.ts';
 import { openSmallCluster } from '../helpers/cluster/interruptions.ts';
@@ -149,12 +154,14 @@ test('clear() does not count an item that expires before its delete', async (t) 
   const { cluster, map, items } = await open();
   await cluster.settle(map.set('z', { n: 1, tags: [] }, { ttlMs: 200 }));
   const deleteScanned = items.deleteScanned!;
-  items.deleteScanned = async (deletes, settings) => {
-    t.is(deletes.length, KEYS.length + 1);
+  let startedCount = 0;
+  items.deleteScanned = async (scanned, settings) => {
+    startedCount++;
     await cluster.sleep(300);
-    return deleteScanned(deletes, settings);
+    return deleteScanned(scanned, settings);
   };
   t.is(await cluster.settle(map.clear()), KEYS.length);
+  t.is(startedCount, KEYS.length + 1);
 });
 
 test('clear() has at most 64 deletes in flight, whether or not they read their values', async (t) => {
@@ -192,4 +199,21 @@ test('a write does not wait behind a clear() for a slow read of another item', a
   t.deepEqual(ended, ['set', 'get']);
   t.deepEqual([count, value?.n], [3, 1]);
   t.deepEqual(await cluster.settle(listOf(map.keys())), ['b']);
+});
+
+test('a transaction does not wait behind a clear() for the slow delete of another item', async (t) => {
+  const { cluster, client, map } = await open();
+  const { startPut } = client;
+  client.startPut = (...request: Parameters<Client['startPut']>) => {
+    const isSlow = request[1].startsWith(mapPrefix('m')) && request[1].includes('a');
+    if (!isSlow) return startPut(...request);
+    void cluster.sleep(1000).then(() => startPut(...request));
+    return 0 as RequestId;
+  };
+  const ended: string[] = [];
+  const cleared = map.clear().finally(() => ended.push('clear'));
+  await cluster.run(100);
+  const deleted = cluster.transaction((tx) => tx.map(map).delete('b'));
+  await cluster.settle(Promise.all([cleared, deleted.finally(() => ended.push('transaction'))]));
+  t.deepEqual(ended, ['transaction', 'clear']);
 });

@@ -82,12 +82,6 @@ export const bulkMutants: readonly Mutant[] = [
     'does not count an item that expires before its delete',
     [tracker, ' && scanned.expiresMs > wallMs'],
   ),
-  mutant(
-    'clear-groups-waiting-items',
-    'A call on one item delays the calls on all items that `clear` deletes together with it.',
-    'does not wait behind a clear() for a slow read of another item',
-    ['lib/maps/contract/admission/admission.ts', 'this.order.isFree([item]) && '],
-  ),
   {
     ...bulk,
     id: 'drop-keeps-entries',

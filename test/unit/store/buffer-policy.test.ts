@@ -170,7 +170,8 @@ test('a busy store alternates between two blocks of memory, and frees them when 
   for (let index = 0; bufferCount < 6; index++) {
     store.put(p0, keyOf(`k${index % 20}`), new Uint8Array(100_000).fill(index));
     store.commit();
-    if (index % 20 === 7) t.deepEqual(store.get(p0, keyOf('k0'))!.at(-1), (index - 7) % 256);
+    if (index % 20 === 7)
+      t.deepEqual((store.get(p0, keyOf('k0')) as Uint8Array).at(-1), (index - 7) % 256);
     if (store['current'] === buffer) continue;
     [buffer, bufferCount] = [store['current'], bufferCount + 1];
     blocks.add(buffer['block']);

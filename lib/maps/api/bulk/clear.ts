@@ -3,14 +3,14 @@
  * their items. An index entry may be stale, so its item is compared with the query under its lock.
  *
  * The result counts only the items that still existed. In the sequencer's thread, the scan of a range proves that for
- * each key that has not been written since (`written-keys.ts`), so those keys are deleted in groups and without a read.
+ * each key that has not been written since (`written-keys.ts`), so those keys are deleted without a read.
  * Without this, a clear of an uncached map needs more than twice the CPU time. Any other key is checked on the nodes.
  */
 
 import type { RequestSettings } from '../../../client/client.ts';
 import type { RecordKey } from '../../../core/base/address.ts';
 import { bindContext } from '../../../core/base/async-context.ts';
-import { type Batches, flatten, mapBatches, regroup } from '../../../core/base/batches.ts';
+import { flatten, mapBatches } from '../../../core/base/batches.ts';
 import { noOptions } from '../../../core/base/check.ts';
 import { runInWindow, type TaskSource } from '../../../core/base/sliding-window.ts';
 import { countCall } from '../../../core/base/work-counts.ts';
@@ -21,7 +21,7 @@ import { scanKeys } from '../../contract/reads/existing-rows.ts';
 import { readCountMax } from '../../contract/reads/read-window.ts';
 import type { Decide, NewValue, ScanTracker } from '../../contract/store/item-change.ts';
 import type { ListedKey } from '../../contract/store/listing.ts';
-import { bulkWindowOf, type ScannedDelete } from '../../contract/store/many-writes.ts';
+import { bulkWindowOf } from '../../contract/store/many-writes.ts';
 import { removeItem } from '../calls/item-writes.ts';
 import { isQuery } from '../calls/listings.ts';
 import type { MapParts } from '../calls/map-parts.ts';
@@ -39,9 +39,6 @@ import { type DeleteFilter, deleteFilterOf } from './queue-guard.ts';
 
 /** Returns true for an existing item that the call may delete. */
 type ItemFilter = (key: RecordKey, item: Item) => boolean;
-
-/** The number of keys that are deleted together. Larger groups cost less, but with 256, a concurrent write waits twice as long. */
-const GROUP_COUNT_MAX = 64;
 
 export async function clear<T>(
   target: MapParts<T>,
@@ -125,9 +122,7 @@ async function deleteRange<T>(
       return row;
     };
     const listed = hasBounds(given) ? mapBatches(keys, check) : keys;
-    return await (written
-      ? deleteInGroups(target, listed, written, deleteSettingsOf(settings))
-      : deleteKeys(target, flatten(listed), filter, deleteSettingsOf(settings)));
+    return await deleteKeys(target, flatten(listed), filter, deleteSettingsOf(settings), written);
   } finally {
     written?.close();
   }
@@ -138,41 +133,13 @@ function deleteSettingsOf(settings: RequestSettings): RequestSettings {
   return { ...settings, priority: 'underway', isBatched: true };
 }
 
-/** @param written The writes that overlap the scan. */
-async function deleteInGroups<T>(
-  target: MapParts<T>,
-  listed: Batches<ListedKey>,
-  written: ScanTracker,
-  settings: RequestSettings,
-): Promise<number> {
-  const { environment } = target;
-  const next = { ...target.values.removal(), ifConfirmed: true };
-  const countMax = Math.min(GROUP_COUNT_MAX, bulkWindowOf(environment).countMax);
-  let deletedCount = 0;
-  try {
-    for await (const group of regroup(listed, { countMax })) {
-      const deletes: ScannedDelete[] = [];
-      for (const { key: recordKey, partition, expiresMs, isKnownToExist } of group) {
-        if (isKnownToExist && expiresMs !== undefined)
-          deletes.push({ location: { recordKey, partition }, next, written, expiresMs });
-      }
-      const deleted =
-        deletes.length > 0 ? await environment.items.deleteScanned?.(deletes, settings) : null;
-      deletedCount += deleted?.size ?? 0;
-      const others = group.filter(({ key }) => deleted?.has(key) !== true);
-      if (others.length > 0) deletedCount += await deleteKeys(target, others, null, settings);
-    }
-  } catch (error) {
-    throw deletedCount > 0 ? indefinite(error) : error;
-  }
-  return deletedCount;
-}
-
+/** @param written The writes that overlap the scan of the keys, if they are tracked. */
 async function deleteKeys<T>(
   target: MapParts<T>,
-  keys: TaskSource<{ readonly key: RecordKey }>,
+  keys: TaskSource<Pick<ListedKey, 'key'> & Partial<ListedKey>>,
   filter: ItemFilter | null,
   settings: RequestSettings,
+  written?: ScanTracker | null,
 ): Promise<number> {
   const { environment, format } = target;
   const removal = target.values.removal();
@@ -183,13 +150,21 @@ async function deleteKeys<T>(
   let startedCount = 0;
   let deleteError: unknown;
   try {
-    await runInWindow(keys, { countMax }, async ({ key: recordKey }) => {
+    await runInWindow(keys, { countMax }, async (listed) => {
       startedCount++;
-      const location = { recordKey, partition: format.partitionOf(recordKey) };
+      const { key: recordKey, partition = format.partitionOf(recordKey), expiresMs } = listed;
+      const location = { recordKey, partition };
       try {
         if (filter !== null) {
           if (await deleteIf(target, location, removal, filter, settings)) deletedCount++;
           return;
+        }
+        if (written && listed.isKnownToExist && expiresMs !== undefined) {
+          const scanned = { location, next: confirmedRemoval, written, expiresMs };
+          if (await environment.items.deleteScanned?.(scanned, settings)) {
+            deletedCount++;
+            return;
+          }
         }
         const version = await environment.items.set('delete', location, confirmedRemoval, settings);
         if (version !== 0 || (await removeItem(target, location, settings))) deletedCount++;
