@@ -4,7 +4,7 @@
  *
  * The result counts only the items that still existed. In the sequencer's thread, the scan of a range proves that for
  * each key that has not been written since (`written-keys.ts`), so those keys are deleted without a read.
- * Without this, a clear of an uncached map needs more than twice the CPU time. Any other key is checked on the nodes.
+ * Without this, a clear of an uncached map needs about twice the CPU time. Any other key is checked on the nodes.
  */
 
 import type { RequestSettings } from '../../../client/client.ts';

@@ -9,8 +9,8 @@
  * Invariants:
  * 1. A range reads ahead at most twice the rows that its earlier scans have added to the cache's complete
  *    ranges. Scans that miss because of pending writes, or whose rows are not kept, thus soon read only their limit.
- * 2. It reads at most {@link PAGE_COUNT} rows for each of its pages. Its read-aheads therefore grow only if pages
- *    hit the cache, and a few scattered pages of a large map stay cheap.
+ * 2. A read-ahead has at most {@link MISS_COUNT} rows, plus {@link HIT_COUNT} for each page that has hit the cache
+ *    since the last one. A few scattered pages of a large map therefore stay cheap.
  *
  * Without this, pages at random keys of a cold map need 1.9 times the CPU time (ablation `read-ahead`).
  */
@@ -20,8 +20,9 @@ import type { FilledPage } from './row-cache.ts';
 /** The limits of one read-ahead, which delays its page. */
 const ROW_COUNT_MAX = 1024;
 const BYTES_MAX = 512 * 1024;
-/** The rows that each page allows, which cost about half as much as a round trip. */
-const PAGE_COUNT = 64;
+const MISS_COUNT = 64;
+/** These rows cost about as much as the round trip that a hit has saved. */
+const HIT_COUNT = 256;
 /** A range saves credit for this many read-aheads, which limits those that run concurrently. */
 const SAVED_COUNT_MAX = 4;
 const RANGE_COUNT_MAX = 1024;
@@ -29,7 +30,7 @@ const RANGE_COUNT_MAX = 1024;
 interface Credit {
   /** The number of rows that the range may still read ahead. */
   leftCount: number;
-  /** The number of rows that its pages have allowed since its last read-ahead. */
+  /** The number of rows that its hits have allowed since its last read-ahead. */
   allowedCount: number;
   /** The number of rows in one read-ahead, judging by the size of the latest ones. */
   readonly countMax: number;
@@ -42,7 +43,7 @@ export class ReadAhead {
   take(scan: Scan): number {
     const credit = this.credits.get(rangeOf(scan));
     if (credit === undefined) return scan.limit;
-    const count = Math.min(credit.leftCount, credit.allowedCount + PAGE_COUNT, credit.countMax);
+    const count = Math.min(credit.leftCount, credit.allowedCount + MISS_COUNT, credit.countMax);
     if (count <= scan.limit) return scan.limit;
     credit.leftCount -= count;
     credit.allowedCount = 0;
@@ -52,7 +53,7 @@ export class ReadAhead {
   /** Records that the cache has served an entire page. */
   onHit(scan: Scan): void {
     const credit = this.credits.size > 0 ? this.credits.get(rangeOf(scan)) : undefined;
-    if (credit !== undefined) credit.allowedCount += PAGE_COUNT;
+    if (credit !== undefined) credit.allowedCount += HIT_COUNT;
   }
 
   onFilled(scan: Scan, { rowCount, addedCount, bytes }: FilledPage): void {
