@@ -19,6 +19,7 @@ import {
   replicaScanReply,
 } from '../../lib/core/protocol/messages.ts';
 import { rejectionOfScan } from '../../lib/core/protocol/rejections.ts';
+import { isAwaitedWrite } from '../../lib/core/protocol/send-rules.ts';
 import { traceIdOf } from '../../lib/core/protocol/trace-ids.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
@@ -168,7 +169,7 @@ export class ReplicaServer {
     if (message.progress !== null) progress.observe(source, message.progress);
 
     // 2. Repairs expect no reply. Their request ID is 0, or negative if they are traced.
-    if (requestId <= 0) {
+    if (!isAwaitedWrite(message)) {
       this.repair(context, copies);
       return;
     }
