@@ -65,7 +65,7 @@ for (const reverse of [false, true]) {
         requestCount += page.ranges.length;
       }
       // Without read-aheads, more than half of the pages would each send several requests.
-      t.true(requestCount > 0 && requestCount <= 220, `${requestCount} requests`);
+      t.true(requestCount > 0 && requestCount <= 150, `${requestCount} requests`);
     });
   }
 
