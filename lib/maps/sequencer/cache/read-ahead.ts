@@ -12,7 +12,7 @@
  * 2. A read-ahead has at most {@link MISS_COUNT} rows, plus {@link HIT_COUNT} for each page that has hit the cache
  *    since the last one. A few scattered pages of a large map therefore stay cheap.
  *
- * Without this, pages at random keys of a cold map need 1.9 times the CPU time (ablation `read-ahead`).
+ * The ablation `read-ahead` measures what this saves for pages at random keys of a cold map.
  */
 import type { Scan } from '../../../client/bucket/scan.ts';
 import type { FilledPage } from './row-cache.ts';
@@ -20,6 +20,7 @@ import type { FilledPage } from './row-cache.ts';
 /** The limits of one read-ahead, which delays its page. */
 const ROW_COUNT_MAX = 1024;
 const BYTES_MAX = 512 * 1024;
+/** A miss alone allows few rows, because no later page may need them. */
 const MISS_COUNT = 64;
 /** These rows cost about as much as the round trip that a hit has saved. */
 const HIT_COUNT = 256;
