@@ -47,6 +47,7 @@ for (const host of [true, false]) {
 }
 
 test('stats(), repair() and backup() fail if the host stays suspended [slow]', async (t) => {
+  t.timeout(60_000, 'A call is still waiting for the suspended host.');
   const folder = temporaryFolder(t);
   const dataDir = path.join(folder, 'data');
   const host = await SharedProcess.start(t, { dataDir });
