@@ -153,12 +153,12 @@ test('clear() does not count an item whose delete is in flight when it starts', 
 test('clear() does not count an item that expires before its delete', async (t) => {
   const { cluster, map, items } = await open();
   await cluster.settle(map.set('z', { n: 1, tags: [] }, { ttlMs: 200 }));
-  const deleteScanned = items.deleteScanned!;
+  const { set } = items;
   let startedCount = 0;
-  items.deleteScanned = async (scanned, settings) => {
-    startedCount++;
+  items.set = async (operation, location, next, settings, scanned) => {
+    if (scanned !== undefined) startedCount++;
     await cluster.sleep(300);
-    return deleteScanned(scanned, settings);
+    return set(operation, location, next, settings, scanned);
   };
   t.is(await cluster.settle(map.clear()), KEYS.length);
   t.is(startedCount, KEYS.length + 1);

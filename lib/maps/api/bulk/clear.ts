@@ -142,6 +142,7 @@ async function deleteKeys<T>(
   written?: ScanTracker | null,
 ): Promise<number> {
   const { environment, format } = target;
+  const { items } = environment;
   const removal = target.values.removal();
   const confirmedRemoval = { ...removal, ifConfirmed: true };
   // Deleting an indexed or watched item reads its value, whose size is unknown.
@@ -159,14 +160,9 @@ async function deleteKeys<T>(
           if (await deleteIf(target, location, removal, filter, settings)) deletedCount++;
           return;
         }
-        if (written && listed.isKnownToExist && expiresMs !== undefined) {
-          const scanned = { location, next: confirmedRemoval, written, expiresMs };
-          if (await environment.items.deleteScanned?.(scanned, settings)) {
-            deletedCount++;
-            return;
-          }
-        }
-        const version = await environment.items.set('delete', location, confirmedRemoval, settings);
+        const isListed = written && listed.isKnownToExist && expiresMs !== undefined;
+        const scanned = isListed ? { written, expiresMs } : undefined;
+        const version = await items.set('delete', location, confirmedRemoval, settings, scanned);
         if (version !== 0 || (await removeItem(target, location, settings))) deletedCount++;
       } catch (error) {
         deleteError = error;

@@ -5,16 +5,13 @@ import { startInWindow } from '../../../core/base/sliding-window.ts';
 import { acceptedCountOf, type Limits } from '../../../core/config/limits.ts';
 import { indefinite, isRingletError } from '../../../core/errors.ts';
 import type { ItemLocation } from '../format/item.ts';
-import type { NewValue, ScannedKey } from './item-change.ts';
+import type { NewValue } from './item-change.ts';
 
 /** An unconditional write of one item. */
 export interface PlannedWrite {
   readonly location: ItemLocation;
   readonly next: NewValue;
 }
-
-/** The delete of an item that a scan has listed. Its value must have `ifConfirmed`. */
-export interface ScannedDelete extends PlannedWrite, ScannedKey {}
 
 /** The store-specific part of {@link writeMany}, which performs single writes. */
 export interface ItemWriter {
