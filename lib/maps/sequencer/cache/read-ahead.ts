@@ -12,7 +12,7 @@
  * 2. A read-ahead has at most {@link MISS_COUNT} rows, plus {@link HIT_COUNT} for each page that has hit the cache
  *    since the last one. A few scattered pages of a large map therefore stay cheap.
  *
- * The ablation `read-ahead` measures what this saves for pages at random keys of a cold map.
+ * Without this, pages at random keys of a cold map need 1.5 times the CPU time (ablation `read-ahead`).
  */
 import type { Scan } from '../../../client/bucket/scan.ts';
 import type { FilledPage } from './row-cache.ts';
