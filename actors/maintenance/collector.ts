@@ -57,7 +57,7 @@
  * tombstones for a later attempt. Each member uses its own clock to decide whether a value has
  * expired, and the leader waits long enough for the members to agree. With a wrong clock, a value
  * is removed early or late, but the values that it replaced are not resurrected. An expired index
- * entry is removed only after its item (`actors/replica/entry-retention.ts`).
+ * entry is removed only after its item, and an item only after the intents that list it (`actors/replica/gc-retention.ts`).
  *
  * Any member may hold a hint, so the cost of a round grows with the cluster. A large cluster therefore
  * postpones the rounds that would remove few keys (see {@link Collector.postponeMsMax}).
@@ -65,7 +65,12 @@
  * `actors/replica/tombstone-search.ts` finds the keys, and `gc-participant.ts` implements the side
  * of each member.
  */
-import type { ActorAddress, PartitionId, RequestId } from '../../lib/core/base/address.ts';
+import {
+  type ActorAddress,
+  isIndexKey,
+  type PartitionId,
+  type RequestId,
+} from '../../lib/core/base/address.ts';
 import { NO_BYTES } from '../../lib/core/base/bytes.ts';
 import type { Background } from '../../lib/core/config/background.ts';
 import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/replication.ts';
@@ -81,8 +86,8 @@ import {
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { DIGEST_BYTES } from '../../lib/core/store/digest.ts';
-import { findRetained } from '../replica/entry-retention.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
+import { findRetained } from '../replica/gc-retention.ts';
 import type { LossDetector } from '../replica/loss-detector.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -160,7 +165,7 @@ interface GcRound extends Tombstones, Pick<CollectCheck, 'entryExpiriesMs'> {
   readonly beganMs: number;
   /** A bitmap in which bit i is set while every member that has replied confirms key i. */
   readonly confirmed: Uint8Array;
-  /** A bitmap of the expired index entries whose items some member still stores. */
+  /** A bitmap of the keys that some member retains (`gc-retention.ts`). */
   readonly retained: Uint8Array;
 }
 
@@ -389,7 +394,10 @@ export class Collector {
     const unconfirmedCount = round.keys.filter(
       (_, index) => !hasBit(round.confirmed, index),
     ).length;
-    if (round.retained.some(Boolean)) this.search.deferEntries(context);
+    const retained = round.keys.filter((_, index) => hasBit(round.retained, index));
+    if (retained.some(isIndexKey)) this.search.deferEntries(context);
+    // An intent is normally removed within a fraction of a second.
+    if (!retained.every(isIndexKey)) this.search.markRemainder();
     context.probe.sometimes('tombstone GC: a member has a different record', unconfirmedCount > 0);
     if (unconfirmedCount > 0) {
       this.counts.collectUnconfirmedCount += unconfirmedCount;

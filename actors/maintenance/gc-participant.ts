@@ -38,7 +38,7 @@ import {
   expiryOfExpiredEntry,
   findRetained,
   type RetentionStore,
-} from '../replica/entry-retention.ts';
+} from '../replica/gc-retention.ts';
 import type { HintTable } from '../replica/hint-table.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';

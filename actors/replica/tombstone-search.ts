@@ -41,7 +41,7 @@ import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { sizeOfEntry } from '../../lib/core/store/outline.ts';
 import type { PartitionEntry } from '../../lib/core/store/partition-store.ts';
-import { expiryOfExpiredEntry } from './entry-retention.ts';
+import { expiryOfExpiredEntry } from './gc-retention.ts';
 import { RecordWalk, type WalkSource } from './record-walk.ts';
 
 interface TombstoneSearchOptions {

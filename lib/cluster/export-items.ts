@@ -8,7 +8,6 @@ import {
 } from '../client/bucket/scan.ts';
 import type { RequestSettings } from '../client/client.ts';
 import { keyAfter, type RecordKey } from '../core/base/address.ts';
-import { flatten } from '../core/base/batches.ts';
 import { publicNames } from '../core/base/item-key.ts';
 import { newestSequenceNumber } from '../core/clock/sequenced-record.ts';
 import { isRingletError } from '../core/errors.ts';
@@ -17,11 +16,7 @@ import { ListingPin, type PinEnvironment } from '../maps/api/reads/listing-pin.t
 import { applyStates } from '../maps/api/reads/row-source.ts';
 import { currentItem, type Item, type ItemLocation } from '../maps/contract/format/item.ts';
 import type { KeyRange } from '../maps/contract/format/key-ranges.ts';
-import {
-  type ItemScanEnvironment,
-  scanItems,
-  scanUnsettled,
-} from '../maps/contract/reads/item-scan.ts';
+import { type ItemScanEnvironment, scanItems } from '../maps/contract/reads/item-scan.ts';
 import type { OwnItems } from '../maps/contract/store/item-access.ts';
 import type { LineRecord } from './record-line.ts';
 
@@ -61,24 +56,11 @@ export async function openItems(
   quorum: Quorum,
 ): Promise<AsyncIterable<LineRecord> | readonly LineRecord[]> {
   await environment.items.admission?.awaitEarlier('export', settings);
-  const isUnsettled = await hasUnappliedWrites(environment, settings);
-  if (!isUnsettled && !(await hasAny(environment, allKeys.maps, settings))) return [];
+  if (!(await hasAny(environment, allKeys.maps, settings))) return [];
   const isPinned = await mayUseSequencer(environment, settings, quorum);
   let scanner: Scanner = scanItems;
-  if (isUnsettled) scanner = (...request) => flatten(scanUnsettled(...request));
-  else if (!isPinned)
-    scanner = (await hasFences(environment, settings)) ? scanUnvoided : scanRecords;
+  if (!isPinned) scanner = (await hasFences(environment, settings)) ? scanUnvoided : scanRecords;
   return recordsOf(pagesOf(environment, scans, settings, scanner, isPinned));
-}
-
-/** True if a full disk has kept committed transactions from being applied. */
-async function hasUnappliedWrites(
-  environment: ItemsEnvironment,
-  settings: RequestSettings,
-): Promise<boolean> {
-  if (!(await hasAny(environment, allKeys.transactions, settings))) return false;
-  await environment.items.ready(settings);
-  return (await environment.items.unappliedWrites(settings)).length > 0;
 }
 
 /**

@@ -20,6 +20,7 @@ import type {
   ScanResult,
 } from '../client/client.ts';
 import type { DirectCount } from '../client/direct-counts.ts';
+import type { Overlay } from '../client/overlay.ts';
 import { NOT_SENT } from '../client/request.ts';
 import type { RecordKey } from '../core/base/address.ts';
 import { queueMicrotask } from '../core/base/time.ts';
@@ -70,6 +71,8 @@ interface RecordedClientOptions {
  */
 export class RecordedClient {
   readonly lowFactors: LowFactors = new LowFactors();
+  /** Only the requests that pass it are recorded, because a fork has its own sequencer. */
+  overlay: Overlay | null = null;
   private readonly recorded: RecordedWorld;
   private readonly index: number;
   private readonly options: RecordedClientOptions;
@@ -187,6 +190,7 @@ export class RecordedClient {
     new Promise((resolve, reject) => this.startGet(...args, resolve, reject));
 
   readonly startGet: Client['startGet'] = (partition, key, fanout, settings, onDone, onFailed) => {
+    if (this.overlay?.startGet(partition, key, fanout, settings, onDone, onFailed)) return;
     const { requestChecker, lastWriterWins } = this.options;
     const tracked = requestChecker?.beginGet(this.index, partition, key, settings, lastWriterWins);
     const start: Start<GetResult> = (client, own, onDone, onFailed) =>
@@ -195,12 +199,14 @@ export class RecordedClient {
   };
 
   readonly startRange: Client['startRange'] = (wanted, settings, onDone, onFailed) => {
+    if (this.overlay?.startRange(wanted, settings, onDone, onFailed)) return;
     const start: Start<DirectPage | null> = (client, own, onDone, onFailed) =>
       client.startRange(wanted, { ...settings, ...own }, onDone, onFailed);
     this.request(settings, undefined, start, onDone, onFailed);
   };
 
   readonly startCount: Client['startCount'] = (wanted, settings, onDone, onFailed) => {
+    if (this.overlay?.startCount(wanted, settings, onDone, onFailed)) return;
     const start: Start<DirectCount> = (client, own, onDone, onFailed) =>
       client.startCount(wanted, { ...settings, ...own }, onDone, onFailed);
     this.request(settings, undefined, start, onDone, onFailed);
@@ -225,6 +231,11 @@ export class RecordedClient {
     return NOT_SENT;
   };
 
+  readonly requestFsyncs: Client['requestFsyncs'] = () => {
+    if (!this.options.crashSignal?.aborted)
+      this.recorded.act(({ world }) => world.clients[this.index]!.requestFsyncs());
+  };
+
   readonly lastOutageOf: Client['lastOutageOf'] = (node) => this.client.lastOutageOf(node);
 
   readonly minorityError: Client['minorityError'] = (...args) => this.client.minorityError(...args);
@@ -243,6 +254,7 @@ export class RecordedClient {
     new Promise((resolve, reject) => this.startScan(...args, resolve, reject));
 
   readonly startScan: Client['startScan'] = (wanted, settings, onDone, onFailed) => {
+    if (this.overlay?.startScan(wanted, settings, onDone, onFailed)) return;
     const start: Start<ScanResult> = (client, own, onDone, onFailed) =>
       client.startScan(wanted, { ...settings, ...own }, onDone, onFailed);
     this.request(settings, undefined, start, onDone, onFailed);

@@ -115,6 +115,9 @@ const INDEX_START = String.fromCharCode(2 * MAP_MARK + 2);
  */
 export const INDEXED_PREFIX = `${INDEX_START}\0`;
 
+/** The first key after those records. The index entries follow it. */
+export const INDEXED_END = `${INDEX_START}\x01` as RecordKey;
+
 /**
  * Returns the prefix of all record keys of a secondary index.
  *

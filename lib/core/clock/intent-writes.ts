@@ -1,10 +1,10 @@
-/** The stored format of a transaction's intent, which lists its items and some of its index entries. */
+/** The stored format of an intent, which lists the items of some commits and most of their new index entries. */
 import type { PartitionId, RecordKey } from '../base/address.ts';
 import { ByteReader, ByteWriter } from '../base/bytes.ts';
 import { allocatePadded, LARGE_VALUE_BYTES } from '../base/padded-bytes.ts';
 import { NO_EXPIRY } from './version-set.ts';
 
-interface IntentWrite {
+export interface IntentWrite {
   readonly location: { readonly partition: PartitionId; readonly recordKey: RecordKey };
   readonly write: {
     readonly sequenceNumber: number;

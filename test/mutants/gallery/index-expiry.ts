@@ -19,7 +19,7 @@ export const indexExpiryMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'actors/replica/entry-retention.ts',
+        file: 'actors/replica/gc-retention.ts',
         replace: 'of readIntents(store, ring)',
         by: 'of []',
       },

@@ -49,3 +49,14 @@ export function createStampCounters(): Int32Array {
 export function holdNameOf(key: string): string {
   return splitRecordKey(key as RecordKey).name;
 }
+
+/**
+ * Returns the name under which the deferred writes of a key are counted, or those of all keys (`deferred-writes.ts`). No
+ * record key starts with its first character.
+ */
+export function deferredNameOf(key: RecordKey | null): string {
+  return `\0deferred${key ?? ''}`;
+}
+
+/** Counts as pending while earlier processes may have left intents that are not replayed (`overlay-source.ts`). */
+export const UNCHECKED_NAME = '\0unchecked';

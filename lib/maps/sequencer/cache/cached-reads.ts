@@ -44,7 +44,7 @@ interface CachedReadsOptions {
   readonly client: CachingClient;
   readonly time: Clocks;
   /** True if the nodes' records are what a linearizable read would return. */
-  readonly isReadable: () => boolean;
+  readonly isSettled: () => boolean;
 }
 
 /** The number of rows after which a scan checks the nodes' health again. */
@@ -74,8 +74,8 @@ export class CachedReads {
 
   /** True if a read of one partition, or of all if it is `null`, may use the caches now. */
   accepts(partition: PartitionId | null, settings: RequestSettings): boolean {
-    const { rows, client, isReadable } = this.options;
-    if (!rows.isEnabled || !isReadable()) return false;
+    const { rows, client, isSettled } = this.options;
+    if (!rows.isEnabled || !isSettled()) return false;
     return client.mayRecallRange(partition, settings);
   }
 

@@ -1,7 +1,7 @@
 /**
  * Decides when the indexes of a map need a backfill because nodes whose clocks were ahead have
  * garbage-collected values before their expiry. The nodes retain the entries of all items that they
- * store (`actors/replica/entry-retention.ts`), but cannot know of an item whose write is in flight.
+ * store (`actors/replica/gc-retention.ts`), but cannot know of an item whose write is in flight.
  * After a clock jump, they wait for such writes only for a limited time, and not across a node restart.
  */
 

@@ -54,7 +54,7 @@ export class PartitionProbes {
     const own = work.settingsFor(settings);
     const endMs = time.nowMs + TIMEOUT_FRACTION * (own.endMs - time.nowMs);
     try {
-      yield* requests.read(location, { ...own, endMs });
+      yield* requests.read(location, { ...own, endMs, readsOnlyNodes: true });
       validity.untilMs = time.nowMs + VALID_MS;
       return true;
     } catch {

@@ -26,7 +26,6 @@ import { InFlightMap } from '../../../core/base/in-flight-map.ts';
 import type { LockObserver } from '../../../core/base/key-queue.ts';
 import { all, run, type Steps } from '../../../core/base/steps.ts';
 import type { StepTime } from '../../../core/base/time.ts';
-import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { isRingletError, problemOf, reworded } from '../../../core/errors.ts';
 import type { Probe } from '../../../core/runtime/actor.ts';
 import { RequestList } from '../../../core/runtime/request-list.ts';
@@ -133,8 +132,7 @@ export class Pipeline {
     const { writes, entries, settings, isLinkedByRead } = change;
     const { isHealthy, intentPartition } = this.options;
     const first = writes[0];
-    // A write that expires or deletes an item may first have to remove an applied intent.
-    const needsIntent = writes.length > 1 || isLinkedByRead || first?.write.expiresMs !== NO_EXPIRY;
+    const needsIntent = writes.length > 1 || isLinkedByRead;
     if (
       first === undefined ||
       (!needsIntent && entries.length === 0 && this.latest.has(first.location.recordKey))

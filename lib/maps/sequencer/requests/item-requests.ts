@@ -19,7 +19,7 @@ import type {
 } from '../../../client/client.ts';
 import { LostKeys } from '../../../client/lost-keys.ts';
 import type { SequencedWrite } from '../../../client/request.ts';
-import { keyAfter } from '../../../core/base/address.ts';
+import { keyAfter, type RecordKey } from '../../../core/base/address.ts';
 import { type Backoff, backoffMs } from '../../../core/base/backoff.ts';
 import type { Batches } from '../../../core/base/batches.ts';
 import { ALL_REPLICAS, type Quorum } from '../../../core/base/quorum-size.ts';
@@ -63,6 +63,8 @@ export class ItemRequests {
   /** Backpressure for the writes of index entries. The items of a bulk operation wait behind all others. */
   readonly entryWindow: Semaphore;
   readonly lostKeys: LostKeys;
+  /** Is called whenever a majority has acknowledged a write, before its caller resumes. */
+  onStored: (key: RecordKey, sequenceNumber: number) => void = () => {};
   private diskFullMs = Number.NEGATIVE_INFINITY;
 
   constructor(client: ItemRequests['client'], time: StepTime) {
@@ -123,12 +125,11 @@ export class ItemRequests {
   *readEachReplica(location: ItemLocation, settings: TimedSettings): Steps<(ItemWrite | null)[]> {
     const { ring } = this.client;
     const replication = { ...settings.replication, r: 1, pr: 0 };
+    const own = { ...settings, replication, readsOnlyNodes: true };
     const owners = preferenceList(ring, location.partition, replication.n);
     const writes: (ItemWrite | null)[] = [];
     for (const { id, address } of ring.members.filter((one) => owners.includes(one.address))) {
-      const found = yield* wait(
-        this.get(location, { ...settings, replication, coordinatorId: id }),
-      );
+      const found = yield* wait(this.get(location, { ...own, coordinatorId: id }));
       const isOwn = found.isAgreed && found.replicaCount === 1 && found.preferred === address;
       writes.push(isOwn ? findItem(found.record, false) : null);
     }
@@ -196,15 +197,16 @@ export class ItemRequests {
    */
   *store(location: ItemLocation, write: ItemWrite, settings: TimedSettings): Steps<number> {
     const sent = encodeWrite(write, settings);
+    let result: ClientPutResult;
     try {
       // Every write takes this path, so it yields directly instead of creating a `wait` coroutine.
-      return newestNumberOf(
-        sent,
-        (yield this.attempt(location, sent, settings)) as ClientPutResult,
-      );
+      result = (yield this.attempt(location, sent, settings)) as ClientPutResult;
     } catch (error) {
-      return yield* this.retry(location, sent, settings, error);
+      result = yield* this.retry(location, sent, settings, error);
     }
+    this.onStored(location.recordKey, sent.sequenceNumber);
+    const { context } = result;
+    return Math.max(sent.sequenceNumber, context === null ? 0 : counterOf(context, SEQUENCER));
   }
 
   /**
@@ -262,8 +264,12 @@ export class ItemRequests {
       for (let index = 0; index < locations.length; index++) {
         const location = locations[index]!;
         const sent = writeAt(index);
-        this.client.startPut(location.partition, location.recordKey, sent, own, end, (first) =>
-          run(this.retry(location, sent, settings, first), end, (error) => {
+        const onStored = (): void => {
+          this.onStored(location.recordKey, sent.sequenceNumber);
+          end();
+        };
+        this.client.startPut(location.partition, location.recordKey, sent, own, onStored, (first) =>
+          run(this.retry(location, sent, settings, first), onStored, (error) => {
             failure ??= { error };
             end();
           }),
@@ -288,7 +294,7 @@ export class ItemRequests {
     sent: SequencedWrite,
     settings: TimedSettings,
     firstError: unknown,
-  ): Steps<number> {
+  ): Steps<ClientPutResult> {
     let reason: RingletError | null = null;
     let error = firstError;
     for (let retryCount = 0; ; retryCount++) {
@@ -308,7 +314,7 @@ export class ItemRequests {
       if (!mayRetry || this.time.nowMs + delayMs >= settings.endMs) throw reason;
       yield* sleep(this.time, delayMs);
       try {
-        return newestNumberOf(sent, yield* wait(this.attempt(location, sent, settings)));
+        return yield* wait(this.attempt(location, sent, settings));
       } catch (next) {
         error = next;
       }
@@ -333,10 +339,6 @@ function encodeWrite(
   const record =
     rewriteOf === undefined ? encodeSequencedRecord(write, n) : encodeRewrite(write, rewriteOf, n);
   return { record, sequenceNumber };
-}
-
-function newestNumberOf({ sequenceNumber }: SequencedWrite, { context }: ClientPutResult): number {
-  return Math.max(sequenceNumber, context === null ? 0 : counterOf(context, SEQUENCER));
 }
 
 function* inGroups<Entry>(

@@ -23,6 +23,8 @@ const EVENTS = {
   read: 'the replicas to respond',
   write: 'the replicas to store the write',
   entries: 'earlier index entries to be written',
+  room: 'the items of earlier commits to be written',
+  replay: 'crash recovery',
   recovery: 'earlier reads, which are slower during crash recovery',
 } as const;
 

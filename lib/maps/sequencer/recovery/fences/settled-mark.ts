@@ -1,5 +1,5 @@
 /**
- * The settled mark is a sequence number up to which every write has reached a majority or has been replaced.
+ * The settled mark is a sequence number up to which every write has committed or has been replaced.
  *
  * A fence spares all such writes unless the nodes that built it had lost data without noticing, for example because a
  * disk was restored from a snapshot. A void write at or below the mark is therefore known to have taken effect, and the

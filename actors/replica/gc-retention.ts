@@ -1,10 +1,13 @@
 /**
- * Orders the garbage collection (GC) of expired index entries after that of their items. An expired
- * item becomes visible again if the clock is set back, and then needs its entries. The two are in
- * different partitions, but every member takes part in each GC round, and can retain an entry.
+ * Keeps garbage collection (GC) from removing the records of maps that a record in another partition still needs. Every
+ * member takes part in each GC round, and can retain any of its keys.
  *
- * Invariant: an expired entry is not collected while any member stores a value of its item that
- * may need it, either as a replica or in a transaction's intent, which recovery would replay.
+ * Invariants:
+ *
+ * 1. A deleted or expired item is not collected while any member stores an intent with a value for it. Recovery would
+ *    otherwise resurrect the item when it replays that intent. The intent was on a majority before the later write began.
+ * 2. An expired index entry is not collected while any member stores a value of its item that may need it, either as a
+ *    replica or in an intent. An expired item becomes visible again if the clock is set back, and then needs its entries.
  *
  * An entry never expires before the value that it belongs to. A value that expires later therefore
  * does not retain it, so an entry waits only for values that are due for GC themselves.
@@ -13,6 +16,7 @@ import {
   INDEXED_PREFIX,
   INTENT_PREFIX,
   isIndexKey,
+  MAP_START,
   type RecordKey,
   SEQUENCE_KEY,
 } from '../../lib/core/base/address.ts';
@@ -43,11 +47,12 @@ export function findRetained(
   ring: Ring,
   { keys, entryExpiriesMs }: Pick<CollectCheck, 'keys' | 'entryExpiriesMs'>,
 ): Uint8Array {
-  if (entryExpiriesMs.length === 0) return NO_BYTES;
+  if (entryExpiriesMs.length === 0 && !keys.some(isItemKey)) return NO_BYTES;
   const intended = readIntendedExpiries(store, ring);
   const retained = new Uint8Array(Math.ceil(keys.length / 8));
   for (const [index, key] of keys.entries()) {
     const entryMs = entryExpiriesMs[index] ?? 0;
+    if (isItemKey(key) && intended.has(key)) retained[index >> 3]! |= 1 << (index & 7);
     if (entryMs === 0) continue;
     const isNeeded = possibleItemsOf(ring, key).some(({ partition, recordKey }) => {
       if ((intended.get(recordKey) ?? Number.POSITIVE_INFINITY) <= entryMs) return true;
@@ -60,14 +65,18 @@ export function findRetained(
   return retained.some(Boolean) ? retained : NO_BYTES;
 }
 
+function isItemKey(key: RecordKey): boolean {
+  return key >= MAP_START && key < INTENT_PREFIX;
+}
+
 /** Returns the earliest expiry time that the stored intents give to each of their items. */
 function readIntendedExpiries(store: RetentionStore, ring: Ring): Map<RecordKey, number> {
   const expiries = new Map<RecordKey, number>();
   for (const intent of readIntents(store, ring)) {
     for (const { location, write } of decodeWrites(intent)) {
       const knownMs = expiries.get(location.recordKey) ?? Number.POSITIVE_INFINITY;
-      if (write.value !== null && write.expiresMs < knownMs)
-        expiries.set(location.recordKey, write.expiresMs);
+      if (write.value !== null)
+        expiries.set(location.recordKey, Math.min(knownMs, write.expiresMs));
     }
   }
   return expiries;

@@ -1,0 +1,127 @@
+/**
+ * Finds the writes that reads must add to what the nodes return (`lib/client/overlay.ts`). These are normally the deferred
+ * writes of this process. Those of a process that has crashed are only in its intents, so the first read of a map checks
+ * whether there are any, and then waits for recovery. It does not start recovery otherwise, because that writes to the
+ * cluster.
+ *
+ * A read of a single copy should show what that replica has, so it first waits briefly for the writes to be stored. It
+ * may be stale, and therefore never fails here.
+ */
+import type { RequestSettings } from '../../../client/client.ts';
+import type { DeferredSource } from '../../../client/overlay.ts';
+import type { RecordKey } from '../../../core/base/address.ts';
+import { run, type Steps } from '../../../core/base/steps.ts';
+import type { StepTime } from '../../../core/base/time.ts';
+import { isRingletError, type RingletError } from '../../../core/errors.ts';
+import type { LocatedWrite } from '../../contract/format/item.ts';
+import type { KeyRange } from '../../contract/format/key-ranges.ts';
+import { BEGUN, ENDED } from '../../contract/format/stamp-counters.ts';
+import type { DeferredWrites } from '../intents/deferred-writes.ts';
+import type { IntentRecords } from '../intents/intent-records.ts';
+import { SharedTask, type SharedWork } from '../requests/shared-work.ts';
+import type { TimedSettings } from '../requests/timed-settings.ts';
+import type { WriteStamps } from '../tracking/write-stamps.ts';
+import type { Recovery } from './recovery.ts';
+
+interface OverlaySourceOptions {
+  readonly time: StepTime;
+  readonly work: SharedWork;
+  readonly deferred: DeferredWrites;
+  readonly intents: IntentRecords;
+  readonly recovery: Recovery;
+  /** Returns the settings for a background request. */
+  readonly settings: () => TimedSettings;
+}
+
+/** A read of a single copy, or an inspection of the nodes, waits at most this long for deferred writes. */
+const FLUSH_MS_MAX = 100;
+/** Reads of a single copy wait for recovery only this long after the first one. */
+const REPLAY_MS_MAX = 1000;
+
+export class OverlaySource implements DeferredSource {
+  private readonly options: OverlaySourceOptions;
+  /** True until the intents of earlier processes are known to be replayed, shown or absent. */
+  private mayHaveIntents = true;
+  private check: SharedTask<void> | undefined;
+  private firstCheckMs: number | undefined;
+  private stamps: WriteStamps | null = null;
+
+  constructor(options: OverlaySourceOptions) {
+    this.options = options;
+    options.recovery.onReadable = () => this.endChecks();
+  }
+
+  /** Tells other threads from now on whether they must ask for the writes. */
+  share(stamps: WriteStamps): void {
+    this.stamps = stamps;
+    if (this.mayHaveIntents) stamps.countUnchecked(BEGUN);
+    this.options.deferred.share(stamps);
+  }
+
+  mayHave(wanted: KeyRange | RecordKey): boolean {
+    return this.mayHaveIntents || this.options.deferred.has(wanted);
+  }
+
+  readonly find: DeferredSource['find'] = (range, settings, onDone, onFailed) => {
+    const isSingleCopy = settings.replication.r === 1;
+    if (!this.mayHaveIntents && !isSingleCopy) return onDone(this.options.deferred.between(range));
+    run(this.findLater(range, settings), onDone, (error) => onFailed(error as RingletError));
+  };
+
+  flush(): Promise<void> | null {
+    const { deferred, settings, time } = this.options;
+    if (deferred.isEmpty) return null;
+    const own = { ...settings(), endMs: time.nowMs + FLUSH_MS_MAX };
+    return new Promise((resolve, reject) =>
+      run(deferred.flush(null, own), () => resolve(), reject),
+    );
+  }
+
+  private *findLater(range: KeyRange, given: RequestSettings): Steps<readonly LocatedWrite[]> {
+    const { deferred, time } = this.options;
+    const { caller = 'scan', timeoutMs, signal } = given;
+    const until = (endMs: number) => ({
+      ...this.options.settings(),
+      caller,
+      signal,
+      timeoutMs,
+      endMs,
+    });
+    if (given.replication.r !== 1) {
+      yield* this.awaitReplay(until(time.nowMs + timeoutMs));
+      return deferred.between(range);
+    }
+    const lastMs = time.nowMs + timeoutMs / 4;
+    this.firstCheckMs ??= time.nowMs;
+    try {
+      yield* this.awaitReplay(until(Math.min(lastMs, this.firstCheckMs + REPLAY_MS_MAX)));
+    } catch (error) {
+      if (!isRingletError(error)) throw error;
+    }
+    const isStored = yield* deferred.flush(
+      range,
+      until(Math.min(lastMs, time.nowMs + FLUSH_MS_MAX)),
+    );
+    return isStored ? [] : deferred.between(range);
+  }
+
+  private *awaitReplay(settings: TimedSettings): Steps<void> {
+    if (!this.mayHaveIntents) return;
+    const start = (own: TimedSettings): SharedTask<void> => {
+      this.check = new SharedTask(this.replayIfNeeded(own));
+      return this.check;
+    };
+    yield* this.options.work.join(this.check, start, settings, 'replay');
+  }
+
+  private *replayIfNeeded(settings: TimedSettings): Steps<void> {
+    const { intents, recovery } = this.options;
+    if (yield* intents.mayHaveAny(settings)) yield* recovery.prepareReads(settings);
+    this.endChecks();
+  }
+
+  private endChecks(): void {
+    if (this.mayHaveIntents) this.stamps?.countUnchecked(ENDED);
+    this.mayHaveIntents = false;
+  }
+}

@@ -1,0 +1,78 @@
+/**
+ * Finds the deferred writes for a client that is not the sequencer's (`lib/client/overlay.ts`). It asks the sequencer for
+ * them. A worker thread does that only if the shared counters show such a write, and reads the intents itself if the
+ * sequencer's thread is blocked.
+ */
+import { allKeys, scanRecords } from '../../lib/client/bucket/scan.ts';
+import type { Client, RequestSettings } from '../../lib/client/client.ts';
+import { Overlay } from '../../lib/client/overlay.ts';
+import { INTENT_PREFIX, type RecordKey, SEQUENCE_KEY } from '../../lib/core/base/address.ts';
+import { copyBytes } from '../../lib/core/base/bytes.ts';
+import { inParallel } from '../../lib/core/base/parallel.ts';
+import { decodeWrites } from '../../lib/core/clock/intent-writes.ts';
+import { partitionOf } from '../../lib/core/ring/ring.ts';
+import { findItem, type LocatedWrite } from '../../lib/maps/contract/format/item.ts';
+import { isInRange, type KeyRange } from '../../lib/maps/contract/format/key-ranges.ts';
+import {
+  deferredNameOf,
+  stampOf,
+  UNCHECKED_NAME,
+} from '../../lib/maps/contract/format/stamp-counters.ts';
+import { GROUP_COUNT_MAX } from '../../lib/maps/contract/format/transaction-limits.ts';
+import type { ItemAccess } from '../../lib/maps/contract/store/item-access.ts';
+import { decodeRecord } from '../../lib/maps/sequencer/requests/sequence-numbers.ts';
+import { hostTime } from '../system/host-time.ts';
+
+export function addRemoteOverlay(client: Client, items: ItemAccess): void {
+  client.overlay = new Overlay(client, {
+    mayHave: (wanted) => {
+      const { writeStamps } = items;
+      const name = deferredNameOf(typeof wanted === 'string' ? wanted : null);
+      return writeStamps === undefined || stampOf(writeStamps, [UNCHECKED_NAME, name]) === null;
+    },
+    find: (range, settings, onDone, onFailed) => {
+      const found = items
+        .deferredWrites(range, settings)
+        .then((writes) => writes ?? readIntents(client, range, settings));
+      // A single copy may be stale, so its read does not depend on anything else.
+      found.then(onDone, settings.replication.r === 1 ? () => onDone([]) : onFailed);
+    },
+  });
+}
+
+/** Returns the writes of the stored intents that the nodes have not replaced, in ascending order. */
+async function readIntents(
+  client: Client,
+  range: KeyRange,
+  given: RequestSettings,
+): Promise<LocatedWrite[]> {
+  const { ring } = client;
+  const settings = { ...given, readsOnlyNodes: true };
+  const home = partitionOf(ring, INTENT_PREFIX);
+  const scan = { ...allKeys.transactions, from: SEQUENCE_KEY, isHomeOnly: true, home };
+  const newest = new Map<RecordKey, LocatedWrite>();
+  let resolvedUpTo = 0;
+  for await (const { key, record } of scanRecords(
+    { client, ring, time: hostTime },
+    scan,
+    settings,
+  )) {
+    const { value, sequenceNumber } = findItem(record, false);
+    if (key === SEQUENCE_KEY) ({ resolvedUpTo } = decodeRecord(value));
+    // The void intent of an earlier process can reappear from a node that was down.
+    if (key === SEQUENCE_KEY || value === null || sequenceNumber <= resolvedUpTo) continue;
+    for (const one of decodeWrites(copyBytes(value))) {
+      const { recordKey } = one.location;
+      const known = newest.get(recordKey)?.write.sequenceNumber ?? 0;
+      if (isInRange(range, recordKey) && one.write.sequenceNumber > known)
+        newest.set(recordKey, one);
+    }
+  }
+  const current: LocatedWrite[] = [];
+  await inParallel([...newest.values()], GROUP_COUNT_MAX, async (one) => {
+    const { partition, recordKey } = one.location;
+    const { record } = await client.get(partition, recordKey, 'quorum', settings);
+    if (findItem(record, false).sequenceNumber <= one.write.sequenceNumber) current.push(one);
+  });
+  return current.sort((one, other) => (one.location.recordKey < other.location.recordKey ? -1 : 1));
+}
