@@ -43,6 +43,11 @@ export interface OverlaidClient {
     fanout: 'quorum' | 'all',
     ...ending: Ending<GetResult>
   ): void;
+  recall(
+    location: IntentWrite['location'],
+    settings: RequestSettings,
+    onDone: (isRecalled: boolean) => void,
+  ): void;
   startScan(wanted: PageRequest, ...ending: Ending<ScanResult>): void;
   startRange(wanted: RangeRequest, ...ending: Ending<DirectPage | null>): void;
   startCount(wanted: CountRequest, ...ending: Ending<DirectCount>): void;
@@ -83,9 +88,19 @@ export class Overlay {
   ): boolean {
     if (!mayHaveItems(key, key) || !this.mayHave(key, settings)) return false;
     const start = ([found]: readonly IntentWrite[]): void => {
-      if (found === undefined)
-        this.client.startGet(partition, key, fanout, onNodes(settings), onDone, onFailed);
-      else onDone({ record: recordOf(found, settings), preferred: NO_NODE, isAgreed: true });
+      const read = (...ending: [typeof onDone, typeof onFailed]) =>
+        this.client.startGet(partition, key, fanout, onNodes(settings), ...ending);
+      if (found === undefined) return read(onDone, onFailed);
+      const deliver = () =>
+        onDone({ record: recordOf(found, settings), preferred: NO_NODE, isAgreed: true });
+      // Like a cache, the overlay must not hide the faults and the latency of the key's replica nodes.
+      this.client.recall(found.location, settings, (isRecalled) => {
+        if (isRecalled) deliver();
+        else
+          read(deliver, (error) =>
+            error.code === 'RINGLET_RECORD_CORRUPT' ? deliver() : onFailed(error),
+          );
+      });
     };
     this.source.find({ from: key, to: keyAfter(key) }, settings, start, onFailed);
     return true;
