@@ -145,7 +145,9 @@ export class Overlay {
       const between = (from: RecordKey, to: RecordKey) =>
         new Map([...deferred, ...wanted.overrides.between(from, to)]);
       const own = { ...wanted, overrides: { between } };
-      this.client.startCount(own, onNodes(settings), onDone, onFailed);
+      const onCounted = (result: DirectCount) =>
+        onDone({ ...result, settings: { ...result.settings, readsOnlyNodes: false } });
+      this.client.startCount(own, onNodes(settings), onCounted, onFailed);
     });
   }
 
