@@ -231,11 +231,6 @@ export class RecordedClient {
     return NOT_SENT;
   };
 
-  readonly requestFsyncs: Client['requestFsyncs'] = () => {
-    if (!this.options.crashSignal?.aborted)
-      this.recorded.act(({ world }) => world.clients[this.index]!.requestFsyncs());
-  };
-
   readonly lastOutageOf: Client['lastOutageOf'] = (node) => this.client.lastOutageOf(node);
 
   readonly minorityError: Client['minorityError'] = (...args) => this.client.minorityError(...args);

@@ -16,10 +16,6 @@ export class PartitionShares {
     this.sizeMax = sizeMax;
   }
 
-  get usedFraction(): number {
-    return this.size / this.sizeMax;
-  }
-
   hasRoom(partition: PartitionId): boolean {
     const share = this.shares.get(partition) ?? 0;
     return share === 0 || share < this.sizeMax - this.size;
