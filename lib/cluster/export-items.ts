@@ -65,7 +65,7 @@ export async function openItems(
 
 /**
  * The sequencer resolves in-doubt writes and keeps the snapshot, but it needs a majority. With an explicit `r`, an export
- * also reads maps of another replication factor, which nothing can write meanwhile.
+ * also reads maps that nothing can write meanwhile, because they have another replication factor or an intent is lost.
  */
 async function mayUseSequencer(
   { items }: ItemsEnvironment,
@@ -77,7 +77,9 @@ async function mayUseSequencer(
     await items.ready(settings);
     return true;
   } catch (error) {
-    if (isExplicit && isRingletError(error, 'RINGLET_OPTION_N')) return false;
+    const isBlocked =
+      isRingletError(error, 'RINGLET_OPTION_N') || isRingletError(error, 'RINGLET_RECORD_CORRUPT');
+    if (isExplicit && isBlocked) return false;
     throw error;
   }
 }

@@ -475,7 +475,7 @@ export class NodeSupervisor {
     await this.notifyThread('forgetNode', address);
     // The check fails only if the cluster closes or a thread exits, which must not fail the caller.
     if (!hadStore || (await this.canTolerateLossOf(address).catch(() => true))) return;
-    const text = `Node ${node.id} was ${verb}, but the other nodes may not have all of its writes. Keys can revert to older values, and indexes can miss items until you drop and recreate them. Run \`cluster.repair()\` with all nodes up before you give up another node.`;
+    const text = `Node ${node.id} was ${verb}, but the other nodes may not have all of its writes. Keys can revert to older values, transactions can be partly applied, and indexes can miss items until you drop and recreate them. Run \`cluster.repair()\` with all nodes up before you give up another node.`;
     runDetached(() => process.emitWarning(text, { code: 'RINGLET_WRITES_AT_RISK' }));
   }
 
