@@ -89,7 +89,8 @@ async function hasFences(
   environment: ItemsEnvironment,
   settings: RequestSettings,
 ): Promise<boolean> {
-  if (!(await hasAny(environment, allKeys.fences, settings))) return false;
+  const fences = { ...allKeys.fences, onLost: () => {} };
+  if (!(await hasAny(environment, fences, { ...settings, skipsLostKeys: true }))) return false;
   return environment.items.ready(settings).then(
     () => true,
     () => false,
