@@ -79,6 +79,7 @@ export interface MapEnvironment extends MapServices {
         | 'hasSlowLinks'
         | 'collectedExpiryMs'
         | 'slowDiskMs'
+        | 'overlay'
       >
     >;
   readonly replication: Replication;
