@@ -233,6 +233,8 @@ export class RecordedClient {
 
   readonly lastOutageOf: Client['lastOutageOf'] = (node) => this.client.lastOutageOf(node);
 
+  readonly isCutOff: Client['isCutOff'] = (settings) => this.client.isCutOff(settings);
+
   readonly minorityError: Client['minorityError'] = (...args) => this.client.minorityError(...args);
 
   readonly replicaHealthOf: Client['replicaHealthOf'] = (...args) =>

@@ -7,7 +7,7 @@
  * A read of a single copy should show what that replica has, so it first waits briefly for the writes to be stored. It
  * may be stale, and therefore never fails here.
  */
-import type { RequestSettings } from '../../../client/client.ts';
+import type { Client, RequestSettings } from '../../../client/client.ts';
 import type { DeferredSource } from '../../../client/overlay.ts';
 import type { RecordKey } from '../../../core/base/address.ts';
 import { run, type Steps } from '../../../core/base/steps.ts';
@@ -24,6 +24,7 @@ import type { WriteStamps } from '../tracking/write-stamps.ts';
 import type { Recovery } from './recovery.ts';
 
 interface OverlaySourceOptions {
+  readonly client: Partial<Pick<Client, 'isCutOff'>>;
   readonly time: StepTime;
   readonly work: SharedWork;
   readonly deferred: DeferredWrites;
@@ -78,7 +79,9 @@ export class OverlaySource implements DeferredSource {
   }
 
   private *findLater(range: KeyRange, given: RequestSettings): Steps<readonly LocatedWrite[]> {
-    const { deferred, time } = this.options;
+    const { client, deferred, time } = this.options;
+    // The read fails anyway, and must do so at once.
+    if (client.isCutOff?.(given) === true) return deferred.between(range);
     const { caller = 'scan', timeoutMs, signal } = given;
     const until = (endMs: number) => ({
       ...this.options.settings(),
