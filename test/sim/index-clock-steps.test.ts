@@ -118,7 +118,8 @@ test('a replayed transaction finds the entries of its items', async (t) => {
   process.crash();
   app.restartNodesAhead();
   await cluster.run(10_000);
-  t.deepEqual(app.replicas(ITEMS), []);
+  // The intent retains the expired item that it lists, and the other item is only in the intent.
+  t.is(app.replicas(ITEMS).length, 3);
   app.startCorrected();
   t.is(await app.compare(t), 2);
 });

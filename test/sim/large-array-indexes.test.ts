@@ -34,6 +34,7 @@ test('an item can have 5,000 entries of up to 1 MiB in total', async (t) => {
   t.is(await count(4999), 1);
   counts.put = 0;
   await cluster.settle(map.set('a', { v: upTo(5001).slice(1) }));
+  await cluster.run(100);
   t.is(counts.put, 3, 'the item, one new entry and one removal');
   const long = upTo(1100).map((index) => String(index).padEnd(1000));
   await t.throwsAsync(cluster.settle(map.set('b', { v: long })), {

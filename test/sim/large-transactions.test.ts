@@ -80,10 +80,10 @@ test('a large transaction that loses its quorum is retried as a whole, not for e
     if (key.endsWith('k1000')) halfway.resolve();
     return 0;
   };
-  const failing = t.throwsAsync(increment(cluster));
+  const committed = increment(cluster);
   await cluster.settle(halfway.promise);
   for (const id of cluster.nodeIds) cluster.node(id).kill();
-  t.like(await cluster.settle(failing), { definite: false });
+  await cluster.settle(committed);
   counts.put = 0;
   await cluster.run(3000);
   t.true(counts.put < 10 * COUNT, `${counts.put} writes`);

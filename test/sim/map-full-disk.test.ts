@@ -1,6 +1,7 @@
 /** Tests that maps stay readable, linearizable and atomic while their nodes' disks are full. */
 import test, { type ExecutionContext } from 'ava';
 import { exportLines } from '../../lib/cluster/export.ts';
+import { mapPrefix, recordKey } from '../../lib/core/base/address.ts';
 import { isRingletError } from '../../lib/core/errors.ts';
 import { SimulatedCluster } from '../../lib/sim/simulated-cluster.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
@@ -137,8 +138,9 @@ for (const isRestarted of [false, true]) {
       const listed = await list(t);
       const isCommitted = 'added' in listed;
       t.deepEqual(listed, isCommitted || isDone ? AFTER : BEFORE, `seed ${step + 1}`);
-      const stored = await cluster.settle(map().get('added', { copy: 'any' }));
-      if (isCommitted && stored === undefined) unappliedCount++;
+      const stored = cluster.world.nodes.flatMap((node) => [...cluster.world.store(node).all()]);
+      const added = recordKey(mapPrefix('m'), 'added');
+      if (isCommitted && !stored.some(({ key }) => key === added)) unappliedCount++;
       const seen = new Map<string, number | undefined>();
       for (const key of KEYS) {
         try {

@@ -2,6 +2,7 @@
 import test from 'ava';
 import type { Client } from '../../lib/client/client.ts';
 import type { ClusterEnvironment } from '../../lib/cluster/cluster.ts';
+import { splitRecordKey } from '../../lib/core/base/address.ts';
 import { SEQUENCER } from '../../lib/core/clock/version-vector.ts';
 import { isRingletError, RingletError } from '../../lib/core/errors.ts';
 import type { ItemOptions, MapOptions } from '../../lib/maps/api/options/options.ts';
@@ -9,6 +10,7 @@ import { ClusterMap, handleOf } from '../../lib/maps/api/public/cluster-map.ts';
 import { transact } from '../../lib/maps/api/transactions/transact.ts';
 import { openItems } from '../../lib/maps/sequencer/access/open-items.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
+import { wrapClient } from '../helpers/cluster/wrap-client.ts';
 
 const WRITE_MS = 100;
 
@@ -22,11 +24,12 @@ const fail = (): never => {
 async function open<T = number>(options: MapOptions<T> = {}, watchBytesMax = 2 ** 26) {
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
   const own = Reflect.get(cluster.bucket('b'), 'environment') as ClusterEnvironment;
-  const state = { writeCount: 0, blockedMs: 0 };
+  const state = { writeCount: 0, intentCount: 0, blockedMs: 0 };
   /** The fault of each write, by its number. The first change of a burst is write 1, and is alone. */
   const faults = new Map<number, 'definite' | 'indefinite' | 'superseded'>();
   const startPut: ClusterEnvironment['client']['startPut'] = (...request) => {
     const [, key, write, , onDone, onFailed] = request;
+    if (splitRecordKey(key).kind === 'transaction') state.intentCount++;
     if (key !== hot.location.recordKey) return own.client.startPut(...request);
     const fault = faults.get(++state.writeCount);
     void own.time.sleep(WRITE_MS).then(() => {
@@ -40,7 +43,7 @@ async function open<T = number>(options: MapOptions<T> = {}, watchBytesMax = 2 *
   };
   // Reads may use the sequencer's cache, as in a healthy cluster on threads.
   const recall: Client['recall'] = (...[, , onDone]) => onDone(true);
-  const client = Object.assign(Object.create(own.client), { startPut, recall });
+  const client = wrapClient(own.client, { startPut, recall });
   const time = Object.create(own.time, { nowMs: { get: () => own.time.nowMs + state.blockedMs } });
   const items = openItems({ ...own, client, time, limits: { ...own.limits, watchBytesMax } });
   const map = new ClusterMap<T>('m', options, { ...own, items });
@@ -197,7 +200,9 @@ test('concurrent transactions on one hot key are batched into few writes', async
       ([count = 0]) => (id === 7 ? fail() : [count + 1, id]),
     );
   await outcomesOf(range(300).map(order));
-  t.is(state.writeCount, 3);
+  t.is(state.intentCount, 3);
+  await cluster.run(1000);
+  t.true(state.writeCount <= 3, `${state.writeCount} writes`);
   const values = await cluster.settle(map.getMany(['hot', 'order 7', 'order 8']));
   t.deepEqual(values, [299, undefined, 8]);
   t.is(await cluster.settle(map.count({ prefix: 'order' })), 299);

@@ -10,6 +10,7 @@ import { transact } from '../../lib/maps/api/transactions/transact.ts';
 import { openItems } from '../../lib/maps/sequencer/access/open-items.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 import { countPending } from '../helpers/cluster/pending-writes.ts';
+import { wrapClient } from '../helpers/cluster/wrap-client.ts';
 import { listOf } from '../helpers/runner/list-of.ts';
 import { rotRecord } from '../helpers/store/rot-record.ts';
 
@@ -223,7 +224,7 @@ test('recovery applies any number of transactions that a process left behind', a
     splitRecordKey(key).kind === 'map'
       ? (0 as never)
       : own.client.startPut(partition, key, ...rest);
-  const client = Object.assign(Object.create(own.client), { startPut });
+  const client = wrapClient(own.client, { startPut });
   const items = openItems({ ...own, client });
   const map = new ClusterMap<number>('m', {}, { ...own, items });
   const keys = Array.from({ length: count }, (_, index) => `k${index}`);
@@ -254,7 +255,7 @@ test('consecutive transactions reuse an intent record', async (t) => {
   };
   const items = openItems({
     ...own,
-    client: Object.assign(Object.create(own.client), { startPut }),
+    client: wrapClient(own.client, { startPut }),
   });
   const map = new ClusterMap<number>('m', {}, { ...own, items });
   const both = [
@@ -263,6 +264,8 @@ test('consecutive transactions reuse an intent record', async (t) => {
   ] as const;
   for (let round = 0; round < 50; round++) {
     await cluster.settle(transact(items, both, () => [round, round]));
+    // The record is free once the deferred writes of its intent are stored.
+    await cluster.run(30);
   }
   t.true(records.size <= 2, `${records.size} records`);
 });

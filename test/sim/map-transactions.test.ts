@@ -10,10 +10,14 @@ import { transact } from '../../lib/maps/api/transactions/transact.ts';
 import { findItem } from '../../lib/maps/contract/format/item.ts';
 import { openItems } from '../../lib/maps/sequencer/access/open-items.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
+import { wrapClient } from '../helpers/cluster/wrap-client.ts';
 import { rotRecord } from '../helpers/store/rot-record.ts';
 
 /** Long enough for tombstone GC to complete. */
 const COLLECTION_MS = 900_000;
+
+/** Long enough for the deferred writes of an intent to be stored, but not for its removal. */
+const DEFERRAL_MS = 60;
 
 /** A write to the item `slow` waits this long. */
 const SLOW_MS = 1000;
@@ -46,7 +50,7 @@ function startProcess(cluster: SimulatedCluster) {
     void own.time.sleep(SLOW_MS).then(() => own.client.startPut(...request));
     return 0 as never;
   };
-  const client = Object.assign(Object.create(own.client), { startPut });
+  const client = wrapClient(own.client, { startPut });
   const items = openItems({ ...own, client });
   const map = new ClusterMap<number>('m', {}, { ...own, items });
   const write = (one: string, other: string, value: number | undefined) => {
@@ -62,7 +66,10 @@ function startProcess(cluster: SimulatedCluster) {
 test('a transaction that follows another writes only its intent and its items', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
   const { state, write } = startProcess(cluster);
-  for (let round = 0; round < 10; round++) await cluster.settle(write('a', 'b', round));
+  for (let round = 0; round < 10; round++) {
+    await cluster.settle(write('a', 'b', round));
+    await cluster.run(DEFERRAL_MS);
+  }
   t.is(state.intentCount, 10);
   await cluster.run(1000);
   t.is(state.intentCount, 11, 'the last intent is removed');
@@ -87,18 +94,13 @@ test('a clean shutdown removes the intent record of the last transaction', async
   t.is(state.intentCount, 2);
 });
 
-test('a delete fails without effect while an old transaction intent for its item cannot be removed', async (t) => {
+test('a delete succeeds while an old transaction intent for its item cannot be removed', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
   const { state, map, write } = startProcess(cluster);
   await cluster.settle(Promise.all([map.set('other', 1), write('a', 'b', 1)]));
   state.isSilent = true;
-  const error = await t.throwsAsync(cluster.settle(map.delete('a')), { code: 'RINGLET_TIMEOUT' });
-  t.like(error, { definite: true, cause: { code: 'RINGLET_TIMEOUT' } });
-  t.regex(error.message, /^delete\(\): .* an earlier transaction .*: silent/);
-  t.is(await cluster.settle(map.get('a')), 1);
+  t.true(await cluster.settle(map.delete('a')));
   await cluster.settle(Promise.all([map.delete('other'), map.set('b', 2)]));
-  state.isSilent = false;
-  await cluster.settle(map.delete('a'));
   t.deepEqual(await cluster.settle(map.getMany(['a', 'b', 'other'])), [undefined, 2, undefined]);
 });
 
@@ -119,19 +121,6 @@ test('two transactions that each delete items of two earlier transactions do not
     await cluster.settle(map.getMany(['a', 'b', 'c', 'd'])),
     new Array(4).fill(undefined),
   );
-});
-
-test('a delete that waits for the removal of an intent can be aborted', async (t) => {
-  const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
-  const { state, map, write } = startProcess(cluster);
-  await cluster.settle(write('a', 'b', 1));
-  state.isSilent = true;
-  const aborter = new AbortController();
-  const beganMs = cluster.wallMs;
-  const deleted = map.delete('a', { signal: aborter.signal });
-  aborter.abort();
-  await t.throwsAsync(cluster.settle(deleted), { code: 'RINGLET_ABORTED' });
-  t.true(cluster.wallMs - beganMs < 100);
 });
 
 test('the write of a transaction is not cached if all replicas are wiped before it completes', async (t) => {
@@ -182,7 +171,9 @@ test('recovery replays a delete whose tombstone has just been garbage-collected'
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
   const first = startProcess(cluster);
   await cluster.settle(first.write('a', 'b', 1));
+  await cluster.run(DEFERRAL_MS);
   await cluster.settle(first.write('a', 'b', undefined));
+  await cluster.run(DEFERRAL_MS);
   first.state.isDead = true;
   const { partition, recordKey } = locate(cluster, 'a');
   const { world } = cluster;
@@ -256,6 +247,7 @@ test('a corrupt item in the intent of a crashed process does not block the other
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
   const first = startProcess(cluster);
   await cluster.settle(first.write('a', 'b', 1));
+  await cluster.run(DEFERRAL_MS);
   first.state.isDead = true;
   await cluster.run(1000);
   corruptAllReplicas(cluster, 'a');

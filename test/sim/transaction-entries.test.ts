@@ -1,4 +1,4 @@
-/** Tests the index entries that a transaction sends together with its intent, in virtual time. */
+/** Tests the index entries that a transaction lists in its intent, in virtual time. */
 
 import test, { type ExecutionContext } from 'ava';
 import type { Client } from '../../lib/client/client.ts';
@@ -19,6 +19,8 @@ type Kind = 'transaction' | 'index' | 'map';
 type Fault = 'lost' | 'unavailable' | 'timeout';
 
 const DELAY_MS = 20;
+/** The time for which the items and entries of the last intent are deferred. */
+const DEFERRAL_MS = 50;
 
 /** Opens a cluster whose items `a` and `b` have the indexed value 1. */
 async function open() {
@@ -85,6 +87,11 @@ async function open() {
     process: () => process,
     fail: (kind: Kind, fault: Fault) => faults.set(kind, fault),
     heal: () => faults.clear(),
+    /** Keeps the stored intents from being removed. Single writes then store their entries without one. */
+    keepIntents: () => {
+      faults.set('transaction', 'unavailable');
+      state.isHealthy = false;
+    },
     /** Returns the kinds of the writes of each round since the last call. */
     takeRounds: () => {
       const taken = [...rounds.values()].map((kinds) => [...kinds].sort().join('+'));
@@ -118,10 +125,11 @@ async function open() {
   };
 }
 
-/** Returns a cluster whose process has crashed after storing the intent, but none of its entries. */
+/** Returns a cluster whose process has crashed after storing the intent, but none of its entries and items. */
 async function crashBeforeEntries() {
   const fixture = await open();
   fixture.fail('index', 'lost');
+  fixture.fail('map', 'lost');
   void endOf(fixture.write(2));
   await fixture.cluster.run(100);
   fixture.process().crash();
@@ -129,13 +137,14 @@ async function crashBeforeEntries() {
   return fixture;
 }
 
-test('a transaction with new index entries takes two durable rounds', async (t) => {
+test('a transaction with new index entries takes one durable round', async (t) => {
   const { cluster, write, takeRounds, check } = await open();
   await cluster.settle(write(1, 'cd'));
-  t.deepEqual(takeRounds(), ['index+transaction', 'map']);
-  // This one overwrites the intent of the first.
+  t.deepEqual(takeRounds(), ['transaction']);
+  await cluster.run(2 * DEFERRAL_MS);
+  t.deepEqual(takeRounds(), ['index+map']);
   await cluster.settle(write(2, 'ef'));
-  t.deepEqual(takeRounds(), ['index+transaction', 'map']);
+  t.deepEqual(takeRounds(), ['transaction']);
   await check(t, { a: 1, b: 1, c: 1, d: 1, e: 2, f: 2 });
 });
 
@@ -143,9 +152,11 @@ test('the entries beyond 256 precede the intent', async (t) => {
   const { cluster, write, takeRounds } = await open();
   const values = (length: number) => Array.from({ length }, (_, index) => index);
   await cluster.settle(write(values(128), 'cd'));
-  t.deepEqual(takeRounds(), ['index+transaction', 'map']);
+  t.deepEqual(takeRounds(), ['transaction']);
+  await cluster.run(2 * DEFERRAL_MS);
+  takeRounds();
   await cluster.settle(write(values(129), 'ef'));
-  t.deepEqual(takeRounds(), ['index', 'index+transaction', 'map']);
+  t.deepEqual(takeRounds(), ['index', 'transaction']);
 });
 
 test('the entries of concurrent transactions are subject to backpressure [slow]', async (t) => {
@@ -174,15 +185,17 @@ test('an index partition that is known to be unavailable fails only the transact
 });
 
 for (const fault of ['unavailable', 'timeout'] as const) {
-  test(`items wait for an index partition that fails during the commit (${fault})`, async (t) => {
-    const { cluster, map, write, fail, heal, takeRounds, check } = await open();
+  test(`reads show a commit whose index partition fails afterward (${fault})`, async (t) => {
+    const { cluster, process, map, write, fail, heal, restart, check } = await open();
     fail('index', fault);
-    t.like(await cluster.settle(t.throwsAsync(write(2))), { definite: false });
+    await cluster.settle(write(2));
     await cluster.run(3000);
-    await cluster.settle(t.throwsAsync(map().get('a')));
-    t.false(takeRounds().some((kinds) => kinds.includes('map')));
+    await check(t, { a: 2, b: 2 });
     heal();
     await cluster.run(10_000);
+    // The next process has no deferred writes, so it shows that the entries were retried.
+    process().crash();
+    restart();
     t.deepEqual(await cluster.settle(map().get('a', { copy: 'any' })), { n: 2 });
     await check(t, { a: 2, b: 2 });
   });
@@ -223,6 +236,16 @@ test('a crash between the intent and its entries leaves a complete index', async
   await check(t, { a: 2, b: 2 });
 });
 
+test('a crash between the items and their entries leaves a complete index', async (t) => {
+  const { cluster, process, write, fail, restart, check } = await open();
+  fail('index', 'unavailable');
+  await cluster.settle(write(2));
+  await cluster.run(3000);
+  process().crash();
+  restart();
+  await check(t, { a: 2, b: 2 });
+});
+
 test('a crash between the entries and their intent changes nothing', async (t) => {
   const { cluster, process, write, fail, restart, check } = await open();
   fail('transaction', 'lost');
@@ -244,11 +267,11 @@ test('a replay stores no item before the entries of its intent', async (t) => {
 });
 
 test('a replay neither shortens nor restores the entries that later writes have changed', async (t) => {
-  const { cluster, process, map, fail, restart, check } = await open();
+  const { cluster, process, map, keepIntents, restart, check } = await open();
   const items = [...'ab'].map((key) => [map(), key] as const);
   const expiring = () => withExpiry({ n: 2 }, { ttlMs: 2000 });
   await cluster.settle(cluster.transaction(items, (rows) => rows.map(expiring)));
-  fail('transaction', 'lost');
+  keepIntents();
   await cluster.settle(Promise.all([map().set('a', { n: 2 }), map().set('b', { n: 3 })]));
   await cluster.run(50);
   process().crash();
@@ -259,10 +282,11 @@ test('a replay neither shortens nor restores the entries that later writes have 
 });
 
 test('a count does not trust an entry that a replay restores after a clean shutdown', async (t) => {
-  const { cluster, process, map, write, fail, restart, check } = await open();
+  const { cluster, process, map, write, keepIntents, restart, check } = await open();
   await cluster.settle(write(2));
-  fail('transaction', 'lost');
+  keepIntents();
   await cluster.settle(map().set('b', { n: 3 }));
+  await cluster.run(DEFERRAL_MS + DELAY_MS);
   await cluster.settle(process().items.close()!);
   // The nodes collect the tombstone of the entry while the intent is still stored.
   await cluster.run(300_000);
@@ -275,7 +299,7 @@ test('on a full disk, the next process finds the missing entries in the intent',
   const { cluster, process, map, fillDisks, check } = await crashBeforeEntries();
   fillDisks();
   await check(t, { a: 2, b: 2 });
-  t.deepEqual(await cluster.settle(map().get('a', { copy: 'any' })), { n: 1 });
+  t.deepEqual(await cluster.settle(map().get('a', { copy: 'any' })), { n: 2 });
   const source = { ...process().environment, countHints: async () => new Map() };
   const lines = await cluster.settle(listOf(exportLines(source, {})));
   t.deepEqual(
@@ -284,16 +308,14 @@ test('on a full disk, the next process finds the missing entries in the intent',
   );
 });
 
-test('on a full disk, scans omit a transaction whose entries are not stored', async (t) => {
-  const { cluster, write, delayEntries, fillDisks, takeRounds, check } = await open();
+test('on a full disk, scans show a transaction whose entries are not stored', async (t) => {
+  const { cluster, write, delayEntries, fillDisks, check } = await open();
   delayEntries();
-  const failing = t.throwsAsync(write(2));
-  await cluster.run(DELAY_MS / 2);
+  await cluster.settle(write(2));
+  await cluster.run(DEFERRAL_MS + DELAY_MS / 2);
   fillDisks();
-  t.like(await cluster.settle(failing), { definite: false });
   await cluster.run(3000);
-  await check(t, { a: 1, b: 1 });
-  t.false(takeRounds().some((kinds) => kinds.includes('map')));
+  await check(t, { a: 2, b: 2 });
   for (const id of cluster.nodeIds) cluster.node(id).fillDisk(false);
   await cluster.run(5000);
   await check(t, { a: 2, b: 2 });

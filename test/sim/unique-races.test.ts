@@ -1,7 +1,7 @@
 /** Tests unique indexes under races, outages and crashes, in virtual time. */
 
 import test from 'ava';
-import { isIndexKey } from '../../lib/core/base/address.ts';
+import { isIndexKey, splitRecordKey } from '../../lib/core/base/address.ts';
 import { RingletError } from '../../lib/index.ts';
 import { handleOf } from '../../lib/maps/api/public/cluster-map.ts';
 import { checkIndexes } from '../../lib/maps/contract/format/index-options.ts';
@@ -175,8 +175,8 @@ test('a transaction in doubt keeps its claim, even if its entry is not stored ye
   Object.assign(client, {
     mayRecall: () => true,
     startPut: (...put: Parameters<typeof startPut>) =>
-      isFailing && isIndexKey(put[1])
-        ? put[5](new RingletError('RINGLET_OVERLOADED', 'The test rejects the entry'))
+      isFailing && splitRecordKey(put[1]).kind === 'transaction'
+        ? put[5](new RingletError('RINGLET_TIMEOUT', 'The test drops the intent'))
         : startPut(...put),
   });
   const items = [[users, 'ann'] as const, [users, 'cy'] as const] as const;

@@ -40,12 +40,12 @@ test('a count includes a transaction that a listing has shown, also once the dis
     ],
     () => [2, 3],
   );
-  t.like(await t.throwsAsync(cluster.settle(both)), { definite: false });
+  await cluster.settle(both);
+  await cluster.run(1000);
   t.deepEqual(await cluster.settle(listOf(map.keys())), ['a', 'b', 'stuck']);
   code = 'RINGLET_OVERLOADED';
   await cluster.run(3000);
-  // The count may fail, because the transaction still cannot be completed.
-  t.true([3, null].includes(await cluster.settle(map.count().catch(() => null))));
+  t.is(await cluster.settle(map.count()), 3);
 });
 
 test('a count includes a write in doubt that a get has shown', async (t) => {

@@ -36,7 +36,9 @@ for (const record of ['intent', 'c']) {
       const successor = () => cluster.sleep(WRITE_MS).then(copy);
       script(record, 'in doubt');
       const outcomes = await inOrder(increment, copy, copy, successor, successor);
-      t.deepEqual(outcomes.slice(0, 3), [1, 'in doubt', 'in doubt']);
+      // The write of an item follows the commit, and is retried.
+      const batch = record === 'intent' ? ['in doubt', 'in doubt'] : [2, 3];
+      t.deepEqual(outcomes.slice(0, 3), [1, ...batch]);
       t.deepEqual(outcomes.slice(3).sort(), [4, 5]);
       t.deepEqual(await numbers.getMany(['a', 'c']), [5, 5]);
     },

@@ -9,6 +9,7 @@ import { ClusterMap, handleOf } from '../../../lib/maps/api/public/cluster-map.t
 import { transact } from '../../../lib/maps/api/transactions/transact.ts';
 import { openItems } from '../../../lib/maps/sequencer/access/open-items.ts';
 import { SimulatedCluster } from '../../../lib/simulator.ts';
+import { wrapClient } from '../../helpers/cluster/wrap-client.ts';
 
 type Client = ClusterEnvironment['client'];
 type Fault = 'unavailable' | 'unresponsive';
@@ -53,7 +54,7 @@ async function open(options: MapOptions<Count> = {}) {
       onDone(state.doReplicasAgree ? result : { ...result, isAgreed: false });
     return own.client.startGet(partition, key, mode, settings, report, onFailed);
   };
-  const client = Object.assign(Object.create(own.client), { startPut, startGet });
+  const client = wrapClient(own.client, { startPut, startGet });
   const items = openItems({ ...own, client });
   const map = new ClusterMap<Count>('m', options, { ...own, items });
   for (const key of 'abcd') await cluster.settle(map.update(key, increment));
@@ -107,7 +108,7 @@ for (const fault of ['unavailable', 'unresponsive'] as const) {
     await failuresOf([updateAll('ab')]);
     faults.set(intentPartition, fault);
     const expire = () => map.set('a', increment(), { ttlMs: 60_000 });
-    t.deepEqual(await failuresOf([update('a'), update('a'), expire()]), [2]);
+    t.deepEqual(await failuresOf([update('a'), update('a'), expire()]), []);
   });
 
   test(`${fault} item: an earlier transaction succeeds, and its other item stays available`, async (t) => {

@@ -21,9 +21,11 @@ pipelineTest(
 
 pipelineTest(
   'a batch has one intent, and writes each item once',
-  async (t, { inOrder, increment, numbers, sent }) => {
+  async (t, { cluster, inOrder, increment, numbers, sent }) => {
     const copy = () => increment('a', (tx, value) => tx.map(numbers).set('c', value));
     t.deepEqual(await inOrder(increment, copy, copy, copy), [1, 2, 3, 4]);
+    t.deepEqual(sent, ['a', 'intent']);
+    await cluster.sleep(WRITE_MS);
     t.deepEqual(sent, ['a', 'intent', 'a', 'c']);
     t.deepEqual(await numbers.getMany(['a', 'c']), [4, 4]);
   },

@@ -1,5 +1,5 @@
 /** Tests unique indexes while the writes that claim or free their values are staged. */
-import { isIndexKey, mapPrefix } from '../../../lib/core/base/address.ts';
+import { INTENT_PREFIX, mapPrefix } from '../../../lib/core/base/address.ts';
 import { RingletError } from '../../../lib/index.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { type Fixture, pipelineTest } from './fixture.ts';
@@ -54,7 +54,7 @@ pipelineTest('a batch in doubt keeps the values of all of its members', async (t
   Object.assign(client, {
     mayRecall: () => true,
     startPut: (...put: Parameters<typeof startPut>) =>
-      isIndexKey(put[1]) ? put[5](error) : startPut(...put),
+      put[1].startsWith(INTENT_PREFIX) ? put[5](error) : startPut(...put),
   });
   t.deepEqual(await inOrder(increment, register('bob', 'x'), register('cy', 'y')), [
     1,
@@ -67,7 +67,9 @@ pipelineTest('a batch in doubt keeps the values of all of its members', async (t
 
 pipelineTest('a staged write that fails does not free its old value', async (t, fixture) => {
   const { set, ownersOf } = await openUsers(fixture);
-  fixture.script(`${mapPrefix('users')}ann`, 'failed');
+  await fixture.cluster.sleep(1000);
+  // Whether the write uses an intent depends on the cache.
+  for (const key of ['intent', `${mapPrefix('users')}ann`]) fixture.script(key, 'failed');
   t.deepEqual(await fixture.inOrder(set('ann', 'new'), set('bob', 'taken')), [
     'failed',
     'duplicate',

@@ -118,7 +118,8 @@ pipelineTest(
         put[1].endsWith('stuck') ? put[5](error) : startPut(...put),
     });
     const copy = () => increment('a', (tx, value) => tx.map(numbers).set('stuck', value));
-    t.deepEqual(await inOrder(increment, copy, copy), [1, 'in doubt', 'in doubt']);
+    t.deepEqual(await inOrder(increment, copy, copy), [1, 2, 3]);
+    await cluster.sleep(1000);
     t.deepEqual(await listOf(numbers.values()), [3, 0, 0, 3]);
     t.deepEqual(
       await cluster.snapshot((view) => view.map(numbers).getMany(['a', 'stuck'])),

@@ -160,6 +160,8 @@ for (const name of ['bucket getMany', 'bucket page', 'map getMany', 'map page'] 
     test(`${name}: ${kind} is visible only once it is durable on two nodes`, async (t) => {
       for (const fast of nodes) {
         const { fixture, world, set, remove, read, expected } = await open(name, { syncMs: 1 });
+        // The removal of earlier intents must not count among the commits.
+        await fixture.cluster.run(200);
         for (const node of othersThan(fast)) world.slowDisk(node, 200);
         const write = kind === 'an update' ? set(updatedKey, 'latest') : remove(updatedKey);
         await fixture.cluster.run(2);

@@ -7,6 +7,7 @@ import { ClusterMap } from '../../../lib/maps/api/public/cluster-map.ts';
 import { transact } from '../../../lib/maps/api/transactions/transact.ts';
 import { openItems } from '../../../lib/maps/sequencer/access/open-items.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { wrapClient } from '../../helpers/cluster/wrap-client.ts';
 
 /** Exports as a process does that has just opened the cluster. */
 async function linesOf(
@@ -74,7 +75,7 @@ for (const [name, look] of Object.entries(ways)) {
       if (splitRecordKey(key).kind === 'map' && written.push(key) > 1) return 0 as never;
       return own.client.startPut(partition, key, ...rest);
     };
-    const client = Object.assign(Object.create(own.client), { startPut });
+    const client = wrapClient(own.client, { startPut });
     const items = openItems({ ...own, client });
     const accounts = new ClusterMap<number>('accounts', {}, { ...own, items });
     const pay = transact(
@@ -85,8 +86,8 @@ for (const [name, look] of Object.entries(ways)) {
       ],
       () => [1, 2],
     );
-    const error = await t.throwsAsync(cluster.settle(pay), { code: 'RINGLET_TIMEOUT' });
-    t.like(error, { definite: false });
+    await cluster.settle(pay);
+    await cluster.run(1000);
     t.is(written.length, 2);
 
     t.deepEqual(await cluster.settle(look(own)), [1, 2]);

@@ -1,7 +1,12 @@
 /** Tests later access to the items of a transaction whose caller gave up midway. */
 import test from 'ava';
 import type { RequestSettings } from '../../../lib/client/client.ts';
-import { mapPrefix, type RecordKey, recordKey } from '../../../lib/core/base/address.ts';
+import {
+  mapPrefix,
+  type RecordKey,
+  recordKey,
+  splitRecordKey,
+} from '../../../lib/core/base/address.ts';
 import { run } from '../../../lib/core/base/steps.ts';
 import { sleepOf } from '../../../lib/core/base/time.ts';
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
@@ -34,12 +39,14 @@ test('two concurrent callers complete an unfinished transaction only once', (t) 
     const key = recordKey(mapPrefix('m'), name);
     return { partition: partitionOf(ring, key), recordKey: key };
   });
-  const isItem = (key: RecordKey) => locations.some((location) => location.recordKey === key);
+  const isIntent = (key: RecordKey) => splitRecordKey(key).kind === 'transaction';
   let isFailing = true;
   const written: RecordKey[] = [];
   const client = {
     ring,
     outageCount: 0,
+    recall: (...[, , onDone]: Parameters<SequencerEnvironment['client']['recall']>) =>
+      onDone(false),
     startGet: (...[, , , , onDone]: Parameters<SequencerEnvironment['client']['startGet']>) =>
       tasks.push(() => onDone({ record: null, preferred: 0 as never, isAgreed: true })),
     startScan: (...[, , onDone]: Parameters<SequencerEnvironment['client']['startScan']>) =>
@@ -47,9 +54,9 @@ test('two concurrent callers complete an unfinished transaction only once', (t) 
     startPut: (...given: Parameters<SequencerEnvironment['client']['startPut']>) => {
       const [, key, , , onDone, onFailed] = given;
       tasks.push(() => {
-        if (isFailing && isItem(key)) onFailed(new RingletError('RINGLET_TIMEOUT', 'no answer'));
+        if (isFailing && isIntent(key)) onFailed(new RingletError('RINGLET_TIMEOUT', 'no answer'));
         else {
-          if (isItem(key)) written.push(key);
+          if (isIntent(key)) written.push(key);
           onDone({ context: [], dot: null, coordinator: 0 as never });
         }
       });
@@ -76,8 +83,5 @@ test('two concurrent callers complete an unfinished transaction only once', (t) 
   }
   drain();
   t.deepEqual(outcomes, ['in doubt', 'read', 'read']);
-  t.deepEqual(
-    written,
-    locations.map(({ recordKey }) => recordKey),
-  );
+  t.is(written.length, 1);
 });
