@@ -389,7 +389,8 @@ export const errorCodes = {
   },
   /**
    * The latest write of a key, or of a key in a scanned range, may have been
-   * [lost](troubleshooting.md#records-are-lost) to corruption.
+   * [lost](troubleshooting.md#records-are-lost) to corruption. If that is a
+   * [transaction record](troubleshooting.md#transaction-records-are-lost) after a crash, all map calls fail.
    */
   RINGLET_RECORD_CORRUPT: {
     definite: 'reads',

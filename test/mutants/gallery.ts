@@ -43,6 +43,7 @@ import { listingMutants } from './gallery/listings.ts';
 import { locationMutants } from './gallery/locations.ts';
 import { longListingMutants } from './gallery/long-listings.ts';
 import { lossMutants } from './gallery/losses.ts';
+import { lostIntentMutants } from './gallery/lost-intents.ts';
 import { majorityMutants } from './gallery/majorities.ts';
 import { mapMutants } from './gallery/maps.ts';
 import { pageMutants } from './gallery/pages.ts';
@@ -87,6 +88,7 @@ export const gallery: readonly Mutant[] = [
   ...storeMutants,
   ...pageMutants,
   ...gapMutants,
+  ...lostIntentMutants,
   ...lossMutants,
   ...fsyncMutants,
   ...quorumMutants,

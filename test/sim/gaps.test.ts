@@ -3,10 +3,12 @@
 import test from 'ava';
 import {
   type ActorAddress,
+  INDEXED_PREFIX,
   INTENT_PREFIX,
   keyAfter,
   mapPrefix,
   type RecordKey,
+  SEQUENCE_KEY,
 } from '../../lib/core/base/address.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
 import { JobQueue } from '../../lib/jobs/job-queue.ts';
@@ -188,7 +190,7 @@ for (const [nodes, n] of [
   });
 }
 
-test('lost internal records leave items, transactions and indexes usable', async (t) => {
+test('lost internal records other than intents leave items, transactions and indexes usable', async (t) => {
   const { cluster, locate } = openEmpty(1, 1);
   const options = { indexes: { byColor: 'color' } } as const;
   await cluster.settle(cluster.map<{ color: string }>('m', options).set('k', { color: 'red' }));
@@ -197,11 +199,10 @@ test('lost internal records leave items, transactions and indexes usable', async
   const { key } = locate('\0m');
   cluster.node('a').crash();
   const { world } = cluster;
-  world
-    .disk(A)
-    .salvage([
-      { partition, from: INTENT_PREFIX as RecordKey, to: keyAfter(key), known: 'nothing' },
-    ]);
+  world.disk(A).salvage([
+    { partition, from: INTENT_PREFIX as RecordKey, to: keyAfter(SEQUENCE_KEY), known: 'nothing' },
+    { partition, from: INDEXED_PREFIX as RecordKey, to: keyAfter(key), known: 'nothing' },
+  ]);
   // A second cluster has a new sequencer, which runs recovery on the salvaged store.
   const next = openEmpty(1, 1);
   next.world.crash(A);
