@@ -81,7 +81,7 @@ export {
   tornCopyProblems,
   unfinishedRecoveryOf,
 } from './inspect/inspect.ts';
-export { type LostRecords, withFurtherLosses } from './inspect/lost-records.ts';
+export { type LostRecords, mayHaveCommits, withFurtherLosses } from './inspect/lost-records.ts';
 export { type AcceptedLoss, removeRecoveryFile } from './inspect/recovery-file.ts';
 export { acceptLostRecords, beginRecovery } from './recover/accept-lost-records.ts';
 export { hasOtherProcesses, isHostProcess } from './shared/open-shared.ts';

@@ -1,5 +1,5 @@
 /** Formats the lost records in the reports of `ringlet inspect` and `ringlet recover`. */
-import type { LostRecords, NodeReport } from '../../workers/internal.ts';
+import { type LostRecords, mayHaveCommits, type NodeReport } from '../../workers/internal.ts';
 import { quote } from '../core/errors.ts';
 import { formatCount, plural } from '../terminal/output.ts';
 
@@ -7,6 +7,9 @@ import { formatCount, plural } from '../terminal/output.ts';
 const LISTED_COUNT_MAX = 20;
 const LISTED_PARTITIONS_MAX = 8;
 const INDENT = ' '.repeat(11);
+
+/** The writes that are lost with intents, or with the nodes that store them. */
+export const LATEST_COMMITS = 'possibly all or part of the latest commits of any map';
 
 /** Returns a heading for each bucket, map or kind of internal record, followed by its lost keys. */
 export function lostRecordLines(records: readonly LostRecords[]): string[] {
@@ -52,6 +55,7 @@ export function summarizeLostRecords(records: readonly LostRecords[]): string {
         : '';
     return `${counts.join(' and ')} of ${subject}${survivors}`;
   });
+  if (records.some(mayHaveCommits)) parts.push(LATEST_COMMITS);
   return parts.join(', ') || 'the records listed above';
 }
 
@@ -67,7 +71,7 @@ function amountIn(ranges: readonly LostRecords[]): string {
   return `${amountOf(ranges)} in ${plural(new Set(ranges.map(keysOf)).size, 'key range')}`;
 }
 
-function subjectOf({ kind, name, queue }: LostRecords): string {
+function subjectOf({ kind, name, queue, isApplied }: LostRecords): string {
   const map = name === null ? 'any map' : `map ${quote(name)}`;
   switch (kind) {
     case 'bucket':
@@ -80,7 +84,9 @@ function subjectOf({ kind, name, queue }: LostRecords): string {
     case 'index-definition':
       return `index definitions of ${map} (the \`indexes\` option declares them again)`;
     case 'transaction':
-      return 'transaction intents (a transaction that a crash interrupted may be partly applied)';
+      return isApplied === true
+        ? 'transaction intents (they were applied before the last shutdown, so no commit is lost)'
+        : 'transaction intents (the latest acknowledged commits of any map may be missing or partly applied)';
     case 'sequence':
       return 'the reservation of sequence numbers (it is rebuilt)';
     default:

@@ -4,12 +4,18 @@ import {
   type DirectorySurvey,
   isForeign,
   type Losses,
+  mayHaveCommits,
   type NodeReport,
 } from '../../workers/internal.ts';
 import { shortList } from '../core/base/short-list.ts';
 import { quote } from '../core/errors.ts';
 import type { Output } from '../terminal/output.ts';
-import { lostRecordLines, summarizeLostRecords, unboundedLossLine } from './lost-records.ts';
+import {
+  LATEST_COMMITS,
+  lostRecordLines,
+  summarizeLostRecords,
+  unboundedLossLine,
+} from './lost-records.ts';
 
 export interface Diagnosis {
   readonly survey: DirectorySurvey;
@@ -56,6 +62,8 @@ export function sayPreview(
   if (losses.lost.length > 0) say('plan', 'rebuild the lost nodes from the remaining replicas');
   if (loss.lostRecords.length > 0)
     say('plan', 'give each lost key its newest surviving value, or delete it if there is none');
+  if (loss.isUnbounded || loss.lostRecords.some(mayHaveCommits))
+    say('plan', 'reset all indexes, which the application then rebuilds');
 }
 
 /** @param loss The loss of the preview, followed by any records that were found lost later. */
@@ -98,7 +106,9 @@ function describeNodeLoss({ sinceMs, lostShare }: AcceptedLoss, areAllReadable: 
   if (areAllReadable) return 'possibly writes in the missing commits, unless another node has them';
   const share = `whatever the lost nodes can no longer read of ${Math.ceil(100 * lostShare)}% of the keys, which had no other replica`;
   const latest = 'possibly the latest writes, and writes that had not reached the intact nodes';
-  return lostShare === 0 ? latest : `${share}; restoring a backup may recover more`;
+  return lostShare === 0
+    ? latest
+    : `${share}, and ${LATEST_COMMITS}; restoring a backup may recover more`;
 }
 
 function timeOf(timeMs: number): string {

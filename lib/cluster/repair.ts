@@ -123,8 +123,10 @@ export interface RepairResult extends RepairCounts {
    */
   readonly damagedItems: readonly DamagedItem[];
   /**
-   * The number of internal transaction records that are corrupt and could not be repaired. Some
-   * changes of those transactions may be missing.
+   * The number of internal records of maps, such as transaction records and index entries, that are corrupt and could not
+   * be repaired. `ringlet inspect` shows their kinds. After a crash, a [lost transaction
+   * record](troubleshooting.md#transaction-records-are-lost) makes all maps unavailable. Records whose keys are unknown
+   * are reported in `damagedPartitions` instead.
    */
   readonly damagedTransactionCount: number;
   /**

@@ -1,9 +1,13 @@
 /** `ringlet recover` after a loss of single records or key ranges. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import {
+  INDEXED_END,
   INDEXED_PREFIX,
+  INTENT_PREFIX,
   isIndexKey,
   keyAfter,
   mapPrefix,
@@ -11,12 +15,13 @@ import {
   SEQUENCE_KEY,
   splitRecordKey,
 } from '../../lib/core/base/address.ts';
+import { partitionOf } from '../../lib/core/ring/ring.ts';
 import { entirePartitionGap, writeGap } from '../../lib/core/store/gaps.ts';
 import { readUnconfirmed } from '../../lib/core/store/unconfirmed.ts';
 import { Cluster } from '../../lib/index.ts';
 import { JobQueue } from '../../lib/jobs/job-queue.ts';
 import { entriesIn, partitionsOf } from '../../lib/recovery/store-set.ts';
-import { findCluster } from '../../workers/directory/cluster-file.ts';
+import { findCluster, ringOf } from '../../workers/directory/cluster-file.ts';
 import { storeFilesIn } from '../../workers/directory/directory-names.ts';
 import type { LostRecords } from '../../workers/inspect/lost-records.ts';
 import { openOffline } from '../../workers/inspect/offline-store.ts';
@@ -357,6 +362,90 @@ test.serial('all surviving jobs run, although a lost job held their key', async 
   );
   t.deepEqual(tasks, ['second', 'third']);
 });
+
+/** Runs a process that is killed as soon as it has moved `ann` to Rome, so that only an intent has that write. */
+async function moveAndKill(t: ExecutionContext, dataDir: string): Promise<void> {
+  const source = `
+    import { Cluster } from ${JSON.stringify(import.meta.resolve('../../lib/index.ts'))};
+    const cluster = await Cluster.open({ dataDir: process.argv[1], threads: 0 });
+    await cluster.map('people', { indexes: { city: 'city' } }).set('ann', { city: 'Rome' });
+    process.kill(process.pid, 'SIGKILL');`;
+  const child = spawn(process.execPath, ['--input-type=module', '--eval', source, dataDir], {
+    stdio: 'inherit',
+  });
+  t.deepEqual(await once(child, 'exit'), [null, 'SIGKILL']);
+}
+
+const peopleOf = (cluster: Cluster) => cluster.map<User>('people', { indexes: { city: 'city' } });
+
+for (const nodes of ['a', 'abc']) {
+  test.serial(
+    `a lost intent blocks maps until recover resets all indexes (N=${nodes.length})`,
+    async (t) => {
+      const dataDir = await create(t, nodes.length, async (cluster) => {
+        await peopleOf(cluster).set('ann', { city: 'Oslo' });
+        await usersOf(cluster).set('bob', { city: 'Bern' });
+        await usersIn(cluster, 'Bern');
+      });
+      await moveAndKill(t, dataDir);
+      loseRecords(dataDir, nodes, (key) => key === `${INTENT_PREFIX}0`);
+      // The lost intent could also have had the entry of an item that is already stored.
+      loseRecords(dataDir, nodes, (key) => isIndexKey(key) && key.endsWith('bob'), false);
+      for (let count = 0; count < 2; count++) {
+        await using cluster = await Cluster.open({ dataDir });
+        await t.throwsAsync(peopleOf(cluster).get('ann'), { code: 'RINGLET_RECORD_CORRUPT' });
+        t.like(await cluster.repair(), { damagedTransactionCount: 1, isComplete: false });
+        t.regex((await listed(cluster.export({ r: 1 }))).join(), /"Oslo"/);
+      }
+      for (const command of ['inspect', 'recover']) {
+        const { status, stdout } = await runCommand([command, dataDir]);
+        t.is(status, 1);
+        t.regex(stdout, /^lost +transaction intents \(the latest acknowledged commits of any map/m);
+      }
+      const { stdout } = await runCommand(['recover', dataDir, '--yes']);
+      t.regex(stdout, /^plan +reset all indexes/m);
+      t.regex(
+        stdout,
+        /recovered\. Lost: possibly all or part of the latest commits of any map\.\n$/,
+      );
+      await using cluster = await Cluster.open({ dataDir });
+      t.deepEqual(await peopleOf(cluster).get('ann'), { city: 'Oslo' });
+      t.deepEqual(await usersIn(cluster, 'Bern'), ['bob']);
+    },
+  );
+}
+
+test.serial(
+  'recover reports a lost intent as harmless only if a clean shutdown is certain',
+  async (t) => {
+    const dataDir = await create(t, 3, (cluster) => usersOf(cluster).set('ann', { city: 'Oslo' }));
+    const preview = async () => (await runCommand(['recover', dataDir])).stdout;
+    loseRecords(dataDir, 'ab', (key) => key === `${INTENT_PREFIX}0`);
+    const harmless = await preview();
+    t.regex(harmless, /^lost +transaction intents \(.*no commit is lost\)$/m);
+    t.notRegex(harmless, /any map|indexes/);
+    // The surviving record of the shutdown may be older than the lost ones.
+    loseRecords(dataDir, 'ab', (key) => key === SEQUENCE_KEY);
+    t.regex(await preview(), /^missing +possibly all or part of the latest commits/m);
+  },
+);
+
+test.serial(
+  'an export of single copies salvages maps whose internal records are all lost',
+  async (t) => {
+    const dataDir = await create(t, 1, (cluster) => peopleOf(cluster).set('ann', { city: 'Oslo' }));
+    const cluster = findCluster(dataDir)!;
+    const store = openOffline(cluster, 'a', storeFilesIn(dataDir, 'a'), {});
+    const home = entirePartitionGap(partitionOf(ringOf(cluster), INTENT_PREFIX));
+    const gap = { ...home, from: INTENT_PREFIX as RecordKey, to: INDEXED_END };
+    for (const { key } of entriesIn(store, gap)) store.remove(gap.partition, key);
+    writeGap(store.notes, gap, 1);
+    store.close();
+    await using opened = await Cluster.open({ dataDir });
+    await t.throwsAsync(listed(opened.export()), { message: /latest commits of any map/ });
+    t.regex((await listed(opened.export({ r: 1 }))).join(), /"Oslo"/);
+  },
+);
 
 test.serial('a repeated recovery reports the loss that a killed one has accepted', async (t) => {
   const dataDir = await create(t, 1, (cluster) => cluster.map('items').set('key', 'doomed'));

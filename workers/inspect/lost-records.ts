@@ -11,6 +11,7 @@ import {
   keyAfter,
   MAP_START,
   mapPrefix,
+  type PartitionId,
   type RecordKey,
   SEQUENCE_KEY,
   splitRecordKey,
@@ -24,6 +25,7 @@ import { unconfirmedOf } from '../../lib/core/store/unconfirmed.ts';
 import { findItem } from '../../lib/maps/contract/format/item.ts';
 import type { MapIndex } from '../../lib/maps/contract/format/map-index.ts';
 import { decodeDefinitions } from '../../lib/maps/contract/format/stored-definitions.ts';
+import { decodeRecord } from '../../lib/maps/sequencer/requests/sequence-numbers.ts';
 import { partitionsOf, type StoreSet, survivorOf } from '../../lib/recovery/store-set.ts';
 import { type ClusterFile, ringOf } from '../directory/cluster-file.ts';
 import type { LostRange } from './lost-keys.ts';
@@ -59,6 +61,16 @@ export interface LostRecords {
   readonly count: number | null;
   /** True if a replica of the key survives, which may be outdated. */
   readonly hasSurvivor: boolean;
+  /**
+   * Present for transaction intents that a clean shutdown has applied, whose loss is harmless. The loss of other intents
+   * can affect the latest commits of any map.
+   */
+  readonly isApplied?: true;
+}
+
+/** True if the records are intents that may have been the only copy of acknowledged commits. */
+export function mayHaveCommits({ kind, isApplied }: LostRecords): boolean {
+  return kind === 'transaction' && isApplied !== true;
 }
 
 /** The record keys of one bucket or map, or of one kind of internal record. */
@@ -94,6 +106,7 @@ export function describeLostRanges(
     const { value } = findItem(survivorOf(stores, metadataPartition, key), true);
     return value === null ? [] : decodeDefinitions(value).indexes;
   };
+  const isApplied = hasShutDownCleanly(metadataPartition, ranges, stores);
   const named = ranges.every(isSingleKey) ? [] : namedSections(stores, ranges);
   return ranges
     .toSorted((a, b) => (a.from < b.from ? -1 : Number(a.from > b.from)))
@@ -103,9 +116,24 @@ export function describeLostRanges(
       return describeRange(range, isMetadata ? [...named, ...metadataSections] : named);
     })
     .map((records) => {
+      if (records.kind === 'transaction' && isApplied) return { ...records, isApplied };
       const queue = records.kind === 'map' ? queueOf(records.name!, indexesOf) : null;
       return queue === null ? records : { ...records, queue };
     });
+}
+
+/** True if the record of a clean shutdown survives, and cannot be outdated. */
+function hasShutDownCleanly(
+  partition: PartitionId,
+  ranges: readonly LostRange[],
+  stores: StoreSet,
+): boolean {
+  const mayBeOutdated = ranges.some(
+    ({ from, to, ...range }) =>
+      range.partition === partition && from <= SEQUENCE_KEY && (to === null || SEQUENCE_KEY < to),
+  );
+  const { value } = findItem(survivorOf(stores, partition, SEQUENCE_KEY), true);
+  return !mayBeOutdated && decodeRecord(value).isClosed;
 }
 
 /** Adds the keys and ranges of a later diagnosis that an earlier one did not report. */
@@ -113,8 +141,8 @@ export function withFurtherLosses(
   earlier: readonly LostRecords[],
   later: readonly LostRecords[],
 ): LostRecords[] {
-  const idOf = ({ kind, name, partition, key, from, to }: LostRecords) =>
-    JSON.stringify([kind, name, partition, key, from, to]);
+  const idOf = ({ kind, name, partition, key, from, to, isApplied }: LostRecords) =>
+    JSON.stringify([kind, name, partition, key, from, to, isApplied]);
   const reported = new Set(earlier.map(idOf));
   return [...earlier, ...later.filter((records) => !reported.has(idOf(records)))];
 }

@@ -33,7 +33,12 @@ import {
   type LostRange,
   type StoreDamage,
 } from '../inspect/lost-keys.ts';
-import { describeLostRanges, type QueueOf, withFurtherLosses } from '../inspect/lost-records.ts';
+import {
+  describeLostRanges,
+  mayHaveCommits,
+  type QueueOf,
+  withFurtherLosses,
+} from '../inspect/lost-records.ts';
 import { createIncarnation, openOffline } from '../inspect/offline-store.ts';
 import { type AcceptedLoss, writeRecoveryFile } from '../inspect/recovery-file.ts';
 import { HighWaterMarkFile } from '../store/high-water-mark.ts';
@@ -136,7 +141,9 @@ function affectedMapsOf({ isUnbounded, lostRecords }: AcceptedLoss): (map: strin
       .filter(({ kind }) => kind === 'map' || kind === 'index' || kind === 'index-definition')
       .map(({ name }) => name),
   );
-  return (map) => isUnbounded || names.has(null) || names.has(map);
+  // A lost intent may have had the index entries of any item that is already stored.
+  const isAnyAffected = isUnbounded || names.has(null) || lostRecords.some(mayHaveCommits);
+  return (map) => isAnyAffected || names.has(map);
 }
 
 /** Turns the unconfirmed records of lost keys into ordinary ones. Their gaps stay open. */
