@@ -40,6 +40,7 @@ const nodeSets = [
 export type PagePlace = (typeof pagePlaces)[number];
 export type Place =
   | PagePlace
+  | 'intent'
   | (typeof pageGroups | typeof wholeFiles | typeof clusterFiles)[number];
 
 export interface Case {
@@ -47,7 +48,8 @@ export interface Case {
   readonly fault:
     | (typeof permanentFaults | typeof transientFaults | typeof fileFaults)[number]
     | OutdatingFault;
-  readonly moment: (typeof moments | typeof fileMoments)[number];
+  /** At the moment `killed`, the cluster is closed, and a SIGKILL has left an acknowledged commit only in its intent. */
+  readonly moment: (typeof moments | typeof fileMoments)[number] | 'killed';
   readonly faultyCount: number;
   /** The number of nodes. The replication factor is 3, except on a single node. */
   readonly nodeCount: number;
@@ -62,9 +64,9 @@ export function isFileFault({ fault }: Case): boolean {
   return fileFaults.some((other) => other === fault);
 }
 
-/** Returns true for the places that are pages of the SQLite file. */
+/** Returns true for the places that are in pages of the SQLite file. */
 export function isPage(place: Place): boolean {
-  return [...pagePlaces, ...pageGroups].some((other) => other === place);
+  return [...pagePlaces, ...pageGroups, 'intent'].some((other) => other === place);
 }
 
 /** Returns true for the files that a clean shutdown deletes. */
@@ -106,6 +108,8 @@ export const cases: readonly Case[] = [
   ...product(pageGroups, permanentFaults, moments),
   ...product(wholeFiles, fileFaults, fileMoments),
   ...product(['root page', 'interior page'], ['pointer to a free page'], moments),
+  ...product(['intent'], permanentFaults, ['killed']),
+  ...product(['log', 'all files'], ['truncation', 'deletion'], ['killed']),
   // On a majority, keys that share a Merkle tree leaf with a stale one fail too, which the ledger cannot predict.
   ...product(
     ['key leaf page', 'value leaf page', 'interior page'],

@@ -62,6 +62,7 @@ export class FileInjector implements Disposable {
           keys: new Set(),
           destroyedKeys: new Set(),
           isUnbounded: true,
+          hitsIntents: true,
         })),
       );
   }

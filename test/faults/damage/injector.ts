@@ -4,7 +4,7 @@ import path from 'node:path';
 import type { Prng } from '../../../lib/core/base/prng.ts';
 import { type IoFault, IoFaults } from '../../helpers/disks/io-faults.ts';
 import { type Case, isClusterFile, isLog, isPermanent } from './cases.ts';
-import { storedId } from './items.ts';
+import { intendedWrites, storedId } from './items.ts';
 import type { Impact, Ledger } from './ledger.ts';
 import { type Extent, overlaps, readIfExists, StoreLayout } from './store-layout.ts';
 
@@ -15,6 +15,8 @@ const HEADER_BYTES = 24;
 const SQLITE_HEADER_BYTES = 108;
 /** The first six pages are the header, the pointer map and the roots of the tables. */
 const BAD_PAGE_COUNT_MAX = 8;
+/** An intent is found in its pages by this many bytes at either end. */
+const INTENT_END_BYTES = 32;
 
 interface Target extends Extent {
   readonly node: string;
@@ -142,6 +144,8 @@ export class Injector implements Disposable {
         return entire(`marks/${layout.node}.mark`);
       case 'log':
         return layout.logRows;
+      case 'intent':
+        return this.intentExtentsOf(layout);
       case 'SQLite WAL':
         return [-1, ...pages.frames.keys()].map((frame) => ({
           file: layout.wal,
@@ -156,6 +160,19 @@ export class Injector implements Disposable {
           .filter(({ end }) => end <= size);
       }
     }
+  }
+
+  private intentExtentsOf({ file, replicas }: StoreLayout): Extent[] {
+    const bytes = fs.readFileSync(file);
+    const intents = [...replicas.values()].filter((one) => intendedWrites(one).length > 0);
+    return intents.flatMap(({ record, extents }) =>
+      [record.subarray(0, INTENT_END_BYTES), record.subarray(-INTENT_END_BYTES)]
+        .flatMap((part) =>
+          extents.map((page) => ({ page, start: bytes.indexOf(part, page.start) })),
+        )
+        .filter(({ page, start }) => start >= 0 && start < page.end)
+        .map(({ start }) => ({ file, start, end: start + INTENT_END_BYTES })),
+    );
   }
 
   /** Returns the pages of a case that damages several in one file, or `null` for other cases. */
@@ -308,6 +325,10 @@ export class Injector implements Disposable {
     const destroyedKeys = keysWith('extents');
     // Nothing else lists the keys in a log, and no node starts without cluster.json.
     const isUnbounded = place === 'cluster.json' || (isLog(place) && extents.length > 0);
-    return { layout, keys: destroyedKeys.union(keysWith('ancestors')), destroyedKeys, isUnbounded };
+    const keys = destroyedKeys.union(keysWith('ancestors'));
+    const hitsIntents = layout.intentPages.some((one) =>
+      damaged.some((other) => overlaps(one, other)),
+    );
+    return { layout, keys, destroyedKeys, isUnbounded, hitsIntents };
   }
 }

@@ -1,6 +1,8 @@
 /** The items of the fault matrix. An item's ID and version determine its key and its value. */
 import { type RecordKey, splitRecordKey } from '../../../lib/core/base/address.ts';
+import { decodeWrites } from '../../../lib/core/clock/intent-writes.ts';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
+import { findItem } from '../../../lib/maps/contract/format/item.ts';
 import { neverIdle } from '../../helpers/store/never-idle.ts';
 
 export const ids: readonly number[] = Array.from({ length: 240 }, (_, id) => id);
@@ -44,6 +46,23 @@ export function storedId(recordKey: RecordKey): number | null {
 
 export function storedVersion(record: Buffer): number {
   return Number(/"version":(\d+)/.exec(record.toString('latin1'))?.[1] ?? ABSENT);
+}
+
+export interface StoredWrite {
+  readonly id: number;
+  readonly version: number;
+  readonly partition: number;
+}
+
+/** Returns the writes of items that a record lists if it is an intent, and otherwise none. */
+export function intendedWrites({ key, record }: { key: RecordKey; record: Buffer }): StoredWrite[] {
+  if (splitRecordKey(key).kind !== 'transaction' || record.length === 0) return [];
+  const { value } = findItem(record, false);
+  return (value === null ? [] : decodeWrites(value)).flatMap(({ location, write }) => {
+    const id = storedId(location.recordKey);
+    const version = storedVersion(Buffer.from(write.value ?? []));
+    return id === null ? [] : [{ id, version, partition: location.partition }];
+  });
 }
 
 export function openCluster(options: ClusterOptions): Promise<Cluster> {

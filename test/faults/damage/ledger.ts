@@ -2,15 +2,23 @@
  * Judges the reads of a round. It knows every write, and which replicas the damage has hit.
  *
  * - A read never returns anything but the latest write, until the user accepts a loss.
- * - After that, an item can revert only if no replica of its latest write was intact, and the
+ * - After that, an item can revert only if neither a replica nor an intent of its latest write was intact, and the
  *   preview of the loss included it.
  * - Before that, reads may keep failing only if a majority of a record's replicas is in doubt,
- *   because that majority could have acknowledged a later write.
+ *   because that majority could have acknowledged a later write. If that record may be an intent, all reads may fail.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { RecordKey } from '../../../lib/core/base/address.ts';
-import { ABSENT, ids, itemValue, storedId, storedVersion, type Value } from './items.ts';
-import type { StoreLayout } from './store-layout.ts';
+import { type RecordKey, SEQUENCE_KEY } from '../../../lib/core/base/address.ts';
+import {
+  ABSENT,
+  ids,
+  intendedWrites,
+  itemValue,
+  storedId,
+  storedVersion,
+  type Value,
+} from './items.ts';
+import type { Replica, StoreLayout } from './store-layout.ts';
 import type { Template } from './templates.ts';
 
 /** The effect of permanent damage on one node. */
@@ -22,6 +30,8 @@ export interface Impact {
   readonly destroyedKeys: ReadonlySet<RecordKey>;
   /** True if the node may be unable to tell which records it has lost. */
   readonly isUnbounded: boolean;
+  /** True if the node may be unable to tell which intents it had. */
+  readonly hitsIntents: boolean;
 }
 
 function isMajority(nodes: readonly string[], matches: (node: string) => boolean): boolean {
@@ -42,6 +52,7 @@ export class Ledger {
   private readonly unboundedNodes = new Set<string>();
   private readonly doubtedKeys = new Set<RecordKey>();
   private readonly doubtedIds = new Set<number | null>();
+  private areIntentsDoubted = false;
 
   constructor({ histories, replicaNodes }: Template) {
     this.histories = histories.map((history) => [...history]);
@@ -68,6 +79,12 @@ export class Ledger {
   recordDamage(impacts: readonly Impact[]): void {
     for (const { layout, isUnbounded } of impacts)
       if (isUnbounded) this.unboundedNodes.add(layout.node);
+    const all = impacts.flatMap(({ layout }) => [...layout.replicas.values()]);
+    const intact = impacts.flatMap(({ layout, destroyedKeys }) =>
+      [...layout.replicas.values()].filter(({ key }) => !destroyedKeys.has(key)),
+    );
+    const doubtedPartitions = new Set<number>();
+    const stored = this.latestIn(intact);
     for (const key of new Set(impacts.flatMap(({ keys }) => [...keys]))) {
       const id = storedId(key);
       const { partition } = impacts.flatMap(({ layout }) => layout.replicas.get(key) ?? [])[0]!;
@@ -77,28 +94,53 @@ export class Ledger {
       if (!isMajority(this.replicaNodes[partition] ?? [], isInDoubt)) continue;
       this.doubtedKeys.add(key);
       this.doubtedIds.add(id);
-      if (id === null) continue;
-      const survives = impacts.some(({ destroyedKeys, layout }) => {
-        const replica = layout.replicas.get(key);
-        return (
-          !destroyedKeys.has(key) &&
-          replica !== undefined &&
-          this.allowed[id]!.includes(storedVersion(replica.record))
-        );
-      });
-      if (!survives) this.lost.add(id);
+      doubtedPartitions.add(partition);
+      if (id !== null && !stored.has(id)) this.lost.add(id);
     }
+    const home = all.find(({ key }) => key === SEQUENCE_KEY)?.partition ?? -1;
+    const hidesIntents = (node: string): boolean =>
+      this.unboundedNodes.has(node) ||
+      impacts.some(({ layout, hitsIntents }) => layout.node === node && hitsIntents);
+    if (doubtedPartitions.has(home) && isMajority(this.replicaNodes[home]!, hidesIntents))
+      this.areIntentsDoubted = true;
+    const intended = this.latestIntendedIn(intact);
+    const known = new Set(all.map(({ key }) => storedId(key)));
+    for (const { id, version, partition } of all.flatMap(intendedWrites)) {
+      if (stored.has(id) || !this.allowed[id]!.includes(version)) continue;
+      if (this.areIntentsDoubted && !intended.has(id)) this.lost.add(id);
+      // A new item cannot always be told from the unreadable keys around it, which may include a later write.
+      if (known.has(id) || !doubtedPartitions.has(partition)) continue;
+      this.doubtedIds.add(id);
+      this.lost.add(id);
+    }
+  }
+
+  /** Returns the items whose latest write is one of these replicas. */
+  private latestIn(replicas: readonly Replica[]): Set<number> {
+    return this.latestOf(
+      replicas.map(({ key, record }) => ({ id: storedId(key), version: storedVersion(record) })),
+    );
+  }
+
+  /** Returns the items whose latest write is in an intent among these replicas. */
+  private latestIntendedIn(replicas: readonly Replica[]): Set<number> {
+    return this.latestOf(replicas.flatMap(intendedWrites));
+  }
+
+  private latestOf(writes: readonly { id: number | null; version: number }[]): Set<number> {
+    return new Set(
+      writes.flatMap(({ id, version }) =>
+        id !== null && this.allowed[id]!.includes(version) ? id : [],
+      ),
+    );
   }
 
   /** Records that only these nodes are sure to have their replicas, because the others lost files. */
   recordSurvivors(intact: readonly StoreLayout[]): void {
     if (this.mustOpen) return;
     const replicas = intact.flatMap((layout) => [...layout.replicas.values()]);
-    const replicasById = Map.groupBy(replicas, ({ key }) => storedId(key));
-    for (const id of ids) {
-      const versions = replicasById.get(id)?.map(({ record }) => storedVersion(record)) ?? [];
-      if (!versions.some((version) => this.allowed[id]!.includes(version))) this.lost.add(id);
-    }
+    const surviving = this.latestIn(replicas).union(this.latestIntendedIn(replicas));
+    for (const id of ids) if (!surviving.has(id)) this.lost.add(id);
   }
 
   acceptLoss(isPreviewed: (id: number) => boolean): void {
@@ -108,6 +150,7 @@ export class Ledger {
     this.unboundedNodes.clear();
     this.doubtedKeys.clear();
     this.doubtedIds.clear();
+    this.areIntentsDoubted = false;
   }
 
   get mustOpen(): boolean {
@@ -129,7 +172,7 @@ export class Ledger {
   mustServe(id: number): boolean {
     // A key without a record cannot always be told from the unreadable keys around it.
     if (this.allowed[id]!.includes(ABSENT)) return this.mustServeAll;
-    return this.mustOpen && !this.doubtedIds.has(id);
+    return this.mustOpen && !this.areIntentsDoubted && !this.doubtedIds.has(id);
   }
 
   /** Checks the result of a get. Gets are linearizable, so later reads cannot return an older one. */

@@ -1,6 +1,6 @@
 /** Runs `ringlet recover` as a user would: first for the preview, and then with `--yes`. */
 import { recover } from '../../../lib/cli/recover.ts';
-import type { LostRecords } from '../../../workers/internal.ts';
+import { type LostRecords, mayHaveCommits } from '../../../workers/internal.ts';
 import { keyOf, withoutPadding } from './items.ts';
 
 interface Preview {
@@ -29,7 +29,8 @@ export async function previewAndRecover(
   }
   const { lost, mayMissWrites, lostRecords } = results[0] as Preview;
   return (id) =>
-    (mayMissWrites && lost.length > 0) || lostRecords.some((one) => includes(one, keyOf(id)));
+    (mayMissWrites && lost.length > 0) ||
+    lostRecords.some((one) => mayHaveCommits(one) || includes(one, keyOf(id)));
 }
 
 function includes({ kind, name, key, from, to }: LostRecords, wanted: string): boolean {

@@ -2,9 +2,12 @@
  * One round of the fault matrix. It copies a template, injects the fault at its moment, and reads
  * and writes. It then restarts the cluster, and runs `ringlet recover` only if reads still fail.
  */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
 import Database from 'better-sqlite3';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { type Cluster, type ClusterOptions, isRingletError } from '../../../lib/index.ts';
@@ -27,6 +30,7 @@ const POLL_MS = 100;
 /** The approximate duration of opening, closing or backing up a cluster. */
 const OPERATION_MS = 15;
 const WRITE_COUNT = 12;
+const KILLED_WRITER = fileURLToPath(new URL('./killed-writer.ts', import.meta.url));
 
 export interface RoundPlan {
   readonly case: Case;
@@ -155,7 +159,9 @@ export class Round {
 
   private async runFault(): Promise<void> {
     const { moment, fault } = this.case;
-    if (moment === 'closed') this.injector.inject();
+    const isClosed = moment === 'closed' || moment === 'killed';
+    if (moment === 'killed') await this.commitAndKill();
+    if (isClosed) this.injector.inject();
     const cluster = await (moment === 'opening' ? this.injectDuring(this.open()) : this.open());
     if (cluster === null) {
       if (fault === 'full disk') throw new Error('the cluster does not open on a full disk');
@@ -163,7 +169,7 @@ export class Round {
     }
     // Until the loss is detected, the stale replica and a lagging one can form a quorum.
     if (fault === 'lost write') await this.awaitRepair(cluster);
-    if (moment !== 'closed' && moment !== 'opening') await this.writeBeforeFault(cluster);
+    if (!isClosed && moment !== 'opening') await this.writeBeforeFault(cluster);
     if (moment === 'crash') return this.crash(cluster);
     if (moment === 'serving') this.injector.inject();
     if (moment === 'backup') await this.backUp(cluster);
@@ -173,6 +179,24 @@ export class Round {
     const reopened = await this.open();
     if (reopened === null) throw new Error('the cluster does not reopen on a full disk');
     await this.serve(reopened);
+  }
+
+  /** Commits a transaction in another process, which is killed before it stores the items. */
+  private async commitAndKill(): Promise<void> {
+    const { dataDir, ledger } = this;
+    const writes: [id: number, version: number][] = [];
+    for (const [index, id] of [...this.unwritten].slice(0, WRITE_COUNT).entries()) {
+      this.unwritten.delete(id);
+      await ledger.write(id, index % 3 === 1, async (version) => void writes.push([id, version]));
+    }
+    const child = spawn(process.execPath, [KILLED_WRITER, dataDir, JSON.stringify(writes)], {
+      stdio: ['ignore', 'ignore', 'inherit'],
+    });
+    const [status, signal] = await once(child, 'exit');
+    if (signal !== 'SIGKILL') throw new Error(`the writer exited with status ${status}`);
+    this.observer.trace(`killed after a commit of ${writes.map(([id]) => id).join(', ')}`);
+    // A process that uses no map moves the intent from the logs to the database files, and does not replay it.
+    if (this.case.place === 'intent') await (await openCluster({ dataDir })).close();
   }
 
   /** Before files are replaced, an intact node may miss these writes. */

@@ -1,7 +1,7 @@
 /** Finds out which bytes of a node's intact files hold which replicas. */
 import fs from 'node:fs';
 import path from 'node:path';
-import type { RecordKey } from '../../../lib/core/base/address.ts';
+import { INDEXED_END, INTENT_PREFIX, type RecordKey } from '../../../lib/core/base/address.ts';
 import { partitionOfKeyspace, spaceOf } from '../../../lib/core/store/keyspace-id.ts';
 import { ifExists } from '../../../workers/system/lost-files.ts';
 import { logSuffixes } from '../../../workers/wal/file-names.ts';
@@ -17,6 +17,8 @@ import { SqlitePages } from './sqlite-pages.ts';
 
 /** The position of `written_seq`, the last flushed commit, in the table `meta`. */
 const FLUSHED_COLUMN = 7;
+/** The checksum and the layout byte that precede a record in its key row. */
+const SEAL_BYTES = 5;
 
 export interface Extent {
   readonly file: string;
@@ -55,6 +57,8 @@ export class StoreLayout {
   readonly replicas = new Map<RecordKey, Replica>();
   /** The header rows of the logs, and the rows that have not been flushed. */
   readonly logRows: Extent[] = [];
+  /** The pages whose loss can leave a gap over the intents, because they lead to those or to the adjacent records. */
+  readonly intentPages: Extent[] = [];
 
   constructor(dataDir: string, node: string) {
     this.node = node;
@@ -64,10 +68,14 @@ export class StoreLayout {
     for (const { rows, ...replica } of replicasIn(this.pages.tables)) {
       this.replicas.set(replica.key, {
         ...replica,
+        record: rows.length === 1 ? replica.record.subarray(SEAL_BYTES) : replica.record,
         extents: rows.flatMap(({ pages }) => pages).map((page) => this.extentOf(page)),
         ancestors: rows.flatMap(({ ancestors }) => ancestors).map((page) => this.extentOf(page)),
       });
     }
+    for (const { key, extents, ancestors } of this.replicas.values())
+      if (key >= INTENT_PREFIX && key < INDEXED_END)
+        this.intentPages.push(...extents, ...ancestors);
     this.readLogs(this.pages.tables.get(tables.meta)![0]!.columns[FLUSHED_COLUMN] as number);
   }
 

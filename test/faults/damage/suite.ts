@@ -3,8 +3,8 @@
  * The seed determines the order of the cases, and no case repeats before all have run. Rounds are
  * independent and spend much of their time in backoffs, so several run concurrently.
  *
- * A place is a kind of file, one SQLite page or several. The faults corrupt bytes, redirect pointers to
- * free pages, revert pages, fail system calls, or replace, truncate or delete entire files. A cluster has
+ * A place is a kind of file, one SQLite page or several, or the intent of a killed process. The faults corrupt bytes,
+ * redirect pointers to free pages, revert pages, fail system calls, or replace, truncate or delete entire files. A cluster has
  * one, three or five nodes. One replica has often missed the latest writes, and always on five nodes
  * unless the round needs its SQLite WAL. About half of the rounds that damage a closed cluster start with
  * files in the format of release 0.6.0, and a quarter of all rounds close without a flush.
