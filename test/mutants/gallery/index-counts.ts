@@ -183,7 +183,11 @@ export const indexCountMutants: readonly Mutant[] = [
     bug: 'an entry that replaces a corrupt one is counted',
     checkers: ['test'],
     changes: [
-      { file: sequencer, replace: 'isIndexKey(recordKey) && next.value !== null', by: 'false' },
+      {
+        file: sequencer,
+        replace: 'isIndexKey(location.recordKey) && next.value !== null',
+        by: 'false',
+      },
     ],
     test: { file, title: 'restored corrupt entry' },
   },

@@ -40,7 +40,7 @@ export const indexExpiryMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'actors/maintenance/collector.ts',
-        replace: 'round.retained.some(Boolean)',
+        replace: 'retained.some(isIndexKey)',
         by: 'false',
       },
     ],

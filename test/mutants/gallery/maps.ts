@@ -13,7 +13,7 @@ const requests = 'lib/maps/sequencer/requests/item-requests.ts';
 const reads = 'lib/maps/sequencer/reads/linearizable-reads.ts';
 const queue = 'lib/core/base/key-queue.ts';
 const recovery = 'lib/maps/sequencer/recovery/recovery.ts';
-const transaction = 'lib/maps/sequencer/intents/transaction.ts';
+const replay = 'lib/maps/sequencer/intents/replay.ts';
 
 /** Lost messages and a short timeout leave many writes in doubt. */
 const timeouts: Partial<Plan> = {
@@ -245,14 +245,14 @@ export const mapMutants: readonly Mutant[] = [
   },
   {
     id: 'transaction-without-intent',
-    bug: 'a transaction writes its items without an intent, so a crash leaves it partly applied',
+    bug: 'a transaction writes its items before its intent, so a crash leaves it partly applied',
     checkers: ['I34', 'I33'],
     isBulk: true,
     changes: [
       {
-        file: transaction,
-        replace: "if (this.state === 'no' || this.state === 'maybe') {",
-        by: 'if (false) {',
+        file: writer,
+        replace: '    const intent = log.append(writes, settings);\n',
+        by: '    yield* this.options.requests.storeEach(writes, settings);\n    const intent = log.append(writes, settings);\n',
       },
     ],
     plan: partialWrites,
@@ -263,11 +263,10 @@ export const mapMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: transaction,
-        replace: '    const { location, sequenceNumber, entries, writes } = this.intent;\n',
-        by: '    const { location, sequenceNumber, entries, writes } = this.intent;\n    for (const item of writes) runInBackground(this.requests.store(item.location, item.write, settings));\n',
+        file: writer,
+        replace: '    const intent = log.append(writes, settings);\n',
+        by: '    const intent = log.append(writes, settings);\n    runInBackground(this.options.requests.storeEach(items, settings));\n',
       },
-      { file: transaction, replace: 'import { all,', by: 'import { all, runInBackground,' },
     ],
     test: {
       file: 'test/sim/map-transactions.test.ts',
@@ -280,9 +279,9 @@ export const mapMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: transaction,
-        replace: 'of groups.slice(this.writtenGroupCount)',
-        by: 'of groups.slice(this.writtenGroupCount && this.writtenGroupCount + 1)',
+        file: replay,
+        replace: '    yield* all(groups[at]!',
+        by: '    progress.set(sequenceNumber, at + 1);\n    yield* all(groups[at]!',
       },
     ],
     test: { file: 'test/sim/large-transactions.test.ts', title: 'recovery resumes a replay' },
@@ -291,9 +290,7 @@ export const mapMutants: readonly Mutant[] = [
     id: 'replay-starts-over',
     bug: 'each attempt of recovery replays a large transaction from its start, and times out again',
     checkers: ['test'],
-    changes: [
-      { file: recovery, replace: 'this.replay?.sequenceNumber !== sequenceNumber', by: 'true' },
-    ],
+    changes: [{ file: replay, replace: '!progress.has(sequenceNumber)', by: 'true' }],
     test: { file: 'test/sim/large-transactions.test.ts', title: 'recovery resumes a replay' },
   },
   {
@@ -314,13 +311,13 @@ export const mapMutants: readonly Mutant[] = [
   },
   {
     id: 'intent-outlives-a-delete',
-    bug: 'an item is deleted while an intent still has its value, so a replay after tombstone garbage collection resurrects it',
+    bug: 'a deleted item is garbage-collected while an intent still has its value, so a replay resurrects it',
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/maps/sequencer/intents/applied-intents.ts',
-        replace: 'if (write.value === null) continue;',
-        by: 'continue;',
+        file: 'actors/replica/gc-retention.ts',
+        replace: 'isItemKey(key) && intended.has(key)',
+        by: 'false',
       },
     ],
     test: {

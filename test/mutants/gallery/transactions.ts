@@ -2,39 +2,20 @@
 import type { Mutant } from '../mutant.ts';
 
 const committer = 'lib/maps/sequencer/commit/committer.ts';
-const transaction = 'lib/maps/sequencer/intents/transaction.ts';
+const replay = 'lib/maps/sequencer/intents/replay.ts';
 const file = 'test/sim/transaction-entries.test.ts';
 const yields = { file: 'test/sim/large-transactions.test.ts', title: '700 items yields' };
 
 export const transactionMutants: readonly Mutant[] = [
-  {
-    id: 'items-overtake-carried-entries',
-    bug: 'the items of a transaction do not wait for the entries that were sent with its intent',
-    checkers: ['test'],
-    changes: [
-      {
-        file: transaction,
-        replace: 'steps.push(this.storeEntries(settings))',
-        by: 'runInBackground(this.storeEntries(settings))',
-      },
-      { file: transaction, replace: 'import { all,', by: 'import { all, runInBackground,' },
-    ],
-    test: { file, title: 'items wait for an index partition' },
-  },
   {
     id: 'replay-stores-items-first',
     bug: 'a replay stores the items of an intent before its index entries',
     checkers: ['test'],
     changes: [
       {
-        file: transaction,
-        replace: 'if (!this.areEntriesStored)',
-        by: 'if (!this.areEntriesStored && !this.intent.isReplayed)',
-      },
-      {
-        file: transaction,
-        replace: "    this.state = 'done';",
-        by: "    if (isReplayed) yield* this.storeEntries(settings);\n    this.state = 'done';",
+        file: replay,
+        replace: '    yield* requests.writeEntries(',
+        by: '    yield* all(writes.map((located) => replayItem(requests, located, settings)));\n    yield* requests.writeEntries(',
       },
     ],
     test: { file, title: 'a replay stores no item before' },
@@ -43,15 +24,8 @@ export const transactionMutants: readonly Mutant[] = [
     id: 'intent-omits-carried-entries',
     bug: 'an intent does not list the index entries that are sent with it',
     checkers: ['test'],
-    changes: [{ file: transaction, replace: '[...entries, ...writes]', by: 'writes' }],
+    changes: [{ file: committer, replace: 'log.append(writes,', by: 'log.append(items,' }],
     test: { file, title: 'a crash between the intent and its entries' },
-  },
-  {
-    id: 'scan-shows-items-without-entries',
-    bug: 'a scan on a full disk includes a transaction whose index entries are not stored',
-    checkers: ['test'],
-    changes: [{ file: transaction, replace: ' && this.areEntriesStored', by: '' }],
-    test: { file, title: 'scans omit a transaction' },
   },
   {
     id: 'full-disk-ignores-listed-entries',
